@@ -313,7 +313,7 @@ guard:
     every: 30s
 
 drill:
-  # -- Restore the latest backup into a temporary etcd every week, and compare them: docs/drill.md
+  # -- Restore the latest backup into a temporary etcd every week, and compare them: docs/backups.md#restore-drill
   enabled: false
   # -- When to start, in cron syntax. Empty: once a week, between 05:00 and 08:59
   schedule: ""
