@@ -27,10 +27,6 @@ annotations:
       description: "`ETCD_DATA_DIR`: a run leaves free what etcd's disk needs."
     - kind: added
       description: Uptime Kuma, Cronitor and Dead Man's Snitch learn of a failed run.
-    - kind: changed
-      description: Settings accept other spellings, for example `8 GiB`, `45%`, `1d`.
-    - kind: changed
-      description: In a terminal, a run ends with a table of its steps.
     - kind: fixed
       description: Uploads to S3 ended at 48.8 GiB, and failed with object lock and `AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED`.
     - kind: fixed
@@ -40,7 +36,7 @@ annotations:
     - kind: fixed
       description: The alert `EtcdAlarm` could stay on after NOSPACE was disarmed.
     - kind: fixed
-      description: Certificates, keys and settings that were saved on Windows are read. A CA file may hold an intermediate CA only.
+      description: Files saved on Windows, and CA files with only an intermediate CA, were refused.
     - kind: fixed
       description: OpenSearch and Elasticsearch refused some lines of the log.
   artifacthub.io/images: |
