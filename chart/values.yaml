@@ -40,9 +40,9 @@ jobAnnotations: {}
 
 # -- When to run, in cron syntax. Empty: once a day, at a fixed minute between 01:00 and 04:59
 schedule: ""
-# -- Time zone of all schedules, for example `Europe/Berlin`
+# -- Time zone of all schedules, for example `Europe/Berlin`. Summer time skips or repeats an hour
 timeZone: Etc/UTC
-# -- Turn off scheduled runs. Runs by hand still work
+# -- Turn off all schedules, also of guard and drill. Runs by hand still work
 suspend: false
 # -- Start a first run right after the installation. It also binds a volume claim
 runOnInstall: false
@@ -50,7 +50,7 @@ runOnInstall: false
 startingDeadlineSeconds: 7200
 # -- After how many seconds Kubernetes ends a run. Empty: the sum of its time limits
 activeDeadlineSeconds:
-# -- How often a failed run is retried. After exit codes 2, 5 and 6 there is no retry
+# -- How often a failed run is retried. After exit codes 2, 5 and 6 there is no retry. Evictions do not count
 backoffLimit: 3
 # -- How many successful Jobs Kubernetes keeps
 successfulJobsHistoryLimit: 3
@@ -307,7 +307,7 @@ guard:
   # -- How many failed checks Kubernetes keeps, for up to a day
   failedJobsHistoryLimit: 1
   staticPod:
-    # -- Create a ConfigMap with a static pod, which can free a full etcd: docs/install.md
+    # -- Create a ConfigMap with a static pod, which can free a full etcd: docs/operations.md
     enabled: false
     # -- Pause between its checks
     every: 30s
@@ -340,7 +340,7 @@ drill:
   kubernetes:
     # -- Also start a kube-apiserver, and read every object through it
     enabled: false
-    # -- Empty: the official image in the cluster's version
+    # -- Empty: the official image in this cluster's version. Set it if etcd belongs to another cluster
     image: ""
     encryptionConfig:
       # -- A Secret with the cluster's EncryptionConfiguration. KMS providers are left out
@@ -376,7 +376,7 @@ metrics:
   textfile:
     # -- Write metrics for node_exporter on the node of the run
     enabled: false
-    # -- node_exporter's `--collector.textfile.directory`
+    # -- node_exporter's `--collector.textfile.directory`. Empty: mount your own volume at `/textfile`
     hostPath: /var/lib/node_exporter/textfile_collector
 heartbeat:
   # -- A Secret with the URL of a heartbeat monitor
@@ -439,65 +439,51 @@ prometheusRule:
   jobs:
     # -- Alerts on the Jobs. They need kube-state-metrics
     enabled: true
+  # -- `enabled`, `severity`, `for`, `labels` and `annotations` of each alert, by its name: docs/monitoring.md
+  # @default -- see `values.yaml`
   alerts:
-    # -- No run has succeeded for `runs.noSuccessHours`. For each alert you can also set `enabled`, `labels` and
-    # `annotations`
-    # @default -- `severity: critical`, `for: 15m`
     EtcdUpkeepNoSuccess:
       enabled: true
       severity: critical
       for: 15m
       labels: {}
       annotations: {}
-    # -- No metrics of a run for `runs.noSuccessHours`
-    # @default -- `severity: critical`
+    # `runs.noSuccessHours` replaces its `for`.
     EtcdUpkeepNotSeen:
       enabled: true
       severity: critical
       labels: {}
       annotations: {}
-    # -- The last run failed
-    # @default -- `severity: warning`, `for: 15m`
     EtcdUpkeepRunFailed:
       enabled: true
       severity: warning
       for: 15m
       labels: {}
       annotations: {}
-    # -- The last run made a backup, but did not finish
-    # @default -- `severity: warning`, `for: 15m`
     EtcdUpkeepRunPartial:
       enabled: true
       severity: warning
       for: 15m
       labels: {}
       annotations: {}
-    # -- The last backup is smaller than `runs.shrunkTo`
-    # @default -- `severity: warning`, `for: ""`
     EtcdUpkeepBackupShrank:
       enabled: true
       severity: warning
       for: ""
       labels: {}
       annotations: {}
-    # -- The last run took longer than `runs.slow`
-    # @default -- `severity: info`, `for: ""`
     EtcdUpkeepRunSlow:
       enabled: true
       severity: info
       for: ""
       labels: {}
       annotations: {}
-    # -- The last run could not copy its backup to the second store
-    # @default -- `severity: warning`, `for: 15m`
     EtcdUpkeepCopyFailed:
       enabled: true
       severity: warning
       for: 15m
       labels: {}
       annotations: {}
-    # -- The file takes much of the quota (`etcd.quota`). An empty severity leaves that alert out
-    # @default -- `for: 10m`, `severities` with `info`, `warning` and `critical`
     EtcdQuotaUsage:
       enabled: true
       severities:
@@ -507,63 +493,49 @@ prometheusRule:
       for: 10m
       labels: {}
       annotations: {}
-    # -- Much of the file is unused (`etcd.fragmentation`)
-    # @default -- `severity: warning`, `for: 1h`
     EtcdFragmentation:
       enabled: true
       severity: warning
       for: 1h
       labels: {}
       annotations: {}
-    # -- etcd has the alarm NOSPACE or CORRUPT
-    # @default -- `severity: critical`, `for: ""`
     EtcdAlarm:
       enabled: true
       severity: critical
       for: ""
       labels: {}
       annotations: {}
-    # -- No compaction for `etcd.compaction`
-    # @default -- `severity: warning`, `for: 15m`
     EtcdNotCompacted:
       enabled: true
       severity: warning
       for: 15m
       labels: {}
       annotations: {}
-    # -- A defragmentation takes longer than `etcd.defragMinutes`
-    # @default -- `severity: warning`
+    # `etcd.defragMinutes` replaces its `for`.
     EtcdDefragmentationLong:
       enabled: true
       severity: warning
       labels: {}
       annotations: {}
-    # -- No Job of the CronJob has succeeded for `runs.noSuccessHours`
-    # @default -- `severity: critical`, `for: 15m`
     EtcdUpkeepJobNoSuccess:
       enabled: true
       severity: critical
       for: 15m
       labels: {}
       annotations: {}
-    # -- A Job failed, and no run has succeeded since
-    # @default -- `severity: warning`, `for: 15m`
     EtcdUpkeepJobFailed:
       enabled: true
       severity: warning
       for: 15m
       labels: {}
       annotations: {}
-    # -- A restore drill failed, and none has succeeded since. Only with `drill.enabled`
-    # @default -- `severity: warning`, `for: 15m`
     EtcdUpkeepDrillFailed:
       enabled: true
       severity: warning
       for: 15m
       labels: {}
       annotations: {}
-    # -- `dryRun` has been `true` for `runs.noSuccessHours`, so there are no backups
-    # @default -- `severity: warning`
+    # `runs.noSuccessHours` replaces its `for`.
     EtcdUpkeepDryRun:
       enabled: true
       severity: warning
@@ -580,7 +552,7 @@ dashboard:
     grafana_dashboard: "1"
   # -- Annotations of the ConfigMap, for example `grafana_folder: etcd`
   annotations: {}
-  # -- Existing namespace for the ConfigMap. Empty: the release's
+  # -- An existing namespace that the sidecar reads. Empty: the release's
   namespace: ""
 
 # -- More variables: `[{name: ..., value: ...}]`. They replace those of the chart
@@ -609,7 +581,7 @@ tolerations: []
 affinity: {}
 # -- Priority class of the pods. Empty: none. Drills never have one
 priorityClassName: system-cluster-critical
-# -- Security context of the pods. The user is root if they use the node's files, otherwise 65532
+# -- Security context of the pods. The user is root if they use the node's files, otherwise 65532 (OpenShift chooses its own)
 podSecurityContext:
   # Otherwise kubelet gives the group write access to every backup at each start.
   fsGroupChangePolicy: OnRootMismatch
@@ -622,7 +594,7 @@ securityContext:
   capabilities:
     drop:
       - ALL
-# -- Resources of a run. A database of many GiB needs up to 128 MiB more memory
+# -- Resources of a run. A database of many GiB needs up to 128 MiB more memory. A CPU limit only makes it slower
 resources:
   requests:
     cpu: 100m
