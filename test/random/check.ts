@@ -2,7 +2,7 @@ import type { Report } from '../../src/run/report.ts';
 import { reportOf } from '../support/run-report.ts';
 import type { EndedRun } from './ended-run.ts';
 import { readFinished } from './finished.ts';
-import { type Change, changesSince } from './member-logs.ts';
+import type { Change } from './member-logs.ts';
 import type { ForeignChange, Site } from './site.ts';
 import { readStored, type StoredBackup } from './stored.ts';
 
@@ -11,7 +11,7 @@ const CLOCK_SLACK_MS = 1_100;
 
 /** Everything that must not be, in words. Call it when the cluster is healthy again. */
 export async function check(site: Site, run: EndedRun): Promise<string[]> {
-  const changes = await changesSince(site.logPlaces, [...site.cluster.members, ...site.removed]);
+  const changes = await site.readChanges([...site.cluster.members, ...site.removed]);
   const before = site.stored;
   const stored = await readStored(site.place, site.ledger, site.backups);
   site.stored = stored;

@@ -12,20 +12,29 @@ export interface Change {
   revision?: number;
 }
 
-/** Where the log of each member was read to. */
-export type LogPlaces = Map<string, number>;
+/** Returns the changes since its last call. */
+export type ChangeReader = (members: readonly Member[]) => Promise<Change[]>;
 
-/** Reads what the members logged since the last call with the same places. */
-export async function changesSince(places: LogPlaces, members: readonly Member[]): Promise<Change[]> {
-  // A new member may have the name of one that was removed, and then writes to the same log.
-  const byLog = new Map(members.map((member) => [member.logFile, member]));
-  const all = await Promise.all(
-    [...byLog.values()].map(async (member) => changesIn(member.name, await readOn(places, member))),
-  );
-  return all.flat().toSorted((a, b) => a.begin - b.begin);
+export function changeReader(): ChangeReader {
+  /** how far each log was read */
+  const places = new Map<string, number>();
+  const compacted = new Set<number>();
+  return async (members) => {
+    // A new member may have the name of one that was removed, and then writes to the same log.
+    const byLog = new Map(members.map((member) => [member.logFile, member]));
+    const logged = await Promise.all(
+      [...byLog.values()].map(async (member) => changesIn(member.name, await readOn(places, member))),
+    );
+    // A member that joins or restarts replays the Raft log, and logs old compactions again.
+    const changes = logged
+      .flat()
+      .filter(({ revision }) => revision === undefined || !compacted.has(revision));
+    for (const { revision } of changes) if (revision !== undefined) compacted.add(revision);
+    return changes.toSorted((a, b) => a.begin - b.begin);
+  };
 }
 
-async function readOn(places: LogPlaces, { logFile }: Member): Promise<string> {
+async function readOn(places: Map<string, number>, { logFile }: Member): Promise<string> {
   await using file = await open(logFile, 'a+'); // one that never started has none
   const from = places.get(logFile) ?? 0;
   const { size } = await file.stat();

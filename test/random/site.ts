@@ -7,7 +7,7 @@ import { fill } from '../support/fill.ts';
 import { type Random, seeded } from '../support/random.ts';
 import { startTcpProxy, type TcpProxy } from '../support/tcp-proxy.ts';
 import { Ledger } from './ledger.ts';
-import type { LogPlaces } from './member-logs.ts';
+import { type ChangeReader, changeReader } from './member-logs.ts';
 import { type Place, startPlace } from './places.ts';
 import type { Shape } from './shape.ts';
 import type { StoredBackup } from './stored.ts';
@@ -39,7 +39,7 @@ export interface Site extends AsyncDisposable {
   readonly strays: Set<Member>;
   /** members that were removed for good; their logs stay */
   readonly removed: Member[];
-  readonly logPlaces: LogPlaces;
+  readonly readChanges: ChangeReader;
   /** every backup that was ever looked into */
   readonly backups: Map<string, StoredBackup>;
   /** those that the store had after the last run */
@@ -102,7 +102,7 @@ export async function startSite(shape: Shape, random: Random): Promise<Site> {
     foreign: [],
     strays: new Set(),
     removed: [],
-    logPlaces: new Map(),
+    readChanges: changeReader(),
     backups: new Map(),
     stored: [],
     leftovers: new Map(),
