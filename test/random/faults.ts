@@ -43,22 +43,20 @@ const LINES: readonly { msg: string; step?: string }[] = [
   { msg: 'step done', step: 'compact' },
   { msg: 'member defragmenting' },
   { msg: 'member defragmented' },
-  { msg: 'leadership moved' },
 ];
 
-const CALLS = [
-  'Maintenance/Snapshot',
-  'KV/Compact',
-  'KV/Compact',
-  'KV/Txn',
-  'Maintenance/Defragment',
-  'Maintenance/Defragment',
-  'Maintenance/MoveLeader',
-  'Maintenance/Status',
-  'Cluster/MemberList',
-  'Maintenance/HashKV',
-  'Lease/LeaseRevoke',
-];
+/** How many times at least a good run makes each call. */
+const callsOf = (members: number): Record<string, number> => ({
+  'Maintenance/Snapshot': 1,
+  'KV/Compact': 3 * members,
+  'KV/Txn': 1,
+  'Maintenance/Defragment': members,
+  'Maintenance/MoveLeader': members > 1 ? 1 : 0,
+  'Maintenance/Status': 10 * members,
+  'Cluster/MemberList': 6 + 3 * members,
+  'Maintenance/HashKV': members > 1 ? members : 0,
+  'Lease/LeaseRevoke': 1,
+});
 
 /** Long enough for a lease to end. */
 const LONGEST_MS = 7_000;
@@ -66,8 +64,8 @@ const LONGEST_MS = 7_000;
 const AT_ONCE = { moment: { kind: 'time', ms: 0 }, lastsMs: undefined } as const;
 
 export function planFaults(shape: Shape, random: Random): PlannedFault[] {
-  const count = random.pick([0, 1, 1, 1, 1, 2, 2, 2, 3, 3]);
-  return Array.from({ length: shape.failPoints ? Math.max(1, count) : count }, (_, index) => {
+  const count = random.pick([1, 1, 1, 1, 1, 2, 2, 2, 3, 3]);
+  return Array.from({ length: count }, (_, index) => {
     const [name, fault] = pickFault(
       shape,
       random,
@@ -86,12 +84,17 @@ function pickFault(shape: Shape, random: Random, groups: typeof GROUPS): [string
   return random.pick(random.pick(fitting.filter((group) => group.length > 0)));
 }
 
-function momentFrom({ callsSeen }: Shape, random: Random): Moment {
+/** Only moments that a run on such a cluster comes to. */
+function momentFrom({ callsSeen, size }: Shape, random: Random): Moment {
   const kind = random.next();
   if (kind < 0.2) return { kind: 'time', ms: random.below(900) };
-  if (kind < 0.6 && callsSeen)
-    return { kind: 'call', method: random.pick(CALLS), number: random.pick([1, 1, 2, 3]) };
-  return { kind: 'line', ...random.pick(LINES), ms: Math.round(500 * random.next() ** 3) };
+  if (kind < 0.6 && callsSeen) {
+    const calls = Object.entries(callsOf(size)).filter(([, times]) => times > 0);
+    const [method, times] = random.pick(calls);
+    return { kind: 'call', method, number: 1 + random.below(times) };
+  }
+  const lines = size > 1 ? [...LINES, { msg: 'leadership moved' }] : LINES;
+  return { kind: 'line', ...random.pick(lines), ms: Math.round(80 * size * random.next() ** 3) };
 }
 
 export function describeFault({ name, moment, lastsMs }: PlannedFault): string {
