@@ -9,6 +9,7 @@ import {
   etcdBinary,
   etcdctl,
   etcdutl,
+  failingEtcd,
   fakeGcs,
   fuseFolder,
   helm,
@@ -80,7 +81,15 @@ export const TIERS = {
   etcd: {
     covers: 'other etcd versions, ways of access, faults, and the commands',
     usualSeconds: 480,
-    tools: [...CORE, ...OTHER_ETCDS, () => boltMaker(), () => fuseFolder(), ...STORES, () => chromium()],
+    tools: [
+      ...CORE,
+      ...OTHER_ETCDS,
+      () => failingEtcd(),
+      () => boltMaker(),
+      () => fuseFolder(),
+      ...STORES,
+      () => chromium(),
+    ],
     parallel: 3,
   },
   stores: {
@@ -123,7 +132,7 @@ export type TierName = keyof typeof TIERS;
 const PROGRAMS: Record<string, Tool[]> = {
   demo: CORE,
   fuzz: [...CORE, () => boltMaker()],
-  random: [...CORE, ...OTHER_ETCDS, () => versitygw()],
+  random: [...CORE, ...OTHER_ETCDS, () => versitygw(), ...CLOUDS],
   bench: [...CORE, ...STORES, () => kubernetes('kube-apiserver')],
 };
 
