@@ -16,14 +16,7 @@ test("the chart's README is what its values say", async () => {
   assert.ok(readme.trim() === generated.trim(), 'values or template changed: npm run docs updates it');
 });
 
-test('every value is described', async () => {
-  await runProgram(await helmDocs(), [
-    ...README_ARGS,
-    '--dry-run',
-    '--documentation-strict-mode',
-    '--documentation-strict-ignore-absent=',
-    '--documentation-strict-ignore-absent-regex=',
-  ]);
+test('every value is described', () => {
   assert.deepEqual(undescribed(read('chart/README.md')), []);
   assert.deepEqual(undescribed('\n## Values\n| a.b | bool | `false` |  |\n| c | int | `1` | one |\n'), [
     'a.b',
