@@ -1,4 +1,10 @@
-import { type CatalogEntry, isBackupFile, parseBackupName, readCatalog } from '../backup/catalog.ts';
+import {
+  type CatalogEntry,
+  isBackupFile,
+  isComplete,
+  parseBackupName,
+  readCatalog,
+} from '../backup/catalog.ts';
 import {
   findLatest,
   type PassedOver,
@@ -20,6 +26,8 @@ export interface ListedRepository extends Repository {
   entries: readonly CatalogEntry[];
   /** whether it is the one in the second store */
   isCopy?: boolean;
+  /** whether there is a second store that was not looked into */
+  hasCopy?: boolean;
 }
 
 /** The backups, or the reason why there are none, as text for a person. */
@@ -28,7 +36,7 @@ type RepositoryLookup =
   | { kind: 'nothing'; why: string };
 
 /** What ends a search, and what prints notes to a person. */
-type Caller = Pick<CommandContext, 'note' | 'signal' | 'storeChoice'>;
+type Caller = Pick<CommandContext, 'env' | 'note' | 'signal' | 'storeChoice'>;
 
 /**
  * Finds the backups of the cluster in `CLUSTER_NAME`, or of the only one in the store.
@@ -47,24 +55,37 @@ export function requiredCopy(settings: StoreSettings): CopyStore {
   throw new Failure('configuration', 'BACKUP_COPY_STORE is not set. Set it to the store with the copies');
 }
 
-/** Looks into the second store if the first one cannot be read, or has no backup. */
+/** Looks into the second store if the first one cannot be read, or has no complete backup. */
 async function findInEither(settings: StoreSettings, caller: Caller): Promise<RepositoryLookup> {
   const first = await findInStore(settings, caller).catch((error: unknown) => {
     if (isFailure(error, 'backup')) return error;
     throw error;
   });
-  if (first.kind === 'repository') return first;
-  const copy = settings.copy();
-  const second = copy && (await findInCopy(settings, copy, caller));
-  if (second?.kind !== 'repository') {
-    if (first instanceof Failure) throw first;
-    return first;
+  if (first.kind === 'repository' && first.repository.entries.some(isComplete))
+    return { ...first, repository: { ...first.repository, hasCopy: Boolean(caller.env.BACKUP_COPY_STORE) } };
+  const why = whyNot(first);
+  try {
+    const copy = settings.copy();
+    const second = copy && (await findInCopy(settings, copy, caller));
+    if (second?.kind === 'repository') {
+      caller.note(
+        `the backup is read from the second store, ${second.repository.store.location}, because ${why}`,
+      );
+      return second;
+    }
+  } catch (error) {
+    // The first store may be the one that is easier to repair.
+    caller.note(`the first store cannot be used: ${why}`);
+    throw error;
   }
-  const why = first instanceof Failure ? first.message : first.why;
-  caller.note(
-    `the backup is read from the second store, ${second.repository.store.location}, because ${why}`,
-  );
-  return second;
+  if (first instanceof Failure) throw first;
+  return first;
+}
+
+function whyNot(first: RepositoryLookup | Failure): string {
+  if (first instanceof Failure) return first.message;
+  if (first.kind === 'nothing') return first.why;
+  return `there is no complete backup in ${first.repository.store.location}`;
 }
 
 /** Messages name the variables of the copy. */
@@ -184,6 +205,7 @@ export async function pickBackup(
   const { entries, store } = repository;
   const found = entries.find(({ name }) => name === which);
   if (found) return found;
+  if (repository.hasCopy) note('the backup may be in the second store: try again with --store copy');
   throw new Failure('backup', `there is no backup ${which} in ${store.location}: list shows their names`);
 }
 

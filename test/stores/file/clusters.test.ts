@@ -18,6 +18,7 @@ test('a folder that cannot be read is named, and taken for a cluster only if the
   const find = () =>
     asOrdinaryUser(() =>
       findRepository(loadStoreSettings({ BACKUP_STORE: `file://${scratch.path}` }), {
+        env: {},
         note: (text) => notes.push(text),
         signal: never(),
       }),
