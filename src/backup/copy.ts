@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { Failure, isFailure } from '../errors.ts';
 import { isStoreError, type Store, StoreError } from '../storage/store.ts';
 import { bounded } from '../util/bounded.ts';
@@ -164,6 +165,25 @@ async function writeOnce(store: Store, name: string, text: string): Promise<void
   } catch (error) {
     if (!isStoreError(error, 'taken') || (await store.readText(name)) !== text) throw error;
   }
+}
+
+/**
+ * Checks that the stores are not one place under two names, for example by a link. It writes a small file, which a bucket
+ * with a retention keeps. So call it only if the second store already has what is to be copied.
+ */
+export async function requireTwoPlaces({ from, to }: Stores): Promise<void> {
+  const probe = `etcd-upkeep-probe-${randomUUID()}`;
+  await to.writeText(probe, 'You can delete this file.\n');
+  try {
+    if ((await readSource(() => from.readText(probe))) === undefined) return;
+  } finally {
+    // A copy needs no right to delete.
+    await Promise.allSettled([to.remove(probe)]);
+  }
+  throw new Failure(
+    'backup',
+    `${to.location} is the same place as ${from.location}. Set BACKUP_COPY_STORE to another one`,
+  );
 }
 
 /** While a folder is written to, its files are never older. */

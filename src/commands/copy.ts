@@ -4,6 +4,7 @@ import {
   copyRelease,
   removeLeftovers,
   removeRest,
+  requireTwoPlaces,
   type Stores,
   UnreadableSource,
 } from '../backup/copy.ts';
@@ -114,6 +115,7 @@ async function copyAll(
   await removeLeftovers(to, copy.config.kind === 'file');
   await to.prepare();
   const copies = new Map((await readCatalog(to)).map((entry) => [entry.name, entry]));
+  if (repository.entries.every(({ name }) => copies.has(name))) await requireTwoPlaces(stores);
   for (const entry of entries) {
     const { name } = entry;
     const there = copies.get(name);
@@ -147,6 +149,10 @@ async function copyOne(
   const { name, storedSize } = entry;
   if (there !== undefined && isComplete(there)) {
     if (there.storedSize !== storedSize) return differs(entry, there);
+    const copied = await examine({ ...repository, store: stores.to }, there);
+    if (!copied.ok) return badCopy(stores, copied.problem);
+    if (copied.manifest.stored.sha256 !== examined.manifest.stored.sha256)
+      return badCopy(stores, 'its manifest has another SHA-256');
     if (!there.isReleased) await copyRelease(stores, entry);
     return undefined;
   }
@@ -161,6 +167,9 @@ async function copyOne(
     throw error;
   }
 }
+
+const badCopy = ({ to }: Stores, problem: string): string =>
+  `its copy in ${to.location} does not count: ${problem}. If this happens again, move the copy's files away, and copy it again`;
 
 const differs = (here: CatalogEntry, there: CatalogEntry): string =>
   `its copy has ${formatBytes(there.storedSize ?? 0)} instead of ${formatBytes(here.storedSize ?? 0)}. Delete the copy ` +

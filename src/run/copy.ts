@@ -4,6 +4,7 @@ import {
   copyRelease,
   removeLeftovers,
   removeRest,
+  requireTwoPlaces,
   type Stores,
   UnreadableSource,
 } from '../backup/copy.ts';
@@ -12,7 +13,7 @@ import type { Manifest } from '../backup/manifest.ts';
 import { findOutdated, type Outdated, prune } from '../backup/prune.ts';
 import { selectForRemoval } from '../backup/retention.ts';
 import type { Config, CopyConfig } from '../config/config.ts';
-import { Failure, isBug, messageOf } from '../errors.ts';
+import { isBug, messageOf } from '../errors.ts';
 import type { Log } from '../log.ts';
 import { judgePrune } from '../plan/judges.ts';
 import type { RunContext } from '../steps/context.ts';
@@ -113,7 +114,8 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
   const copies = await readCatalog(to.store);
   const entry = originals.find(({ name }) => name === own);
   if (entry === undefined) throw new UnreadableSource(`${own} is no longer in ${from.store.location}`);
-  if (copies.some(({ name }) => name === own)) throw sameStore(task);
+  // Another copy may have been faster. But in one place, the rules of both stores would delete backups.
+  if (copies.some(({ name }) => name === own)) await requireTwoPlaces(stores);
   const manifest = await copyOne(task, entry, copies);
   progress.copied = 1;
   progress.isOwnCopied = true;
@@ -148,14 +150,6 @@ function warnOfDamage({ to, warn }: Task, { ignored }: Outdated, copied: readonl
     `${damaged.name}${others} in ${to.store.location} is not a whole backup of this cluster: ${damaged.reason}`,
   );
 }
-
-/** Everything else would be deleted by the rules of both. */
-const sameStore = ({ from, to, own }: Task): Failure =>
-  new Failure(
-    'backup',
-    `${own} is already there, so ${to.store.location} is probably the same place as ${from.store.location}. Set ` +
-      'BACKUP_COPY_STORE to another one',
-  );
 
 /** @throws UnreadableSource if it is not a whole backup of this cluster */
 async function copyOne(
@@ -207,7 +201,7 @@ async function findMissing(
   copies: readonly CatalogEntry[],
   outdated: Outdated,
 ): Promise<CatalogEntry[]> {
-  const there = copies.filter((entry) => isComplete(entry));
+  const there = copies.filter((entry) => isComplete(entry) && entry.name !== own);
   const known = new Set([own, ...there.map(({ name }) => name)]);
   const candidates = originals.filter(({ name }) => !known.has(name)).slice(0, MOST_EXAMINED);
   // Only the entries are kept: a thousand manifests take tens of MiB.

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { cp, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, afterEach, before, beforeEach, describe, test } from 'node:test';
 import { CONTAINER, startAzure } from '../../support/azure-server.ts';
@@ -71,6 +71,7 @@ for (const [where, start] of Object.entries(PLACES)) {
     );
     const second = await jsonOf(['copy'], env);
     assert.deepEqual([second.copied, second.present, second.failed], [[], ALL, []]);
+    assert.deepEqual(await place.files(), await filesBelow(RELEASED_STORE));
   });
 }
 
@@ -149,6 +150,22 @@ describe('with two folders', () => {
     assert.equal(await copy(), `${ZSTD} copied\n`);
   });
 
+  test('copy does not count a copy whose manifest is damaged, or is that of other data', async () => {
+    await copy();
+    await writeFile(inSecond(`${PLAIN}.json`), '{');
+    const manifest = JSON.parse(await readFile(inSecond(`${ZSTD}.json`), 'utf8'));
+    manifest.stored.sha256 = '0'.repeat(64);
+    await writeFile(inSecond(`${ZSTD}.json`), JSON.stringify(manifest));
+    assert.match(await lastLine(4), /could not copy 2 of 3 backups: .* does not count: .*: 1, of which 0/);
+  });
+
+  test('copy refuses a second store that is the first one under another name', async () => {
+    const link = join(second.path, 'link');
+    await symlink(first.path, link);
+    await assertCommandRefused(['copy'], { ...env, BACKUP_COPY_STORE: link }, 4, /is the same place as/);
+    assert.deepEqual(await filesBelow(first.path), await filesBelow(RELEASED_STORE));
+  });
+
   test('every reading command reads the copy', async () => {
     await copy();
     await rm(first.path, { recursive: true });
@@ -178,6 +195,22 @@ describe('with two folders', () => {
     await assertCommandRefused(['verify'], env, 4, /there is no backup of any cluster in the store/);
     const { BACKUP_COPY_STORE: _, ...alone } = env;
     await assertCommandRefused(['fetch', 'latest', `${file}.2`], alone, 4, /check BACKUP_STORE/);
+  });
+
+  test('fetch points at the copy of a missing backup, and reads it if no complete one is left', async () => {
+    await copy();
+    const args = ['fetch', PLAIN, join(second.path, 'snapshot.db')];
+    for (const name of [PLAIN, `${PLAIN}.json`]) await rm(inFirst(name));
+    await assertCommandRefused(args, env, 4, /try again with --store copy/);
+    for (const name of [ZSTD, ENCRYPTED]) await rm(inFirst(name));
+    const { stderr } = assertCommandEnded(await runCommand(args, env), 0);
+    assert.match(stderr, /read from the second store, .*, because there is no complete backup/);
+  });
+
+  test('fetch names both faults if neither store can be read', async () => {
+    const files = { CLUSTER_NAME: 'prod', BACKUP_STORE: inFirst(PLAIN), BACKUP_COPY_STORE: inFirst(ZSTD) };
+    const args = ['fetch', 'latest', join(second.path, 'snapshot.db')];
+    await assertCommandRefused(args, files, 4, /set BACKUP_STORE/, /set BACKUP_COPY_STORE/);
   });
 
   test('fetch of a damaged backup points at the copy', async () => {

@@ -9,6 +9,7 @@ import { fill } from '../../support/fill.ts';
 import { forCopy } from '../../support/for-copy.ts';
 import { mountTmpfs } from '../../support/mount-tmpfs.ts';
 import { assertRunEnded } from '../../support/run-assertions.ts';
+import { jsonOf } from '../../support/run-command.ts';
 import { runJob, startJob } from '../../support/run-job.ts';
 import { type FaultRule, type S3Proxy, startS3Proxy } from '../../support/s3-proxy.ts';
 import { awsEnv, type S3Server, startS3 } from '../../support/s3-server.ts';
@@ -157,6 +158,17 @@ describe('a run with a second store', () => {
     assert.deepEqual(await server.uploads(), []);
   });
 
+  test('is done if the command copy was faster', async () => {
+    proxy.fail(() => (proxy.requests.length <= 1 ? { kind: 'delay', ms: 500 } : undefined));
+    await using job = await startJob(env());
+    await until('it starts to copy', () => proxy.requests.length > 0);
+    job.kill('SIGSTOP');
+    const { copied } = await jsonOf(['copy'], env()).finally(() => job.kill('SIGCONT'));
+    const { backup, copy, warnings } = assertRunEnded(await job.finished, 0, 'nothing-needed');
+    assert.deepEqual([copied, copy?.status, copy?.backups, warnings], [[backup?.name], 'done', 1, []]);
+    assert.deepEqual(await copies(), await filesBelow(store.path));
+  });
+
   test('keeps in the second store what its own rules keep, and held backups', async () => {
     const rules = { BACKUP_KEEP_LAST: '3', BACKUP_COPY_KEEP_LAST: '1' };
     const names: string[] = [];
@@ -178,7 +190,7 @@ describe('a run with a second store', () => {
     await symlink(store.path, alias);
     await run(NO_COPY);
     const report = await run({ BACKUP_COPY_STORE: `file://${alias}`, BACKUP_COPY_KEEP_LAST: '1' });
-    assert.match(report.copy?.reason ?? '', /is probably the same place as .* Set BACKUP_COPY_STORE/);
+    assert.match(report.copy?.reason ?? '', /is the same place as .* Set BACKUP_COPY_STORE/);
     assert.equal((await filesBelow(store.path)).length, 4);
   });
 });
