@@ -28,6 +28,15 @@
 {{- end }}
 {{- end }}
 
+{{/* extraEnv for pods without the second store, as a JSON list. They would refuse its variables, and need none of its secrets. */}}
+{{- define "etcd-upkeep.extraEnvWithoutCopy" -}}
+{{- $variables := list }}
+{{- range .Values.extraEnv }}
+{{- if not (hasPrefix "BACKUP_COPY_" .name) }}{{ $variables = append $variables . }}{{ end }}
+{{- end }}
+{{- toJson $variables }}
+{{- end }}
+
 {{/* How long a run may copy, in seconds. */}}
 {{- define "etcd-upkeep.copySeconds" -}}
 {{- if include "etcd-upkeep.hasCopy" . }}

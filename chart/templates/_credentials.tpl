@@ -36,7 +36,7 @@ extraEnv for containers that only read the store. Passwords of etcd are left out
 one.
 */}}
 {{- define "etcd-upkeep.extraEnvOfStore" }}
-{{- range .Values.extraEnv }}
+{{- range include "etcd-upkeep.extraEnvWithoutCopy" . | fromJsonArray }}
 {{- if not (or (include "etcd-upkeep.isEtcdCredential" .name) (eq .name "METRICS_PUSHGATEWAY_URL")) }}
 {{ list . | toYaml }}
 {{- end }}

@@ -30,7 +30,7 @@ containers:
     {{- end }}
     env:
       {{- include "etcd-upkeep.env" (list . $component) | trim | nindent 6 }}
-      {{- with .Values.extraEnv }}
+      {{- with ternary (include "etcd-upkeep.extraEnvWithoutCopy" . | fromJsonArray) .Values.extraEnv (eq $component "guard") }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
     securityContext:

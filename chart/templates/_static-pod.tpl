@@ -69,7 +69,7 @@ spec:
 {{- range include "etcd-upkeep.env" (list . "guard") | fromYamlArray }}
 {{- if dig "valueFrom" "secretKeyRef" "" . }}{{ $moved = append $moved . }}{{ end }}
 {{- end }}
-{{- range .Values.extraEnv }}
+{{- range include "etcd-upkeep.extraEnvWithoutCopy" . | fromJsonArray }}
 {{- /* The others are fields of the pod, which kubelet knows. */}}
 {{- $from := .valueFrom | default dict }}
 {{- if or (not $from) $from.secretKeyRef $from.configMapKeyRef }}{{ $moved = append $moved . }}{{ end }}

@@ -60,6 +60,21 @@ test('neither the guard nor a drill has any of it', async () => {
   }
 });
 
+test('only a run gets the variables of the copy in extraEnv, which the guard would refuse', async () => {
+  const name = 'BACKUP_COPY_AWS_REQUEST_CHECKSUM_CALCULATION';
+  const values = {
+    ...copyTo(COPY),
+    drill: { enabled: true },
+    guard: { staticPod: { enabled: true } },
+    extraEnv: [{ name, value: 'WHEN_REQUIRED' }],
+  };
+  for (const helm of HELM_VERSIONS) {
+    const manifests = await render({ helm, values });
+    const having = manifests.filter((manifest) => JSON.stringify(manifest).includes(name));
+    assert.deepEqual(having, [cronJobIn(manifests)]);
+  }
+});
+
 test('without a second store nothing of it is set, which the job would refuse', async () => {
   const manifests = await render({ values: copyTo({ ...COPY, store: '' }) });
   assert.deepEqual(variablesOf(cronJobIn(manifests).spec.jobTemplate.spec.template.spec.containers[0]), []);
