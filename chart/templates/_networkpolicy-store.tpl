@@ -37,14 +37,20 @@ stands for the value of a Secret, which the chart cannot read. The copy has thos
 {{- $variables := include "etcd-upkeep.ownVariables" (list $root (list $root.Values.backup "store" "") "") | fromJson }}
 {{- if eq (index . 1) "copy" }}
 {{- $own := include "etcd-upkeep.ownVariables" (list $root (list $root.Values.backup.copy "copy" "") "BACKUP_COPY_") | fromJson }}
+{{- $token := pick $variables "AZURE_FEDERATED_TOKEN_FILE" }}
 {{- range include "etcd-upkeep.variableSets" . | fromYamlArray }}
 {{- $set := . }}
 {{- $isOwn := false }}
 {{- range $set }}{{ $isOwn = or $isOwn (hasKey $own .) }}{{ end }}
 {{- if $isOwn }}{{ range $set }}{{ $_ := unset $variables . }}{{ end }}{{ end }}
 {{- end }}
+{{- /* An identity of its own replaces the key of the first store, and needs a server for tokens. */}}
+{{- if pick $own "AZURE_CLIENT_ID" "AZURE_CLIENT_SECRET" "AZURE_FEDERATED_TOKEN_FILE" "AZURE_TENANT_ID" }}
+{{- $variables = omit $variables "AZURE_STORAGE_CONNECTION_STRING" "AZURE_STORAGE_KEY" "AZURE_STORAGE_SAS_TOKEN" }}
+{{- end }}
+{{- if pick $own "AWS_CONFIG_FILE" "AWS_SHARED_CREDENTIALS_FILE" }}{{ $_ := unset $variables "AWS_ACCESS_KEY_ID" }}{{ end }}
 {{- $_ := unset $variables "BACKUP_STORE" }}
-{{- $variables = merge $own $variables }}
+{{- $variables = merge $own $variables $token }}
 {{- end }}
 {{- toJson $variables }}
 {{- end }}

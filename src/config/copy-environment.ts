@@ -20,6 +20,7 @@ const AZURE_SECRETS = [
   'AZURE_STORAGE_KEY',
   'AZURE_STORAGE_SAS_TOKEN',
 ] as const;
+const AZURE_WORKLOAD = ['AZURE_FEDERATED_TOKEN_FILE', 'AZURE_TENANT_ID'] as const;
 
 /** Every variable that can be set for the copy alone. */
 const SETS: readonly VariableSet[] = [
@@ -93,6 +94,9 @@ function copyEnvironment(env: Environment): CopyVariables & { environment: Envir
   const isSet = (name: VariableName): boolean => (env[copyNameOf(name)] ?? '') !== '';
   const own = SETS.filter(({ names }) => names.some(isSet));
   const replaced = new Set<string>(own.flatMap(({ names, replaces = [] }) => [...names, ...replaces]));
+  // AKS gives a pod one token, which it can exchange for that of each identity that trusts it.
+  if (env['AZURE_FEDERATED_TOKEN_FILE'] && !isSet('AZURE_CLIENT_SECRET'))
+    for (const name of AZURE_WORKLOAD) replaced.delete(name);
   const shared = Object.entries(env).filter(([name]) => !replaced.has(name));
   const set = NAMES.filter(isSet).map((name) => [name, env[copyNameOf(name)]] as const);
   const hasOwn = (name: string): boolean => own.some(({ names }) => names.some((one) => one === name));

@@ -234,6 +234,17 @@ describe('the ports of', () => {
       },
       [9000, 443],
     ],
+    'a second store with an identity, beside a first one with a key': [
+      {
+        podLabels: { 'azure.workload.identity/use': 'true' },
+        backup: {
+          store: 'azblob://one',
+          azure: { account: 'acme', existingSecret: 'key', endpoint: 'https://m:9000' },
+          copy: { store: 'azblob://two', azure: { clientId: '11111111-2222-3333-4444-555555555555' } },
+        },
+      },
+      [9000, 443],
+    ],
     'a Pushgateway': [{ metrics: { pushgatewayUrl: 'https://p/base' } }, [9091, 443]],
     'a Pushgateway by IPv6': [{ metrics: { pushgatewayUrl: 'http://[::1]:8080' } }, [9091, 8080]],
     'a Pushgateway alone': [

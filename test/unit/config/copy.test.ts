@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { loadConfig } from '../../../src/config/config.ts';
 import { type Environment, publicIn, secretsIn } from '../../../src/config/environment.ts';
 import type { S3StoreConfig } from '../../../src/config/s3-store.ts';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
+import { scratchFolder } from '../../support/scratch-folder.ts';
 import { problemsOf } from './support.ts';
 
 const CLUSTER = { CLUSTER_NAME: 'prod' };
@@ -77,6 +80,28 @@ describe('the second store', () => {
     assert.ok(config.kind === 'azure');
     assert.equal(config.access?.endpoint, 'https://secondone.blob.core.windows.net');
     assert.equal(config.access?.credentials.kind, 'secret');
+  });
+
+  test('exchanges the token of the pod for an identity of its own in Azure', async () => {
+    await using scratch = await scratchFolder('token');
+    const tokenFile = join(scratch.path, 'token');
+    await writeFile(tokenFile, 'token');
+    const { config } = copyOf({
+      ...CLUSTER,
+      AZURE_CLIENT_ID: 'first',
+      AZURE_TENANT_ID: 'tenant',
+      AZURE_FEDERATED_TOKEN_FILE: tokenFile,
+      BACKUP_COPY_STORE: 'azblob://copies',
+      BACKUP_COPY_AZURE_STORAGE_ACCOUNT: 'secondone',
+      BACKUP_COPY_AZURE_CLIENT_ID: 'second',
+    });
+    assert.ok(config.kind === 'azure');
+    assert.partialDeepStrictEqual(config.access?.credentials, {
+      kind: 'federated',
+      clientId: 'second',
+      tenantId: 'tenant',
+      tokenFile,
+    });
   });
 
   test('is found in a bucket of the same name on another server', () => {
