@@ -112,24 +112,41 @@ export async function abortOldUploads(
 interface UploadPage {
   readonly uploads: readonly Upload[];
   readonly next: UploadStart | undefined;
+  readonly isMinio: boolean;
 }
 
-const uploadPages = (folder: Folder): AsyncGenerator<UploadPage, void> =>
-  allPages(
+async function* uploadPages(folder: Folder, prefix = folder.prefix): AsyncGenerator<UploadPage, void> {
+  const pages = allPages(
     { url: urlOf(folder) },
-    async (start: UploadStart | undefined): Promise<UploadPage> => {
-      const { bucket: Bucket, prefix: Prefix } = folder;
-      const command = new ListMultipartUploadsCommand({ Bucket, Prefix, ...start });
-      const request = bucketRequest(
-        folder,
-        'list the unfinished uploads of',
-        's3:ListBucketMultipartUploads',
-      );
-      const page = await send(folder, request, command);
-      return { uploads: page.Uploads ?? [], next: nextUploadPage(folder, page) };
-    },
+    (start: UploadStart | undefined) => readUploadPage(folder, prefix, start),
     ({ uploads }) => uploads.map(({ Key = '', UploadId = '' }) => `${Key} ${UploadId}`),
   );
+  for await (const page of pages) {
+    // MinIO takes a prefix for the whole name of an object. Without one, it lists the uploads of the bucket.
+    if (page.isMinio && prefix !== '' && page.uploads.length === 0) yield* uploadPages(folder, '');
+    else yield page;
+  }
+}
+
+async function readUploadPage(
+  folder: Folder,
+  Prefix: string,
+  start: UploadStart | undefined,
+): Promise<UploadPage> {
+  const command = new ListMultipartUploadsCommand({ Bucket: folder.bucket, Prefix, ...start });
+  let isMinio = false;
+  command.middlewareStack.add(
+    (next) => async (args) => {
+      const result = await next(args);
+      isMinio = String(Object(result.response).headers?.server).startsWith('MinIO');
+      return result;
+    },
+    { step: 'build' },
+  );
+  const request = bucketRequest(folder, 'list the unfinished uploads of', 's3:ListBucketMultipartUploads');
+  const page = await send(folder, request, command);
+  return { uploads: page.Uploads ?? [], next: nextUploadPage(folder, page), isMinio };
+}
 
 function nextUploadPage(folder: Folder, page: ListMultipartUploadsCommandOutput): UploadStart | undefined {
   const { IsTruncated, NextKeyMarker: key = '', NextUploadIdMarker: id = '' } = page;

@@ -103,6 +103,20 @@ describe('a bucket', () => {
     assert.equal(await place.store.freeBytes(), undefined);
   });
 
+  test('of MinIO, which lists no uploads by a prefix, is cleared of those of this cluster', async () => {
+    const other = `etcd/produce/${NAME}`;
+    for (const key of [KEY, other]) await begin(key);
+    place.proxy.fail(({ prefix }) => ({
+      kind: 'change',
+      body: (text) => (prefix ? text.replace(/<Upload>.*<\/Upload>/s, '') : text),
+      headers: { server: 'MinIO' },
+    }));
+    const later = place.open({ now: () => Date.now() + 61_000 });
+    assert.deepEqual(await later.removeLeftovers(60_000, isBackupFile), [NAME]);
+    assert.deepEqual(await place.server.uploads(), [other]);
+    await place.server.clear();
+  });
+
   test('is cleared of what dead runs of this cluster left', async () => {
     const ours = [KEY, 'etcd/prod/.etcd-upkeep-probe'];
     const others = [
