@@ -19,6 +19,8 @@ export function explainAzure(container: string): Explainer['explain'] {
     const { name } = server;
     if (name === '') return undefined;
     if (status === 429 || status >= 500) return undefined;
+    // For a wrong key, Azurite has the code that the service has for its firewall.
+    if (/failed to authenticate/.test(server.message) && name === 'AuthorizationFailure') return NOT_ACCEPTED;
     return (
       CODES[name] ??
       (status === 403 || status === 401 ? accessDenied(request, container) : explainStatus(status))

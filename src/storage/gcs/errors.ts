@@ -51,7 +51,7 @@ function explainStatus(
     ];
   if (status === 404) {
     // For an object that is missing the message names the object.
-    return /bucket does not exist/i.test(server.message) ? NO_BUCKET : NOT_FOUND;
+    return request.action === 'list' || /bucket does not exist/i.test(server.message) ? NO_BUCKET : NOT_FOUND;
   }
   // It compares the checksum that is sent with the object.
   if (status === 400 && /crc32c/i.test(server.message))

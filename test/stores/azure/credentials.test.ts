@@ -95,7 +95,7 @@ describe('the credentials for Azure Blob Storage', () => {
     server.proxy.reset();
     const key = Buffer.alloc(64, 'wrong');
     const store = open({ kind: 'key', account: 'devstoreaccount1', key });
-    await assert.rejects(store.prepare(), refusedAs('access'));
+    await assert.rejects(store.prepare(), refusedAs('access', /does not accept the credentials/));
     assert.deepEqual(await server.names(), []);
   });
 });

@@ -35,6 +35,7 @@ describe('what Google Cloud Storage refuses', () => {
   after(() => server[Symbol.asyncDispose]());
 
   test('a bucket that does not exist', async () => {
+    await assert.rejects(openGcs(server.proxy.url, { bucket: 'other' }).prepare(), refusedAs('no-store'));
     server.proxy.fail(() => refusal(404, 'notFound', 'The specified bucket does not exist.'));
     await assert.rejects(store.prepare(), refusedAs('no-store', /the bucket does not exist/));
   });
