@@ -18,6 +18,7 @@ import { s3 } from './s3.ts';
 import { shaWays, useSha } from './sha.ts';
 import { start } from './start.ts';
 import { structure } from './structure.ts';
+import { uploads } from './uploads.ts';
 import { wayBack } from './way-back.ts';
 import { wholeRun } from './whole-run.ts';
 
@@ -40,6 +41,7 @@ const OTHERS: Record<string, (bench: Bench) => Promise<Row[]>> = {
   memory,
   's3-memory': s3Memory,
   list,
+  upload: uploads,
   'way-back': wayBack,
   start,
   structure,

@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { appendFile, mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { writeChunks } from '../../src/backup/write.ts';
+import { connectionString } from '../../src/config/azure-parsers.ts';
+import { sizeBytes } from '../../src/config/parsers.ts';
+import { storeOf } from '../../src/config/store.ts';
+import { azureAuthorizer } from '../../src/storage/azure/credentials.ts';
+import { openStore } from '../../src/storage/open.ts';
+import type { Store } from '../../src/storage/store.ts';
+import { createAgents } from '../../src/util/http.ts';
+import { openAzure } from '../stores/azure/place.ts';
+import { openGcs } from '../stores/gcs/place.ts';
+import { CONTAINER, connectionTo, startAzure } from '../support/azure-server.ts';
+import { never } from '../support/file-store.ts';
+import { BUCKET, startGcs } from '../support/gcs-server.ts';
+import { ACCESS_KEY, SECRET_KEY, startS3, withEnv } from '../support/s3-server.ts';
+import type { Bench } from './context.ts';
+import { command, seconds } from './measure.ts';
+import { inPairs } from './pairs.ts';
+import { comparison, type Row } from './rows.ts';
+
+const NAME = 'snapshot';
+const KEY = `etcd/prod/${NAME}`;
+const MIB = 2 ** 20;
+
+interface Target {
+  store: Store;
+  /** The arguments by which curl writes the same object. */
+  curl: string[];
+}
+
+/** Starts a server, which ends with the stack. */
+type Start = (stack: AsyncDisposableStack, bytes: number) => Promise<Target>;
+
+/** Both sides reach an emulator through the proxy of the tests. */
+const SERVERS: Record<string, Start> = {
+  'S3 (versitygw)': async (stack) => {
+    const server = stack.use(await startS3());
+    stack.use(withEnv(server.env()));
+    const signing = ['--aws-sigv4', 'aws:amz:us-east-1:s3', '--user', `${ACCESS_KEY}:${SECRET_KEY}`];
+    return {
+      store: await openStore(storeOf(`s3://${server.bucket}/etcd?forcePathStyle=true`), 'prod', never()),
+      curl: [
+        ...signing,
+        '-H',
+        'x-amz-content-sha256: UNSIGNED-PAYLOAD',
+        `${server.url}/${server.bucket}/${KEY}`,
+      ],
+    };
+  },
+  'Google (fake-gcs-server)': async (stack) => {
+    const { url } = stack.use(await startGcs()).proxy;
+    return {
+      store: openGcs(url),
+      curl: ['-X', 'POST', `${url}/upload/storage/v1/b/${BUCKET}/o?uploadType=media&name=${KEY}`],
+    };
+  },
+  'Azure (Azurite)': async (stack, bytes) => {
+    const { proxy } = stack.use(await startAzure());
+    const access = connectionString(connectionTo(proxy.url));
+    const url = new URL(`${access.endpoint}/${CONTAINER}/${KEY}`);
+    const headers = { 'x-ms-blob-type': 'BlockBlob', 'content-length': String(bytes) };
+    const authorizer = azureAuthorizer(access, createAgents(undefined));
+    const all = { ...headers, ...(await authorizer.headersFor({ method: 'PUT', url, headers }, never())) };
+    return {
+      store: openAzure(proxy.url),
+      curl: [...Object.entries(all).flatMap(([name, value]) => ['-H', `${name}: ${value}`]), url.href],
+    };
+  },
+};
+
+/** Uploads a file to each kind of bucket. A store sends parts with checksums, curl one request without. Neither reads it back. */
+export async function uploads({ folder, size, runs }: Bench): Promise<Row[]> {
+  const bytes = sizeBytes(size);
+  const file = join(folder, 'upload', NAME);
+  await mkdir(join(folder, 'upload'));
+  for (let left = bytes; left > 0; left -= MIB) await appendFile(file, randomBytes(Math.min(left, MIB)));
+  const source = await openStore(storeOf(folder), 'upload', never());
+
+  async function byStore({ store }: Target): Promise<void> {
+    const pending = await store.create(NAME, bytes);
+    await writeChunks(source.read(NAME), (piece) => pending.write(piece));
+    await pending.flush();
+    await pending.publish();
+  }
+  const byCurl = ({ curl }: Target) => command('curl', ['-fsS', '--noproxy', '*', '-T', file, ...curl]);
+
+  /** On a new server each time, because the emulators keep what was deleted in memory. */
+  async function measure(start: Start, upload: (target: Target) => Promise<unknown>): Promise<number> {
+    await using stack = new AsyncDisposableStack();
+    const target = await start(stack, bytes);
+    await target.store.prepare();
+    const taken = await seconds(() => upload(target));
+    assert.deepEqual(await target.store.list(), [{ name: NAME, size: bytes }]);
+    return taken;
+  }
+
+  const rows: Row[] = [];
+  for (const [name, start] of Object.entries(SERVERS)) {
+    const { ours, theirs } = await inPairs(
+      runs,
+      () => measure(start, byStore),
+      () => measure(start, byCurl),
+    );
+    rows.push(comparison(`upload of ${size} to ${name}, against \`curl\``, ours, theirs, bytes));
+  }
+  await rm(file);
+  return rows;
+}
