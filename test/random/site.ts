@@ -66,8 +66,8 @@ export async function startSite(shape: Shape, random: Random): Promise<Site> {
     tls: shape.tls,
     quotaBytes: shape.quotaBytes,
     failPoints: shape.failPoints,
-    // So that a member can die between two steps of a compaction.
-    ...(shape.failPoints && { extraArgs: ['--compaction-batch-limit=50'] }),
+    // Cheap sign-ins. With small batches a member can die in the middle of a compaction.
+    extraArgs: ['--bcrypt-cost=4', ...(shape.failPoints ? ['--compaction-batch-limit=50'] : [])],
     ...(shape.password && { auth: PASSWORD }),
     advertise: async ({ index, clientUrl }) => {
       const proxy = proxies.use(await startTcpProxy(clientUrl));
