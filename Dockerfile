@@ -1,7 +1,7 @@
 # By digest: a tag is moved, and two builds of one commit would not be the same. It is that of the index for all
 # platforms; CONTRIBUTING.md says how to take a newer one. --build-arg BASE=... names another base.
 ARG BASE=docker.io/library/node:24.21.0-bookworm-slim@sha256:d6aa754f16b3197301076f047b5def2f02ea1dbbc2ca920407d46d7ec7f87b20
-# The one in package.json, which is what the job itself tells; the build fails where they differ.
+# The job reports the version in package.json. The build fails if this one differs.
 ARG VERSION=0.2.0
 # For etcdutl, which makes a member's files for `restore`. 3.6 takes the snapshots of etcd 3.5, 3.6 and 3.7.
 ARG ETCD=quay.io/coreos/etcd:v3.6.16@sha256:a9c7cc12156f4b26ca41f0b57ba5b76c45037ff6c1e47ea3d68cb7908d48a965
@@ -19,8 +19,8 @@ COPY src src
 RUN node build/bundle.ts /app
 WORKDIR /app
 ARG VERSION
-RUN told=$(node -p 'require("./package.json").version') && test "$VERSION" = "$told" \
- || { echo "VERSION is $VERSION and package.json says $told: make them one" >&2; exit 1; }
+RUN own=$(node -p 'require("./package.json").version') && test "$VERSION" = "$own" \
+ || { echo "VERSION is $VERSION but package.json has $own: set both to the same version" >&2; exit 1; }
 # A run that finds no etcd (exit code 3) loads what a real one loads and leaves it compiled, and so does load-all.ts with
 # the rest. Runs then start in half the time. Node keeps a folder for each uid and cannot make one at run time; these are
 # the uids that the chart uses. Any other uid, and a processor with other features than the one that built this, starts as

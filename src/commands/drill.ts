@@ -10,7 +10,7 @@ import { readStatus } from '../etcd/client/status.ts';
 import { type ClusterClient, discover } from '../etcd/cluster/discover.ts';
 import { accessDenied, type EtcdError, toEtcdError } from '../etcd/errors.ts';
 import { pushDrill } from '../sinks/drill.ts';
-import { formatSeconds } from '../util/text.ts';
+import { formatSeconds, plural } from '../util/text.ts';
 import type { InvocationOf } from './arguments.ts';
 import { compareKubernetes } from './drill/kubernetes.ts';
 import type { KubernetesReport, ResourceCheck } from './drill/objects.ts';
@@ -248,7 +248,7 @@ function summaryOf({ version, resources, secretsRead }: KubernetesReport): strin
   const open = resources.filter(({ result, stored }) => result === 'not compared' && stored > 0).length;
   return (
     `Kubernetes ${version} serves ${objects} objects of ${served.length} resources, ${secretsRead} Secrets read by name` +
-    (open === 0 ? '' : `; ${open} resources not compared`)
+    (open === 0 ? '' : `; ${plural(open, 'resource')} not compared`)
   );
 }
 

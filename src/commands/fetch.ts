@@ -8,7 +8,7 @@ import { Failure, messageOf } from '../errors.ts';
 import { createPending } from '../storage/file/pending.ts';
 import { tryTo } from '../storage/file/system.ts';
 import { StoreError, type StoreErrorCode } from '../storage/store.ts';
-import { formatBytes, formatSeconds } from '../util/text.ts';
+import { formatBytes, formatSeconds, plural } from '../util/text.ts';
 import { clockFrom } from '../util/waiting.ts';
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type CommandContext, formatJson, formatRows } from './output.ts';
@@ -49,7 +49,7 @@ function formatReceipt({ file, store, startedAt, finishedAt, manifest }: Receipt
     ['SIZE', formatBytes(manifest.raw.size + TRAILER_BYTES)],
     ['BACKUP', `${store}/${manifest.name}`],
     ['CLUSTER', `${manifest.cluster.name} (${manifest.cluster.id})`],
-    ['REVISION', `${manifest.revision}, ${manifest.keys} keys`],
+    ['REVISION', `${manifest.revision}, ${plural(manifest.keys, 'key')}`],
     ['TAKEN', `${manifest.startedAt} from ${manifest.member.name}, etcd ${manifest.etcdVersion}`],
     ['TOOK', formatSeconds(seconds)],
   ]);

@@ -9,7 +9,7 @@ import {
   stretchesOf,
 } from '../backup/examine.ts';
 import { loadStoreSettings } from '../config/settings.ts';
-import { formatAge, formatBytes, formatMinute } from '../util/text.ts';
+import { formatAge, formatBytes, formatMinute, plural } from '../util/text.ts';
 import { AT_ONCE, inParallel } from '../util/waiting.ts';
 import type { InvocationOf } from './arguments.ts';
 import { findEarlierBackups } from './earlier-store.ts';
@@ -45,7 +45,7 @@ export async function listBackups({ json }: InvocationOf<'list'>, context: Comma
     print(asJson({ store: store.location, cluster, backups }));
     return 0;
   }
-  note(`${backups.length} backups of ${cluster} in ${store.location}`);
+  note(`${plural(backups.length, 'backup')} of ${cluster} in ${store.location}`);
   if (backups.length > MANIFESTS_READ) note(`checked only the newest ${MANIFESTS_READ}`);
   const encrypted = backups.filter((backup) => backup.encrypted).length;
   if (encrypted > 0 && !env.BACKUP_AGE_IDENTITY_FILE)

@@ -3,7 +3,7 @@ import { examine } from '../backup/examine.ts';
 import { MissingKey } from '../backup/codec.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
 import { Failure, isFailure } from '../errors.ts';
-import { formatBytes, formatSeconds } from '../util/text.ts';
+import { formatBytes, formatSeconds, plural } from '../util/text.ts';
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type Columns, type CommandContext, formatTable, orDash } from './output.ts';
 import { type BackupSource, verifyBackup } from './read-backup.ts';
@@ -26,7 +26,8 @@ export async function verifyBackups(
     if (isAll && hasOtherId) ofOtherClusters += 1;
     else backups.push(verified);
   }
-  if (ofOtherClusters > 0) note(`ignored ${ofOtherClusters} backups of other clusters (CLUSTER_ID)`);
+  if (ofOtherClusters > 0)
+    note(`ignored ${plural(ofOtherClusters, 'backup')} of other clusters (CLUSTER_ID)`);
   const { store, cluster } = repository;
   print(
     json

@@ -95,7 +95,7 @@ export function forecastFrom(
   const unknown = (why: string): Forecast => ({ kind: 'unknown', why, ...basis });
   if (quotaBytes === undefined) return unknown('the quota is unknown');
   if (first === undefined || last === undefined || basis.runs < MIN_RUNS)
-    return unknown(`it needs ${MIN_RUNS} backups, and there are ${basis.runs}`);
+    return unknown(`it needs ${MIN_RUNS} backups, and has ${basis.runs}`);
   if (last.at - first.at < MIN_DAYS * DAY_MS) return unknown(`the backups cover less than ${MIN_DAYS} days`);
   const slopes = slopesOf(counted);
   const bytesPerDay = Math.round(median(slopes));

@@ -9,6 +9,7 @@ import {
   formatSeconds,
   jsonText,
   printable,
+  plural,
 } from '../util/text.ts';
 import type { MemberReport, Report, Sizes } from './report.ts';
 import type { ObjectsReport } from './state.ts';
@@ -61,10 +62,10 @@ function summaryOf(report: Report): string {
     copy && `copy in ${copy.store}: ${copy.reason}`,
     usage && usageLine(usage),
     ...(objects && objects.total > 0
-      ? [`${objects.total} objects: ${largestOf(objects)}`, objects.note]
+      ? [`${plural(objects.total, 'object')}: ${largestOf(objects)}`, objects.note]
       : []),
     forecast?.kind === 'days'
-      ? `the data reach the quota in ${forecast.days} days (based on ${forecast.runs} backups)`
+      ? `the data reach the quota in ${plural(forecast.days, 'day')} (based on ${forecast.runs} backups)`
       : undefined,
     ...errorLines(report),
   ];

@@ -5,7 +5,7 @@ import { Failure, isFailure } from '../errors.ts';
 import type { Log } from '../log.ts';
 import type { StepEnd } from '../plan/steps.ts';
 import { RetainedError, type Store } from '../storage/store.ts';
-import { formatTime } from '../util/text.ts';
+import { formatTime, plural } from '../util/text.ts';
 import type { Run } from './context.ts';
 
 type Pruned = StepEnd & { facts?: { backups: number } };
@@ -71,7 +71,7 @@ async function deleteOutdated(
   const later = left > 0 ? `, ${left} left to later runs` : '';
   return {
     status: removed.length + retained.length > 0 ? 'done' : 'skipped',
-    reason: `${removed.length} backups deleted, ${kept} kept${ofThemHeld}${retainedText(retained)}${later}`,
+    reason: `${plural(removed.length, 'backup')} deleted, ${kept} kept${ofThemHeld}${retainedText(retained)}${later}`,
     facts: { backups: kept + retained.length },
   };
 }
@@ -119,11 +119,13 @@ function warnOfUntouched(
   const stays = ignored.filter(({ name }) => !removed.has(name));
   if (stays.length > 0) {
     const named = stays.map(({ name, reason }) => `${name}: ${reason}`);
-    warn(`ignored ${stays.length} files in ${location} that look like backups: ${listed(named, '; ')}`);
+    warn(
+      `ignored ${plural(stays.length, 'file')} in ${location} ${stays.length === 1 ? 'that looks like a backup' : 'that look like backups'}: ${listed(named, '; ')}`,
+    );
   }
   if (future.length > 0) {
     warn(
-      `kept ${future.length} backups in ${location} that are dated in the future: ${listed(future, ', ')}`,
+      `kept ${plural(future.length, 'backup')} in ${location} dated in the future: ${listed(future, ', ')}`,
     );
   }
 }

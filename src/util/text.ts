@@ -59,6 +59,9 @@ const NUMBER = new Intl.NumberFormat('en-GB');
 /** Formats a count: `12,300`. */
 export const formatCount = (count: number): string => NUMBER.format(count);
 
+/** Formats a number of things: `1 backup`, `30 backups`. */
+export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
 /** Returns millions of bytes per second, with one decimal; 0 if no time has passed. */
 export const megabytesPerSecond = (bytes: number, ms: number): number =>
   ms > 0 ? Math.round(bytes / 100 / ms) / 10 : 0;

@@ -94,7 +94,7 @@ describe('retention', () => {
     }
     const result = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '3' });
     const report = assertRunEnded(result, 0, 'nothing-needed');
-    assertSteps(report, { prune: ['done', /1 backups deleted, 3 kept/] });
+    assertSteps(report, { prune: ['done', /1 backup deleted, 3 kept/] });
     const left = await backupsIn(store);
     assert.deepEqual(left, [...earlier.slice(1), ...planted.toReversed(), backupNameOf(result)].toSorted());
     const told = report.warnings.join('\n');
@@ -114,10 +114,10 @@ describe('retention', () => {
     const result = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '1' });
     const report = assertRunEnded(result, 0, 'nothing-needed');
     assert.deepEqual(await backupsIn(store), [own, foreign, backupNameOf(result), ahead]);
-    assert.ok(report.steps.prune.reason.startsWith('1 backups deleted'), recent);
+    assert.ok(report.steps.prune.reason.startsWith('1 backup deleted'), recent);
     const told = report.warnings.join('\n');
     assert.match(told, new RegExp(`another cluster in .* \\(ID abcdef, for example ${foreign}\\)`));
-    assert.match(told, new RegExp(`kept 1 backups in .* dated in the future: ${ahead}$`, 'm'));
+    assert.match(told, new RegExp(`kept 1 backup in .* dated in the future: ${ahead}$`, 'm'));
     assert.equal(report.forecast?.kind, 'unknown');
     const left = result.lines.filter(({ msg }) => msg === 'backup left out of the forecast');
     assert.deepEqual(

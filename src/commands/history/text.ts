@@ -16,6 +16,7 @@ import {
   formatDuration,
   formatRoundedPercent,
   formatTime,
+  plural,
 } from '../../util/text.ts';
 import { MOST_RUNS } from '../options.ts';
 import { type Columns, orDash } from '../output.ts';
@@ -130,7 +131,7 @@ function formatForecast({ forecast, quotaBytes }: History): string {
     case 'not-rising':
       return `the data will not reach ${quota} within a year (${basis})`;
     case 'days':
-      return `the data reach ${quota} in ${forecast.days} days, at ${formatBytes(forecast.bytesPerDay)} a day (${basis})`;
+      return `the data reach ${quota} in ${plural(forecast.days, 'day')}, at ${formatBytes(forecast.bytesPerDay)} a day (${basis})`;
     default:
       return forecast satisfies never;
   }

@@ -59,7 +59,7 @@ describe('history of real runs', () => {
       stdout,
     );
     assert.match(stdout, /\nSIZE +[▁-█]{3} +\S+ [KM]iB to .*\nIN USE +[▁-█]{3} /);
-    assert.match(stdout, /\nno forecast: it needs 5 backups, and there are 3\n$/);
+    assert.match(stdout, /\nno forecast: it needs 5 backups, and has 3\n$/);
     assert.equal(stderr, `3 backups of prod in ${backedUp.folder}\n`);
   });
 

@@ -28,7 +28,7 @@ test('a run by hand with BACKUP_HOLD keeps its backup until it is released', asy
   const held = await run({ BACKUP_HOLD: 'before 1.37' });
   assertSteps(held.report, { prune: ['skipped', /^0 backups deleted, 2 kept \(1 held\)$/] });
   const third = await run();
-  assertSteps(third.report, { prune: ['done', /^1 backups deleted, 2 kept \(1 held\)$/] });
+  assertSteps(third.report, { prune: ['done', /^1 backup deleted, 2 kept \(1 held\)$/] });
   assert.equal(third.report.backups, 2);
   assert.deepEqual(await backupsIn(store), [held.name, third.name]);
   assert.ok(!(await backupsIn(store)).includes(first.name));

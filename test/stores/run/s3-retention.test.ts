@@ -30,7 +30,7 @@ describe('a bucket that keeps its objects longer than the rules', () => {
     const plain = env.BACKUP_STORE.replace(/&objectLock.*/, '');
     assertRunEnded(await runJob({ ...env, BACKUP_STORE: plain }), 0, 'nothing-needed');
     const first = assertRunEnded(await runJob(env), 0, 'nothing-needed');
-    assertSteps(first, { prune: ['done', /^1 backups deleted, 1 kept$/] });
+    assertSteps(first, { prune: ['done', /^1 backup deleted, 1 kept$/] });
     const second = await runJob(env);
     const report = assertRunEnded(second, 0, 'nothing-needed');
     assertSteps(report, {

@@ -55,8 +55,8 @@ describe('a forecast', () => {
   });
 
   const silent: [string, PastRun[], number | undefined, RegExp][] = [
-    ['no nights at all', [], 390 * MIB, /needs 5 backups, and there are 0/],
-    ['too few nights', runsOf(rising(4)), 390 * MIB, /needs 5 backups, and there are 4/],
+    ['no nights at all', [], 390 * MIB, /needs 5 backups, and has 0/],
+    ['too few nights', runsOf(rising(4)), 390 * MIB, /needs 5 backups, and has 4/],
     ['no quota, or none that anybody told', runsOf(rising(10)), undefined, /^the quota is unknown$/],
     [
       'nights within one day',
@@ -70,7 +70,7 @@ describe('a forecast', () => {
         index < 8 ? { ...night, revision: night.revision + 1e6 } : night,
       ),
       390 * MIB,
-      /needs 5 backups, and there are 2/,
+      /needs 5 backups, and has 2/,
     ],
     [
       'a cluster that was restored with a raised revision',
@@ -78,13 +78,13 @@ describe('a forecast', () => {
         index < 8 ? night : { ...night, revision: night.revision + START },
       ),
       390 * MIB,
-      /needs 5 backups, and there are 2/,
+      /needs 5 backups, and has 2/,
     ],
     [
       'nights after a long gap',
       runsOf(rising(10)).map((night, index) => (index < 7 ? { ...night, at: night.at - 60 * DAY } : night)),
       390 * MIB,
-      /needs 5 backups, and there are 3/,
+      /needs 5 backups, and has 3/,
     ],
   ];
   for (const [what, nights, quota, why] of silent) {
