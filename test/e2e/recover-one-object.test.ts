@@ -18,7 +18,7 @@ import { type Runbook, readRunbook } from './runbook.ts';
 
 const SHOP = 'shop';
 const CRD = 'carts.shop.example.com';
-const START = '2. Start the API server of that day';
+const START = '2. Start an API server on the backup';
 const END = 'When you are done';
 const BLOCK_TIMEOUT_MS = 180_000;
 const OWNED = 'made-by-an-owner';
