@@ -21,6 +21,8 @@ export async function connectEtcd(cluster: Cluster, member: Member): Promise<Etc
     grpcOptions: {
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
+      // Otherwise it shares the connection of an older client, which waits before it reconnects to a restarted member.
+      'grpc.use_local_subchannel_pool': 1,
       // An IP address as server name makes Node print a warning; the certificate holds for this name too.
       ...(tls && { 'grpc.ssl_target_name_override': 'localhost' }),
     },
