@@ -99,7 +99,7 @@ function missingIn(there: readonly CatalogEntry[], { entries, store }: ListedRep
   const names = new Set(there.map(({ name }) => name));
   const missing = entries.filter(({ name }) => !names.has(name)).length;
   return missing === 0
-    ? `None of ${store.location} is missing`
+    ? `All backups of ${store.location} are there`
     : `${missing} of ${entries.length} in ${store.location} are missing: to copy them, repeat the command without names`;
 }
 

@@ -144,7 +144,7 @@ for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
     const { BACKUP_COPY_GOOGLE_APPLICATION_CREDENTIALS: file, ...env } = await variablesOf(job);
     assert.equal(file !== undefined, store.startsWith('gs:'));
     const { stderr } = assertCommandEnded(await runCommand(['copy'], { ...env, ...servers }), 0);
-    assert.match(stderr, /: 2, of which 2 were copied now\. None of .* is missing\n$/);
+    assert.match(stderr, /: 2, of which 2 were copied now\. All backups of .* are there\n$/);
 
     // A guard that still has the old settings.
     await addToOld(ENCRYPTED);

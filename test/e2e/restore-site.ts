@@ -18,7 +18,7 @@ export const TAGS = {
 /** Its commands are run, too. */
 export const BY_HAND = 'docs/restore-by-hand.md';
 /** Of the headings of both pages. */
-export const INSTALL = '1. Put the command on one node';
+export const INSTALL = '1. Install etcd-upkeep on one node';
 export const SETTINGS = '1. Settings';
 export const FETCH = '2. Fetch';
 export const BUILD = '3. Build the new data';
