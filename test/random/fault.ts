@@ -36,5 +36,7 @@ export interface Fault {
   fits?: (shape: Shape) => boolean;
   /** Begins at the start of the run, and waits there by itself for what it is to hit. */
   waits?: boolean;
+  /** A run gets at most one of these: two could cost the cluster its majority for good. */
+  changesMembers?: boolean;
   begin: (attempt: Attempt, random: Random) => Promise<Ending | void> | Ending | void;
 }

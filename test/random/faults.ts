@@ -65,7 +65,7 @@ const AT_ONCE = { moment: { kind: 'time', ms: 0 }, lastsMs: undefined } as const
 
 export function planFaults(shape: Shape, random: Random): PlannedFault[] {
   const count = random.pick([1, 1, 1, 1, 1, 2, 2, 2, 3, 3]);
-  return Array.from({ length: count }, (_, index) => {
+  const planned = Array.from({ length: count }, (_, index) => {
     const [name, fault] = pickFault(
       shape,
       random,
@@ -75,6 +75,8 @@ export function planFaults(shape: Shape, random: Random): PlannedFault[] {
     const drawn = { moment: momentFrom(shape, random), lastsMs, seed: random.below(2 ** 31) };
     return { name, fault, ...drawn, ...(fault.waits && AT_ONCE) };
   });
+  const first = planned.find(({ fault }) => fault.changesMembers);
+  return planned.filter((one) => one === first || !one.fault.changesMembers);
 }
 
 function pickFault(shape: Shape, random: Random, groups: typeof GROUPS): [string, Fault] {

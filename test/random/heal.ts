@@ -17,7 +17,6 @@ export async function heal(site: Site): Promise<void> {
   // One of them may have been the leader, and without one no member can be removed.
   if (site.strays.size > 0) await cluster.leader();
   for (const member of site.strays) await removeMember(site, member);
-  site.strays.clear();
   await finishUpgrade(site);
   for (const member of await needless(site)) await removeMember(site, member);
   const { version = shape.version } = cluster.members[0] ?? {};

@@ -5,7 +5,7 @@ import { watchBusyness } from './busy.ts';
 import { check } from './check.ts';
 import type { EndedRun } from './ended-run.ts';
 import type { Attempt } from './fault.ts';
-import { type PlannedFault, planFaults } from './faults.ts';
+import { describeFault, type PlannedFault, planFaults } from './faults.ts';
 import { heal } from './heal.ts';
 import { inject } from './inject.ts';
 import { settingsFrom } from './shape.ts';
@@ -23,7 +23,9 @@ export interface Outcome {
 /** Runs once with faults at random; with the same random numbers the same ones. */
 export async function runOnce(site: Site, random: Random): Promise<Outcome> {
   const planned = planFaults(site.shape, random);
-  return runWith(site, random, planned);
+  return runWith(site, random, planned).catch((cause: unknown) => {
+    throw new Error(`with the faults ${planned.map(describeFault).join('; ')}`, { cause });
+  });
 }
 
 /** Runs once more without a fault, which has to succeed. */

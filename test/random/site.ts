@@ -35,7 +35,7 @@ export interface Site extends AsyncDisposable {
   /** before each member's client URL, if the shape has them */
   readonly calls: ReadonlyMap<number, CallProxy>;
   readonly foreign: ForeignChange[];
-  /** members that left for a cluster of their own */
+  /** members that are to be removed, for example because they left for a cluster of their own */
   readonly strays: Set<Member>;
   /** members that were removed for good; their logs stay */
   readonly removed: Member[];

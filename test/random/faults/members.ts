@@ -22,12 +22,31 @@ async function startAgain(member: Member): Promise<void> {
 }
 
 /** Removes a member for good. */
-export async function removeMember({ cluster, removed }: Site, member: Member): Promise<void> {
-  await cluster.etcdctl('member', 'remove', member.id);
+export async function removeMember(site: Site, member: Member): Promise<void> {
+  const { cluster, removed, strays } = site;
+  strays.add(member); // if the response is lost, it is removed after the run
+  await requestRemoval(site, member);
   await member.kill();
+  strays.delete(member);
   cluster.members.splice(cluster.members.indexOf(member), 1);
   removed.push(member);
   await rm(member.dataDir, { recursive: true, force: true });
+}
+
+/** Asks one member after another: a learner refuses, and an election can lose the request. */
+async function requestRemoval(site: Site, { id, name }: Member): Promise<void> {
+  const others = runningMembers(site).filter((member) => !site.strays.has(member));
+  let cause: unknown;
+  for (const other of [...others, ...others]) {
+    try {
+      await other.etcdctl('member', 'remove', id);
+      return;
+    } catch (error) {
+      if (String(error).includes('member not found')) return;
+      cause = error;
+    }
+  }
+  throw new Error(`${name} could not be removed`, { cause });
 }
 
 export const MEMBER_FAULTS: Record<string, Fault> = {
@@ -64,6 +83,7 @@ export const MEMBER_FAULTS: Record<string, Fault> = {
     },
   },
   'member added': {
+    changesMembers: true,
     async begin({ site }, random) {
       const { version = '3.6' } = site.cluster.members[0] ?? {};
       // A learner accepts no password, so that nothing would show when it is there.
@@ -74,22 +94,24 @@ export const MEMBER_FAULTS: Record<string, Fault> = {
     },
   },
   'member removed': {
+    changesMembers: true,
     fits: several,
     begin: ({ site }, random) => removeMember(site, random.pick(runningMembers(site))),
   },
   'member restored alone': {
+    changesMembers: true,
     fits: several,
     async begin({ site }, random) {
       const member = random.pick(runningMembers(site));
       const file = join(site.cluster.folder, 'restored.db');
       await member.etcdctl('snapshot', 'save', file);
+      site.strays.add(member);
       await member.kill();
       await rm(member.dataDir, { recursive: true, force: true });
       const { name, dataDir, peerUrl, version } = member;
       const initialCluster = `${name}=${peerUrl}`;
       await restoreInto(file, version, { name, dataDir, peerUrl, initialCluster, token: 'restored' });
       await rm(file);
-      site.strays.add(member);
       await member.start({ wait: false });
     },
   },
