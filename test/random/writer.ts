@@ -71,8 +71,9 @@ export function startWriter(cluster: Cluster, ledger: Ledger, random: Random, na
         await sleep(AFTER_A_FAILURE_MS);
         continue;
       }
-      const client = await connectEtcd(cluster, random.pick(running));
+      let client: Etcd3 | undefined;
       try {
+        client = await connectEtcd(cluster, random.pick(running));
         while (!end.signal.aborted) {
           await write(client);
           await sleep(PAUSE_MS);
@@ -80,7 +81,7 @@ export function startWriter(cluster: Cluster, ledger: Ledger, random: Random, na
       } catch {
         await sleep(AFTER_A_FAILURE_MS); // the next member then
       } finally {
-        client.close();
+        client?.close();
       }
     }
   }

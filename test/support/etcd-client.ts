@@ -1,13 +1,24 @@
 import { readFile } from 'node:fs/promises';
+import { InterceptingCall, type Interceptor } from '@grpc/grpc-js';
 import { noop } from 'cockatiel';
 import { Etcd3 } from 'etcd3';
 import type { Cluster } from './cluster-handle.ts';
 import type { Member } from './etcd-member.ts';
 
+const SIGN_IN_MS = 20_000;
+
 /** An etcd3 client of one member, past any proxy; no retries. The caller closes it. */
 export async function connectEtcd(cluster: Cluster, member: Member): Promise<Etcd3> {
   const { tls, auth } = cluster.access;
-  return new Etcd3({
+  let token: string | undefined;
+  const withToken: Interceptor = (options, nextCall) =>
+    new InterceptingCall(nextCall(options), {
+      start(metadata, listener, next) {
+        if (token !== undefined) metadata.set('token', token);
+        next(metadata, listener);
+      },
+    });
+  const client = new Etcd3({
     hosts: member.clientUrl,
     ...(tls && {
       credentials: {
@@ -16,9 +27,9 @@ export async function connectEtcd(cluster: Cluster, member: Member): Promise<Etc
         privateKey: await readFile(tls.key),
       },
     }),
-    ...(auth && { auth: { username: auth.user, password: auth.password } }),
     faultHandling: { global: noop, host: () => noop },
     grpcOptions: {
+      interceptors: [withToken],
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
       // Otherwise it shares the connection of an older client, which waits before it reconnects to a restarted member.
@@ -27,4 +38,14 @@ export async function connectEtcd(cluster: Cluster, member: Member): Promise<Etc
       ...(tls && { 'grpc.ssl_target_name_override': 'localhost' }),
     },
   });
+  if (auth === undefined) return client;
+  // etcd3's own sign-in uses another channel, without these options, and never closes it.
+  try {
+    const login = { name: auth.user, password: auth.password };
+    ({ token } = await client.auth.authenticate(login, { deadline: Date.now() + SIGN_IN_MS }));
+    return client;
+  } catch (error) {
+    client.close();
+    throw error;
+  }
 }
