@@ -106,7 +106,11 @@ describe('with two folders', () => {
     await putInvented(join(second.path, 'prod'), [inventedManifest({ at: Date.now() - 1000 })]);
     assert.match(await lastLine(0), /: 4, of which 2 were copied now\. All backups of .* are there/);
     await rm(inFirst(`${PLAIN}.json`));
-    assert.match(await lastLine(0), /: 4, of which 0 .* All backups of/, 'the copy of a broken original counts');
+    assert.match(
+      await lastLine(0),
+      /: 4, of which 0 .* All backups of/,
+      'the copy of a broken original counts',
+    );
     await rm(inSecond(PLAIN));
     const failed = await lastLine(4);
     assert.match(failed, /could not copy 1 of 3 backups.*: 3, of which 0 were copied now/);
