@@ -47,6 +47,8 @@ export async function compact(
   const byThisRun = await compactEveryMember(run, gate, target);
   const to = await readCompactRevision(run);
   const facts = { compaction: { ...planned, from, to, target } };
+  if (byThisRun && to !== undefined && to > target)
+    return { status: 'done', reason: `another client compacted further: the history starts at ${to}`, facts };
   if (byThisRun)
     return { status: 'done', reason: `compacted to ${target}, keeping ${window} revisions`, facts };
   const begins = to === undefined ? '' : ` (the history starts at ${to})`;

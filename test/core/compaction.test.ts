@@ -70,6 +70,23 @@ describe('one member', () => {
     assert.ok(requests > 1);
   });
 
+  for (const when of ['between two requests', 'while a request is lost'])
+    test(`the report claims no window if another client compacts further ${when}`, async () => {
+      await fillRevisions(proxied.cluster, 50);
+      const further = await revisionNow(proxied.cluster);
+      const isLost = when === 'while a request is lost';
+      let requests = 0;
+      proxied.before('KV/Compact', async () => {
+        requests += 1;
+        if (requests !== (isLost ? 1 : 3)) return undefined;
+        await proxied.cluster.etcdctl('compaction', String(further));
+        return isLost ? 'cut' : undefined;
+      });
+      const report = assertRunEnded(await runCompaction(proxied, 20), 0, 'ok');
+      assertSteps(report, { compact: ['done', /^another client compacted further/] });
+      assert.equal(report.compaction?.to, further);
+    });
+
   describe("kube-apiserver's compact_rev_key", () => {
     beforeEach(() => fillRevisions(proxied.cluster, 60));
     afterEach(() => proxied.cluster.etcdctl('del', KUBE_KEY));

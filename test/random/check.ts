@@ -77,13 +77,14 @@ function falseClaims(
   const happened = (kind: Change['kind'], member: string) =>
     changes.some((change) => change.kind === kind && change.member === member && change.end !== undefined);
   const isStored = stored.some(({ manifest }) => manifest.name === backup?.name);
-  const wasCompacted = changes.some(({ revision }) => revision === compaction?.target);
+  const reached = steps.compact.reason.startsWith('another client') ? compaction?.to : compaction?.target;
+  const wasCompacted = changes.some(({ revision }) => revision === reached);
   return [
     ...claimed
       .filter(({ name }) => !happened('defragmentation', name))
       .map(({ name }) => `the report says that ${name} was defragmented, and its log does not`),
     ...(steps.compact.status === 'done' && !wasCompacted
-      ? [`the report tells of a compaction to ${compaction?.target} that no member logged`]
+      ? [`the report has a compaction to ${reached} that no member logged`]
       : []),
     ...(backup !== undefined && !isStored && run.others.length === 0
       ? [`the backup ${backup.name} of the report is not in the store`]
