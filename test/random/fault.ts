@@ -38,5 +38,6 @@ export interface Fault {
   waits?: boolean;
   /** A run gets at most one of these: two could cost the cluster its majority for good. */
   changesMembers?: boolean;
+  startsRun?: boolean;
   begin: (attempt: Attempt, random: Random) => Promise<Ending | void> | Ending | void;
 }

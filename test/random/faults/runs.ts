@@ -1,9 +1,8 @@
 import { startJob } from '../../support/run-job.ts';
 import type { Attempt, Fault } from '../fault.ts';
 
-/** Keeps the backup of the first run, which is looked into afterwards. */
 const startOther = async ({ env, others }: Attempt, ...args: string[]): Promise<void> => {
-  others.push(await startJob({ ...env, BACKUP_KEEP_LAST: '50' }, { args }));
+  others.push(await startJob(env, { args }));
 };
 
 const signal = (name: NodeJS.Signals): Fault => ({
@@ -24,9 +23,11 @@ export const RUN_FAULTS: Record<string, Fault> = {
     },
   },
   'second run': {
+    startsRun: true,
     begin: (attempt) => startOther(attempt),
   },
   guard: {
+    startsRun: true,
     begin: (attempt) => startOther(attempt, 'guard'),
   },
   'clock set': {
