@@ -16,7 +16,7 @@ import { CONTAINER, connectionTo, startAzure } from '../support/azure-server.ts'
 import { never } from '../support/file-store.ts';
 import { BUCKET, startGcs } from '../support/gcs-server.ts';
 import { ACCESS_KEY, SECRET_KEY, startS3, withEnv } from '../support/s3-server.ts';
-import type { Bench } from './context.ts';
+import { type Bench, say } from './context.ts';
 import { command, seconds } from './measure.ts';
 import { inPairs } from './pairs.ts';
 import { comparison, type Row } from './rows.ts';
@@ -50,6 +50,7 @@ const SERVERS: Record<string, Start> = {
       ],
     };
   },
+  // It hashes the whole object again after each part, which takes minutes for 1 GiB.
   'Google (fake-gcs-server)': async (stack) => {
     const { url } = stack.use(await startGcs()).proxy;
     return {
@@ -99,6 +100,7 @@ export async function uploads({ folder, size, runs }: Bench): Promise<Row[]> {
 
   const rows: Row[] = [];
   for (const [name, start] of Object.entries(SERVERS)) {
+    say(`Uploading ${size} to ${name}`);
     const { ours, theirs } = await inPairs(
       runs,
       () => measure(start, byStore),
