@@ -76,7 +76,7 @@ test('a build under another version than that of package.json is refused', async
   const refused = await build(`${image.name}-refused`, { VERSION: '99.0.0' }).catch(
     (error: unknown) => error,
   );
-  assert.match(messageOf(refused), /VERSION is 99\.0\.0 and package\.json says/);
+  assert.match(messageOf(refused), /VERSION is 99\.0\.0 but package\.json/);
 });
 
 const paths = new Set(files.map(({ path }) => path));
