@@ -52,7 +52,7 @@ test('install, upgrade with other values, roll back', async () => {
 
 test('with Helm 3 too', async () => {
   await upgrade(node, {
-    helm: '3.22',
+    helm: '3.19',
     values: { clusterName: 'mine', schedule: '3 4 * * *', backoffLimit: 0 },
   });
   assert.equal(await schedule(), '3 4 * * *');

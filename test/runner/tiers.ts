@@ -55,9 +55,9 @@ const API: Tool[] = [
   () => kubernetes('kube-apiserver'),
   () => kubernetes('kubectl'),
   () => helm('4.3'),
-  () => helm('3.22'),
+  () => helm('3.19'),
 ];
-const OLDER_API: Tool = () => kubernetes('kube-apiserver', '1.32.13');
+const OLDER_API: Tool = () => kubernetes('kube-apiserver', '1.32.3');
 const NODE: Tool[] = [
   () => kubernetes('kube-controller-manager'),
   () => kubernetes('kube-scheduler'),

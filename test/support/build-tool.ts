@@ -26,13 +26,44 @@ export async function buildTool(tool: Tool, target: string): Promise<void> {
   }
 }
 
-function build(tool: Tool, work: string): Promise<string> {
+async function build(tool: Tool, work: string): Promise<string> {
   if (tool.debian) return unpackDebian(tool, tool.debian, work);
   if (tool.npm) return installNpm(tool, tool.npm, work);
-  return tool.folder ? buildFolder(tool, tool.folder, work) : buildGo(tool, work);
+  if (tool.folder) return buildFolder(tool, tool.folder, work);
+  return (await fromCondaForge(tool, work)) ?? buildGo(tool, work);
 }
 
-const goEnv = (): Record<string, string> => ({ ...inheritedEnv(), CGO_ENABLED: '0' });
+/** The compiler collects garbage less often, and writes nothing for debuggers: the linker would drop it. */
+const goEnv = (): Record<string, string> => ({
+  ...inheritedEnv(),
+  CGO_ENABLED: '0',
+  GOGC: '400',
+  GOFLAGS: `${process.env['GOFLAGS'] ?? ''} -buildvcs=false -gcflags=all=-dwarf=false`,
+});
+
+/** Takes seconds instead of minutes. Undefined if micromamba is not installed, or cannot get the package. */
+async function fromCondaForge({ name, version, conda }: Tool, work: string): Promise<string | undefined> {
+  if (conda === undefined) return undefined;
+  const prefix = join(work, 'conda');
+  const how = [
+    '--yes',
+    '--quiet',
+    '--no-deps',
+    '--always-copy',
+    '--override-channels',
+    '--channel=conda-forge',
+  ];
+  try {
+    await runProgram('micromamba', ['create', ...how, `--prefix=${prefix}`, `${conda}=${version}`], {
+      env: { ...inheritedEnv(), MAMBA_ROOT_PREFIX: join(work, 'mamba') },
+      timeoutMs: BUILD_TIMEOUT_MS,
+    });
+  } catch {
+    return undefined;
+  }
+  say(`took ${name} ${version} from conda-forge`);
+  return join(prefix, 'bin', name);
+}
 
 /** What it needs, and in which version, stands beside its source. */
 async function buildFolder({ name }: Tool, folder: string, work: string): Promise<string> {

@@ -6,7 +6,7 @@ import { plainEnv, runProgram, SHORT_LIVED } from './run-program.ts';
 import { type HelmVersion, helm } from './tools.ts';
 
 export const CHART = join(REPOSITORY, 'chart');
-export const HELM_VERSIONS: readonly HelmVersion[] = ['4.3', '3.22'];
+export const HELM_VERSIONS: readonly HelmVersion[] = ['4.3', '3.19'];
 
 /** For an install that is about something else: half of helm's work is to read what the cluster knows of every kind. */
 export const UNCHECKED = '--disable-openapi-validation';

@@ -3,11 +3,11 @@
  * programs are built from one repository, whose parts have to be of exactly one release.
  */
 export type EtcdVersion = '3.4' | '3.5' | '3.5.4' | '3.6' | '3.7';
-export type HelmVersion = '3.22' | '4.3';
+export type HelmVersion = '3.19' | '4.3';
 
 export const KUBERNETES_VERSION = '1.36.3';
 /** An API server from before 1.33 keeps the addresses of Services as one key instead of objects. */
-export type KubernetesVersion = typeof KUBERNETES_VERSION | '1.32.13';
+export type KubernetesVersion = typeof KUBERNETES_VERSION | '1.32.3';
 
 /** A program that the tests need, how it tells its version, and where it comes from. */
 export interface Tool {
@@ -30,6 +30,8 @@ export interface Tool {
   npm?: string;
   /** Comes from this Debian package instead. */
   debian?: string;
+  /** Comes from this package of conda-forge instead, if micromamba is installed. */
+  conda?: string;
   /** Built from this folder of the repository instead: `version` stands for what is in it. */
   folder?: string;
 }
@@ -61,6 +63,7 @@ export function helmTool(version: HelmVersion): Tool {
     package: `${module}/cmd/helm`,
     stamps: [`${module}/internal/version.version`],
     takes: '4 minutes',
+    conda: 'kubernetes-helm',
   };
 }
 
@@ -70,6 +73,7 @@ export const HELM_DOCS: Tool = {
   ask: ['--version'],
   package: 'github.com/norwoodj/helm-docs/cmd/helm-docs',
   stamps: ['main.version'],
+  conda: 'helm-docs',
 };
 
 export const ACTIONLINT: Tool = {
@@ -78,6 +82,7 @@ export const ACTIONLINT: Tool = {
   ask: ['-version'],
   package: 'github.com/rhysd/actionlint/cmd/actionlint',
   stamps: ['github.com/rhysd/actionlint.version'],
+  conda: 'actionlint',
 };
 
 /** The S3 server of the tests, on a folder. */
@@ -161,5 +166,6 @@ export function kubernetesTool(
     stamps: [`${variable}.gitVersion`, `${variable}.gitMajor=${major}`, `${variable}.gitMinor=${minor}`],
     takes: name === 'kube-apiserver' ? '5 minutes' : '1 minute',
     kubernetes: true,
+    ...(name === 'kube-apiserver' && { conda: 'kubernetes-server' }),
   };
 }

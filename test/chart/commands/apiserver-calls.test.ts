@@ -88,7 +88,7 @@ async function assertReadOnly(api: ScratchApiServer): Promise<void> {
   assert.equal(await api.send('GET', '/api/v1/namespaces'), 200);
 }
 
-for (const version of ['1.36.3', '1.32.13'] as const) {
+for (const version of ['1.36.3', '1.32.3'] as const) {
   test(`with them ${version} reaches no address, and nothing can be changed`, async () => {
     await using listeners = await listenForCalls();
     await storeCalls(etcd, listeners);

@@ -132,7 +132,7 @@ test('an API server that is newer than the data serves them', async () => {
   await using out = await scratchFolder('out');
   await using older = await startBackedUpCluster();
   {
-    await using api = await startApiServer({ etcd: older.cluster, version: '1.32.13' });
+    await using api = await startApiServer({ etcd: older.cluster, version: '1.32.3' });
     await createObjects(api);
   }
   const { file, receipt } = await fetchInto(out.path, older, await older.backUp());
@@ -185,9 +185,9 @@ test('every object in etcd is served, and the report has what cannot be compared
 });
 
 test('an API server that is older than the data serves what it knows', async () => {
-  await using api = await startScratchApiServer({ etcd: plain.etcd, version: '1.32.13' });
+  await using api = await startScratchApiServer({ etcd: plain.etcd, version: '1.32.3' });
   const { report } = await drill(plain, api);
-  assert.equal(report.version, 'v1.32.13');
+  assert.equal(report.version, 'v1.32.3');
   assert.equal(rowOf(report, 'configmaps').result, 'same');
   for (const name of ['ipaddresses', 'servicecidrs']) {
     const { result, reason } = rowOf(report, name);
