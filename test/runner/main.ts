@@ -25,9 +25,7 @@ async function main(args: string[], signal: AbortSignal): Promise<boolean> {
     const whole = positionals.includes(name);
     const how = { whole, namePatterns: values['test-name-pattern'], signal };
     const result = await runTier(name, files, how).catch((error: unknown) => notRun(name, error));
-    total.passed += result.passed;
-    total.skipped += result.skipped;
-    total.failures.push(...result.failures);
+    add(total, result);
     if (signal.aborted) break;
   }
   if (total.failures.length > 0) print(`\nWhat failed:\n${total.failures.join('\n')}\n`);
@@ -36,6 +34,12 @@ async function main(args: string[], signal: AbortSignal): Promise<boolean> {
   print(`${end} ${clock(performance.now() - begun)}${skipped}`);
   print(`${total.passed} passed, ${total.failures.length} failed`);
   return !signal.aborted && total.failures.length === 0 && total.passed > 0;
+}
+
+function add(total: Result, { passed, skipped, failures }: Result): void {
+  total.passed += passed;
+  total.skipped += skipped;
+  total.failures.push(...failures);
 }
 
 /** The tiers that the arguments name, and of each the files: all, or those that the arguments name. */
@@ -81,7 +85,7 @@ interface How {
 }
 
 async function runTier(name: TierName, files: string[], how: How): Promise<Result> {
-  const { covers, usualSeconds, parallel, prepare, imports = [] }: Tier = TIERS[name];
+  const { covers, usualSeconds, parallel, alone = [], prepare, imports = [] }: Tier = TIERS[name];
   const many = `${files.length} ${files.length === 1 ? 'file' : 'files'}`;
   print(`\n${name}: ${covers}; ${how.whole ? `${many}, usually ${roughly(usualSeconds)}` : many}`);
   if (name === 'unit') process.env[UNIT_RUN] = 'true';
@@ -90,9 +94,21 @@ async function runTier(name: TierName, files: string[], how: How): Promise<Resul
   if (how.whole) await prepareTools(name);
   if (how.whole && name !== 'unit') process.env.JOB_SCRIPT ??= await bundledJob();
   Object.assign(process.env, await prepare?.());
-  const selection = { files, parallel, imports, namePatterns: how.namePatterns };
-  const expected = how.whole ? usualSeconds : files.length * SECONDS_OF_A_FILE;
-  return runFiles({ ...selection, usualSeconds: expected }, how.signal);
+  const secondsOfAFile = how.whole ? usualSeconds / files.length : SECONDS_OF_A_FILE;
+  const groups = [
+    { files: files.filter((file) => !alone.includes(file)), parallel },
+    { files: files.filter((file) => alone.includes(file)), parallel: 1 },
+  ];
+  const total: Result = { passed: 0, skipped: 0, failures: [] };
+  for (const group of groups) {
+    if (group.files.length === 0 || how.signal.aborted) continue;
+    const selection = { ...group, imports, namePatterns: how.namePatterns };
+    add(
+      total,
+      await runFiles({ ...selection, usualSeconds: group.files.length * secondsOfAFile }, how.signal),
+    );
+  }
+  return total;
 }
 
 // For the test files too; what Node compiled is used again.

@@ -32,6 +32,8 @@ export interface Tier {
   tools: Tool[];
   /** How many test files run at once: more than there are cores if they mostly wait. */
   parallel: number;
+  /** Files that need all processors. They run after the others, one at a time. */
+  alone?: string[];
   /** Prepares what the tests share. Returns what it adds to their environment. */
   prepare?: () => Promise<Record<string, string>>;
   /** Loaded into the process of each test file. */
@@ -121,6 +123,10 @@ export const TIERS = {
     usualSeconds: 600,
     tools: [...CORE, ...STORES, ...API, ...NODE],
     parallel: 2,
+    // Each starts three control planes. With six on two cores, the controllers lose their leases again and again.
+    alone: ['replace-member', 'restore-command-several', 'restore-several'].map(
+      (name) => `test/e2e/${name}.test.ts`,
+    ),
     prepare: prepareEndToEnd,
     imports: ['./test/e2e/in-namespaces.ts'],
   },

@@ -6,14 +6,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { endProcess, guardProcess } from '../process-guard.ts';
 import { plainEnv } from '../run-program.ts';
 
-const START_TIMEOUT_MS = 90_000;
+const START_TIMEOUT_MS = 180_000;
 const POLL_MS = 100;
+const LONGEST_POLL_MS = 3000;
 const LOG_TAIL_LINES = 25;
 
 /** A program that runs until its scope ends. */
 export interface Component extends AsyncDisposable {
   readonly pid: number | undefined;
-  /** Asks until the answer is yes. Throws with the end of the log when the program ends first or takes over 90 s. */
+  /** Asks until the answer is yes. Throws with the end of the log when the program ends first or takes over 3 minutes. */
   waitUntil(what: string, ask: () => Promise<boolean>): Promise<void>;
   readonly logFile: string;
   signal(which: NodeJS.Signals): void;
@@ -40,19 +41,22 @@ export function startComponent(
 
   async function waitUntil(what: string, ask: () => Promise<boolean>): Promise<void> {
     const deadline = Date.now() + START_TIMEOUT_MS;
-    let last = 'the answer was no';
+    let last = '';
     while (Date.now() < deadline) {
       if (child.exitCode !== null || child.signalCode !== null) {
         throw new Error(
           `${name} ended (${child.exitCode ?? child.signalCode}) before ${what}\n${await log()}`,
         );
       }
+      const asked = Date.now();
       try {
         if (await ask()) return;
+        last = 'the answer was no';
       } catch (error) {
         last = String(error); // not yet: the deadline tells
       }
-      await sleep(POLL_MS);
+      // A question can start kubectl. On a busy machine that must not starve the program that it waits for.
+      await sleep(Math.min(LONGEST_POLL_MS, POLL_MS + 2 * (Date.now() - asked)));
     }
     throw new Error(`${name} runs, but not ${what} within ${START_TIMEOUT_MS} ms: ${last}\n${await log()}`);
   }

@@ -22,3 +22,12 @@ test('package.json has a command for each tier, and one for all of them', async 
     assert.match(scripts[`test:${name}`], new RegExp(`main\\.ts ${name}$`));
   assert.ok(scripts['test:all'].endsWith(`main.ts ${Object.keys(TIERS).join(' ')}`));
 });
+
+test('each file that starts three control planes runs alone', async () => {
+  const heavy: string[] = [];
+  for await (const file of glob('test/e2e/*.test.ts', { cwd: REPOSITORY })) {
+    const text = await readFile(join(REPOSITORY, file), 'utf8');
+    if (/startControlPlane\(network, \{ size: 3/.test(text)) heavy.push(file);
+  }
+  assert.deepEqual(heavy.toSorted(), TIERS.e2e.alone);
+});
