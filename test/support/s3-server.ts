@@ -51,8 +51,11 @@ export interface S3Server extends AsyncDisposable {
   kill(): Promise<void>;
 }
 
-export const ACCESS_KEY = 'AKIATESTTESTTESTTEST';
-export const SECRET_KEY = 'secret/of+the+tests';
+/** An S3 server of another kind, which is running already (`http://127.0.0.1:8333`), and its key (`ID:SECRET`). */
+const { S3_TEST_SERVER, S3_TEST_KEY } = process.env;
+
+export const [ACCESS_KEY = 'AKIATESTTESTTESTTEST', SECRET_KEY = 'secret/of+the+tests'] =
+  S3_TEST_KEY?.split(':') ?? [];
 export const BUCKET = 'backups';
 const START_TIMEOUT_MS = 20_000;
 const POLL_MS = 20;
@@ -63,9 +66,6 @@ const ALONE = {
   AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
   AWS_CONFIG_FILE: '/dev/null',
 };
-
-/** An S3 server of another kind, which is running already: `http://127.0.0.1:8333`. It has to know the keys above. */
-const { S3_TEST_SERVER } = process.env;
 
 export async function startS3(options: S3Options = {}): Promise<S3Server> {
   const { host = '127.0.0.1', tls, versioning = false, objectLock = versioning } = options;

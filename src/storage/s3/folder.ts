@@ -62,7 +62,7 @@ export function openClient({ forcePathStyle, access }: S3StoreConfig): S3Client 
     },
     // With it the SDK opens a new connection for every part, and `prepare` has checked the rights already.
     expectContinueHeader: false,
-    // The SHA-256 of what is read is compared anyway.
+    // What is read is compared with the manifest anyway, and Garage reports checksums that the SDK refuses.
     responseChecksumValidation: 'WHEN_REQUIRED',
   });
   checkCredentials(client, access);
