@@ -24,8 +24,8 @@ interface ReadOptions {
 }
 
 /**
- * Reads a whole backup and verifies it: the stored bytes and the database in them are those of the manifest, etcd's own
- * checksum fits, and the database's structure is sound.
+ * Reads a whole backup and verifies it: the stored bytes and the snapshot in them are those of the manifest, and the
+ * database's structure is sound. It compares the manifest's fingerprints, or SHA-256 if there are none that fit.
  * @returns the structure; undefined if it was not checked
  * @throws Failure `backup` if it cannot be read or is not whole; MissingKey if no identity opens it; what the sink or the
  *   signal threw first

@@ -131,7 +131,7 @@ ${ENCRYPTED}`,
     summary: 'read backups back, and check that they are whole',
     positionals: [0, 1],
     options: ['output', 'store'],
-    details: `Reads every byte, and compares it with the manifest and etcd's own checksum.
+    details: `Reads every byte, and compares it with the checksums in the manifest.
 Also checks that etcd can read every page, unless BACKUP_CHECK_STRUCTURE=false.
 Without a name it verifies the latest backup.
 ${STORE}
