@@ -3,7 +3,7 @@
 
 # A parent chart can set these for all its charts.
 global:
-  # -- Registry or mirror for all images, for example `mirror.example.com/hub`
+  # -- Replaces the registry of all images. With `mirror/hub`, `quay.io/coreos/etcd` becomes `mirror/hub/coreos/etcd`
   imageRegistry: ""
   # -- Added to `imagePullSecrets`
   imagePullSecrets: []
@@ -48,7 +48,7 @@ suspend: false
 runOnInstall: false
 # -- How late a run may start, in seconds
 startingDeadlineSeconds: 7200
-# -- After how many seconds Kubernetes ends a run. Empty: the sum of its time limits
+# -- After how many seconds Kubernetes ends a run, with all its retries. Empty: the sum of their time limits
 activeDeadlineSeconds:
 # -- How often a failed run is retried. After exit codes 2, 5 and 6 there is no retry. Evictions do not count
 backoffLimit: 3
@@ -93,7 +93,7 @@ etcd:
   quotaBytes: ""
   # -- Highest number of members, to calculate `activeDeadlineSeconds`
   members: 5
-  # -- etcd's data folder on the node, on kubeadm `/var/lib/etcd`. A run then checks the free space of its disk
+  # -- etcd's data folder on the node, on kubeadm `/var/lib/etcd`. A run then checks its free space. Only root can read it, and it has every Secret
   dataDir: ""
   tls:
     # -- `false`: connect without certificates
@@ -292,7 +292,7 @@ defrag:
   allowKnownBadVersions: false
 
 guard:
-  # -- Check every ten minutes how full etcd is, and start a run if space is needed
+  # -- Check every ten minutes how full etcd is, and start a run if space is needed. Needs `compaction` or `defrag`
   enabled: true
   # -- When to check, in cron syntax. Empty: every ten minutes
   schedule: ""
@@ -574,12 +574,12 @@ hostAliases: []
 extraPodSpec: {}
 # -- Labels of the nodes that can run the pods
 nodeSelector: {}
-# -- Tolerations of the pods. With `hostNetwork`, the chart adds the control plane's taint
+# -- Tolerations of the pods. With `hostNetwork`, the chart adds the control plane's taint, unless you also choose nodes
 tolerations: []
 # -- Affinity of the pods. With `hostNetwork`, they run on control-plane nodes, unless you choose nodes here or in
 # `nodeSelector`
 affinity: {}
-# -- Priority class of the pods. Empty: none. Drills never have one
+# -- Priority class of the pods. With the default, a full node makes room for a run. Empty: none. Drills never have one
 priorityClassName: system-cluster-critical
 # -- Security context of the pods. The user is root if they use the node's files, otherwise 65532 (OpenShift chooses its own)
 podSecurityContext:
