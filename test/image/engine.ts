@@ -1,9 +1,8 @@
-import { access, mkdir, rename, statfs, writeFile } from 'node:fs/promises';
+import { mkdir, rename, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { needsMoreThanNode } from '../support/more-than-node.ts';
+import { installMissing } from '../support/debian.ts';
 import { REPOSITORY } from '../support/repository.ts';
-import { plainEnv, runProgram } from '../support/run-program.ts';
-import { say } from '../support/say.ts';
+import { plainEnv, proxyEnv, runProgram } from '../support/run-program.ts';
 
 /** Images, containers and all that the tools remember; removing it costs a few minutes at the next run. */
 export const CACHE = join(REPOSITORY, '.cache/containers');
@@ -23,7 +22,6 @@ const PACKAGES = {
   debootstrap: '/usr/sbin/debootstrap',
   'debian-archive-keyring': '/usr/share/keyrings/debian-archive-keyring.gpg',
 };
-const INSTALL_TIMEOUT_MS = 10 * 60_000;
 const OVERLAYFS_MAGIC = 0x794c7630;
 
 /** Installs what is missing and keeps the tools' storage inside of the repository's cache. */
@@ -61,33 +59,7 @@ export function runEngine(engine: Engine, args: string[], timeoutMs = 60_000): P
 
 /** The settings above, and the way to the world where it leads through a proxy: builds install packages. */
 export function engineEnv(): Record<string, string> {
-  const proxies = Object.entries(process.env).flatMap(([name, value]) =>
-    /_proxy$/i.test(name) && value !== undefined ? [[name, value]] : [],
-  );
-  return plainEnv({ ...Object.fromEntries(proxies), ...SETTINGS });
-}
-
-/** Installs with apt-get what is missing. `packages`: each one's name and a file that tells that it is there. */
-export async function installMissing(who: string, packages: Record<string, string>): Promise<void> {
-  needsMoreThanNode(Object.keys(packages).join(', '));
-  const missing: string[] = [];
-  for (const [name, file] of Object.entries(packages)) {
-    await access(file).catch(() => missing.push(name));
-  }
-  if (missing.length === 0) return;
-  say(`installing ${missing.join(', ')} (about half a minute, once)`);
-  try {
-    await apt('update');
-    await apt('install', '--yes', '--no-install-recommends', ...missing);
-  } catch (error) {
-    const message = `${who} needs ${missing.join(', ')}: install them, or run it on Debian or Ubuntu`;
-    throw new Error(message, { cause: error });
-  }
-}
-
-function apt(...args: string[]): Promise<string> {
-  const env = { ...engineEnv(), DEBIAN_FRONTEND: 'noninteractive', TMPDIR: '/tmp' };
-  return runProgram('apt-get', args, { env, timeoutMs: INSTALL_TIMEOUT_MS });
+  return plainEnv({ ...proxyEnv(), ...SETTINGS });
 }
 
 /** Overlays share what images have in common, but cannot lie on one another; `vfs` copies everything and always works. */

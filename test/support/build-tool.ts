@@ -1,6 +1,7 @@
 import { cp, link, mkdir, mkdtemp, readFile, rename, rm, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { unpackPackage } from './debian.ts';
 import { guardFolder } from './process-guard.ts';
 import { runProgram } from './run-program.ts';
 import { say } from './say.ts';
@@ -142,14 +143,8 @@ async function installNpm({ name, version }: Tool, wanted: string, work: string)
 
 async function unpackDebian({ name, version }: Tool, wanted: string, work: string): Promise<string> {
   say(`unpacking ${name} ${version} from the package ${wanted}`);
-  const download = () =>
-    runProgram('apt-get', ['download', wanted], { cwd: work, timeoutMs: BUILD_TIMEOUT_MS });
-  await download().catch(async () => {
-    await runProgram('apt-get', ['update'], { timeoutMs: BUILD_TIMEOUT_MS }); // the lists are missing or too old
-    await download();
-  });
-  await runProgram('sh', ['-c', 'dpkg -x ./*.deb unpacked'], { cwd: work });
-  return join(work, 'unpacked/usr/bin', name);
+  await unpackPackage(wanted, work);
+  return join(work, 'usr/bin', name);
 }
 
 function inheritedEnv(): Record<string, string> {

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { rm } from 'node:fs/promises';
 import { Duplex } from 'node:stream';
-import { installMissing } from '../image/engine.ts';
+import { installMissing } from './debian.ts';
 import { endProcess, guardProcess } from './process-guard.ts';
 import { plainEnv, runProgram } from './run-program.ts';
 import { scratchFolder } from './scratch-folder.ts';

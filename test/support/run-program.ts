@@ -45,3 +45,11 @@ export function plainEnv(extra: Record<string, string> = {}): Record<string, str
   const { PATH = '/usr/bin:/bin', HOME = '/' } = process.env;
   return { PATH, HOME, ...extra };
 }
+
+/** This process's proxies, for programs that download something. */
+export function proxyEnv(): Record<string, string> {
+  const proxies = Object.entries(process.env).flatMap(([name, value]) =>
+    /_proxy$/i.test(name) && value !== undefined ? [[name, value]] : [],
+  );
+  return Object.fromEntries(proxies);
+}

@@ -1,6 +1,6 @@
 import { mkdir, readdir, rename, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { runProgram } from './run-program.ts';
+import { unpackPackage } from './debian.ts';
 import { scratchFolder } from './scratch-folder.ts';
 import { CACHE } from './tools.ts';
 
@@ -63,12 +63,7 @@ async function library(): Promise<string> {
 async function unpack(target: string): Promise<void> {
   await mkdir(CACHE, { recursive: true });
   await using work = await scratchFolder('faketime', CACHE);
-  const download = () => runProgram('apt-get', ['download', 'libfaketime'], { cwd: work.path });
-  await download().catch(async () => {
-    await runProgram('apt-get', ['update'], { timeoutMs: 300_000 }); // the lists are missing or too old
-    await download();
-  });
-  await runProgram('sh', ['-c', 'dpkg -x ./*.deb .'], { cwd: work.path });
+  await unpackPackage('libfaketime', work.path);
   const found = (await readdir(work.path, { recursive: true })).find((path) => basename(path) === LIBRARY);
   if (found === undefined) throw new Error(`the package libfaketime has no ${LIBRARY}`);
   await rename(join(work.path, found), target); // whole or not at all, for the other test processes
