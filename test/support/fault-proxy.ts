@@ -10,7 +10,8 @@ import {
   type ServerResponse,
 } from 'node:http';
 import type { Socket } from 'node:net';
-import { Transform, type TransformCallback } from 'node:stream';
+import { Readable, Transform, type TransformCallback } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from './free-port.ts';
@@ -38,6 +39,8 @@ export type Fault =
   | { kind: 'cut'; at: number; headers?: Headers }
   | { kind: 'flip'; at: number }
   | { kind: 'delay'; ms: number }
+  /** The server gets the request that much later, also if the client has gone by then. */
+  | { kind: 'late'; ms: number; onReceived(): void }
   /** Nothing is passed on and nothing answered. */
   | { kind: 'hang' }
   /** That header is not passed on. */
@@ -106,12 +109,13 @@ export async function startFaultProxy<Request>(
     }
     if (fault?.kind === 'page') return show(incoming, answer, fault);
     if (fault?.kind === 'delay') await sleep(fault.ms);
+    const body = fault?.kind === 'late' ? await heldBack(incoming, fault) : incoming;
     forwarded.push(described);
     const headers = { ...incoming.headers };
     if (fault?.kind === 'without') delete headers[fault.header];
     const { method, url } = incoming;
     const upstream = request({ host: hostname, port: targetPort, method, path: url, headers, agent });
-    const [response] = await Promise.all([answerOf(upstream), pipeline(incoming, upstream)]);
+    const [response] = await Promise.all([answerOf(upstream), pipeline(body, upstream)]);
     if (fault?.kind === 'lose-answer') {
       response.resume();
       return void incoming.socket.resetAndDestroy();
@@ -145,6 +149,15 @@ export async function startFaultProxy<Request>(
       await once(server, 'close');
     },
   };
+}
+
+async function heldBack(
+  incoming: IncomingMessage,
+  fault: Extract<Fault, { kind: 'late' }>,
+): Promise<Readable> {
+  const body = await buffer(incoming);
+  fault.onReceived();
+  return Readable.from([await sleep(fault.ms, body)]);
 }
 
 function answerOf(upstream: ClientRequest): Promise<IncomingMessage> {

@@ -125,7 +125,12 @@ export class Upload implements PendingFile {
   async discard(): Promise<void> {
     const wereCut = await this.#endSending();
     const late = AbortSignal.timeout(DISCARD_TIMEOUT_MS);
-    await waitForAll([this.#endParts(wereCut, late), this.#withdraw(late)]);
+    const remove = (): Promise<unknown> => waitForAll([this.#endParts(late), this.#withdraw(late)]);
+    await remove();
+    if (!wereCut && this.#state !== 'publishing') return;
+    // The server may still work on a request that was cut off: a part brings the upload back, the last request the object.
+    await pause(PARTS_MS, late);
+    await remove();
   }
 
   async #publish(): Promise<void> {
@@ -156,6 +161,7 @@ export class Upload implements PendingFile {
 
   /** Waits a moment for the parts that are being sent. Returns whether some had to be cut off. */
   async #endSending(): Promise<boolean> {
+    if (this.#ending.signal.aborted) return false;
     const timer = setTimeout(() => this.#ending.abort(), PARTS_MS);
     await Promise.allSettled(this.#slots.map(({ sent }) => sent));
     clearTimeout(timer);
@@ -164,13 +170,9 @@ export class Upload implements PendingFile {
     return wereCut;
   }
 
-  /** Ends the upload, and once more if parts were cut off: a server that still stores one may bring the upload back. */
-  async #endParts(wereCut: boolean, late: AbortSignal): Promise<void> {
+  async #endParts(late: AbortSignal): Promise<void> {
     if (this.#state === 'published') return;
     const parts = await this.#parts?.catch(() => undefined); // it never began
-    await parts?.abort(late);
-    if (!wereCut) return;
-    await pause(PARTS_MS, late);
     await parts?.abort(late);
   }
 

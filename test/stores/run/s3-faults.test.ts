@@ -78,7 +78,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
     assert.deepEqual(await both.server.keys(), []);
     assert.equal((await both.server.uploads()).length, 1);
     both.proxy.reset();
-    await sleep(old - Date.now()); // no run of that limit could still be writing it
+    await sleep(Math.max(0, old - Date.now())); // no run of that limit could still be writing it
     const next = await runJob(both.env({ ...BACKUP_ONLY, BACKUP_TIMEOUT: `${timeoutMs}ms` }));
     assertRunEnded(next, 0, 'nothing-needed');
     assert.equal((await both.server.keys()).length, 2);

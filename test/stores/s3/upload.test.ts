@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, beforeEach, describe, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { HeadObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
+import { waitFor } from '../../support/etcd-and-s3.ts';
 import { collect, MIB, NAME, refusedAs } from '../../support/file-store.ts';
 import { KEY, operations, type S3Place, startPlace } from './place.ts';
 
@@ -215,6 +217,21 @@ describe('an upload', () => {
     );
     await pending.discard();
     await assertEmpty();
+  });
+
+  test('is gone after discard, also if the server stores it after the signal', async () => {
+    const { store, proxy, server } = place;
+    const ending = new AbortController();
+    const pending = await store.within(ending.signal).create(NAME);
+    await pending.write(Buffer.alloc(10));
+    proxy.fail(({ operation }) =>
+      operation === 'PutObject' ? { kind: 'late', ms: 200, onReceived: () => ending.abort() } : undefined,
+    );
+    await assert.rejects(pending.flush(), { name: 'AbortError' });
+    const discarded = pending.discard();
+    await waitFor(() => proxy.forwarded.some(({ operation }) => operation === 'PutObject'));
+    await Promise.all([discarded, sleep(200)]); // for the server to store it
+    assert.deepEqual(await server.keys(), []);
   });
 
   test('ends with its signal, also where the server says nothing any more', async () => {
