@@ -33,13 +33,15 @@ for (const version of HELM_VERSIONS) {
         const back = await release.objects();
         assert.deepEqual(wanted(back), wanted(fresh));
 
-        await release.helm('rollback', RELEASE, '2');
+        const claims = await claimsOf([file]);
+        // As the README says: Helm 3.19 cannot roll back to a claim that it kept.
+        if (version === '3.19' && claims.length > 0) await release.upgrade(file);
+        else await release.helm('rollback', RELEASE, '2');
         const again = await release.objects();
         assert.deepEqual(wanted(again), wanted(changed));
         for (const objects of [changed, back, again]) assert.equal(cronJobOf(objects), cronJobOf(fresh));
 
         await release.helm('uninstall', RELEASE);
-        const claims = await claimsOf([file]);
         assert.deepEqual(keptBy(await release.objects()), claims);
         const said = await release.install(file);
         assert.equal(said.includes('PersistentVolumeClaim etcd-upkeep-backups'), claims.length > 0, said);
