@@ -71,4 +71,4 @@ jobs:
         with:
           path: .cache/tools
           key: ${{ steps.tools.outputs.cache-primary-key }}
-      - run: sudo env "PATH=$PATH" .ci/run
+      - run: sudo env "PATH=$PATH" .ci/run --all

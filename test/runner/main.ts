@@ -4,6 +4,7 @@ import { parseArgs } from 'node:util';
 import { bundle } from '../../build/bundle.ts';
 import { UNIT_RUN } from '../support/more-than-node.ts';
 import { REPOSITORY } from '../support/repository.ts';
+import { isLong } from './long-tests.ts';
 import { clock, print, roughly } from './progress.ts';
 import { describeError, type Result, runFiles } from './run-files.ts';
 import { isTier, TIERS, type Tier, type TierName } from './tiers.ts';
@@ -11,17 +12,21 @@ import { prepareTools } from './tools.ts';
 
 /**
  * Runs tiers of tests, or test files: `node test/runner/main.ts unit core`, `... test/core/lock.test.ts`. With
- * `--test-name-pattern=TEXT` only the tests with such a name.
+ * `--test-name-pattern=TEXT` only the tests with such a name, with `--short` not those in `long-tests.ts`.
  */
 async function main(args: string[], signal: AbortSignal): Promise<boolean> {
   const { positionals, values } = parseArgs({
     args,
     allowPositionals: true,
-    options: { 'test-name-pattern': { type: 'string', multiple: true, default: [] } },
+    options: {
+      'test-name-pattern': { type: 'string', multiple: true, default: [] },
+      short: { type: 'boolean', default: false },
+    },
   });
   const begun = performance.now();
   const total: Result = { passed: 0, skipped: 0, failures: [] };
-  for (const [name, files] of await chosen(positionals)) {
+  for (const [name, all] of await chosen(positionals)) {
+    const files = values.short ? all.filter((file) => !isLong(file)) : all;
     const whole = positionals.includes(name);
     const how = { whole, namePatterns: values['test-name-pattern'], signal };
     const result = await runTier(name, files, how).catch((error: unknown) => notRun(name, error));

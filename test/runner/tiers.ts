@@ -82,7 +82,7 @@ export const TIERS = {
   },
   etcd: {
     covers: 'other etcd versions, ways of access, faults, and the commands',
-    usualSeconds: 480,
+    usualSeconds: 600,
     tools: [
       ...CORE,
       ...OTHER_ETCDS,
@@ -120,7 +120,7 @@ export const TIERS = {
   },
   e2e: {
     covers: 'the chart and the runbook on a Kubernetes node (needs root)',
-    usualSeconds: 600,
+    usualSeconds: 900,
     tools: [...CORE, ...STORES, ...API, ...NODE],
     parallel: 2,
     // Each starts three control planes. With six on two cores, the controllers lose their leases again and again.

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
+import { globSync } from 'node:fs';
 import { glob, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { LONG_TESTS } from '../../runner/long-tests.ts';
 import { TIERS } from '../../runner/tiers.ts';
 import { REPOSITORY } from '../../support/repository.ts';
 
@@ -30,4 +32,11 @@ test('each file that starts three control planes runs alone', async () => {
     if (/startControlPlane\(network, \{ size: 3/.test(text)) heavy.push(file);
   }
   assert.deepEqual(heavy.toSorted(), TIERS.e2e.alone);
+});
+
+test('each pattern of long tests matches a file', () => {
+  assert.deepEqual(
+    LONG_TESTS.filter((pattern) => globSync(pattern, { cwd: REPOSITORY }).length === 0),
+    [],
+  );
 });

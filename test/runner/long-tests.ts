@@ -1,0 +1,16 @@
+import { matchesGlob } from 'node:path';
+
+/** Tests that `--short` leaves out, so that CI ends within 40 minutes: long ones, whose subject shorter ones also cover. */
+export const LONG_TESTS = [
+  'test/etcd/restore/{several,killed,full-disk}.test.ts',
+  'test/etcd/guard/filling-up.test.ts',
+  'test/etcd/support/**',
+  'test/chart/{drift,nulls,upgrades,names,installers,first-job,claim,bounds,schedule,apiserver}.test.ts',
+  'test/chart/commands/drill-*.test.ts',
+  'test/chart/support/**',
+  'test/e2e/{restore,restore-external,restore-keys,restore-several,restore-command-several,replace-member}.test.ts',
+  'test/e2e/{guard-writes,disruption,overlap,browse,compose,drill-kubernetes,drill-secrets}.test.ts',
+  'test/e2e/{external,first-job,lifecycle,mistakes,node,object-counts}.test.ts',
+];
+
+export const isLong = (file: string): boolean => LONG_TESTS.some((pattern) => matchesGlob(file, pattern));
