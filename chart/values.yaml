@@ -574,7 +574,7 @@ hostAliases: []
 extraPodSpec: {}
 # -- Labels of the nodes that can run the pods
 nodeSelector: {}
-# -- Tolerations of the pods. With `hostNetwork`, the chart adds the control plane's taint, unless you also choose nodes
+# -- Tolerations of the pods. With `hostNetwork`, the chart adds the control plane's taint, unless you set this and also choose nodes
 tolerations: []
 # -- Affinity of the pods. With `hostNetwork`, they run on control-plane nodes, unless you choose nodes here or in
 # `nodeSelector`

@@ -34,9 +34,13 @@ for (const version of HELM_VERSIONS) {
         assert.deepEqual(wanted(back), wanted(fresh));
 
         const claims = await claimsOf([file]);
-        // As the README says: Helm 3.19 cannot roll back to a claim that it kept.
-        if (version === '3.19' && claims.length > 0) await release.upgrade(file);
-        else await release.helm('rollback', RELEASE, '2');
+        const rollback = release.helm('rollback', RELEASE, '2');
+        if (version === '3.19' && claims.length > 0) {
+          // Helm's bug, and the way around it that the README gives.
+          await assert.rejects(rollback, /no PersistentVolumeClaim with the name/);
+          await release.upgrade();
+          await release.upgrade(file);
+        } else await rollback;
         const again = await release.objects();
         assert.deepEqual(wanted(again), wanted(changed));
         for (const objects of [changed, back, again]) assert.equal(cronJobOf(objects), cronJobOf(fresh));
