@@ -1,6 +1,6 @@
 import { matchesGlob } from 'node:path';
 
-/** Tests that `--short` leaves out, so that CI ends within 40 minutes: long ones, whose subject shorter ones also cover. */
+/** Tests that `--short` leaves out to save time. Run them yourself if you change what they test. */
 export const LONG_TESTS = [
   'test/etcd/restore/{several,killed,full-disk}.test.ts',
   'test/etcd/guard/filling-up.test.ts',

@@ -12,7 +12,7 @@ import { prepareTools } from './tools.ts';
 
 /**
  * Runs tiers of tests, or test files: `node test/runner/main.ts unit core`, `... test/core/lock.test.ts`. With
- * `--test-name-pattern=TEXT` only the tests with such a name, with `--short` not those in `long-tests.ts`.
+ * `--test-name-pattern=TEXT` it runs only tests with such a name. `--short` leaves out those in `long-tests.ts`.
  */
 async function main(args: string[], signal: AbortSignal): Promise<boolean> {
   const { positionals, values } = parseArgs({

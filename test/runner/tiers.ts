@@ -123,7 +123,7 @@ export const TIERS = {
     usualSeconds: 900,
     tools: [...CORE, ...STORES, ...API, ...NODE],
     parallel: 2,
-    // Each starts three control planes. With six on two cores, the controllers lose their leases again and again.
+    // Each starts three control planes. With six on two cores, the nodes do not become ready in time.
     alone: ['replace-member', 'restore-command-several', 'restore-several'].map(
       (name) => `test/e2e/${name}.test.ts`,
     ),

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { unpackPackage } from './debian.ts';
 import { guardFolder } from './process-guard.ts';
-import { runProgram } from './run-program.ts';
+import { runProgram, SHORT_LIVED } from './run-program.ts';
 import { say } from './say.ts';
 import type { Tool } from './tool-list.ts';
 
@@ -38,7 +38,7 @@ async function build(tool: Tool, work: string): Promise<string> {
 const goEnv = (): Record<string, string> => ({
   ...inheritedEnv(),
   CGO_ENABLED: '0',
-  GOGC: '400',
+  ...SHORT_LIVED,
   GOFLAGS: `${process.env['GOFLAGS'] ?? ''} -buildvcs=false -gcflags=all=-dwarf=false`,
 });
 
@@ -60,6 +60,7 @@ async function fromCondaForge({ name, version, conda }: Tool, work: string): Pro
       timeoutMs: BUILD_TIMEOUT_MS,
     });
   } catch {
+    say(`could not get ${name} ${version} with micromamba, so Go builds it`);
     return undefined;
   }
   say(`took ${name} ${version} from conda-forge`);

@@ -35,7 +35,7 @@ export function runProgram(file: string, args: string[], options: RunOptions = {
 }
 
 /**
- * For helm and kubectl, which live for a second and are started thousands of times: with five times their memory before
+ * For helm, kubectl and Go's compiler, which live for a second and are started thousands of times: with five times their memory before
  * they collect garbage they need a fifth less of a processor.
  */
 export const SHORT_LIVED = { GOGC: '400' };
