@@ -105,7 +105,7 @@ async function makeHeader(recipients: readonly string[]): Promise<{ header: Buff
   } catch (error) {
     throw new Failure(
       'configuration',
-      `BACKUP_AGE_RECIPIENTS cannot be used to encrypt (${messageOf(error)}): look at where these keys come from`,
+      `BACKUP_AGE_RECIPIENTS cannot be used to encrypt (${messageOf(error)}). Check where these keys come from`,
       { cause: error },
     );
   }

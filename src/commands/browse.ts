@@ -4,7 +4,7 @@ import { Failure } from '../errors.ts';
 import { type Api, NoAnswer } from '../kubernetes/api.ts';
 import { encryptionIn } from '../kubernetes/encryption.ts';
 import { kubeconfigOf, readFile, readKubeconfig, writeServerFiles } from '../kubernetes/files.ts';
-import { decodeText, formatDuration } from '../util/text.ts';
+import { decodeText, formatDuration, formatWhen } from '../util/text.ts';
 import { pause } from '../util/waiting.ts';
 import { FORWARDED_PORT, type InvocationOf, SERVER_PORT } from './arguments.ts';
 import { asJson, type CommandContext, line } from './output.ts';
@@ -46,7 +46,7 @@ export async function browse(
   using api = await openReady(server, signal, fetched.manifest.name);
   print(`${introduction(fetched, ttlMs)}${pod === undefined ? ACCESS_ELSEWHERE : accessTo(pod)}`);
   await watch(api, server, ttlMs, signal);
-  print(line('The time is over: this API server and its data are removed now.'));
+  print(line('Time is up: this API server and its data are removed now.'));
   return 0;
 }
 
@@ -54,7 +54,7 @@ function introduction({ manifest }: Receipt, ttlMs: number): string {
   const { name, cluster, revision, startedAt } = manifest;
   return [
     line(
-      `An API server with the data of ${name} is ready: cluster ${cluster.name}, revision ${revision}, ${startedAt}.`,
+      `An API server with the data of ${name} is ready: cluster ${cluster.name}, revision ${revision}, ${formatWhen(startedAt)}.`,
     ),
     line(`It is read-only, and runs for ${formatDuration(ttlMs / 1000)}.`),
     '\n',

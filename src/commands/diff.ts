@@ -122,7 +122,7 @@ export const restoredBetween = (older: Manifest, newer: Manifest, revision: numb
 const otherHistory = (older: Manifest, newer: Manifest, why: string): Failure =>
   new Failure(
     'configuration',
-    `${older.name} and ${newer.name} are not of one history: ${why}. Compare two backups from after that, or two from ` +
+    `${older.name} and ${newer.name} do not have the same history: ${why}. Compare two backups from after that, or two from ` +
       'before',
   );
 

@@ -8,7 +8,7 @@ import { Failure, messageOf } from '../errors.ts';
 import { createPending } from '../storage/file/pending.ts';
 import { tryTo } from '../storage/file/system.ts';
 import { StoreError, type StoreErrorCode } from '../storage/store.ts';
-import { formatBytes, formatSeconds, plural } from '../util/text.ts';
+import { formatBytes, formatSeconds, formatWhen, plural } from '../util/text.ts';
 import { clockFrom } from '../util/waiting.ts';
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type CommandContext, formatJson, formatRows } from './output.ts';
@@ -50,7 +50,10 @@ function formatReceipt({ file, store, startedAt, finishedAt, manifest }: Receipt
     ['BACKUP', `${store}/${manifest.name}`],
     ['CLUSTER', `${manifest.cluster.name} (${manifest.cluster.id})`],
     ['REVISION', `${manifest.revision}, ${plural(manifest.keys, 'key')}`],
-    ['TAKEN', `${manifest.startedAt} from ${manifest.member.name}, etcd ${manifest.etcdVersion}`],
+    [
+      'TAKEN',
+      `${formatWhen(manifest.startedAt)}, from ${manifest.member.name}, etcd ${manifest.etcdVersion}`,
+    ],
     ['TOOK', formatSeconds(seconds)],
   ]);
 }
@@ -102,7 +105,7 @@ async function writeSnapshot(target: Target, task: Task): Promise<void> {
   } catch (error) {
     const { repository, context } = task;
     if (!target.failure() && !repository.isCopy && context.env.BACKUP_COPY_STORE)
-      context.note('the backup may be whole in the second store: try again with --store copy');
+      context.note('the copy in the second store may be intact: try again with --store copy');
     throw target.failure() ?? unusable(manifest.name, error, NOTHING_WRITTEN);
   }
 }

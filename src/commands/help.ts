@@ -215,7 +215,7 @@ On a node the default is /var/backups/etcd-upkeep.
 ${ENCRYPTED}`,
     exitCodes: {
       0: 'done, or waiting for --start or --accept',
-      3: 'etcd or the API server did not get ready',
+      3: 'etcd or the API server did not become ready',
       4: 'the backup cannot be used, space is missing, or the answer was not yes',
       5: 'refused because it is not safe, or a step failed',
       6: 'another restore is at work',
@@ -272,7 +272,7 @@ providers, because their plugins run on the control plane.`,
     options: ['receipt', 'ttl', 'apiserver-log', 'apiserver-timeout'],
     details: `The pod of browse calls this. KUBECONFIG is the file that apiserver wrote.
 POD_NAME and POD_NAMESPACE are those of the pod.`,
-    exitCodes: { 0: 'the time is over', 4: 'the API server did not start, or stopped responding' },
+    exitCodes: { 0: 'its time (--ttl) is up', 4: 'the API server did not start, or stopped responding' },
   },
   kubeconfig: {
     synopsis: '[--port N]',

@@ -54,7 +54,7 @@ export const OPTIONS = {
   every: {
     type: 'string',
     value: 'TIME',
-    text: 'look again after this time, until a signal comes',
+    text: 'keep checking, with this pause between checks',
   },
   yes: { type: 'boolean', short: 'y', text: 'do not ask' },
   store: { type: 'string', value: 'copy', text: 'use the second store (BACKUP_COPY_STORE)' },

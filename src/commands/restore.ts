@@ -17,7 +17,7 @@ import { lockSite, openSite, type Site } from '../restore/site.ts';
 import type { Snapshot } from '../restore/snapshot.ts';
 import { compactTime } from '../restore/swap.ts';
 import { decodeTicket, encodeTicket } from '../restore/ticket.ts';
-import { formatAge, formatSeconds } from '../util/text.ts';
+import { formatAge, formatSeconds, formatWhen } from '../util/text.ts';
 import { clockFrom } from '../util/waiting.ts';
 import type { CommandContext } from './output.ts';
 import { findSnapshot } from './snapshot-source.ts';
@@ -34,7 +34,7 @@ export async function restore(given: RestoreArguments, context: CommandContext):
     throw isSystemError(error)
       ? new Failure(
           'step',
-          `the restore stopped: ${error.message}. Correct that, and call the same command again`,
+          `the restore stopped: ${error.message}. Correct that, and run the same command again`,
           {
             cause: error,
           },
@@ -81,7 +81,7 @@ async function restoreNode(given: RestoreArguments, called: CommandContext): Pro
   const journal = isOver ? await begin(site, given, context) : goOn(unfinished, given, note);
   const options = { path: env['PATH'], start: given.start, accept: given.accept || given.yes };
   const ended = await proceed(site, journal, options).catch((error: unknown) => {
-    note('The same command goes on from here. To go back to the old data: etcd-upkeep restore --undo');
+    note('To continue, run the same command again. To go back to the old data: etcd-upkeep restore --undo');
     throw error;
   });
   print(await describeEnd(site, ended));
@@ -167,7 +167,7 @@ async function confirm({ note, readLine, signal, stderrIsTTY }: CommandContext):
   if (readLine === undefined || !stderrIsTTY)
     throw new Failure(
       'configuration',
-      'nothing was changed: there is no terminal to ask on. Add --yes to go on',
+      'nothing was changed: there is no terminal to ask on. Add --yes to continue',
     );
   note('Go on? Type yes:');
   const answer = await readLine();
@@ -211,15 +211,15 @@ function goOn(
   if (isAnother || (which !== undefined && which !== asked && which !== backup))
     throw new Failure(
       'refused',
-      `a restore of ${backup} is under way here, since ${startedAt}: call etcd-upkeep restore to go on with it, or ` +
-        'etcd-upkeep restore --undo to go back to the old data',
+      `a restore of ${backup} is not finished (started ${formatWhen(startedAt)}). To continue it, run etcd-upkeep restore. ` +
+        'To go back to the old data, run etcd-upkeep restore --undo',
     );
   if (start && ['build', 'stop'].includes(phase))
     throw new Failure(
       'refused',
-      `etcd on this node is not stopped yet: call etcd-upkeep restore ${asked} first, and on every other node`,
+      `etcd on this node is not stopped yet: first run etcd-upkeep restore ${asked} here, then the command that it prints on the other nodes`,
     );
-  note(`going on with the restore of ${backup} that began at ${startedAt}`);
+  note(`continuing the restore of ${backup} (started ${formatWhen(startedAt)})`);
   return journal;
 }
 
@@ -232,7 +232,7 @@ async function goBack(
   if (journal === undefined) throw new Failure('configuration', 'there is no restore on this node to undo');
   if (!yes && journal.phase === 'done') {
     context.print(
-      `The cluster runs on ${journal.backup}. What was written since the restore will be out of use.\n`,
+      `The cluster runs on ${journal.backup}. You will lose what was written since the restore.\n`,
     );
     await confirm(context);
   }
@@ -285,7 +285,7 @@ If not, go back to what was here before: etcd-upkeep restore --undo. Then you ca
 
 async function finished({ node, data }: Site, { backup, oldData, afterwards }: Journal): Promise<string> {
   const kept = (await exists(join(data, oldData)))
-    ? `The old data are in ${node.there(data)}/${oldData}. Remove them when all is well.\n`
+    ? `The old data are in ${node.there(data)}/${oldData}. Remove them when the cluster works.\n`
     : '';
-  return `restored ${backup}\n${kept}\nWhat only you can do now:\n${afterwards.map((one) => `- ${one}\n`).join('')}`;
+  return `restored ${backup}\n${kept}\nYour next steps:\n${afterwards.map((one) => `- ${one}\n`).join('')}`;
 }

@@ -8,7 +8,7 @@ import { limitUsage, MAX_USAGE_ITEMS, sizeOf, type Usage, type UsageFigures } fr
 import { loadContentsSettings } from '../config/settings.ts';
 import { Failure } from '../errors.ts';
 import { EVENTS_ADVICE } from '../run/report.ts';
-import { formatAgo, formatBytes, formatCount, formatMinute, formatPercent } from '../util/text.ts';
+import { formatBytes, formatCount, formatPercent, formatWhen } from '../util/text.ts';
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type Columns, type CommandContext, formatParagraph, formatTable } from './output.ts';
 import { type BackupSource, openDatabase } from './read-backup.ts';
@@ -40,8 +40,7 @@ export async function showUsage(
     print(asJson({ store: store.location, cluster, backup: name, revision, source, ...usage }));
     return 0;
   }
-  const ago = formatAgo((new Date().getTime() - Date.parse(startedAt)) / 1000);
-  note(`${cluster} at revision ${revision}, ${formatMinute(new Date(startedAt))} UTC, ${ago}`);
+  note(`${cluster} at revision ${revision}, ${formatWhen(startedAt)}`);
   note(`${store.location}/${name}`);
   print(formatUsage(usage, width));
   return 0;

@@ -17,12 +17,12 @@ const REFUSED: Readonly<Record<string, string>> = {
   ETCDCTL_MAX_RECV_BYTES:
     'is not supported; unset it (every response here is small: a snapshot arrives in pieces)',
   ETCDCTL_AUTH_JWT_TOKEN: 'is not supported; use ETCDCTL_USER and ETCDCTL_PASSWORD, or a client certificate',
-  ETCDCTL_ENDPOINT: 'is of the v2 API; use ETCDCTL_ENDPOINTS',
-  ETCDCTL_PEERS: 'is of the v2 API; use ETCDCTL_ENDPOINTS',
-  ETCDCTL_CA_FILE: 'is of the v2 API; use ETCDCTL_CACERT',
-  ETCDCTL_CERT_FILE: 'is of the v2 API; use ETCDCTL_CERT',
-  ETCDCTL_KEY_FILE: 'is of the v2 API; use ETCDCTL_KEY',
-  ETCDCTL_USERNAME: 'is of the v2 API; use ETCDCTL_USER',
+  ETCDCTL_ENDPOINT: 'belongs to the v2 API; use ETCDCTL_ENDPOINTS',
+  ETCDCTL_PEERS: 'belongs to the v2 API; use ETCDCTL_ENDPOINTS',
+  ETCDCTL_CA_FILE: 'belongs to the v2 API; use ETCDCTL_CACERT',
+  ETCDCTL_CERT_FILE: 'belongs to the v2 API; use ETCDCTL_CERT',
+  ETCDCTL_KEY_FILE: 'belongs to the v2 API; use ETCDCTL_KEY',
+  ETCDCTL_USERNAME: 'belongs to the v2 API; use ETCDCTL_USER',
 };
 
 /** Variables of etcdctl for its output or its own commands. A shell may have them set. */

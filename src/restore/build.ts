@@ -64,7 +64,8 @@ async function checkData(folder: string, bumpRevision: number): Promise<void> {
     const members = await database.bucket('members');
     const scheduled = (await database.bucket('meta')).get('scheduledCompactRev');
     const revision = scheduled === undefined ? 0 : Number(scheduled.readBigUInt64BE());
-    if (members.size === 0 || revision < bumpRevision) throw new Error('it does not hold what was asked for');
+    if (members.size === 0 || revision < bumpRevision)
+      throw new Error('it has no members, or its revision was not raised');
   } catch (error) {
     const message = `the restored database ${path} is not usable: ${messageOf(error)}. Nothing was changed`;
     throw new Failure('step', message, { cause: error });

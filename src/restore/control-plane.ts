@@ -59,7 +59,7 @@ export async function stopControlPlane(site: Site): Promise<void> {
       throw new Failure(
         'step',
         `${running.join(', ')} did not stop within ${STOP_MS / 60_000} minutes, so the data were not touched. Restart ` +
-          'kubelet (systemctl restart kubelet), and call the same command again',
+          'kubelet (systemctl restart kubelet), and run the same command again',
       );
     await pause(POLL_MS, signal);
   }
@@ -92,7 +92,7 @@ async function stopLeftovers({ node, pods, signal, note }: Site): Promise<void> 
   }
 }
 
-const GO_ON = 'Then call the same command again, or etcd-upkeep restore --undo to go back to the old data';
+const GO_ON = 'Then run the same command again, or etcd-upkeep restore --undo to go back to the old data';
 
 /** Starts etcd and then the API server, and waits for each. `advice` is for when one does not get ready. */
 export async function startServers(site: Site, advice = GO_ON): Promise<void> {
@@ -101,7 +101,7 @@ export async function startServers(site: Site, advice = GO_ON): Promise<void> {
   if (!(await exists(join(data, 'member/snap/db'))))
     throw new Failure(
       'step',
-      `there are no data in ${node.there(data)}, so etcd was not started: call etcd-upkeep restore --undo`,
+      `there are no data in ${node.there(data)}, so etcd was not started: run etcd-upkeep restore --undo`,
     );
   const etcd = pods.get('etcd');
   if (etcd !== undefined) await putBack(node, etcd.file);
@@ -145,7 +145,7 @@ async function waitFor(
     if (now - began > START_MS)
       throw new Failure(
         'unreachable',
-        `${what} did not get ready within ${START_MS / 60_000} minutes: ${answer}. Its log says why (crictl ps --all, ` +
+        `${what} did not become ready within ${START_MS / 60_000} minutes: ${answer}. Its log says why (crictl ps --all, ` +
           `crictl logs ID). ${advice}`,
       );
     await pause(POLL_MS, signal);

@@ -120,7 +120,7 @@ function pageIn(bytes: Buffer, file: File): Page {
 function lengthOf(header: Buffer, id: number, file: File): number {
   const length = header.length < PAGE_HEADER_BYTES ? 0 : (u32(header, 12, file) + 1) * file.pageSize;
   if (length === 0 || length > MAX_NODE_BYTES || u64(header, 0, file) !== id)
-    throw new NotADatabase(`its page ${id} is not one`);
+    throw new NotADatabase(`its page ${id} is damaged`);
   return length;
 }
 
@@ -142,13 +142,13 @@ interface Element {
 }
 
 function* elementsOf({ bytes, flags, count }: Page, file: File): Generator<Element> {
-  if (flags !== LEAF_PAGE) throw new NotADatabase('a page of it is not what its tree says');
+  if (flags !== LEAF_PAGE) throw new NotADatabase('a page has a wrong type');
   for (let index = 0; index < count; index += 1) {
     const element = PAGE_HEADER_BYTES + index * ELEMENT_BYTES;
     const at = element + u32(bytes, element + 4, file);
     const middle = at + u32(bytes, element + 8, file);
     const end = middle + u32(bytes, element + 12, file);
-    if (end > bytes.length) throw new NotADatabase('an element of it ends behind its page');
+    if (end > bytes.length) throw new NotADatabase('an element ends after its page');
     const isBucket = u32(bytes, element, file) === BUCKET_ELEMENT;
     yield { name: bytes.subarray(at, middle), value: bytes.subarray(middle, end), isBucket };
   }

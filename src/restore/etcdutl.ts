@@ -62,7 +62,7 @@ export async function findEtcdutl(path: string | undefined, signal: AbortSignal)
       throw new Failure(
         'step',
         `etcdutl could not restore ${snapshot}: ${reasonIn(ended?.output ?? '')}. Nothing was changed. Correct that, and ` +
-          'call the same command again',
+          'run the same command again',
       );
     },
   };

@@ -52,6 +52,6 @@ export async function checkFree(folder: string, bytes: number): Promise<void> {
   throw new Failure(
     'backup',
     `not enough space: ${folder} has ${formatBytes(free)} free, and the restore needs ${formatBytes(bytes)}. ` +
-      'Nothing was changed. Make room there, and call the same command again',
+      'Nothing was changed. Make room there, and run the same command again',
   );
 }

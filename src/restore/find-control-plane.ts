@@ -21,7 +21,7 @@ export async function findControlPlane(node: Node): Promise<ControlPlane> {
     throw new Failure(
       'configuration',
       `there is no etcd on this node: neither a manifest in ${node.there(node.manifests)} nor the systemd unit etcd. ` +
-        "Call it on a control-plane node with the node's files mounted at /host, or restore into a folder with --into DIR",
+        "Run it on a control-plane node with the node's files mounted at /host, or restore into a folder with --into DIR",
     );
   return { member: { ...memberOf(unit.file, unit), unit: unit.name }, pods };
 }

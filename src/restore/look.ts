@@ -115,7 +115,7 @@ export async function makePlan(
     throw new Failure(
       'refused',
       `${snapshot.name} is a backup of another cluster: its namespace kube-system has another UID than the one in ` +
-        `${node.there(data)}. ${NOTHING}. If this node is to become a part of that cluster, add --another-cluster`,
+        `${node.there(data)}. ${NOTHING}. If this node should join that cluster, add --another-cluster`,
     );
   await checkEncryption(node, site, compared.sealed);
   const given = confirmed.ticket?.initialCluster ?? confirmed.initialCluster;
@@ -167,7 +167,7 @@ function refuseOldEtcd(name: string, version: string | undefined, here: string |
   throw new Failure(
     'refused',
     `etcd on this node is ${here}, and ${name} was taken from ${version}: an older etcd does not start on newer ` +
-      `data. ${NOTHING}. Give the manifest of etcd an image of ${major}.${minor}, and call the same command again`,
+      `data. ${NOTHING}. Give the manifest of etcd an image of ${major}.${minor}, and run the same command again`,
   );
 }
 
@@ -194,7 +194,7 @@ function peersAfter(member: Member, known: Peer[], given: string | undefined): P
   const all = peers.map(({ name, urls }) => `${name}=${urls.join()}`).join(', ');
   throw new Failure(
     'configuration',
-    `this node is ${member.name} at ${member.peerUrls}, which is none of the members ${all}. ${NOTHING}. Say with ` +
-      '--initial-cluster which members the restored cluster has: NAME=https://ADDRESS:2380,...',
+    `this node is ${member.name} at ${member.peerUrls}, which is not one of the members ${all}. ${NOTHING}. Name the ` +
+      'members of the restored cluster: --initial-cluster NAME=https://ADDRESS:2380,...',
   );
 }

@@ -49,7 +49,7 @@ export function memberOf(source: string, { flag, onNode }: Settings): Member {
   const dataDir = flag('data-dir');
   const name = flag('name') ?? 'default';
   if (dataDir === undefined)
-    throw new Failure('configuration', `${source} does not say where etcd's data are: it has no --data-dir`);
+    throw new Failure('configuration', `${source} has no --data-dir, so the place of etcd's data is unknown`);
   if (flag('wal-dir'))
     throw new Failure(
       'configuration',

@@ -35,5 +35,5 @@ export async function futureMember(node: Node): Promise<Member | undefined> {
 
 /** kubeadm refuses a folder with data unless it is told that they are wanted. */
 export const SET_UP =
-  'Set up the control plane on these data, with the flags or the --config of the first time: kubeadm init ' +
+  'Set up the control plane on these data, with the flags or the --config of the original installation: kubeadm init ' +
   '--ignore-preflight-errors=DirAvailable--var-lib-etcd';

@@ -36,7 +36,7 @@ export async function openNode(given: string | undefined, path: string | undefin
   if (userInfo().uid !== 0)
     throw new Failure(
       'configuration',
-      "a node's etcd is restored by root: call it with sudo, or run the image with --user 0",
+      "a node's etcd is restored by root: run it with sudo, or run the image with --user 0",
     );
   const mounted = given ?? ((await exists(MOUNTED)) ? MOUNTED : '/');
   const root = await realpath(mounted).catch(() => {

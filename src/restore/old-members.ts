@@ -33,8 +33,8 @@ export async function refuseOldMembers(site: Site, { ticket, member }: Journal):
   if (running.length === 0) return;
   throw new Failure(
     'refused',
-    `etcd still runs on the old data of ${running.join(' and ')}, so it was not started here. Call etcd-upkeep restore, ` +
-      'which prints the line for the other nodes, run that there, and then --start again',
+    `etcd still runs on the old data of ${running.join(' and ')}, so it was not started here. Run etcd-upkeep restore ` +
+      'here: it prints a command. Run that on the other nodes, then repeat --start',
   );
 }
 

@@ -1,12 +1,5 @@
 import { join } from 'node:path';
-import {
-  alignedLines,
-  formatAgo,
-  formatBytes,
-  formatCount,
-  formatDuration,
-  formatTime,
-} from '../util/text.ts';
+import { alignedLines, formatBytes, formatCount, formatDuration, formatWhen } from '../util/text.ts';
 import { neededBytes } from './build.ts';
 import type { Difference } from './contents.ts';
 import type { Plan } from './look.ts';
@@ -58,10 +51,10 @@ export function describePlan(plan: Plan, site: Site, now: Date): string {
 /** What the operator should know of `MEMBERS`. */
 function describeMembers({ lostData, morePeers, peers }: Plan): string {
   if (lostData)
-    return '\netcd on this node lost its data, and began a new cluster. MEMBERS are those of the backup.\n';
+    return '\netcd on this node lost its data, and started a new cluster. MEMBERS are those of the backup.\n';
   if (morePeers.length === 0) return '';
   return (
-    `\nThe backup has ${morePeers.length} members, and MEMBERS has ${peers.length}. If one is missing, do not go on: name ` +
+    `\nThe backup has ${morePeers.length} members, and MEMBERS has ${peers.length}. If one is missing, do not continue: name ` +
     `all of them. For those of the backup, add\n  --initial-cluster ${initialClusterOf(morePeers)}\n`
   );
 }
@@ -69,9 +62,7 @@ function describeMembers({ lostData, morePeers, peers }: Plan): string {
 const describeAge = (
   { takenAt, etcdVersion, cluster }: { takenAt: string; etcdVersion: string; cluster: string },
   now: Date,
-) =>
-  `${formatTime(new Date(takenAt))} UTC, ${formatAgo((now.getTime() - Date.parse(takenAt)) / 1000)}, ` +
-  `of ${cluster} with etcd ${etcdVersion}`;
+) => `${formatWhen(takenAt, now)}, of ${cluster} with etcd ${etcdVersion}`;
 
 const describeEtcd = ({ member }: Site): string =>
   member.isFuture

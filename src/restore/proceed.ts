@@ -80,7 +80,7 @@ export async function proceed(site: Site, from: Journal, options: ProceedOptions
       case 'undo':
         throw new Failure(
           'refused',
-          'this restore is being undone: call etcd-upkeep restore --undo again to finish that',
+          'this restore is being undone: run etcd-upkeep restore --undo again to finish that',
         );
       default:
         return journal.phase satisfies never;
@@ -110,7 +110,7 @@ export async function undo(site: Site, journal: Journal): Promise<Undone> {
     throw new Failure(
       'refused',
       `there are no old data in ${node.there(data)} to go back to: there were none, or they were removed. For another ` +
-        `backup, ${journal.phase === 'done' ? '' : 'first call etcd-upkeep restore --accept, and then '}call etcd-upkeep ` +
+        `backup, ${journal.phase === 'done' ? '' : 'first run etcd-upkeep restore --accept, and then '}run etcd-upkeep ` +
         'restore NAME --replace-healthy',
     );
   const undoing = await record({ ...journal, phase: 'undo' });

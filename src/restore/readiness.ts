@@ -41,7 +41,7 @@ export async function checkCertificates(
           'refused',
           `the certificate ${onNode(path)} is valid from ${dayOf(validFromDate)} to ${dayOf(validToDate)}, and here it is ` +
             `${dayOf(now)}: the control plane would not start again. Nothing was changed. Correct the clock, or renew it ` +
-            '(kubeadm certs renew all), and call the same command again',
+            '(kubeadm certs renew all), and run the same command again',
         );
       if (earliest === undefined || validToDate < earliest) earliest = validToDate;
     }
@@ -77,7 +77,7 @@ export async function checkEncryption(
     'refused',
     `the backup has Secrets that are encrypted with the key ${missing.join(', ')}, which ` +
       `${path ?? 'the API server, without --encryption-provider-config,'} does not have, or has with another secret: no Secret ` +
-      'could be read. Nothing was changed. Add the key of that time to the file, and call the same command again',
+      'could be read. Nothing was changed. Add the key that was in use then to the file, and run the same command again',
   );
 }
 

@@ -31,7 +31,7 @@ export function decodeTicket(text: string): Ticket {
   if (ticket !== undefined) return ticket;
   throw new Failure(
     'configuration',
-    '--ticket is not whole: copy the line that the first node printed to its end (etcd-upkeep restore on the first node prints it again)',
+    '--ticket is incomplete. Copy all of it: etcd-upkeep restore on the first node prints it again',
   );
 }
 
@@ -71,7 +71,7 @@ export function checkTicket(
     throw new Failure(
       'refused',
       `${here.snapshot} is not the snapshot of the first node, and members that start from different data never agree. ` +
-        'Nothing was changed. Copy the file from the first node, and give its path behind the ticket',
+        'Nothing was changed. Copy the file from the first node, and add its path to the command',
     );
   const minor = minorOf(here.version);
   if (minor !== ticket.etcd)

@@ -65,7 +65,7 @@ export async function copyBackups(state: RunState, config: Config, context: RunC
   if (status === 'failed')
     task.warn(`the backup was not copied to ${store}: ${reason}. The next run tries again`);
   else if (failure !== undefined)
-    task.warn(`not all missing backups were copied to ${store}: ${failure}. The next run goes on`);
+    task.warn(`not all missing backups were copied to ${store}: ${failure}. The next run continues`);
   context.log[status === 'done' ? 'info' : 'warn']({ copy: state.copy }, `copy ${status}`);
 }
 

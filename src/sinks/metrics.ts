@@ -62,7 +62,7 @@ const METRICS: readonly Metric<Report>[] = [
   },
   {
     name: 'copy_last_success_timestamp_seconds',
-    help: 'When the last run ended whose backup is in the second store.',
+    help: 'When a backup last arrived in the second store.',
     values: ({ copy }, now) => [[copy?.status === 'done' ? now : undefined]],
   },
   {

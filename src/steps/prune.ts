@@ -34,7 +34,7 @@ function tooLong(leftMs: number, store: Store, cause: unknown): Failure {
   const left = `${Math.ceil(leftMs / 1000)} s that were left of BACKUP_TIMEOUT`;
   return new Failure(
     'step',
-    `old backups were not all deleted within the ${left}, so the store will fill: look at ${store.location}`,
+    `old backups were not all deleted within the ${left}, so the store will fill. Check ${store.location}`,
     { cause },
   );
 }

@@ -44,12 +44,14 @@ export function formatAge(seconds: number): string {
   return `${Math.floor(seconds / DAY)}d`;
 }
 
-/** Formats seconds as an age in a sentence: `3h ago`, `in 3h`. */
-export const formatAgo = (seconds: number): string =>
-  seconds < 0 ? formatAge(seconds) : `${formatAge(seconds)} ago`;
-
 /** Formats a time in UTC: `2026-11-22 02:17:00`. */
 export const formatTime = (at: Date): string => at.toISOString().slice(0, 19).replace('T', ' ');
+
+/** Formats a time of RFC 3339 with its age: `2026-11-22 02:17:00 UTC, 3h ago`. */
+export function formatWhen(time: string, now = new Date()): string {
+  const seconds = (now.getTime() - Date.parse(time)) / 1000;
+  return `${formatTime(new Date(time))} UTC, ${formatAge(seconds)}${seconds < 0 ? '' : ' ago'}`;
+}
 
 /** Formats a time in UTC without its seconds: `2026-11-22 02:17`. */
 export const formatMinute = (at: Date): string => formatTime(at).slice(0, 16);

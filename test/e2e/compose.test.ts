@@ -140,7 +140,7 @@ test('it ends by itself, and nobody has to come', async () => {
   await ended();
   const states = await compose('ps', '--all', '--format={{.Service}} {{.ExitCode}}');
   assert.match(states, /^browse 0$/m);
-  assert.match(await compose('logs', 'browse'), /The time is over/);
+  assert.match(await compose('logs', 'browse'), /Time is up/);
   assert.equal(await leftOver(), '');
 });
 

@@ -222,7 +222,7 @@ export class BlobReader {
 }
 
 const damaged = (what: string): EtcdError =>
-  new EtcdError('other', `${what}: it was damaged on its way, look at the network`);
+  new EtcdError('other', `${what}: it was damaged on its way. Check the network`);
 
 /** Reads a protobuf varint. Above 2^53 the value is not exact. */
 function varint(bytes: Buffer, start: number, end: number): { value: number; next: number } | undefined {

@@ -150,7 +150,7 @@ async function writeAll(handle: FileHandle, path: string, bytes: Uint8Array): Pr
   for (let done = 0; done < bytes.byteLength; ) {
     const { bytesWritten } = await handle.write(bytes, done, bytes.byteLength - done, null);
     if (bytesWritten === 0)
-      throw new StoreError('other', `could not write ${path}: it takes no more bytes`, 'Check its disk');
+      throw new StoreError('other', `could not write ${path}: it accepts no more bytes`, 'Check its disk');
     done += bytesWritten;
   }
 }

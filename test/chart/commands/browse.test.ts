@@ -52,7 +52,7 @@ test('it prints how to reach the API server, and ends by itself without a connec
   assert.ok(performance.now() - began >= 3000);
   assert.match(
     stdout,
-    /^An API server with the data of \S+-\d+\.db\.zst is ready: cluster prod, revision \d+, \S+Z\.$/m,
+    /^An API server with the data of \S+-\d+\.db\.zst is ready: cluster prod, revision \d+, .* UTC, \w+ ago\.$/m,
   );
   assert.match(stdout, /^It is read-only, and runs for 3\.0 s\.$/m);
   assert.match(
@@ -60,7 +60,7 @@ test('it prints how to reach the API server, and ends by itself without a connec
     /exec yesterday-x7k2p --container browse -- etcd-upkeep kubeconfig > \S+\.kubeconfig\)$/m,
   );
   assert.match(stdout, /^ {2}kubectl --namespace kube-system port-forward pod\/yesterday-x7k2p 16443:6443$/m);
-  assert.match(stdout, /^The time is over: /m);
+  assert.match(stdout, /^Time is up/m);
   assert.equal(stderr, '');
   const { users } = JSON.parse(await readFile(server.kubeconfig, 'utf8'));
   assert.ok(!stdout.includes(users[0].user.token), 'no token in a log');

@@ -68,7 +68,7 @@ test('what cannot or should not be restored is refused before anything changes',
   await assertRefused(2, /no restore .* waits for /, '--accept');
   await assertRefused(2, /no restore .* to undo/, '--undo');
   const members = ['--initial-cluster', 'other=http://127.0.0.1:2380'];
-  await assertRefused(2, /none of the members other=/, file, '--replace-healthy', '--yes', ...members);
+  await assertRefused(2, /not one of the members other=/, file, '--replace-healthy', '--yes', ...members);
 });
 
 /** As an API server could write it. */
@@ -159,7 +159,7 @@ test('controllers start only when the operator accepts, and another backup is re
   assert.match(stdout, /kubectl .* get nodes,pods/);
   assert.deepEqual(node.running(), ['etcd', 'kube-apiserver']);
   const other = assertCommandEnded(await run(join(out.path, 'other.db')), 5);
-  assert.match(other.stderr, /a restore of .*saved\.db is under way/);
+  assert.match(other.stderr, /a restore of .*saved\.db is not finished/);
   assertCommandEnded(await run('--accept'), 0);
   await node.untilRunning(...ALL);
 });
