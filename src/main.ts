@@ -73,7 +73,7 @@ const exitCode = await main({
   version: packageJson.version,
   holder: `${hostname()}/${process.pid}`,
   stdoutIsTTY: process.stdout.isTTY,
-  columns: process.stdout.columns,
+  columns: process.stdout.columns || undefined, // a terminal without a size has 0
   stderrIsTTY: process.stderr.isTTY,
   readLine: process.stdin.isTTY ? readLine : undefined,
   print: (text) => process.stdout.write(text),

@@ -8,9 +8,16 @@ import { loadContentsSettings } from '../config/settings.ts';
 import { Failure } from '../errors.ts';
 import { clusterStateOf, restartBetween } from '../history/forecast.ts';
 import { resourceOf } from '../util/etcd-keys.ts';
-import { formatCount } from '../util/text.ts';
+import { formatCount, formatWhen } from '../util/text.ts';
 import type { InvocationOf } from './arguments.ts';
-import { asJson, type Columns, type CommandContext, formatRows, formatTable } from './output.ts';
+import {
+  asJson,
+  type Columns,
+  type CommandContext,
+  formatParagraph,
+  formatRows,
+  formatTable,
+} from './output.ts';
 import { type BackupSource, openDatabase } from './read-backup.ts';
 import { openRepository, pickManifest } from './repository.ts';
 
@@ -19,7 +26,7 @@ export async function diffBackups(
   invocation: InvocationOf<'diff'>,
   context: CommandContext,
 ): Promise<number> {
-  const { env, print, note } = context;
+  const { env, print, note, columns: width } = context;
   const settings = loadContentsSettings(env);
   const repository = await openRepository(settings, context);
   const older = await pickManifest(repository, invocation.older, note);
@@ -35,7 +42,11 @@ export async function diffBackups(
   const { keys, leftOut } = difference;
   const groups = groupsOf(keys, objectPrefix);
   if (!invocation.json) {
-    print(formatDifference(difference, groups, invocation.top));
+    if (context.stderrIsTTY) {
+      note(`from ${older.name}, ${formatWhen(older.startedAt)}`);
+      note(`to   ${newer.name}, ${formatWhen(newer.startedAt)}`);
+    }
+    print(formatDifference(difference, groups, invocation.top, width));
     return 0;
   }
   const document = {
@@ -186,16 +197,17 @@ function formatDifference(
   { keys, leftOut }: Extract<Difference, { kind: 'one-history' }>,
   groups: readonly Group[],
   top: number,
+  width?: number,
 ): string {
   const counts = CHANGES.map((change) => `${formatCount(leftOut[change])} ${change}`);
   const hint = CHANGES.some((change) => leftOut[change] > 0)
-    ? `Leases and Events are left out (${counts.join(', ')}): --all shows them\n`
+    ? formatParagraph(`Leases and Events are left out (${counts.join(', ')}): --all shows them`, width)
     : '';
   if (groups.length === 0) return `nothing was created, changed or deleted\n${hint}`;
   const rows = groups.map((group) => ({ ...group, namespace: group.namespace || '-' }));
   const all = { resource: 'all', namespace: '', keys };
   return [
-    formatTable(COUNTS, [...rows, all]),
+    formatTable(COUNTS, [...rows, all], width),
     '\n',
     formatRows([['CHANGE', 'KEY'], ...groups.flatMap((group) => keyRows(group, top))]),
     hint,

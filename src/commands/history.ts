@@ -59,8 +59,8 @@ function formatHistory(history: History, now: Date, width?: number): string {
     ...(noted.length > 0 ? [formatTable(NOTE_COLUMNS, noted, width)] : []),
     formatRows(
       [
-        ['SIZE', ...sparklineWithLegend(runs, ({ rawBytes }) => rawBytes)],
-        ['IN USE', ...sparklineWithLegend(runs, ({ inUseBytes }) => inUseBytes)],
+        ['SIZE', ...sparklineWithLegend(runs, ({ rawBytes }) => rawBytes, width)],
+        ['IN USE', ...sparklineWithLegend(runs, ({ inUseBytes }) => inUseBytes, width)],
       ],
       width,
     ),
@@ -87,20 +87,24 @@ const NOTE_COLUMNS: Columns<HistoryRun> = {
   NOTE: (run) => notesOf(run).join('; '),
 };
 
-/** The most runs in a sparkline: more do not fit on a terminal with the legend. */
 const MOST_SPARKS = 100;
+const LEAST_SPARKS = 10;
+/** The columns that label, legend and a few gaps take beside a sparkline. */
+const BESIDE_SPARKS = 44;
 
 function sparklineWithLegend(
   runs: readonly HistoryRun[],
   valueOf: (run: HistoryRun) => number | undefined,
+  width = Infinity,
 ): string[] {
+  const fitting = Math.min(MOST_SPARKS, Math.max(LEAST_SPARKS, width - BESIDE_SPARKS));
   const dated = runs.filter(({ future }) => !future);
-  const shown = dated.slice(-MOST_SPARKS).map((run) => ({ ...run, value: valueOf(run) }));
+  const shown = dated.slice(-fitting).map((run) => ({ ...run, value: valueOf(run) }));
   const known = shown.flatMap(({ value }) => value ?? []);
   if (known.length === 0) return ['', 'unknown'];
   const [least, most] = [Math.min(...known), Math.max(...known)];
   const count = shown.length < dated.length ? ` (the newest ${shown.length})` : '';
-  const legend = `${formatBytes(least)} to ${formatBytes(most)}${count}`;
+  const legend = `min ${formatBytes(least)}, max ${formatBytes(most)}${count}`;
   return [sparkline(shown), legend];
 }
 

@@ -40,7 +40,7 @@ export async function runAndReport(
   const level = levelOf(report);
   // The report is the one line that every level but silent shows.
   log[log.isLevelEnabled(level) ? level : logLevel](report, 'report');
-  if (stdoutIsTTY) context.print(tableOf(report));
+  if (stdoutIsTTY) context.print(tableOf(report, context.columns));
   await writeTerminationMessage(report, terminationLog);
   return report;
 }

@@ -103,7 +103,8 @@ export const isHealthy = ({ problems, alarms, steps }: StatusReport): boolean =>
 const IN_EVERY_RUN: Outlook = { would: 'do', reason: 'every run does this' };
 
 function formatReport(report: StatusReport, width?: number): string {
-  const { cluster, revision, compactRevision = 'unknown', consistency, members, steps } = report;
+  const { cluster, revision, compactRevision = 'unknown', consistency, steps } = report;
+  const members = report.members.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
   const planned = new Map(Object.entries(steps));
   const unhealthy = refuseUnhealthy(report.problems).reason;
   const stepRows = STEP_NAMES.flatMap((name) => {
@@ -120,8 +121,8 @@ function formatReport(report: StatusReport, width?: number): string {
     ...report.problems.map((problem) => ['PROBLEM', problem]),
   ];
   return [
-    line(`${cluster.name}: revision ${revision}, compacted to ${compactRevision}, ${DATA[consistency]}`),
-    formatTable(MEMBER_COLUMNS, members),
+    line(`${cluster.name}: revision ${revision}, compacted to ${compactRevision}`) + line(DATA[consistency]),
+    formatTable(MEMBER_COLUMNS, members, width),
     formatRows([['STEP', 'A RUN WOULD', 'WHY'], ...stepRows], width),
     ...(remarks.length > 0 ? [formatRows(remarks, width)] : []),
   ].join('\n');

@@ -79,13 +79,11 @@ function formatUsage({ total, resources, namespaces, largest, mostRevised }: Usa
     KEYS: ({ keys }) => formatCount(keys),
     REVISIONS: ({ revisions }) => formatCount(revisions),
   };
+  const all = { resource: 'all', ...total };
   const hints = hintsFor({ total, resources }).map((hint) => formatParagraph(hint, width));
   return [
-    formatTable({ RESOURCE: ({ resource }) => resource, ...figures }, [
-      ...resources,
-      { resource: 'all', ...total },
-    ]),
-    formatTable({ NAMESPACE: ({ namespace }) => namespace || '(none)', ...figures }, namespaces),
+    formatTable({ RESOURCE: ({ resource }) => resource, ...figures }, [...resources, all], width),
+    formatTable({ NAMESPACE: ({ namespace }) => namespace || '(none)', ...figures }, namespaces, width),
     formatTable({ SIZE: ({ bytes }) => formatBytes(bytes), LARGEST: ({ key }) => key }, largest),
     formatTable(
       { REVISIONS: ({ revisions }) => formatCount(revisions), 'MOST REVISED': ({ key }) => key },

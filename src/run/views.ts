@@ -10,51 +10,49 @@ import {
   jsonText,
   printable,
   plural,
+  wrappedLines,
 } from '../util/text.ts';
 import type { MemberReport, Report, Sizes } from './report.ts';
 import type { ObjectsReport } from './state.ts';
 
-/** The report as a table for a terminal. */
-export function tableOf(report: Report): string {
-  const rows = [
-    [
-      'MEMBER',
-      'ROLE',
-      'VERSION',
-      'SIZE',
-      'IN USE',
-      'SIZE AFTER',
-      'IN USE AFTER',
-      'NO ANSWER',
-      'DEFRAGMENTED',
-    ],
-    ...report.members.map(rowOf),
-  ];
+/** The report as a table for a terminal. @param width of the terminal */
+export function tableOf(report: Report, width = Infinity): string {
+  const columns = Object.entries(MEMBER_COLUMNS).filter(([head]) => width >= WIDE || !ONLY_WIDE.has(head));
+  const members = report.members.map((member) => columns.map(([, cell]) => cell(member)));
+  const memberLines = alignedLines([columns.map(([head]) => head), ...members], width);
   const steps = Object.entries(report.steps).map(([name, { status, reason }]) => [name, status, reason]);
-  const stepLines = alignedLines([['STEP', 'STATUS', 'WHY'], ...steps]);
-  const memberLines = report.members.length === 0 ? [] : ['', ...alignedLines(rows)];
-  return [...memberLines, '', ...stepLines, '', summaryOf(report), ''].join('\n');
+  return [
+    ...(members.length === 0 ? [] : ['', ...memberLines]),
+    '',
+    ...alignedLines([['STEP', 'STATUS', 'WHY'], ...steps], width),
+    '',
+    ...summaryOf(report).flatMap((line) => wrappedLines(line, width)),
+    '',
+  ].join('\n');
 }
 
-function rowOf(member: MemberReport): string[] {
-  const { before, after } = member;
-  return [
-    member.name || member.id,
-    member.role,
-    member.version ?? '-',
-    size(before, 'dbSize'),
-    size(before, 'dbSizeInUse'),
-    size(after, 'dbSize'),
-    size(after, 'dbSizeInUse'),
-    member.unavailableSeconds === undefined ? '-' : `${member.unavailableSeconds} s`,
-    member.defragmented ? 'yes' : `no: ${member.reason.replace(/^not needed: /, '')}`,
-  ];
-}
+const MEMBER_COLUMNS: Record<string, (member: MemberReport) => string> = {
+  MEMBER: ({ name, id }) => name || id,
+  ROLE: ({ role }) => role,
+  VERSION: ({ version }) => version ?? '-',
+  SIZE: ({ before }) => size(before, 'dbSize'),
+  'IN USE': ({ before }) => size(before, 'dbSizeInUse'),
+  'SIZE AFTER': ({ after }) => size(after, 'dbSize'),
+  'IN USE AFTER': ({ after }) => size(after, 'dbSizeInUse'),
+  'NO ANSWER': ({ unavailableSeconds }) =>
+    unavailableSeconds === undefined ? '-' : `${unavailableSeconds} s`,
+  DEFRAGMENTED: ({ defragmented, reason }) =>
+    defragmented ? 'yes' : `no: ${reason.replace(/^not needed: /, '')}`,
+};
+
+/** A narrower terminal has no room for the columns in `ONLY_WIDE`. */
+const WIDE = 120;
+const ONLY_WIDE = new Set(['VERSION', 'IN USE', 'IN USE AFTER']);
 
 const size = (sizes: Sizes | undefined, which: keyof Sizes): string =>
   sizes === undefined ? '-' : formatMebibytes(sizes[which]);
 
-function summaryOf(report: Report): string {
+function summaryOf(report: Report): string[] {
   const { outcome, exitCode, backup, copy, reclaimedBytes, durationMs, usage, objects, forecast } = report;
   const lines = [
     `${outcome} (exit code ${exitCode}) after ${formatSeconds(durationMs / 1000)}, ${formatMebibytes(reclaimedBytes)} reclaimed`,
@@ -69,10 +67,7 @@ function summaryOf(report: Report): string {
       : undefined,
     ...errorLines(report),
   ];
-  return lines
-    .filter((line) => line !== undefined)
-    .map(printable)
-    .join('\n');
+  return lines.filter((line) => line !== undefined).map(printable);
 }
 
 /** Only the error of a wrong configuration has several lines. This program wrote all of them. */

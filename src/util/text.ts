@@ -105,22 +105,46 @@ const escapeOf = (sign: string): string =>
 /** A narrower last column is not wrapped: it would be hard to read. */
 const LEAST_WRAPPED_WIDTH = 24;
 
+const GAP = '  ';
+
 /**
  * Formats rows as the lines of a table with aligned columns. The first row is the head.
- * @param width of the terminal: the texts in the last column are wrapped to fit in
+ * @param width of the terminal. To fit in, texts in the last column are wrapped, and a long name in the first column gets a
+ * line of its own, as in `df`.
  */
 export function alignedLines(table: readonly (readonly string[])[], width = Infinity): string[] {
   const rows = table.map((row) => row.map(printable));
-  const widths = rows[0]?.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0))) ?? [];
-  const indent = widths.slice(0, -1).reduce((sum, each) => sum + each + 2, 0);
+  const widths = columnWidths(rows, width);
+  const indent = indentAfter(widths.slice(0, -1));
   const room = width - indent;
   return rows.flatMap((row) => {
+    const [name = ''] = row;
+    const isApart = name.length > (widths[0] ?? 0);
     const last = row.at(-1) ?? '';
     const [first = '', ...more] = room < LEAST_WRAPPED_WIDTH ? [last] : wrappedLines(last, room);
-    const cells = [...row.slice(0, -1).map((cell, column) => cell.padEnd(widths[column] ?? 0)), first];
-    return [cells.join('  ').trimEnd(), ...more.map((text) => `${' '.repeat(indent)}${text}`)];
+    const cells = row.with(0, isApart ? '' : name).slice(0, -1);
+    return [
+      ...(isApart ? [name] : []),
+      [...cells.map((cell, column) => cell.padEnd(widths[column] ?? 0)), first].join(GAP).trimEnd(),
+      ...more.map((text) => `${' '.repeat(indent)}${text}`),
+    ];
   });
 }
+
+/** The width of each column. The first one leaves out names that would push the others out of the terminal. */
+function columnWidths(rows: readonly (readonly string[])[], width: number): number[] {
+  const lengths = rows[0]?.map((_, column) => rows.map((row) => row[column]?.length ?? 0)) ?? [];
+  const widths = lengths.map((column) => Math.max(...column));
+  const [names = []] = lengths;
+  const others = indentAfter(widths.slice(1, -1)) + Math.min(widths.at(-1) ?? 0, LEAST_WRAPPED_WIDTH);
+  const most = width - others - GAP.length;
+  const [head = 0] = names;
+  if (widths.length < 2 || head > most) return widths;
+  return widths.with(0, Math.max(...names.filter((length) => length <= most)));
+}
+
+const indentAfter = (widths: readonly number[]): number =>
+  widths.reduce((sum, each) => sum + each + GAP.length, 0);
 
 /** Breaks a text at its spaces. A longer word stays whole, so that it can be copied. */
 export function wrappedLines(text: string, width: number): string[] {

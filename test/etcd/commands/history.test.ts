@@ -58,7 +58,7 @@ describe('history of real runs', () => {
       3,
       stdout,
     );
-    assert.match(stdout, /\nSIZE +[▁-█]{3} +\S+ [KM]iB to .*\nIN USE +[▁-█]{3} /);
+    assert.match(stdout, /\nSIZE +[▁-█]{3} +min \S+ [KM]iB, max .*\nIN USE +[▁-█]{3} /);
     assert.match(stdout, /\nno forecast: it needs 5 backups, and has 3\n$/);
     assert.equal(stderr, `3 backups of prod in ${backedUp.folder}\n`);
   });

@@ -72,7 +72,7 @@ describe('status', () => {
     assert.equal(stderr, '');
     assert.match(
       stdout,
-      /^prod: revision \d+, compacted to 0, the members that responded hold the same data$/m,
+      /^prod: revision \d+, compacted to 0\nthe members that responded hold the same data$/m,
     );
     assert.match(stdout, /^MEMBER +ROLE +VERSION +SIZE +IN USE +FRAGMENTED +QUOTA +OF QUOTA$/m);
     assert.match(stdout, /^m\d +leader +3\.6\.\d+ +\d+\.\d MiB +\d+\.\d MiB +[\d.]+ % +2\.0 GiB +[\d.]+ %$/m);

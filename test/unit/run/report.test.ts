@@ -277,6 +277,17 @@ describe('the table', () => {
     assert.match(text, /backup file:\/\/\/backups\/20260304T010000Z-/);
   });
 
+  test('fits a terminal of 80 columns', () => {
+    const name = 'ip-10-0-113-17.eu-central-1.compute.internal';
+    const clusterStatus = threeMembers([member('b', { name })]);
+    const lines = tableOf(reportFor({ clusterStatus }), 80).split('\n');
+    assert.ok(lines.includes(name));
+    assert.deepEqual(
+      lines.filter((line) => line.length > 80),
+      [],
+    );
+  });
+
   test('names the largest resources, and the days until the quota', () => {
     const byResource = { events: 90, pods: 30, secrets: 20, leases: 10, nodes: 3, jobs: 1 };
     const text = tableOf(

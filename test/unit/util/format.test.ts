@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {
+  alignedLines,
   formatAge,
   formatByteRate,
   formatBytes,
@@ -10,6 +11,7 @@ import {
   formatPercent,
   formatRoundedPercent,
   formatTime,
+  formatWhen,
   megabytesPerSecond,
 } from '../../../src/util/text.ts';
 
@@ -53,4 +55,37 @@ describe('a rate', () => {
   for (const [name, bytes, ms, expected] of rows) {
     test(name, () => assert.equal(megabytesPerSecond(bytes, ms), expected));
   }
+});
+
+describe('a table on a narrow terminal', () => {
+  const long = 'clustervulnerabilityreports.aquasecurity.github.io';
+  const table = [
+    ['RESOURCE', 'LIVE', 'KEYS'],
+    [long, '146.5 KiB', '5'],
+    ['configmaps', '39.1 KiB', '20'],
+  ];
+
+  test('gives a long name a line of its own, and keeps the columns aligned', () => {
+    assert.deepEqual(alignedLines(table, 60), [
+      'RESOURCE    LIVE       KEYS',
+      long,
+      '            146.5 KiB  5',
+      'configmaps  39.1 KiB   20',
+    ]);
+  });
+
+  test('keeps one line a row if everything fits, or if nothing would help', () => {
+    for (const width of [67, Infinity, 10]) assert.equal(alignedLines(table, width).length, 3);
+  });
+
+  test('wraps the last column at its spaces', () => {
+    const lines = alignedLines([['backup', 'from a follower, at the revision that the leader reported']], 40);
+    assert.deepEqual(lines, ['backup  from a follower, at the revision', '        that the leader reported']);
+  });
+});
+
+test('a time is shown with its age, also if it is in the future', () => {
+  const now = new Date('2026-11-22T05:20:00Z');
+  assert.equal(formatWhen('2026-11-22T02:17:00.412Z', now), '2026-11-22 02:17:00 UTC, 3h ago');
+  assert.equal(formatWhen('2026-11-22T17:20:00Z', now), '2026-11-22 17:20:00 UTC, in 12h');
 });
