@@ -40,6 +40,9 @@ const INIT = `
 set -e
 own=$1; shift
 mount -t tmpfs tmpfs "$own"
+# First, because the overlays hide folders below /var, where a checkout can be.
+keep() { while [ $# -gt 0 ]; do mkdir "$own/$#"; mount --bind "$2" "$own/$#"; shift 2; done; }
+keep "$@"
 for part in etc var; do
   mkdir "$own/$part" "$own/$part.work"
   mount -t overlay -o "lowerdir=/$part,upperdir=$own/$part,workdir=$own/$part.work" overlay "/$part"
@@ -52,7 +55,7 @@ for setting in ${KERNEL_SETTINGS.join(' ')}; do
 done
 while [ $# -gt 0 ]; do
   mkdir -p "$1"
-  mount --bind "$2" "$1"
+  mount --bind "$own/$#" "$1"
   shift 2
 done
 echo ready
