@@ -10,7 +10,9 @@ import { KUBEADM_ETCD, TAGS } from './restore-site.ts';
 
 /** A member of kubeadm's etcd is replaced with the commands of docs/troubleshooting.md. */
 
-const PATIENCE_MS = 180_000;
+/** Before kubelet starts the pod, it asks the node's API server several times. Without etcd, each request takes 34 seconds to fail. */
+const PATIENCE_MS = 360_000;
+const HEALTH = 'etcdctl endpoint health --cluster';
 const stack = new AsyncDisposableStack();
 let plane: ControlPlane;
 
@@ -32,15 +34,18 @@ test('an empty member takes the place of another one, and gets the data', async 
   const [stop = '', replace = ''] = blocksBelow('Replace a member');
   const last = plane.hosts.at(-1);
   assert.ok(last);
+  assert.ok(define.includes(HEALTH));
   const kubectl = await kubernetes('kubectl');
   const inHealthyPod = (commands: string): Promise<string> => {
-    const script = `kubectl() { '${kubectl}' "$@"; }\n${define.replace('etcd-NODE', 'etcd-cp-1')}${commands}`;
+    const script = `kubectl() { '${kubectl}' "$@"; }\n${define.replace('GOOD-NODE', 'cp-1').replace(HEALTH, '')}${commands}`;
     return runProgram('bash', ['-euc', script], { env: plane.env });
   };
 
   await last.inside('bash', '-euc', stop);
-  const [, id = ''] = /^(\w+), started, cp-3,/m.exec(await inHealthyPod('')) ?? [];
-  const printed = await inHealthyPod(replace.replace(' ID ', ` ${id} `));
+  const [, id = ''] = /^(\w+), started, cp-3,/m.exec(await inHealthyPod('etcdctl member list')) ?? [];
+  const printed = await inHealthyPod(
+    replace.replace(' ID ', ` ${id} `).replace('NODE', last.name).replace('ADDRESS', last.address),
+  );
   const [, members = ''] = /^ETCD_INITIAL_CLUSTER="(.*)"$/m.exec(printed) ?? [];
   assert.equal(members.split(',').length, 3, printed);
   const edit = String.raw`s|^( *- "?)--initial-cluster=[^"]*("?)$|\1--initial-cluster=${members}\2\n\1--initial-cluster-state=existing\2|`;
@@ -52,6 +57,6 @@ test('an empty member takes the place of another one, and gets the data', async 
   while (health.match(/is healthy/g)?.length !== 3) {
     assert.ok(performance.now() < deadline, health);
     await sleep(1000);
-    health = await inHealthyPod('etcdctl endpoint health --cluster 2>&1').catch(String);
+    health = await inHealthyPod(`${HEALTH} 2>&1`).catch(String);
   }
 });
