@@ -26,7 +26,7 @@ export interface Node {
 const MOUNTED = '/host';
 const KUBELET_CONFIG = '/var/lib/kubelet/config.yaml';
 const MANIFESTS = '/etc/kubernetes/manifests';
-/** Beside the other one, so that moving is renaming. By hand (docs/restore-by-hand.md) it is the same. */
+/** Beside the other one, so that moving is renaming. By hand (docs/restore.md) it is the same. */
 const STOPPED = '/etc/kubernetes/stopped-for-restore';
 /** What `env`, `sh` and chroot return if there is no such program. */
 const NOT_FOUND = 127;

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { Host, Network } from '../support/kubernetes/network.ts';
 import type { Authority } from '../support/pki.ts';
-import { etcdBinary, etcdutl } from '../support/tools.ts';
+import { etcdBinary } from '../support/tools.ts';
 import { writeProgram } from './restore-site.ts';
 
 export interface EtcdHosts extends AsyncDisposable {
@@ -26,7 +26,6 @@ const SIZE = 3;
 export async function startEtcdHosts(network: Network, options: EtcdHostsOptions): Promise<EtcdHosts> {
   await using stack = new AsyncDisposableStack();
   const { folder, authority, programs } = options;
-  await writeProgram(join(programs, 'etcdutl'), `exec ${await etcdutl()} "$@"\n`);
   await writeProgram(join(programs, 'systemctl'), systemctl(await etcdBinary('3.6')));
   const addresses = Array.from({ length: SIZE }, (_, index) => ({
     name: `etcd-${index + 1}`,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { copyFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
@@ -28,7 +28,7 @@ before(async () => {
   const network = stack.use(await startNetwork());
   plane = stack.use(await startControlPlane(network, { size: 3, image: KUBEADM_ETCD, tags: TAGS }));
   programs = stack.use(await scratchFolder('programs')).path;
-  await writePrograms(programs, dirname(plane.hosts[0]?.folder ?? ''));
+  await writePrograms(programs);
   const nodeSelector = { 'kubernetes.io/hostname': 'cp-1' };
   await install(plane, { values: { suspend: true, lockTtl: '5s', nodeSelector } });
   await createConfigMap(plane, 'kept');

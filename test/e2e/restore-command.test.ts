@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { dirname } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
+import { read } from '../support/pages.ts';
 import { scratchFolder } from '../support/scratch-folder.ts';
 import { createJob, install, jobEnd } from './release.ts';
 import {
@@ -12,6 +12,7 @@ import {
   createConfigMap,
   INSTALL,
   KUBEADM_ETCD,
+  LAST_RUN,
   revisions,
   TAGS,
   writePrograms,
@@ -24,7 +25,6 @@ const stack = new AsyncDisposableStack();
 let plane: ControlPlane;
 let host: Host;
 let programs: string;
-const LAST_RUN = 'Settings of the last run';
 
 before(async () => {
   const network = stack.use(await startNetwork());
@@ -33,7 +33,7 @@ before(async () => {
   assert.ok(first);
   host = first;
   programs = stack.use(await scratchFolder('programs')).path;
-  await writePrograms(programs, dirname(host.folder));
+  await writePrograms(programs);
   await install(plane, { values: { suspend: true, lockTtl: '5s' } });
   await plane.kubectl('create', 'namespace', 'shop');
   await plane.kubectl('--namespace=shop', 'create', 'secret', 'generic', 'till', '--from-literal=key=value');
@@ -46,7 +46,6 @@ before(async () => {
   await createConfigMap(plane, 'made-later');
   await plane.kubectl('delete', 'namespace', 'shop', '--timeout=60s');
   const runbook = await readRunbook(programs);
-  assert.deepEqual(runbook.headings(), [INSTALL, LAST_RUN]);
   await runbook.follow(host, INSTALL);
   assert.match(await runbook.follow(host, LAST_RUN), /^BACKUP_STORE=file:/m);
 });
@@ -134,6 +133,14 @@ test('a run can be started on the node without Kubernetes, for a database that i
   assert.match(await ctr('task', 'ls'), new RegExp(`^${name} .*RUNNING`, 'm'), 'the first one goes on');
   await ctr('task', 'rm', '--force', name);
   assert.match(await start(), /"outcome":"(ok|nothing-needed)"/);
+});
+
+test('the image can be piped to another node', async () => {
+  const [, image = ''] = Object.keys(TAGS);
+  const [line = ''] = /^ctr .* images export .*/m.exec(read('docs/restore.md')) ?? [];
+  const here = line.replace('NAME', image).replace('ssh root@cp-2 ctr -n k8s.io', 'ctr -n another');
+  await host.inside('bash', '-eo', 'pipefail', '-c', here);
+  assert.ok((await host.inside('ctr', '-n', 'another', 'images', 'ls', '--quiet')).includes(image));
 });
 
 const ctr = (...args: string[]): Promise<string> =>

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { copyFile, mkdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { ageKey } from '../support/age.ts';
@@ -11,16 +11,22 @@ import { filesBelow } from '../support/stored-backup.ts';
 import { startEtcdHosts } from './etcd-hosts.ts';
 import { createJob, install, jobEnd } from './release.ts';
 import {
+  AFTER,
   assertControllersWork,
   BUILD,
-  BY_HAND,
-  CHECK,
   configMaps,
   createConfigMap,
   KUBEADM_ETCD,
+  newestBackup,
   revisions,
+  share,
+  START,
+  STOP,
+  SWAP,
   TAGS,
-  writeDocker,
+  UNPACK,
+  unpacking,
+  untilApiServerIsReady,
   writePrograms,
 } from './restore-site.ts';
 import { type Runbook, readRunbook } from './runbook.ts';
@@ -31,12 +37,13 @@ const stack = new AsyncDisposableStack();
 let plane: ControlPlane;
 let controlPlane: Host;
 let members: Host[];
+let programs: string;
 let runbook: Runbook;
 
 before(async () => {
   const network = stack.use(await startNetwork());
   const { path: folder } = stack.use(await scratchFolder('external'));
-  const programs = join(folder, 'programs');
+  programs = join(folder, 'programs');
   await mkdir(programs);
   const authority = await createAuthority(join(folder, 'pki'));
   const etcd = stack.use(await startEtcdHosts(network, { folder, authority, programs }));
@@ -47,10 +54,9 @@ before(async () => {
   const [first] = plane.hosts;
   assert.ok(first);
   controlPlane = first;
-  await writePrograms(programs, dirname(controlPlane.folder));
-  await writeDocker(programs);
-  runbook = await readRunbook(programs, { page: BY_HAND });
-  const key = await ageKey(folder, 'backup-key.txt');
+  await writePrograms(programs);
+  runbook = await readRunbook(programs);
+  const key = await ageKey(join(controlPlane.folder, 'restore'), 'backup-key.txt');
   const backup = { ageRecipients: [key.recipient] };
   const values = { suspend: true, lockTtl: '5s', backup, etcd: { endpoints: endpoints.split(',') } };
   await install(plane, { values });
@@ -61,24 +67,23 @@ before(async () => {
   assert.equal(type, 'Complete', message);
   await plane.kubectl('delete', 'configmap', 'deleted-later');
   await createConfigMap(plane, 'made-later');
-
-  const restore = join(controlPlane.folder, 'restore');
-  await copyFile(key.file, join(restore, 'backup-key.txt'));
-  await writeFile(join(restore, 'env'), 'BACKUP_AGE_IDENTITY_FILE=/var/restore/backup-key.txt\n');
 });
 
 after(() => stack.disposeAsync());
 
 test('three members go back together, and Kubernetes after them', async (t) => {
   const old = await revisions(plane);
-  await runbook.follow(controlPlane, 'Fetch and share, on any machine with Docker');
+  await runbook.follow(controlPlane, UNPACK, unpacking(await newestBackup(controlPlane), members));
+  await share(controlPlane, members);
   await onMembers(BUILD);
   assert.deepEqual(await configMaps(plane), ['kept', 'made-later'], 'nothing was stopped so far');
   const stoppedAt = Date.now();
-  await runbook.follow(controlPlane, 'Stop Kubernetes, on every control-plane node');
-  await onMembers("Stop etcd, and swap, on every member's machine");
-  await onMembers("Start etcd, on every member's machine");
-  await runbook.follow(controlPlane, 'Start Kubernetes, on every control-plane node');
+  await runbook.follow(controlPlane, STOP);
+  await onMembers(SWAP, (script) => `systemctl stop etcd\n${script}`);
+  for (const member of members)
+    await member.inside(join(programs, 'systemctl'), 'start', '--no-block', 'etcd');
+  await runbook.follow(controlPlane, START);
+  await untilApiServerIsReady(plane);
   t.diagnostic(`no API server for ${((Date.now() - stoppedAt) / 1000).toFixed(1)} s`);
 
   assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
@@ -94,7 +99,7 @@ test('the data belong to the user of etcd still', async () => {
 
 test('controllers go on, and the next backup goes to the folder of the new cluster ID', async () => {
   await assertControllersWork(plane, 'new');
-  await runbook.follow(controlPlane, CHECK);
+  await runbook.follow(controlPlane, AFTER);
   const files = await filesBelow(join(controlPlane.folder, 'backups/etcd-upkeep'));
   assert.equal(new Set(files.map((file) => dirname(file))).size, 2, files.join(', '));
 });
@@ -103,14 +108,11 @@ test('where the file is not the one that was shared, the member goes on running'
   const [first] = members;
   assert.ok(first);
   await rm(join(first.folder, 'restore/snapshot.db'));
-  await assert.rejects(runbook.follow(first, BUILD), /snapshot.db: FAILED[^]*--- FAILED/);
-  await assert.rejects(
-    runbook.follow(first, "Stop etcd, and swap, on every member's machine"),
-    /nothing to swap in yet/,
-  );
+  await assert.rejects(runbook.follow(first, BUILD), /snapshot.db: FAILED/);
+  await assert.rejects(runbook.follow(first, SWAP), /No such file/);
   await first.inside('pgrep', '-x', 'etcd');
 });
 
-async function onMembers(heading: string): Promise<void> {
-  await Promise.all(members.map((host) => runbook.follow(host, heading)));
+async function onMembers(heading: string, edit = (script: string) => script): Promise<void> {
+  await Promise.all(members.map((host) => runbook.follow(host, heading, { edit })));
 }

@@ -1,24 +1,26 @@
 import assert from 'node:assert/strict';
-import { dirname } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
 import { scratchFolder } from '../support/scratch-folder.ts';
 import { createJob, install, jobEnd } from './release.ts';
 import {
+  AFTER,
   assertControllersWork,
   BUILD,
-  BY_HAND,
-  CHECK,
   configMaps,
   createConfigMap,
-  FETCH,
   KUBEADM_ETCD,
+  newestBackup,
   revisions,
-  SETTINGS,
+  share,
   START,
   STOP,
+  SWAP,
   TAGS,
+  UNPACK,
+  unpacking,
+  untilApiServerIsReady,
   writePrograms,
 } from './restore-site.ts';
 import { type Runbook, readRunbook } from './runbook.ts';
@@ -33,9 +35,8 @@ before(async () => {
   const network = stack.use(await startNetwork());
   plane = stack.use(await startControlPlane(network, { size: 3, image: KUBEADM_ETCD, tags: TAGS }));
   const { path: programs } = stack.use(await scratchFolder('programs'));
-  await writePrograms(programs, dirname(plane.hosts[0]?.folder ?? ''));
-  runbook = await readRunbook(programs, { page: BY_HAND });
-  // The runbook's example has the backup on the first node.
+  await writePrograms(programs);
+  runbook = await readRunbook(programs);
   const nodeSelector = { 'kubernetes.io/hostname': 'cp-1' };
   await install(plane, { values: { suspend: true, lockTtl: '5s', nodeSelector } });
   await createConfigMap(plane, 'kept');
@@ -52,14 +53,15 @@ after(() => stack.disposeAsync());
 test('three members go back together, from one file', async (t) => {
   const old = await revisions(plane);
   const clusterId = await clusterIds();
-  const [first] = plane.hosts;
+  const [first, ...others] = plane.hosts;
   assert.ok(first);
-  for (const heading of [SETTINGS, FETCH, 'Share, on cp-1']) await runbook.follow(first, heading);
+  await runbook.follow(first, UNPACK, unpacking(await newestBackup(first), plane.hosts));
+  await share(first, others);
   for (const host of plane.hosts) await runbook.follow(host, BUILD);
   assert.deepEqual(await configMaps(plane), ['kept', 'made-later'], 'nothing was stopped so far');
   const stoppedAt = Date.now();
-  await everywhere(STOP);
-  await everywhere(START);
+  for (const heading of [STOP, SWAP, START]) await everywhere(heading);
+  await untilApiServerIsReady(plane);
   t.diagnostic(`no API server for ${((Date.now() - stoppedAt) / 1000).toFixed(1)} s`);
 
   assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
@@ -71,6 +73,7 @@ test('three members go back together, from one file', async (t) => {
 test('every node serves the same, and the members hold the same', async () => {
   for (const { address } of plane.hosts) {
     const server = `--server=https://${address}:6443`;
+    await untilApiServerIsReady({ kubectl: (...args) => plane.kubectl(server, ...args) });
     assert.match(await plane.kubectl(server, 'get', 'configmaps', '--output=name'), /deleted-later/);
   }
   const members = (await plane.etcdctl('member', 'list')).trim().split('\n');
@@ -85,7 +88,7 @@ test('controllers go on, and the next backup is whole', async () => {
   const [first] = plane.hosts;
   assert.ok(first);
   // This run compares the members' data before it changes anything.
-  await runbook.follow(first, CHECK);
+  await runbook.follow(first, AFTER);
 });
 
 /** On all nodes at once, as with a terminal for each. */

@@ -1,9 +1,10 @@
-import { chmod, symlink, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { chmod, cp, symlink, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import packageJson from '../../package.json' with { type: 'json' };
 import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
-import { kubernetes } from '../support/tools.ts';
+import type { Host } from '../support/kubernetes/network.ts';
+import { age, etcdutl, kubernetes } from '../support/tools.ts';
 import { ETCD, IMAGE } from './images.ts';
 
 /** What the machines of an operator have and those of the test have not, and what both look at. */
@@ -15,62 +16,69 @@ export const TAGS = {
   [KUBEADM_ETCD]: ETCD,
   [`ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`]: IMAGE,
 };
-/** Its commands are run, too. */
-export const BY_HAND = 'docs/restore-by-hand.md';
-/** Of the headings of both pages. */
+/** Headings of docs/restore.md. */
 export const INSTALL = '1. Install etcd-upkeep on one node';
-export const SETTINGS = '1. Settings';
-export const FETCH = '2. Fetch';
-export const BUILD = '3. Build the new data';
-export const STOP = '4. Stop, and swap';
-export const START = '5. Start';
-export const CHECK = '6. Check, and back up';
+export const AFTER = '6. After the restore';
+export const LAST_RUN = 'Settings of the last run';
+export const UNPACK = 'Unpack the backup';
+export const BUILD = 'Build the new data';
+export const STOP = 'Stop Kubernetes';
+export const SWAP = 'Swap the data';
+export const START = 'Start Kubernetes';
 
 const ROOT_CA = 'kube-root-ca.crt';
 const PATIENCE_MS = 60_000;
 
-/**
- * Fills a folder for the PATH of a control-plane node. There is no sshd: what scp is asked to copy, the /var/restore of
- * each machine, is a folder that all machines see.
- * @param hosts the folder of the machines' own folders
- */
-export async function writePrograms(folder: string, hosts: string): Promise<void> {
+/** Fills a folder for the PATH of a machine. */
+export async function writePrograms(folder: string): Promise<void> {
   await symlink(await kubernetes('kubectl'), join(folder, 'kubectl'));
-  const scp = `test "$1 $2" = '-pr /var/restore'
-target=\${3#root@}
-test "\${target#*:}" = /var/
-cp -pr "$2/." "${hosts}/\${target%%:*}/restore/"
-`;
-  await writeProgram(join(folder, 'scp'), scp);
+  await writeProgram(join(folder, 'etcdutl'), `exec ${await etcdutl()} "$@"\n`);
+  await writeProgram(join(folder, 'age'), `exec ${await age()} "$@"\n`);
 }
 
-/** `docker run` with the flags that the runbook uses, as root and on the host's network, by the containerd of the node. */
-export async function writeDocker(folder: string): Promise<void> {
-  const docker = `test "$1" = run && shift
-mounts=
-while :; do
-  case $1 in
-  --rm) shift ;;
-  --user | --network) shift 2 ;;
-  --env-file) env=$(realpath "$2") && shift 2 ;;
-  -v)
-    rest=\${2#*:}
-    case $rest in *:ro) mode=ro ;; *) mode=rw ;; esac
-    mounts="$mounts --mount type=bind,src=\${2%%:*},dst=\${rest%%:*},options=rbind:$mode"
-    shift 2 ;;
-  *) break ;;
-  esac
-done
-image=$1 && shift
-export CONTAINERD_NAMESPACE=k8s.io
-ctr run --detach --null-io --net-host --env-file "$env" $mounts "$image" docker sleep 1h
-code=0
-ctr task exec --user 0 --exec-id docker docker etcd-upkeep "$@" || code=$?
-ctr task rm --force docker >/dev/null 2>&1
-ctr container rm docker
-exit $code
-`;
-  await writeProgram(join(folder, 'docker'), docker);
+/** The path of the newest backup on a machine, as the machine sees it. */
+export async function newestBackup(host: Host): Promise<string> {
+  const files = await host.inside(
+    'find',
+    '/var/backups/etcd-upkeep',
+    '-name',
+    '*.db*',
+    '!',
+    '-name',
+    '*.json',
+  );
+  return (
+    files
+      .trim()
+      .split('\n')
+      .toSorted((a, b) => basename(a).localeCompare(basename(b)))
+      .at(-1) ?? ''
+  );
+}
+
+/** Sets the two variables of the block below `UNPACK`, as its reader does. */
+export const unpacking = (backup: string, members: readonly Host[]) => ({
+  edit: (script: string): string =>
+    script
+      .replace(/^BACKUP=.*/m, `BACKUP=${backup}`)
+      .replace(
+        /^MEMBERS=.*/m,
+        `MEMBERS=${members.map(({ name, address }) => `${name}=https://${address}:2380`).join(',')}`,
+      ),
+});
+
+/** Copies what `UNPACK` wrote to other machines. They have no sshd. */
+export async function share(from: Host, to: readonly Host[]): Promise<void> {
+  for (const file of ['snapshot.db', 'flags', 'SHA256SUMS'])
+    for (const { folder } of to) await cp(join(from.folder, 'restore', file), join(folder, 'restore', file));
+}
+
+export async function untilApiServerIsReady({ kubectl }: Pick<ControlPlane, 'kubectl'>): Promise<void> {
+  const deadline = Date.now() + 3 * PATIENCE_MS;
+  while ((await kubectl('get', '--raw', '/readyz').catch(String)) !== 'ok') {
+    if (Date.now() > deadline) throw new Error('the API server did not become ready');
+    await sleep(1000);
+  }
 }
 
 export async function writeProgram(path: string, script: string): Promise<void> {

@@ -13,20 +13,24 @@ import { PAUSE } from './images.ts';
 import { type Informer, startInformer } from './informer.ts';
 import { createJob, install, jobEnd } from './release.ts';
 import {
+  AFTER,
   assertControllersWork,
   BUILD,
-  BY_HAND,
-  CHECK,
   configMaps,
   createConfigMap,
-  FETCH,
+  INSTALL,
   KUBEADM_ETCD,
+  LAST_RUN,
+  newestBackup,
   revisions,
-  SETTINGS,
   START,
   STOP,
+  SWAP,
   TAGS,
+  UNPACK,
+  unpacking,
   until,
+  untilApiServerIsReady,
   writePrograms,
 } from './restore-site.ts';
 import { type Runbook, readRunbook } from './runbook.ts';
@@ -37,6 +41,8 @@ const stack = new AsyncDisposableStack();
 let plane: ControlPlane;
 let host: Host;
 let runbook: Runbook;
+/** The path of the first backup. */
+let backup: string;
 /** It is connected all along. */
 let informer: Informer;
 /** Of before the restore. */
@@ -49,8 +55,8 @@ before(async () => {
   assert.ok(first);
   host = first;
   const { path: programs } = stack.use(await scratchFolder('programs'));
-  await writePrograms(programs, dirname(host.folder));
-  runbook = await readRunbook(programs, { page: BY_HAND });
+  await writePrograms(programs);
+  runbook = await readRunbook(programs);
   await install(plane, { values: { suspend: true, lockTtl: '5s' } });
   await createConfigMap(plane, 'kept');
   await createConfigMap(plane, 'deleted-later');
@@ -59,6 +65,7 @@ before(async () => {
   await createJob(plane, 'run');
   const { type, message } = await jobEnd(plane, 'run');
   assert.equal(type, 'Complete', message);
+  backup = await newestBackup(host);
 
   await plane.kubectl('delete', 'configmap', 'deleted-later');
   await createConfigMap(plane, 'made-later');
@@ -74,22 +81,23 @@ after(() => stack.disposeAsync());
 
 test('a backup that is damaged, or is not there, stops the reader before anything is stopped', async () => {
   const pids = await controlPlanePids();
-  await follow(SETTINGS);
   const mend = await damageBackup();
-  await assert.rejects(follow(FETCH), /nothing was written[^]*--- FAILED/);
+  await assert.rejects(async () => {
+    await unpack(backup);
+    await follow(BUILD);
+  }, /corrupt|checksum|sha256/i);
   await mend();
-  await writeFile(join(host.folder, 'restore/env'), 'CLUSTER_NAME=somebody-else\n');
-  await assert.rejects(follow(FETCH), /somebody-else[^]*--- FAILED/);
-  await writeFile(join(host.folder, 'restore/env'), '');
-  await assert.rejects(follow(BUILD), /snapshot.db[^]*--- FAILED/);
-  await assert.rejects(follow(STOP), /nothing to swap in yet[^]*--- FAILED/);
+  await assert.rejects(unpack('/var/backups/none.db.zst'), /No such file/);
+  await assert.rejects(follow(BUILD), /SHA256SUMS/);
+  await assert.rejects(follow(SWAP), /No such file/);
   assert.equal(await controlPlanePids(), pids);
   assert.deepEqual(await configMaps(plane), ['kept', 'made-later']);
+  await host.inside('rm', '-rf', '/var/lib/etcd/restored');
 });
 
 test('the way back, step by step', async (t) => {
   const pids = await controlPlanePids();
-  await follow(FETCH);
+  await unpack(backup);
   await follow(BUILD);
   assert.equal(await controlPlanePids(), pids, 'nothing was stopped so far');
   await swap(t);
@@ -123,19 +131,22 @@ test('controllers, the scheduler and a kubelet that was not restarted go on', as
   await replicas('web', 2);
 });
 
-test('the next backup is one of the restored cluster, in the same folder', async () => {
-  await follow(CHECK);
+test('the next backup is one of the restored cluster, in the folder of its new ID', async () => {
+  await follow(AFTER);
   const files = await filesBelow(join(host.folder, 'backups/etcd-upkeep'));
   const names = files.flatMap((file) => parseBackupName(file.split('/').at(-1) ?? '') ?? []);
   assert.equal(names.length, 2, files.join(', '));
-  assert.equal(new Set(files.map((file) => dirname(file))).size, 1, 'the cluster ID has not changed');
-  assert.ok((names.at(-1)?.revision ?? 0) > old.etcd, files.join(', '));
+  assert.equal(new Set(files.map((file) => dirname(file))).size, 2);
+  assert.ok(
+    names.some(({ revision }) => revision > old.etcd),
+    files.join(', '),
+  );
 });
 
 test('and back again to what was there before, with revisions that still only rise', async (t) => {
   const now = await revisions(plane);
-  await follow('Back to the old data');
-  await follow(BUILD);
+  await unpack((await host.inside('sh', '-c', 'ls /var/lib/etcd/member-before-restore-*/snap/db')).trim());
+  await follow(BUILD, (script) => script.replace('snapshot restore', '$& --skip-hash-check'));
   await swap(t);
   assert.deepEqual(await configMaps(plane), ['kept', 'made-later']);
   assert.ok((await revisions(plane)).etcd > now.etcd);
@@ -145,13 +156,12 @@ test('and back again to what was there before, with revisions that still only ri
 
 test('without the two flags nobody is told, and changes are missed', async (t) => {
   const known = await revisions(plane);
-  await host.inside('sh', '-c', 'rm /var/restore/snapshot.db /var/restore/cluster /var/restore/SHA256SUMS');
-  await follow(FETCH);
-  const flags = / --bump-revision "\$BUMP" --mark-compacted/;
-  await follow(BUILD, (script) => {
+  const flags = / --bump-revision \S+ --mark-compacted/;
+  await follow(UNPACK, (script) => {
     assert.match(script, flags);
-    return script.replace(flags, '');
+    return unpacking(backup, [host]).edit(script.replace(flags, ''));
   });
+  await follow(BUILD);
   await swap(t);
   assert.ok((await revisions(plane)).resourceVersion < known.resourceVersion);
   assert.equal(await watchFrom(known.resourceVersion), '', 'it is told nothing at all');
@@ -169,41 +179,26 @@ test('without the two flags nobody is told, and changes are missed', async (t) =
 test('the same from nothing: a disk that came back empty', async (t) => {
   await host.inside('sh', '-c', 'kill -KILL $(pgrep -x etcd) && rm -r /var/lib/etcd/member');
   await host.inside('find', '/var/restore', '-mindepth', '1', '-delete');
-  await follow(SETTINGS);
-  await follow(FETCH);
+  await unpack(await newestBackup(host));
   await follow(BUILD);
   await swap(t);
   assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept', 'made-after']);
 });
 
-test('these are all commands of the runbook; four more files follow the others', () => {
-  assert.deepEqual(runbook.headings(), [
-    SETTINGS,
-    FETCH,
-    BUILD,
-    STOP,
-    START,
-    CHECK,
-    'Share, on cp-1',
-    'Fetch and share, on any machine with Docker',
-    'Stop Kubernetes, on every control-plane node',
-    "Stop etcd, and swap, on every member's machine",
-    "Start etcd, on every member's machine",
-    'Start Kubernetes, on every control-plane node',
-    'Back to the old data',
-  ]);
+test('these are all commands of the page; restore-command.test.ts runs the first and the third', () => {
+  assert.deepEqual(runbook.headings(), [INSTALL, AFTER, LAST_RUN, UNPACK, BUILD, STOP, SWAP, START]);
 });
 
 const follow = (heading: string, edit?: (script: string) => string) =>
   runbook.follow(host, heading, edit && { edit });
 
+const unpack = (file: string) => runbook.follow(host, UNPACK, unpacking(file, [host]));
+
 async function swap(t: TestContext): Promise<void> {
   const stoppedAt = Date.now();
-  await follow(STOP);
-  const startedAt = Date.now();
-  await follow(START);
-  const [stop, start] = [startedAt - stoppedAt, Date.now() - startedAt].map((ms) => (ms / 1000).toFixed(1));
-  t.diagnostic(`stopping took ${stop} s, starting ${start} s`);
+  for (const heading of [STOP, SWAP, START]) await follow(heading);
+  await untilApiServerIsReady(plane);
+  t.diagnostic(`no API server for ${((Date.now() - stoppedAt) / 1000).toFixed(1)} s`);
 }
 
 /** What a watch of ConfigMaps from that revision is told within three seconds, or the refusal. */
