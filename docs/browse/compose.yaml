@@ -2,9 +2,11 @@
 # docs/recover-one-object.md of the project. Its settings, in the environment or in a file `.env` beside this one:
 #
 #   variable             default             meaning
-#   KUBERNETES_VERSION   required            of the cluster when the backup was made, for example v1.36.3
+#   KUBERNETES_VERSION   required            of the cluster when the backup was made, for example v1.36.3. Only the minor
+#                                            version matters. Not sure? Guess, and look at `kubectl get nodes`
 #   BACKUPS              .                   the folder that has a folder for each cluster
-#   RUN_AS               65532:65532         user and group of all containers, who must be able to read the backups; not root
+#   RUN_AS               65532:65532         user and group of all containers, not root. It has to read the backups. With
+#                                            rootless Podman: 0:0 (untested)
 #   CLUSTER_NAME                             the cluster's folder, if there are several; required for a bucket
 #   BACKUP               latest              the name of an older backup, as `list` shows it
 #   AGE_IDENTITY                             for encrypted backups: a file with the age identity
@@ -19,6 +21,31 @@
 #   GOOGLE_CREDENTIALS                       for gs://: a file with the key of a service account
 #   SERVICE_CLUSTER_IP_RANGE  10.96.0.0/12   of the cluster
 #   ETCD_UPKEEP_IMAGE, ETCD_IMAGE, KUBE_APISERVER_IMAGE   images from another registry, or in another version
+#
+# If it does not start, `docker compose ps --all` shows which container failed, and `docker compose logs NAME` why.
+# Run `docker compose down --volumes` before each new try.
+#
+#   container        what you see                  what to do
+#   fetch            is there already              docker compose down --volumes
+#   fetch            EACCES, permission denied     set RUN_AS to the files' owner. SELinux: chcon -R -t container_file_t backups
+#   fetch            it is encrypted               set AGE_IDENTITY
+#   fetch            exit code 4                   use another backup
+#   restore          it fails                      set ETCD_IMAGE to the cluster's version or newer. 3.6 restores 3.4 to 3.6
+#   alarms, auth     user name is empty,           set ETCD_USER
+#                    authentication failed
+#   apiserver-files  exit code 2                   correct the EncryptionConfiguration as the message says
+#   browse           exit code 4                   read the end of the message: it is the log of kube-apiserver
+#   browse           the port is in use            set LOCAL_PORT
+#                    Secrets cannot be listed      set ENCRYPTION_CONFIG to the right file
+#
+# - It needs three times the size of the database on the disk, and its size in memory.
+# - Anyone who may use Docker on the machine can read everything: do not use a shared host. The port is open on 127.0.0.1 only,
+#   with TLS and a token. Before Docker 28, the same network segment can reach it, but has no token.
+# - For a second one at the same time, use `docker compose --project-name other` and another port.
+# - For a machine without a network, save the images when you upgrade the cluster, and `docker load --input images.tar` there:
+#   docker save --output images.tar $(docker compose config --images | sort -u)
+# - Tested with Docker 20.10 and Compose 2.40 and 5.0, and with Podman 4.3 and docker-compose. podman-compose does not work: it
+#   restarts containers that have ended. Before Podman 4.7, start podman.socket, and set DOCKER_HOST to it.
 name: etcd-upkeep-browse
 
 x-restricted: &restricted
@@ -35,8 +62,8 @@ x-etcd: &etcd
   <<: *restricted
   image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.6.16}
 
-# As containers of one pod: they meet on a loopback that nobody else has, where etcd has no password, and when `browse`
-# ends, the first of their processes, the kernel ends all others. Else they would go on serving what was removed.
+# Like the containers of one pod. They share a private loopback, because etcd has no password. They share their processes, so
+# that the kernel ends all of them when `browse` ends. Otherwise they would keep serving data that were removed.
 x-with-browse: &with-browse
   network_mode: service:browse
   pid: service:browse
@@ -49,7 +76,7 @@ services:
       BACKUP_STORE: ${BACKUP_STORE:-file:///backups}
       CLUSTER_NAME: ${CLUSTER_NAME:-}
       BACKUP_AGE_IDENTITY_FILE: ${AGE_IDENTITY:+/identity.txt}
-      # Without a value here: from where compose is started.
+      # These come from the environment of docker compose.
       AWS_ACCESS_KEY_ID:
       AWS_SECRET_ACCESS_KEY:
       AWS_SESSION_TOKEN:
@@ -64,7 +91,7 @@ services:
       NO_PROXY:
     volumes:
       - drill:/drill
-      # What is not there is a slip of the pen: it must not become an empty folder of root's.
+      # A missing path is a typing error. Docker must not create it as an empty folder.
       - {
           type: bind,
           source: "${BACKUPS:-.}",
@@ -91,7 +118,7 @@ services:
     <<: *etcd
     depends_on: { fetch: { condition: service_completed_successfully } }
     network_mode: none
-    # A token of its own gives it another ID than the cluster's, so that nothing can take it for that.
+    # Its own token gives it a new cluster ID, so that it cannot be mistaken for the real cluster.
     command:
       - etcdutl
       - snapshot
@@ -104,8 +131,8 @@ services:
       - --initial-cluster-token=etcd-upkeep-drill
     volumes: [drill:/drill]
 
-  # The first of those that stay, since they live in its network and among its processes; it waits for them. Whatever ends
-  # it, it takes the data away before. Its mount keeps in memory what the others put there.
+  # Starts before the servers, because they use its network and its process namespace. It removes the data when it ends.
+  # Its mount keeps the tmpfs alive.
   browse:
     <<: *etcd-upkeep
     depends_on: { restore: { condition: service_completed_successfully } }
@@ -140,12 +167,12 @@ services:
       - --initial-advertise-peer-urls=http://127.0.0.1:2380
       - --initial-cluster=drill=http://127.0.0.1:2380
       - --initial-cluster-token=etcd-upkeep-drill
-      - --quota-backend-bytes=17179869184 # what came back must not meet an alarm of the scratch etcd
+      - --quota-backend-bytes=17179869184 # high enough for any backup
       - --log-level=warn
     volumes: [drill:/drill]
 
-  # A backup brings its alarms along, and with NOSPACE a kube-apiserver that has to write when it starts never gets ready.
-  # It waits until etcd is there: a health check would need systemd with Podman.
+  # A backup contains its alarms. With NOSPACE, kube-apiserver cannot write, and never becomes ready.
+  # etcdctl itself waits for etcd, because a health check would need systemd with Podman.
   alarms:
     <<: [*etcd, *with-browse]
     depends_on: { etcd: { condition: service_started } }
@@ -154,7 +181,7 @@ services:
     environment:
       ETCDCTL_USER: ${ETCD_USER:-}
 
-  # kube-apiserver has no user of etcd. Where there is no authentication this does nothing.
+  # kube-apiserver has no etcd user. If authentication is off, this does nothing.
   auth:
     <<: [*etcd, *with-browse]
     depends_on: { alarms: { condition: service_completed_successfully } }
@@ -184,7 +211,7 @@ services:
     depends_on:
       auth: { condition: service_completed_successfully }
       apiserver-files: { condition: service_completed_successfully }
-    # The image's program bears this capability and cannot be started where it is out of reach. All it allows is low ports.
+    # The program's file has this capability, and does not start without it. It only allows low ports.
     cap_add: [NET_BIND_SERVICE]
     command:
       - /go-runner
@@ -193,7 +220,7 @@ services:
       - --redirect-stderr=true
       - /usr/local/bin/kube-apiserver
       - --etcd-servers=http://127.0.0.1:2379
-      # A published port never leads to a loopback. This network has nobody else in it.
+      # A published port cannot lead to a loopback. No other container is in this network.
       - --bind-address=0.0.0.0
       - --advertise-address=127.0.0.1
       - --secure-port=6443
@@ -218,7 +245,7 @@ services:
 volumes:
   # On the disk, decrypted: `down --volumes` removes it.
   drill: {}
-  # In memory: what opens the cluster's Secrets is written to no disk.
+  # In memory, so that the keys of the cluster's Secrets are never on the disk.
   apiserver:
     driver: local
     driver_opts: { type: tmpfs, device: tmpfs, o: mode=1777 }

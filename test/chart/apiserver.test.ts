@@ -70,7 +70,7 @@ test('Pod Security is asked: what needs the node is not let in where nothing of 
   );
 });
 
-test('browse alone, as docs/recover-one-object.md has it for a namespace of its own, is let in where least is', async () => {
+test('browse alone, as docs/browse/role.yaml has it for a namespace of its own, is let in where least is', async () => {
   const values = {
     suspend: true,
     hostNetwork: false,

@@ -54,7 +54,7 @@ test('a Secret that was deleted is there with its value; nothing can be written'
   await assert.rejects(latest.kubectl('get', 'secrets', '--as=system:admin'), /forbidden/i);
 });
 
-test('another backup at the same time, by its name, for somebody with the Role of docs/browse/README.md', async () => {
+test('another backup at the same time, by its name, for somebody with the Role of docs/browse/role.yaml', async () => {
   const reader = await withRole('reader');
   await createBrowse(reader, 'monday', older);
   await using monday = await reach(reader, 'monday');
@@ -66,8 +66,7 @@ test('another backup at the same time, by its name, for somebody with the Role o
 
 /** The node, as a user sees it who may do there what the document says. */
 async function withRole(user: string): Promise<Node> {
-  const page = await readFile(join(REPOSITORY, 'docs/browse/README.md'), 'utf8');
-  const role = /^```yaml\n([^`]*\nkind: Role\n[^`]*)```$/m.exec(page)?.[1] ?? '';
+  const role = await readFile(join(REPOSITORY, 'docs/browse/role.yaml'), 'utf8');
   const input = role.replace('namespace: etcd-browse', `namespace: ${NAMESPACE}`);
   await node.kubectlWithInput(input, 'create', '--validate=strict', '--filename=-');
   await kubeSystem('create', 'rolebinding', user, '--role=browse-backups', `--user=${user}`);
