@@ -167,12 +167,15 @@ for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
 
 test('helm rollback leads back to the old bucket', async () => {
   const [name = '', , write = '', change = ''] = blocksBelow('docs/backups.md', 'Move to another store');
-  await types(`${name}${write}${change}helm rollback etcd-upkeep ${NAMESPACE}`);
+  await types(`${name}${write}${change}`);
+  const history = JSON.parse(await types(`helm history etcd-upkeep ${NAMESPACE} --output=json`));
+  await types(`helm rollback etcd-upkeep ${history.at(-3).revision} ${NAMESPACE}`);
   await types(`kubectl ${NAMESPACE} create job --from=cronjob/etcd-upkeep back`);
   const job = (await jobs()).get('back');
   assert.ok(job);
-  const { BACKUP_STORE, AWS_ACCESS_KEY_ID } = await variablesOf(job);
-  assert.deepEqual([BACKUP_STORE, AWS_ACCESS_KEY_ID], [OLD, ACCESS_KEY]);
+  await types(`kubectl ${NAMESPACE} delete secret new-backups`);
+  const { BACKUP_STORE, BACKUP_COPY_STORE, AWS_ACCESS_KEY_ID } = await variablesOf(job);
+  assert.deepEqual([BACKUP_STORE, BACKUP_COPY_STORE, AWS_ACCESS_KEY_ID], [OLD, undefined, ACCESS_KEY]);
 });
 
 test('upkeep runs any command in the cluster', async () => {
