@@ -22,8 +22,6 @@ annotations:
     - kind: added
       description: The npm package installs the command `etcd-upkeep`.
     - kind: added
-      description: A nearly full database keeps less history, so that one run makes space.
-    - kind: added
       description: "`ETCD_DATA_DIR`: a run leaves free what etcd's disk needs."
     - kind: added
       description: Uptime Kuma, Cronitor and Dead Man's Snitch learn of a failed run.
