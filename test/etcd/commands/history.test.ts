@@ -103,7 +103,7 @@ describe('history of a hundred nights', () => {
     assert.match(stdout, /dated in the future: a clock was wrong/);
     assert.match(stdout, /the member cp-2 did not answer/);
     assert.doesNotMatch(stdout, / -\d/, 'nothing is negative');
-    assert.match(stdout, /\nSIZE +[▁-█]\|[▁-█ ]+\|[▁-█]+\|[▁-█ ]+  \d/);
+    assert.match(stdout, /\nSIZE +[▁-█]\|[▁-█ ]+\|[▁-█]+\|[▁-█ ]+  min \d/);
     assert.match(stdout, /reach the quota of 512\.0 MiB in [\d.]+ days, .*\d+ backups\)\n$/);
   });
 
