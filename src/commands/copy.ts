@@ -76,7 +76,7 @@ async function wholeCopies({ to, result }: Task): Promise<CatalogEntry[]> {
 function explained(error: unknown, { copy, entries, result }: Task): unknown {
   if (!(error instanceof Failure)) return error;
   const done = result.copied.length + result.present.length;
-  const reason = error instanceof UnreadableSource ? error.message : copy.inItsTerms(error.message);
+  const reason = error instanceof UnreadableSource ? error.message : copy.withCopyNames(error.message);
   error.message = done === 0 ? reason : `stopped after ${done} of ${entries.length} backups: ${reason}`;
   return error;
 }

@@ -96,10 +96,10 @@ async function findInCopy(
 ): Promise<RepositoryLookup> {
   try {
     const found = await findInStore({ ...settings, store: copy.config }, caller);
-    if (found.kind === 'nothing') return { ...found, why: copy.inItsTerms(found.why) };
+    if (found.kind === 'nothing') return { ...found, why: copy.withCopyNames(found.why) };
     return { ...found, repository: { ...found.repository, isCopy: true } };
   } catch (error) {
-    if (error instanceof Failure) error.message = copy.inItsTerms(error.message);
+    if (error instanceof Failure) error.message = copy.withCopyNames(error.message);
     throw error;
   }
 }

@@ -64,7 +64,7 @@ export interface CopyVariables {
   /** Whether the copy has a value of its own for this variable, or for one that belongs to it. */
   readonly hasOwn: (name: VariableName) => boolean;
   /** Puts the names of the copy's own variables into a message about a store. */
-  readonly inItsTerms: (message: string) => string;
+  readonly withCopyNames: (message: string) => string;
 }
 
 /**
@@ -76,16 +76,16 @@ export function readForCopy<T>(
   read: (copy: EnvironmentReader, variables: CopyVariables) => T,
 ): T {
   const { environment, ...variables } = copyEnvironment(env.environment);
-  const { inItsTerms } = variables;
+  const { withCopyNames } = variables;
   const copy = environmentReader(environment);
   const value = read(copy, variables);
   for (const problem of copy.problems) {
-    const [variable, message] = [inItsTerms(problem.variable), inItsTerms(problem.message)];
+    const [variable, message] = [withCopyNames(problem.variable), withCopyNames(problem.message)];
     // Both stores can have the same problem with a variable that counts for both.
     const isKnown = env.problems.some((one) => one.variable === variable && one.message === message);
     if (!isKnown) env.problems.push({ variable, message });
   }
-  const warnings = copy.warnings.map(inItsTerms).filter((warning) => !env.warnings.includes(warning));
+  const warnings = copy.warnings.map(withCopyNames).filter((warning) => !env.warnings.includes(warning));
   for (const warning of warnings) env.warn(warning);
   return value;
 }
@@ -103,9 +103,7 @@ function copyEnvironment(env: Environment): CopyVariables & { environment: Envir
   return {
     environment: Object.fromEntries([...shared, ...set]),
     hasOwn,
-    inItsTerms: (message) =>
-      message.replaceAll(/\b(?:AWS|AZURE|BACKUP|GCE|GOOGLE|STORAGE)_[A-Z0-9_]+\b/g, (name) =>
-        hasOwn(name) ? copyNameOf(name) : name,
-      ),
+    withCopyNames: (message) =>
+      message.replaceAll(/\b[A-Z][A-Z0-9_]+\b/g, (name) => (hasOwn(name) ? copyNameOf(name) : name)),
   };
 }

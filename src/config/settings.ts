@@ -102,7 +102,7 @@ export function readStore(env: EnvironmentReader): StoreConfig {
 export interface CopyStore {
   readonly config: StoreConfig;
   /** Puts the names of the copy's own variables into a message of the store. */
-  readonly inItsTerms: (message: string) => string;
+  readonly withCopyNames: (message: string) => string;
 }
 
 /** Undefined if there is no second store. Then nothing else may be set for it, because a user would rely on a copy. */
@@ -120,7 +120,7 @@ export function readCopyStore(env: EnvironmentReader, first: StoreConfig): CopyS
     const store = readStore(copy);
     if (serverOf(store, copy) === serverOf(first, env) && locationOf(store, '') === locationOf(first, ''))
       copy.report('BACKUP_STORE', 'is the same place as the first store; the copy should be in another one');
-    return { config: withOwnAccess(store, copy, variables), inItsTerms: variables.inItsTerms };
+    return { config: withOwnAccess(store, copy, variables), withCopyNames: variables.withCopyNames };
   });
 }
 

@@ -90,7 +90,7 @@ interface Progress {
 
 function whyOf(error: unknown, { copy, isLate }: { copy: CopyConfig; isLate: boolean }): string {
   if (isLate) return `it took longer than BACKUP_COPY_TIMEOUT (${copy.timeoutMs / 1000} s)`;
-  return error instanceof UnreadableSource ? error.message : copy.inItsTerms(messageOf(error));
+  return error instanceof UnreadableSource ? error.message : copy.withCopyNames(messageOf(error));
 }
 
 function reportOf(
@@ -187,7 +187,7 @@ async function deleteOutdated(task: Task, { name: own, hold }: Manifest): Promis
   for (const name of removed) log.info({ backupName: name }, 'old copy deleted');
   const [first] = failures.filter(({ error }) => !(error instanceof RetainedError));
   if (first !== undefined)
-    warn(`old copies could not be deleted: ${first.name}: ${copy.inItsTerms(first.error.message)}`);
+    warn(`old copies could not be deleted: ${first.name}: ${copy.withCopyNames(first.error.message)}`);
   return { ...outdated, kept: outdated.kept + failures.length };
 }
 
