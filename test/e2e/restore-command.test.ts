@@ -138,7 +138,7 @@ test('a run can be started on the node without Kubernetes, for a database that i
 test('the image can be piped to another node', async () => {
   const [, image = ''] = Object.keys(TAGS);
   const [line = ''] = /^ctr .* images export .*/m.exec(read('docs/restore.md')) ?? [];
-  const here = line.replace('NAME', image).replace('ssh root@cp-2 ctr -n k8s.io', 'ctr -n another');
+  const here = line.replace('IMAGE-NAME', image).replace('ssh root@cp-2 ctr -n k8s.io', 'ctr -n another');
   await host.inside('bash', '-eo', 'pipefail', '-c', here);
   assert.ok((await host.inside('ctr', '-n', 'another', 'images', 'ls', '--quiet')).includes(image));
 });
