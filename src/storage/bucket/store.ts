@@ -45,7 +45,14 @@ export interface BucketStoreOptions<Config> {
 /** The name by which `prepare` checks the rights. There is never such an object. */
 const PROBE = '.etcd-upkeep-probe';
 
-/** A store in a bucket of a cloud. The objects of a cluster are below `<prefix>/<cluster>/`. */
+/**
+ * A store in a bucket of a cloud. The objects of a cluster are below `<prefix>/<cluster>/`.
+ *
+ * It fits a service that:
+ * - stores a field of ours with each object;
+ * - hides the parts of an upload, and deletes unfinished uploads by itself;
+ * - can write only if the name is free, and delete only if the object is unchanged.
+ */
 export class BucketStore<Config extends BucketConfig, Client extends BucketClient> implements Store {
   readonly location: string;
   readonly #service: Service<Config, Client>;

@@ -17,7 +17,7 @@ export interface ObjectWriter {
   readonly buffers: number;
   /** Writes a whole object in one request, if there is none of that name. */
   putWhole(bytes: Uint8Array, uploadId: string, signal: AbortSignal): Promise<void>;
-  /** Begins an upload in parts, of which nothing is visible before it is completed. */
+  /** Begins an upload in parts, of which nothing is visible before it is completed. Two uploads never share a part. */
   begin(uploadId: string, signal: AbortSignal): Promise<PartsUpload>;
   /** Looks at the object; undefined if there is none of that name. */
   look(signal: AbortSignal): Promise<StoredObject | undefined>;
