@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import type { Report } from '../../src/run/report.ts';
 import { assertUntouched, tracesOf } from './cluster-traces.ts';
 import type { Cluster } from './etcd-cluster.ts';
+import { read } from './pages.ts';
 import { assertRunEnded, assertSteps } from './run-assertions.ts';
 import { runJob } from './run-job.ts';
 import { scratchFolder } from './scratch-folder.ts';
@@ -43,6 +44,7 @@ export async function assertOnlyBackedUp(
   });
   assert.equal(report.problems.length, 1, report.problems.join('; '));
   assert.match(report.problems[0] ?? '', problem);
+  assertManualExplains(report.problems[0] ?? '');
   const backup = await onlyBackup(store.path);
   assert.deepEqual(backup.manifest.problems, report.problems);
   await assertUntouched(cluster, before, { locked: true });
@@ -50,4 +52,15 @@ export async function assertOnlyBackedUp(
   const { revision } = await restored.member(0).status();
   assert.ok(revision >= before.revision, `the backup holds ${revision} of ${before.revision} revisions`);
   return report;
+}
+
+/** Fails unless the tables for exit code 5 quote words of this message. */
+function assertManualExplains(message: string): void {
+  const [, section = ''] = /\n## Exit codes 5([^]*?)\n##/.exec(read('docs/troubleshooting.md')) ?? [];
+  const firstCells = section.match(/^\| [^|]+/gm)?.join('') ?? '';
+  const quoted = Array.from(firstCells.matchAll(/`([^`]+)`/g), ([, words = '']) => words);
+  assert.ok(
+    quoted.some((words) => message.includes(words)),
+    `docs/troubleshooting.md has no row for: ${message}`,
+  );
 }
