@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import packageJson from '../../package.json' with { type: 'json' };
 import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
 import type { Host } from '../support/kubernetes/network.ts';
+import { filesBelow } from '../support/stored-backup.ts';
 import { age, etcdutl, kubernetes } from '../support/tools.ts';
 import { ETCD, IMAGE } from './images.ts';
 
@@ -37,23 +38,10 @@ export async function writePrograms(folder: string): Promise<void> {
 }
 
 /** The path of the newest backup on a machine, as the machine sees it. */
-export async function newestBackup(host: Host): Promise<string> {
-  const files = await host.inside(
-    'find',
-    '/var/backups/etcd-upkeep',
-    '-name',
-    '*.db*',
-    '!',
-    '-name',
-    '*.json',
-  );
-  return (
-    files
-      .trim()
-      .split('\n')
-      .toSorted((a, b) => basename(a).localeCompare(basename(b)))
-      .at(-1) ?? ''
-  );
+export async function newestBackup({ folder }: Host): Promise<string> {
+  const files = (await filesBelow(join(folder, 'backups'))).filter((file) => !file.endsWith('.json'));
+  const [newest = ''] = files.toSorted((a, b) => basename(b).localeCompare(basename(a)));
+  return join('/var/backups', newest);
 }
 
 /** Sets the two variables of the block below `UNPACK`, as its reader does. */
@@ -73,12 +61,9 @@ export async function share(from: Host, to: readonly Host[]): Promise<void> {
     for (const { folder } of to) await cp(join(from.folder, 'restore', file), join(folder, 'restore', file));
 }
 
-export async function untilApiServerIsReady({ kubectl }: Pick<ControlPlane, 'kubectl'>): Promise<void> {
-  const deadline = Date.now() + 3 * PATIENCE_MS;
-  while ((await kubectl('get', '--raw', '/readyz').catch(String)) !== 'ok') {
-    if (Date.now() > deadline) throw new Error('the API server did not become ready');
-    await sleep(1000);
-  }
+export function untilApiServerIsReady({ kubectl }: Pick<ControlPlane, 'kubectl'>): Promise<void> {
+  const isReady = async () => (await kubectl('get', '--raw', '/readyz').catch(String)) === 'ok';
+  return until('the API server is ready', isReady, 3 * PATIENCE_MS);
 }
 
 export async function writeProgram(path: string, script: string): Promise<void> {
@@ -119,9 +104,13 @@ export async function assertControllersWork({ kubectl }: ControlPlane, namespace
   await kubectl('wait', '-n', namespace, '--for=create', `configmap/${ROOT_CA}`, '--timeout=60s');
 }
 
-export async function until(what: string, reached: () => boolean): Promise<void> {
-  const deadline = Date.now() + PATIENCE_MS;
-  while (!reached()) {
+export async function until(
+  what: string,
+  reached: () => boolean | Promise<boolean>,
+  patienceMs = PATIENCE_MS,
+): Promise<void> {
+  const deadline = Date.now() + patienceMs;
+  while (!(await reached())) {
     if (Date.now() > deadline) throw new Error(`waited in vain: ${what}`);
     await sleep(100);
   }

@@ -89,10 +89,25 @@ test('a backup that is damaged, or is not there, stops the reader before anythin
   await mend();
   await assert.rejects(unpack('/var/backups/none.db.zst'), /No such file/);
   await assert.rejects(follow(BUILD), /SHA256SUMS/);
+  await assert.rejects(follow(STOP), /build the new data first/);
   await assert.rejects(follow(SWAP), /No such file/);
   assert.equal(await controlPlanePids(), pids);
   assert.deepEqual(await configMaps(plane), ['kept', 'made-later']);
   await host.inside('rm', '-rf', '/var/lib/etcd/restored');
+});
+
+test('a full disk, or a WAL in another folder, stops the reader before anything is built', async () => {
+  await unpack(backup);
+  const inOwnMounts = { inside: (...command: string[]) => host.inside('unshare', '--mount', ...command) };
+  await assert.rejects(runbook.follow(inOwnMounts, BUILD, { edit: withFullDisk }), /free twice the size/);
+  await assert.rejects(follow(BUILD, withWalDir), /do not work with --wal-dir/);
+  await host.inside('test', '!', '-e', '/var/lib/etcd/restored');
+});
+
+test('a snapshot that is already in its place is not emptied', async () => {
+  const first = await snapshotHash();
+  await unpack('/var/restore/snapshot.db');
+  assert.equal(await snapshotHash(), first);
 });
 
 test('the way back, step by step', async (t) => {
@@ -191,6 +206,12 @@ test('these are all commands of the page; restore-command.test.ts runs the first
 
 const follow = (heading: string, edit?: (script: string) => string) =>
   runbook.follow(host, heading, edit && { edit });
+
+const withFullDisk = (script: string) => `mount -t tmpfs -o size=64k tmpfs /var/lib/etcd\n${script}`;
+
+const withWalDir = (script: string) => script.replace('flag wal-dir', 'flag data-dir');
+
+const snapshotHash = () => host.inside('sha256sum', '/var/restore/snapshot.db');
 
 const unpack = (file: string) => runbook.follow(host, UNPACK, unpacking(file, [host]));
 
