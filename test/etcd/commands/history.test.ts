@@ -11,6 +11,7 @@ import {
   MIB,
   putInvented,
 } from '../../support/invented-manifests.ts';
+import { runOnTerminal } from '../../support/on-terminal.ts';
 import { assertCommandEnded, assertCommandRefused, jsonOf, runCommand } from '../../support/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/scratch-folder.ts';
 import { usageOf } from '../../support/usage.ts';
@@ -105,6 +106,12 @@ describe('history of a hundred nights', () => {
     assert.doesNotMatch(stdout, / -\d/, 'nothing is negative');
     assert.match(stdout, /\nSIZE +[▁-█]\|[▁-█ ]+\|[▁-█]+\|[▁-█ ]+  min \d/);
     assert.match(stdout, /reach the quota of 512\.0 MiB in [\d.]+ days, .*\d+ backups\)\n$/);
+  });
+  test('draws only as many backups as fit on the terminal', async () => {
+    const { shown } = await runOnTerminal(['history', '--last=100'], env, '', 80);
+    const [line = ''] = /^SIZE .*/m.exec(shown) ?? [];
+    assert.match(line, / min /);
+    assert.ok(line.length <= 80, line);
   });
 
   test('tells what fills it, by resource, and by no key', async () => {
