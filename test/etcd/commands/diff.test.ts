@@ -224,7 +224,7 @@ describe('another history', () => {
 
   test('is refused by what the manifests say, and by what is in the backups', async () => {
     const refused = (older: string, newer: string, ...words: RegExp[]) =>
-      assertCommandRefused(['diff', older, newer], store.env, 2, /the same history/, ...words);
+      assertCommandRefused(['diff', older, newer], store.env, 2, /do not have the same history/, ...words);
     const files = await filesBelow(store.folder);
     await refused(second.name, fork, /the cluster's ID changed from \w+ to \w+/);
 

@@ -65,7 +65,7 @@ test('all nodes stop, and start as one new cluster with equal data', async () =>
   const { stdout } = assertCommandEnded(await on(first, file), 0);
   const [, ticket = ''] = /--ticket (\S+)/.exec(stdout) ?? [];
   const early = assertCommandEnded(await on(first, '--start'), 5);
-  assert.match(early.stderr, /still runs on the old data of cp-2 \(http\S+\) and cp-3/);
+  assert.match(early.stderr, /still runs on the old data of cp-2 \(http\S+\) and cp-3 .*repeat --start/);
   assert.deepEqual(first.running(), []);
   const copy = join(out.path, 'copy.db');
   await copyFile(file, copy);

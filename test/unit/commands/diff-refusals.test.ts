@@ -25,13 +25,21 @@ describe('by their manifests', () => {
       [taken(NEXT, 2000), first],
       /1000\.db is older than 2000\.db.* diff 1000\.db 2000\.db$/,
     ],
-    ['a revision that fell', [first, taken(NEXT, 999)], /the revision fell from 1000 to 999/],
-    ['a term that fell', [first, taken(NEXT, 2000, 2)], /the raft term fell from 3 to 2/],
+    [
+      'a revision that fell',
+      [first, taken(NEXT, 999)],
+      /not have the same history: the revision fell from 1000 to 999/,
+    ],
+    [
+      'a term that fell',
+      [first, taken(NEXT, 2000, 2)],
+      /not have the same history: the raft term fell from 3 to 2/,
+    ],
     ['a revision that was lifted', [first, taken(NEXT, 10 ** 12)], /restored with a raised revision/],
     [
       'another cluster',
       [taken(NEXT, 2000, 3, '0123456789abcdef'), first],
-      /the cluster's ID changed from 0123456789abcdef to 5cb4cc4d2c7d2c3a/,
+      /not have the same history: the cluster's ID changed from 0123456789abcdef to 5cb4cc4d2c7d2c3a/,
     ],
   ];
   for (const [what, pair, words] of refused)
