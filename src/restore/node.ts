@@ -26,7 +26,7 @@ export interface Node {
 const MOUNTED = '/host';
 const KUBELET_CONFIG = '/var/lib/kubelet/config.yaml';
 const MANIFESTS = '/etc/kubernetes/manifests';
-/** Beside the other one, so that moving is renaming. By hand (docs/restore.md) it is the same. */
+/** Beside `MANIFESTS`, so that a move is a rename. The steps by hand in docs/restore.md use the same folder. */
 const STOPPED = '/etc/kubernetes/stopped-for-restore';
 /** What `env`, `sh` and chroot return if there is no such program. */
 const NOT_FOUND = 127;
@@ -36,7 +36,7 @@ export async function openNode(given: string | undefined, path: string | undefin
   if (userInfo().uid !== 0)
     throw new Failure(
       'configuration',
-      "a node's etcd is restored by root: run it with sudo, or run the image with --user 0",
+      "only root can restore a node's etcd. Use sudo, or run the image with --user 0",
     );
   const mounted = given ?? ((await exists(MOUNTED)) ? MOUNTED : '/');
   const root = await realpath(mounted).catch(() => {

@@ -33,7 +33,7 @@ async function create(paths: Paths, signal: AbortSignal): Promise<PendingFile> {
 
 /**
  * How much may wait in memory for the disk. Linux would collect a gigabyte, for which the last sync then waits. If etcd uses
- * the same disk, its writes wait for each sync: the slowest 1 % took 47 ms with 32 MiB, and 27 ms with 4 MiB.
+ * the same disk, its writes wait for each sync, so each one has to be short.
  */
 const SYNC_EVERY_BYTES = 2 ** 22;
 
