@@ -5,6 +5,7 @@ import { format } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import packageJson from '../package.json' with { type: 'json' };
 import { Interrupted } from './errors.ts';
+import { collectGarbage } from './util/garbage.ts';
 
 // The program's start: the only file that touches the process.
 
@@ -17,6 +18,9 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
 // By default Node opens its inspector on SIGUSR1. On the host's network anyone on the node could then run code in this
 // process. The image's entry point prevents it from the first moment on, with --disable-sigusr1.
 process.on('SIGUSR1', () => undefined);
+
+// Without it, `process.exit` can hang.
+process.on('exit', collectGarbage);
 
 // Nearly everything is loaded after this line, because stripping the types of a checkout takes as long as everything else
 // before the first call of etcd. The image sets NODE_COMPILE_CACHE instead, and an installed package writes nothing.

@@ -1,14 +1,18 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
+let collect: unknown;
+
 /**
- * Returns a function that frees unused memory at once. By itself V8 waits until there are hundreds of MiB, which is too much
- * for a small process that runs for months.
+ * Frees unused memory at once.
+ *
+ * Call it before `process.exit`, which waits for V8's compiler threads. If the heap is full, they wait for a collection that
+ * never comes, and the process hangs: https://github.com/nodejs/node/issues/54918.
  */
-export function garbageCollector(): () => void {
-  setFlagsFromString('--expose-gc');
-  const collect: unknown = runInNewContext('gc');
-  return () => {
-    if (typeof collect === 'function') collect();
-  };
+export function collectGarbage(): void {
+  if (collect === undefined) {
+    setFlagsFromString('--expose-gc');
+    collect = runInNewContext('gc');
+  }
+  if (typeof collect === 'function') collect();
 }

@@ -1,7 +1,7 @@
 import { readConfiguration } from '../../config/config.ts';
 import { exitCodeOf, isBug, messageOf } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
-import { garbageCollector } from '../../util/garbage.ts';
+import { collectGarbage } from '../../util/garbage.ts';
 import { HOUR_MS, pause } from '../../util/waiting.ts';
 import { type CommandContext, hidingFor } from '../output.ts';
 import { lookAndAct, type Outcome } from './act.ts';
@@ -24,7 +24,6 @@ export async function keepLooking(everyMs: number, context: CommandContext, log:
   let lookedCloserAt = Number.NEGATIVE_INFINITY;
   let uselessRuns = 0;
   let hasJustRun = false;
-  const freeMemory = garbageCollector();
   log.info({ everyMs }, 'looking until a signal comes');
 
   async function lookOnce(): Promise<number> {
@@ -53,8 +52,8 @@ export async function keepLooking(everyMs: number, context: CommandContext, log:
       if (isBug(error)) throw error;
       // etcd restarts, and certificates are being renewed: the next look may work.
       logFinding('could not look at the cluster', messageOf(error));
-    }
-    freeMemory();
+    } // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
+    collectGarbage();
     await pause(pauseMs, signal).catch(() => undefined); // only the signal ends it
   }
   return exitCodeOf(signal.reason);
