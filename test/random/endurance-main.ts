@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { collectGarbage } from '../../src/util/garbage.ts';
 import { MIB } from '../support/units.ts';
 import { useBundledJob } from './bundled-job.ts';
 import { endure, type Footprint } from './endurance.ts';
@@ -39,4 +40,5 @@ const minutes = ((performance.now() - began) / 60_000).toFixed(1);
 console.log(
   `${footprints.length} runs in ${minutes} min, database at most ${mib(largest)}, ${failed} failed`,
 );
+collectGarbage();
 process.exit(failed === 0 ? 0 : 1);

@@ -1,6 +1,7 @@
 import { cp, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { collectGarbage } from '../../src/util/garbage.ts';
 import { seeded } from '../support/random.ts';
 import { describeError } from '../runner/run-files.ts';
 import { REPOSITORY } from '../support/repository.ts';
@@ -114,4 +115,5 @@ const processor = (tally.processorSeconds / tally.runs).toFixed(1);
 console.log(
   `seed ${firstSeed}: ${tally.runs} runs in ${seconds} s, ${processor} s of a processor each, ${tally.busy} while the machine was too busy, ${failures.length} failed`,
 );
+collectGarbage();
 process.exit(failures.length === 0 ? 0 : 1);

@@ -29,7 +29,7 @@ export interface Selection {
   imports: string[];
 }
 
-/** Several times as long as any file takes. Node's process can hang at its end, which was seen once. */
+/** Several times as long as any file takes. */
 const LONGEST_MS = 15 * 60_000;
 const IMPORTS = ['./test/support/blocking.ts', './test/runner/cpu-time.ts'];
 

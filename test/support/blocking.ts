@@ -1,3 +1,5 @@
+import { collectGarbage } from '../../src/util/garbage.ts';
+
 /**
  * Loaded into the process of every test file. Those are ended by `--test-force-exit` (after some tests that cut
  * connections Node would spin for ever at its end), and what the runner has not read by then of the results would be
@@ -11,3 +13,6 @@ interface Output {
 
 const { _handle: pipe }: Output = process.stdout;
 pipe?.setBlocking?.(true);
+
+// Without it, the forced exit can hang.
+process.on('exit', collectGarbage);
