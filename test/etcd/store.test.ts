@@ -104,8 +104,12 @@ describe('the store', () => {
         await fillDisk(filler);
       });
       assert.match(reason, /could not write .*no space .*left.*Free space, enlarge the volume/);
-      const { bavail, bsize } = await statfs(mount.path);
-      assert.ok(bavail * bsize >= MIB, 'what was written is gone');
+      const { blocks, bfree, bsize } = await statfs(mount.path);
+      assert.equal(
+        (blocks - bfree) * bsize,
+        (await stat(filler)).blocks * 512,
+        'only the filler takes space',
+      );
     });
   }
 
@@ -257,17 +261,10 @@ describe('the store', () => {
   });
 });
 
-/** Until nothing fits any more. */
+/** Takes the space that is free now, and no more: the job may meet the full disk first, and give its own space back. */
 async function fillDisk(path: string): Promise<void> {
-  const block = Buffer.alloc(64 * 1024, 'x');
-  for (;;) {
-    try {
-      await writeFile(path, block, { flag: 'a' });
-    } catch (error) {
-      assert.match(String(error), /ENOSPC/);
-      return;
-    }
-  }
+  const { bavail, bsize } = await statfs(path);
+  await writeFile(path, Buffer.alloc(bavail * bsize)).catch((error) => assert.equal(error.code, 'ENOSPC'));
 }
 
 const modeOf = async (path: string): Promise<number> => (await stat(path)).mode & 0o7777;
