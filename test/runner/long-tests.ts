@@ -4,13 +4,14 @@ import { matchesGlob } from 'node:path';
 export const LONG_TESTS = [
   'test/etcd/restore/{several,killed,full-disk}.test.ts',
   'test/etcd/guard/filling-up.test.ts',
+  'test/etcd/endurance.test.ts',
   'test/etcd/support/**',
-  'test/chart/{drift,nulls,upgrades,names,installers,first-job,claim,bounds,schedule,apiserver}.test.ts',
+  'test/chart/{drift,nulls,upgrades,names,installers,first-job,claim,bounds,schedule,apiserver,move}.test.ts',
   'test/chart/commands/drill-*.test.ts',
   'test/chart/support/**',
   'test/e2e/{restore,restore-external,restore-keys,restore-several,restore-command-several,replace-member}.test.ts',
-  'test/e2e/{guard-writes,disruption,overlap,browse,compose,drill-kubernetes,drill-secrets}.test.ts',
-  'test/e2e/{external,first-job,lifecycle,mistakes,node,object-counts}.test.ts',
+  'test/e2e/{guard,guard-writes,disruption,overlap,browse,compose,drill-kubernetes,drill-secrets}.test.ts',
+  'test/e2e/{external,first-job,lifecycle,mistakes,node,object-counts,recover-one-object}.test.ts',
 ];
 
 export const isLong = (file: string): boolean => LONG_TESTS.some((pattern) => matchesGlob(file, pattern));
