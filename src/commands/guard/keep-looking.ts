@@ -52,7 +52,8 @@ export async function keepLooking(everyMs: number, context: CommandContext, log:
       if (isBug(error)) throw error;
       // etcd restarts, and certificates are being renewed: the next look may work.
       logFinding('could not look at the cluster', messageOf(error));
-    } // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
+    }
+    // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
     collectGarbage();
     await pause(pauseMs, signal).catch(() => undefined); // only the signal ends it
   }
