@@ -6,6 +6,7 @@ export const LONG_TESTS = [
   'test/etcd/guard/filling-up.test.ts',
   'test/etcd/endurance.test.ts',
   'test/etcd/support/**',
+  'test/stores/{azure,gcs}/run.test.ts',
   'test/chart/{drift,nulls,upgrades,names,installers,first-job,claim,bounds,schedule,apiserver,move}.test.ts',
   'test/chart/commands/drill-*.test.ts',
   'test/chart/support/**',
