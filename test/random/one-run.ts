@@ -42,7 +42,6 @@ async function runWith(site: Site, random: Random, planned: readonly PlannedFaul
     // Either of two runs can be the later one. It must not prune the other's backup before that was checked.
     ...(planned.some(({ fault }) => fault.startsRun) && { BACKUP_KEEP_LAST: '50' }),
     ...clock?.env,
-    NODE_COMPILE_CACHE: '.cache/compile',
   };
   const busyness = watchBusyness();
   const began = Date.now();

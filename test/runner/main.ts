@@ -4,7 +4,6 @@ import { parseArgs } from 'node:util';
 import { bundle } from '../../build/bundle.ts';
 import { UNIT_RUN } from '../support/more-than-node.ts';
 import { REPOSITORY } from '../support/repository.ts';
-import { TIERS_BUNDLE } from '../support/run-job.ts';
 import { isLong } from './long-tests.ts';
 import { clock, print, roughly } from './progress.ts';
 import { describeError, type Result, runFiles } from './run-files.ts';
@@ -75,8 +74,9 @@ function notRun(name: TierName, error: unknown): Result {
 
 /** The job as the image has it: it starts in half the time that the sources take, and these tests start it often. */
 async function bundledJob(): Promise<string> {
-  await bundle(join(TIERS_BUNDLE, '../..'));
-  return TIERS_BUNDLE;
+  const folder = join(REPOSITORY, '.cache/bundle');
+  await bundle(folder);
+  return join(folder, 'lib/main.js');
 }
 
 /** Expected of a file that was never run here, if it is not run with its whole tier. */

@@ -52,13 +52,10 @@ const MAX_RUN_MS = 120_000;
 const LINE_TIMEOUT_MS = 30_000;
 const POLL_MS = 20;
 
-/** The job of whole tiers. It gets a compile cache, as in the image. */
-export const TIERS_BUNDLE = join(REPOSITORY, '.cache/bundle/lib/main.js');
-
 /** What runs as the job: the sources, or with JOB_SCRIPT another program, as the bundle (`dist/lib/main.js`). */
 export const jobScript = (): string => process.env.JOB_SCRIPT ?? 'src/main.ts';
 
-/** Runs the job to its end, whatever its exit code. Its environment is `env` and nothing else but PATH and HOME. */
+/** Runs the job to its end, whatever its exit code. Its environment is `env`, with PATH, HOME and a compile cache. */
 export async function runJob(env: Record<string, string>, options: JobOptions = {}): Promise<JobResult> {
   const job = await startJob(env, options);
   return job.finished;
@@ -68,7 +65,8 @@ export async function startJob(env: Record<string, string>, options: JobOptions 
   const { args = [], timeoutMs = MAX_RUN_MS, nodeArgs = [], script = jobScript() } = options;
   const scratch = await scratchFolder('job');
   const terminationLog = env.TERMINATION_LOG ?? join(scratch.path, 'termination-log');
-  const compileCache = script === TIERS_BUNDLE && { NODE_COMPILE_CACHE: join(REPOSITORY, '.cache/compile') };
+  // As in the image.
+  const compileCache = script === jobScript() && { NODE_COMPILE_CACHE: join(REPOSITORY, '.cache/compile') };
   const began = performance.now();
   const child = spawn(process.execPath, [...nodeArgs, script, ...args], {
     cwd: REPOSITORY,
