@@ -20,11 +20,11 @@ process.exit = (code) => {
 
 const CRASH = `process.stdout.write = () => process.nextTick(() => { throw new Error('a bug'); });`;
 
-for (const [ending, preload, code] of [
-  ['ends', UNLUCKY, 0],
-  ['crashes', UNLUCKY + CRASH, 1],
+for (const [when, preload, code, stderr] of [
+  ['after a command', UNLUCKY, 0, /^$/],
+  ['after a crash', UNLUCKY + CRASH, 1, /unexpected error.*Error: a bug/s],
 ] as const) {
-  test(`a command that ${ending} exits, even while V8 waits for memory`, async () => {
+  test(`the process exits ${when}, even while V8 waits for memory`, async () => {
     const nodeArgs = [
       '--expose-gc',
       '--no-incremental-marking',
@@ -33,5 +33,6 @@ for (const [ending, preload, code] of [
     ];
     const result = await runJob({}, { args: ['--version'], nodeArgs, timeoutMs: 30_000 });
     assert.equal(result.code, code, result.stderr);
+    assert.match(result.stderr, stderr);
   });
 }
