@@ -38,6 +38,19 @@ test('a load balancer that leads to the inspected member once and never again: n
   assert.deepEqual(await filesBelow(store.path), []);
 });
 
+test('a load balancer in front of reachable members is bypassed, so it cannot misdirect the snapshot', async () => {
+  await using cluster = await startCluster({ size: 3 });
+  await fill(cluster, { keys: 5, valueBytes: 10_000, overwrites: 5 });
+  const [follower] = await cluster.followers();
+  const leader = await cluster.leader();
+  await using balancer = await startBalancer((turn) => (turn === 0 ? follower : leader)?.clientUrl);
+  await using store = await scratchFolder('store');
+  // With one follower left, the backup is from the member that the balancer reached first.
+  await cluster.members.find((member) => member !== follower && member !== leader)?.stop();
+  assertRunEnded(await runJob(environment(balancer, store)), 5, 'partial');
+  assert.equal((await onlyBackup(store.path)).manifest.member.id, follower?.id);
+});
+
 const environment = (balancer: { url: string }, store: { path: string }): Record<string, string> => ({
   ETCDCTL_ENDPOINTS: balancer.url,
   ETCDCTL_DIAL_TIMEOUT: '3s',

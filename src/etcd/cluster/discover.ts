@@ -3,6 +3,7 @@ import { inParallel } from '../../util/waiting.ts';
 import type { Connection, EtcdSettings } from '../client/connection.ts';
 import { type Identity, type ListedMember, label, type Member, otherThan } from '../types.ts';
 import { addressesOf } from './addresses.ts';
+import { isLoadBalancer } from './balancer.ts';
 import {
   DIALS_AT_ONCE,
   Dialer,
@@ -161,10 +162,15 @@ interface Finding {
   warning?: string;
 }
 
+/**
+ * A configured endpoint wins over an advertised address, which can lead to another etcd with the same IDs: all
+ * single-member clusters with default flags share them. Only a load balancer in front of several members is bypassed.
+ */
 async function findMember(member: ListedMember, places: Places): Promise<Finding> {
-  const asGiven = [...places.given.values()]
+  const given = [...places.given.values()]
     .filter(isResponder)
-    .find(({ status }) => status.memberId === member.id && status.clusterId === places.id);
+    .filter(({ status }) => status.memberId === member.id && status.clusterId === places.id);
+  const [asGiven] = given;
   if (!places.settings.discoverMembers)
     return {
       found: asGiven ?? 'no endpoint of ETCDCTL_ENDPOINTS leads to it, and DISCOVER_MEMBERS is false',
@@ -172,15 +178,17 @@ async function findMember(member: ListedMember, places: Places): Promise<Finding
   if (member.name === '' && member.clientUrls.length === 0 && asGiven === undefined)
     return { found: 'it was added and never started: it has no name and no client URLs' };
   const { endpoints, plain, refused } = addressesOf(member, places.settings.endpoints);
+  const useGiven = (found: Responder): Finding => ({
+    found,
+    ...(plain.length > 0 && { warning: short(plainTextWarning(member, plain, found.connection.endpoint)) }),
+  });
+  for (const responder of given) {
+    const isAdvertised = endpoints.includes(responder.connection.endpoint);
+    if (isAdvertised || !(await isLoadBalancer(responder))) return useGiven(responder);
+  }
   const found = await findAdvertised(member, endpoints, places);
   if (!Array.isArray(found)) return { found };
-  if (asGiven !== undefined) {
-    const { endpoint } = asGiven.connection;
-    return {
-      found: asGiven,
-      ...(plain.length > 0 && { warning: short(plainTextWarning(member, plain, endpoint)) }),
-    };
-  }
+  if (asGiven !== undefined) return useGiven(asGiven);
   const reasons = [...found, ...(plain.length > 0 ? [plainText(plain)] : []), ...refused];
   return { found: reasons.length > 0 ? short(reasons.join('; ')) : 'it advertises no client URL' };
 }

@@ -53,12 +53,19 @@ export async function look(
     within({ endpoint, settings, signal }, (session) => seenAt(session, quotaBytes));
   const { first, list, lock, endpoint: asked } = await askFirst(settings, quotaBytes, signal);
   const seen = new Map([[first.status.memberId, first]]);
-  const given = settings.endpoints.filter((endpoint) => endpoint !== asked);
-  const others = list.filter(({ id }) => id !== first.status.memberId);
-  await inParallel(others, AT_ONCE, async (member) => {
-    const advertised = settings.discoverMembers ? addressesOf(member, settings.endpoints).endpoints : [];
-    for (const endpoint of new Set([...advertised, ...given])) {
-      const found = await ask(endpoint).catch(unlessEnded);
+  const isMissing = ({ id }: ListedMember): boolean => !seen.has(id);
+  const probe = async (endpoint: string): Promise<Seen | undefined> => {
+    const found = await ask(endpoint).catch(unlessEnded);
+    return found?.status.clusterId === first.status.clusterId ? found : undefined;
+  };
+  // Configured endpoints first: an advertised address can lead to another etcd with the same IDs.
+  const given = list.some(isMissing) ? settings.endpoints.filter((endpoint) => endpoint !== asked) : [];
+  for (const found of await inParallel(given, AT_ONCE, probe))
+    if (found && list.some((member) => member.id === found.status.memberId && isMissing(member)))
+      seen.set(found.status.memberId, found);
+  await inParallel(settings.discoverMembers ? list.filter(isMissing) : [], AT_ONCE, async (member) => {
+    for (const endpoint of addressesOf(member, settings.endpoints).endpoints) {
+      const found = given.includes(endpoint) ? undefined : await probe(endpoint);
       if (found?.status.memberId !== member.id) continue;
       seen.set(member.id, found);
       return;
