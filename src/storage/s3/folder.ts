@@ -49,7 +49,6 @@ const AGENT = { keepAlive: true, maxSockets: 50 };
  * is asked through the same agents; requests to this machine (instance metadata, an agent in the pod) never are.
  */
 export function openClient({ forcePathStyle, access }: S3StoreConfig): S3Client {
-  limitResponses();
   const client = new S3Client({
     forcePathStyle,
     ...(access?.region !== undefined && { region: access.region }),
@@ -66,6 +65,7 @@ export function openClient({ forcePathStyle, access }: S3StoreConfig): S3Client 
     responseChecksumValidation: 'WHEN_REQUIRED',
   });
   checkCredentials(client, access);
+  limitResponses(client);
   checkResponses(client);
   sendInPieces(client);
   return client;

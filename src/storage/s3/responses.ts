@@ -1,5 +1,6 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
-import { ClientRequest, IncomingMessage } from 'node:http';
+import { ClientRequest, type IncomingMessage } from 'node:http';
 import type { S3Client } from '@aws-sdk/client-s3';
 import { readBounded, TooManyBytes } from '../../util/bounded.ts';
 import { limitInterimResponses } from '../../util/http.ts';
@@ -157,23 +158,27 @@ const MAX_UNCHECKED_BYTES = 16 * 2 ** 20;
 /** Responses of any size: objects, which are read piece by piece. */
 const unlimited = new WeakSet<object>();
 
-let isLimiting = false;
+/** True while the SDK executes a command. */
+const inCommand = new AsyncLocalStorage<true>();
+
+subscribe('http.client.request.created', (message) => {
+  const { request } = Object(message);
+  if (inCommand.getStore() === undefined || !(request instanceof ClientRequest)) return;
+  limitInterimResponses(request);
+  request.prependOnceListener('response', limitSize);
+});
 
 /**
- * Limits every HTTP response that this process gets from now on. To get credentials, the AWS SDK sends requests with
- * clients that it creates itself, and reads their responses without a limit.
+ * Limits the responses to the requests that this client causes, and no others. A request handler would not be enough: the
+ * SDK's providers for container and instance credentials accept none, and read responses without a limit.
  */
-export function limitResponses(): void {
-  if (isLimiting) return;
-  isLimiting = true;
-  subscribe('http.client.request.created', (message) => {
-    const { request } = Object(message);
-    if (request instanceof ClientRequest) limitInterimResponses(request);
-  });
-  subscribe('http.client.response.finish', (message) => {
-    const { response } = Object(message);
-    if (response instanceof IncomingMessage) limitSize(response);
-  });
+export function limitResponses(client: S3Client): void {
+  client.middlewareStack.addRelativeTo(
+    <Arguments, Result>(next: (args: Arguments) => Result) =>
+      (args: Arguments) =>
+        inCommand.run(true, next, args),
+    { name: 'limitResponses', relation: 'before', toMiddleware: 'checkCredentials' },
+  );
 }
 
 /** Counts at the socket, because a listener on the response itself would start to read it. */

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer, get, type IncomingMessage, type ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { s3StoreOf } from '../../../../src/config/s3-store.ts';
@@ -174,5 +175,18 @@ describe('an answer has a bound', () => {
       while (connections() > 0) await sleep(5);
       assert.ok(sent < 40, `${sent} MiB were sent`);
     });
+  });
+});
+
+test('the size limit of an S3 client does not apply to other requests of the process', async () => {
+  let url = '';
+  const answering: Answering = ({ headers }, answer) => {
+    url = `http://${headers.host}`;
+    answer.end(Buffer.alloc(20 * MIB));
+  };
+  await withServer(answering, async (store) => {
+    await assert.rejects(store.list(), long);
+    const response = await new Promise<IncomingMessage>((resolve) => get(url, resolve));
+    assert.equal((await buffer(response)).length, 20 * MIB);
   });
 });
