@@ -129,8 +129,8 @@
 - name: etcd-data
   hostPath:
     path: {{ . | quote }}
-    # A wrong path must not prevent a backup, so a missing folder is created. The job warns if the folder has no data of
-    # this cluster.
+    # A wrong path must not prevent a backup, so a missing folder is created. If the folder has no data of this
+    # cluster, the job warns and does not defragment.
     type: DirectoryOrCreate
 {{- end }}
 {{- with include "etcd-upkeep.textfileFolder" . }}

@@ -97,7 +97,8 @@ export type Downgrade = { kind: 'none' | 'enabled' } | { kind: 'unknown'; messag
 
 /** The disk on which one member keeps its database. */
 export interface MemberDisk {
-  memberId: string;
+  /** undefined if the owner is unknown: the disk then counts for every member */
+  memberId: string | undefined;
   /** the folder with the database, as this process sees it */
   folder: string;
   /** the file system's number (`st_dev`) */
@@ -121,6 +122,8 @@ export interface ClusterStatus {
   hashes: HashAgreement;
   /** only of the member whose data ETCD_DATA_DIR names */
   disk?: MemberDisk | undefined;
+  /** ETCD_DATA_DIR is set, but the free space there could not be read */
+  isDiskUnknown?: boolean;
   warnings: readonly string[];
 }
 

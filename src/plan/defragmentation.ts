@@ -76,7 +76,7 @@ function knownBad(cluster: ClusterStatus): string[] {
 const versionOf = ({ status }: Member): string => status?.version ?? '';
 
 /** The part of the cluster's status that decides with a member's sizes. */
-type Sizing = Pick<ClusterStatus, 'quotas' | 'disk'> & { alarms?: ClusterStatus['alarms'] };
+type Sizing = Pick<ClusterStatus, 'quotas' | 'disk' | 'isDiskUnknown'> & { alarms?: ClusterStatus['alarms'] };
 
 /** Whether a member is worth defragmenting at its present sizes. Judged for the plan, and again after the compaction. */
 export function judgeMember(
@@ -159,12 +159,16 @@ const HEADROOM = 1.15;
  */
 export const reserveOf = ({ status }: Member): number => Math.ceil((status?.dbSizeInUse ?? 0) * HEADROOM);
 
-/** Why the member's disk is too full for a defragmentation; undefined if it is not, or if its free space is not known. */
-function diskProblem(member: Member, { disk }: Pick<ClusterStatus, 'disk'>): string | undefined {
+/** Why the member's disk may be too full for a defragmentation; undefined if it is not, or if no check was requested. */
+function diskProblem(member: Member, { disk, isDiskUnknown }: Sizing): string | undefined {
+  if (isDiskUnknown)
+    return "the free space of ETCD_DATA_DIR could not be checked: set it to etcd's --data-dir on this node, or unset it";
   const reserve = reserveOf(member);
-  if (disk?.memberId !== member.id || disk.free >= reserve) return undefined;
+  if (disk === undefined || (disk.memberId ?? member.id) !== member.id || disk.free >= reserve)
+    return undefined;
+  const which = disk.memberId === undefined ? 'the disk of ETCD_DATA_DIR, which may be its own,' : 'its disk';
   return (
-    `its disk has ${formatMebibytes(disk.free)} free, and a defragmentation needs ${formatMebibytes(reserve)} for a second ` +
+    `${which} has ${formatMebibytes(disk.free)} free, and a defragmentation needs ${formatMebibytes(reserve)} for a second ` +
     'copy of the live data: free space on the disk of ETCD_DATA_DIR'
   );
 }

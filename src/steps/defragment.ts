@@ -130,10 +130,11 @@ async function defragmentWhenReady(
   member: Member,
   { waiting, times }: Progress,
 ): Promise<number | undefined> {
-  const { client, config, gate, onMember, signal } = input;
+  const { client, config, gate, log, onMember, signal } = input;
   const connection = client.connections.get(member.id);
   if (connection === undefined) throw new Failure('refused', member.problem ?? 'it is not reachable');
-  await awaitNoSnapshotStream(connection, signal);
+  if (!(await awaitNoSnapshotStream(connection, signal)))
+    log.warn({ member: member.name }, 'metrics not readable, snapshot streams of other clients not checked');
   let permit = await gate.permit();
   const leads = member.id === permit.cluster.leaderId;
   if (leads && shouldMove(config.defrag.moveLeader, times) && votersOf(permit.cluster).length > 1) {

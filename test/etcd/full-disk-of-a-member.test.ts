@@ -3,6 +3,7 @@ import { mkdir, open, readdir, readFile, statfs, writeFile } from 'node:fs/promi
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { withReserve } from '../../src/steps/backup/reserve.ts';
+import type { ClusterOptions } from '../support/cluster-layout.ts';
 import { failsWith, fileStore, NAME } from '../support/file-store.ts';
 import { fill } from '../support/fill.ts';
 import { mountTmpfs } from '../support/mount-tmpfs.ts';
@@ -100,11 +101,38 @@ describe('with ETCD_DATA_DIR', () => {
     assertSteps(assertRunEnded(await runJob(withoutPath), 0, 'ok'), { backup: 'done' });
   });
 
-  test('a path that leads elsewhere is a warning', async () => {
+  test('a path that leads elsewhere: backed up with a warning, and not defragmented', async () => {
     await using proxied = await startProxiedCluster();
-    const report = assertRunEnded(await runJob(proxied.env({ ETCD_DATA_DIR: '/nowhere' })), 0, 'ok');
+    const report = assertRunEnded(await runJob(proxied.env({ ETCD_DATA_DIR: '/nowhere' })), 5, 'partial');
     assert.match(report.warnings.join(), /ETCD_DATA_DIR \(\/nowhere\) is not the data folder of a member/);
+    assertSteps(report, { backup: 'done', defragment: ['refused', /ETCD_DATA_DIR could not be checked/] });
   });
+
+  for (const [size, refusal] of [
+    [1, TOO_FULL],
+    [3, /: the disk of ETCD_DATA_DIR, which may be its own, has .*; 0 of 3 members defragmented$/],
+  ] as const) {
+    test(`with --wal-dir and ${size} member(s), neither backup nor defragmentation fills the disk`, async () => {
+      await using wal = await scratchFolder('wal');
+      await using small = await smallCluster({
+        size,
+        extraArgs: (index) => [`--wal-dir=${wal.path}/${index}`],
+      });
+      const { cluster, disk, env } = small;
+      await fillDisk(disk.path, 2 * (await cluster.member(0).status()).dbSize);
+      const failed = assertRunEnded(
+        await runJob({ ...env, BACKUP_STORE: `file://${disk.path}/b` }),
+        4,
+        'failed',
+      );
+      assert.match(failed.error ?? '', /too little space for .*stay free for etcd/);
+      await fillDisk(join(disk.path, 'b'));
+      const report = assertRunEnded(await runJob(env), 5, 'partial');
+      assertSteps(report, { backup: 'done', defragment: ['refused', refusal] });
+      assert.deepEqual(report.warnings, []);
+      assert.deepEqual(await copiesOf(cluster.member(0).dataDir), []);
+    });
+  }
 });
 
 test('a backup ends when others fill the disk that it shares with etcd', async () => {
@@ -122,11 +150,11 @@ test('a backup ends when others fill the disk that it shares with etcd', async (
 });
 
 /** A cluster whose data are on a small disk, and what a run is told of its first member. */
-async function smallCluster() {
+async function smallCluster(options: ClusterOptions = {}) {
   const stack = new AsyncDisposableStack();
   const folder = stack.use(await scratchFolder('small'));
   const disk = stack.use(await mountTmpfs(join(folder.path, 'disk'), 'size=300m'));
-  const proxied = stack.use(await startProxiedCluster({ dataDir: disk.path }));
+  const proxied = stack.use(await startProxiedCluster({ ...options, dataDir: disk.path }));
   const { cluster } = proxied;
   await fill(cluster, { keys: 200, valueBytes: 60_000, overwrites: 1 });
   await settledSize(cluster);

@@ -71,9 +71,10 @@ export type Place = Pick<Connection, 'endpoint' | 'settings' | 'signal'>;
 export const readMetrics = async (connection: Place): Promise<ReadonlyMap<string, number>> =>
   parse(await metricsOf(connection));
 
-/** How many calls of a gRPC method a member is answering now, by its metrics; 0 if they cannot be read. */
-export async function openCalls(connection: Place, method: string): Promise<number> {
+/** How many calls of a gRPC method a member is answering now, by its metrics; undefined if they cannot be read. */
+export async function openCalls(connection: Place, method: string): Promise<number | undefined> {
   const text = await metricsOf(connection);
+  if (text === '') return undefined;
   const count = (metric: string): number => {
     const lines = text.matchAll(
       new RegExp(`^${metric}\\{[^}]*grpc_method="${method}"[^}]*\\} (\\S+)$`, 'gm'),

@@ -63,12 +63,15 @@ const STREAM_POLL_MS = 200;
 
 /**
  * Waits until no client streams a snapshot from the member. Otherwise the defragmentation would wait for the stream, and
- * the member would not respond until both are done. A member whose metrics cannot be read counts as one without a stream.
+ * the member would not respond until both are done.
+ * @returns false if the member's metrics cannot be read, so that streams cannot be seen
  * @throws Failure `refused` if a stream stays open
  */
-export async function awaitNoSnapshotStream(connection: Connection, signal: AbortSignal): Promise<void> {
+export async function awaitNoSnapshotStream(connection: Connection, signal: AbortSignal): Promise<boolean> {
   const deadline = performance.now() + STREAM_PATIENCE_MS;
-  while ((await openCalls(connection, 'Snapshot')) > 0) {
+  for (;;) {
+    const streams = await openCalls(connection, 'Snapshot');
+    if (streams === undefined || streams <= 0) return streams !== undefined;
     if (performance.now() >= deadline) {
       throw new Failure(
         'refused',

@@ -1,18 +1,19 @@
 import { constants } from 'node:fs';
 import { readdir, stat, statfs } from 'node:fs/promises';
+import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { messageOf } from '../../errors.ts';
 import { openRegular } from '../../util/bounded.ts';
 import { inTime } from '../../util/waiting.ts';
-import type { Identity, MemberDisk } from '../types.ts';
+import type { Identity, ListedMember, MemberDisk } from '../types.ts';
 import type { ClusterClient } from './discover.ts';
 
 /** A file system that does not respond must not hold a run. */
 const TIMEOUT_MS = 5_000;
 
 /**
- * Finds the member whose data are in a folder, and the free space of their disk. If that fails `warnings` says why, and the
- * disk counts as unknown.
+ * Finds the member whose data is in a directory, and the free space of its disk.
+ * @returns undefined if the directory has no database of this cluster, or cannot be measured; `warnings` says why
  */
 export async function findDisk(
   dataDir: string,
@@ -21,7 +22,11 @@ export async function findDisk(
 ): Promise<MemberDisk | undefined> {
   try {
     return await limited(async () => {
-      const { clusterId, memberId } = await ownerOf(dataDir);
+      // There is no WAL here if etcd runs with --wal-dir, and only etcd's user can read it.
+      const owner = await ownerOf(dataDir).catch(() => undefined);
+      if (owner === undefined)
+        return measure(findLocalMember(client.members), await findDatabaseDirectory(dataDir));
+      const { clusterId, memberId } = owner;
       if (clusterId !== client.id || !client.members.some(({ id }) => id === memberId))
         throw new Error(`it belongs to member ${memberId} of cluster ${clusterId}`);
       return measure(memberId, join(dataDir, 'member', 'snap'));
@@ -33,6 +38,38 @@ export async function findDisk(
     );
     return undefined;
   }
+}
+
+/**
+ * The directory of the database. If this user may not enter the data directory, that directory itself: its free space can
+ * still be read.
+ * @throws if there is no database
+ */
+async function findDatabaseDirectory(dataDir: string): Promise<string> {
+  const directory = join(dataDir, 'member', 'snap');
+  try {
+    await stat(join(directory, 'db'));
+    return directory;
+  } catch (error) {
+    if (error instanceof Error && 'code' in error && error.code === 'EACCES') return dataDir;
+    throw error;
+  }
+}
+
+/**
+ * The ID of the only member, or of the only one that advertises an address of this machine. Loopback addresses do not
+ * count, because every machine has them.
+ */
+export function findLocalMember(
+  members: readonly Pick<ListedMember, 'id' | 'clientUrls'>[],
+  interfaces = Object.values(networkInterfaces()).flatMap((list) => list ?? []),
+): string | undefined {
+  const hosts = new Set(
+    interfaces.flatMap(({ address, internal }) => (internal ? [] : [address, `[${address}]`])),
+  );
+  const isLocal = (url: string): boolean => hosts.has(URL.parse(url)?.hostname ?? '');
+  const local = members.filter(({ clientUrls }) => members.length === 1 || clientUrls.some(isLocal));
+  return local.length === 1 ? local[0]?.id : undefined;
 }
 
 /** Reads the free space again; undefined if that fails. */
@@ -47,7 +84,7 @@ export async function measureAgain({ memberId, folder }: MemberDisk): Promise<Me
 const limited = <T>(work: () => Promise<T>): Promise<T> =>
   inTime(TIMEOUT_MS, () => new Error(`it did not respond within ${TIMEOUT_MS / 1000} s`), work);
 
-async function measure(memberId: string, folder: string): Promise<MemberDisk> {
+async function measure(memberId: string | undefined, folder: string): Promise<MemberDisk> {
   const [{ dev }, { bavail, blocks, bsize }] = await Promise.all([stat(folder), statfs(folder)]);
   if (blocks === 0) throw new Error('its file system reports no size');
   return { memberId, folder, device: dev, free: bavail * bsize };

@@ -55,6 +55,7 @@ export async function inspect(
     ...compaction,
     hashes,
     disk,
+    isDiskUnknown: dataDir !== undefined && disk === undefined,
     warnings,
   };
 }

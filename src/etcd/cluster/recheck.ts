@@ -82,11 +82,12 @@ async function readAgain(
   const list = await askVoters(client, undefined, memberListNow);
   const members = await readMembers(client, signal, list);
   const now = { members, leaderId: leaderOf(members) };
+  const disk = planned.disk && (await measureAgain(planned.disk));
   return {
     ...planned,
     ...now,
     downgrade: await readDowngrade(client, now),
-    disk: planned.disk && ((await measureAgain(planned.disk)) ?? planned.disk),
+    ...(planned.disk && { disk, isDiskUnknown: disk === undefined }),
     // The Status of every member has all alarms. Asking for the alarm list would add an entry to the cluster's log.
     alarms: alarmsOfMembers(members),
   };

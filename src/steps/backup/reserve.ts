@@ -13,18 +13,18 @@ interface Reserve {
   member: string;
 }
 
-/** The reserve on the disk of the backups; undefined if no member is known to keep its data there. */
+/** The reserve on the disk of a store; undefined if etcd is not known to keep its data there. */
 export async function findReserve(
   { members, disk }: Pick<ClusterStatus, 'members' | 'disk'>,
-  { backup }: Pick<Config, 'backup'>,
+  store: Config['backup']['store'],
 ): Promise<Reserve | undefined> {
-  const member = members.find(({ id }) => id === disk?.memberId);
-  if (disk === undefined || member === undefined || backup.store.kind !== 'file') return undefined;
-  const store = await stat(backup.store.directory).catch(() => undefined); // the store itself reports what is wrong with it
-  if (store?.dev !== disk.device) return undefined;
-  // A member that does not respond holds as much as the others.
-  const bytes = member.status ? reserveOf(member) : Math.max(...members.map(reserveOf));
-  return { bytes, member: label(member) };
+  if (disk === undefined || store.kind !== 'file') return undefined;
+  const directory = await stat(store.directory).catch(() => undefined); // the store itself reports what is wrong with it
+  if (directory?.dev !== disk.device) return undefined;
+  const member = members.find(({ id }) => id === disk.memberId);
+  // A member that is unknown or does not respond holds as much as the others.
+  const bytes = member?.status ? reserveOf(member) : Math.max(...members.map(reserveOf));
+  return { bytes, member: member ? label(member) : 'ETCD_DATA_DIR' };
 }
 
 /** @throws Failure `backup` if so many bytes more would use up the reserve */

@@ -49,7 +49,7 @@ export async function takeBackup(task: BackupTask): Promise<{ backup: VerifiedBa
   try {
     await checkAnnouncement(task, snapshot);
     await checkSpace(store, announcedBytes);
-    const reserve = await findReserve(cluster, config);
+    const reserve = await findReserve(cluster, config.backup.store);
     // How small compression makes it is not known yet; each write checks the reserve again.
     const leastBytes = config.backup.compression === 'none' ? announcedBytes : 0;
     if (reserve !== undefined) await checkReserve(store, reserve, leastBytes);

@@ -84,7 +84,7 @@ describe("a member's metrics", { concurrency: 3 }, () => {
     await using member = await startMember((response) => response.end(`${lines.join('\n')}\n`));
     assert.equal(await member.openSnapshots(), 2);
     await using silent = await startMember((response) => response.writeHead(404).end());
-    assert.equal(await silent.openSnapshots(), 0);
+    assert.equal(await silent.openSnapshots(), undefined);
   });
 
   for (const status of [200, 404]) {

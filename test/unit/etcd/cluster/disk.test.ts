@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { findDisk, ownerIn } from '../../../../src/etcd/cluster/disk.ts';
+import { findDisk, findLocalMember, ownerIn } from '../../../../src/etcd/cluster/disk.ts';
 import { member } from '../../../support/cluster-status.ts';
 import { scratchFolder } from '../../../support/scratch-folder.ts';
 
@@ -45,6 +45,31 @@ describe('ETCD_DATA_DIR', () => {
     assert.deepEqual(warnings, []);
   });
 
+  test('without a WAL is measured if it has a database', async () => {
+    await using folder = await scratchFolder('data');
+    const path = await dataDir(folder.path);
+    await rm(join(path, 'member', 'wal'), { recursive: true });
+    assert.equal(await findDisk(path, client, []), undefined);
+    await writeFile(join(path, 'member', 'snap', 'db'), '');
+    assert.equal((await findDisk(path, client, []))?.memberId, OWNER.memberId);
+    const unowned = await findDisk(path, { ...client, members: [member('a'), member('b')] }, []);
+    assert.ok(unowned && unowned.free > 0 && unowned.memberId === undefined);
+  });
+
+  test('that this user may not enter is measured', async () => {
+    await using folder = await scratchFolder('data');
+    const path = await dataDir(join(folder.path, 'etcd'));
+    await chmod(folder.path, 0o755);
+    await chmod(path, 0);
+    const user = process.geteuid?.();
+    if (user === 0) process.seteuid?.(65_532);
+    const disk = await findDisk(path, client, []);
+    if (user === 0) process.seteuid?.(0);
+    await chmod(path, 0o700);
+    assert.equal(disk?.folder, path);
+    assert.ok(disk.free > 0);
+  });
+
   test('that is wrong is a warning', async () => {
     await using folder = await scratchFolder('data');
     const path = await dataDir(folder.path);
@@ -61,4 +86,22 @@ describe('ETCD_DATA_DIR', () => {
       assert.match(warnings.join(), /^the free space of etcd's disk is not known/);
     }
   });
+});
+
+test('the member on this machine is the only one that advertises one of its addresses', () => {
+  const rest = { netmask: '', mac: '', cidr: null, family: 'IPv4' } as const;
+  const interfaces = [
+    { ...rest, address: '127.0.0.1', internal: true },
+    { ...rest, address: '192.0.2.1', internal: false },
+    { ...rest, address: '2001:db8::1', internal: false },
+  ];
+  const find = (...hosts: string[]): string | undefined =>
+    findLocalMember(
+      hosts.map((host, index) => ({ id: String(index), clientUrls: [`https://${host}:2379`] })),
+      interfaces,
+    );
+  assert.equal(find('192.0.2.2', '192.0.2.1'), '1');
+  assert.equal(find('[2001:db8::1]', '[2001:db8::2]'), '0');
+  assert.equal(find('127.0.0.1', 'etcd-1'), undefined);
+  assert.equal(find('192.0.2.1', '192.0.2.1'), undefined);
 });
