@@ -64,12 +64,23 @@ type Fields = Record<string, unknown>;
 export const withOneTypeEach = (line: Fields): Fields =>
   Object.fromEntries(Object.entries(line).map(([name, value]) => [name, withoutCollisions(value)]));
 
-/** Leaves out each name that is also the beginning of another object: a dot in a name opens one, as in `nodes.longhorn.io`. */
+/**
+ * In a log store a dot in a name opens an object, so `nodes.longhorn.io` collides with the number `nodes`. Such a name gets
+ * underscores instead of its dots, which no name of a resource has.
+ */
 function withoutCollisions(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutCollisions);
   if (!isObject(value)) return value;
-  const kept = Object.entries(value).filter(([name]) => !name.includes('.') || !collides(name, value));
-  return Object.fromEntries(kept.map(([name, one]) => [name, withoutCollisions(one)]));
+  const fields = new Map<string, unknown>();
+  for (const [name, one] of Object.entries(value)) {
+    const key = name.includes('.') && collides(name, value) ? name.replaceAll('.', '_') : name;
+    const same = fields.get(key);
+    fields.set(
+      key,
+      typeof same === 'number' && typeof one === 'number' ? same + one : withoutCollisions(one),
+    );
+  }
+  return Object.fromEntries(fields);
 }
 
 function collides(name: string, names: Fields): boolean {

@@ -30,7 +30,7 @@ export interface StepReport {
 export interface ObjectsReport {
   total: number;
   /**
-   * the most frequent first; `total` also counts those that are not in here. The log leaves out some names with a dot, see
+   * the most frequent first; `total` also counts those that are not in here. The log replaces the dots in some names, see
    * src/log.ts
    */
   byResource: Readonly<Record<string, number>>;

@@ -10,11 +10,16 @@ const bytesOf = (line: object): number => Buffer.byteLength(JSON.stringify(line)
 describe('a field has one type in all lines', () => {
   test('also if resources of two groups have one name', () => {
     const first = { 'networkpolicies.crd.projectcalico.org': 3, 'widgets.example.com': 2 };
-    const second = { ...first, networkpolicies: 1, 'widgets.example.com.au': 1, 'x..y': 1, '.z': 1 };
+    const second = { ...first, networkpolicies: 1, 'widgets.example.com.au': 1, 'x..y': 1, '.z': 1, _z: 4 };
+    const renamed = { networkpolicies_crd_projectcalico_org: 3, 'widgets.example.com': 2 };
     const lines = [first, second].map((byResource) => withOneTypeEach({ objects: { byResource } }));
     assert.deepEqual(lines, [
-      { objects: { byResource: { 'widgets.example.com': 2 } } },
-      { objects: { byResource: { 'widgets.example.com': 2, networkpolicies: 1 } } },
+      { objects: { byResource: renamed } },
+      {
+        objects: {
+          byResource: { ...renamed, networkpolicies: 1, widgets_example_com_au: 1, x__y: 1, _z: 5 },
+        },
+      },
     ]);
     assert.deepEqual(conflictsIn(lines), []);
   });

@@ -80,10 +80,13 @@ describe('the log lines of all kinds of runs', () => {
     assert.deepEqual(results[0]?.report?.shortened, ['usage.resources', 'usage.namespaces']);
   });
 
-  test('name every resource in a list, and by its name where that is one field', () => {
+  test('name every resource in a list, and by a name that is one field', () => {
     const { objects } = assertRunEnded(results[0] ?? assert.fail(), 0, 'ok');
     assert.equal(objects?.byResource.networkpolicies, 1);
     assert.equal(objects.byResource['networkpolicies.crd.projectcalico.org'], undefined);
+    assert.equal(objects.byResource.networkpolicies_crd_projectcalico_org, 1);
+    const counts = objects.resources.map(({ count }) => count);
+    assert.deepEqual(Object.values(objects.byResource), counts);
     assert.ok(objects.resources.some(({ resource }) => resource === 'networkpolicies.crd.projectcalico.org'));
   });
 });
