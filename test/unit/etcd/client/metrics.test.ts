@@ -17,7 +17,7 @@ const LINE = 'etcd_server_quota_backend_bytes 8589934592\n';
 
 interface Member extends AsyncDisposable {
   read(signal?: AbortSignal): Promise<ReadonlyMap<string, number>>;
-  openSnapshots(): Promise<number>;
+  openSnapshots(): Promise<number | undefined>;
 }
 
 /** A member whose `/metrics` are what `answer` writes. */
