@@ -147,29 +147,24 @@ function readCopy(env: EnvironmentReader, first: StoreConfig) {
   );
 }
 
-const KEEP_VARIABLES = [
-  'BACKUP_KEEP_LAST',
-  'BACKUP_KEEP_DAILY',
-  'BACKUP_KEEP_WEEKLY',
-  'BACKUP_KEEP_MONTHLY',
-] as const;
+const MAIN_RULES = ['BACKUP_KEEP_LAST', 'BACKUP_KEEP_DAILY', 'BACKUP_KEEP_WEEKLY'] as const;
 
 /**
- * Reads how many backups to keep. The defaults in the table are for an environment that sets no rule. If one is set, the
- * others are 0, except BACKUP_KEEP_LAST: `BACKUP_KEEP_LAST=0` alone keeps every backup. With hourly backups the last seven
- * would be those of a morning, so BACKUP_KEEP_HOURLY makes that one 0 too.
+ * Reads how many backups to keep. If none of the main rules is set, their defaults apply, and hourly or monthly backups come
+ * on top. If one is set, the others are 0, except BACKUP_KEEP_LAST: `BACKUP_KEEP_LAST=0` alone keeps every backup. With
+ * hourly backups the last seven would be those of a morning, so BACKUP_KEEP_HOURLY makes that one 0 too.
  */
 function readKeep({ given, read }: EnvironmentReader) {
   const hourly = read('BACKUP_KEEP_HOURLY');
-  const anySet = hourly > 0 || KEEP_VARIABLES.some((name) => given(name) !== undefined);
-  const unlessOther = (name: (typeof KEEP_VARIABLES)[number]): number =>
+  const anySet = MAIN_RULES.some((name) => given(name) !== undefined);
+  const unlessOther = (name: (typeof MAIN_RULES)[number]): number =>
     anySet && given(name) === undefined ? 0 : read(name);
   return {
     last: hourly > 0 ? unlessOther('BACKUP_KEEP_LAST') : read('BACKUP_KEEP_LAST'),
     hourly,
     daily: unlessOther('BACKUP_KEEP_DAILY'),
     weekly: unlessOther('BACKUP_KEEP_WEEKLY'),
-    monthly: unlessOther('BACKUP_KEEP_MONTHLY'),
+    monthly: read('BACKUP_KEEP_MONTHLY'),
   };
 }
 

@@ -107,11 +107,11 @@ export const OWN_VARIABLES = {
   BACKUP_AGE_IDENTITY_FILE: { parse: readIdentities, secrecy: 'file' },
   /** How many of the latest backups to keep. If all rules are 0, every backup is kept. */
   BACKUP_KEEP_LAST: { parse: naturalNumber, default: '7', secrecy: 'public' },
-  /** For how many hours to keep one backup an hour. If it is above 0, the default of the other rules is 0. */
+  /** For how many hours to keep one backup an hour. */
   BACKUP_KEEP_HOURLY: { parse: naturalNumber, default: '0', secrecy: 'public' },
-  /** For how many days to keep one backup a day. If another rule is set, the default is 0. */
+  /** For how many days to keep one backup a day. If BACKUP_KEEP_LAST or BACKUP_KEEP_WEEKLY is set, the default is 0. */
   BACKUP_KEEP_DAILY: { parse: naturalNumber, default: '7', secrecy: 'public' },
-  /** For how many weeks to keep one backup a week. If another rule is set, the default is 0. */
+  /** For how many weeks to keep one backup a week. If BACKUP_KEEP_LAST or BACKUP_KEEP_DAILY is set, the default is 0. */
   BACKUP_KEEP_WEEKLY: { parse: naturalNumber, default: '4', secrecy: 'public' },
   /** For how many months to keep one backup a month. */
   BACKUP_KEEP_MONTHLY: { parse: naturalNumber, default: '0', secrecy: 'public' },

@@ -291,7 +291,13 @@ describe('how many backups are kept', () => {
     [{ BACKUP_KEEP_LAST: '7' }, { last: 7, hourly: 0, daily: 0, weekly: 0, monthly: 0 }],
     [{ BACKUP_KEEP_LAST: '0' }, { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 }],
     [{ BACKUP_KEEP_DAILY: '0' }, { last: 7, hourly: 0, daily: 0, weekly: 0, monthly: 0 }],
-    [{ BACKUP_KEEP_HOURLY: '24' }, { last: 0, hourly: 24, daily: 0, weekly: 0, monthly: 0 }],
+    [{ BACKUP_KEEP_HOURLY: '24' }, { last: 7, hourly: 24, daily: 7, weekly: 4, monthly: 0 }],
+    [{ BACKUP_KEEP_MONTHLY: '12' }, { last: 7, hourly: 0, daily: 7, weekly: 4, monthly: 12 }],
+    [{ BACKUP_KEEP_MONTHLY: '0' }, { last: 7, hourly: 0, daily: 7, weekly: 4, monthly: 0 }],
+    [
+      { BACKUP_KEEP_HOURLY: '24', BACKUP_KEEP_DAILY: '0' },
+      { last: 0, hourly: 24, daily: 0, weekly: 0, monthly: 0 },
+    ],
     [
       { BACKUP_KEEP_HOURLY: '24', BACKUP_KEEP_LAST: '3' },
       { last: 3, hourly: 24, daily: 0, weekly: 0, monthly: 0 },

@@ -43,7 +43,7 @@ describe('the second store', () => {
 
   test('has either all rules of the first one or its own', () => {
     const env = { ...COPY, BACKUP_KEEP_LAST: '3', BACKUP_KEEP_DAILY: '9', BACKUP_COPY_KEEP_MONTHLY: '12' };
-    assert.deepEqual(copyOf(env).keep, { last: 7, hourly: 0, daily: 0, weekly: 0, monthly: 12 });
+    assert.deepEqual(copyOf(env).keep, { last: 7, hourly: 0, daily: 7, weekly: 4, monthly: 12 });
     assert.deepEqual(loadConfig(env).backup.keep, { last: 3, hourly: 0, daily: 9, weekly: 0, monthly: 0 });
   });
 
