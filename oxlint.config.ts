@@ -40,7 +40,7 @@ const DATES = [
   'src/storage/s3/{store,upload,objects}.ts',
   'src/storage/gcs/credentials.ts',
   'src/run/statistics.ts',
-  'src/commands/{list,drill,repository}.ts',
+  'src/commands/{list,drill,pick-backup}.ts',
 ];
 
 /** A step that has parts in a folder of its own: it knows them and they each other, and none of them another step. */

@@ -8,13 +8,16 @@ import {
   type CatalogEntry,
   isBackupFile,
   isComplete,
+  isStaleRelease,
   manifestName,
   readCatalog,
+  readListing,
   releaseName,
 } from './catalog.ts';
 import { type Digest, digestOf, hashesSlowly, newChecksum, requireSame } from './digest.ts';
 import type { Manifest } from './manifest.ts';
 import { drain } from './proof.ts';
+import { prune } from './prune.ts';
 import { writeChunks } from './write.ts';
 
 // Copies backups from one store to another, as they are stored: no key is needed for an encrypted one.
@@ -61,8 +64,22 @@ export async function copyBackup(
   await copyRelease(stores, entry);
 }
 
+/**
+ * Sends the releases of the first store to the second one. A release file outlives its backup until then, and is removed here.
+ * @param copies the catalog of the second store
+ */
+export async function copyReleases(stores: Stores, copies: readonly CatalogEntry[]): Promise<void> {
+  const releases = (await readSource(() => readListing(stores.from))).filter(({ isReleased }) => isReleased);
+  const unreleased = new Set(
+    copies.filter((copy) => copy.hasManifest && !copy.isReleased).map(({ name }) => name),
+  );
+  for (const entry of releases) if (unreleased.has(entry.name)) await copyRelease(stores, entry);
+  // If the first store is read-only, they stay. They have a few bytes each.
+  await prune(stores.from, releases.filter(isStaleRelease));
+}
+
 /** Ends the hold of a copy whose original was released. */
-export async function copyRelease({ from, to }: Stores, { name, isReleased }: CatalogEntry): Promise<void> {
+async function copyRelease({ from, to }: Stores, { name, isReleased }: CatalogEntry): Promise<void> {
   if (!isReleased) return;
   const text = await readSource(() => from.readText(releaseName(name)));
   if (text !== undefined) await writeOnce(to, releaseName(name), text);

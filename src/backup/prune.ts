@@ -11,7 +11,7 @@ import {
   readListing,
 } from './catalog.ts';
 import { examineManifest, holdOf, type Repository } from './examine.ts';
-import { countedBy, type Retention, selectForRemoval, selectRemnants } from './retention.ts';
+import { countedBy, type Retention, selectForRemoval, selectRemnants, selectRescues } from './retention.ts';
 
 /** Limits what one run asks of a store, however much is in it. */
 export interface Limits {
@@ -30,6 +30,8 @@ export interface Outdated {
   kept: number;
   /** Those that BACKUP_HOLD keeps, and why. No rule counts them. One that no rule came across is not among them. */
   held: { name: string; reason: string }[];
+  /** The rescue backups that are kept. No rule counts them. */
+  rescues: CatalogEntry[];
   /** dated after this run's clock: kept, and not counted by any rule */
   future: string[];
   /**
@@ -61,6 +63,7 @@ export async function findOutdated(
     limits,
     ours: new Set(),
     held: new Map(),
+    rescues: new Set(),
     foreign: new Map(),
   };
   const backups = await countableBackups(search, catalog.filter(isComplete));
@@ -69,9 +72,15 @@ export async function findOutdated(
   const remnants = someOf(catalog.filter(isRemnant), limits.removals);
   const cleared = await oursAmong(search, selectRemnants(backups, remnants, retention));
   const held = [...search.held].filter(([entry]) => isComplete(entry));
+  const scheduled = backups.filter((entry) => !isLeftOut(search, entry));
+  const expired = new Set(selectRescues([...search.rescues], scheduled, retention));
+  const rescues = [...search.rescues].filter((entry) => !expired.has(entry));
+  // A guard can have other rules than the schedule, for example a static pod that was not updated.
+  const [byRules, spared] = retention.isRescue ? [[], found.length] : [[...found, ...cleared], 0];
   return {
-    remove: [...found, ...cleared],
-    kept: backups.length - selection.remove.length + held.length,
+    remove: [...byRules, ...[...expired].slice(0, limits.removals)],
+    kept: backups.length - selection.remove.length + spared + held.length + rescues.length,
+    rescues,
     held: held.map(([{ name }, reason]) => ({ name, reason })),
     future: selection.future.map(({ name }) => name),
     ignored: ignoredIn(catalog, search),
@@ -82,46 +91,51 @@ export async function findOutdated(
 
 const isRemnant = ({ storedSize }: CatalogEntry): boolean => storedSize === undefined;
 
-/** Each backup whose manifest was read is in one of the three collections. */
+/** Each backup whose manifest was read is in one of the four collections. */
 interface Search {
   repository: Required<Repository>;
   retention: Retention;
   limits: Limits;
-  /** whole backups of this cluster that are not held */
+  /** intact backups of this cluster that the rules apply to */
   ours: Set<CatalogEntry>;
+  /** complete backups of runs that `guard` started, and that are not held */
+  rescues: Set<CatalogEntry>;
   /** held, and why */
   held: Map<CatalogEntry, string>;
   /** not a whole backup of this cluster, and why */
   foreign: Map<CatalogEntry, string>;
 }
 
+/** Whether the manifest of a backup has shown that no rule counts it. */
+const isLeftOut = ({ held, rescues, foreign }: Search, entry: CatalogEntry): boolean =>
+  held.has(entry) || rescues.has(entry) || foreign.has(entry);
+
 /**
  * Reads manifests until each backup that a rule counts is known to be one of `ours`.
- * @returns all but the held and the foreign ones
+ * @returns all backups except those known to be held, foreign or rescue backups
  */
 async function countableBackups(
   search: Search,
   complete: readonly CatalogEntry[],
 ): Promise<readonly CatalogEntry[]> {
-  const { retention, limits, ours, held, foreign } = search;
+  const { retention, limits, ours, rescues, held, foreign } = search;
   // The run's own backup was read back a moment ago.
   const own = complete.find(({ name }) => name === retention.own);
   if (own !== undefined && retention.hold !== undefined) held.set(own, retention.hold);
-  else if (own !== undefined) ours.add(own);
-  const isLeftOut = (entry: CatalogEntry): boolean => held.has(entry) || foreign.has(entry);
+  else if (own !== undefined) (retention.isRescue ? rescues : ours).add(own);
   for (;;) {
     // Another backup gets the place of one that is left out.
-    const counted = countedBy(complete, retention, isLeftOut);
+    const counted = countedBy(complete, retention, (entry) => isLeftOut(search, entry));
     const unknown = [...counted].filter((entry) => !ours.has(entry));
-    if (unknown.length === 0) return complete.filter((entry) => !isLeftOut(entry));
-    await oursAmong(search, withNeighbours(unknown, complete, held.size));
+    if (unknown.length === 0) return complete.filter((entry) => !isLeftOut(search, entry));
+    await oursAmong(search, withNeighbours(unknown, complete, held.size + rescues.size));
     if (foreign.size > limits.foreign) throw tooManyForeign(search);
   }
 }
 
 /**
- * Adds the next `reach` backups on both sides of each. Held backups often follow one another, and finding them one by one would
- * take a request to the store after the other.
+ * Adds the next `reach` backups on both sides of each. Held and rescue backups often follow one another, and finding them one
+ * by one would take a request to the store after the other.
  */
 function withNeighbours(
   some: readonly CatalogEntry[],
@@ -138,10 +152,12 @@ function withNeighbours(
 
 /** Reads the manifests that were not read yet. @returns the backups among them that are `ours` */
 async function oursAmong(
-  { repository, ours, held, foreign }: Search,
+  { repository, ours, rescues, held, foreign }: Search,
   entries: readonly CatalogEntry[],
 ): Promise<CatalogEntry[]> {
-  const unread = entries.filter((entry) => !ours.has(entry) && !held.has(entry) && !foreign.has(entry));
+  const unread = entries.filter((entry) =>
+    [ours, rescues, held, foreign].every((known) => !known.has(entry)),
+  );
   await inParallel(unread, AT_ONCE, async (entry) => {
     const examined = await examineManifest(repository, entry);
     if (!examined.ok) {
@@ -149,8 +165,8 @@ async function oursAmong(
       return;
     }
     const hold = holdOf(examined.manifest, entry);
-    if (hold === undefined) ours.add(entry);
-    else held.set(entry, hold);
+    if (hold !== undefined) held.set(entry, hold);
+    else (examined.manifest.rescue && isComplete(entry) ? rescues : ours).add(entry);
   });
   return entries.filter((entry) => ours.has(entry));
 }
@@ -210,11 +226,19 @@ interface Pruned {
   failures: { name: string; error: Failure }[];
 }
 
-/** Removes backups, a few at a time. If one cannot be removed, the others still are. */
-export async function prune(store: Store, backups: readonly CatalogEntry[]): Promise<Pruned> {
+/**
+ * Removes backups, a few at a time. If one cannot be removed, the others still are.
+ * @param options.keepReleases leaves the release files until `copyReleases` has sent them to the second store. Otherwise the
+ *   copy would stay held for ever
+ */
+export async function prune(
+  store: Store,
+  backups: readonly CatalogEntry[],
+  { keepReleases = false }: { keepReleases?: boolean } = {},
+): Promise<Pruned> {
   const pruned: Pruned = { removed: [], failures: [] };
   await inParallel(backups, AT_ONCE, async (entry) => {
-    const error = await removeAll(store, filesOf(entry));
+    const error = await removeAll(store, filesOf(keepReleases ? { ...entry, isReleased: false } : entry));
     if (error === undefined) pruned.removed.push(entry.name);
     else pruned.failures.push({ name: entry.name, error });
   });

@@ -14,6 +14,10 @@ export interface Retention {
   own: string;
   /** why that backup is held, if it is */
   hold?: string | undefined;
+  /** Whether `guard` started this run. Its backup is a rescue backup, and it deletes only rescue backups. */
+  isRescue?: boolean;
+  /** Whether the cluster was at NOSPACE when this run began. Then no rescue backup expires. */
+  isFull?: boolean;
 }
 
 interface Selection {
@@ -62,6 +66,36 @@ export function selectForRemoval(backups: readonly CatalogEntry[], retention: Re
     counted,
     future: sorted.filter((backup) => isFuture(backup, retention)),
   };
+}
+
+/** How many of the newest rescue backups are kept, in addition to the oldest one. */
+const NEWEST_RESCUES = 2;
+
+/**
+ * Selects the rescue backups to remove. They count in no rule, because a burst of them would replace every backup from before
+ * the incident. The newest ones are kept, and the oldest: it has the history and the objects that the first rescue removed.
+ *
+ * Once the cluster accepts writes, a rescue backup expires if a scheduled backup is a day newer, or if the rules have begun to
+ * remove scheduled backups and keep only newer ones.
+ * @param scheduled the backups that the rules apply to
+ */
+export function selectRescues(
+  rescues: readonly CatalogEntry[],
+  scheduled: readonly CatalogEntry[],
+  retention: Retention,
+): CatalogEntry[] {
+  if (keepsAll(retention)) return [];
+  const { counted, remove } = selectForRemoval(scheduled, retention);
+  const kept = [...counted].toSorted(newestFirst);
+  const [newest, oldest] = [kept[0], kept.at(-1)];
+  const hasExpired = (rescue: CatalogEntry): boolean => {
+    if (retention.isRescue || retention.isFull || newest === undefined || oldest === undefined) return false;
+    if (newest.at.getTime() - rescue.at.getTime() >= DAY_MS) return true;
+    return remove.length > 0 && newestFirst(oldest, rescue) < 0;
+  };
+  const dated = rescues.filter((rescue) => !isFuture(rescue, retention)).toSorted(newestFirst);
+  const surplus = dated.filter((rescue) => !hasExpired(rescue)).slice(NEWEST_RESCUES, -1);
+  return [...surplus, ...dated.filter(hasExpired)].filter(({ name }) => name !== retention.own);
 }
 
 /**

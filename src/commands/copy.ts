@@ -1,7 +1,7 @@
 import { type CatalogEntry, isComplete, readCatalog } from '../backup/catalog.ts';
 import {
   copyBackup,
-  copyRelease,
+  copyReleases,
   removeLeftovers,
   removeRest,
   requireTwoPlaces,
@@ -15,7 +15,8 @@ import { openStore } from '../storage/open.ts';
 import { formatBytes, progress } from '../util/text.ts';
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type CommandContext } from './output.ts';
-import { type ListedRepository, openRepository, pickBackup, requiredCopy } from './repository.ts';
+import { pickBackup } from './pick-backup.ts';
+import { type ListedRepository, openRepository, requiredCopy } from './repository.ts';
 
 /** Copies backups to the second store. Can be repeated: what is there is skipped. @returns the exit code */
 export async function copyBackups(
@@ -130,6 +131,7 @@ async function copyAll(
       if (!json) context.print(`${name} copied\n`);
     }
   }
+  await copyReleases(stores, await readCatalog(to));
   await removeRest(to);
 }
 
@@ -153,7 +155,6 @@ async function copyOne(
     if (!copied.ok) return badCopy(stores, copied.problem);
     if (copied.manifest.stored.sha256 !== examined.manifest.stored.sha256)
       return badCopy(stores, 'its manifest has another SHA-256');
-    if (!there.isReleased) await copyRelease(stores, entry);
     return undefined;
   }
   const printProgress = progress(examined.manifest.stored.size, ({ percent, megabytesPerSecond }) =>

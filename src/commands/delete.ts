@@ -24,6 +24,7 @@ export async function deleteBackups(
   const { removed, failures } = await prune(
     repository.store,
     backups.map(({ entry }) => entry),
+    { keepReleases: !repository.isCopy && Boolean(env.BACKUP_COPY_STORE) },
   );
   for (const name of removed) print(`${name} deleted\n`);
   for (const { name, error } of failures) note(`${name} was not deleted: ${error.message}`);

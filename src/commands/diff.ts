@@ -19,7 +19,8 @@ import {
   formatTable,
 } from './output.ts';
 import { type BackupSource, openDatabase } from './read-backup.ts';
-import { openRepository, pickManifest } from './repository.ts';
+import { pickManifest } from './pick-backup.ts';
+import { openRepository } from './repository.ts';
 
 /** Shows which keys differ between two backups. @returns the exit code */
 export async function diffBackups(
@@ -29,15 +30,18 @@ export async function diffBackups(
   const { env, print, note, columns: width } = context;
   const settings = loadContentsSettings(env);
   const repository = await openRepository(settings, context);
-  const older = await pickManifest(repository, invocation.older, note);
-  const newer = await pickManifest(repository, invocation.newer, note);
+  const { manifest: older, repository: ofOlder } = await pickManifest(repository, invocation.older, note);
+  const { manifest: newer, repository: ofNewer } = await pickManifest(repository, invocation.newer, note);
   if (older.name === newer.name)
     throw new Failure('configuration', `both are ${older.name}: give two different backups`);
   const refusal = incomparable(older, newer);
   if (refusal !== undefined) throw refusal;
   const { objectPrefix } = settings;
   const isLeftOut = invocation.all ? () => false : isShortLived(objectPrefix);
-  const difference = await compare(older, newer, isLeftOut, { repository, settings, context });
+  const difference = await compare(older, newer, isLeftOut, {
+    older: { repository: ofOlder, settings, context },
+    newer: { repository: ofNewer, settings, context },
+  });
   if (difference.kind === 'other-history') throw restoredBetween(older, newer, difference.revision);
   const { keys, leftOut } = difference;
   const groups = groupsOf(keys, objectPrefix);
@@ -71,13 +75,13 @@ async function compare(
   older: Manifest,
   newer: Manifest,
   isLeftOut: (entry: Entry) => boolean,
-  source: BackupSource,
+  sources: Record<'older' | 'newer', BackupSource>,
 ): Promise<Difference> {
   const revisions = { older: older.revision, newer: newer.revision };
   const compared = comparison({ revisions, isLeftOut, isIgnored: isIgnoredKey });
   // Both structures first: the memory for checking them is free again when the keys of the newer one are kept.
-  const inNewer = await openDatabase(newer, source);
-  const inOlder = await openDatabase(older, source);
+  const inNewer = await openDatabase(newer, sources.newer);
+  const inOlder = await openDatabase(older, sources.older);
   const compacted = {
     older: compactedIn(older, inOlder.structure),
     newer: compactedIn(newer, inNewer.structure),

@@ -15,7 +15,8 @@ import type { InvocationOf } from './arguments.ts';
 import { compareKubernetes } from './drill/kubernetes.ts';
 import type { KubernetesReport, ResourceCheck } from './drill/objects.ts';
 import { asJson, type Columns, type CommandContext, formatTable, line } from './output.ts';
-import { openRepository, pickBackup } from './repository.ts';
+import { locateBackup } from './pick-backup.ts';
+import { openRepository } from './repository.ts';
 import { readReceipt } from './scratch.ts';
 
 /** The backup that was restored. */
@@ -66,8 +67,8 @@ export async function drill(invocation: InvocationOf<'drill'>, context: CommandC
 }
 
 async function readOriginal(which: string, context: CommandContext): Promise<Original> {
-  const repository = await openRepository(loadStoreSettings(context.env), context);
-  const entry = await pickBackup(repository, which, context.note);
+  const first = await openRepository(loadStoreSettings(context.env), context);
+  const { repository, entry } = await locateBackup(first, which, context.note);
   return { manifest: await readManifest(repository, entry) };
 }
 

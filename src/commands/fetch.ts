@@ -13,7 +13,8 @@ import { clockFrom } from '../util/waiting.ts';
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type CommandContext, formatJson, formatRows } from './output.ts';
 import { type BackupSource, verifyBackup } from './read-backup.ts';
-import { openRepository, pickManifest, unusable } from './repository.ts';
+import { pickManifest, unusable } from './pick-backup.ts';
+import { openRepository } from './repository.ts';
 import type { Receipt } from './scratch.ts';
 
 /** What the file system itself needs for one more file. */
@@ -31,8 +32,8 @@ export async function fetchBackup(
   const clock = clockFrom(startedAt);
   const settings = loadRecoverySettings(env);
   for (const path of [file, receiptFile]) if (path !== undefined) await checkTarget(path);
-  const repository = await openRepository(settings, context);
-  const manifest = await pickManifest(repository, which, note, NOTHING_WRITTEN);
+  const first = await openRepository(settings, context);
+  const { repository, manifest } = await pickManifest(first, which, note, NOTHING_WRITTEN);
   for (const problem of manifest.problems)
     note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
   await checkFreeSpace(file, manifest.raw.size + TRAILER_BYTES + MARGIN_BYTES);

@@ -14,7 +14,8 @@ import { AT_ONCE, inParallel } from '../util/waiting.ts';
 import type { InvocationOf } from './arguments.ts';
 import { findEarlierBackups } from './earlier-store.ts';
 import { asJson, type Columns, type CommandContext, formatTable, orDash } from './output.ts';
-import { findRepository, severalClusters } from './repository.ts';
+import { severalClusters } from './pick-backup.ts';
+import { findRepository } from './repository.ts';
 
 /** The most manifests that are read. Each costs a request to the store. A held backup may be older than most others. */
 const MANIFESTS_READ = 400;

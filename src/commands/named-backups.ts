@@ -1,7 +1,8 @@
 import { type CatalogEntry, incompleteBecause } from '../backup/catalog.ts';
 import { examineManifest, holdOf } from '../backup/examine.ts';
 import { AT_ONCE, inParallel } from '../util/waiting.ts';
-import { type ListedRepository, pickBackup } from './repository.ts';
+import { pickBackup } from './pick-backup.ts';
+import type { ListedRepository } from './repository.ts';
 
 /** A backup that a person named to change it. */
 export interface NamedBackup {

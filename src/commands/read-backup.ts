@@ -9,7 +9,8 @@ import { Failure } from '../errors.ts';
 import { bytesOf } from '../util/lent.ts';
 import { formatBytes, progress } from '../util/text.ts';
 import type { CommandContext } from './output.ts';
-import { type ListedRepository, unusable } from './repository.ts';
+import { unusable } from './pick-backup.ts';
+import type { ListedRepository } from './repository.ts';
 
 /** The store that a command reads backups from, and its settings. */
 export interface BackupSource {

@@ -9,7 +9,8 @@ import { exists } from '../restore/files.ts';
 import { type Snapshot, snapshotFile, writeNewFile } from '../restore/snapshot.ts';
 import type { CommandContext } from './output.ts';
 import { verifyBackup } from './read-backup.ts';
-import { openRepository, pickManifest, unusable } from './repository.ts';
+import { pickManifest, unusable } from './pick-backup.ts';
+import { openRepository } from './repository.ts';
 
 const NOTHING_CHANGED = ', so nothing was changed';
 
@@ -29,8 +30,8 @@ export async function findSnapshot(which: string, context: CommandContext): Prom
 async function storedSnapshot(which: string, env: Environment, context: CommandContext): Promise<Snapshot> {
   const { note } = context;
   const settings = loadRecoverySettings(env);
-  const repository = await openRepository(settings, context);
-  const manifest = await pickManifest(repository, which, note, NOTHING_CHANGED);
+  const first = await openRepository(settings, context);
+  const { repository, manifest } = await pickManifest(first, which, note, NOTHING_CHANGED);
   const { name, cluster, startedAt, etcdVersion, raw, problems } = manifest;
   for (const problem of problems) note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
   return {

@@ -12,7 +12,8 @@ import { formatBytes, formatCount, formatPercent, formatWhen } from '../util/tex
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type Columns, type CommandContext, formatParagraph, formatTable } from './output.ts';
 import { type BackupSource, openDatabase } from './read-backup.ts';
-import { openRepository, pickManifest, unusable } from './repository.ts';
+import { pickManifest, unusable } from './pick-backup.ts';
+import { openRepository } from './repository.ts';
 
 /** Default length of each list in a table. */
 const DEFAULT_TOP = 10;
@@ -24,8 +25,8 @@ export async function showUsage(
 ): Promise<number> {
   const { env, print, note, columns: width } = context;
   const settings = loadContentsSettings(env);
-  const repository = await openRepository(settings, context);
-  const manifest = await pickManifest(repository, which, note);
+  const first = await openRepository(settings, context);
+  const { repository, manifest } = await pickManifest(first, which, note);
   const { name, revision, startedAt } = manifest;
   const length = top ?? (json ? MAX_USAGE_ITEMS : DEFAULT_TOP);
   // The lists in a manifest have at most MAX_USAGE_ITEMS entries.

@@ -7,7 +7,8 @@ import { formatBytes, formatSeconds, plural } from '../util/text.ts';
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type Columns, type CommandContext, formatTable, orDash } from './output.ts';
 import { type BackupSource, verifyBackup } from './read-backup.ts';
-import { openRepository, pickBackup } from './repository.ts';
+import { locateBackup } from './pick-backup.ts';
+import { openRepository } from './repository.ts';
 
 /** Reads backups and shows which of them are whole. @returns the exit code */
 export async function verifyBackups(
@@ -16,9 +17,11 @@ export async function verifyBackups(
 ): Promise<number> {
   const { env, print, note } = context;
   const settings = loadRecoverySettings(env);
-  const repository = await openRepository(settings, context);
+  const first = await openRepository(settings, context);
   const isAll = which === 'all';
-  const chosen = isAll ? repository.entries : [await pickBackup(repository, which, note)];
+  const located = isAll ? undefined : await locateBackup(first, which, note);
+  const repository = located?.repository ?? first;
+  const chosen = located ? [located.entry] : first.entries;
   const backups: Verified[] = [];
   let ofOtherClusters = 0;
   for (const entry of chosen) {

@@ -1,7 +1,7 @@
 import { type CatalogEntry, isComplete, manifestName, newestFirst, readCatalog } from '../backup/catalog.ts';
 import {
   copyBackup,
-  copyRelease,
+  copyReleases,
   removeLeftovers,
   removeRest,
   requireTwoPlaces,
@@ -11,10 +11,11 @@ import {
 import { examine, examineInOrder, holdOf, type Repository } from '../backup/examine.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import { findOutdated, type Outdated, prune } from '../backup/prune.ts';
-import { selectForRemoval } from '../backup/retention.ts';
+import { type Retention, selectForRemoval, selectRescues } from '../backup/retention.ts';
 import type { Config, CopyConfig } from '../config/config.ts';
 import { isBug, messageOf } from '../errors.ts';
 import type { Log } from '../log.ts';
+import { alarmsOf } from '../plan/health.ts';
 import { judgePrune } from '../plan/judges.ts';
 import type { RunContext } from '../steps/context.ts';
 import { openStore } from '../storage/open.ts';
@@ -46,6 +47,7 @@ export async function copyBackups(state: RunState, config: Config, context: RunC
     own: backup.name,
     copy,
     mayDelete,
+    isFull: alarmsOf(clusterStatus, 'NOSPACE').length > 0,
     log: context.log,
     warn: (warning) => {
       state.warnings.push(warning);
@@ -77,6 +79,8 @@ interface Task {
   copy: CopyConfig;
   /** false if an older backup may be the only good one */
   mayDelete: boolean;
+  /** whether the cluster was at NOSPACE when the run began */
+  isFull: boolean;
   log: Log;
   warn: (warning: string) => void;
 }
@@ -120,10 +124,11 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
   progress.copied = 1;
   progress.isOwnCopied = true;
 
-  await copyReleases(stores, originals, copies);
-  const outdated = await deleteOutdated(task, manifest);
+  await copyReleases(stores, copies);
+  const retention = { keep: copy.keep, now: new Date(), own, hold: manifest.hold, isFull: task.isFull };
+  const outdated = await deleteOutdated(task, retention);
   progress.backups = outdated.kept;
-  const wanted = await findMissing(task, originals, copies, outdated);
+  const wanted = await findMissing(from, { originals, copies }, outdated, retention);
   progress.missing = wanted.length;
   for (const missing of wanted) {
     try {
@@ -166,21 +171,10 @@ async function copyOne(
   return examined.manifest;
 }
 
-/** A backup that was released in the first store is released in the second one, too. */
-async function copyReleases(
-  stores: Stores,
-  originals: readonly CatalogEntry[],
-  copies: readonly CatalogEntry[],
-): Promise<void> {
-  const held = new Set(copies.filter((copy) => isComplete(copy) && !copy.isReleased).map(({ name }) => name));
-  for (const entry of originals)
-    if (entry.isReleased && held.has(entry.name)) await copyRelease(stores, entry);
-}
-
 /** Deletes the copies that no rule keeps. Only what is in the second store counts. */
-async function deleteOutdated(task: Task, { name: own, hold }: Manifest): Promise<Outdated> {
+async function deleteOutdated(task: Task, retention: Retention): Promise<Outdated> {
   const { to, copy, mayDelete, log, warn } = task;
-  const outdated = await findOutdated(to, { keep: copy.keep, now: new Date(), own, hold });
+  const outdated = await findOutdated(to, retention);
   if (!mayDelete) return { ...outdated, kept: outdated.kept + outdated.remove.length };
   const { removed, failures } = await prune(to.store, outdated.remove);
   await prune(to.store, outdated.stale);
@@ -196,29 +190,41 @@ const MOST_EXAMINED = 1000;
 
 /** Finds the backups that the second store should have and does not have: newest first. */
 async function findMissing(
-  { from, copy, own }: Task,
-  originals: readonly CatalogEntry[],
-  copies: readonly CatalogEntry[],
+  from: Repository,
+  { originals, copies }: Record<'originals' | 'copies', readonly CatalogEntry[]>,
   outdated: Outdated,
+  retention: Retention,
 ): Promise<CatalogEntry[]> {
+  const { own } = retention;
   const there = copies.filter((entry) => isComplete(entry) && entry.name !== own);
   const known = new Set([own, ...there.map(({ name }) => name)]);
   const candidates = originals.filter(({ name }) => !known.has(name)).slice(0, MOST_EXAMINED);
   // Only the entries are kept: a thousand manifests take tens of MiB.
-  const [held, missing]: [CatalogEntry[], CatalogEntry[]] = [[], []];
+  const missing: Record<'held' | 'rescue' | 'scheduled', CatalogEntry[]> = {
+    held: [],
+    rescue: [],
+    scheduled: [],
+  };
   for await (const examined of examineInOrder(from, candidates)) {
-    const { entry } = examined;
     // What is no whole backup of this cluster was logged when the first store was pruned.
-    if (examined.ok) (holdOf(examined.manifest, entry) === undefined ? missing : held).push(entry);
+    if (!examined.ok) continue;
+    const { entry, manifest } = examined;
+    if (holdOf(manifest, entry) !== undefined) missing.held.push(entry);
+    else missing[manifest.rescue ? 'rescue' : 'scheduled'].push(entry);
   }
-  // Held backups take no place of others.
-  const leftOut = new Set(
-    [...outdated.held, ...outdated.ignored, ...outdated.remove].map(({ name }) => name),
-  );
+  // Held and rescue backups take no place of others.
+  const { held, rescues, ignored, remove } = outdated;
+  const leftOut = new Set([...held, ...rescues, ...ignored, ...remove].map(({ name }) => name));
   const counted = [...originals.filter(({ name }) => name === own), ...there].filter(
     ({ name }) => !leftOut.has(name),
   );
-  const retention = { keep: copy.keep, now: new Date(), own };
-  const { remove } = selectForRemoval([...counted, ...missing], retention);
-  return [...held, ...missing.filter((entry) => !remove.includes(entry))].toSorted(newestFirst);
+  const scheduled = [...counted, ...missing.scheduled];
+  const unwanted = new Set([
+    ...selectForRemoval(scheduled, retention).remove,
+    ...selectRescues([...rescues, ...missing.rescue], scheduled, retention),
+  ]);
+  return Object.values(missing)
+    .flat()
+    .filter((entry) => !unwanted.has(entry))
+    .toSorted(newestFirst);
 }

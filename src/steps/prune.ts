@@ -3,6 +3,7 @@ import type { BackupGuarantee, VerifiedBackup } from '../backup/proof.ts';
 import { prune as deleteBackups, findOutdated, type Outdated } from '../backup/prune.ts';
 import { Failure, isFailure } from '../errors.ts';
 import type { Log } from '../log.ts';
+import { alarmsOf } from '../plan/health.ts';
 import type { StepEnd } from '../plan/steps.ts';
 import { RetainedError, type Store } from '../storage/store.ts';
 import { formatTime, plural } from '../util/text.ts';
@@ -40,19 +41,28 @@ function tooLong(leftMs: number, store: Store, cause: unknown): Failure {
 }
 
 async function deleteOutdated(
-  { store, client, clusterName, config, warn, log }: Run,
+  { store, client, cluster, clusterName, config, isRescue, warn, log }: Run,
   own: VerifiedBackup,
 ): Promise<Pruned> {
   const repository = { store, cluster: clusterName, clusterId: client.id };
   const { manifest } = own;
-  const retention = { keep: config.backup.keep, now: new Date(), own: manifest.name, hold: manifest.hold };
-  const outdated = await findOutdated(repository, retention);
+  const { keep, copy } = config.backup;
+  const outdated = await findOutdated(repository, {
+    keep,
+    now: new Date(),
+    own: manifest.name,
+    hold: manifest.hold,
+    isRescue,
+    isFull: alarmsOf(cluster, 'NOSPACE').length > 0,
+  });
   logUntouched(outdated, log);
   warnOfUntouched(outdated, store, warn);
   warnOfRepeatedHold(outdated, own, warn);
-  const { remove, kept, held, left } = outdated;
-  const { removed, failures } = await deleteBackups(store, remove);
-  await deleteBackups(store, outdated.stale); // a few bytes each: if one stays, a later run tries again
+  const { remove, kept, held, rescues, left } = outdated;
+  // A guard may not know of the second store.
+  const keepReleases = copy !== undefined || isRescue;
+  const { removed, failures } = await deleteBackups(store, remove, { keepReleases });
+  await deleteBackups(store, outdated.stale, { keepReleases }); // if one stays, a later run tries again
   for (const name of removed) log.info({ backupName: name }, 'old backup deleted');
   if (left > 0) log.info({ backups: left }, 'more old backups than one run deletes, left to later runs');
   const retained = failures.flatMap(({ name, error }) =>
@@ -67,11 +77,15 @@ async function deleteOutdated(
       { cause: first.error },
     );
   }
-  const ofThemHeld = held.length > 0 ? ` (${held.length} held)` : '';
+  const uncounted = [
+    ...(held.length > 0 ? [`${held.length} held`] : []),
+    ...(rescues.length > 0 ? [plural(rescues.length, 'rescue backup')] : []),
+  ];
+  const ofThem = uncounted.length > 0 ? ` (${uncounted.join(', ')})` : '';
   const later = left > 0 ? `, ${left} left to later runs` : '';
   return {
     status: removed.length + retained.length > 0 ? 'done' : 'skipped',
-    reason: `${plural(removed.length, 'backup')} deleted, ${kept} kept${ofThemHeld}${retainedText(retained)}${later}`,
+    reason: `${plural(removed.length, 'backup')} deleted, ${kept} kept${ofThem}${retainedText(retained)}${later}`,
     facts: { backups: kept + retained.length },
   };
 }

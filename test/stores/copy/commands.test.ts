@@ -12,6 +12,7 @@ import { type S3Server, startS3 } from '../../support/s3-server.ts';
 import { type Scratch, scratchFolder } from '../../support/scratch-folder.ts';
 import { filesBelow } from '../../support/stored-backup.ts';
 import { flipMiddleBit } from '../../support/three-backups.ts';
+import { etcdutl } from '../../support/tools.ts';
 
 const ALL = [ENCRYPTED, ZSTD, PLAIN];
 const KEY = { BACKUP_AGE_IDENTITY_FILE: RELEASED_IDENTITY };
@@ -199,6 +200,39 @@ describe('with two folders', () => {
     await assertCommandRefused(['verify'], env, 4, /there is no backup of any cluster in the store/);
     const { BACKUP_COPY_STORE: _, ...alone } = env;
     await assertCommandRefused(['fetch', 'latest', `${file}.2`], alone, 4, /check BACKUP_STORE/);
+  });
+
+  test('latest is the newest backup of both stores, and each command names its store', async () => {
+    await copy();
+    const file = join(second.path, 'snapshot.db');
+    const same = assertCommandEnded(await runCommand(['fetch', 'latest', `${file}.0`], env), 0);
+    assert.ok(same.stderr.includes(`latest is ${ENCRYPTED}, from the first store, ${inFirst('')}`));
+    // Another node made the newest backup.
+    for (const name of [ENCRYPTED, `${ENCRYPTED}.json`]) await rm(inFirst(name));
+    const restore = ['restore', 'latest', '--into', join(second.path, 'restored')];
+    await symlink(await etcdutl(), join(first.path, 'etcdutl'));
+    const withEtcdutl = { ...env, PATH: `${first.path}:${process.env.PATH}` };
+    for (const args of [
+      ['fetch', 'latest', file],
+      restore,
+      ['verify'],
+      ['usage'],
+      ['diff', PLAIN, 'latest'],
+    ]) {
+      const { stderr } = assertCommandEnded(await runCommand(args, withEtcdutl), 0);
+      assert.ok(stderr.includes(`latest is ${ENCRYPTED}, from the second store, ${inSecond('')}`), stderr);
+    }
+    assert.equal(await copy('latest'), '', 'commands that change a store stay in the first one');
+    await writeFile(inSecond(`${ENCRYPTED}.json`), '{');
+    assert.equal((await jsonOf(['fetch', 'latest', `${file}.1`], env)).manifest.name, ZSTD);
+  });
+
+  test('latest comes from the first store, with a warning, if the second one cannot be read', async () => {
+    const args = ['fetch', 'latest', join(second.path, 'snapshot.db')];
+    const broken = { ...env, BACKUP_COPY_STORE: inFirst(PLAIN) };
+    const { stderr } = assertCommandEnded(await runCommand(args, broken), 0);
+    assert.match(stderr, /^warning: the second store may have a newer backup.*BACKUP_COPY_STORE/m);
+    assert.match(stderr, /^latest is .*, from the first store/m);
   });
 
   test('fetch points at the copy of a missing backup, and reads it if no complete one is left', async () => {

@@ -191,6 +191,6 @@ describe('a manifest that is left of a removal', () => {
 
 test('a store that was never used holds nothing', async () => {
   await using scratch = await scratchFolder('prune');
-  const empty = { remove: [], kept: 0, held: [], future: [], ignored: [], left: 0, stale: [] };
+  const empty = { remove: [], kept: 0, held: [], rescues: [], future: [], ignored: [], left: 0, stale: [] };
   assert.deepEqual(await find(counting(scratch), { last: 1 }), empty);
 });
