@@ -26,6 +26,8 @@ export async function copyBackups(
   const { env, note, print, signal } = context;
   const settings = loadStoreSettings(env);
   const copy = requiredCopy(settings);
+  const { warnings } = copy;
+  for (const warning of warnings) note(`warning: ${warning}`);
   const repository = await openRepository(settings, context);
   const chosen = new Set<CatalogEntry>();
   for (const name of names) chosen.add(await pickBackup(repository, name, note));
@@ -38,7 +40,15 @@ export async function copyBackups(
   });
   const there = await wholeCopies(task);
   if (json)
-    print(asJson({ from: repository.store.location, to: to.location, ...result, backups: there.length }));
+    print(
+      asJson({
+        from: repository.store.location,
+        to: to.location,
+        ...result,
+        backups: there.length,
+        ...(warnings.length > 0 && { warnings }),
+      }),
+    );
   const [failure] = result.failed;
   if (failure !== undefined) throw notCopied(task, failure, there.length);
   if (!json) note(`${countOf(task, there.length)}. ${missingIn(there, repository)}`);

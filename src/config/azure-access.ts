@@ -1,4 +1,5 @@
 import type { AzureAccess, AzureCredentials } from './azure-store.ts';
+import type { CopyVariables } from './copy-environment.ts';
 import type { EnvironmentReader } from './environment.ts';
 import { readProxies } from './sinks.ts';
 
@@ -57,4 +58,38 @@ function readCredentials({ read, report }: EnvironmentReader, account: string): 
   return secret === undefined
     ? { kind: 'federated', ...application, tokenFile: tokenFile ?? '' }
     : { kind: 'secret', ...application, secret };
+}
+
+/** Returns the domain that the storage accounts of one Azure cloud share, or the host of another server. */
+export function findAzureCloud(endpoint: string): string {
+  const host = URL.parse(endpoint)?.host ?? '';
+  return /\.blob\.(.+)$/.exec(host)?.[1] ?? host;
+}
+
+/** The authority of each cloud that Microsoft operates, by the domain of its storage accounts. */
+const AUTHORITIES = new Map([
+  ['core.windows.net', 'https://login.microsoftonline.com'],
+  ['core.usgovcloudapi.net', 'https://login.microsoftonline.us'],
+  ['core.chinacloudapi.cn', 'https://login.chinacloudapi.cn'],
+]);
+
+/** Keeps the own credentials of a second store in another cloud away from the authority of the first store. */
+export function withOwnAuthority(
+  { given, warn }: EnvironmentReader,
+  { hasOwn }: CopyVariables,
+  access: AzureAccess,
+  first: AzureAccess,
+): AzureAccess {
+  const { credentials, endpoint } = access;
+  const cloud = findAzureCloud(endpoint);
+  if (!('authority' in credentials) || cloud === findAzureCloud(first.endpoint)) return access;
+  if (!hasOwn('AZURE_CLIENT_ID') || hasOwn('AZURE_AUTHORITY_HOST')) return access;
+  const authority = AUTHORITIES.get(cloud);
+  if (authority !== undefined) return { ...access, credentials: { ...credentials, authority } };
+  if (given('AZURE_AUTHORITY_HOST') !== undefined)
+    warn(
+      'the second store is in another Azure cloud, but its credentials go to the AZURE_AUTHORITY_HOST of the first store. ' +
+        'Set BACKUP_COPY_AZURE_AUTHORITY_HOST',
+    );
+  return access;
 }

@@ -41,6 +41,7 @@ const SETS: readonly VariableSet[] = [
     replaces: [...AWS_KEYS, ...AWS_ROLE, ...AWS_CONTAINER, 'AWS_PROFILE'],
   },
   { names: ['AWS_ENDPOINT_URL', 'AWS_ENDPOINT_URL_S3'] },
+  { names: ['AWS_ENDPOINT_URL_STS'] },
   { names: ['AWS_REGION', 'AWS_DEFAULT_REGION'] },
   { names: ['AWS_CA_BUNDLE'] },
   { names: ['AWS_REQUEST_CHECKSUM_CALCULATION'] },
@@ -63,6 +64,8 @@ export const isForCopy = (variable: string): boolean => NAMES.some((name) => cop
 export interface CopyVariables {
   /** Whether the copy has a value of its own for this variable, or for one that belongs to it. */
   readonly hasOwn: (name: VariableName) => boolean;
+  /** Returns the first store's value of a variable. */
+  readonly inherited: (name: VariableName) => string | undefined;
   /** Puts the names of the copy's own variables into a message about a store. */
   readonly withCopyNames: (message: string) => string;
 }
@@ -103,6 +106,7 @@ function copyEnvironment(env: Environment): CopyVariables & { environment: Envir
   return {
     environment: Object.fromEntries([...shared, ...set]),
     hasOwn,
+    inherited: (name) => env[name] || undefined,
     withCopyNames: (message) =>
       message.replaceAll(/\b[A-Z][A-Z0-9_]+\b/g, (name) => (hasOwn(name) ? copyNameOf(name) : name)),
   };

@@ -1,10 +1,8 @@
 import { statSync } from 'node:fs';
-import { join } from 'node:path';
 import { warnOfDates } from './certificates.ts';
-import type { CopyVariables } from './copy-environment.ts';
 import type { EnvironmentReader } from './environment.ts';
-import { readProfiles } from './files.ts';
-import type { S3Access, S3Keys, S3OwnSettings } from './s3-store.ts';
+import { PROFILE_VARIABLES, type ProfileVariable, readProfileFile, readProfileTarget } from './s3-profile.ts';
+import type { S3Access, S3Keys } from './s3-store.ts';
 import { shown } from './secrecy.ts';
 import { readProxies } from './sinks.ts';
 import type { VariableName } from './variables.ts';
@@ -25,7 +23,9 @@ export function readS3Access(env: EnvironmentReader): S3Access {
   read('AWS_REQUEST_CHECKSUM_CALCULATION');
   read('AWS_RESPONSE_CHECKSUM_VALIDATION');
   read('AWS_DEFAULTS_MODE');
+  const profile = readProfileTarget(env);
   return {
+    endpoint: readEndpointVariable(env) ?? profile.s3Endpoint ?? profile.endpoint,
     region: read('AWS_REGION') ?? read('AWS_DEFAULT_REGION'),
     ca: bundle?.pem.toString('latin1'),
     proxies: readProxies(env),
@@ -34,39 +34,8 @@ export function readS3Access(env: EnvironmentReader): S3Access {
   };
 }
 
-/**
- * What the SDK must be told about a second store, because it reads the variables of the first one by itself. Undefined if the
- * same variables count for both.
- */
-export function readS3AccessOfCopy(
-  { given, read, report }: EnvironmentReader,
-  { hasOwn }: CopyVariables,
-): { own?: S3OwnSettings } {
-  const hasOwnFiles = hasOwn('AWS_CONFIG_FILE');
-  const hasOwnCredentials = hasOwn('AWS_ACCESS_KEY_ID') || hasOwnFiles;
-  const hasOwnChecksums = hasOwn('AWS_REQUEST_CHECKSUM_CALCULATION');
-  if (!hasOwnCredentials && !hasOwnChecksums && !hasOwn('AWS_ENDPOINT_URL')) return {};
-  const [roleArn, webIdentityTokenFile] = [given('AWS_ROLE_ARN'), given('AWS_WEB_IDENTITY_TOKEN_FILE')];
-  if (hasOwnCredentials && roleArn !== undefined && webIdentityTokenFile === undefined)
-    report('AWS_WEB_IDENTITY_TOKEN_FILE', 'is not set, but AWS_ROLE_ARN is; they should be set together');
-  const credentials = {
-    profile: given('AWS_PROFILE'),
-    filepath: given('AWS_SHARED_CREDENTIALS_FILE'),
-    configFilepath: given('AWS_CONFIG_FILE'),
-    roleArn,
-    webIdentityTokenFile,
-  };
-  return {
-    own: {
-      endpoint: given('AWS_ENDPOINT_URL_S3') ?? given('AWS_ENDPOINT_URL'),
-      ...(hasOwnChecksums && { checksums: checksumsOf(read('AWS_REQUEST_CHECKSUM_CALCULATION')) }),
-      ...(hasOwnCredentials && { credentials }),
-    },
-  };
-}
-
-const checksumsOf = (mode = ''): S3OwnSettings['checksums'] =>
-  mode.toUpperCase() === 'WHEN_REQUIRED' ? 'WHEN_REQUIRED' : 'WHEN_SUPPORTED';
+export const readEndpointVariable = ({ given }: EnvironmentReader): string | undefined =>
+  given('AWS_ENDPOINT_URL_S3') ?? given('AWS_ENDPOINT_URL');
 
 const URLS = [
   'AWS_ENDPOINT_URL_S3',
@@ -153,22 +122,14 @@ function checkUrl({ given, report }: EnvironmentReader, variable: (typeof URLS)[
   }
 }
 
-/** The variables that name files with profiles, and the files in `~/.aws` that are read if they are not set. */
-const PROFILE_FILES = [
-  ['AWS_CONFIG_FILE', 'config'],
-  ['AWS_SHARED_CREDENTIALS_FILE', 'credentials'],
-] as const;
-type ProfileVariable = (typeof PROFILE_FILES)[number][0];
-
 /**
  * Checks that the profile in AWS_PROFILE exists. The SDK ignores a file that it cannot read and a profile that is in no
  * file, and then only reports that it has no credentials.
  */
 function checkProfile(env: EnvironmentReader): void {
   const before = env.problems.length;
-  const texts = PROFILE_FILES.map(([variable, name]) => {
-    const text =
-      env.given(variable) === undefined ? profilesAtHome(env.read('HOME'), name) : (env.read(variable) ?? '');
+  const texts = PROFILE_VARIABLES.map((variable) => {
+    const text = readProfileFile(env, variable);
     checkTokenFiles(env, variable, text);
     return text;
   });
@@ -179,15 +140,6 @@ function checkProfile(env: EnvironmentReader): void {
     'AWS_PROFILE',
     `is ${shown('public', profile)}; it should be a profile in the file of AWS_CONFIG_FILE or AWS_SHARED_CREDENTIALS_FILE, and there is none of that name`,
   );
-}
-
-/** A file there is optional, so one that cannot be read counts as missing. */
-function profilesAtHome(home: string | undefined, name: string): string {
-  try {
-    return home === undefined ? '' : readProfiles(join(home, '.aws', name));
-  } catch {
-    return '';
-  }
 }
 
 const profileNamesIn = (text: string): string[] =>

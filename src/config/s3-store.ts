@@ -15,6 +15,8 @@ export interface S3StoreConfig extends S3ObjectSettings {
 
 /** What a store in S3 needs from the variables of AWS and of proxies, and what explains missing credentials. */
 export interface S3Access {
+  /** The server that the variables or the profile name, to compare two stores. Undefined: AWS. */
+  readonly endpoint?: string | undefined;
   /** Undefined: the region of the AWS profile. */
   readonly region?: string | undefined;
   /** The CAs in the file of AWS_CA_BUNDLE, as PEM. */
@@ -35,6 +37,10 @@ export interface S3Access {
 /** The settings of a second store, if they differ from the variables that the SDK would read. */
 export interface S3OwnSettings {
   readonly endpoint?: string | undefined;
+  /** Whether `ca` adds to the public CAs: it is inherited from a first store on another server. */
+  readonly keepsPublicCas?: boolean;
+  /** Undefined: the STS of the first store. Without an endpoint: the STS of AWS. */
+  readonly sts?: { readonly endpoint: string | undefined };
   readonly checksums?: 'WHEN_SUPPORTED' | 'WHEN_REQUIRED' | undefined;
   /** Undefined: the credentials are those of the first store. */
   readonly credentials?: S3CredentialFiles | undefined;

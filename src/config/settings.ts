@@ -4,10 +4,12 @@ import {
   type EnvironmentReader,
   environmentReader,
 } from './environment.ts';
-import { readAzureAccess } from './azure-access.ts';
+import { readAzureAccess, withOwnAuthority } from './azure-access.ts';
 import { readGcsAccess } from './gcs-access.ts';
 import { type CopyVariables, isForCopy, readForCopy } from './copy-environment.ts';
-import { readS3Access, readS3AccessOfCopy } from './s3-access.ts';
+import { findCopyWarnings } from './copy-warnings.ts';
+import { readS3Access } from './s3-access.ts';
+import { readS3AccessOfCopy } from './s3-copy.ts';
 import { locationOf, type StoreConfig } from './store.ts';
 
 // What commands read that do not need etcd. They look at no other variable: a missing client certificate, for example,
@@ -71,7 +73,10 @@ const loaderOf =
     return loaded;
   };
 
-const loadCopyStore = loaderOf((env) => readCopyStore(env, readStore(env)));
+const loadCopyStore = loaderOf((env) => {
+  const copy = readCopyStore(env, readStore(env));
+  return copy && { ...copy, warnings: env.warnings };
+});
 
 export const loadStoreSettings = loaderOf(storeSettings);
 export const loadRecoverySettings = loaderOf(recoverySettings);
@@ -103,6 +108,8 @@ export interface CopyStore {
   readonly config: StoreConfig;
   /** Puts the names of the copy's own variables into a message of the store. */
   readonly withCopyNames: (message: string) => string;
+  /** Settings of the two stores that are allowed, but are probably mistakes. */
+  readonly warnings: readonly string[];
 }
 
 /** Undefined if there is no second store. Then nothing else may be set for it, because a user would rely on a copy. */
@@ -116,25 +123,33 @@ export function readCopyStore(env: EnvironmentReader, first: StoreConfig): CopyS
       );
     return undefined;
   }
-  return readForCopy(env, (copy, variables) => {
-    const store = readStore(copy);
-    if (serverOf(store, copy) === serverOf(first, env) && locationOf(store, '') === locationOf(first, ''))
+  const second = readForCopy(env, (copy, variables): CopyStore => {
+    const config = withOwnAccess(readStore(copy), first, copy, variables);
+    if (serverOf(config) === serverOf(first) && locationOf(config, '') === locationOf(first, ''))
       copy.report('BACKUP_STORE', 'is the same place as the first store; the copy should be in another one');
-    return { config: withOwnAccess(store, copy, variables), withCopyNames: variables.withCopyNames };
+    const warnings = findCopyWarnings(first, config, variables);
+    return { config, withCopyNames: variables.withCopyNames, warnings };
   });
+  // Not inside `readForCopy`, which would rename the variables in them.
+  for (const warning of second.warnings) env.warn(warning);
+  return second;
 }
 
 /** Two servers can have a bucket of the same name. */
-function serverOf(store: StoreConfig, { given }: EnvironmentReader): string | undefined {
-  if (store.kind === 'file') return undefined;
-  const server =
-    store.kind === 's3'
-      ? (given('AWS_ENDPOINT_URL_S3') ?? given('AWS_ENDPOINT_URL'))
-      : store.access?.endpoint;
-  return server?.replace(/\/+$/, '').toLowerCase();
-}
+const serverOf = (store: StoreConfig): string | undefined =>
+  store.kind === 'file' ? undefined : store.access?.endpoint?.replace(/\/+$/, '').toLowerCase();
 
-function withOwnAccess(store: StoreConfig, copy: EnvironmentReader, variables: CopyVariables): StoreConfig {
-  if (store.kind !== 's3' || store.access === undefined) return store;
-  return { ...store, access: { ...store.access, ...readS3AccessOfCopy(copy, variables) } };
+function withOwnAccess(
+  store: StoreConfig,
+  first: StoreConfig,
+  copy: EnvironmentReader,
+  variables: CopyVariables,
+): StoreConfig {
+  if (store.kind === 's3' && store.access !== undefined) {
+    const ofFirst = first.kind === 's3' ? first.access : undefined;
+    return { ...store, access: readS3AccessOfCopy(copy, variables, store.access, ofFirst) };
+  }
+  if (store.kind === 'azure' && first.kind === 'azure' && store.access && first.access)
+    return { ...store, access: withOwnAuthority(copy, variables, store.access, first.access) };
+  return store;
 }

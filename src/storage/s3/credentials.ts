@@ -9,6 +9,7 @@ import { inTime } from '../../util/waiting.ts';
 import { type Explanation, StoreError } from '../store.ts';
 import { explainName } from './error-names.ts';
 import { detailsOf, errorNameOf, PROXY_ADVICE, ProxyFault, statusOf } from './errors.ts';
+import { pinSts } from './sts.ts';
 
 type Access = S3StoreConfig['access'];
 
@@ -25,9 +26,10 @@ export function checkCredentials(client: S3Client, access: Access): void {
   const { keys, own } = access ?? {};
   // The SDK would prefer AWS_PROFILE. The aws command does not (`create_credential_resolver` in botocore/credentials.py).
   if (keys !== undefined) config.credentials = () => Promise.resolve(keys);
-  else if (own?.credentials !== undefined)
+  else if (own?.sts !== undefined)
     config.credentials = config.credentialDefaultProvider({
-      ...filesFor(own.credentials),
+      ...(own.credentials && filesFor(own.credentials)),
+      ...pinSts(client, own.sts.endpoint),
       parentClientConfig: config, // STS is asked in its region and through its proxies
       logger: SILENT,
     });
@@ -58,6 +60,8 @@ const SILENT = { trace: nothing, debug: nothing, info: nothing, warn: nothing, e
  */
 const filesFor = (files: S3CredentialFiles): S3CredentialFiles => ({
   ...files,
+  // Without a value, the SDK would use the first store's token if the profile has no credentials.
+  webIdentityTokenFile: files.webIdentityTokenFile ?? '',
   profile: files.profile ?? (files.roleArn === undefined ? 'default' : 'none of the profiles'),
 });
 

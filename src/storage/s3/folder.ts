@@ -8,7 +8,7 @@ import {
   type ServiceInputTypes,
   type ServiceOutputTypes,
 } from '@aws-sdk/client-s3';
-import type { S3ObjectSettings, S3OwnSettings, S3StoreConfig } from '../../config/s3-store.ts';
+import type { S3Access, S3ObjectSettings, S3OwnSettings, S3StoreConfig } from '../../config/s3-store.ts';
 import { createAgents } from '../../util/http.ts';
 import { abortable, DAY_MS } from '../../util/waiting.ts';
 import { plainName, StoreError } from '../store.ts';
@@ -57,7 +57,7 @@ export function openClient({ forcePathStyle, access }: S3StoreConfig): S3Client 
     requestHandler: {
       connectionTimeout: CONNECT_TIMEOUT_MS,
       socketTimeout: SILENCE_TIMEOUT_MS,
-      ...createAgents(access?.proxies, { ...AGENT, ...trustedCertificates(access?.ca) }),
+      ...createAgents(access?.proxies, { ...AGENT, ...trustedCertificates(access) }),
     },
     // With it the SDK opens a new connection for every part, and `prepare` has checked the rights already.
     expectContinueHeader: false,
@@ -74,7 +74,8 @@ export function openClient({ forcePathStyle, access }: S3StoreConfig): S3Client 
 /** What the client of a second store must not read from the variables of the first one. */
 function ownSettingsOf({ endpoint, checksums, credentials }: S3OwnSettings = {}): S3ClientConfig {
   return {
-    ...(endpoint !== undefined && { endpoint }),
+    // The SDK refuses these two with any custom endpoint, so they can only be meant for the first store.
+    ...(endpoint !== undefined && { endpoint, useFipsEndpoint: false, useDualstackEndpoint: false }),
     ...(checksums !== undefined && { requestChecksumCalculation: checksums }),
     // Region and endpoint can be in a profile, too.
     ...(credentials && { profile: credentials.profile ?? 'default', ignoreConfiguredEndpointUrls: true }),
@@ -82,8 +83,10 @@ function ownSettingsOf({ endpoint, checksums, credentials }: S3OwnSettings = {})
 }
 
 /** As with the AWS command, the bundle replaces the public roots. Those of NODE_EXTRA_CA_CERTS stay. */
-const trustedCertificates = (bundle: string | undefined): { ca?: string[] } =>
-  bundle === undefined ? {} : { ca: [bundle, ...getCACertificates('extra')] };
+function trustedCertificates(access: S3Access | undefined): { ca?: string[] } {
+  if (access?.ca === undefined) return {};
+  return { ca: [access.ca, ...getCACertificates(access.own?.keepsPublicCas ? 'default' : 'extra')] };
+}
 
 /** The same folder with another signal in place of its own. */
 export const withSignal = (signal: AbortSignal, folder: Folder): Folder => ({ ...folder, signal });

@@ -63,7 +63,9 @@ for (const from of ORDER) {
         BACKUP_COPY_STORE: KINDS[to].toUrl(`from-${from}`),
         ...forCopy(KINDS[to].env),
       };
-      assert.deepEqual((await jsonOf(['copy'], env)).copied, [source.name]);
+      const { copied, warnings = [] } = await jsonOf(['copy'], env);
+      assert.deepEqual(copied, [source.name]);
+      assert.match(warnings.join(), from === to && to !== 'file' ? /^both stores are / : /^$/);
       const file = join(folder.path, `${from}-${to}.db`);
       assertCommandEnded(await runCommand(['fetch', 'latest', file, '--store', 'copy'], env), 0);
       assert.ok((await readFile(file)).equals(source.bytes));

@@ -1,8 +1,12 @@
+import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
 import { after, test } from 'node:test';
+import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { S3Store } from '../../../src/storage/s3/store.ts';
 import { createCaFiles } from '../../support/ca-files.ts';
 import { NAME, never } from '../../support/file-store.ts';
+import { createAuthority } from '../../support/pki.ts';
 import { awsEnv, startS3, withEnv } from '../../support/s3-server.ts';
 import { scratchFolder } from '../../support/scratch-folder.ts';
 
@@ -24,3 +28,30 @@ for (const { name, path, server } of files) {
     await pending.flush();
   });
 }
+
+const listCopy = (env: Record<string, string>) => {
+  const copy = { BACKUP_COPY_STORE: 's3://backups/copy?forcePathStyle=true', ...env };
+  const config = loadStoreSettings({ ...process.env, ...copy }).copy()?.config;
+  assert.ok(config?.kind === 's3');
+  return new S3Store({ config, cluster: 'prod', signal: never() }).list();
+};
+
+test('a second store with its own endpoint trusts the inherited bundle and the public CAs', async () => {
+  const [privateCa, publicCa] = [
+    await createAuthority(folder.path, 'private'),
+    await createAuthority(folder.path, 'public'),
+  ];
+  await using internal = await startS3({ tls: await privateCa.server({ name: 'internal' }) });
+  await using cloud = await startS3({ tls: await publicCa.server({ name: 'cloud' }) });
+  const defaults = getCACertificates('default');
+  setDefaultCACertificates([...defaults, await readFile(publicCa.ca, 'utf8')]);
+  using _defaults = { [Symbol.dispose]: () => setDefaultCACertificates(defaults) };
+  using _ = withEnv(awsEnv(cloud.url, { AWS_CA_BUNDLE: privateCa.ca }));
+  for (const { url } of [cloud, internal])
+    assert.deepEqual(await listCopy({ BACKUP_COPY_AWS_ENDPOINT_URL: url }), []);
+  // The bundle still replaces the public CAs for the endpoint that it was set for.
+  const untrusted = /certificate is not trusted/;
+  await assert.rejects(listCopy({}), untrusted);
+  const ownBundle = { BACKUP_COPY_AWS_ENDPOINT_URL: cloud.url, BACKUP_COPY_AWS_CA_BUNDLE: privateCa.ca };
+  await assert.rejects(listCopy(ownBundle), untrusted);
+});

@@ -81,3 +81,44 @@ test("a second store is asked with its own credentials, whatever the first store
   }
   assert.equal(warned.callCount(), 0);
 });
+
+test("the token of a second store goes to its own STS, and never to the first store's server", async () => {
+  await using folder = await scratchFolder('credentials');
+  await using first = await startServer(STS);
+  await using second = await startServer(STS);
+  const [token, profiles] = [join(folder.path, 'token'), join(folder.path, 'profiles')];
+  const role = 'arn:aws:iam::123456789012:role/copy';
+  await writeFile(token, 'eyJhbGciOi.token');
+  await writeFile(
+    profiles,
+    `[profile own]\nrole_arn = ${role}\nweb_identity_token_file = ${token}\nendpoint_url = ${second.url}\n` +
+      '[profile empty]\nregion = us-east-1\n',
+  );
+  using _ = withEnv({
+    ...awsEnv(first.url),
+    AWS_ENDPOINT_URL: first.url,
+    AWS_ROLE_ARN: role,
+    AWS_WEB_IDENTITY_TOKEN_FILE: token,
+    AWS_USE_FIPS_ENDPOINT: 'true',
+  });
+  const listCopy = async (env: Record<string, string>) => {
+    second.seen.length = 0;
+    const config = loadStoreSettings({
+      ...process.env,
+      BACKUP_STORE: 's3://backups',
+      BACKUP_COPY_STORE: 's3://copies?forcePathStyle=true',
+      ...Object.fromEntries(Object.entries(env).map(([name, value]) => [`BACKUP_COPY_${name}`, value])),
+    }).copy()?.config;
+    assert.ok(config?.kind === 's3');
+    await assert.rejects(new S3Store({ config, cluster: 'prod', signal: never() }).list());
+    assert.deepEqual(first.seen, []);
+    return second.seen.map((headers) => headers['x-amz-security-token']);
+  };
+  const exchanged = [undefined, 'session-of-the-copy'];
+  const ownRole = { AWS_ROLE_ARN: role, AWS_WEB_IDENTITY_TOKEN_FILE: token };
+  assert.deepEqual(await listCopy({ ...ownRole, AWS_ENDPOINT_URL: second.url }), exchanged);
+  assert.deepEqual(await listCopy({ AWS_CONFIG_FILE: profiles, AWS_PROFILE: 'own' }), exchanged);
+  // A profile without credentials must not fall back to the first store's token.
+  const empty = { AWS_CONFIG_FILE: profiles, AWS_PROFILE: 'empty', AWS_ENDPOINT_URL: second.url };
+  assert.deepEqual(await listCopy(empty), []);
+});
