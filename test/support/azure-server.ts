@@ -103,6 +103,8 @@ export interface AzureRequest {
   operation: 'list' | 'look' | 'read' | 'remove' | 'put' | 'block' | 'commit';
   /** Of the blob; empty for a list. */
   name: string;
+  /** Path and query, as they were sent. */
+  target: string;
   headers: IncomingHttpHeaders;
   /** How many requests of that operation came before. */
   count: number;
@@ -114,6 +116,7 @@ const DIALECT = {
     const operation = operationOf(method, query.get('comp') ?? '');
     return {
       operation,
+      target: url,
       name: decodeURIComponent(pathname.split('/').slice(3).join('/')),
       headers,
       count: before.filter((one) => one.operation === operation).length,

@@ -3,6 +3,7 @@ import { createAgents } from '../../util/http.ts';
 import type { BucketClient } from '../bucket/client.ts';
 import { type Folder as AnyFolder, pathOf, requestOf } from '../bucket/folder.ts';
 import type { StoreRequest } from '../bucket/network-errors.ts';
+import { formatQuery } from '../bucket/requests.ts';
 import { azureAuthorizer } from './credentials.ts';
 import { azureErrorIn, explainAzure } from './errors.ts';
 
@@ -56,8 +57,6 @@ export const listUrl = (folder: Folder, query: Query): URL =>
 
 function addressOf({ client, bucket }: Folder, path: string, query: Query): URL {
   const url = new URL(`${client.endpoint}/${bucket}${path}`);
-  url.search = [new URLSearchParams(query).toString(), client.signature]
-    .filter((part) => part !== '')
-    .join('&');
+  url.search = [formatQuery(query), client.signature].filter((part) => part !== '').join('&');
   return url;
 }

@@ -10,28 +10,51 @@ import type {
   ServerError,
 } from '../bucket/requests.ts';
 import { readTokenFile, requestToken, type TokenServer } from '../bucket/token-request.ts';
-import { type Token, tokenAuthorizer } from '../bucket/tokens.ts';
+import { noAuthorization, type Token, tokenAuthorizer } from '../bucket/tokens.ts';
 import type { Explanation } from '../store.ts';
+import { textIn } from './xml.ts';
 
-/** What all requests to storage accounts have. Emulators do not know the newest versions. */
-const VERSION = { 'x-ms-version': '2021-12-02' };
+/** Emulators do not know the newest versions. */
+const VERSION = '2021-12-02';
+/** Azure Stack Hub refuses the newer version. This one has every request that is needed, but reports no immutability dates. */
+const OLD_VERSION = '2017-11-09';
 const RESOURCE = 'https://storage.azure.com/';
 
-/** Returns what authorises the requests to a container. */
-export function azureAuthorizer({ credentials, proxies }: AzureAccess, agents: Agents): Authorizer {
-  if (credentials.kind === 'key') {
-    const { account, key } = credentials;
-    return fixed((request) => signedHeaders(request, account, key));
-  }
-  // It is a part of each URL.
-  if (credentials.kind === 'signature') return fixed(() => VERSION);
-  return tokenAuthorizer(() => tokenOf(credentials, agents, proxies), VERSION);
+/** Returns what authorises the requests to a container, and sets their API version. */
+export function azureAuthorizer(access: AzureAccess, agents: Agents): Authorizer {
+  const authorizer = createAuthorizer(access, agents);
+  let version = VERSION;
+  return {
+    async headersFor(request, signal) {
+      const added = { 'x-ms-version': version };
+      const headers = { ...request.headers, ...added };
+      return { ...added, ...(await authorizer.headersFor({ ...request, headers }, signal)) };
+    },
+    renew: (refused) => authorizer.renew(refused),
+    downgrade(refused, response) {
+      if (refused['x-ms-version'] === OLD_VERSION || !refusesVersion(response)) return false;
+      version = OLD_VERSION;
+      return true;
+    },
+  };
 }
 
-const fixed = (headersOf: (request: RestRequest) => Readonly<Record<string, string>>): Authorizer => ({
-  headersFor: async (request) => headersOf(request),
-  renew: () => false,
-});
+/** The response to HEAD has no body that could name the header. */
+function refusesVersion({ status, headers, body }: RestResponse): boolean {
+  if (status !== 400) return false;
+  if (body.length === 0) return headers['x-ms-error-code'] === 'InvalidHeaderValue';
+  return textIn(body.toString('utf8'), 'HeaderName') === 'x-ms-version';
+}
+
+function createAuthorizer({ credentials, proxies }: AzureAccess, agents: Agents): Authorizer {
+  if (credentials.kind === 'key') {
+    const { account, key } = credentials;
+    return { ...noAuthorization, headersFor: async (request) => signedHeaders(request, account, key) };
+  }
+  // It is a part of each URL.
+  if (credentials.kind === 'signature') return noAuthorization;
+  return tokenAuthorizer(() => tokenOf(credentials, agents, proxies));
+}
 
 /** The headers that are signed by their place, and not by their name. */
 const PLACES = [
@@ -50,7 +73,7 @@ const PLACES = [
 
 /** Signs a request with the account's key. */
 function signedHeaders({ method, url, headers, body }: RestRequest, account: string, key: Buffer) {
-  const added = { ...VERSION, 'x-ms-date': new Date().toUTCString() };
+  const added = { 'x-ms-date': new Date().toUTCString() };
   const length = body === undefined ? 0 : Buffer.byteLength(body);
   const all: Readonly<Record<string, string>> = {
     ...headers,

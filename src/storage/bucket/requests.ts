@@ -20,12 +20,18 @@ export interface RestResponse {
   readonly body: Buffer;
 }
 
+/** Formats the query of a URL. A space becomes %20, because only forms define `+` as a space. */
+export const formatQuery = (query: Readonly<Record<string, string>>): string =>
+  new URLSearchParams(query).toString().replaceAll('+', '%20');
+
 /** What authorises the requests of a client. */
 export interface Authorizer {
   /** Returns the headers to add to a request. */
   headersFor(request: RestRequest, signal: AbortSignal): Promise<Readonly<Record<string, string>>>;
   /** The server did not accept these headers. Returns whether there are others, or will be. */
   renew(refused: Readonly<Record<string, string>>): boolean;
+  /** Returns whether the server refused the API version in these headers, and the next headers have an older one. */
+  downgrade?(refused: Readonly<Record<string, string>>, response: RestResponse): boolean;
 }
 
 export interface RestClient {
@@ -129,11 +135,11 @@ export const open = (
   signal: AbortSignal,
 ): Promise<IncomingMessage> => retried(signal, () => sendOnce(client, request, signal));
 
-/** Redirects, which are not followed: the services send none. By 308 Google reports that an upload goes on. */
+/** Redirects, which only the caller may follow. By 308 Google reports that an upload goes on. */
 const REDIRECTS: ReadonlySet<number> = new Set([301, 302, 303, 307]);
 
 /**
- * Sends a request once; twice if the server no longer accepts a token, and there is a new one.
+ * Sends a request once; again if the server refuses a token or an API version, and there is another one.
  * @throws RefusedRequest for redirects and every status from 400 on; the error of Node if no response came
  */
 async function sendOnce(
@@ -148,7 +154,10 @@ async function sendOnce(
   const { statusCode = 0 } = response;
   if (statusCode < 400 && !REDIRECTS.has(statusCode)) return response;
   const refusal = await read(response, signal);
-  if (refusal.status === 401 && client.authorizer.renew(authorization))
+  const { authorizer } = client;
+  if (
+    refusal.status === 401 ? authorizer.renew(authorization) : authorizer.downgrade?.(authorization, refusal)
+  )
     return sendOnce(client, request, signal);
   const said = withoutSecretsOf(request, authorization, client.errorIn(refusal));
   throw new RefusedRequest(refusal, said, client.temporary);

@@ -16,10 +16,7 @@ const YOUNG_MS = 60_000;
  * Authorises requests with a token that is kept until it ends.
  * @param fetchToken is asked for the next one; the signal of one request never ends it, because others wait for it, too
  */
-export function tokenAuthorizer(
-  fetchToken: () => Promise<Token>,
-  headers: Readonly<Record<string, string>> = {},
-): Authorizer {
+export function tokenAuthorizer(fetchToken: () => Promise<Token>): Authorizer {
   let current: Promise<Token> | undefined;
   let value = '';
   let fetchedAt = 0;
@@ -45,7 +42,7 @@ export function tokenAuthorizer(
         });
       }
       const token = await abortable(current, signal);
-      return { ...headers, authorization: `Bearer ${token.value}` };
+      return { authorization: `Bearer ${token.value}` };
     },
     renew({ authorization }) {
       // Another request has renewed it meanwhile.

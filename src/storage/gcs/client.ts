@@ -4,7 +4,7 @@ import type { BucketClient } from '../bucket/client.ts';
 import { type Folder as AnyFolder, pathOf, requestOf } from '../bucket/folder.ts';
 import { parsedJson } from '../bucket/json.ts';
 import { type StoreRequest, strangeAnswer } from '../bucket/network-errors.ts';
-import type { RestResponse } from '../bucket/requests.ts';
+import { type Authorizer, formatQuery, type RestResponse } from '../bucket/requests.ts';
 import { gcsAuthorizer } from './credentials.ts';
 import { explainGcs, googleErrorIn } from './errors.ts';
 
@@ -22,7 +22,7 @@ export function openClient({ bucket, access }: GcsStoreConfig): GcsClient {
   const agents = createAgents(proxies, { keepAlive: true });
   return {
     agents,
-    authorizer: gcsAuthorizer(access, agents),
+    authorizer: restrictToOrigin(gcsAuthorizer(access, agents), new URL(endpoint).origin),
     errorIn: googleErrorIn,
     endpoint,
     scheme: 'gs',
@@ -34,6 +34,13 @@ export function openClient({ bucket, access }: GcsStoreConfig): GcsClient {
     },
   };
 }
+
+/** The service names URLs for redirects and for upload sessions. If one is on another host, that host gets no token. */
+const restrictToOrigin = (authorizer: Authorizer, origin: string): Authorizer => ({
+  headersFor: async (request, signal) =>
+    request.url.origin === origin ? authorizer.headersFor(request, signal) : {},
+  renew: (refused) => 'authorization' in refused && authorizer.renew(refused),
+});
 
 /** The fields of a JSON response. @throws StoreError `not-a-store` unless it is of this kind, as each of the service is */
 export function fieldsOf(
@@ -74,6 +81,6 @@ const bucketPath = ({ client, bucket }: Folder): string => `${client.endpoint}/s
 
 function withQuery(address: string, query: Query): URL {
   const url = new URL(address);
-  url.search = new URLSearchParams(query).toString();
+  url.search = formatQuery(query);
   return url;
 }

@@ -7,7 +7,7 @@ import { send } from '../bucket/client.ts';
 import { type Readable, readObject } from '../bucket/download.ts';
 import { requestOf, urlOf } from '../bucket/folder.ts';
 import { strangeAnswer } from '../bucket/network-errors.ts';
-import { open, RefusedRequest } from '../bucket/requests.ts';
+import { open, RefusedRequest, type RestRequest } from '../bucket/requests.ts';
 import { type ObjectWriter, type StoredObject, UPLOAD_FIELD } from '../bucket/upload.ts';
 import { isStoreError, RetainedError } from '../store.ts';
 import { type Fields, type Folder, fieldsOf, objectUrl, uploadUrl, writeRequest } from './client.ts';
@@ -98,7 +98,7 @@ export async function* readGcsObject(
       const url = objectUrl(folder, name, { alt: 'media', ...condition });
       const headers = offset > 0 ? { range: `bytes=${offset}-` } : {};
       try {
-        const response = await open(folder.client, { method: 'GET', url, headers }, signal);
+        const response = await openFollowingRedirects(folder, { method: 'GET', url, headers }, signal);
         if (response.headers['x-goog-generation'] !== undefined) {
           stored ??= crcIn(response);
           return response;
@@ -121,6 +121,29 @@ export async function* readGcsObject(
   }
   if (stored !== undefined && stored !== encodedCrc(crc))
     throw damaged(request, 'the data do not match the checksum of the service');
+}
+
+const MAX_REDIRECTS = 5;
+
+/** Opens a download, which the service may redirect. A redirect from https:// to http:// is not followed. */
+async function openFollowingRedirects(
+  { client }: Folder,
+  request: RestRequest,
+  signal: AbortSignal,
+): Promise<IncomingMessage> {
+  let { url } = request;
+  for (let redirects = 0; ; redirects += 1) {
+    try {
+      return await open(client, { ...request, url }, signal);
+    } catch (error) {
+      if (!(error instanceof RefusedRequest) || redirects === MAX_REDIRECTS) throw error;
+      const { status, headers } = error.response;
+      const next =
+        status < 400 && headers.location !== undefined ? URL.parse(headers.location, url.href) : null;
+      if (next === null || ![url.protocol, 'https:'].includes(next.protocol)) throw error;
+      url = next;
+    }
+  }
 }
 
 /** The checksum of the whole object, also if only a part of it was asked for. */

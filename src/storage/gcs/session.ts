@@ -77,7 +77,11 @@ class Session implements PartsUpload {
     await explained(client, { ...this.#request, action: 'abort the upload of' }, signal, (limit) =>
       retried(limit, async () => {
         try {
-          await askOnce(client, { method: 'DELETE', url: this.#url }, limit);
+          await askOnce(
+            client,
+            { method: 'DELETE', url: this.#url, headers: { 'content-length': '0' } },
+            limit,
+          );
         } catch (error) {
           if (!isEnded(error)) throw error;
         }

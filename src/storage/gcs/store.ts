@@ -19,7 +19,10 @@ const SERVICE: Service<GcsStoreConfig, GcsClient> = {
   async tryRights(folder, probe, signal) {
     await lookAt(folder, probe, signal);
     const session = await beginSession(folder, probe, '', signal);
-    await session.abort(signal);
+    // A session without data costs nothing and expires, so a failed cancel is no reason to make no backup.
+    await session.abort(signal).catch((error: unknown) => {
+      if (!(error instanceof StoreError)) throw error;
+    });
   },
   writerOf(folder, name, expectedBytes) {
     if (expectedBytes <= MAX_OBJECT_BYTES) return objectWriter(folder, name);

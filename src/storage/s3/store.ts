@@ -11,6 +11,7 @@ import {
   readSmallText,
   type Store,
   type StoredFile,
+  StoreError,
 } from '../store.ts';
 import { type Folder, openClient, REQUEST_TIMEOUT_MS, urlOf } from './folder.ts';
 import { abortOldUploads, listedOf, PROBE, tryListing } from './listing.ts';
@@ -59,7 +60,10 @@ export class S3Store implements Store {
   async prepare(): Promise<void> {
     await tryListing(this.#folder);
     const upload = await beginMultipart(this.#folder, PROBE, {});
-    await upload.abort(this.#folder.signal);
+    // A later run removes the probe. Without the permission, no run could remove the parts of a failed upload.
+    await upload.abort(this.#folder.signal).catch((error: unknown) => {
+      if (!(error instanceof StoreError) || error.code === 'access') throw error;
+    });
   }
 
   async freeBytes(): Promise<undefined> {

@@ -50,6 +50,34 @@ describe('what Azure Blob Storage refuses', () => {
     });
   }
 
+  test('a space as + in a query', async () => {
+    const spaced = openAzure(server.proxy.url, { cluster: 'a b+c' });
+    await spaced.writeText(NAME, 'text');
+    assert.deepEqual(await spaced.list(), [{ name: NAME, size: 4 }]);
+    assert.match(server.proxy.requests.at(-1)?.target ?? '', /prefix=etcd%2Fa%20b%2Bc%2F/);
+  });
+
+  test('a new API version, as Azure Stack Hub does', async () => {
+    const body = '<Error><Code>InvalidHeaderValue</Code><HeaderName>x-ms-version</HeaderName></Error>';
+    const tooNew: Fault = {
+      kind: 'page',
+      status: 400,
+      body,
+      headers: { 'x-ms-error-code': 'InvalidHeaderValue' },
+    };
+    server.proxy.fail(({ headers }) => (String(headers['x-ms-version']) > '2017-11-09' ? tooNew : undefined));
+    const hub = openAzure(server.proxy.url);
+    await hub.prepare();
+    await hub.writeText(NAME, 'text');
+    assert.equal(await hub.readText(NAME), 'text');
+    await hub.remove(NAME);
+    assert.equal(server.proxy.requests.length - server.proxy.forwarded.length, 1);
+    // The first request of this client is a HEAD.
+    await openAzure(server.proxy.url).writeText(NAME, 'text');
+    server.proxy.fail(() => tooNew);
+    await assert.rejects(openAzure(server.proxy.url).list(), /InvalidHeaderValue/);
+  });
+
   test('a blob that a web server does not find is not taken for missing', async () => {
     server.proxy.fail(() => ({ kind: 'page', status: 404 }));
     await assert.rejects(store.readText(NAME), refusedAs('not-a-store'));

@@ -7,6 +7,7 @@ import { type GcsCredentials, gcsStoreOf } from '../../../src/config/gcs-store.t
 import { readGoogleKey } from '../../../src/config/google-key.ts';
 import { openGcsStore } from '../../../src/storage/gcs/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
+import { startFaultProxy } from '../../support/fault-proxy.ts';
 import { never, refusedAs } from '../../support/file-store.ts';
 import { BUCKET, type GcsServer, startGcs } from '../../support/gcs-server.ts';
 import { scratchFolder } from '../../support/scratch-folder.ts';
@@ -116,6 +117,33 @@ describe('the credentials for Google Cloud Storage', () => {
     assert.equal(mock.requests[1]?.headers.authorization, 'Bearer ya29.token');
     assert.deepEqual(JSON.parse(mock.requests[1]?.body ?? ''), { scope: [SCOPE] });
     assert.deepEqual(sent(), ['Bearer of the account']);
+  });
+
+  test('follow a redirect of a download on the same host, and never to another one', async () => {
+    await server.put('prod/text', 'content');
+    await using other = await startFaultProxy(server.url, {
+      describe: ({ headers }) => headers.authorization,
+      error: () => ({ type: 'text/plain', text: '' }),
+    });
+    const store = open({ kind: 'metadata', host: mock.host });
+    const path = `/download/storage/v1/b/${BUCKET}/o/prod%2Ftext?alt=media`;
+    const redirectTo = (location: string, times = 1): void => {
+      server.proxy.reset();
+      server.proxy.fail(({ count }) =>
+        count < times ? { kind: 'page', status: 303, headers: { location } } : undefined,
+      );
+    };
+    redirectTo(path);
+    assert.equal(await store.readText('text'), 'content');
+    assert.deepEqual(sent(), Array(2).fill('Bearer ya29.token'));
+    redirectTo(`${other.url}${path}`);
+    assert.equal(await store.readText('text'), 'content');
+    redirectTo(`${other.url}${path}`);
+    other.fail(() => ({ kind: 'page', status: 401 }));
+    await assert.rejects(store.readText('text'), /HTTP 401/);
+    assert.deepEqual(other.requests, [undefined, undefined]);
+    redirectTo(path, Number.POSITIVE_INFINITY);
+    await assert.rejects(store.readText('text'), /HTTP 303/);
   });
 
   test('that are refused are told as such, and the bucket is not asked', async () => {

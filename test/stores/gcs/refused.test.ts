@@ -75,6 +75,12 @@ describe('what Google Cloud Storage refuses', () => {
     }
   });
 
+  test('the cancel of the probe, which does not prevent a backup', async () => {
+    server.proxy.fail(({ operation }) => (operation === 'end' ? refusal(400, 'invalid') : undefined));
+    await store.prepare();
+    assert.equal(server.proxy.requests.at(-1)?.operation, 'end');
+  });
+
   test('an object that changes while it is read', async () => {
     await server.put(`etcd/prod/${NAME}`, 'x'.repeat(3_000_000));
     server.proxy.fail(({ operation, count }) => {

@@ -92,6 +92,7 @@ export async function startSessionServer(): Promise<SessionServer> {
     const session = sessions.get(id);
     if (session === undefined) return void refuse(404, 'notFound');
     if (method === 'DELETE') {
+      if (headers['content-length'] !== '0') return void response.writeHead(411).end();
       sessions.delete(id);
       return void response.writeHead(499).end();
     }

@@ -73,6 +73,17 @@ describe('a server that refuses', () => {
     });
   }
 
+  test('the abort of the probe for another reason, which does not prevent a backup', async () => {
+    place.proxy.fail(({ operation }) =>
+      operation === 'AbortMultipartUpload'
+        ? { kind: 'answer', status: 409, code: 'OperationAborted' }
+        : undefined,
+    );
+    await open().prepare();
+    place.proxy.reset();
+    assert.ok((await open().removeLeftovers(-60_000, () => false)).includes('.etcd-upkeep-probe'));
+  });
+
   test('a single file, at each of the requests for it', async () => {
     for (const [operation, needs] of [
       ['HeadObject', /s3:GetObject/],
