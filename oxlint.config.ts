@@ -38,7 +38,7 @@ const DATES = [
   'src/config/certificates.ts',
   'src/storage/file/store.ts',
   'src/storage/s3/{store,upload,objects}.ts',
-  'src/storage/gcs/credentials.ts',
+  'src/storage/{azure,gcs}/credentials.ts',
   'src/run/statistics.ts',
   'src/commands/{list,drill,pick-backup}.ts',
 ];

@@ -1,7 +1,9 @@
+import { readClientCertificate } from './azure-certificate.ts';
 import type { AzureAccess, AzureCredentials } from './azure-store.ts';
 import type { CopyVariables } from './copy-environment.ts';
 import type { EnvironmentReader } from './environment.ts';
 import { readProxies } from './sinks.ts';
+import { refuseUnsupportedCredentials } from './unsupported-credentials.ts';
 
 /**
  * Reads how to reach Azure Blob Storage: by what is given for the storage account itself, otherwise by an identity. The
@@ -30,31 +32,40 @@ const SOURCES = {
   key: 'AZURE_STORAGE_KEY',
   signature: 'AZURE_STORAGE_SAS_TOKEN',
   secret: 'AZURE_CLIENT_SECRET',
+  certificate: 'AZURE_CLIENT_CERTIFICATE_PATH',
   federated: 'AZURE_FEDERATED_TOKEN_FILE',
   machine: 'the identity of this machine',
 } as const satisfies Record<AzureCredentials['kind'], string>;
 
-function readCredentials({ read, report }: EnvironmentReader, account: string): AzureCredentials {
+function readCredentials(env: EnvironmentReader, account: string): AzureCredentials {
+  const { read, report } = env;
   const key = read('AZURE_STORAGE_KEY');
   if (key !== undefined) return { kind: 'key', account, key };
   const signature = read('AZURE_STORAGE_SAS_TOKEN');
   if (signature !== undefined) return { kind: 'signature', query: signature };
   const [clientId, tenantId] = [read('AZURE_CLIENT_ID'), read('AZURE_TENANT_ID')];
   const [secret, tokenFile] = [read('AZURE_CLIENT_SECRET'), read('AZURE_FEDERATED_TOKEN_FILE')];
-  if (secret === undefined && tokenFile === undefined)
+  const certificate = secret === undefined ? readClientCertificate(env) : undefined;
+  if ((secret ?? certificate ?? tokenFile) === undefined) {
+    refuseUnsupportedCredentials(env, 'azure');
     return { kind: 'machine', host: read('AZURE_POD_IDENTITY_AUTHORITY_HOST'), clientId };
+  }
   for (const [variable, value] of [
     ['AZURE_CLIENT_ID', clientId],
     ['AZURE_TENANT_ID', tenantId],
   ] as const) {
     if (value !== undefined) continue;
-    report(variable, 'is not set; it should be set with AZURE_FEDERATED_TOKEN_FILE or AZURE_CLIENT_SECRET');
+    report(
+      variable,
+      'is not set; it should be set with AZURE_FEDERATED_TOKEN_FILE, AZURE_CLIENT_SECRET or AZURE_CLIENT_CERTIFICATE_PATH',
+    );
   }
   const application = {
     clientId: clientId ?? '',
     tenantId: tenantId ?? '',
     authority: read('AZURE_AUTHORITY_HOST'),
   };
+  if (certificate !== undefined) return { kind: 'certificate', ...application, ...certificate };
   return secret === undefined
     ? { kind: 'federated', ...application, tokenFile: tokenFile ?? '' }
     : { kind: 'secret', ...application, secret };

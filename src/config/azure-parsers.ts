@@ -1,4 +1,5 @@
 import type { AzureAccess } from './azure-store.ts';
+import { type CertificateFile, readCertificates, readSmallFile } from './files.ts';
 
 // Read the variables of Azure's own tools. No error shows a value: most of them are secret.
 
@@ -37,14 +38,26 @@ function fieldsIn(given: string): ReadonlyMap<string, string> {
   );
 }
 
+/** Refuses a secret with whitespace around it. Azure would only report a wrong secret. */
+export function parseSecret(given: string): string {
+  if (given === given.trim()) return given;
+  throw new Error(
+    'should have no line break or space at either end (a Secret made with echo ends in a line break: use printf, or ' +
+      'kubectl create secret --from-literal)',
+  );
+}
+
+/** Reads the ID of a tenant or of an application. */
+export const parseId = (given: string): string => given.trim();
+
 export function accountKey(given: string): Buffer {
-  const key = Buffer.from(given, 'base64');
+  const key = Buffer.from(parseSecret(given), 'base64');
   if (key.length === 64 && key.toString('base64') === given) return key;
   throw new Error('should be one of the two keys of the storage account: 88 characters that end in ==');
 }
 
 export function sharedSignature(given: string): string {
-  const query = given.replace(/^\?/, '');
+  const query = parseSecret(given).replace(/^\?/, '');
   if (/^[\x21-\x7e]+$/.test(query) && new URLSearchParams(query).has('sig')) return query;
   throw new Error('should be a shared access signature, like sv=...&sig=...');
 }
@@ -60,4 +73,18 @@ export function webAddress(given: string): string {
   if (url !== null && url.search === '' && url.hash === '' && url.username === '' && url.password === '')
     return url.href.replace(/\/+$/, '');
   throw new Error('should be an address that begins with http:// or https://, without a query');
+}
+
+/** The first byte of a file in DER. */
+const SEQUENCE = 0x30;
+
+/** Reads the file of AZURE_CLIENT_CERTIFICATE_PATH. Node cannot extract a key from PKCS#12. */
+export function readCertificateAndKey(path: string): CertificateFile {
+  const bytes = readSmallFile(path, 'a PEM file');
+  if (bytes[0] === SEQUENCE && !bytes.includes('-----BEGIN')) {
+    throw new Error(
+      'should be a PEM file; PKCS#12 is not supported (convert it: openssl pkcs12 -in client.pfx -out client.pem -nodes)',
+    );
+  }
+  return readCertificates(path);
 }

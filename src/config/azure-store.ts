@@ -1,3 +1,4 @@
+import type { KeyObject, X509Certificate } from 'node:crypto';
 import type { Proxies } from '../util/http.ts';
 import { bucketAddress } from './bucket-url.ts';
 
@@ -33,8 +34,16 @@ export type AzureIdentity =
   /** Workload Identity: the cluster's token is exchanged. */
   | (Application & { readonly kind: 'federated'; readonly tokenFile: string })
   | (Application & { readonly kind: 'secret'; readonly secret: string })
+  | (Application & ClientCertificate & { readonly kind: 'certificate' })
   /** The identity of the machine. `clientId` chooses one of several. */
   | { readonly kind: 'machine'; readonly host: string; readonly clientId?: string | undefined };
+
+export interface ClientCertificate {
+  readonly certificate: X509Certificate;
+  readonly key: KeyObject;
+  /** Sent if the application trusts a subject name and an issuer, and not one certificate. */
+  readonly chain?: readonly X509Certificate[] | undefined;
+}
 
 interface Application {
   readonly clientId: string;

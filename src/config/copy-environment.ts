@@ -20,6 +20,11 @@ const AZURE_SECRETS = [
   'AZURE_STORAGE_KEY',
   'AZURE_STORAGE_SAS_TOKEN',
 ] as const;
+const AZURE_CERTIFICATE = [
+  'AZURE_CLIENT_CERTIFICATE_PATH',
+  'AZURE_CLIENT_CERTIFICATE_PASSWORD',
+  'AZURE_CLIENT_SEND_CERTIFICATE_CHAIN',
+] as const;
 const AZURE_WORKLOAD = ['AZURE_FEDERATED_TOKEN_FILE', 'AZURE_TENANT_ID'] as const;
 
 /** Every variable that can be set for the copy alone. */
@@ -48,7 +53,7 @@ const SETS: readonly VariableSet[] = [
   { names: ['GOOGLE_APPLICATION_CREDENTIALS', 'STORAGE_EMULATOR_HOST', 'GCE_METADATA_HOST'] },
   { names: ['AZURE_STORAGE_ACCOUNT', 'AZURE_STORAGE_SERVICE_ENDPOINT', ...AZURE_SECRETS] },
   {
-    names: ['AZURE_CLIENT_ID', 'AZURE_CLIENT_SECRET', 'AZURE_FEDERATED_TOKEN_FILE', 'AZURE_TENANT_ID'],
+    names: ['AZURE_CLIENT_ID', 'AZURE_CLIENT_SECRET', ...AZURE_CERTIFICATE, ...AZURE_WORKLOAD],
     replaces: AZURE_SECRETS,
   },
   { names: ['AZURE_AUTHORITY_HOST'] },
@@ -98,7 +103,11 @@ function copyEnvironment(env: Environment): CopyVariables & { environment: Envir
   const own = SETS.filter(({ names }) => names.some(isSet));
   const replaced = new Set<string>(own.flatMap(({ names, replaces = [] }) => [...names, ...replaces]));
   // AKS gives a pod one token, which it can exchange for that of each identity that trusts it.
-  if (env['AZURE_FEDERATED_TOKEN_FILE'] && !isSet('AZURE_CLIENT_SECRET'))
+  if (
+    env['AZURE_FEDERATED_TOKEN_FILE'] &&
+    !isSet('AZURE_CLIENT_SECRET') &&
+    !isSet('AZURE_CLIENT_CERTIFICATE_PATH')
+  )
     for (const name of AZURE_WORKLOAD) replaced.delete(name);
   const shared = Object.entries(env).filter(([name]) => !replaced.has(name));
   const set = NAMES.filter(isSet).map((name) => [name, env[copyNameOf(name)]] as const);

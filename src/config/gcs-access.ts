@@ -1,8 +1,11 @@
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { messageOf } from '../errors.ts';
 import type { EnvironmentReader } from './environment.ts';
 import type { GcsAccess } from './gcs-store.ts';
 import { type GoogleKey, readGoogleKey } from './google-key.ts';
 import { readProxies } from './sinks.ts';
+import { refuseUnsupportedCredentials } from './unsupported-credentials.ts';
 
 const ENDPOINT = 'https://storage.googleapis.com';
 
@@ -24,35 +27,41 @@ export function readGcsAccess(env: EnvironmentReader): GcsAccess {
   return { endpoint: ENDPOINT, ...readCredentials(env), proxies };
 }
 
-function readCredentials({
-  read,
-  given,
-}: EnvironmentReader): Pick<GcsAccess, 'credentials' | 'credentialsFrom'> {
+function readCredentials(env: EnvironmentReader): Pick<GcsAccess, 'credentials' | 'credentialsFrom'> {
+  const { read, given } = env;
   const variable = 'GOOGLE_APPLICATION_CREDENTIALS';
   const key = read(variable);
   if (key !== undefined) return { credentials: { kind: 'key', key }, credentialsFrom: variable };
   // A file that cannot be read is reported. The identity of the machine is not used in its place.
   if (given(variable) !== undefined) return { credentials: { kind: 'none' }, credentialsFrom: variable };
-  const own = keyAtHome(read('HOME'));
+  const own = readGcloudKey(env);
   if (own !== undefined) {
     return {
       credentials: { kind: 'key', key: own },
       credentialsFrom: 'what gcloud auth application-default login wrote',
     };
   }
+  refuseUnsupportedCredentials(env, 'gcs');
   return {
     credentials: { kind: 'metadata', host: read('GCE_METADATA_HOST') },
     credentialsFrom: 'the identity of this pod or machine',
   };
 }
 
-/** What `gcloud auth application-default login` wrote. It is optional, so a file that cannot be read counts as missing. */
-function keyAtHome(home: string | undefined): GoogleKey | undefined {
+/** Reads what `gcloud auth application-default login` wrote. The file is optional, but one that exists must be usable. */
+function readGcloudKey({ read, report }: EnvironmentReader): GoogleKey | undefined {
+  const [own, home] = [read('CLOUDSDK_CONFIG'), read('HOME')];
+  const directory = own ?? (home && join(home, '.config/gcloud'));
+  const path = directory && join(directory, 'application_default_credentials.json');
+  if (path === undefined || !existsSync(path)) return undefined;
   try {
-    return home === undefined
-      ? undefined
-      : readGoogleKey(join(home, '.config/gcloud/application_default_credentials.json'));
-  } catch {
+    return readGoogleKey(path);
+  } catch (error) {
+    const variable = own === undefined ? 'HOME' : 'CLOUDSDK_CONFIG';
+    report(
+      variable,
+      `has gcloud's login in ${path}; it ${messageOf(error)}. Log in again, or set GOOGLE_APPLICATION_CREDENTIALS`,
+    );
     return undefined;
   }
 }

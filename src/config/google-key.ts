@@ -2,7 +2,9 @@ import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { readSmallFile } from './files.ts';
 
 /** What the file of GOOGLE_APPLICATION_CREDENTIALS holds. The clouds' own tools write these files. */
-export type GoogleKey = ServiceAccountKey | UserKey | FederationKey;
+export type GoogleKey = SourceKey | ImpersonationKey;
+
+type SourceKey = ServiceAccountKey | UserKey | FederationKey;
 
 /** The key of a service account. */
 interface ServiceAccountKey {
@@ -36,12 +38,35 @@ interface FederationKey {
   readonly impersonationUrl?: string | undefined;
 }
 
+/** What `gcloud auth application-default login --impersonate-service-account` writes. */
+interface ImpersonationKey {
+  readonly type: 'impersonated_service_account';
+  readonly source: SourceKey;
+  readonly impersonationUrl: string;
+  /** The service accounts between the source and the target. */
+  readonly delegates: readonly string[];
+}
+
 const USER_TOKEN_URL = 'https://oauth2.googleapis.com/token';
-const TYPES = 'service_account, authorized_user or external_account';
+const TYPES = 'service_account, authorized_user, external_account or impersonated_service_account';
 
 /** Reads a file with Google credentials. No error shows its content. */
 export function readGoogleKey(path: string): GoogleKey {
   const fields = objectOf(parsedJson(readSmallFile(path, 'a JSON file with credentials').toString('utf8')));
+  if (fields['type'] !== 'impersonated_service_account') return parseSourceKey(fields);
+  const { delegates } = fields;
+  return {
+    type: 'impersonated_service_account',
+    source: parseSourceKey(objectOf(fields['source_credentials'])),
+    impersonationUrl: urlIn(fields, 'service_account_impersonation_url'),
+    delegates: Array.isArray(delegates) ? delegates.map(String) : [],
+  };
+}
+
+function parseSourceKey(fields: Fields): SourceKey {
+  // The token of another universe must not be sent to storage.googleapis.com.
+  if ((fields['universe_domain'] || 'googleapis.com') !== 'googleapis.com')
+    throw new Error('should be for googleapis.com; another universe_domain is not supported');
   switch (fields['type']) {
     case 'service_account':
       return {
@@ -62,16 +87,25 @@ export function readGoogleKey(path: string): GoogleKey {
     case 'external_account':
       return federationKeyOf(fields);
     default:
-      throw new Error(`should be a JSON file with credentials whose "type" is ${TYPES}`);
+      throw new Error(
+        `should be a JSON file with credentials whose "type" is ${TYPES}${describeType(fields['type'])}`,
+      );
   }
 }
 
+/** Names an unsupported type, unless the field may hold a secret. */
+const describeType = (type: unknown): string =>
+  typeof type === 'string' && /^[a-z_]{1,50}$/.test(type) ? `; ${type} is not supported` : '';
+
 function federationKeyOf(fields: Fields): FederationKey {
   const source = objectOf(fields['credential_source']);
-  if (typeof source['file'] !== 'string')
+  if (typeof source['file'] !== 'string') {
+    const other = ['environment_id', 'url', 'executable', 'certificate'].find((name) => name in source);
+    const found = other === undefined ? '' : `, and it has credential_source.${other}`;
     throw new Error(
-      'should take the token from a file (credential_source.file); other sources are not supported',
+      `should take the token from a file (credential_source.file); other sources are not supported${found}`,
     );
+  }
   const format = objectOf(source['format']);
   return {
     type: 'external_account',

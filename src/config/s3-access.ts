@@ -5,6 +5,7 @@ import { PROFILE_VARIABLES, type ProfileVariable, readProfileFile, readProfileTa
 import type { S3Access, S3Keys } from './s3-store.ts';
 import { shown } from './secrecy.ts';
 import { readProxies } from './sinks.ts';
+import { refuseUnsupportedCredentials } from './unsupported-credentials.ts';
 import type { VariableName } from './variables.ts';
 
 /**
@@ -23,6 +24,9 @@ export function readS3Access(env: EnvironmentReader): S3Access {
   read('AWS_REQUEST_CHECKSUM_CALCULATION');
   read('AWS_RESPONSE_CHECKSUM_VALIDATION');
   read('AWS_DEFAULTS_MODE');
+  const sources = sourcesOf(env);
+  const hasProfiles = PROFILE_VARIABLES.some((variable) => readProfileFile(env, variable) !== '');
+  if (sources.credentialVariables.length === 0 && !hasProfiles) refuseUnsupportedCredentials(env, 's3');
   const profile = readProfileTarget(env);
   return {
     endpoint: readEndpointVariable(env) ?? profile.s3Endpoint ?? profile.endpoint,
@@ -30,7 +34,7 @@ export function readS3Access(env: EnvironmentReader): S3Access {
     ca: bundle?.pem.toString('latin1'),
     proxies: readProxies(env),
     keys: keysIn(env),
-    ...sourcesOf(env),
+    ...sources,
   };
 }
 

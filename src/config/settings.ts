@@ -11,6 +11,7 @@ import { findCopyWarnings } from './copy-warnings.ts';
 import { readS3Access } from './s3-access.ts';
 import { readS3AccessOfCopy } from './s3-copy.ts';
 import { locationOf, type StoreConfig } from './store.ts';
+import { refuseUnsupportedCopyCredentials } from './unsupported-credentials.ts';
 
 // What commands read that do not need etcd. They look at no other variable: a missing client certificate, for example,
 // must not keep anyone from a backup.
@@ -130,6 +131,7 @@ export function readCopyStore(env: EnvironmentReader, first: StoreConfig): CopyS
     const warnings = findCopyWarnings(first, config, variables);
     return { config, withCopyNames: variables.withCopyNames, warnings };
   });
+  if (second.config.kind !== 'file') refuseUnsupportedCopyCredentials(env, second.config.kind);
   // Not inside `readForCopy`, which would rename the variables in them.
   for (const warning of second.warnings) env.warn(warning);
   return second;

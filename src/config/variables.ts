@@ -1,5 +1,14 @@
 import { readIdentities } from './age.ts';
-import { accountKey, accountName, connectionString, sharedSignature, webAddress } from './azure-parsers.ts';
+import {
+  accountKey,
+  accountName,
+  connectionString,
+  parseId,
+  parseSecret,
+  readCertificateAndKey,
+  sharedSignature,
+  webAddress,
+} from './azure-parsers.ts';
 import { readCertificates, readPrivateKey, readProfiles, readToken } from './files.ts';
 import { readGoogleKey } from './google-key.ts';
 import {
@@ -232,8 +241,11 @@ const SHARED_VARIABLES = {
     default: 'https://login.microsoftonline.com',
     secrecy: 'address',
   },
-  AZURE_CLIENT_ID: { parse: anyText, secrecy: 'public' },
-  AZURE_CLIENT_SECRET: { parse: anyText, secrecy: 'secret' },
+  AZURE_CLIENT_CERTIFICATE_PASSWORD: { parse: anyText, secrecy: 'secret' },
+  AZURE_CLIENT_CERTIFICATE_PATH: { parse: readCertificateAndKey, secrecy: 'file' },
+  AZURE_CLIENT_ID: { parse: parseId, secrecy: 'public' },
+  AZURE_CLIENT_SECRET: { parse: parseSecret, secrecy: 'secret' },
+  AZURE_CLIENT_SEND_CERTIFICATE_CHAIN: { parse: anyText, secrecy: 'public' },
   AZURE_FEDERATED_TOKEN_FILE: { parse: readToken, secrecy: 'file' },
   /** The metadata server of the machine, which knows its identity in Azure. */
   AZURE_POD_IDENTITY_AUTHORITY_HOST: {
@@ -247,7 +259,9 @@ const SHARED_VARIABLES = {
   AZURE_STORAGE_SAS_TOKEN: { parse: sharedSignature, secrecy: 'secret' },
   /** By default that of the account in the public cloud. */
   AZURE_STORAGE_SERVICE_ENDPOINT: { parse: webAddress, secrecy: 'address' },
-  AZURE_TENANT_ID: { parse: anyText, secrecy: 'public' },
+  AZURE_TENANT_ID: { parse: parseId, secrecy: 'public' },
+  /** The directory of gcloud's files. By default `.config/gcloud` in HOME. */
+  CLOUDSDK_CONFIG: { parse: anyText, secrecy: 'file' },
   /** The metadata server of the pod or of the machine, which knows its identity in Google Cloud. */
   GCE_METADATA_HOST: { parse: hostAndPort, default: 'metadata.google.internal', secrecy: 'public' },
   GOOGLE_APPLICATION_CREDENTIALS: { parse: readGoogleKey, secrecy: 'file' },

@@ -1,7 +1,8 @@
-import { createHmac } from 'node:crypto';
+import { createHmac, hash, randomUUID } from 'node:crypto';
 import type { AzureAccess, AzureIdentity } from '../../config/azure-store.ts';
 import { type Agents, createAgents } from '../../util/http.ts';
 import { parsedJson } from '../bucket/json.ts';
+import { signJwt } from '../bucket/jwt.ts';
 import type {
   Authorizer,
   RefusedRequest,
@@ -122,7 +123,10 @@ async function tokenOf(
       ? { client_secret: identity.secret }
       : {
           client_assertion_type: 'urn:ietf:params:oauth:client-assertion-type:jwt-bearer',
-          client_assertion: await readTokenFile(identity.tokenFile, 'AZURE_FEDERATED_TOKEN_FILE'),
+          client_assertion:
+            identity.kind === 'certificate'
+              ? signAssertion(identity, url)
+              : await readTokenFile(identity.tokenFile, 'AZURE_FEDERATED_TOKEN_FILE'),
         };
   const fields = {
     grant_type: 'client_credentials',
@@ -136,6 +140,27 @@ async function tokenOf(
     headers: { 'content-type': 'application/x-www-form-urlencoded' },
     body: new URLSearchParams(fields).toString(),
   });
+}
+
+/** Creates the client assertion (RFC 7523) that proves the possession of a certificate's key. */
+function signAssertion(
+  { clientId, certificate, chain, key }: Extract<AzureIdentity, { kind: 'certificate' }>,
+  tokenUrl: URL,
+): string {
+  const now = Math.floor(Date.now() / 1000);
+  const header = {
+    x5t: hash('sha1', certificate.raw, 'base64url'),
+    x5c: chain?.map(({ raw }) => raw.toString('base64')),
+  };
+  const claims = {
+    aud: tokenUrl.href,
+    iss: clientId,
+    sub: clientId,
+    jti: randomUUID(),
+    nbf: now,
+    exp: now + 600,
+  };
+  return signJwt(header, claims, key);
 }
 
 const tokenServer = (name: string, agents: Agents, proxies: AzureAccess['proxies']): TokenServer => ({

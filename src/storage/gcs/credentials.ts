@@ -1,8 +1,8 @@
-import { sign } from 'node:crypto';
 import type { GcsAccess } from '../../config/gcs-store.ts';
 import type { GoogleKey } from '../../config/google-key.ts';
 import { type Agents, createAgents } from '../../util/http.ts';
 import { parsedJson } from '../bucket/json.ts';
+import { signJwt } from '../bucket/jwt.ts';
 import type { Authorizer, RefusedRequest, RestRequest } from '../bucket/requests.ts';
 import { readTokenFile, requestToken, type TokenServer, unusable } from '../bucket/token-request.ts';
 import { noAuthorization, type Token, tokenAuthorizer } from '../bucket/tokens.ts';
@@ -12,6 +12,8 @@ import { googleErrorIn } from './errors.ts';
 // Gets access tokens as Google's own libraries do. https://cloud.google.com/docs/authentication/application-default-credentials
 
 const SCOPE = 'https://www.googleapis.com/auth/devstorage.read_write';
+/** A token needs this scope to impersonate a service account. */
+const PLATFORM_SCOPE = 'https://www.googleapis.com/auth/cloud-platform';
 const EXCHANGE = 'urn:ietf:params:oauth:grant-type:token-exchange';
 
 /** Returns what authorises the requests to a bucket. */
@@ -49,7 +51,7 @@ const tokenServer = (name: string, agents: Agents, proxies: GcsAccess['proxies']
 
 type ServerAt = (url: URL) => TokenServer;
 
-async function tokenOf(key: GoogleKey, serverAt: ServerAt): Promise<Token> {
+async function tokenOf(key: GoogleKey, serverAt: ServerAt, scope = SCOPE): Promise<Token> {
   const post = (address: string, fields: Record<string, string>): Promise<Token> => {
     const url = new URL(address);
     const headers = { 'content-type': 'application/x-www-form-urlencoded' };
@@ -60,7 +62,7 @@ async function tokenOf(key: GoogleKey, serverAt: ServerAt): Promise<Token> {
     case 'service_account':
       return post(key.tokenUrl, {
         grant_type: 'urn:ietf:params:oauth:grant-type:jwt-bearer',
-        assertion: assertionOf(key),
+        assertion: assertionOf(key, scope),
       });
     case 'authorized_user':
       return post(key.tokenUrl, {
@@ -73,14 +75,21 @@ async function tokenOf(key: GoogleKey, serverAt: ServerAt): Promise<Token> {
       const federated = await post(key.tokenUrl, {
         grant_type: EXCHANGE,
         audience: key.audience,
-        scope: key.impersonationUrl === undefined ? SCOPE : 'https://www.googleapis.com/auth/cloud-platform',
+        scope: key.impersonationUrl === undefined ? scope : PLATFORM_SCOPE,
         requested_token_type: 'urn:ietf:params:oauth:token-type:access_token',
         subject_token_type: key.subjectTokenType,
         subject_token: await subjectTokenOf(key),
       });
       return key.impersonationUrl === undefined
         ? federated
-        : impersonated(key.impersonationUrl, federated, serverAt);
+        : impersonated(key.impersonationUrl, federated, serverAt, { scope: [scope] });
+    }
+    case 'impersonated_service_account': {
+      const source = await tokenOf(key.source, serverAt, PLATFORM_SCOPE);
+      const delegates = key.delegates.map((one) =>
+        one.includes('/') ? one : `projects/-/serviceAccounts/${one}`,
+      );
+      return impersonated(key.impersonationUrl, source, serverAt, { scope: [scope], delegates });
     }
     default:
       return key satisfies never;
@@ -88,20 +97,21 @@ async function tokenOf(key: GoogleKey, serverAt: ServerAt): Promise<Token> {
 }
 
 /** https://developers.google.com/identity/protocols/oauth2/service-account */
-function assertionOf(key: Extract<GoogleKey, { type: 'service_account' }>): string {
+function assertionOf(key: Extract<GoogleKey, { type: 'service_account' }>, scope: string): string {
   const now = Math.floor(Date.now() / 1000);
-  const header = { alg: 'RS256', typ: 'JWT', kid: key.keyId };
-  const claims = { iss: key.email, scope: SCOPE, aud: key.tokenUrl, iat: now, exp: now + 3600 };
-  const text = [header, claims]
-    .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
-    .join('.');
-  return `${text}.${sign('RSA-SHA256', Buffer.from(text), key.privateKey).toString('base64url')}`;
+  const claims = { iss: key.email, scope, aud: key.tokenUrl, iat: now, exp: now + 3600 };
+  return signJwt({ kid: key.keyId }, claims, key.privateKey);
 }
 
-async function impersonated(address: string, { value }: Token, serverAt: ServerAt): Promise<Token> {
+async function impersonated(
+  address: string,
+  { value }: Token,
+  serverAt: ServerAt,
+  fields: object,
+): Promise<Token> {
   const url = new URL(address);
   const headers = { 'content-type': 'application/json', authorization: `Bearer ${value}` };
-  const body = JSON.stringify({ scope: [SCOPE] });
+  const body = JSON.stringify(fields);
   return requestToken(serverAt(url), { method: 'POST', url, headers, body });
 }
 

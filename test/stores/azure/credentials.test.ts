@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict';
+import { KeyObject, verify, X509Certificate } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { type AzureCredentials, azureStoreOf } from '../../../src/config/azure-store.ts';
+import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { openAzureStore } from '../../../src/storage/azure/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { type AzureServer, CONTAINER, startAzure } from '../../support/azure-server.ts';
 import { never, refusedAs } from '../../support/file-store.ts';
 import { scratchFolder } from '../../support/scratch-folder.ts';
+import { loadX509 } from '../../support/x509.ts';
 import { startTokenMock, type TokenMock } from '../cloud-tokens.ts';
 
 /** A metadata server writes the seconds as a text. */
@@ -68,6 +71,61 @@ describe('the credentials for Azure Blob Storage', () => {
     assert.equal(mock.requests[0]?.path, '/tenant/oauth2/v2.0/token');
     assert.equal(fields().get('client_assertion'), 'of the cluster');
     assert.equal(fields().get('scope'), 'https://storage.azure.com/.default');
+    assert.deepEqual(sent(), ['Bearer eyJ.token']);
+  });
+
+  test('of an application with a certificate are an assertion that its key signed', async () => {
+    await using folder = await scratchFolder('azure-certificate');
+    const algorithm = {
+      name: 'RSASSA-PKCS1-v1_5',
+      hash: 'SHA-256',
+      modulusLength: 2048,
+      publicExponent: Uint8Array.of(1, 0, 1),
+    };
+    const keys = await crypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
+    const issued = await (await loadX509()).X509CertificateGenerator.createSelfSigned({
+      name: 'CN=client',
+      keys,
+    });
+    const certificate = new X509Certificate(issued.toString('pem'));
+    const key = KeyObject.from(keys.privateKey).export({
+      type: 'pkcs8',
+      format: 'pem',
+      cipher: 'aes-256-cbc',
+      passphrase: 'a-password',
+    });
+    const path = join(folder.path, 'client.pem');
+    await writeFile(path, `${String(key)}${String(certificate)}`);
+    const env = {
+      BACKUP_STORE: 'azblob://backups',
+      AZURE_STORAGE_ACCOUNT: 'acme',
+      AZURE_CLIENT_ID: 'client',
+      AZURE_TENANT_ID: 'tenant\n',
+      AZURE_AUTHORITY_HOST: `http://${mock.host}`,
+      AZURE_POD_IDENTITY_AUTHORITY_HOST: `http://${mock.host}`,
+      AZURE_CLIENT_CERTIFICATE_PATH: path,
+      AZURE_CLIENT_SEND_CERTIFICATE_CHAIN: 'true',
+    };
+    assert.throws(() => loadStoreSettings(env), /needs the right AZURE_CLIENT_CERTIFICATE_PASSWORD/);
+    const { store } = loadStoreSettings({ ...env, AZURE_CLIENT_CERTIFICATE_PASSWORD: 'a-password' });
+    assert.ok(store.kind === 'azure' && store.access);
+    await open(store.access.credentials).list();
+    const [head = '', claims = '', signature = ''] = (fields().get('client_assertion') ?? '').split('.');
+    assert.ok(
+      verify(
+        'RSA-SHA256',
+        Buffer.from(`${head}.${claims}`),
+        certificate.publicKey,
+        Buffer.from(signature, 'base64url'),
+      ),
+    );
+    const [header, { aud, iss, sub, exp }] = [head, claims].map((part) =>
+      JSON.parse(Buffer.from(part, 'base64url').toString()),
+    );
+    const x5t = Buffer.from(certificate.fingerprint.replaceAll(':', ''), 'hex').toString('base64url');
+    assert.deepEqual(header, { alg: 'RS256', typ: 'JWT', x5t, x5c: [certificate.raw.toString('base64')] });
+    assert.deepEqual([aud, iss, sub], [`http://${mock.host}/tenant/oauth2/v2.0/token`, 'client', 'client']);
+    assert.ok(exp * 1000 > Date.now());
     assert.deepEqual(sent(), ['Bearer eyJ.token']);
   });
 

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { type GcsCredentials, gcsStoreOf } from '../../../src/config/gcs-store.ts';
 import { readGoogleKey } from '../../../src/config/google-key.ts';
+import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { openGcsStore } from '../../../src/storage/gcs/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { startFaultProxy } from '../../support/fault-proxy.ts';
@@ -116,6 +117,33 @@ describe('the credentials for Google Cloud Storage', () => {
     assert.equal(fields(0).get('subject_token'), 'of the cluster');
     assert.equal(mock.requests[1]?.headers.authorization, 'Bearer ya29.token');
     assert.deepEqual(JSON.parse(mock.requests[1]?.body ?? ''), { scope: [SCOPE] });
+    assert.deepEqual(sent(), ['Bearer of the account']);
+  });
+
+  test("of gcloud's impersonated login are exchanged for those of the service account", async () => {
+    const CLOUDSDK_CONFIG = (await folder).path;
+    const user = { type: 'authorized_user', client_id: 'i', client_secret: 's', refresh_token: 'r' };
+    const login = {
+      type: 'impersonated_service_account',
+      delegates: ['between@project.test'],
+      service_account_impersonation_url: `http://${mock.host}/impersonate`,
+      source_credentials: { ...user, token_uri: `http://${mock.host}/token` },
+    };
+    await writeFile(join(CLOUDSDK_CONFIG, 'application_default_credentials.json'), JSON.stringify(login));
+    const { store } = loadStoreSettings({
+      BACKUP_STORE: 'gs://backups',
+      CLOUDSDK_CONFIG,
+      GCE_METADATA_HOST: mock.host,
+    });
+    assert.ok(store.kind === 'gcs' && store.access);
+    mock.answers = [TOKEN, { status: 200, body: { accessToken: 'of the account' } }];
+    await open(store.access.credentials).list();
+    assert.equal(fields(0).get('refresh_token'), 'r');
+    assert.equal(mock.requests[1]?.headers.authorization, 'Bearer ya29.token');
+    assert.deepEqual(JSON.parse(mock.requests[1]?.body ?? ''), {
+      scope: [SCOPE],
+      delegates: ['projects/-/serviceAccounts/between@project.test'],
+    });
     assert.deepEqual(sent(), ['Bearer of the account']);
   });
 

@@ -108,6 +108,31 @@ describe('the credentials for Azure Blob Storage', () => {
     });
   }
 
+  test('with a trailing line break are refused with that reason', () => {
+    const secrets = {
+      AZURE_CLIENT_SECRET: 'a-secret',
+      AZURE_STORAGE_KEY: KEY,
+      AZURE_STORAGE_SAS_TOKEN: 'sv=2021&sig=abc',
+    };
+    for (const [variable, value] of Object.entries(secrets)) {
+      const [problem, ...others] = problemsOf({
+        ...AZURE,
+        ...ACCOUNT,
+        ...IDENTITY,
+        [variable]: `${value}\n`,
+      });
+      assert.deepEqual([problem?.variable, others], [variable, []]);
+      assert.match(problem?.message ?? '', /^is \(not shown\); it should have no line break/);
+    }
+  });
+
+  test('in PKCS#12 are refused with the command that converts them', async () => {
+    const path = join(folder.path, 'client.pfx');
+    await writeFile(path, Buffer.from('30820a010201033082', 'hex'));
+    const [problem] = problemsOf({ ...AZURE, ...ACCOUNT, ...IDENTITY, AZURE_CLIENT_CERTIFICATE_PATH: path });
+    assert.match(problem?.message ?? '', /PKCS#12 is not supported \(convert it: openssl pkcs12/);
+  });
+
   test('are secrets, also parts of them', () => {
     const signature = 'abcdefgh%3D%3D';
     const secrets = secretsIn({

@@ -108,20 +108,28 @@ describe('the credentials for Google Cloud Storage', () => {
     assert.equal(accessOf({ HOME: join(folder.path, 'home') }).credentials.kind, 'key');
   });
 
+  test("are refused by name if gcloud's login is unsupported, and the machine's identity is not tried", async () => {
+    await file('application_default_credentials.json', { type: 'gdch_service_account' });
+    const [problem, ...others] = problemsOf({ ...GCS, CLOUDSDK_CONFIG: folder.path });
+    assert.deepEqual([problem?.variable, others], ['CLOUDSDK_CONFIG', []]);
+    assert.match(problem?.message ?? '', /gdch_service_account is not supported/);
+  });
+
   const SECRET = 'do-not-show-this';
   for (const [what, content, why] of [
     ['no JSON', `key: ${SECRET}`, /is not JSON/],
     [
       'another type',
-      { type: 'impersonated_service_account', key: SECRET },
-      /whose "type" is service_account/,
+      { type: 'external_account_authorized_user', key: SECRET },
+      /whose "type" is service_account.*; external_account_authorized_user is not supported/,
     ],
+    ['another universe', { ...SERVICE_ACCOUNT, universe_domain: 'other.test' }, /another universe_domain/],
     ['a missing field', { ...SERVICE_ACCOUNT, client_email: undefined }, /lacks the field client_email/],
     ['a broken key', { ...SERVICE_ACCOUNT, private_key: SECRET }, /private_key, but that does not parse/],
     [
       'another source of tokens',
       { ...FEDERATION, credential_source: { url: 'http://127.0.0.1/' } },
-      /other sources are not supported/,
+      /other sources are not supported, and it has credential_source\.url/,
     ],
   ] as const) {
     test(`are refused by name in a file with ${what}`, async () => {
