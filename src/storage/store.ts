@@ -97,6 +97,14 @@ export type StoreErrorCode =
 /** What an error of a system or a server means for a store. */
 export type Explanation = readonly [code: StoreErrorCode, why: string, advice: string];
 
+/** Reasons why a service denies access, each with a pattern for its response. The first match counts. */
+export type Refusals = readonly (readonly [pattern: RegExp, why: string, advice: string])[];
+
+export function findAccessError(refusals: Refusals, response: string): Explanation | undefined {
+  const found = refusals.find(([pattern]) => pattern.test(response.slice(0, 2000)));
+  return found && ['access', found[1], found[2]];
+}
+
 /** A failure of a store. Its message is complete: what failed, why, what the system said, what to do. */
 export class StoreError extends Failure {
   readonly code: StoreErrorCode;

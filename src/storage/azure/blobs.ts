@@ -4,10 +4,11 @@ import { send } from '../bucket/client.ts';
 import { readObject } from '../bucket/download.ts';
 import { urlOf } from '../bucket/folder.ts';
 import { strangeAnswer } from '../bucket/network-errors.ts';
-import { open, type RestResponse } from '../bucket/requests.ts';
+import { open, RefusedRequest, type RestResponse } from '../bucket/requests.ts';
 import { type StoredObject, UPLOAD_FIELD } from '../bucket/upload.ts';
 import { isStoreError, RetainedError, StoreError } from '../store.ts';
 import { blobRequest, blobUrl, type Folder } from './client.ts';
+import { CODES } from './errors.ts';
 
 // Looks at, reads and removes one blob.
 
@@ -112,9 +113,15 @@ async function retainedError(
   signal: AbortSignal,
   cause: unknown,
 ): Promise<RetainedError> {
+  const url = urlOf(folder, name);
+  const code =
+    cause instanceof StoreError && cause.cause instanceof RefusedRequest ? cause.cause.server.name : '';
+  const [, why, next] = CODES[code] ?? [];
+  // A blob does not report the legal hold of its whole container.
+  if (next !== undefined && code !== 'BlobImmutableDueToPolicy')
+    return new RetainedError(`${url} is kept by the container: ${why}`, next, { cause });
   const found = (await propertiesOf(folder, name, signal)) ?? {};
   const until = new Date(found['x-ms-immutability-policy-until-date']?.toString() ?? '');
-  const url = urlOf(folder, name);
   if (found['x-ms-legal-hold'] === 'true') {
     const advice = 'It stays until the hold is released';
     return new RetainedError(`${url} is kept by the container: it has a legal hold`, advice, { cause });

@@ -30,7 +30,7 @@ export function openClient({ bucket, access }: AzureStoreConfig): AzureClient {
       service: 'Azure Blob Storage',
       addressVariables: 'AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_CONNECTION_STRING',
       proxies,
-      explain: explainAzure(bucket),
+      explain: explainAzure(bucket, credentials),
     },
   };
 }

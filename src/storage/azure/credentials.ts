@@ -3,16 +3,10 @@ import type { AzureAccess, AzureIdentity } from '../../config/azure-store.ts';
 import { type Agents, createAgents } from '../../util/http.ts';
 import { parsedJson } from '../bucket/json.ts';
 import { signJwt } from '../bucket/jwt.ts';
-import type {
-  Authorizer,
-  RefusedRequest,
-  RestRequest,
-  RestResponse,
-  ServerError,
-} from '../bucket/requests.ts';
+import type { Authorizer, RestRequest, RestResponse, ServerError } from '../bucket/requests.ts';
 import { readTokenFile, requestToken, type TokenServer } from '../bucket/token-request.ts';
 import { noAuthorization, type Token, tokenAuthorizer } from '../bucket/tokens.ts';
-import type { Explanation } from '../store.ts';
+import { explainTokenError, TEMPORARY_CODES } from './token-errors.ts';
 import { textIn } from './xml.ts';
 
 /** Emulators do not know the newest versions. */
@@ -113,7 +107,12 @@ async function tokenOf(
     url.searchParams.set('resource', RESOURCE);
     if (identity.clientId !== undefined) url.searchParams.set('client_id', identity.clientId);
     // Never through a proxy: it would answer with its own identity.
-    const server = tokenServer(`the metadata server ${url.host}`, createAgents(undefined), undefined);
+    const server = tokenServer(
+      identity,
+      `the metadata server ${url.host}`,
+      createAgents(undefined),
+      undefined,
+    );
     const request = { method: 'GET', url, headers: { metadata: 'true' } } as const;
     return requestToken({ ...server, temporary: UPDATING }, request);
   }
@@ -134,7 +133,7 @@ async function tokenOf(
     scope: `${RESOURCE}.default`,
     ...proof,
   };
-  return requestToken(tokenServer(url.host, agents, proxies), {
+  return requestToken(tokenServer(identity, url.host, agents, proxies), {
     method: 'POST',
     url,
     headers: { 'content-type': 'application/x-www-form-urlencoded' },
@@ -163,15 +162,21 @@ function signAssertion(
   return signJwt(header, claims, key);
 }
 
-const tokenServer = (name: string, agents: Agents, proxies: AzureAccess['proxies']): TokenServer => ({
+const tokenServer = (
+  { kind }: AzureIdentity,
+  name: string,
+  agents: Agents,
+  proxies: AzureAccess['proxies'],
+): TokenServer => ({
   name,
   agents,
   proxies,
   variables: 'AZURE_AUTHORITY_HOST and AZURE_POD_IDENTITY_AUTHORITY_HOST',
   errorIn,
+  temporary: TEMPORARY_CODES,
   elsewhere:
     'Outside of Azure, set AZURE_STORAGE_CONNECTION_STRING, or AZURE_CLIENT_SECRET with AZURE_CLIENT_ID and AZURE_TENANT_ID',
-  explain,
+  explain: (refused) => explainTokenError(kind, refused),
   tokenIn,
 });
 
@@ -189,27 +194,4 @@ function tokenIn(body: Buffer): Token | undefined {
   const { access_token: value, expires_in: seconds } = Object(parsedJson(body));
   if (typeof value !== 'string' || value === '') return undefined;
   return { value, lifetimeSeconds: Number(seconds) || 0 };
-}
-
-function explain({ response: { status }, server }: RefusedRequest): Explanation | undefined {
-  if (status === 429 || status >= 500) return undefined;
-  if (/AADSTS(70021|700213|700211|700212)/.test(server.message))
-    return [
-      'access',
-      'no federated credential of the identity matches the token of this pod',
-      'Compare its issuer, subject and audience with the service account',
-    ];
-  if (server.name === 'invalid_client')
-    return [
-      'access',
-      'Azure does not accept the secret or the token',
-      "Renew it, and check this node's clock",
-    ];
-  if (server.name === 'invalid_request')
-    return [
-      'access',
-      'this machine has no identity, or several',
-      'Assign one to it, and set AZURE_CLIENT_ID. Or use Workload Identity',
-    ];
-  return ['access', 'Azure refused the request', 'Check AZURE_CLIENT_ID, AZURE_TENANT_ID and the identity'];
 }

@@ -1,6 +1,8 @@
-import type { Explainer, StoreRequest } from '../bucket/network-errors.ts';
+import type { AzureCredentials } from '../../config/azure-store.ts';
+import type { Explainer } from '../bucket/network-errors.ts';
 import type { RestResponse, ServerError } from '../bucket/requests.ts';
 import type { Explanation } from '../store.ts';
+import { explainAccessError } from './access-errors.ts';
 import { textIn } from './xml.ts';
 
 // https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes
@@ -14,30 +16,15 @@ export function azureErrorIn({ headers, body }: RestResponse): ServerError {
 }
 
 /** Explains what Azure Blob Storage refused. Without a code of its own, the response is that of another server. */
-export function explainAzure(container: string): Explainer['explain'] {
-  return (request, { response: { status }, server }) => {
-    const { name } = server;
-    if (name === '') return undefined;
-    if (status === 429 || status >= 500) return undefined;
-    // For a wrong key, Azurite has the code that the service has for its firewall.
-    if (/failed to authenticate/.test(server.message) && name === 'AuthorizationFailure') return NOT_ACCEPTED;
-    return (
-      CODES[name] ??
-      (status === 403 || status === 401 ? accessDenied(request, container) : explainStatus(status))
-    );
+export function explainAzure(container: string, credentials: AzureCredentials): Explainer['explain'] {
+  return (request, refused) => {
+    const { name } = refused.server;
+    const { status } = refused.response;
+    if (name === '' || status === 408 || status === 429 || status >= 500) return undefined;
+    if (Object.hasOwn(CODES, name)) return CODES[name];
+    if (status === 401 || status === 403) return explainAccessError(request, refused, container, credentials);
+    return ['other', 'the service refused it', 'Look up this error code'];
   };
-}
-
-const accessDenied = ({ permission }: StoreRequest, container: string): Explanation => [
-  'access',
-  'access denied',
-  `Give the identity of this job a role with ${permission} on the container ${container}, for example Storage Blob Data Contributor`,
-];
-
-function explainStatus(status: number): Explanation {
-  if (status === 404) return NOT_FOUND;
-  if (status === 412) return CHANGED;
-  return ['other', 'the service refused it', 'Look up this error code'];
 }
 
 const NOT_FOUND: Explanation = ['not-found', 'it does not exist', 'Check what is in the container'];
@@ -52,10 +39,20 @@ const BLOCKS_GONE: Explanation = [
   'another program wrote a blob with this name meanwhile',
   'Check which program writes there. Nothing is ever overwritten',
 ];
-const NOT_ACCEPTED: Explanation = [
-  'access',
-  'Azure does not accept the credentials',
-  'Check them (AZURE_STORAGE_CONNECTION_STRING, AZURE_STORAGE_KEY, AZURE_STORAGE_SAS_TOKEN or the identity of the pod), and the clock of this node',
+const WRONG_ADDRESS: Explanation = [
+  'no-store',
+  'the service does not know this address',
+  'Check the container in BACKUP_STORE. The endpoint must be that of the Blob service, without a container',
+];
+const TOO_LARGE: Explanation = [
+  'too-large',
+  'the service does not accept a blob of this size',
+  'Use another store',
+];
+const UNSUPPORTED: Explanation = [
+  'not-implemented',
+  'the server or this kind of storage account does not support the request',
+  'Use a general-purpose v2 account or a block blob account, and check the proxies in between',
 ];
 const FULL: Explanation = [
   'no-space',
@@ -63,24 +60,48 @@ const FULL: Explanation = [
   'Raise its limit, or keep fewer backups (BACKUP_KEEP_*)',
 ];
 
-const CODES: Readonly<Record<string, Explanation>> = {
-  AuthenticationFailed: NOT_ACCEPTED,
-  InvalidAuthenticationInfo: NOT_ACCEPTED,
-  AccountIsDisabled: ['access', 'the storage account is disabled', 'Check its subscription'],
-  AuthorizationFailure: [
+/** No other code means `not-found`: a missing manifest decides what is a backup, and a missing blob counts as deleted. */
+export const CODES: Readonly<Record<string, Explanation>> = {
+  AccountRequiresHttps: ['access', 'the storage account allows only HTTPS', 'Use an endpoint with https://'],
+  PublicAccessNotPermitted: [
     'access',
-    'the firewall of the storage account blocks this address',
-    "Add this node's network to that firewall",
+    'the request arrived without credentials',
+    'Check that the SAS token is complete, and that no proxy removes the Authorization header',
   ],
-  KeyBasedAuthenticationNotPermitted: [
-    'access',
-    'the storage account does not allow keys',
-    'Use Workload Identity on AKS, or the identity of the machine',
+  ContainerBeingDeleted: [
+    'no-store',
+    'the container is being deleted',
+    'Restore it, or correct BACKUP_STORE',
   ],
+  ContainerDisabled: [
+    'no-store',
+    'the container is disabled',
+    'Ask the administrator of the storage account',
+  ],
+  ResourceNotFound: WRONG_ADDRESS,
+  InvalidUri: WRONG_ADDRESS,
+  InvalidResourceName: WRONG_ADDRESS,
+  OutOfRangeInput: WRONG_ADDRESS,
+  InvalidHeaderValue: UNSUPPORTED,
+  UnsupportedHeader: UNSUPPORTED,
+  FeatureVersionMismatch: UNSUPPORTED,
   ContainerNotFound: ['no-store', 'the container does not exist', 'Create it, or correct BACKUP_STORE'],
   BlobNotFound: NOT_FOUND,
+  // With a hierarchical namespace.
+  PathNotFound: NOT_FOUND,
   BlobAlreadyExists: CHANGED,
   InvalidBlockList: BLOCKS_GONE,
+  InvalidBlobOrBlock: [
+    'taken',
+    'another program has an unfinished upload with this name',
+    'Check which program writes there. Azure deletes its blocks after a week',
+  ],
+  InvalidRange: ['changed', 'it changed while it was read', 'Try again'],
+  BlobUsesCustomerSpecifiedEncryption: [
+    'other',
+    'it is encrypted with a customer-provided key, which is not supported',
+    'Download it with that key, and upload it without one',
+  ],
   ConditionNotMet: CHANGED,
   TargetConditionNotMet: CHANGED,
   Md5Mismatch: [
@@ -88,9 +109,12 @@ const CODES: Readonly<Record<string, Explanation>> = {
     'the data were damaged on their way',
     'Check the network between this node and the service',
   ],
-  RequestBodyTooLarge: ['too-large', 'the service does not accept a blob of this size', 'Use another store'],
+  RequestBodyTooLarge: TOO_LARGE,
+  BlockCountExceedsLimit: TOO_LARGE,
+  BlockListTooLong: TOO_LARGE,
   AccountLimitExceeded: FULL,
-  InsufficientAccountPermissions: ['access', 'the storage account does not allow it', 'Check its settings'],
   BlobImmutableDueToPolicy: ['retained', 'a retention policy keeps it', 'A later run deletes it'],
   BlobImmutableDueToLegalHold: ['retained', 'it has a legal hold', 'It stays until the hold is released'],
+  LeaseIdMissing: ['retained', 'another program has a lease on it', 'It stays until the lease ends'],
+  SnapshotsPresent: ['retained', 'it has snapshots', 'It stays until they are deleted'],
 };

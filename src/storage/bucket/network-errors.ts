@@ -83,7 +83,7 @@ function explainStatus(explainer: Explainer, status: number): Explanation {
       'the server, or a proxy before it, does not accept a request of this size',
       'Allow requests of 10 MiB there',
     ];
-  if (status === 429 || status >= 500)
+  if (status === 408 || status === 429 || status >= 500)
     return ['unreachable', 'the server failed or is overloaded', 'Check the server'];
   return notTheService(explainer, 'its error has another format');
 }

@@ -39,8 +39,8 @@ export interface RestClient {
   readonly authorizer: Authorizer;
   /** Reads the name of an error and its message from a response that reports one. */
   readonly errorIn: (response: RestResponse) => ServerError;
-  /** Statuses after which another attempt may succeed, besides 408, 429 and 5xx. */
-  readonly temporary?: readonly number[];
+  /** Statuses, error names and codes at the start of a message after which another attempt may succeed, besides 408, 429 and 5xx. */
+  readonly temporary?: readonly (number | string)[];
 }
 
 /** What a server says about a request that failed. */
@@ -58,14 +58,15 @@ export class RefusedRequest extends Error {
   /** Whether another attempt may succeed. */
   readonly isTemporary: boolean;
 
-  constructor(response: RestResponse, server: ServerError, temporary: readonly number[] = []) {
+  constructor(response: RestResponse, server: ServerError, temporary: RestClient['temporary'] = []) {
     super(server.message === '' ? `HTTP ${response.status}` : server.message);
     this.response = response;
     this.server = server;
     const { status } = response;
     // Not implemented, and no space: neither changes within seconds.
     const isOfServer = status >= 500 && status !== 501 && status !== 507;
-    this.isTemporary = isOfServer || [408, 429, ...temporary].includes(status);
+    const codes = [status, server.name, server.message.split(':', 1)[0]];
+    this.isTemporary = isOfServer || [408, 429, ...temporary].some((one) => codes.includes(one));
   }
 }
 

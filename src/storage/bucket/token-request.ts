@@ -20,7 +20,7 @@ export interface TokenServer {
   /** The variables that decide which server is asked, and by whom. */
   readonly variables: string;
   readonly errorIn: RestClient['errorIn'];
-  readonly temporary?: readonly number[];
+  readonly temporary?: RestClient['temporary'];
   /** What to do if there is no such server. */
   readonly elsewhere: string;
   /** Explains a refusal; undefined if it may be temporary. */

@@ -6,7 +6,7 @@ import { parsedJson } from '../bucket/json.ts';
 import { type StoreRequest, strangeAnswer } from '../bucket/network-errors.ts';
 import { type Authorizer, formatQuery, type RestResponse } from '../bucket/requests.ts';
 import { gcsAuthorizer } from './credentials.ts';
-import { explainGcs, googleErrorIn } from './errors.ts';
+import { explainGcs, googleErrorIn, TEMPORARY } from './errors.ts';
 
 // The addresses and the responses of Google's JSON interface. https://cloud.google.com/storage/docs/json_api/v1/status-codes
 
@@ -24,6 +24,7 @@ export function openClient({ bucket, access }: GcsStoreConfig): GcsClient {
     agents,
     authorizer: restrictToOrigin(gcsAuthorizer(access, agents), new URL(endpoint).origin),
     errorIn: googleErrorIn,
+    temporary: TEMPORARY,
     endpoint,
     scheme: 'gs',
     explainer: {

@@ -3,11 +3,11 @@ import type { GoogleKey } from '../../config/google-key.ts';
 import { type Agents, createAgents } from '../../util/http.ts';
 import { parsedJson } from '../bucket/json.ts';
 import { signJwt } from '../bucket/jwt.ts';
-import type { Authorizer, RefusedRequest, RestRequest } from '../bucket/requests.ts';
+import type { Authorizer, RestRequest } from '../bucket/requests.ts';
 import { readTokenFile, requestToken, type TokenServer, unusable } from '../bucket/token-request.ts';
 import { noAuthorization, type Token, tokenAuthorizer } from '../bucket/tokens.ts';
-import type { Explanation } from '../store.ts';
 import { googleErrorIn } from './errors.ts';
+import { explainMetadataError, explainTokenError } from './token-errors.ts';
 
 // Gets access tokens as Google's own libraries do. https://cloud.google.com/docs/authentication/application-default-credentials
 
@@ -27,7 +27,7 @@ export function gcsAuthorizer({ credentials, proxies }: GcsAccess, agents: Agent
       const server = tokenServer(`the metadata server ${host}`, createAgents(undefined), undefined);
       const url = new URL(`http://${host}/computeMetadata/v1/instance/service-accounts/default/token`);
       const request: RestRequest = { method: 'GET', url, headers: { 'metadata-flavor': 'Google' } };
-      return tokenAuthorizer(() => requestToken(server, request));
+      return tokenAuthorizer(() => requestToken({ ...server, explain: explainMetadataError }, request));
     }
     case 'key': {
       const { key } = credentials;
@@ -45,7 +45,7 @@ const tokenServer = (name: string, agents: Agents, proxies: GcsAccess['proxies']
   variables: 'GOOGLE_APPLICATION_CREDENTIALS and GCE_METADATA_HOST',
   errorIn: googleErrorIn,
   elsewhere: 'Outside of Google Cloud, set GOOGLE_APPLICATION_CREDENTIALS',
-  explain: explainRefusal,
+  explain: explainTokenError,
   tokenIn,
 });
 
@@ -133,22 +133,4 @@ function tokenIn(body: Buffer): Token | undefined {
     return { value: token, lifetimeSeconds: typeof seconds === 'number' ? seconds : 0 };
   if (typeof accessToken !== 'string' || accessToken === '') return undefined;
   return { value: accessToken, lifetimeSeconds: (Date.parse(String(expireTime)) - Date.now()) / 1000 || 0 };
-}
-
-function explainRefusal({ response, server }: RefusedRequest): Explanation | undefined {
-  const { status } = response;
-  if (status === 429 || status >= 500) return undefined;
-  if (server.name === 'invalid_grant')
-    return ['access', 'Google does not accept the key or the token', "Renew it, and check this node's clock"];
-  if (status === 404)
-    return [
-      'access',
-      'this pod or machine has no service account',
-      'Give it one (Workload Identity on GKE), or set GOOGLE_APPLICATION_CREDENTIALS',
-    ];
-  return [
-    'access',
-    'Google refused the request',
-    'Check GOOGLE_APPLICATION_CREDENTIALS, or the service account of this pod or machine',
-  ];
 }

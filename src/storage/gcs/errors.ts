@@ -1,13 +1,16 @@
 import { parsedJson } from '../bucket/json.ts';
 import type { Explainer, StoreRequest } from '../bucket/network-errors.ts';
 import type { RefusedRequest, RestResponse, ServerError } from '../bucket/requests.ts';
-import type { Explanation } from '../store.ts';
+import { type Explanation, findAccessError, type Refusals } from '../store.ts';
 
 // https://cloud.google.com/storage/docs/json_api/v1/status-codes
 
 /** Reads the `reason` and the message of an error of Google's JSON interfaces. */
-export function googleErrorIn({ body }: RestResponse): ServerError {
+export function googleErrorIn({ status: code, headers, body }: RestResponse): ServerError {
   const error: unknown = Object(parsedJson(body))['error'];
+  // A download is refused in plain text. Only the service sets this header.
+  if (error === undefined && 'x-guploader-uploadid' in headers && code >= 400 && code !== 404)
+    return { name: 'error', message: body.toString('utf8', 0, 1000) };
   // The token server gives the name as a text, and the message beside it.
   if (typeof error === 'string') {
     const { error_description: description } = Object(parsedJson(body));
@@ -27,7 +30,16 @@ export function explainGcs(bucket: string): Explainer['explain'] {
     const { response, server } = refused;
     // Only a response of the service has a reason. A proxy's 404 or 403 says nothing about an object.
     if (server.name === '') return undefined;
-    return REASONS[server.name] ?? explainStatus(request, refused, bucket, response.status);
+    if (response.status === 408 || response.status === 429 || response.status >= 500) return undefined;
+    if (TEMPORARY.includes(server.name))
+      return ['unreachable', 'the service is overloaded', 'Try again later'];
+    // For a hold, the service sends the reason `forbidden` instead of the documented one.
+    if (response.status === 403 && /is under active [\w-]+ hold/i.test(server.message)) return HELD;
+    return (
+      REASONS[server.name] ??
+      (response.status === 404 ? undefined : findAccessError(REFUSALS, `${server.name} ${server.message}`)) ??
+      explainStatus(request, refused, bucket, response.status)
+    );
   };
 }
 
@@ -64,7 +76,7 @@ function explainStatus(
   if (status === 412) return TAKEN;
   if (status === 413)
     return ['too-large', 'the service does not accept an object of this size', 'Use another store'];
-  if (status === 429 || status >= 500) return undefined;
+  if (status === 416) return ['changed', 'it changed while it was read', 'Try again'];
   return ['other', 'the service refused it', 'Look up this error'];
 }
 
@@ -81,6 +93,11 @@ const TAKEN: Explanation = [
   'Check which program writes there. Nothing is ever overwritten',
 ];
 
+const HELD: Explanation = ['retained', 'it has a hold', 'It stays until the hold is released'];
+
+/** Reasons that come with the status 403 or 409, although another attempt may succeed. */
+export const TEMPORARY: readonly string[] = ['rateLimitExceeded', 'userRateLimitExceeded', 'conflict'];
+
 const REASONS: Readonly<Record<string, Explanation>> = {
   conditionNotMet: TAKEN,
   retentionPolicyNotMet: [
@@ -88,16 +105,50 @@ const REASONS: Readonly<Record<string, Explanation>> = {
     'the retention policy of the bucket keeps it',
     'A later run deletes it',
   ],
-  objectUnderActiveHold: ['retained', 'it has a hold', 'It stays until the hold is released'],
+  objectUnderActiveHold: HELD,
   quotaExceeded: [
     'no-space',
     'a quota of the project is used up',
     'Raise it, or keep fewer backups (BACKUP_KEEP_*)',
   ],
-  accountDisabled: ['access', 'the account of the project is disabled', 'Check its billing'],
-  userProjectMissing: [
-    'access',
+};
+
+/** What no permission on the bucket would fix. By the reason, followed by the message: many have the reason `forbidden`. */
+const REFUSALS: Refusals = [
+  [
+    /^(accountDisabled|UserProjectAccountProblem)|billing account/i,
+    'the account of the project is disabled',
+    'Check its billing',
+  ],
+  [
+    /^userProjectMissing|requester pays/i,
     'the bucket has Requester Pays, which is not supported',
     'Use another bucket',
   ],
-};
+  [
+    /scope\(s\) are not authorized|insufficient authentication scopes/,
+    'the access scopes of this machine do not allow it',
+    'Give the machine or its node pool the scope devstorage.read_write, or use Workload Identity',
+  ],
+  [
+    /^cloudKms|Cloud KMS/,
+    "the bucket's Cloud KMS key cannot be used",
+    "Check that the key is enabled, and that the project's Cloud Storage service agent may use it",
+  ],
+  [
+    /^(vpcServiceControls|orgPolicyConstraintFailed)|prohibited by organization/,
+    'an organization policy or a VPC Service Controls perimeter forbids it',
+    'Ask the administrator of the organization to allow it',
+  ],
+  [
+    /^(UsageLimits\.)?accessNotConfigured/,
+    'the Cloud Storage JSON API is disabled',
+    'Enable it in the project',
+  ],
+  [/^countryBlocked/, 'the service is not available in this country', 'Use another store'],
+  [
+    /^resourceIsEncryptedWithCustomerEncryptionKey/i,
+    'it is encrypted with a customer-supplied key, which is not supported',
+    'Download it with that key, and upload it without one',
+  ],
+];

@@ -11,6 +11,11 @@ export const CHECKSUMS: Explanation = [
 ];
 
 const UNKNOWN_KEY: Explanation = ['access', 'the server does not know the access key', CREDENTIALS];
+const DISABLED: Explanation = [
+  'access',
+  'the account or the bucket is disabled',
+  'Check the billing, or ask the provider',
+];
 const NOT_FOUND: Explanation = ['not-found', 'it does not exist', 'Check what is in the bucket'];
 
 /** The names that S3 servers, the network and the SDK give their errors. */
@@ -25,6 +30,27 @@ const NAMES: Record<string, Explanation> = {
   SignatureDoesNotMatch: ['access', 'the secret key does not belong to the access key', CREDENTIALS],
   ExpiredToken: ['access', 'the session token has expired', CREDENTIALS],
   InvalidToken: ['access', 'the session token is not valid', CREDENTIALS],
+  TokenRefreshRequired: ['access', 'the session token has expired', CREDENTIALS],
+  AllAccessDisabled: DISABLED,
+  AccountProblem: DISABLED,
+  NotSignedUp: DISABLED,
+  InvalidBucketName: ['no-store', 'the name of the bucket is not valid', 'Correct BACKUP_STORE'],
+  InvalidStorageClass: [
+    'other',
+    'the server does not have this storage class',
+    'Correct storageClass in BACKUP_STORE',
+  ],
+  RequestTimeout: [
+    'unreachable',
+    'the request arrived too slowly',
+    'Check the network between this node and the server',
+  ],
+  ConditionalRequestConflict: [
+    'taken',
+    'another program writes this name',
+    'Check which program writes there. Nothing is ever overwritten',
+  ],
+  InvalidRange: ['changed', 'it changed while it was read', 'Try again'],
   EndpointError: [
     'other',
     'the address of the server is not a URL, or conflicts with other settings',

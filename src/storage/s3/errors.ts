@@ -1,7 +1,7 @@
 import { Failure, isBug, messageOf } from '../../errors.ts';
 import { hidingOf } from '../../util/hide.ts';
 import { WANTS_PASSWORD } from '../../util/http.ts';
-import { type Explanation, StoreError } from '../store.ts';
+import { type Explanation, findAccessError, type Refusals, StoreError } from '../store.ts';
 import { CHECKSUMS, explainName } from './error-names.ts';
 
 /** What an error message says about a request. */
@@ -117,12 +117,27 @@ function explainStatus(request: S3Request, error: Error): Explanation | undefine
     const advice = 'Correct AWS_ENDPOINT_URL_S3, or check the proxies in between';
     return ['other', `the server redirects to ${host}, and redirects are not followed`, advice];
   }
-  if (status === 401 || status === 403) return accessDenied(request, error);
+  if (status === 401 || status === 403)
+    return findAccessError(DENIALS, error.message) ?? accessDenied(request, error);
   if (status === 429 || status >= 500) {
     return ['unreachable', 'the server failed or is overloaded', 'Check the server'];
   }
   return STATUSES[status] ?? (isUnreadable(error) ? NOT_S3 : undefined);
 }
+
+/** Causes of `AccessDenied` that a permission in S3 would not fix, by the message. */
+const DENIALS: Refusals = [
+  [
+    /perform: kms:/,
+    'access to the KMS key is denied',
+    'Allow kms:GenerateDataKey and kms:Decrypt on the key',
+  ],
+  [
+    /explicit deny/,
+    'a policy denies it explicitly',
+    'Change the Deny statement of that policy: no Allow overrides it',
+  ],
+];
 
 function accessDenied({ permission, resource }: S3Request, error: Error): Explanation {
   const advice = [`Allow ${permission} on ${resource} for the credentials of this job`];
