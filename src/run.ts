@@ -75,7 +75,10 @@ async function runSteps(config: Config, state: RunState, context: RunContext): P
     );
     await makeRoom(state, run, guarantee);
     await runPlanned('defragment', plan.steps.defragment, () =>
-      defragment(run, guarantee, gateFor('defragment', run), (id, outcome) => state.members.set(id, outcome)),
+      defragment(run, guarantee, gateFor('defragment', run), {
+        onMember: (id, outcome) => state.members.set(id, outcome),
+        onTransfer: (transfer) => Object.assign(state, { leaderTransfer: transfer }),
+      }),
     );
     await runPlanned('disarm', await judgeDisarmNow(state, run), () =>
       disarm(run, guarantee, gateFor('disarm', run)),

@@ -2,6 +2,7 @@ import { readConfiguration } from '../config/config.ts';
 import { createLog } from '../log.ts';
 import type { InvocationOf } from './arguments.ts';
 import { lookAndAct } from './guard/act.ts';
+import { reportCheck } from './guard/report-check.ts';
 import type { CommandContext } from './output.ts';
 
 /**
@@ -10,13 +11,27 @@ import type { CommandContext } from './output.ts';
  */
 export async function guard({ everyMs }: InvocationOf<'guard'>, context: CommandContext): Promise<number> {
   const configuration = readConfiguration(context.env);
-  if (!configuration.ok) throw configuration.error;
   const { logLevel } = configuration.reporting;
   const log = await createLog({ level: logLevel, pretty: context.stdoutIsTTY, hiding: context.hiding });
-  if (everyMs !== undefined) {
+  if (everyMs !== undefined && configuration.ok) {
     const { keepLooking } = await import('./guard/keep-looking.ts');
     return keepLooking(everyMs, context, log);
   }
-  const logFinding = (found: string, reason: string): void => log.info({ reason }, found);
-  return (await lookAndAct(configuration, { context, log, logFinding, mayLookCloser: true })).exitCode;
+  const logWarning = (warning: string): void => log.warn({ warning }, 'warning');
+  let check: Parameters<typeof reportCheck>[1] = { isOk: false, clusterId: undefined };
+  try {
+    if (!configuration.ok) throw configuration.error;
+    const { kind, exitCode, clusterId } = await lookAndAct(configuration, {
+      context,
+      log,
+      logFinding: (level, found, reason) => log[level]({ reason }, found),
+      logWarning,
+      mayLookCloser: true,
+      mayRunAtNoSpace: true,
+    });
+    check = { isOk: kind !== 'unknown-quota', clusterId };
+    return exitCode;
+  } finally {
+    for (const failure of await reportCheck(configuration, check, context.signal)) logWarning(failure);
+  }
 }

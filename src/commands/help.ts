@@ -69,7 +69,8 @@ The log goes to standard output.`,
     details: `Reads the same variables as a run.
 - Below GUARD_QUOTA_USAGE (default: DEFRAG_QUOTA_USAGE) it writes one log line.
 - Above it, a run starts if it can free space.
-- At NOSPACE a run always starts, and keeps as little history as possible.`,
+- At NOSPACE a run starts, and keeps as little history as possible.
+- If that run cannot help, checks exit with 5 until the data has changed.`,
     exitCodes: { 0: 'no run was needed, or another one is at work', ...RUN_EXIT_CODES },
   },
   status: {

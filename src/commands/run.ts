@@ -20,21 +20,24 @@ export async function runCommand(context: CommandContext): Promise<number> {
   return (await runAndReport(configuration, context, log, { isRescue: false })).exitCode;
 }
 
+/** Who started the run. */
+type Origin = Pick<RunContext, 'isRescue' | 'roleLock'>;
+
 /** Runs, reports to the sinks, and logs the report. */
 export async function runAndReport(
   configuration: Configuration,
   context: CommandContext,
   log: Logger,
-  { isRescue }: Pick<RunContext, 'isRescue'>,
+  origin: Origin,
 ): Promise<Report> {
   const { version, stdoutIsTTY, signal, hiding } = context;
   const state = newRunState(version, new Date());
   const { logLevel, terminationLog } = configuration.reporting;
   const onEnd = (): void => log.warn('ending the run');
   signal.addEventListener('abort', onEnd);
-  const report = hiding.data(await runConfigured(configuration, state, { ...context, isRescue }, log));
+  const report = hiding.data(await runConfigured(configuration, state, { ...context, ...origin }, log));
   // Another run is at work, and will report.
-  if (!isRescue || report.exitCode !== LOCKED) await notify(report, configuration, log, signal);
+  if (!origin.isRescue || report.exitCode !== LOCKED) await notify(report, configuration, log, signal);
   signal.removeEventListener('abort', onEnd);
   if (report.exitCode === 1) log.fatal({ err: state.ended }, 'unexpected error, please report it');
   const level = levelOf(report);
@@ -46,12 +49,12 @@ export async function runAndReport(
 }
 
 /** The exit code if another run holds the lock. */
-export const LOCKED = 6;
+const LOCKED = 6;
 
 async function runConfigured(
   configuration: Configuration,
   state: RunState,
-  { env, hiding, holder, signal, isRescue }: CommandContext & Pick<RunContext, 'isRescue'>,
+  { env, hiding, holder, signal, isRescue, roleLock }: CommandContext & Origin,
   log: Log,
 ): Promise<Report> {
   const { clusterName } = configuration.reporting;
@@ -63,7 +66,7 @@ async function runConfigured(
     backup.enabled && backup.store.kind !== 'file' ? backup.store.access?.credentialsFrom : undefined;
   log.info({ version: state.version, dryRun, credentialsFrom }, 'run started');
   const [report, earlierBackups] = await Promise.all([
-    runJob(config, state, { log, signal, holder, hide: hiding.text, isRescue }),
+    runJob(config, state, { log, signal, holder, hide: hiding.text, isRescue, roleLock }),
     backup.enabled ? findEarlierBackups(env, backup.store, signal) : undefined,
   ]);
   if (earlierBackups !== undefined) report.warnings.push(earlierBackups);

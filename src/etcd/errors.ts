@@ -37,6 +37,8 @@ export const MAY_HAVE_BEEN_DONE = {
   compacted: false,
   'future-revision': false,
   'lease-not-found': false,
+  'role-exists': false,
+  'role-not-found': false,
   /** a downgrade is enabled */
   downgrading: false,
   /** another member responded than the expected one */
@@ -109,6 +111,8 @@ const BY_DESCRIPTION = new Map<string, EtcdErrorCode>([
   ['etcdserver: mvcc: database space exceeded', 'no-space'],
   ['etcdserver: corrupt cluster', 'corrupt'],
   ['etcdserver: requested lease not found', 'lease-not-found'],
+  ['etcdserver: role name already exists', 'role-exists'],
+  ['etcdserver: role name not found', 'role-not-found'],
   ['etcdserver: cluster has a downgrade job in progress', 'downgrading'],
   [NO_LEADER, 'no-leader'],
   ['etcdserver: leader changed', 'no-leader'],

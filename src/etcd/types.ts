@@ -127,6 +127,14 @@ export interface ClusterStatus {
   warnings: readonly string[];
 }
 
+/** What has changed in the data since a revision. */
+export interface DataChange {
+  hasWrites: boolean;
+  deletedBytes: number;
+  /** Whether every deleted key had a lease, and so has probably expired. */
+  onlyLeasedKeys: boolean;
+}
+
 /** The members as they responded, and the leader that they follow. */
 export type Membership = Pick<ClusterStatus, 'members' | 'leaderId'>;
 

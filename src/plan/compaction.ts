@@ -66,6 +66,29 @@ function ownWindow(fullness: Fullness, retention: number): Window {
   return { window: retention, windowFrom: 'COMPACTION_RETENTION' };
 }
 
+/** At NOSPACE these windows are tried in turn while there is no room: a few revisions of a large value can fill a quota. */
+export const SHORTER_WINDOWS = [10, 0];
+/** There is room if at most this part of the quota is in use. */
+const ROOMY_USAGE = 0.5;
+
+/** Whether the compaction may go on with `SHORTER_WINDOWS`. A large write can raise NOSPACE well below the quota. */
+export const mayShrinkWindow = (cluster: ClusterStatus, policy: Policy): boolean =>
+  alarmsOf(cluster, 'NOSPACE').length > 0 && fullnessOf(cluster, policy) !== 'has-room';
+
+/** Whether a defragmentation would leave room on every voting member. At NOSPACE a file is about as large as its quota. */
+export const hasRoom = (cluster: ClusterStatus, policy: Policy): boolean =>
+  votersOf(cluster).every((member) => {
+    const quota = quotaFor(member, cluster, policy);
+    const { dbSize = 0, dbSizeInUse = 0 } = member.status ?? {};
+    return (
+      quota.kind === 'none' || dbSizeInUse <= ROOMY_USAGE * (quota.kind === 'known' ? quota.bytes : dbSize)
+    );
+  });
+
+export const shrunkWindowWarning = (planned: number, window: number): string =>
+  `with ${planned} revisions more than half of the quota stayed in use (NOSPACE), so the compaction keeps ${window}. ` +
+  'The backup has the history';
+
 /** How full the fullest voting member is, as far as that shortens the window. */
 type Fullness = 'full' | 'nearly-full' | 'has-room';
 

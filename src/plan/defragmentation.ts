@@ -92,7 +92,7 @@ export function judgeMember(
   const rules = [
     fragmentationRule(dbSize, reclaimable, policy.defrag),
     quotaRule(dbSize, reclaimable, quota, policy.defrag),
-    ...fullRule(dbSize, quota, cluster),
+    ...fullRule(dbSize, reclaimable, quota, cluster),
   ];
   const reached = rules.find((rule) => rule.reached);
   const full = diskProblem(member, cluster);
@@ -132,10 +132,11 @@ function quotaRule(dbSize: number, reclaimable: number, quota: Quota, defrag: De
  * Under NOSPACE a full member is defragmented whatever its sizes say. It counts what a compaction freed only with later
  * writes, and NOSPACE refuses those.
  */
-function fullRule(dbSize: number, quota: Quota, { alarms = [] }: Sizing): Rule[] {
+function fullRule(dbSize: number, reclaimable: number, quota: Quota, { alarms = [] }: Sizing): Rule[] {
   if (quota.kind === 'none' || !alarms.some(({ type }) => type === 'NOSPACE')) return [];
   if (quota.kind === 'assumed') return [{ reached: true, text: 'NOSPACE is on' }];
-  if (!isTooFullToDisarm(dbSize, quota)) return [];
+  // A large write can raise NOSPACE well below the quota, and would do so again.
+  if (!isTooFullToDisarm(dbSize, quota) && reclaimable < quota.bytes / 4) return [];
   return [{ reached: true, text: `NOSPACE is on, ${formatPercent(dbSize / quota.bytes)} of the quota used` }];
 }
 

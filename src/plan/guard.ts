@@ -2,6 +2,7 @@ import type { Usage, UsageFigures } from '../bolt/usage/usage.ts';
 import type { Config } from '../config/config.ts';
 import { type ClusterStatus, label, type Member, type MemberStatus, votersOf } from '../etcd/types.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/text.ts';
+import { judgeDefragmentation } from './defragmentation.ts';
 import { alarmsOf, isTooFullToDisarm, memberLabel, quotaFor } from './health.ts';
 import type { Policy } from './judges.ts';
 
@@ -70,6 +71,8 @@ const hasNoQuota = (cluster: Sight, policy: Pick<Policy, 'quotaBytes'>): boolean
 export interface PastBackup {
   name: string;
   at: Date;
+  /** the backup's revision, if `guard` started its run */
+  rescueRevision?: number | undefined;
   /** missing if the contents were not counted */
   usage?: Pick<Usage, 'total' | 'resources'> | undefined;
   /** bytes of the file that were in use */
@@ -141,11 +144,14 @@ export function judgeRescue(
     fullest,
     estimate,
     sinceRescueMs = Infinity,
+    isUnchanged = false,
   }: {
     fullest: Fullest;
     estimate: Estimate;
     /** since the last run that `guard` started; undefined if none is known */
     sinceRescueMs?: number | undefined;
+    /** whether no client has written since that run */
+    isUnchanged?: boolean;
   },
 ): SecondDecision {
   const { minPauseMs } = policy.guard;
@@ -157,7 +163,10 @@ export function judgeRescue(
   }
   if (problems.length > 0)
     return { kind: 'warn', reason: `a run would change nothing: ${problems.join('; ')}` };
-  if (!policy.defrag.enabled) return { kind: 'warn', reason: 'DEFRAG_ENABLED is false' };
+  const defragmentation = judgeDefragmentation(cluster, policy, problems);
+  if (!defragmentation.do) return { kind: 'warn', reason: defragmentation.reason };
+  if (isUnchanged)
+    return { kind: 'warn', reason: 'no client has written since the last run that guard started' };
   const { bytes, isWhole, basis } = estimate;
   const least = policy.defrag.minReclaimBytes;
   const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis})`;
@@ -177,7 +186,11 @@ const paused = (sinceRescueMs: number): SecondDecision => ({
 /** The configuration of a run that `guard` starts: it defragments from GUARD_QUOTA_USAGE on. */
 export const rescueConfig = (config: Config): Config => ({
   ...config,
-  defrag: { ...config.defrag, quotaUsage: Math.min(config.defrag.quotaUsage, config.guard.quotaUsage) },
+  defrag: {
+    ...config.defrag,
+    quotaUsage: Math.min(config.defrag.quotaUsage, config.guard.quotaUsage),
+    moveLeader: config.guard.moveLeader,
+  },
   // A run that is at work already does what this one would.
   lock: { ...config.lock, waitMs: 0 },
 });

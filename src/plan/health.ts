@@ -71,7 +71,7 @@ export function quotaFor(member: Member, cluster: Quotas, { quotaBytes }: QuotaS
 }
 
 /** The part of its quota above which NOSPACE is not disarmed: the next few writes would raise it again. */
-const MAX_USAGE_TO_DISARM = 0.9;
+export const MAX_USAGE_TO_DISARM = 0.9;
 
 /** Whether a database is known to leave too little room to disarm NOSPACE. */
 export const isTooFullToDisarm = (dbSize: number, quota: Quota): boolean =>

@@ -1,3 +1,4 @@
+import type { Manifest } from '../backup/manifest.ts';
 import type { BackupGuarantee } from '../backup/proof.ts';
 import { excessBytes } from '../plan/guard.ts';
 import { alarmsOf } from '../plan/health.ts';
@@ -6,6 +7,9 @@ import type { Run } from '../steps/context.ts';
 import { deleteOldest } from '../steps/expendable.ts';
 import { gateFor } from './reread.ts';
 import type { RunState } from './state.ts';
+
+const isMostlyHistory = ({ usage }: Manifest): boolean =>
+  usage !== undefined && usage.total.historyBytes > usage.total.liveBytes;
 
 /** Each round deletes what the sizes of the round before ask for. */
 const MAX_ROUNDS = 10;
@@ -23,9 +27,12 @@ export async function makeRoom(state: RunState, run: Run, guarantee: BackupGuara
   if (state.steps.compact?.status === 'refused') return;
   // If the database filled up only after the backup, that has neither the newest objects nor their history.
   if (alarmsOf(run.cluster, 'NOSPACE').length === 0) return;
+  // COMPACTION_SHORTEN_WHEN_FULL=false has kept history that deleting objects would not free.
+  if (!compaction.shortenWhenFull && isMostlyHistory(guarantee.manifest)) return;
   const gate = gateFor('compact', run);
   const deleted = new Map<string, number>();
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
+    await run.lock.refreshSizes();
     const excess = excessBytes(await gate.settled(), run.config);
     const now = excess === 0 ? [] : await deleteOldest(run, guarantee, gate, excess);
     if (now.length === 0) break;

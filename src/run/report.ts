@@ -7,6 +7,7 @@ import type { Forecast } from '../history/forecast.ts';
 import { forEachStep, STEPS, type StepName } from '../plan/steps.ts';
 import type { BackupFacts } from '../steps/backup.ts';
 import type { CompactionFacts } from '../steps/compact.ts';
+import type { LeaderTransfer } from '../steps/defragment.ts';
 import type { DeletedObjects } from '../steps/expendable.ts';
 import type { CopyReport, ObjectsReport, RunState, StepReport } from './state.ts';
 
@@ -32,6 +33,8 @@ export interface Report {
   /** what GUARD_EXPENDABLE allowed to delete */
   deleted?: readonly DeletedObjects[] | undefined;
   members: readonly MemberReport[];
+  /** undefined if this run did not move the leadership */
+  leaderTransfer?: LeaderTransfer | undefined;
   reclaimedBytes: number;
   /** of this cluster in the store, after old ones were pruned */
   backups?: number | undefined;
@@ -63,6 +66,7 @@ export function reportOf(state: RunState, finishedAt: Date): Report {
     compaction: state.compaction,
     deleted: state.deleted,
     members,
+    leaderTransfer: state.leaderTransfer,
     reclaimedBytes: members.reduce((sum, member) => sum + reclaimedBytes(member), 0),
     backups: state.backups,
     copy: state.copy,

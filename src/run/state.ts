@@ -17,7 +17,7 @@ import {
 } from '../plan/steps.ts';
 import type { BackupFacts } from '../steps/backup.ts';
 import type { CompactionFacts } from '../steps/compact.ts';
-import type { MemberOutcome } from '../steps/defragment.ts';
+import type { LeaderTransfer, MemberOutcome } from '../steps/defragment.ts';
 import type { DeletedObjects } from '../steps/expendable.ts';
 import { clockFrom } from '../util/waiting.ts';
 
@@ -78,6 +78,7 @@ export interface RunState {
   /** objects that were deleted because live data filled the quota */
   deleted?: readonly DeletedObjects[];
   members: Map<string, MemberOutcome>;
+  leaderTransfer?: LeaderTransfer;
   /** what fills the database, as in the backup's manifest; undefined if that was not counted */
   usage?: Usage | undefined;
   objects?: ObjectsReport;

@@ -58,6 +58,7 @@ function summaryOf(report: Report): string[] {
     `${outcome} (exit code ${exitCode}) after ${formatSeconds(durationMs / 1000)}, ${formatMebibytes(reclaimedBytes)} reclaimed`,
     backup && `backup ${backup.store}/${backup.name}`,
     copy && `copy in ${copy.store}: ${copy.reason}`,
+    report.leaderTransfer?.note,
     usage && usageLine(usage),
     ...(objects && objects.total > 0
       ? [`${plural(objects.total, 'object')}: ${largestOf(objects)}`, objects.note]

@@ -1,3 +1,4 @@
+import type { Registry } from 'prom-client';
 import type { SinksConfig } from '../config/sinks.ts';
 import { messageOf } from '../errors.ts';
 import { SINK_TIMEOUT_MS } from './post.ts';
@@ -48,18 +49,47 @@ const METRICS: readonly Metric<GuardFigures>[] = [
 
 const placeOf = ({ resource = '', namespace = '' }: Partial<GuardFigures>) => ({ resource, namespace });
 
+const CHECK_METRICS: readonly Metric<boolean>[] = [
+  {
+    name: 'guard_check_ok',
+    help: '1 if the last check of guard could work; 0 if it could not reach etcd, or does not know the quota.',
+    values: (isOk) => [[Number(isOk)]],
+  },
+  {
+    name: 'guard_last_check_timestamp_seconds',
+    help: 'When guard last reported a check.',
+    values: (_, now) => [[now]],
+  },
+];
+
 /** Sends the metrics of a warning to every sink for metrics. @returns what failed */
-export async function sendWarning(
+export const sendWarning = (
   figures: GuardFigures,
   cluster: string,
+  sinks: SinksConfig,
+  ending: AbortSignal,
+): Promise<string[]> => send(gaugesOf(METRICS, figures, cluster, new Date()), cluster, sinks, ending);
+
+/** Sends whether a check could work. @param cluster undefined if neither its name nor its ID is known @returns what failed */
+export const sendCheck = (
+  isOk: boolean,
+  cluster: string | undefined,
+  sinks: SinksConfig,
+  ending: AbortSignal,
+): Promise<string[]> =>
+  send(gaugesOf(CHECK_METRICS, isOk, cluster ?? '', new Date()), cluster, sinks, ending);
+
+async function send(
+  registry: Registry,
+  cluster: string | undefined,
   { pushgatewayUrl, textfile, proxies }: SinksConfig,
   ending: AbortSignal,
 ): Promise<string[]> {
   const signal = AbortSignal.any([AbortSignal.timeout(SINK_TIMEOUT_MS), ending]);
-  const registry = gaugesOf(METRICS, figures, cluster, new Date());
   const failures = await Promise.all([
     failureOf('METRICS_PUSHGATEWAY_URL', async () => {
       if (pushgatewayUrl === undefined) return;
+      if (cluster === undefined) throw new Error('the name of the cluster is unknown. Set CLUSTER_NAME');
       await pushMetrics(pushgatewayUrl, registry, { job: JOB, cluster }, { signal, proxies });
     }),
     failureOf('METRICS_TEXTFILE', async () => {
@@ -69,9 +99,9 @@ export async function sendWarning(
   return failures.flatMap((failure) => failure ?? []);
 }
 
-async function failureOf(variable: string, send: () => Promise<void>): Promise<string | undefined> {
+async function failureOf(variable: string, work: () => Promise<void>): Promise<string | undefined> {
   try {
-    await send();
+    await work();
     return undefined;
   } catch (error) {
     return `could not send the metrics to ${variable}: ${messageOf(error)}`;

@@ -49,10 +49,11 @@ export async function lockCluster({
   config,
   holder,
   log,
+  roleLock,
   signal,
   warn,
 }: Omit<Run, 'lock' | 'store'>): Promise<StepEnd & { lock: Lock }> {
-  const lock = await takeLock(client, { ...config.lock, holder, log, signal });
+  const lock = await takeLock(client, { ...config.lock, holder, log, signal }, roleLock);
   if (lock.missing === undefined) return { status: 'done', reason: 'no other run on this cluster', lock };
   const what = lock.takesNoWrites ? 'the cluster refuses writes' : 'the lock could not be taken';
   const reason = `${what}, so the run continues without a lock: ${lock.missing}`;

@@ -6,7 +6,16 @@ import { identityOf } from '../etcd/cluster/discover.ts';
 import { awaitMember } from '../etcd/cluster/members.ts';
 import { type EtcdError, mayHaveBeenDone, toEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, label, type Member, votersOf } from '../etcd/types.ts';
-import { compactionWarnings, nothingToCompact, type Window, windowOf } from '../plan/compaction.ts';
+import {
+  compactionWarnings,
+  hasRoom,
+  mayShrinkWindow,
+  nothingToCompact,
+  SHORTER_WINDOWS,
+  shrunkWindowWarning,
+  type Window,
+  windowOf,
+} from '../plan/compaction.ts';
 import type { StepEnd } from '../plan/steps.ts';
 import type { Run } from './context.ts';
 
@@ -21,7 +30,8 @@ export interface CompactionFacts extends Window {
 
 /**
  * Compacts to the current revision minus the window, on every voting member. The call waits only for the member that
- * receives it, and a defragmentation cannot free what a member has not deleted yet.
+ * receives it, and a defragmentation cannot free what a member has not deleted yet. At NOSPACE the window shrinks until there
+ * is room.
  * @throws Failure `step`; `refused` if the lock belongs to another run, or the cluster has changed
  */
 export async function compact(
@@ -33,20 +43,27 @@ export async function compact(
   // The database may have filled up, or an operator may have made room, since the plan was made.
   const now = await gate.settled();
   const planned = windowOf(now, config);
-  const { window } = planned;
   for (const warning of compactionWarnings(now, config))
     if (!plan.warnings.includes(warning)) run.warn(warning);
   const newest = newestToCompact(guarantee, cluster);
-  const target = newest - window;
   const from = cluster.compactRevision;
-  if (target <= 0) {
-    const reason = nothingToCompact(newest, planned);
-    return { status: 'skipped', reason, facts: { compaction: { ...planned, from, to: from } } };
+  let kept = planned;
+  let byThisRun = newest > kept.window && (await compactEveryMember(run, gate, newest - kept.window));
+  for (const window of SHORTER_WINDOWS) {
+    const removesMore = window < kept.window && newest - window > (from ?? 0);
+    if (!removesMore || !mayShrinkWindow(now, config) || hasRoom(await gate.settled(), config)) continue;
+    kept = { window, windowFrom: 'NOSPACE' };
+    byThisRun = (await compactEveryMember(run, gate, newest - window)) || byThisRun;
   }
-  if (run.isRescue && run.lock.takesNoWrites) await claimCluster(run, gate);
-  const byThisRun = await compactEveryMember(run, gate, target);
+  if (kept !== planned) run.warn(shrunkWindowWarning(planned.window, kept.window));
+  const { window } = kept;
+  const target = newest - window;
+  if (target <= 0) {
+    const reason = nothingToCompact(newest, kept);
+    return { status: 'skipped', reason, facts: { compaction: { ...kept, from, to: from } } };
+  }
   const to = await readCompactRevision(run);
-  const facts = { compaction: { ...planned, from, to, target } };
+  const facts = { compaction: { ...kept, from, to, target } };
   if (byThisRun && to !== undefined && to > target)
     return { status: 'done', reason: `another client compacted further: the history starts at ${to}`, facts };
   if (byThisRun)
@@ -54,28 +71,6 @@ export async function compact(
   const begins = to === undefined ? '' : ` (the history starts at ${to})`;
   const reason = `nothing new: revision ${target} was already compacted${begins}`;
   return { status: 'skipped', reason, facts };
-}
-
-/**
- * At NOSPACE no lock can be created, and a guard on each node may start a run. etcd accepts a compaction to a revision only
- * once: the first run to compact one revision more than was compacted at the inspection continues.
- * @throws Failure `locked` if another run was faster
- */
-async function claimCluster(run: Run, gate: Gate): Promise<void> {
-  const { compactRevision: before, revision } = run.cluster;
-  if (before === undefined || before + 1 >= revision) return;
-  const permit = await gate.permit();
-  const connection = run.client.connections.get(permit.cluster.leaderId ?? '');
-  if (connection === undefined) return;
-  const error = await compactPhysically(permit, connection, before + 1, run.config.compaction.timeoutMs).then(
-    () => undefined,
-    toEtcdError,
-  );
-  if (error?.code !== 'compacted') return;
-  throw new Failure(
-    'locked',
-    'another run is freeing space, so this one changed nothing: the history was compacted since this run started',
-  );
 }
 
 /** Never past the revision of the backup: history that no backup has must stay. */

@@ -1,6 +1,7 @@
 import type { Config } from '../config/config.ts';
 import type { ClusterClient } from '../etcd/cluster/discover.ts';
 import type { Lock } from '../etcd/lock/lock.ts';
+import type { RoleLock } from '../etcd/lock/role-lock.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import type { Log } from '../log.ts';
 import type { Plan } from '../plan/plan.ts';
@@ -17,6 +18,8 @@ export interface RunContext {
   hide: (text: string) => string;
   /** whether `guard` started this run, and not a schedule or a person */
   isRescue: boolean;
+  /** the lock that `guard` has taken for this run at NOSPACE */
+  roleLock?: RoleLock | undefined;
 }
 
 /** What all steps of a run share. */

@@ -20,24 +20,35 @@ export interface MemberOutcome {
   unavailableSeconds?: number | undefined;
 }
 
-/** The run, and what belongs to this step alone. */
-interface Defragmentation extends Run {
-  gate: Gate;
+/** A transfer of the leadership by this run. `from` and `to` are names of members. */
+export interface LeaderTransfer {
+  from: string;
+  to: string;
+  note: string;
+}
+
+/** Gets results as soon as they are known, so that the report has them even if the step fails. */
+interface Observer {
   onMember: (memberId: string, outcome: MemberOutcome) => void;
+  onTransfer: (transfer: LeaderTransfer) => void;
+}
+
+/** The run, and what belongs to this step alone. */
+interface Defragmentation extends Run, Observer {
+  gate: Gate;
 }
 
 /**
  * Defragments the members that the policy picks, one at a time, followers first and the leader last.
- * @param onMember gets each member's outcome as soon as it is known, so that the report has it even if the step fails
  * @throws Failure `step` or `refused` at the first problem
  */
 export async function defragment(
   run: Run,
   _guarantee: BackupGuarantee,
   gate: Gate,
-  onMember: Defragmentation['onMember'],
+  observer: Observer,
 ): Promise<StepEnd> {
-  const { count, cluster, refused } = await defragmentPicked({ ...run, gate, onMember }).catch(stopHere);
+  const { count, cluster, refused } = await defragmentPicked({ ...run, ...observer, gate }).catch(stopHere);
   const reason = `${count} of ${cluster.members.length} members defragmented`;
   if (refused.length > 0) return { status: 'refused', reason: `${refused.join('; ')}; ${reason}` };
   return count > 0
@@ -48,6 +59,8 @@ export async function defragment(
 async function defragmentPicked(
   input: Defragmentation,
 ): Promise<{ count: number; cluster: ClusterStatus; refused: readonly string[] }> {
+  const { waitMs, timeoutMs } = input.config.defrag;
+  if (input.lock.hasTakenOver) await input.gate.settled({ steadyMs: waitMs, patienceMs: timeoutMs });
   // The sizes after the compaction decide.
   const cluster = await input.gate.settled();
   const { picked, refused } = pickMembers(input, cluster);
@@ -152,7 +165,7 @@ async function defragmentWhenReady(
 
 /** Moves the leadership to the healthy voting follower that has applied most, and does not wait to be defragmented. */
 async function moveLeadership(
-  { client, log, signal }: Run,
+  { client, log, onTransfer, signal }: Defragmentation,
   permit: Permit,
   connection: Connection,
   { leader, waiting }: { leader: Member; waiting: readonly Member[] },
@@ -178,6 +191,9 @@ async function moveLeadership(
     );
   }
   log.info({ from: leader.name, to: successor.name }, 'leadership moved');
+  const note =
+    'the leader transfer reset the TTL of every lease, so Events and other keys with a lease expire later';
+  onTransfer({ from: leader.name, to: successor.name, note });
 }
 
 /** The reason in the report unless a later one replaces it. */

@@ -6,6 +6,8 @@ import { alarmList } from '../etcd/client/maintenance.ts';
 import { disarmNoSpace, type Gate, type Permit } from '../etcd/cluster/changes.ts';
 import { mayHaveBeenDone, toEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, label, type Member, votersOf } from '../etcd/types.ts';
+import { hasRoom } from '../plan/compaction.ts';
+import { fullestOf, usageText } from '../plan/guard.ts';
 import { alarmsOf, isTooFullToDisarm, membersWithAssumedQuota, quotaFor } from '../plan/health.ts';
 import type { StepEnd } from '../plan/steps.ts';
 import { formatMebibytes } from '../util/text.ts';
@@ -26,6 +28,9 @@ export async function disarm(run: Run, guarantee: BackupGuarantee, gate: Gate): 
   if (alarmed.length === 0) return { status: 'skipped', reason: 'there is no longer a NOSPACE alarm' };
   await disarmMembers(run, permit, leader, { alarmed, guarantee });
   run.log.info({ memberIds: alarmed }, 'alarm NOSPACE disarmed, the cluster takes writes again');
+  const fullest = fullestOf(cluster, run.config);
+  if (fullest !== undefined && !hasRoom(cluster, run.config))
+    run.warn(`NOSPACE may come back soon: ${usageText(fullest)}. ${howToMakeRoom(run.config, guarantee)}`);
   return { status: 'done', reason: 'NOSPACE disarmed, and a write works' };
 }
 
@@ -59,10 +64,9 @@ function howToMakeRoom({ compaction }: Run['config'], guarantee: BackupGuarantee
   if (values.historyBytes <= values.liveBytes)
     return 'Delete what is not needed, or raise --quota-backend-bytes';
   const history = `${formatMebibytes(values.historyBytes)} of ${formatMebibytes(sizeOf(values))} in values`;
-  return (
-    `Most of it is history (${history}), so do not delete anything: ` +
-    `${compaction.enabled ? 'lower COMPACTION_RETENTION' : 'set COMPACTION_ENABLED=true'}, and run again`
-  );
+  const shorten = compaction.shortenWhenFull ? '' : ' or set COMPACTION_SHORTEN_WHEN_FULL=true';
+  const remedy = compaction.enabled ? `lower COMPACTION_RETENTION${shorten}` : 'set COMPACTION_ENABLED=true';
+  return `Most of it is history (${history}), so do not delete anything: ${remedy}, and run again`;
 }
 
 async function disarmMembers(

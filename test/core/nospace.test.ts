@@ -17,10 +17,9 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     await assert.rejects(cluster.etcdctl('put', 'a', 'b'), /database space exceeded/);
     const result = await runJob(proxied.env(BY_QUOTA));
     const report = assertRunEnded(result, 0, 'ok');
-    assertSteps(report, { lock: ['skipped', /refuses writes.*continues without a lock/] });
     assert.ok(report.warnings.some((text) => /NOSPACE alarm at m0 .*refuses all writes/.test(text)));
-    assert.ok(report.warnings.some((text) => /continues without a lock/.test(text)));
     assertSteps(report, {
+      lock: 'done',
       backup: 'done',
       compact: 'done',
       defragment: 'done',

@@ -11,7 +11,7 @@ import { startProxiedCluster } from '../support/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run-assertions.ts';
 import { runJob } from '../support/run-job.ts';
 import { assertUnlocked } from '../support/run-lock.ts';
-import { memberOf } from '../support/run-report.ts';
+import { memberOf, reportOf } from '../support/run-report.ts';
 import { scratchFolder } from '../support/scratch-folder.ts';
 import { onlyBackup } from '../support/stored-backup.ts';
 import { MIB } from '../support/units.ts';
@@ -101,6 +101,35 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     assertSteps(report, { compact: ['done', /keeping 100 revisions/], defragment: 'done', disarm: 'done' });
     assert.ok(report.warnings.some((text) => /keeps only 100 revisions/.test(text)));
   });
+
+  for (const { mebibytes, writes } of [
+    { mebibytes: 16, writes: 8 },
+    { mebibytes: 8, writes: 2 },
+  ]) {
+    test(`one key of 1 MiB that is rewritten until a quota of ${mebibytes} MiB is reached leaves room afterwards`, async () => {
+      await using proxied = await startProxiedCluster({ quotaBytes: mebibytes * MIB });
+      const { cluster } = proxied;
+      const put = () => cluster.etcdctlWithInput('x'.repeat(MIB), 'put', 'key');
+      await assert.rejects(async () => {
+        for (;;) await put();
+      }, /database space exceeded/);
+      const defaults = { ...cluster.env, BACKUP_STORE: `file://${proxied.store}` };
+
+      const off = reportOf(await runJob({ ...defaults, COMPACTION_SHORTEN_WHEN_FULL: 'false' }));
+      assert.match(
+        [off.steps.disarm.reason, ...off.warnings].join('\n'),
+        /Most of it is history.*lower COMPACTION_RETENTION or set COMPACTION_SHORTEN_WHEN_FULL=true/,
+      );
+      await assert.rejects(async () => {
+        for (;;) await put();
+      }, /database space exceeded/);
+
+      const report = assertRunEnded(await runJob(defaults), 0, 'ok');
+      assertSteps(report, { compact: ['done', /keeping 0 revisions/], defragment: 'done', disarm: 'done' });
+      assert.ok(report.warnings.some((text) => /so the compaction keeps 0. The backup has/.test(text)));
+      for (let write = 0; write < writes; write += 1) assert.match(await put(), /OK/);
+    });
+  }
 
   test('a history that somebody compacted by hand is still defragmented, though the sizes in use are old', async () => {
     await using proxied = await startFullCluster({ size: 3 });

@@ -3,10 +3,11 @@ import type { Cluster } from './cluster-handle.ts';
 
 export const LOCK_KEY = 'etcd-upkeep/lock';
 
-/** Fails where a run has left the lock's key or a lease behind. */
+/** Fails where a run has left the lock's key, a lease or a role behind. */
 export async function assertUnlocked(cluster: Cluster): Promise<void> {
   assert.equal(await cluster.etcdctl('get', LOCK_KEY), '');
   assert.match(await cluster.etcdctl('lease', 'list'), /found 0 leases/);
+  assert.doesNotMatch(await cluster.etcdctl('role', 'list'), /etcd-upkeep\//);
 }
 
 /** The lease that the lock's key hangs on, decimal; undefined where there is no key. */

@@ -51,6 +51,8 @@ export async function lookCloser(
     fullest,
     estimate,
     sinceRescueMs: lastRescue && now.getTime() - lastRescue.getTime(),
+    // The release of that run's lock is one revision.
+    isUnchanged: cluster.revision - 1 === newest?.rescueRevision,
   });
   if (decision.kind !== 'warn') return decision;
   const largest = fillingOf(counts, fullest, newest, now);

@@ -1,13 +1,16 @@
-import { readConfiguration } from '../../config/config.ts';
+import { type Configuration, readConfiguration } from '../../config/config.ts';
 import { exitCodeOf, isBug, messageOf } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { collectGarbage } from '../../util/garbage.ts';
 import { HOUR_MS, pause } from '../../util/waiting.ts';
 import { type CommandContext, hidingFor } from '../output.ts';
-import { lookAndAct, type Outcome } from './act.ts';
+import { type LogFinding, lookAndAct, type Outcome } from './act.ts';
+import { reportCheck } from './report-check.ts';
 
 /** How often the log says the same again, which shows that the process still looks. */
-const REPEAT_MS = HOUR_MS;
+const REPEAT_LOG_MS = HOUR_MS;
+/** How often the metrics of a check are sent if they have not changed. */
+const REPEAT_METRICS_MS = 5 * 60_000;
 /** How often in GUARD_MIN_PAUSE to open the store while a database is above GUARD_QUOTA_USAGE and no run starts. */
 const CLOSER_LOOKS = 6;
 /** The pause after a run that did not help. After each further one it is twice as long, up to GUARD_MIN_PAUSE. */
@@ -20,59 +23,96 @@ const FIRST_PAUSE_MS = 60_000;
  */
 export async function keepLooking(everyMs: number, context: CommandContext, log: Logger): Promise<number> {
   const { signal } = context;
-  let logFinding = logOnce(log);
+  let isNewFinding = detectChanges(REPEAT_LOG_MS);
+  const isNewWarning = detectChanges(REPEAT_LOG_MS);
+  const isNewResult = detectChanges(REPEAT_METRICS_MS);
+  const logFinding: LogFinding = (level, found, reason) => {
+    if (isNewFinding(found)) log[level]({ reason }, found);
+  };
+  const logWarning = (warning: string): void => {
+    if (isNewWarning(warning)) log.warn({ warning }, 'warning');
+  };
+  const backoff = new Backoff();
   let lookedCloserAt = Number.NEGATIVE_INFINITY;
-  let uselessRuns = 0;
-  let hasJustRun = false;
+  let clusterId: string | undefined;
   log.info({ everyMs }, 'looking until a signal comes');
 
-  async function lookOnce(): Promise<number> {
-    const configuration = readConfiguration(context.env);
+  /** @returns whether the check could work */
+  async function checkOnce(configuration: Configuration): Promise<boolean> {
     if (!configuration.ok) throw configuration.error;
-    const { guard } = configuration.config;
-    const mayLookCloser = performance.now() - lookedCloserAt >= guard.minPauseMs / CLOSER_LOOKS;
-    // Keys that were renewed are secrets, too.
-    const renewed = { ...context, hiding: hidingFor(context.env) };
-    const outcome = await lookAndAct(configuration, { context: renewed, log, logFinding, mayLookCloser });
+    const { minPauseMs } = configuration.config.guard;
+    const outcome = await lookAndAct(configuration, {
+      // Keys that were renewed are secrets, too.
+      context: { ...context, hiding: hidingFor(context.env) },
+      log,
+      logFinding,
+      logWarning,
+      mayLookCloser: !backoff.isActive && performance.now() - lookedCloserAt >= minPauseMs / CLOSER_LOOKS,
+      mayRunAtNoSpace: !backoff.blocksNoSpace,
+    });
+    clusterId = outcome.clusterId;
     if (outcome.kind === 'looked-closer') lookedCloserAt = performance.now();
-    if (outcome.kind === 'run') logFinding = logOnce(log); // what is found after a run is news
-    // A run that the next look has to repeat did not help either, for example with ALARM_DISARM=false.
-    const isUseless = hasFailed(outcome) || (hasJustRun && outcome.kind === 'run');
-    uselessRuns = isUseless ? uselessRuns + 1 : 0;
-    hasJustRun = outcome.kind === 'run';
-    return uselessRuns === 0 ? everyMs : Math.max(everyMs, pauseAfter(uselessRuns, guard));
+    if (isRun(outcome)) isNewFinding = detectChanges(REPEAT_LOG_MS); // what is found after a run is news
+    backoff.record(outcome, minPauseMs);
+    return outcome.kind !== 'unknown-quota';
   }
 
   while (!signal.aborted) {
-    let pauseMs = everyMs;
-    try {
-      pauseMs = await lookOnce();
-    } catch (error) {
-      if (signal.aborted) break;
+    const configuration = readConfiguration(context.env);
+    const isOk = await checkOnce(configuration).catch((error: unknown) => {
       if (isBug(error)) throw error;
       // etcd restarts, and certificates are being renewed: the next look may work.
-      logFinding('could not look at the cluster', messageOf(error));
-    }
+      if (!signal.aborted) logFinding('warn', 'could not look at the cluster', messageOf(error));
+      return false;
+    });
+    if (isNewResult(String(isOk)))
+      for (const warning of await reportCheck(configuration, { isOk, clusterId }, signal))
+        log.warn({ warning }, 'warning');
     // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
     collectGarbage();
-    await pause(pauseMs, signal).catch(() => undefined); // only the signal ends it
+    await pause(everyMs, signal).catch(() => undefined); // only the signal ends it
   }
   return exitCodeOf(signal.reason);
 }
 
-const hasFailed = ({ kind, exitCode }: Outcome): boolean => kind === 'outrun' || exitCode !== 0;
+const isRun = ({ kind }: Outcome): boolean => kind === 'run' || kind === 'run-at-nospace';
 
-/** Without it, runs that do not help would fill the store with their backups. */
-const pauseAfter = (uselessRuns: number, { minPauseMs }: { minPauseMs: number }): number =>
-  Math.min(minPauseMs, FIRST_PAUSE_MS * 2 ** (uselessRuns - 1));
+/**
+ * Delays the next run after one that failed or had to be repeated at once. Checks continue meanwhile. At NOSPACE it applies only
+ * after a run without a backup: etcd has the record of all others.
+ */
+class Backoff {
+  private uselessRuns = 0;
+  private until = 0;
+  private hasJustRun = false;
+  private hadBackup = true;
 
-/** Logs what was found if it is new, and otherwise once an hour. */
-function logOnce(log: Logger): (found: string, reason: string) => void {
-  let last = { found: '', at: 0 };
-  return (found, reason) => {
+  get isActive(): boolean {
+    return performance.now() < this.until;
+  }
+
+  get blocksNoSpace(): boolean {
+    return this.isActive && !this.hadBackup;
+  }
+
+  record(outcome: Outcome, maxPauseMs: number): void {
+    if (this.isActive && !isRun(outcome)) return;
+    const isUseless = isRun(outcome) && (outcome.exitCode !== 0 || this.hasJustRun);
+    this.uselessRuns = isUseless ? this.uselessRuns + 1 : 0;
+    this.hasJustRun = isRun(outcome);
+    this.hadBackup = outcome.exitCode === 0 || outcome.exitCode === 5;
+    const pauseMs = isUseless ? Math.min(maxPauseMs, FIRST_PAUSE_MS * 2 ** (this.uselessRuns - 1)) : 0;
+    this.until = performance.now() + pauseMs;
+  }
+}
+
+/** Returns a function that says whether a value differs from the last one, or was last reported `repeatMs` ago. */
+function detectChanges(repeatMs: number): (value: string) => boolean {
+  let last = { value: '', at: 0 };
+  return (value) => {
     const at = performance.now();
-    if (found === last.found && at - last.at < REPEAT_MS) return;
-    last = { found, at };
-    log.info({ reason }, found);
+    if (value === last.value && at - last.at < repeatMs) return false;
+    last = { value, at };
+    return true;
   };
 }

@@ -44,9 +44,10 @@ export async function readPast(
   return past;
 }
 
-const pastBackupOf = ({ name, startedAt, database, usage }: Manifest): PastBackup => ({
+const pastBackupOf = ({ name, startedAt, rescue, revision, database, usage }: Manifest): PastBackup => ({
   name,
   at: new Date(startedAt),
+  rescueRevision: rescue && revision,
   inUse: database?.inUse,
   usage,
 });

@@ -53,6 +53,7 @@ export async function askOnStream<Request, Response, T>(
   request: Request,
   read: (response: Response) => T | undefined,
   notFound: string,
+  maxMessages = MAX_MESSAGES,
 ): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   let messages = 0;
@@ -65,7 +66,7 @@ export async function askOnStream<Request, Response, T>(
       reject(error);
     }
     messages += 1;
-    if (messages >= MAX_MESSAGES) giveUp();
+    if (messages >= maxMessages) giveUp();
   }
   stream.on('error', reject); // stays registered, because the cancellation below is an error too
   stream.on('end', giveUp);

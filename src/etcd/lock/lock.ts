@@ -1,5 +1,4 @@
 import { Failure, messageOf } from '../../errors.ts';
-import type { Log } from '../../log.ts';
 import { LOCK_KEY } from '../../util/etcd-keys.ts';
 import { pause } from '../../util/waiting.ts';
 import type { Connection } from '../client/connection.ts';
@@ -17,38 +16,37 @@ import {
   renewLease,
   revokeLease,
 } from './leases.ts';
+import { type LockOptions, RoleLock } from './role-lock.ts';
+import { LOCK_ROLE_PREFIX, PAUSE_ROLE_PREFIX, Roles } from './roles.ts';
 
 /**
  * Takes the cluster's lock: a key that is bound to a lease, so that it expires if the run dies. If another run holds the
  * key, it is watched until that run is known to be alive or dead.
  *
- * If the key cannot be created the lock is missing, and the run goes on without it. `ensure` tries again.
+ * At NOSPACE the key cannot be created, and a `RoleLock` replaces it. After any other error the lock is missing, and the run
+ * goes on without it. `ensure` tries again.
  *
+ * @param roleLock the one that `guard` has taken for this run
  * @throws Failure `locked` if another run holds it, `configuration` if etcd refuses the right
  */
-export async function takeLock(client: ClusterClient, options: LockOptions): Promise<Lock> {
-  const lock = new Lock(client, options);
+export async function takeLock(
+  client: ClusterClient,
+  options: LockOptions,
+  roleLock?: RoleLock,
+): Promise<Lock> {
+  const lock = new Lock(client, options, roleLock);
   await lock.take();
   return lock;
 }
 
-interface LockOptions {
-  /** how long the key outlives a run that is dead, in milliseconds */
-  ttlMs: number;
-  /** how long to wait for the end of another run, in milliseconds */
-  waitMs: number;
-  /** who holds it, for a person who finds the key */
-  holder: string;
-  log: Log;
-  signal: AbortSignal;
-}
-
 const RELEASE_TIMEOUT_MS = 2_000;
+/** Twice the default of etcd's --backend-batch-interval. */
+const COMMIT_MS = 200;
 /** How often to try to create a key that is free. Another run can be faster each time. */
 const CREATE_TRIES = 5;
 
 /** The errors of a cluster that takes no writes. With any other error it may take them. */
-const NO_WRITES: ReadonlySet<EtcdErrorCode> = new Set(['no-space', 'corrupt', 'no-leader']);
+const NO_WRITES: ReadonlySet<EtcdErrorCode> = new Set(['corrupt', 'no-leader']);
 
 /** What an attempt to create the key led to. */
 type Attempt = 'created' | 'held-by-another' | 'not-created';
@@ -59,13 +57,18 @@ export class Lock {
   private readonly options: LockOptions;
   /** the key's value, for a person who finds it */
   private readonly value: string;
+  private readonly roleLock: RoleLock;
+  /** `guard` releases its own lock, after it has recorded the result of the run. */
+  private readonly ownsRoleLock: boolean;
   private leaseId: string | undefined;
   private reason: EtcdError | undefined;
   private avoidedMember: string | undefined;
   private renewal: NodeJS.Timeout | undefined;
   private waited = false;
 
-  constructor(client: ClusterClient, options: LockOptions) {
+  constructor(client: ClusterClient, options: LockOptions, roleLock?: RoleLock) {
+    this.roleLock = roleLock ?? new RoleLock(client, options);
+    this.ownsRoleLock = roleLock === undefined;
     this.client = client;
     this.options = options;
     this.value = JSON.stringify({ holder: options.holder, since: new Date().toISOString() });
@@ -73,7 +76,8 @@ export class Lock {
 
   /** Why this run has no lock, in words; undefined while it has one. */
   get missing(): string | undefined {
-    return this.leaseId === undefined ? (this.reason?.message ?? 'not taken') : undefined;
+    if (this.leaseId !== undefined || this.roleLock.isHeld) return undefined;
+    return this.reason?.message ?? 'not taken';
   }
 
   /** Whether the lock is missing because the cluster takes no writes. */
@@ -83,13 +87,18 @@ export class Lock {
 
   /** Whether another run was at work before, and may have changed the cluster. */
   get hasWaited(): boolean {
-    return this.waited;
+    return this.waited || (this.ownsRoleLock && this.roleLock.hasWaited);
+  }
+
+  /** Whether this run follows one that died at NOSPACE, perhaps before DEFRAG_WAIT was over. */
+  get hasTakenOver(): boolean {
+    return this.roleLock.hasTakenOver;
   }
 
   /** Called once, by `takeLock`. */
   async take(): Promise<void> {
     try {
-      await this.acquire();
+      await this.acquireKeyOrRole();
     } catch (error) {
       await this.acceptMissing(error);
     }
@@ -97,19 +106,16 @@ export class Lock {
   }
 
   /**
-   * Checks that this run still holds the lock, and takes it again if it is free. To be called before every change. A lock
-   * that is missing because of NOSPACE is accepted: compaction and defragmentation still work, and free the space.
+   * Checks that this run still holds the lock, and takes it again if it is free. To be called before every change.
    * @throws Failure `refused` if another run holds the lock, `step` if it cannot be taken
    */
   async ensure(): Promise<void> {
     try {
-      await this.check();
+      if ((await unlessNoSpace(this.check())) || (await this.roleLock.ensure())) return;
     } catch (error) {
-      if (error instanceof Failure) throw error;
-      const reason = toEtcdError(error);
-      if (reason.code !== 'no-space') throw unchecked(reason);
-      this.reason = reason;
+      throw unchecked(toEtcdError(error));
     }
+    throw refused(`the lock ${LOCK_KEY} now belongs to another run`);
   }
 
   /** Does what `ensure` does, and writes the key. @returns false if NOSPACE forbids every write */
@@ -122,9 +128,21 @@ export class Lock {
     return this.put(leaseId);
   }
 
+  /**
+   * Makes every member commit a few times at NOSPACE, when no client can. A member counts the pages that a compaction has
+   * freed only two commits later.
+   */
+  async refreshSizes(): Promise<void> {
+    for (let commit = 0; commit < 3; commit += 1) {
+      await this.roleLock.renew();
+      await pause(COMMIT_MS, this.options.signal);
+    }
+  }
+
   /** Renews the lease through other members than this one, because it is about to be busy; undefined: through any. */
   async avoid(memberId: string | undefined): Promise<void> {
     this.avoidedMember = memberId;
+    this.roleLock.avoid(memberId);
     // Start with a full lease: a single member cannot renew it until it responds again.
     await this.renew();
   }
@@ -132,7 +150,21 @@ export class Lock {
   /** Never throws: what is left behind expires by itself. */
   async release(): Promise<void> {
     clearInterval(this.renewal);
+    if (this.leaseId !== undefined && !this.options.signal.aborted) await this.deleteStaleRoles();
     await this.revoke();
+    if (this.ownsRoleLock) await this.roleLock.release();
+  }
+
+  /** If this run could create the key, NOSPACE is over. Roles are left by runs that died or could not help, and by a restore. */
+  private async deleteStaleRoles(): Promise<void> {
+    const roles = new Roles(this.client, { isCleanUp: true });
+    // The holder of a role lock releases it by itself.
+    const prefixes = [PAUSE_ROLE_PREFIX, ...(this.roleLock.isHeld ? [] : [LOCK_ROLE_PREFIX])];
+    try {
+      for (const role of await roles.list(...prefixes)) await roles.delete(role);
+    } catch (error) {
+      this.options.log.debug({ reason: messageOf(error) }, 'roles of earlier runs not checked');
+    }
   }
 
   private ask<T>(call: (connection: Connection) => Promise<T>): Promise<T> {
@@ -143,12 +175,20 @@ export class Lock {
     return this.ask((connection) => readKey(connection, LOCK_KEY));
   }
 
+  private async acquireKeyOrRole(): Promise<void> {
+    if (await unlessNoSpace(this.acquire())) return;
+    if (this.roleLock.isHeld) return;
+    await this.roleLock.acquire();
+    // The run that this one has waited for has probably disarmed NOSPACE.
+    if (this.roleLock.hasWaited) await unlessNoSpace(this.acquire());
+  }
+
   private async acquire(): Promise<void> {
     const { ttlMs, waitMs, log, signal } = this.options;
     const watch = new HeldKeyWatch({ ask: (call) => this.ask(call), ttlMs, waitMs, log, signal });
     for (let tries = 0; tries < CREATE_TRIES; tries += 1) {
       await watch.untilFree();
-      this.waited = watch.hasWaited;
+      this.waited ||= watch.hasWaited;
       if ((await this.create()) === 'created') return;
       await pause(POLL_MS, signal);
     }
@@ -157,7 +197,7 @@ export class Lock {
 
   private async acceptMissing(error: unknown): Promise<void> {
     if (error instanceof Failure) {
-      await this.revoke(); // the run may have been ended between lease and key
+      await this.release(); // the run may have been ended between lease and key
       throw error;
     }
     const reason = toEtcdError(error);
@@ -239,6 +279,17 @@ export class Lock {
       if (code === 'lease-not-found') return;
       this.options.log.warn({ key: LOCK_KEY, reason: message }, 'lock not released, it expires by itself');
     }
+  }
+}
+
+/** @returns false if etcd refused the work because of NOSPACE */
+async function unlessNoSpace(work: Promise<void>): Promise<boolean> {
+  try {
+    await work;
+    return true;
+  } catch (error) {
+    if (toEtcdError(error).code === 'no-space') return false;
+    throw error;
   }
 }
 

@@ -20,8 +20,9 @@ export interface Sight {
   alarms: readonly Alarm[];
   /** the value of the lock's key, if a run holds it */
   lock: string | undefined;
-  /** the ID of the member at the first endpoint that responds: on a control-plane node its own */
-  nearest: string;
+  clusterId: string;
+  /** the first endpoint that responds */
+  endpoint: string;
 }
 
 /** What one member said. */
@@ -76,8 +77,26 @@ export async function look(
     quotas: Object.fromEntries([...seen].map(([id, { quota }]) => [id, quota])),
     alarms: alarmsOf([...seen.values()]),
     lock,
-    nearest: first.status.memberId,
+    clusterId: first.status.clusterId,
+    endpoint: asked,
   };
+}
+
+/** The fields `serializable` (7) and `count_only` (9) of etcd's `RangeRequest`, both true. */
+const COUNT_LOCALLY = Buffer.from([7 << 3, 1, 9 << 3, 1]);
+
+/** Finds the prefixes below which there is no key. Each has to end with a slash. If etcd does not respond, it finds none. */
+export async function findEmptyPrefixes(
+  place: Parameters<typeof within>[0],
+  prefixes: readonly string[],
+): Promise<string[]> {
+  const counts = await within(place, (session) =>
+    inParallel(prefixes, AT_ONCE, async (prefix) => {
+      const range = messageOfTexts(prefix, `${prefix.slice(0, -1)}0`); // 0 is the character after the slash
+      return (await session.call(RANGE, Buffer.concat([range, COUNT_LOCALLY]))).signed(4);
+    }),
+  ).catch(unlessEnded);
+  return prefixes.filter((_, index) => counts?.[index] === '0');
 }
 
 const withStatus = (member: ListedMember, status: MemberStatus | undefined): Member =>

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict';
+import { copyFile, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { startCluster } from '../../support/etcd-cluster.ts';
 import { BY_QUOTA, fillUp, QUOTA } from '../../support/full-cluster.ts';
 import { withMessage } from '../../support/log-lines.ts';
+import { createAuthority } from '../../support/pki.ts';
 import { startProxiedCluster } from '../../support/proxied-cluster.ts';
 import { startJob } from '../../support/run-job.ts';
+import { until } from '../../support/until.ts';
 
 const args = ['guard', '--every', '200ms'];
 const quiet = withMessage('no run is needed');
@@ -44,16 +48,37 @@ describe('guard --every', { concurrency: 2 }, () => {
     await job.waitForLine(() => job.lines.findLastIndex(quiet) > job.lines.indexOf(report));
   });
 
-  test('waits before a third run if two that end well leave the cluster without writes', async () => {
+  test('does not repeat a run that leaves the alarm to a person', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     await fillUp(proxied);
     await using job = await startJob(proxied.env({ ...BY_QUOTA, ALARM_DISARM: 'false' }), { args });
-    const reports = () => job.lines.filter(withMessage('report'));
-    await job.waitForLine(() => reports().length === 2, 60_000);
-    await sleep(8_000);
+    await job.waitForLine(withMessage('etcd is full, and another run would not help'), 60_000);
     assert.deepEqual(
-      reports().map(({ exitCode }) => exitCode),
-      [0, 0],
+      job.lines.filter(withMessage('report')).map(({ exitCode }) => exitCode),
+      [0],
     );
+  });
+
+  test('warns of a refused certificate, and the metrics show it until a check works', async () => {
+    await using cluster = await startCluster({ tls: true });
+    const stranger = await (await createAuthority(join(cluster.folder, 'other'))).client({ name: 'client' });
+    const [cert, key] = [join(cluster.folder, 'guard.crt'), join(cluster.folder, 'guard.key')];
+    await Promise.all([copyFile(stranger.cert, cert), copyFile(stranger.key, key)]);
+    const textfile = join(cluster.folder, 'guard.prom');
+    const env = { ...cluster.env, ETCDCTL_CERT: cert, ETCDCTL_KEY: key, METRICS_TEXTFILE: textfile };
+    const untilCheckOk = (value: number) =>
+      until(`the metric is ${value}`, async () =>
+        new RegExp(`^etcd_upkeep_guard_check_ok{.*} ${value}$`, 'm').test(
+          await readFile(textfile, 'utf8').catch(() => ''),
+        ),
+      );
+    await using job = await startJob(env, { args });
+    assert.equal((await job.waitForLine(silent)).level, 'warn');
+    await untilCheckOk(0);
+    await Promise.all([
+      copyFile(cluster.env.ETCDCTL_CERT ?? '', cert),
+      copyFile(cluster.env.ETCDCTL_KEY ?? '', key),
+    ]);
+    await untilCheckOk(1);
   });
 });

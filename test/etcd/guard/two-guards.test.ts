@@ -1,52 +1,107 @@
 import assert from 'node:assert/strict';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { BY_QUOTA, fillUp, QUOTA } from '../../support/full-cluster.ts';
-import { type ProxiedCluster, startProxiedCluster } from '../../support/proxied-cluster.ts';
-import { runJob } from '../../support/run-job.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { BY_QUOTA, startFullCluster } from '../../support/full-cluster.ts';
+import { jwtFlag } from '../../support/jwt-keys.ts';
+import { withMessage } from '../../support/log-lines.ts';
+import { holdCalls, type ProxiedCluster } from '../../support/proxied-cluster.ts';
+import { assertRunEnded } from '../../support/run-assertions.ts';
+import { runJob, startJob } from '../../support/run-job.ts';
+import { assertUnlocked } from '../../support/run-lock.ts';
+import { scratchFolder } from '../../support/scratch-folder.ts';
 
-/** etcd itself is done within milliseconds. */
-const DEFRAGMENTATION_MS = 1000;
+const args = ['guard'];
+const WAIT_MS = 1000;
 
-/** Starts a guard for each endpoint at a cluster that is full, and returns how they ended and what they did at once. */
-async function guardsAt(proxied: ProxiedCluster, endpoints: readonly string[]) {
-  await fillUp(proxied);
-  let [running, atOnce, defragmentations] = [0, 0, 0];
-  proxied.before('Maintenance/Defragment', async () => {
-    running += 1;
-    defragmentations += 1;
-    atOnce = Math.max(atOnce, running);
-    await sleep(DEFRAGMENTATION_MS);
-    running -= 1;
+/** Each node has a store of its own. */
+const nodeEnv = (proxied: ProxiedCluster, node: number, extra = {}) =>
+  proxied.env({
+    ...BY_QUOTA,
+    BACKUP_STORE: join(proxied.store, `node-${node}`),
+    DEFRAG_WAIT: `${WAIT_MS}ms`,
+    ...extra,
   });
-  // Each has a folder of its own, as on a node: two backups of one second and revision would have the same name.
-  const env = (endpoint: string, index: number) =>
-    proxied.env({ ...BY_QUOTA, ETCDCTL_ENDPOINTS: endpoint, CLUSTER_NAME: `guard-${index}` });
-  const results = await Promise.all(
-    endpoints.map((endpoint, index) => runJob(env(endpoint, index), { args: ['guard'] })),
-  );
-  assert.match(await proxied.cluster.etcdctl('put', 'a', 'b'), /OK/);
-  for (const { code, stdout } of results) assert.equal(code, 0, stdout);
-  const outcomes = results.flatMap(({ report }) => (report === undefined ? [] : [report.outcome]));
-  return { atOnce, defragmentations, outcomes: new Set(outcomes) };
+
+/** Records when each defragmentation begins. */
+function recordDefragmentations(proxied: ProxiedCluster): number[] {
+  const times: number[] = [];
+  proxied.before('Maintenance/Defragment', () => void times.push(performance.now()));
+  return times;
 }
 
-describe('guards at NOSPACE never defragment two members at once', { concurrency: 2 }, () => {
-  test('on three nodes one of them starts a run, and the others wait for it', async () => {
-    await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
-    const endpoints = proxied.proxies.map(({ url }) => url);
-    const ended = await guardsAt(proxied, endpoints);
-    assert.deepEqual(ended, { atOnce: 1, defragmentations: 3, outcomes: new Set(['ok']) });
+describe('at NOSPACE one run works at a time', { concurrency: 2 }, () => {
+  const LAYOUTS = {
+    'the same endpoint, at the same moment': { endpoint: () => 0, delayMs: 0 },
+    'different endpoints, one after another': { endpoint: (node: number) => node, delayMs: 700 },
+  };
+  for (const [name, { endpoint, delayMs }] of Object.entries(LAYOUTS)) {
+    test(`of three guards with ${name}, one starts a run and keeps DEFRAG_WAIT`, async () => {
+      await using proxied = await startFullCluster({ size: 3 });
+      const times = recordDefragmentations(proxied);
+      const results = await Promise.all(
+        [0, 1, 2].map(async (node) => {
+          await sleep(node * delayMs);
+          const ETCDCTL_ENDPOINTS = proxied.proxies[endpoint(node)]?.url;
+          return runJob(nodeEnv(proxied, node, { ETCDCTL_ENDPOINTS }), { args });
+        }),
+      );
+      for (const { code, stdout } of results) assert.equal(code, 0, stdout);
+      const [winner, ...others] = results.filter(({ lines }) => lines.some(withMessage('starting a run')));
+      assert.ok(winner);
+      assert.deepEqual(others, []);
+      const report = assertRunEnded(winner, 0, 'ok');
+      assert.equal(report.leaderTransfer, undefined, 'a rescue defragments a small leader in place');
+      assert.equal(times.length, 3);
+      for (const [index, time] of times.slice(1).entries()) assert.ok(time - (times[index] ?? 0) >= WAIT_MS);
+      assert.match(await proxied.cluster.etcdctl('put', 'a', 'b'), /OK/);
+      await assertUnlocked(proxied.cluster);
+    });
+  }
+
+  test('a guard takes over from one that was killed, and not from one that is alive', async () => {
+    await using proxied = await startFullCluster({ size: 3 });
+    const snapshot = holdCalls(proxied, 'Maintenance/Snapshot');
+    await using first = await startJob(nodeEnv(proxied, 0, { LOCK_TTL: '3s' }), { args });
+    await snapshot.reached();
+    const busy = await runJob(nodeEnv(proxied, 1), { args });
+    assert.deepEqual([busy.code, busy.lines.at(-1)?.msg], [0, 'another run is at work'], busy.stdout);
+    assertRunEnded(await runJob(nodeEnv(proxied, 1)), 6, 'busy');
+    first.kill('SIGKILL');
+    await first.finished;
+    snapshot.release();
+    const moving = nodeEnv(proxied, 2, { DEFRAG_MOVE_LEADER: 'true' });
+    const report = assertRunEnded(await runJob(moving, { args }), 0, 'ok');
+    assert.match(report.leaderTransfer?.note ?? '', /reset the TTL of every lease/);
+    await assertUnlocked(proxied.cluster);
   });
 
-  test('on one node the second run ends when it finds the history compacted by the first', async () => {
-    await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
-    const [first] = proxied.cluster.members.toSorted((a, b) =>
-      BigInt(`0x${a.id}`) < BigInt(`0x${b.id}`) ? -1 : 1,
-    );
-    assert.ok(first);
-    const { url } = proxied.proxy(first.id);
-    const ended = await guardsAt(proxied, [url, url]);
-    assert.deepEqual(ended, { atOnce: 1, defragmentations: 3, outcomes: new Set(['busy', 'ok']) });
+  test('a run that was paused for longer than LOCK_TTL changes nothing while another one holds the lock', async () => {
+    await using proxied = await startFullCluster();
+    const snapshot = holdCalls(proxied, 'Maintenance/Snapshot');
+    await using paused = await startJob(nodeEnv(proxied, 0, { LOCK_TTL: '2s' }));
+    await snapshot.reached();
+    paused.kill('SIGSTOP');
+    snapshot.release();
+    const compaction = holdCalls(proxied, 'KV/Compact');
+    await using second = await startJob(nodeEnv(proxied, 1));
+    await compaction.reached();
+    paused.kill('SIGCONT');
+    assert.match(assertRunEnded(await paused.finished, 5, 'partial').error ?? '', /belongs to another run/);
+    compaction.release();
+    assertRunEnded(await second.finished, 0, 'ok');
+    await assertUnlocked(proxied.cluster);
   });
+
+  for (const version of ['3.5', '3.7'] as const) {
+    test(`the lock works with etcd ${version} and JWT tokens, which each change of a role invalidates`, async () => {
+      await using keys = await scratchFolder('jwt');
+      const auth = { user: 'root', password: 'a word' };
+      const extraArgs = [jwtFlag(keys.path), '--bcrypt-cost=4'];
+      await using proxied = await startFullCluster({ version, auth, extraArgs });
+      const env = nodeEnv(proxied, 0, { LOCK_TTL: '2s', DEFRAG_WAIT: '2s' });
+      assertRunEnded(await runJob(env, { args }), 0, 'ok');
+      await assertUnlocked(proxied.cluster);
+    });
+  }
 });

@@ -49,7 +49,7 @@ const defaults = {
     timeoutMs: 600_000,
     allowKnownBadVersions: false,
   },
-  guard: { quotaUsage: 0.8, minPauseMs: 1_800_000, expendable: [] },
+  guard: { quotaUsage: 0.8, minPauseMs: 1_800_000, moveLeader: 'auto', expendable: [] },
   alarmDisarm: true,
   objectPrefix: '/registry/',
   objectCounts: true,

@@ -1,0 +1,167 @@
+import { randomBytes, randomInt } from 'node:crypto';
+import { Failure, messageOf } from '../../errors.ts';
+import type { Log } from '../../log.ts';
+import { pause } from '../../util/waiting.ts';
+import type { ClusterClient } from '../cluster/discover.ts';
+import { POLL_MS } from './leases.ts';
+import { LOCK_ROLE_PREFIX, Roles } from './roles.ts';
+
+export interface LockOptions {
+  /** how long the lock outlives a run that is dead, in milliseconds */
+  ttlMs: number;
+  /** how long to wait for the end of another run, in milliseconds */
+  waitMs: number;
+  /** who holds it, for a person who finds it */
+  holder: string;
+  log: Log;
+  signal: AbortSignal;
+}
+
+/**
+ * The lock at NOSPACE: the role `etcd-upkeep/lock/<TTL in ms>/<random ID>/<holder>/<counter>`.
+ *
+ * A run adds its role, and holds the lock if no other such role exists then. Two runs cannot both find that. The holder renews
+ * the lock by replacing its role with the next counter. Another run deletes a role that it has seen unchanged for its TTL, so
+ * no clocks are compared.
+ */
+export class RoleLock {
+  /** Whether another run held the lock before, and may have changed the cluster. */
+  hasWaited = false;
+  /** Whether the lock of a dead run had to expire. That run may have defragmented a member a moment ago. */
+  hasTakenOver = false;
+  private readonly client: ClusterClient;
+  private readonly roles: Roles;
+  private readonly options: LockOptions;
+  private readonly ownPrefix: string;
+  private counter = 0;
+  /** The current role; undefined if this run does not hold the lock. */
+  private role: string | undefined;
+  private renewal: NodeJS.Timeout | undefined;
+  /** Renewals and checks take turns: a check must not see a role that is being replaced. */
+  private queue: Promise<unknown> = Promise.resolve();
+
+  constructor(client: ClusterClient, options: LockOptions) {
+    this.client = client;
+    this.roles = new Roles(client);
+    this.options = options;
+    this.ownPrefix = `${LOCK_ROLE_PREFIX}${options.ttlMs}/${randomBytes(4).toString('hex')}/${options.holder}/`;
+  }
+
+  get isHeld(): boolean {
+    return this.role !== undefined;
+  }
+
+  /**
+   * Takes the lock. If another run holds it, waits until that run has ended or is known to be dead.
+   * @throws Failure `locked` if the other run is alive after `waitMs`; EtcdError
+   */
+  async acquire(): Promise<void> {
+    const { waitMs, log, signal } = this.options;
+    const deadline = performance.now() + waitMs;
+    /** How many polls in a row have shown each role. Time in which etcd does not respond does not count. */
+    let polls: Map<string, number> | undefined;
+    while (!this.isHeld) {
+      const others = await this.listOthers();
+      const [holder] = others;
+      if (holder === undefined) {
+        // Runs that try at the same moment all withdraw, and try again at different times.
+        if (!(await this.claim())) await pause(randomInt(POLL_MS), signal);
+        continue;
+      }
+      if (!this.hasWaited) log.info({ holder }, 'lock is held, waiting for it to expire or be renewed');
+      this.hasWaited = true;
+      const isAlive = others.some((role) => polls?.has(role) === false);
+      if (isAlive && performance.now() >= deadline)
+        throw new Failure(
+          'locked',
+          `another run holds the lock ${holder}: that run is alive, because it renews it`,
+        );
+      polls = new Map(others.map((role) => [role, (polls?.get(role) ?? 0) + 1]));
+      for (const [role, count] of polls) {
+        if (count * POLL_MS <= parseTtlMs(role) + POLL_MS) continue;
+        await this.roles.delete(role);
+        this.hasTakenOver = true;
+      }
+      await pause(POLL_MS, signal);
+    }
+  }
+
+  /**
+   * Checks that this run holds the lock, and takes it if it is free.
+   * @returns false if another run holds it
+   * @throws EtcdError
+   */
+  ensure(): Promise<boolean> {
+    return this.enqueue(async () => {
+      if (this.role !== undefined && (await this.roles.list(this.role)).includes(this.role)) return true;
+      return (await this.listOthers()).length === 0 && this.claim();
+    });
+  }
+
+  /** Sends requests to other members than this one, because it is about to be busy; undefined: to any. */
+  avoid(memberId: string | undefined): void {
+    this.roles.avoidedMember = memberId;
+  }
+
+  /** Never throws: the next run deletes a role that is left behind. */
+  async release(): Promise<void> {
+    if (this.counter === 0) return;
+    clearInterval(this.renewal);
+    this.renewal = undefined;
+    const roles = new Roles(this.client, { isCleanUp: true });
+    await this.enqueue(async () => {
+      this.role = undefined;
+      for (const role of await roles.list(this.ownPrefix)) await roles.delete(role);
+      this.counter = 0;
+    }).catch((error: unknown) => {
+      this.options.log.warn({ reason: messageOf(error) }, 'lock not released, it expires by itself');
+    });
+  }
+
+  private async listOthers(): Promise<string[]> {
+    return (await this.roles.list(LOCK_ROLE_PREFIX)).filter((role) => !role.startsWith(this.ownPrefix));
+  }
+
+  /** @returns whether this run now holds the lock */
+  private async claim(): Promise<boolean> {
+    this.role = undefined;
+    const role = await this.addNextRole();
+    if ((await this.listOthers()).length > 0) {
+      await this.roles.delete(role);
+      return false;
+    }
+    this.role = role;
+    this.renewal ??= setInterval(() => void this.renew(), this.options.ttlMs / 3);
+    return true;
+  }
+
+  /** Replaces the role, if this run holds the lock. Never throws. */
+  async renew(): Promise<void> {
+    await this.enqueue(async () => {
+      const previous = this.role;
+      if (previous === undefined) return;
+      const next = await this.addNextRole();
+      const own = await this.roles.list(this.ownPrefix);
+      // If the previous role is gone, another run has taken the lock in between.
+      this.role = own.includes(previous) ? next : undefined;
+      for (const role of own) if (role !== this.role) await this.roles.delete(role);
+    }).catch((error: unknown) => {
+      this.options.log.warn({ reason: messageOf(error) }, 'lock not renewed');
+    });
+  }
+
+  private async addNextRole(): Promise<string> {
+    this.counter += 1;
+    const role = `${this.ownPrefix}${this.counter}`;
+    await this.roles.add(role);
+    return role;
+  }
+
+  private enqueue<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.queue.then(work);
+    this.queue = result.catch(() => undefined); // the caller gets the error
+    return result;
+  }
+}
+
+const parseTtlMs = (role: string): number => Number.parseInt(role.slice(LOCK_ROLE_PREFIX.length), 10) || 0;

@@ -1,0 +1,120 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { deleteAll, fill } from '../../support/fill.ts';
+import { BY_QUOTA, fillUp, QUOTA } from '../../support/full-cluster.ts';
+import { withMessage } from '../../support/log-lines.ts';
+import { type ProxiedCluster, startProxiedCluster } from '../../support/proxied-cluster.ts';
+import { assertRunEnded } from '../../support/run-assertions.ts';
+import { runJob, startJob } from '../../support/run-job.ts';
+import { assertUnlocked } from '../../support/run-lock.ts';
+import { reportOf } from '../../support/run-report.ts';
+
+const LIVE_DATA = { keys: 400, overwrites: 0 };
+const WOULD_NOT_HELP = 'etcd is full, and another run would not help';
+const CHANGES = /Snapshot|Compact|Defragment|MoveLeader|RoleAdd/;
+
+/** A check on one of several nodes, each with a store of its own. */
+const check = (proxied: ProxiedCluster, node: number, extra = {}) =>
+  runJob(proxied.env({ ...BY_QUOTA, BACKUP_STORE: join(proxied.store, `node-${node}`), ...extra }), {
+    args: ['guard'],
+  });
+
+async function assertCheckWaits(proxied: ProxiedCluster, node: number, reason: RegExp): Promise<void> {
+  const before = proxied.proxies.map(({ calls }) => calls.length);
+  const { code, lines, stdout } = await check(proxied, node);
+  assert.deepEqual(
+    [code, ...lines.map(({ level, msg }) => [level, msg])],
+    [5, ['warn', WOULD_NOT_HELP]],
+    stdout,
+  );
+  assert.match(String(lines[0]?.reason), reason);
+  const calls = proxied.proxies.flatMap((proxy, index) => proxy.calls.slice(before[index]));
+  assert.doesNotMatch(calls.join(' '), CHANGES);
+}
+
+describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
+  test('gets one run, whichever node checks, and the next one when data was deleted', async () => {
+    await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
+    const { cluster } = proxied;
+    const [, lease = ''] = /lease (\w+)/.exec(await cluster.etcdctl('lease', 'grant', '3600')) ?? [];
+    await cluster.etcdctl('put', '/registry/events/default/a', 'x', '--lease', lease);
+    await fill(cluster, { prefix: '/registry/pods/default/', keys: 2, valueBytes: 10 });
+    await fillUp(proxied, LIVE_DATA);
+    assertRunEnded(await check(proxied, 0), 5, 'partial');
+    await assertCheckWaits(proxied, 1, /nothing has changed/);
+
+    await cluster.etcdctl('lease', 'revoke', lease);
+    await assertCheckWaits(proxied, 2, /only 0.0 MiB was deleted/);
+
+    await cluster.etcdctl('del', '/registry/pods/default/000000');
+    assertRunEnded(await check(proxied, 0), 5, 'partial');
+    await cluster.etcdctl('del', '/registry/pods/default/000001');
+    await assertCheckWaits(proxied, 1, /The next run starts in/);
+
+    await deleteAll(cluster);
+    assertRunEnded(await check(proxied, 2), 0, 'ok');
+    assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
+    await assertUnlocked(cluster);
+  });
+
+  test('is freed by guard --every soon after a deletion', async () => {
+    await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
+    const { cluster } = proxied;
+    await fillUp(proxied, LIVE_DATA);
+    await using job = await startJob(proxied.env(BY_QUOTA), { args: ['guard', '--every', '200ms'] });
+    await job.waitForLine(withMessage(WOULD_NOT_HELP), 60_000);
+    await deleteAll(cluster);
+    await job.waitForLine(withMessage('no run is needed'));
+    assert.deepEqual(
+      job.lines.filter(withMessage('report')).map(({ exitCode }) => exitCode),
+      [5, 0],
+    );
+  });
+
+  test('gets another run when a setting changes that can help', async () => {
+    await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
+    await fillUp(proxied, LIVE_DATA);
+    assertRunEnded(await check(proxied, 0), 5, 'partial');
+    assertRunEnded(await check(proxied, 0, { GUARD_EXPENDABLE: 'configmaps' }), 0, 'ok');
+  });
+
+  for (const cause of ['deleted data', 'compacted data', 'history that has to stay']) {
+    test(`loses no expendable object if it is full of ${cause}`, async () => {
+      await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
+      const { cluster } = proxied;
+      const isHistory = cause.startsWith('history');
+      await fill(cluster, { prefix: '/registry/events/default/', keys: 100, valueBytes: 1000 });
+      await fillUp(proxied, isHistory ? undefined : LIVE_DATA);
+      if (!isHistory) await deleteAll(cluster);
+      const { revision } = await cluster.member(0).status();
+      if (cause === 'compacted data') await cluster.etcdctl('compaction', String(revision), '--physical');
+      const keeping = { COMPACTION_SHORTEN_WHEN_FULL: 'false', COMPACTION_RETENTION: '10000' };
+      const report = reportOf(
+        await check(proxied, 0, { GUARD_EXPENDABLE: 'events', ...(isHistory && keeping) }),
+      );
+      assert.equal(report.deleted, undefined);
+      if (!isHistory) assert.equal(report.outcome, 'ok');
+    });
+  }
+
+  test('is backed up once while a member is down, and gets a run when that member is back', async () => {
+    await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
+    await fillUp(proxied);
+    const [member] = await proxied.cluster.followers();
+    await member?.stop();
+    assertRunEnded(await check(proxied, 0), 5, 'partial');
+    await assertCheckWaits(proxied, 1, /nothing has changed/);
+    await member?.start();
+    assertRunEnded(await check(proxied, 1), 0, 'ok');
+  });
+
+  test('gets no run for a while after a defragmentation has failed, but at once after a backup has failed', async () => {
+    await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
+    await fillUp(proxied);
+    assertRunEnded(await check(proxied, 0, { BACKUP_STORE: '/dev/null/backups' }), 4, 'failed');
+    proxied.before('Maintenance/Defragment', () => ({ code: 2, message: 'no space left on device' }));
+    assertRunEnded(await check(proxied, 0), 5, 'partial');
+    await assertCheckWaits(proxied, 0, /a step failed.*The next run starts in/);
+  });
+});
