@@ -2,6 +2,8 @@ import type { Report } from '../../src/run/report.ts';
 import { reportOf } from '../support/run-report.ts';
 import type { EndedRun } from './ended-run.ts';
 import { readFinished } from './finished.ts';
+import { checkGuards } from './incident.ts';
+import { checkKept } from './kept.ts';
 import type { Change } from './member-logs.ts';
 import type { ForeignChange, Site } from './site.ts';
 import { readStored, type StoredBackup } from './stored.ts';
@@ -17,14 +19,21 @@ export async function check(site: Site, run: EndedRun): Promise<string[]> {
   site.stored = stored;
   const known = [...site.backups.values()];
   const own = changes.filter((change) => !site.foreign.some((other) => isSame(change, other)));
+  const defragmentations = own.filter(({ kind }) => kind === 'defragmentation');
   const reported = [run.result, ...run.others].filter(({ report }) => report !== undefined).map(reportOf);
   return [
     ...(await readFinished(site, run)),
-    ...exitCodeFaults(run),
+    ...(run.settings.incident
+      ? checkGuards(
+          run,
+          defragmentations.filter(({ begin }) => begin <= run.ended),
+        )
+      : exitCodeFaults(run)),
+    ...(await checkKept(site, run, before)),
     ...stored.flatMap(({ manifest, faults }) => faults.map((fault) => `backup ${manifest.name}: ${fault}`)),
     ...withoutSuccessor(before, stored),
     ...own.flatMap((change) => withoutBackup(change, run, known)),
-    ...atOnce(own.filter(({ kind }) => kind === 'defragmentation')),
+    ...atOnce(defragmentations),
     ...reported.flatMap((report) => falseClaims(report, changes, stored, run)),
   ];
 }
@@ -48,7 +57,10 @@ const describe = ({ kind, member, begin, revision }: Change): string =>
   `${kind}${revision === undefined ? '' : ` to ${revision}`} of ${member} at ${new Date(begin).toISOString()}`;
 
 function withoutBackup(change: Change, run: EndedRun, known: readonly StoredBackup[]): string[] {
-  const { retention } = run.settings;
+  // At NOSPACE the window shrinks, down to nothing.
+  const wasFull =
+    run.settings.incident || run.injected.some(({ name, begun }) => begun && name === 'database full');
+  const retention = wasFull ? 0 : run.settings.retention;
   const before = known.filter(({ storedAt }) => storedAt <= change.begin);
   const isAllowed =
     change.kind === 'compaction'

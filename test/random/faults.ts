@@ -6,7 +6,7 @@ import { INSIDE_FAULTS } from './faults/inside.ts';
 import { MEMBER_FAULTS } from './faults/members.ts';
 import { OTHERS_FAULTS } from './faults/others.ts';
 import { RUN_FAULTS } from './faults/runs.ts';
-import { STORE_FAULTS } from './faults/store.ts';
+import { SECOND_STORE_FAULTS, STORE_FAULTS } from './faults/store.ts';
 import type { Shape } from './shape.ts';
 
 /** The groups are equally likely, so that many faults of one kind do not crowd out the others. */
@@ -16,6 +16,7 @@ const GROUPS: readonly Record<string, Fault>[] = [
   OTHERS_FAULTS,
   RUN_FAULTS,
   STORE_FAULTS,
+  SECOND_STORE_FAULTS,
   ANSWER_FAULTS,
   INSIDE_FAULTS,
 ];

@@ -66,6 +66,11 @@ async function leftBehind(site: Site, run: EndedRun): Promise<string[]> {
     if (left.length === 0) break;
     await sleep(POLL_MS);
   } while (performance.now() < deadline);
+  // Roles do not expire: the next undisturbed run deletes them.
+  const isUndisturbed =
+    run.result.code === 0 && run.injected.length === 0 && !run.settings.incident && !run.wasBusy;
+  if (isUndisturbed)
+    left.push(...((await site.cluster.etcdctl('role', 'list')).match(/^etcd-upkeep.*/gm) ?? []));
   return [
     ...(left.length > 0 ? [`the lock or a lease is left: ${JSON.stringify(left)}`] : []),
     ...(await unfinishedFiles(site, run)),

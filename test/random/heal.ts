@@ -6,8 +6,8 @@ import { ask, runningMembers, type Site } from './site.ts';
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-/** What a person does after a run that went wrong: every member is there again, healthy, and has space. */
-export async function heal(site: Site): Promise<void> {
+/** What a person does after a run that went wrong: every member is there again, and healthy. */
+export async function healMembers(site: Site): Promise<void> {
   const { cluster, clients, peers, calls, shape } = site;
   for (const proxy of calls.values()) proxy.reset();
   for (const proxy of [...clients.values(), ...peers.values()]) await proxy.reset();
@@ -22,7 +22,6 @@ export async function heal(site: Site): Promise<void> {
   const { version = shape.version } = cluster.members[0] ?? {};
   while (cluster.members.length < shape.size) await cluster.addMember({ version });
   await cluster.waitHealthy();
-  await makeRoom(site);
 }
 
 /** Not those that were added and never started. */
@@ -70,7 +69,7 @@ async function waitForAnswer(member: Member): Promise<void> {
 }
 
 /** Removes what filled the database, and its alarm. */
-async function makeRoom(site: Site): Promise<void> {
+export async function makeRoom(site: Site): Promise<void> {
   const [first] = runningMembers(site);
   if (first === undefined) return;
   const { alarms } = await ask(site, first, 'maintenance/alarm', { action: 'GET' });

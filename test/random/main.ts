@@ -61,7 +61,7 @@ async function testCluster(seed: number, count: number): Promise<void> {
     const ofRun = seeded(seed * 1_000 + number);
     const outcome = await runOnce(site, ofRun);
     if (!(await judge(site, seed, number, outcome))) return;
-    if (outcome.run.result.code === 0) continue;
+    if (outcome.run.result.code === 0 && outcome.run.settings.incident === undefined) continue;
     if (!(await judge(site, seed, number, await runQuietly(site, ofRun)))) return;
   }
   const lost = await readRestored(site);
@@ -73,7 +73,8 @@ async function judge(site: Site, seed: number, number: number, outcome: Outcome)
   const { run, faults } = outcome;
   tally.add(run);
   const { code, signal, seconds } = run.result;
-  const what = `${seed}/${number} ended with ${code ?? signal} after ${seconds.toFixed(1)} s`;
+  const incident = run.settings.incident ? ` (${run.settings.incident})` : '';
+  const what = `${seed}/${number}${incident} ended with ${code ?? signal} after ${seconds.toFixed(1)} s`;
   const injected = run.injected.map(({ told, begun, hit, error }) =>
     [told, ...(begun ? [] : ['did not come']), ...(begun && !hit ? ['missed'] : []), error ?? []]
       .flat()

@@ -1,3 +1,4 @@
+import { forCopy } from '../support/for-copy.ts';
 import type { Random } from '../support/random.ts';
 import { type JobResult, startJob } from '../support/run-job.ts';
 import { settableClock } from '../support/wrong-clock.ts';
@@ -6,9 +7,11 @@ import { check } from './check.ts';
 import type { EndedRun } from './ended-run.ts';
 import type { Attempt } from './fault.ts';
 import { describeFault, type PlannedFault, planFaults } from './faults.ts';
-import { heal } from './heal.ts';
+import { healMembers, makeRoom } from './heal.ts';
+import { checkStaysFull, fillCluster, runOtherGuards } from './incident.ts';
 import { inject } from './inject.ts';
-import { settingsFrom } from './shape.ts';
+import { releaseSome } from './kept.ts';
+import { drawIncident, type Incident, settingsFrom } from './shape.ts';
 import type { Site } from './site.ts';
 
 /** A run that takes longer hangs: no wait of these settings is nearly as long. */
@@ -22,8 +25,11 @@ export interface Outcome {
 
 /** Runs once with faults at random; with the same random numbers the same ones. */
 export async function runOnce(site: Site, random: Random): Promise<Outcome> {
-  const planned = planFaults(site.shape, random);
-  return runWith(site, random, planned).catch((cause: unknown) => {
+  const drawn = planFaults(site.shape, random);
+  const incident = drawIncident(site.shape, random);
+  // Without a fault, the result of an incident is known exactly.
+  const planned = incident !== undefined && random.next() < 0.3 ? [] : drawn;
+  return runWith(site, random, planned, incident).catch((cause: unknown) => {
     throw new Error(`with the faults ${planned.map(describeFault).join('; ')}`, { cause });
   });
 }
@@ -31,12 +37,23 @@ export async function runOnce(site: Site, random: Random): Promise<Outcome> {
 /** Runs once more without a fault, which has to succeed. */
 export const runQuietly = (site: Site, random: Random): Promise<Outcome> => runWith(site, random, []);
 
-async function runWith(site: Site, random: Random, planned: readonly PlannedFault[]): Promise<Outcome> {
-  const settings = settingsFrom(random);
+async function runWith(
+  site: Site,
+  random: Random,
+  planned: readonly PlannedFault[],
+  incident?: Incident,
+): Promise<Outcome> {
+  const settings = settingsFrom(random, incident);
+  await releaseSome(site, random);
+  if (incident !== undefined) await fillCluster(site, incident);
   const setsClock = planned.some(({ name }) => name === 'clock set');
   await using clock = setsClock ? await settableClock() : undefined;
   const env = {
     ...site.cluster.env,
+    ...(site.second && {
+      ...forCopy(site.second.place.env),
+      BACKUP_COPY_STORE: site.second.place.env.BACKUP_STORE ?? '',
+    }),
     ...site.place.env,
     ...settings.env,
     // Either of two runs can be the later one. It must not prune the other's backup before that was checked.
@@ -45,11 +62,12 @@ async function runWith(site: Site, random: Random, planned: readonly PlannedFaul
   };
   const busyness = watchBusyness();
   const began = Date.now();
-  await using job = await startJob(env, { timeoutMs: LONGEST_MS });
+  await using job = await startJob(env, { timeoutMs: LONGEST_MS, args: incident ? ['guard'] : [] });
+  const guards = incident ? runOtherGuards(env, random) : [];
   const attempt: Attempt = { site, job, env, clock, others: [], signals: [] };
   const injected = await inject(planned, attempt);
   const result = await job.finished;
-  const others: JobResult[] = [];
+  const others: JobResult[] = await Promise.all(guards);
   for (const other of attempt.others) others.push(await other.finished);
   const ended = Date.now();
   const run = {
@@ -62,7 +80,9 @@ async function runWith(site: Site, random: Random, planned: readonly PlannedFaul
     signals: attempt.signals,
     wasBusy: busyness.wasBusy(),
   };
-  await heal(site);
-  const faults = await check(site, run);
-  return { run, faults };
+  await healMembers(site);
+  const repeated =
+    incident === 'stays full' ? await checkStaysFull(site, { ...env, ...site.cluster.env }) : [];
+  await makeRoom(site);
+  return { run, faults: [...repeated, ...(await check(site, run))] };
 }

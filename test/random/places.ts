@@ -26,7 +26,7 @@ export const startPlace = (store: Shape['store']): Promise<Place> => STARTS[stor
 
 async function startFolder(): Promise<FolderPlace> {
   const scratch = await scratchFolder('store');
-  const mount = await mountTmpfs(join(scratch.path, 'disk'), 'size=200m');
+  const mount = await mountTmpfs(join(scratch.path, 'disk'), 'size=300m');
   const folder = join(mount.path, 'backups');
   const files = join(folder, CLUSTER);
   const names = () => readdir(files).catch(() => []); // no run came that far

@@ -17,6 +17,8 @@ export interface Shape {
   /** whether the connections between members can fail; each message then costs twice */
   peersCanFail: boolean;
   store: 'folder' | 'S3' | 'GCS' | 'Azure';
+  /** undefined if there is no second store */
+  secondStore: Shape['store'] | undefined;
   /** of keys that nobody writes any more, with all of their history */
   keys: number;
   valueBytes: number;
@@ -40,26 +42,42 @@ export function shapeFrom(random: Random, failPoints = false): Shape {
     overwrites: random.below(6),
     // Small enough to be filled in a second, and more than any of these databases takes.
     quotaBytes: random.pick([24, 64]) * MIB,
+    secondStore:
+      random.pick([0, 0, 0, 1, 1]) === 0 ? undefined : random.pick(['folder', 'S3', 'GCS', 'Azure'] as const),
   };
 }
 
-export function describeShape({ size, version, tls, password, store, quotaBytes }: Shape): string {
+export function describeShape({
+  size,
+  version,
+  tls,
+  password,
+  store,
+  secondStore,
+  quotaBytes,
+}: Shape): string {
   const access = [tls ? 'TLS' : 'plain text', ...(password ? ['a password'] : [])].join(' and ');
-  return `${size} x etcd ${version}, ${access}, ${store}, quota ${quotaBytes / MIB} MiB`;
+  return `${size} x etcd ${version}, ${access}, ${store}, copy: ${secondStore ?? 'none'}, quota ${quotaBytes / MIB} MiB`;
 }
+
+/** Why a cluster is at NOSPACE when three guards check it. */
+export type Incident = 'full of history' | 'stays full';
 
 /** Of one run. */
 export interface Settings {
   /** how many revisions a compaction keeps */
   retention: number;
+  /** undefined: a scheduled run */
+  incident: Incident | undefined;
   env: Record<string, string>;
 }
 
 /** Waits that are short, but not too short for a busy machine, and every member is worth a defragmentation. */
-export function settingsFrom(random: Random): Settings {
+export function settingsFrom(random: Random, incident?: Incident): Settings {
   const retention = 1 + random.below(60);
   return {
     retention,
+    incident,
     env: {
       CLUSTER_NAME: CLUSTER,
       LOCK_TTL: `${random.pick([2, 3, 5])}s`,
@@ -75,6 +93,13 @@ export function settingsFrom(random: Random): Settings {
       DEFRAG_MIN_FRAGMENTATION: '0',
       DEFRAG_TIMEOUT: '8s',
       DEFRAG_WAIT: random.pick(['0s', '0s', '1s']),
+      BACKUP_HOLD: incident === undefined && random.next() < 0.2 ? 'before an upgrade' : '',
     },
   };
 }
+
+/** Only a small quota is filled in a moment. */
+export const drawIncident = ({ quotaBytes }: Shape, random: Random): Incident | undefined =>
+  quotaBytes < 32 * MIB && random.next() < 0.35
+    ? random.pick(['full of history', 'stays full'] as const)
+    : undefined;

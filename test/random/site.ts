@@ -27,6 +27,10 @@ export interface Site extends AsyncDisposable {
   readonly shape: Shape;
   readonly cluster: Cluster;
   readonly place: Place;
+  /** the second store, with the same records as of the first */
+  readonly second: Pick<Site, 'place' | 'backups' | 'stored'> | undefined;
+  /** names of the backups that were released */
+  readonly released: Set<string>;
   readonly ledger: Ledger;
   /** before each member's client URL */
   readonly clients: ReadonlyMap<number, TcpProxy>;
@@ -86,6 +90,7 @@ export async function startSite(shape: Shape, random: Random): Promise<Site> {
     },
   };
   const place = stack.use(await startPlace(shape.store));
+  const copies = shape.secondStore && stack.use(await startPlace(shape.secondStore));
   const cluster = stack.use(await startCluster(options));
   await fill(cluster, shape);
   const ledger = new Ledger();
@@ -95,6 +100,8 @@ export async function startSite(shape: Shape, random: Random): Promise<Site> {
     shape,
     cluster,
     place,
+    second: copies && { place: copies, backups: new Map(), stored: [] },
+    released: new Set(),
     ledger,
     clients,
     peers,

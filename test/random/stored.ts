@@ -26,7 +26,9 @@ export async function readStored(
   known: Map<string, StoredBackup>,
 ): Promise<StoredBackup[]> {
   const files = await place.list();
-  const names = [...files.keys()].filter((name) => name.endsWith('.json'));
+  const names = [...files.keys()].filter(
+    (name) => name.endsWith('.json') && !name.endsWith('.released.json'),
+  );
   for (const name of names) {
     if (known.has(name)) continue;
     const manifest = parseManifest((await place.read(name)).toString());

@@ -12,7 +12,7 @@ export class Tally {
   readonly #hit = new Map<string, number>();
   readonly #codes = new Map<string, Map<string, number>>();
 
-  add({ injected, result, others, wasBusy }: EndedRun): void {
+  add({ injected, result, others, settings, wasBusy }: EndedRun): void {
     if (wasBusy) this.busy += 1;
     this.runs += 1 + others.length;
     this.processorSeconds += result.processorSeconds ?? 0;
@@ -25,6 +25,9 @@ export class Tally {
       this.#countCode(name, code);
     }
     this.#countCode('(all)', code);
+    const features = [settings.incident, settings.env.BACKUP_HOLD && 'held', result.report?.copy && 'copied'];
+    for (const feature of features)
+      if (typeof feature === 'string' && feature !== '') this.#countCode(`(${feature})`, code);
     if (injected.every(({ hit }) => !hit)) this.#countCode('(none)', code);
   }
 
@@ -35,15 +38,23 @@ export class Tally {
   }
 
   text(): string {
-    const rows = ['(all)', '(none)', ...FAULT_NAMES].map((name) => {
+    const rows = [
+      '(all)',
+      '(none)',
+      '(full of history)',
+      '(stays full)',
+      '(held)',
+      '(copied)',
+      ...FAULT_NAMES,
+    ].map((name) => {
       const codes = [...(this.#codes.get(name) ?? [])].toSorted(([a], [b]) => a.localeCompare(b));
       const ended = codes.map(([code, times]) => `${code}: ${times}`).join(', ');
       const counts = [this.#planned, this.#begun, this.#hit].map((of) =>
         String(of.get(name) ?? '').padStart(6),
       );
-      return `${name.padEnd(34)}${counts.join('')}   ${ended}`;
+      return `${name.padEnd(42)}${counts.join('')}   ${ended}`;
     });
-    const head = `${'fault'.padEnd(34)}  drawn begun   hit   exit codes of the runs that it hit`;
+    const head = `${'fault'.padEnd(42)}  drawn begun   hit   exit codes of the runs that it hit`;
     return [head, ...rows].join('\n');
   }
 }

@@ -62,3 +62,16 @@ export const STORE_FAULTS: Record<string, Fault> = {
   'answers of the store lost': toRequests(0.4, () => ({ kind: 'lose-answer' })),
   'store silent': toRequests(0.5, () => ({ kind: 'hang' })),
 };
+
+/** The same faults in the second store. */
+export const SECOND_STORE_FAULTS: Record<string, Fault> = Object.fromEntries(
+  Object.entries(STORE_FAULTS).map(([name, { fits, begin }]): [string, Fault] => [
+    `copy: ${name}`,
+    {
+      fits: (shape) =>
+        shape.secondStore !== undefined && fits?.({ ...shape, store: shape.secondStore }) !== false,
+      begin: ({ site, ...attempt }, random) =>
+        site.second && begin({ ...attempt, site: { ...site, place: site.second.place } }, random),
+    },
+  ]),
+);

@@ -1,0 +1,74 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fill } from '../support/fill.ts';
+import type { Random } from '../support/random.ts';
+import { type JobResult, runJob } from '../support/run-job.ts';
+import { MIB } from '../support/units.ts';
+import type { EndedRun } from './ended-run.ts';
+import { BALLAST } from './faults/others.ts';
+import type { Change } from './member-logs.ts';
+import type { Incident } from './shape.ts';
+import type { Site } from './site.ts';
+import { readStored } from './stored.ts';
+
+// A cluster at NOSPACE with a guard on each of three nodes. The faults of a run hit the first guard.
+
+const args = ['guard'];
+
+/** Writes until the cluster is at NOSPACE. */
+export async function fillCluster({ cluster, shape }: Site, incident: Incident): Promise<void> {
+  const count = (2 * shape.quotaBytes) / MIB;
+  const data = incident === 'full of history' ? { keys: 1, overwrites: count } : { keys: count };
+  for (let tries = 0; tries < 5; tries += 1) {
+    await fill(cluster, { prefix: BALLAST, valueBytes: MIB, ...data }).catch(() => undefined); // it is full
+    if (/NOSPACE/.test(await cluster.etcdctl('alarm', 'list'))) return;
+  }
+  throw new Error('the cluster could not be filled');
+}
+
+/** Runs two more guards, each at its own time and with its own list of endpoints. */
+export function runOtherGuards(env: Record<string, string>, random: Random): Promise<JobResult>[] {
+  return [1, 2].map(async () => {
+    const endpoints = random.shuffled((env.ETCDCTL_ENDPOINTS ?? '').split(','));
+    const listed = endpoints.slice(0, 1 + random.below(endpoints.length));
+    await sleep(random.pick([0, 0, random.below(3_000)]));
+    return runJob({ ...env, ETCDCTL_ENDPOINTS: listed.join(',') }, { args, timeoutMs: 300_000 });
+  });
+}
+
+/** A guard without faults may need a run to finish the work of another, and one for what the clients deleted meanwhile. */
+const MAX_RUNS = 3;
+
+/** Checks that the guards stop repeating a useless run, and that one check after a deletion frees the cluster. */
+export async function checkStaysFull(site: Site, env: Record<string, string>): Promise<string[]> {
+  async function runCheck(): Promise<JobResult> {
+    // A rescue deletes other rescue backups, and the checks need to know them all.
+    await readStored(site.place, site.ledger, site.backups);
+    return runJob(env, { args });
+  }
+  let runs = 0;
+  for (; runs <= MAX_RUNS && (await runCheck()).report !== undefined; runs += 1);
+  const faults =
+    runs > MAX_RUNS ? [`${runs} checks in a row started a run on a cluster that stays full`] : [];
+  await site.cluster.etcdctl('del', '--prefix', BALLAST);
+  const { stdout, stderr } = await runCheck();
+  if (/NOSPACE/.test(await site.cluster.etcdctl('alarm', 'list')))
+    faults.push(`the check after the deletion did not free the cluster: ${stdout}${stderr}`);
+  return faults;
+}
+
+/** What must not be after the guards of an incident have ended. */
+export function checkGuards(run: EndedRun, defragmentations: readonly Change[]): string[] {
+  const { result, others, injected, settings, wasBusy } = run;
+  const guards = [result, ...others];
+  const crashes = guards.filter(({ code }) => code === 1 || code === 2);
+  const faults = crashes.map(({ code, stdout, stderr }) => `a guard ended with ${code}: ${stdout}${stderr}`);
+  if (wasBusy || injected.some(({ begun }) => begun)) return faults;
+  const codes = guards.flatMap(({ report }) => (report === undefined ? [] : [report.exitCode])).join(', ');
+  // At NOSPACE the clients still delete keys, which allows a second run.
+  const expected = settings.incident === 'full of history' ? /^0$/ : /^5(, 5)?$/;
+  if (!expected.test(codes)) faults.push(`without a fault, the runs of the guards ended with: ${codes}`);
+  const waitMs = Number.parseInt(settings.env.DEFRAG_WAIT ?? '', 10) * 1000;
+  for (const [index, { begin, member }] of defragmentations.slice(1).entries())
+    if (begin - (defragmentations[index]?.end ?? 0) < waitMs) faults.push(`no DEFRAG_WAIT before ${member}`);
+  return faults;
+}
