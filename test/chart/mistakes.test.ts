@@ -30,6 +30,20 @@ const REPORTED_ONCE: Mistake[] = [
   [{ etcd: { endpoints: ['http://10.0.0.1:2379/v3'] } }, '/etcd/endpoints/0', ADDRESS],
   [{ etcd: { endpoints: [HTTPS, 'http://10.0.0.1:2379/v3'] } }, '/etcd/endpoints/1', ADDRESS],
   [{ etcd: { endpoints: ['http://10.0.0.1:65536'] } }, '/etcd/endpoints/0', ADDRESS],
+  [{ etcd: { endpoints: HTTP } }, '/etcd/tls/enabled', /false for http/],
+  [{ etcd: { endpoints: ` ${HTTP}; HTTP://b:1,` } }, '/etcd/tls/enabled', /false for http/],
+  [{ etcd: { endpoints: `${HTTPS},${HTTP}` } }, '/etcd/endpoints', ONE_SCHEME],
+  [{ etcd: { endpoints: `10.0.0.1:2379 ${HTTP}` } }, '/etcd/endpoints', ONE_SCHEME],
+  [{ etcd: { endpoints: `${HTTPS},b:1`, tls: { enabled: 'false' } } }, '/etcd/endpoints', ONE_SCHEME],
+  ...[
+    `${HTTP}/v3`,
+    `${HTTPS},https://u:p@a:1`,
+    'https://a:65536',
+    'hunter2',
+    'unix://a',
+    '10.0.0.256',
+    '',
+  ].map((endpoints): Mistake => [{ etcd: { endpoints } }, '/etcd/endpoints', ADDRESS]),
   [{ etcd: { endpoints: ['http'] } }, '/etcd/endpoints/0', ADDRESS],
   [
     { etcd: { endpoints: [HTTP], tls: { enabled: false, hostPath: { cacert: 'x' } } } },
@@ -95,6 +109,10 @@ const RIGHT: object[] = [
   { etcd: { endpoints: [HTTPS, '10.0.0.2:2379', '[2001:db8::1]:2379', 'https://etcd-0.etcd.a_b:2379/'] } },
   { etcd: { endpoints: [HTTP, '10.0.0.2:2379'], tls: { enabled: false } } },
   { etcd: { endpoints: [HTTPS], tls: { enabled: false } } },
+  {
+    etcd: { endpoints: `${HTTPS}, 10.0.0.2;[2001:db8::1]:2379 HTTPS://etcd-0.etcd.a_b/ localhost a.b a:1,` },
+  },
+  { etcd: { endpoints: `${HTTP},10.0.0.2:2379`, tls: { enabled: false } } },
   // None of these files is used.
   { etcd: { tls: { enabled: false, hostPath: { key: '' } } } },
   { etcd: { tls: { existingSecret: 'etcd-client', hostPath: { key: '' } } } },
