@@ -294,7 +294,7 @@ defrag:
 guard:
   # -- Check every ten minutes how full etcd is, and start a run if space is needed. Needs `compaction` or `defrag`
   enabled: true
-  # -- When to check, in cron syntax. Empty: every ten minutes
+  # -- When to check, in cron syntax. Empty: every ten minutes, in other minutes than runs and drills
   schedule: ""
   # -- Act when a file takes this part of the quota, 0 to 1. Empty: `defrag.quotaUsage`
   quotaUsage: ""
@@ -304,8 +304,10 @@ guard:
   expendable: []
   # -- How many successful checks Kubernetes keeps. Each one takes space in etcd
   successfulJobsHistoryLimit: 1
-  # -- How many failed checks Kubernetes keeps, for up to a day
+  # -- How many failed checks Kubernetes keeps
   failedJobsHistoryLimit: 1
+  # -- After how many seconds Kubernetes deletes a finished check. Alerts on a failed one end then
+  ttlSecondsAfterFinished: 1800
   staticPod:
     # -- Create a ConfigMap with a static pod, which can free a full etcd: docs/operations.md
     enabled: false
@@ -439,6 +441,9 @@ prometheusRule:
   jobs:
     # -- Alerts on the Jobs. They need kube-state-metrics
     enabled: true
+  guard:
+    # -- Alert after so many minutes without a check. Empty: 50, or more with your own `guard.schedule`: docs/monitoring.md
+    noCheckMinutes: ""
   # -- `enabled`, `severity`, `for`, `labels` and `annotations` of each alert, by its name: docs/monitoring.md
   # @default -- see `values.yaml`
   alerts:
@@ -484,6 +489,18 @@ prometheusRule:
       for: 15m
       labels: {}
       annotations: {}
+    EtcdUpkeepGuardCannotCheck:
+      enabled: true
+      severity: warning
+      for: 15m
+      labels: {}
+      annotations: {}
+    # `guard.noCheckMinutes` replaces its `for`.
+    EtcdUpkeepGuardNotSeen:
+      enabled: true
+      severity: warning
+      labels: {}
+      annotations: {}
     EtcdQuotaUsage:
       enabled: true
       severities:
@@ -527,6 +544,12 @@ prometheusRule:
       enabled: true
       severity: warning
       for: 15m
+      labels: {}
+      annotations: {}
+    EtcdUpkeepGuardJobNoSuccess:
+      enabled: true
+      severity: warning
+      for: ""
       labels: {}
       annotations: {}
     EtcdUpkeepDrillFailed:
@@ -577,7 +600,7 @@ nodeSelector: {}
 # -- Tolerations of the pods. With `hostNetwork`, the chart adds the control plane's taint, unless you set this and also choose nodes
 tolerations: []
 # -- Affinity of the pods. With `hostNetwork`, they run on control-plane nodes, unless you choose nodes here or in
-# `nodeSelector`
+# `nodeSelector`. With a PVC, they prefer the node where one of them already runs, unless you set `podAffinity`
 affinity: {}
 # -- Priority class of the pods. With the default, a full node makes room for a run. Empty: none. Drills never have one
 priorityClassName: system-cluster-critical

@@ -20,7 +20,7 @@ because the guard also succeeds when there is nothing to do.
           then what the last pod reported. Fix that, and run it by hand.
         {{- include "etcd-upkeep.runbook" (list . "EtcdUpkeepJobNoSuccess") | nindent 8 }}
     - alert: EtcdUpkeepJobFailed
-      # After a failed Job of the guard, the alert stays until a run succeeds, not until the guard finds nothing to do.
+      # After a failed Job of the guard, the alert stays until a run succeeds or the Job is deleted.
       expr: |-
         {{- include "etcd-upkeep.lastFailure" (list $namespace $owners) | nindent 8 }}
         > on (cluster, namespace) group_left ()
@@ -32,6 +32,9 @@ because the guard also succeeds when there is nothing to do.
           It made no backup, or did not finish its work on etcd. The pod's termination message and log say why. Fix
           that, and run it by hand.
         {{- include "etcd-upkeep.runbook" (list . "EtcdUpkeepJobFailed") | nindent 8 }}
+    {{- if include "etcd-upkeep.isGuardScheduled" . }}
+    {{- include "etcd-upkeep.guardJobAlerts" . | nindent 4 }}
+    {{- end }}
     {{- if .Values.drill.enabled }}
     {{- $drill := include "etcd-upkeep.drillName" . }}
     - alert: EtcdUpkeepDrillFailed

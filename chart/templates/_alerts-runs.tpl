@@ -100,6 +100,9 @@ Severities, and most of `for`, are in the values.
         description: >-
           The backup is only in the first store. The report of the run says why. The next run copies what is missing.
         {{- include "etcd-upkeep.runbook" (list . "EtcdUpkeepCopyFailed") | nindent 8 }}
+    {{- if or (include "etcd-upkeep.isGuardScheduled" .) .Values.guard.staticPod.enabled }}
+    {{- include "etcd-upkeep.guardMetricAlerts" . | nindent 4 }}
+    {{- end }}
 {{- end }}
 
 {{/* Matchers for the clusters that the alerts watch. */}}

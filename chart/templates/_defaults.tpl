@@ -164,6 +164,7 @@ guard:
   expendable: []
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 1
+  ttlSecondsAfterFinished: 1800
   staticPod:
     enabled: false
     every: 30s
@@ -240,6 +241,8 @@ prometheusRule:
     defragMinutes: 10
   jobs:
     enabled: true
+  guard:
+    noCheckMinutes: ""
   alerts:
     EtcdUpkeepNoSuccess:
       enabled: true
@@ -280,6 +283,17 @@ prometheusRule:
       enabled: true
       severity: warning
       for: 15m
+      labels: {}
+      annotations: {}
+    EtcdUpkeepGuardCannotCheck:
+      enabled: true
+      severity: warning
+      for: 15m
+      labels: {}
+      annotations: {}
+    EtcdUpkeepGuardNotSeen:
+      enabled: true
+      severity: warning
       labels: {}
       annotations: {}
     EtcdQuotaUsage:
@@ -324,6 +338,12 @@ prometheusRule:
       enabled: true
       severity: warning
       for: 15m
+      labels: {}
+      annotations: {}
+    EtcdUpkeepGuardJobNoSuccess:
+      enabled: true
+      severity: warning
+      for: ""
       labels: {}
       annotations: {}
     EtcdUpkeepDrillFailed:

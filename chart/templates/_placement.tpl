@@ -16,6 +16,13 @@ wrapper charts and installers lose nulls.
 {{- $node := dict "requiredDuringSchedulingIgnoredDuringExecution" $required }}
 {{- $affinity = include "etcd-upkeep.overlay" (list $affinity (dict "nodeAffinity" $node)) | fromYaml }}
 {{- end }}
+{{- if and (eq (include "etcd-upkeep.storeVolume" (index . 0)) "claim") (not $affinity.podAffinity) }}
+{{- /* A ReadWriteOnce volume is on one node at a time. Not required: a pod on a dead node would hold back all others. */}}
+{{- $selector := dict "matchLabels" (include "etcd-upkeep.selectorLabels" (index . 0) | fromYaml) }}
+{{- $term := dict "weight" 100 "podAffinityTerm" (dict "labelSelector" $selector "topologyKey" "kubernetes.io/hostname") }}
+{{- $pods := dict "preferredDuringSchedulingIgnoredDuringExecution" (list $term) }}
+{{- $affinity = include "etcd-upkeep.overlay" (list $affinity (dict "podAffinity" $pods)) | fromYaml }}
+{{- end }}
 {{- /* If the chart chooses the nodes, other tolerations must not keep the pod away from them. */}}
 {{- $tolerated := false }}
 {{- range $tolerations }}{{ $tolerated = or $tolerated (has (default "" .key) (list "" $controlPlane)) }}{{ end }}

@@ -92,6 +92,17 @@ const drilled = (again = 3600): Series => ({
 });
 const DRILL_FAILED = warning({ ...OF_RELEASE, owner_name: DRILL });
 
+/** A guard whose checks have that result, and were sent at these seconds. */
+const checked = (ok: string, at: string, labels = ''): Series => ({
+  [run('guard_check_ok', labels)]: ok,
+  [run('guard_last_check_timestamp_seconds', labels)]: at,
+});
+const ON_TIME = `0+300x${DAY}`;
+const guardSucceeded = (at: string): Series => ({
+  [cronJob('created', GUARD)]: always(0),
+  [cronJob('status_last_successful_time', GUARD)]: at,
+});
+
 const fires = (series: Series, at: string, ...firing: Case['firing']): Case => ({ series, at, firing });
 const quiet = (series: Series, at: string): Case => ({ series, at, firing: [] });
 
@@ -162,6 +173,32 @@ export const CASES: Record<string, Record<string, Case>> = {
       warning(A),
     ),
     'not when it did': quiet({ [run('copy_success')]: always(1), [ended()]: always(3600) }, '30m'),
+  },
+  EtcdUpkeepGuardCannotCheck: {
+    'when checks keep failing': fires(checked(always(0), ON_TIME), '20m', warning(A)),
+    'also when another node has an older success': fires(
+      {
+        ...checked(always(0), ON_TIME, ',instance="n1"'),
+        ...checked(always(1), always(0), ',instance="n2"'),
+      },
+      '30m',
+      warning(A),
+    ),
+    'not for one check': quiet(checked(steps([1, 2], [0, 2], [1, DAY]), ON_TIME), '25m'),
+    'not when another node has an older failure': quiet(
+      {
+        ...checked(always(1), ON_TIME, ',instance="n1"'),
+        ...checked(always(0), always(0), ',instance="n2"'),
+      },
+      '1h',
+    ),
+  },
+  EtcdUpkeepGuardNotSeen: {
+    'when checks have stopped': fires(checked(always(1), always(0)), '55m', warning(A)),
+    'when no check sends metrics': fires({ up: always(1) }, '30m', warning({})),
+    'not before': quiet(checked(always(1), always(0)), '45m'),
+    'not before the first check': quiet({ up: always(1) }, '20m'),
+    'not while checks arrive': quiet(checked(always(0), ON_TIME), '5h'),
   },
   EtcdQuotaUsage: {
     'from 65 %': fires(filled(70), '30m', info(M1)),
@@ -286,6 +323,16 @@ export const CASES: Record<string, Record<string, Case>> = {
       { ...succeeded([3600, DAY]), ...job('etcd-upkeep-browse', 7200), ...job(DRILL, 7200) },
       '3h',
     ),
+  },
+  EtcdUpkeepGuardJobNoSuccess: {
+    'when checks have stopped, though runs succeed': fires(
+      { ...guardSucceeded(always(600)), ...CREATED, [cronJob('status_last_successful_time')]: ON_TIME },
+      '65m',
+      warning(OF_RELEASE),
+    ),
+    'when none ever succeeded': fires({ [cronJob('created', GUARD)]: always(0) }, '55m', warning(OF_RELEASE)),
+    'not before': quiet(guardSucceeded(always(600)), '55m'),
+    'not while checks succeed': quiet(guardSucceeded(ON_TIME), '5h'),
   },
   EtcdUpkeepDrillFailed: {
     'when a drill failed': fires({ ...drilled(), ...job(DRILL, 7200) }, '3h', DRILL_FAILED),

@@ -65,6 +65,32 @@ test('alerts on a dry run and on drills are there only with them', async () => {
   assert.deepEqual(await added({ drill: { enabled: true } }), ['EtcdUpkeepDrillFailed']);
 });
 
+const listGuardAlerts = async (values: object): Promise<string[]> =>
+  (await namesWith(values)).filter((name) => name.includes('Guard'));
+
+test('alerts on the guard are there only if it checks', async () => {
+  for (const values of [{ guard: { enabled: false } }, { suspend: true }])
+    assert.deepEqual(await listGuardAlerts(values), []);
+  assert.deepEqual(await listGuardAlerts({ guard: { enabled: false, staticPod: { enabled: true } } }), [
+    'EtcdUpkeepGuardCannotCheck',
+    'EtcdUpkeepGuardNotSeen',
+  ]);
+});
+
+test("the time without a check follows the guard's schedule, or the value", async () => {
+  for (const [schedule, noCheckMinutes, minutes] of [
+    ['@hourly', '', 150],
+    ['@every 2h', '', 270],
+    ['0 8-18 * * *', '', 2910],
+    ['0 * * * 1-5', '', 20_190],
+    ['@hourly', 90, 90],
+  ] as const) {
+    const values = { guard: { schedule }, prometheusRule: { guard: { noCheckMinutes } } };
+    const rule = all(await rulesOf({ values })).find(({ alert }) => alert === 'EtcdUpkeepGuardJobNoSuccess');
+    assert.ok(rule?.expr.endsWith(`> ${minutes} * 60`), `${schedule}: ${rule?.expr}`);
+  }
+});
+
 test('both helms render the same rules, and Prometheus accepts them', async () => {
   const shapes = [
     {},

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import packageJson from '../../package.json' with { type: 'json' };
 import { type Manifest, render, renderCronJob, renderPod } from '../support/chart.ts';
-import { LINUX, ON_CONTROL_PLANE } from './nodes.ts';
+import { LINUX, ON_CONTROL_PLANE, SAME_NODE } from './nodes.ts';
 
 /** Everything but the variables, which environment.test.ts looks at. */
 async function specOf(values: object) {
@@ -44,7 +44,7 @@ test('by default: a control plane pod with no rights but root to read the keys',
     schedule: '1 2 * * *',
     timeZone: 'Etc/UTC',
     suspend: false,
-    concurrencyPolicy: 'Forbid',
+    concurrencyPolicy: 'Replace',
     startingDeadlineSeconds: 7200,
     successfulJobsHistoryLimit: 3,
     failedJobsHistoryLimit: 3,
@@ -141,7 +141,7 @@ test('with every value set: all of it arrives', async () => {
     schedule: '@daily',
     timeZone: 'Asia/Kolkata',
     suspend: true,
-    concurrencyPolicy: 'Forbid',
+    concurrencyPolicy: 'Replace',
     startingDeadlineSeconds: 100,
     successfulJobsHistoryLimit: 0,
     failedJobsHistoryLimit: 9,
@@ -164,7 +164,7 @@ test('with every value set: all of it arrives', async () => {
             imagePullSecrets: [{ name: 'pull' }],
             nodeSelector: { ...LINUX, disk: 'ssd' },
             tolerations: [{ operator: 'Exists' }],
-            affinity,
+            affinity: { ...affinity, ...SAME_NODE },
             securityContext: {
               runAsNonRoot: true,
               runAsUser: 1_000_650_000,

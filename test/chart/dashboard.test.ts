@@ -9,6 +9,7 @@ import { CHART, HELM_VERSIONS, type Manifest, render } from '../support/chart.ts
 import { drilled } from '../support/drilled.ts';
 import { type Cluster, startCluster } from '../support/etcd-cluster.ts';
 import { fill } from '../support/fill.ts';
+import { freePort } from '../support/free-port.ts';
 import { type Prometheus, startPrometheus } from '../support/prometheus.ts';
 import { type Pushgateway, startPushgateway } from '../support/pushgateway.ts';
 import { REPOSITORY } from '../support/repository.ts';
@@ -152,6 +153,7 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
     await pushDrill(drilled(), 'prod', sinks, signal);
     const place = { resource: 'events', namespace: 'default', count: 2, growth: 1 };
     assert.deepEqual(await sendWarning({ member: 'm0', usage: 0.9, ...place }, 'prod', sinks, signal), []);
+    assert.equal((await runJob(envOf('prod'), { args: ['guard'] })).code, 0);
     const sent = (await gateway.metrics()).match(/^etcd_upkeep_\w+/gm) ?? [];
     const page = await readFile(join(REPOSITORY, 'docs/monitoring.md'), 'utf8');
     const described = page.match(/(?<=`)etcd_upkeep_\w+/g) ?? [];
@@ -175,6 +177,12 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
   });
 
   test('alerts come, in words that are whole', async () => {
+    await waitFor(
+      "the guard's check is scraped",
+      async () =>
+        (await prometheus.alerts()).every(({ labels }) => labels['alertname'] !== 'EtcdUpkeepGuardNotSeen') ||
+        undefined,
+    );
     assert.deepEqual(
       (await prometheus.alerts()).filter(({ labels }) => labels['cluster'] !== 'two'),
       [],
@@ -194,6 +202,9 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
       failed.annotations['summary'],
       'The last run of etcd-upkeep on cluster prod failed with exit code 4',
     );
+    const cutOff = { ...envOf('prod'), ETCDCTL_ENDPOINTS: `http://127.0.0.1:${await freePort()}` };
+    assert.equal((await runJob(cutOff, { args: ['guard'] })).code, 3);
+    await find('EtcdUpkeepGuardCannotCheck', { cluster: 'prod' });
     const full = await find('EtcdAlarm', { alarm_type: 'NOSPACE' });
     assert.equal(full.state, 'firing');
     assert.equal(full.annotations['summary'], 'etcd (job kube-etcd) has the alarm NOSPACE');

@@ -68,7 +68,15 @@ for (const version of HELM_VERSIONS) {
         assert.deepEqual(others, uidsOf(earlier));
         assert.deepEqual(claimsIn(now), claimsIn(earlier));
         const [was, is] = [cronJobIn(earlier).spec, cronJobIn(now).spec];
-        assert.deepEqual({ ...is, jobTemplate: undefined }, { ...was, jobTemplate: undefined });
+        assert.deepEqual(
+          { ...is, jobTemplate: undefined },
+          { ...was, concurrencyPolicy: 'Replace', jobTemplate: undefined },
+        );
+        assert.equal(
+          envIn(now, 'guard')['DEFRAG_MOVE_LEADER'],
+          undefined,
+          'the earlier default is not a choice',
+        );
         assert.deepEqual({ ...envIn(now), ...envIn(earlier) }, { ...envIn(now), ...leftOut });
       });
     }

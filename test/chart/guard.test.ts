@@ -16,11 +16,17 @@ for (const helm of HELM_VERSIONS) {
     assert.match(guard.schedule, /^\d-59\/10 \* \* \* \*$/);
     assert.deepEqual(
       { ...guard, schedule: run.schedule, jobTemplate: undefined },
-      { ...run, successfulJobsHistoryLimit: 1, failedJobsHistoryLimit: 1, jobTemplate: undefined },
+      {
+        ...run,
+        concurrencyPolicy: 'Allow',
+        successfulJobsHistoryLimit: 1,
+        failedJobsHistoryLimit: 1,
+        jobTemplate: undefined,
+      },
     );
     const { template, ...job } = jobTemplate.spec;
     const { template: ofRun, ...jobOfRun } = run.jobTemplate.spec;
-    assert.deepEqual(job, { ...jobOfRun, ttlSecondsAfterFinished: 86_400 });
+    assert.deepEqual(job, { ...jobOfRun, ttlSecondsAfterFinished: 1800 });
     const {
       containers: [container],
       ...pod
@@ -47,7 +53,7 @@ test('with every value set: all of it arrives', async () => {
     {
       ...guard,
       suspend: true,
-      concurrencyPolicy: 'Forbid',
+      concurrencyPolicy: 'Allow',
       startingDeadlineSeconds: 7200,
       jobTemplate: undefined,
     },

@@ -15,3 +15,23 @@ export const ON_CONTROL_PLANE = {
     },
   },
 };
+
+/** The affinity of pods that share a PVC. */
+export const SAME_NODE = {
+  podAffinity: {
+    preferredDuringSchedulingIgnoredDuringExecution: [
+      {
+        weight: 100,
+        podAffinityTerm: {
+          topologyKey: 'kubernetes.io/hostname',
+          labelSelector: {
+            matchLabels: {
+              'app.kubernetes.io/name': 'etcd-upkeep',
+              'app.kubernetes.io/instance': 'etcd-upkeep',
+            },
+          },
+        },
+      },
+    ],
+  },
+};

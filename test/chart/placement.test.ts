@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
 import { HELM_VERSIONS, type Manifest, type PodSpec, podsIn, renderText } from '../support/chart.ts';
 import { renderEach } from './many.ts';
-import { LINUX, ON_CONTROL_PLANE } from './nodes.ts';
+import { LINUX, ON_CONTROL_PLANE, SAME_NODE } from './nodes.ts';
 
 /** On which nodes run and drill may be, and as whom they run. */
 
@@ -93,8 +93,8 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
   ],
   'a drill reads a claim from anywhere, and its volume may be on the control plane, where the run is': [
     CLAIM,
-    { ...ANYWHERE, ...ON_CONTROL_PLANE },
-    { ...ANYWHERE, tolerations: TOLERATED },
+    { ...ANYWHERE, tolerations: TOLERATED, affinity: { ...CONTROL_PLANE, ...SAME_NODE } },
+    { ...ANYWHERE, tolerations: TOLERATED, affinity: SAME_NODE },
   ],
   'so may an existing claim among the extra volumes': [
     {
@@ -120,7 +120,7 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
   ],
   'except on the chosen nodes': [
     { ...CLAIM, nodeSelector: PINNED, tolerations: OWN_TOLERATIONS },
-    { nodeSelector: { ...LINUX, ...PINNED }, tolerations: OWN_TOLERATIONS },
+    { nodeSelector: { ...LINUX, ...PINNED }, tolerations: OWN_TOLERATIONS, affinity: SAME_NODE },
   ],
   'it follows the run to a store that is a folder of the node among the extra volumes': [
     {
@@ -130,10 +130,14 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
     },
     { ...ANYWHERE, ...ON_CONTROL_PLANE },
   ],
-  'without the host network: any node': [ELSEWHERE, ANYWHERE],
+  'without the host network: any node': [ELSEWHERE, { ...ANYWHERE, affinity: SAME_NODE }],
   'without it, with what is given': [
     { ...ELSEWHERE, nodeSelector: PINNED, affinity: OWN_AFFINITY, tolerations: OWN_TOLERATIONS },
-    { nodeSelector: { ...LINUX, ...PINNED }, tolerations: OWN_TOLERATIONS, affinity: OWN_AFFINITY },
+    {
+      nodeSelector: { ...LINUX, ...PINNED },
+      tolerations: OWN_TOLERATIONS,
+      affinity: { ...OWN_AFFINITY, ...SAME_NODE },
+    },
   ],
 };
 

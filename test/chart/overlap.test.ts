@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
+import { test } from 'node:test';
+import { parse } from 'yaml';
+import { cronJobIn, HELM_VERSIONS, type Manifest } from '../support/chart.ts';
+import { renderEach } from './many.ts';
+import { over } from './schema.ts';
+import { presetFiles } from './values.ts';
+
+// Run, drill and guard must not get in each other's way, and a dead node must not block their later Jobs.
+
+const DRILL = { drill: { enabled: true } };
+const presets: object[] = await Promise.all(
+  (await presetFiles()).map(async (file) => over(parse(await readFile(file, 'utf8')), DRILL)),
+);
+
+const listSpecs = (manifests: Manifest[]) =>
+  ([undefined, 'drill', 'guard'] as const).map((component) => cronJobIn(manifests, component).spec);
+/** The first minute of run, drill and guard. */
+const listMinutes = (manifests: Manifest[]): number[] =>
+  listSpecs(manifests).map(({ schedule }) => Number.parseInt(schedule, 10));
+
+test('by default and with every preset, the three start in different minutes', async () => {
+  const fleet = Array.from({ length: 12 }, (_, index) => ({ ...DRILL, clusterName: `c${index}` }));
+  for (const manifests of await renderEach([...presets, ...fleet])) {
+    const minutes = listMinutes(manifests);
+    assert.equal(new Set(minutes.map((minute) => minute % 10)).size, 3, minutes.join());
+  }
+});
+
+for (const helm of HELM_VERSIONS) {
+  test(`helm ${helm}: the schedules that the chart chooses avoid those of the user`, async () => {
+    const [run, drill, guard, macro, full] = (
+      await renderEach(
+        [
+          { ...DRILL, schedule: '0-8,10/10,21-27/2 2 * * *' },
+          { schedule: '00-04 2 * * *', drill: { enabled: true, schedule: '5,06,18,59 3 * * 0' } },
+          { ...DRILL, guard: { schedule: '0-16,18-43,45-59 * * * *' } },
+          { drill: { enabled: true, schedule: '@weekly' }, guard: { schedule: '2-59 * * * *' } },
+          { ...DRILL, schedule: '@every 5h', guard: { schedule: '* * * * *' } },
+        ],
+        { helm },
+      )
+    ).map(listMinutes);
+    assert.equal(run?.[2], 9);
+    assert.equal(drill?.[2], 7);
+    assert.deepEqual(new Set(guard?.slice(0, 2)), new Set([17, 44]));
+    assert.equal(macro?.[0], 1);
+    assert.ok(Number.isInteger(full?.[1]), 'if no minute is free, there still is a schedule');
+  });
+}
+
+test('pods that share a PVC prefer one node, unless the user sets podAffinity', async () => {
+  const podAffinity = { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: 'zone' }] };
+  const own = { ...DRILL, backup: { persistence: { enabled: true } }, affinity: { podAffinity } };
+  const [ofUser = [], ...rendered] = await renderEach([own, ...presets]);
+  for (const { jobTemplate } of listSpecs(ofUser))
+    assert.deepEqual(Object(jobTemplate.spec.template.spec['affinity']).podAffinity, podAffinity);
+  for (const manifests of rendered) {
+    const hasClaim = manifests.some(({ kind }) => kind === 'PersistentVolumeClaim');
+    const pods = listSpecs(manifests).map(({ jobTemplate }) => jobTemplate.spec.template);
+    for (const { spec } of pods) {
+      const [preferred] =
+        Object(spec['affinity']).podAffinity?.preferredDuringSchedulingIgnoredDuringExecution ?? [];
+      assert.equal(preferred?.podAffinityTerm.topologyKey, hasClaim ? 'kubernetes.io/hostname' : undefined);
+      for (const { metadata } of hasClaim ? pods : [])
+        assert.partialDeepStrictEqual(metadata.labels, preferred.podAffinityTerm.labelSelector.matchLabels);
+    }
+  }
+});
+
+test('a stuck run or drill is replaced only if a working one would be over by then', async () => {
+  const rendered = await renderEach([
+    DRILL,
+    { schedule: '@daily', drill: { enabled: true, schedule: '0 */12 * * *' } },
+    { schedule: '@hourly', drill: { enabled: true, activeDeadlineSeconds: 40_000 } },
+    { ...DRILL, activeDeadlineSeconds: 80_000 },
+    { ...DRILL, schedule: '@every 1h' },
+  ]);
+  assert.deepEqual(
+    rendered.map((manifests) => listSpecs(manifests).map(({ concurrencyPolicy }) => concurrencyPolicy)),
+    [
+      ['Replace', 'Replace', 'Allow'],
+      ['Replace', 'Forbid', 'Allow'],
+      ['Forbid', 'Forbid', 'Allow'],
+      ['Forbid', 'Replace', 'Allow'],
+      ['Forbid', 'Replace', 'Allow'],
+    ],
+  );
+});
