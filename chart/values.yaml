@@ -201,16 +201,22 @@ backup:
   checkStructure: true
   # -- Public keys of age (`age1...`). Backups are encrypted for them
   ageRecipients: []
-  # -- Keep this many of the latest backups. A backup stays if any of these rules keeps it: docs/backups.md. All empty: 7
-  # last, 7 daily, 4 weekly. All 0: keep everything
+  # A backup stays if any of these rules keeps it: docs/backups.md. 0 turns a rule off. The notes of the release show the result.
+  #   nothing set       7 last, 7 daily, 4 weekly
+  #   keepHourly: 24    7 last, 24 hourly, 7 daily, 4 weekly
+  #   keepMonthly: 12   7 last, 7 daily, 4 weekly, 12 monthly
+  #   keepLast: 14      14 last
+  #   keepDaily: 30     7 last, 30 daily
+  #   keepLast: 0       every backup, because no rule is left
+  # -- Keep this many of the latest backups. Empty: 7, but 0 if `keepHourly` is set together with `keepDaily` or `keepWeekly`
   keepLast: ""
-  # -- Keep one backup an hour, for so many hours
+  # -- Keep one backup an hour, for so many hours. Empty: 0
   keepHourly: ""
-  # -- Keep one backup a day, for so many days
+  # -- Keep one backup a day, for so many days. Empty: 7, but 0 if `keepLast` or `keepWeekly` is set
   keepDaily: ""
-  # -- Keep one backup a week, for so many weeks
+  # -- Keep one backup a week, for so many weeks. Empty: 4, but 0 if `keepLast` or `keepDaily` is set
   keepWeekly: ""
-  # -- Keep one backup a month, for so many months
+  # -- Keep one backup a month, for so many months. Empty: 0
   keepMonthly: ""
   # -- Time limit of a backup and its verification
   timeout: 30m
@@ -218,7 +224,7 @@ backup:
   copy:
     # -- As `backup.store`. A folder has to be one of `extraVolumeMounts`. Empty: none
     store: ""
-    # -- Rules for the second store, as `backup.keepLast`. All empty: the rules of the first store
+    # -- Rules for the second store, as `backup.keepLast`. All five empty: the rules of the first store. Otherwise none of those applies
     keepLast: ""
     # -- As `backup.keepHourly`
     keepHourly: ""

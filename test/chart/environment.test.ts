@@ -257,7 +257,7 @@ describe('the environment', () => {
     assert.deepEqual(await keepOf({ keepLast: 14 }), { ...release, last: 14 });
     assert.deepEqual(await keepOf({ keepLast: '014', keepDaily: '' }), { ...release, last: 14 });
     assert.deepEqual(await keepOf({ keepWeekly: 8 }), { ...release, weekly: 8 });
-    assert.deepEqual(await keepOf({ keepHourly: 24 }), { ...release, last: 0, hourly: 24 });
+    assert.deepEqual(await keepOf({ keepHourly: 24 }), { ...release, hourly: 24, daily: 7, weekly: 4 });
     assert.deepEqual(await keepOf({ keepLast: 0 }), { ...release, last: 0 });
     assert.deepEqual(await keepOf({ keepDaily: 0 }), release);
   });

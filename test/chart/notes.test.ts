@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CHART, HELM_VERSIONS, renderText, runHelm } from '../support/chart.ts';
+import { loadConfig } from '../../src/config/config.ts';
+import { CHART, envIn, HELM_VERSIONS, parseManifests, renderText, runHelm } from '../support/chart.ts';
 
 /** What `helm install` and `helm upgrade` print at their end. */
 async function notesOf(values: object): Promise<string> {
@@ -96,4 +97,47 @@ test('they warn if GKE will not give the pods the identity of their service acco
 test('they warn that a dry run makes no backup', async () => {
   assert.match(await notesOf({ dryRun: true }), /WARNING: dryRun is true\. Runs make NO BACKUP/);
   assert.doesNotMatch(await notesOf({}), /dryRun/);
+});
+
+test("they warn if two of the user's schedules start at the same time", async () => {
+  const guard = { schedule: '*/15 * * * *' };
+  const warning = /WARNING: guard\.schedule and schedule start at the same time/;
+  assert.match(await notesOf({ guard, schedule: '30 2 * * *' }), warning);
+  const drill = { enabled: true, schedule: '31 6 * * 0' };
+  assert.doesNotMatch(await notesOf({ guard, drill, schedule: '31 2 * * *' }), /WARNING/);
+});
+
+const describeRules = (keep: object = {}): string =>
+  Object.entries(keep)
+    .flatMap(([rule, count]) => (count > 0 ? `${count} ${rule}` : []))
+    .join(', ') || 'every backup';
+
+test('they show the retention rules that a run applies, in both stores', async () => {
+  const cases: [first: object, copy: object, expected: string][] = [
+    [{}, { keepHourly: 24 }, '7 last, 7 daily, 4 weekly'],
+    [{ keepHourly: 24 }, { keepMonthly: 12 }, '7 last, 24 hourly, 7 daily, 4 weekly'],
+    [{ keepMonthly: 12 }, {}, '7 last, 7 daily, 4 weekly, 12 monthly'],
+    [{ keepLast: 14 }, { keepHourly: 0 }, '14 last'],
+    [{ keepDaily: 30, keepHourly: 0 }, { keepLast: 0 }, '7 last, 30 daily'],
+    [{ keepHourly: 24, keepDaily: 0 }, { keepWeekly: '08' }, '24 hourly'],
+    [{ keepLast: 0 }, { keepDaily: 0 }, 'every backup'],
+  ];
+  const etcd = { endpoints: ['http://127.0.0.1:2379'], tls: { enabled: false } };
+  const mounted = {
+    extraVolumes: [{ name: 'copy', emptyDir: {} }],
+    extraVolumeMounts: [{ name: 'copy', mountPath: '/copy' }],
+  };
+  for (const [first, copy, expected] of cases) {
+    const values = { etcd, ...mounted, backup: { ...first, copy: { ...copy, store: 'file:///copy' } } };
+    const printed = await runHelm(['install', 'etcd-upkeep', CHART, '--dry-run=client'], { values });
+    const [, manifests = '', notes = ''] = printed.split(/^(?:MANIFEST|NOTES):$/m);
+    const { backup } = loadConfig(envIn(parseManifests(manifests)));
+    assert.equal(describeRules(backup.keep), expected);
+    assert.deepEqual(notes.match(/(?<=^Keep {3}).*/gm), [
+      expected,
+      `${describeRules(backup.copy?.keep)} in the copy`,
+    ]);
+  }
+  const extraEnv = [{ name: 'BACKUP_KEEP_LAST', value: '3' }];
+  assert.match(await notesOf({ extraEnv, backup: { keepLast: 9 } }), /^Keep {3}3 last$/m);
 });
