@@ -286,8 +286,9 @@ defrag:
   quotaUsage: 0.8
   # -- Smallest unused space for that
   minReclaim: 32Mi
-  # -- Move the leadership away before the leader is defragmented. `auto`: only if another member took more than 3 seconds
-  moveLeader: true
+  # -- Move the leadership away before the leader is defragmented. `auto`: only if another member took more than 3 seconds.
+  # Empty: `true` for scheduled runs, `auto` for those of the guard
+  moveLeader: ""
   # -- Also defragment a single member, which does not respond meanwhile
   singleMember: true
   # -- How long the cluster has to be healthy before the next member

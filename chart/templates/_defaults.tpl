@@ -151,7 +151,7 @@ defrag:
   minDbSize: 100Mi
   quotaUsage: 0.8
   minReclaim: 32Mi
-  moveLeader: true
+  moveLeader: ""
   singleMember: true
   wait: 10s
   timeout: 10m

@@ -20,6 +20,7 @@ less. The chart's defaults are those of the program.
 {{- $_ := set $variables "GUARD_MIN_PAUSE" .Values.guard.minPause }}
 {{- $_ := set $variables "GUARD_EXPENDABLE" (join "," .Values.guard.expendable) }}
 {{- else }}
+{{- if eq (toString .Values.defrag.moveLeader) "" }}{{ $_ := set $variables "DEFRAG_MOVE_LEADER" true }}{{ end }}
 {{- $_ := set $variables "LOCK_WAIT" .Values.lockWait }}
 {{- $variables = merge $variables (include "etcd-upkeep.copySettings" . | fromJson) }}
 {{- end }}

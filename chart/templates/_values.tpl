@@ -6,10 +6,21 @@ Only the first template does the work, because Helm gives all of them the same m
 */}}
 {{- define "etcd-upkeep.fill" -}}
 {{- if not (hasKey . "filled") }}
+{{- include "etcd-upkeep.dropEarlierDefaults" .Values }}
 {{- include "etcd-upkeep.fillMap" (list .Values (include "etcd-upkeep.defaults" . | fromYaml)) }}
 {{- include "etcd-upkeep.respell" .Values }}
 {{- $_ := set . "filled" true }}
 {{- end }}
+{{- end }}
+
+{{/*
+helm upgrade --reuse-values passes the defaults of the earlier chart as if the user had set them. Such values can be recognized
+because newer keys are missing. defrag.moveLeader was true by default, and would turn off `auto` for the guard.
+*/}}
+{{- define "etcd-upkeep.dropEarlierDefaults" }}
+{{- $defrag := .defrag | default dict }}
+{{- $hasNewerKeys := or (hasKey (.guard | default dict) "ttlSecondsAfterFinished") (hasKey (.prometheusRule | default dict) "guard") }}
+{{- if and (not $hasNewerKeys) (eq (toJson $defrag.moveLeader) "true") }}{{ $_ := unset $defrag "moveLeader" }}{{ end }}
 {{- end }}
 
 {{- define "etcd-upkeep.fillMap" }}

@@ -102,7 +102,9 @@ describe('the environment', () => {
     const rendered = await renderEnv({ values: NO_TLS });
     // Where others start runs, too, a run waits for its turn.
     const env = { ETCDCTL_ENDPOINTS: 'http://127.0.0.1:2379', LOCK_WAIT: '30m' };
-    assert.deepEqual(loadConfig(rendered), loadConfig(env));
+    const expected = loadConfig(env);
+    // Only the guard reads guard.moveLeader, and it has variables of its own.
+    assert.deepEqual(loadConfig(rendered), { ...expected, guard: { ...expected.guard, moveLeader: true } });
   });
 
   test('every value arrives under its variable', async () => {
@@ -197,7 +199,8 @@ describe('the environment', () => {
       const manifests = await render({ values: { ...values, guard: GUARD, lockWait: '5m' } });
       const { LOCK_WAIT, ...run } = envIn(manifests);
       assert.equal(LOCK_WAIT, '5m');
-      assert.deepEqual(loadConfig(envIn(manifests, 'guard')), loadConfig({ ...run, ...own }));
+      const unset = values === NO_TLS && { DEFRAG_MOVE_LEADER: '' };
+      assert.deepEqual(loadConfig(envIn(manifests, 'guard')), loadConfig({ ...run, ...own, ...unset }));
     }
     // What etcd has to store of each of its Jobs.
     const names = Object.keys(envIn(await render(), 'guard'));

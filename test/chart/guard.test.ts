@@ -1,7 +1,18 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { CHART, cronJobIn, HELM_VERSIONS, isCronJob, type Manifest, render } from '../support/chart.ts';
+import { parse } from 'yaml';
+import {
+  CHART,
+  type Container,
+  cronJobIn,
+  envIn,
+  HELM_VERSIONS,
+  isCronJob,
+  type Manifest,
+  render,
+} from '../support/chart.ts';
+import { renderEach } from './many.ts';
 
 /** The CronJob that looks often, and becomes a run if it has to. */
 
@@ -86,3 +97,38 @@ test('clusters of a fleet do not look in one minute', async () => {
   );
   assert.ok(new Set(schedules).size >= 4, schedules.join(', '));
 });
+
+test('a finished check is deleted after guard.ttlSecondsAfterFinished', async () => {
+  const { jobTemplate } = guardIn(await render({ set: ['guard.ttlSecondsAfterFinished=600'] }));
+  assert.equal(Object(jobTemplate.spec).ttlSecondsAfterFinished, 600);
+});
+
+/** DEFRAG_MOVE_LEADER of the run, the guard's CronJob and the static pod. */
+function readMoveLeader(manifests: Manifest[]): (string | undefined)[] {
+  const { data } = Object(manifests.find(({ kind }) => kind === 'ConfigMap'));
+  const { env }: Container = parse(data['pod.yaml']).spec.containers[0];
+  const name = 'DEFRAG_MOVE_LEADER';
+  return [
+    envIn(manifests)[name],
+    envIn(manifests, 'guard')[name],
+    env.find((one) => one.name === name)?.value,
+  ];
+}
+
+for (const helm of HELM_VERSIONS) {
+  test(`helm ${helm}: it gets DEFRAG_MOVE_LEADER only if the user set defrag.moveLeader`, async () => {
+    const guard = { staticPod: { enabled: true } };
+    const given = [undefined, '', true, false, 'auto'];
+    const rendered = await renderEach(
+      given.map((moveLeader) => ({ guard, defrag: { moveLeader } })),
+      { helm },
+    );
+    assert.deepEqual(rendered.map(readMoveLeader), [
+      ['true', undefined, undefined],
+      ['true', undefined, undefined],
+      ['true', 'true', 'true'],
+      ['false', 'false', 'false'],
+      ['auto', 'auto', 'auto'],
+    ]);
+  });
+}
