@@ -23,7 +23,7 @@ export type Invocation =
   | { command: 'run' }
   | { command: 'guard'; everyMs: number | undefined }
   | { command: 'status'; json: boolean }
-  | { command: 'list'; json: boolean }
+  | { command: 'list'; json: boolean; wide?: true }
   | { command: 'history'; last: number; format: Format }
   | { command: 'usage'; which: string; top: number | undefined; json: boolean }
   | { command: 'verify'; which: string; json: boolean }
@@ -107,8 +107,9 @@ function invocationOf(name: CommandName, values: Values, positionals: readonly s
     case 'copy':
       return { command: name, names: positionals, json };
     case 'status':
-    case 'list':
       return { command: name, json };
+    case 'list':
+      return { command: name, json, ...(format === 'wide' && { wide: true }) };
     case 'history':
       return { command: name, last: count('last', MOST_RUNS) ?? DEFAULT_RUNS, format };
     case 'usage':

@@ -1,7 +1,7 @@
 import { type Option, OPTIONS } from './options.ts';
 
 /** What a command's result may be printed as. */
-export type Format = 'table' | 'json' | 'html';
+export type Format = 'table' | 'wide' | 'json' | 'html';
 
 /** The most backups that one command names. */
 const MOST_BACKUPS = 1000;
@@ -86,11 +86,13 @@ The log goes to standard output.`,
     },
   },
   list: {
-    synopsis: '[-o json]',
+    synopsis: '[-o wide|json]',
     summary: 'list the backups in the store, newest first',
     positionals: [0, 0],
     options: ['output', 'store'],
+    formats: ['table', 'wide', 'json'],
     details: `Only the newest 400 backups are checked. -o json has more about each of them.
+-o wide adds the columns REVISION, RAW, CLUSTER ID and ENCRYPTED.
 ${STORE}`,
     exitCodes: { 0: 'listed, even if there is no backup', 4: 'the store cannot be read' },
   },

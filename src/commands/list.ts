@@ -9,7 +9,7 @@ import {
   stretchesOf,
 } from '../backup/examine.ts';
 import { loadStoreSettings } from '../config/settings.ts';
-import { formatAge, formatBytes, formatMinute, plural } from '../util/text.ts';
+import { formatAge, formatBytes, formatMinute, formatTime, plural } from '../util/text.ts';
 import { AT_ONCE, inParallel } from '../util/waiting.ts';
 import type { InvocationOf } from './arguments.ts';
 import { findEarlierBackups } from './earlier-store.ts';
@@ -21,7 +21,10 @@ import { findRepository } from './repository.ts';
 const MANIFESTS_READ = 400;
 
 /** Shows the backups in the store. An empty store is no failure. @returns the exit code */
-export async function listBackups({ json }: InvocationOf<'list'>, context: CommandContext): Promise<number> {
+export async function listBackups(
+  { json, wide }: InvocationOf<'list'>,
+  context: CommandContext,
+): Promise<number> {
   const { env, print, note, signal, columns: width } = context;
   const settings = loadStoreSettings(env);
   const earlier = await findEarlierBackups(env, settings.store, signal);
@@ -52,7 +55,11 @@ export async function listBackups({ json }: InvocationOf<'list'>, context: Comma
   if (encrypted > 0 && !env.BACKUP_AGE_IDENTITY_FILE)
     note(`${encrypted} are encrypted: to verify or fetch them, set BACKUP_AGE_IDENTITY_FILE`);
   const hasOneId = new Set(backups.flatMap(({ clusterId }) => clusterId ?? [])).size <= 1;
-  print(formatTable(hasOneId ? COLUMNS : COLUMNS_WITH_ID, backups, width));
+  print(
+    wide
+      ? formatTable(WIDE_COLUMNS, backups)
+      : formatTable(hasOneId ? COLUMNS : COLUMNS_WITH_ID, backups, width),
+  );
   const wrong = backups.filter((backup) => backup.problem !== undefined);
   if (wrong.length > 0) print(`\n${formatTable(PROBLEM_COLUMNS, wrong, width)}`);
   const held = backups.filter((backup) => backup.held !== undefined);
@@ -79,6 +86,18 @@ const COLUMNS: Columns<Listed> = { ...NAME_COLUMNS, ...STATE_COLUMNS };
 const COLUMNS_WITH_ID: Columns<Listed> = {
   ...NAME_COLUMNS,
   'CLUSTER ID': ({ clusterId }) => clusterId ?? '-',
+  ...STATE_COLUMNS,
+};
+
+const WIDE_COLUMNS: Columns<Listed> = {
+  NAME: ({ name }) => name,
+  'TIME (UTC)': ({ time }) => formatTime(new Date(time)),
+  AGE: ({ ageSeconds }) => formatAge(ageSeconds),
+  REVISION: ({ revision }) => String(revision),
+  STORED: ({ storedBytes }) => orDash(storedBytes, formatBytes),
+  RAW: ({ rawBytes }) => orDash(rawBytes, formatBytes),
+  'CLUSTER ID': ({ clusterId }) => clusterId ?? '-',
+  ENCRYPTED: ({ encrypted }) => (encrypted ? 'yes' : 'no'),
   ...STATE_COLUMNS,
 };
 

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ENCRYPTED, PLAIN, RELEASED_IDENTITY, RELEASED_STORE, ZSTD } from '../../support/released-store.ts';
-import { jsonOf } from '../../support/run-command.ts';
+import { assertCommandEnded, jsonOf, runCommand } from '../../support/run-command.ts';
 import { scratchFolder } from '../../support/scratch-folder.ts';
 
 // The store in test/support/released was written by an earlier release. Whatever it wrote has to stay readable.
@@ -20,6 +20,27 @@ test('list shows every backup of an earlier release as complete', async () => {
   assert.deepEqual(namesIn(backups), ALL);
   for (const { name, complete, clusterId, rawBytes } of backups)
     assert.deepEqual([complete, clusterId, rawBytes], [true, 'cf3541d82322dc81', 20_480], name);
+});
+
+test('list -o wide has the columns of the first release, in their order', async () => {
+  const { stdout } = assertCommandEnded(await runCommand(['list', '-o', 'wide'], ENV), 0);
+  const [head, first] = stdout.split('\n').map((line) => line.split(/ {2,}/));
+  assert.deepEqual(head, [
+    'NAME',
+    'TIME (UTC)',
+    'AGE',
+    'REVISION',
+    'STORED',
+    'RAW',
+    'CLUSTER ID',
+    'ENCRYPTED',
+    'COMPLETE',
+  ]);
+  const [name, time, , revision, , ...rest] = first ?? [];
+  assert.deepEqual(
+    [name, time, revision, ...rest],
+    [ENCRYPTED, '2026-12-22 00:30:50', '12', '20.0 KiB', 'cf3541d82322dc81', 'yes', 'yes'],
+  );
 });
 
 test('verify reads each of them and finds it whole', async () => {
