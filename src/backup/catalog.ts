@@ -77,6 +77,8 @@ export interface CatalogEntry extends BackupName {
   hasManifest: boolean;
   /** Whether retention may delete the backup even if its manifest holds it. */
   isReleased: boolean;
+  /** Whether the storage class of the data file can make it unreadable. */
+  mayBeArchived?: true;
 }
 
 /** Lists the store once, and returns what has the name of a backup or of its manifest, newest first. */
@@ -87,11 +89,11 @@ export async function readCatalog(store: Store): Promise<CatalogEntry[]> {
 /** Like `readCatalog`, with the releases whose backups are gone. */
 export async function readListing(store: Store): Promise<CatalogEntry[]> {
   const found = new Map<string, CatalogEntry>();
-  for (const { name: file, size } of await store.list(isListed)) {
+  for (const { name: file, size, mayBeArchived } of await store.list(isListed)) {
     const name = backupOfRelease(file) ?? backupOfManifest(file) ?? file;
     const known = found.get(name) ?? entryOf(name);
     if (known === undefined) continue;
-    if (file === name) known.storedSize = size;
+    if (file === name) Object.assign(known, { storedSize: size }, mayBeArchived && { mayBeArchived });
     else if (file === manifestName(name)) known.hasManifest = true;
     else known.isReleased = true;
     found.set(name, known);

@@ -18,6 +18,7 @@ import { type Digest, digestOf, hashesSlowly, newChecksum, requireSame } from '.
 import type { Manifest } from './manifest.ts';
 import { drain } from './proof.ts';
 import { prune } from './prune.ts';
+import { formatSummary } from './summary.ts';
 import { writeChunks } from './write.ts';
 
 // Copies backups from one store to another, as they are stored: no key is needed for an encrypted one.
@@ -52,7 +53,12 @@ export async function copyBackup(
   const { name } = entry;
   const text = await readSource(() => from.readText(manifestName(name)));
   if (text === undefined) throw new UnreadableSource(`${name} was deleted from ${from.location} meanwhile`);
-  if (there?.storedSize === undefined || !(await isWhole(to, manifest))) {
+  // An interrupted copy can leave a data file that was archived since. It cannot be verified, so it is replaced.
+  const replaceIfArchived = (error: unknown): false => {
+    if (there?.hasManifest === false && isStoreError(error, 'archived')) return false;
+    throw error;
+  };
+  if (there?.storedSize === undefined || !(await isWhole(to, manifest).catch(replaceIfArchived))) {
     // Without a manifest it is no backup, and it would keep its name from the good one.
     if (there?.storedSize !== undefined) await to.remove(name);
     await copyData(stores, manifest, onRead).catch(async (error: unknown) => {
@@ -60,7 +66,7 @@ export async function copyBackup(
       if (!(error instanceof StoreError) || !(await isWhole(to, manifest).catch(() => false))) throw error;
     });
   }
-  await writeOnce(to, manifestName(name), text);
+  await writeOnce(to, manifestName(name), text, formatSummary(manifest));
   await copyRelease(stores, entry);
 }
 
@@ -81,7 +87,13 @@ export async function copyReleases(stores: Stores, copies: readonly CatalogEntry
 /** Ends the hold of a copy whose original was released. */
 async function copyRelease({ from, to }: Stores, { name, isReleased }: CatalogEntry): Promise<void> {
   if (!isReleased) return;
-  const text = await readSource(() => from.readText(releaseName(name)));
+  const text = await readSource(() =>
+    from.readText(releaseName(name)).catch((error: unknown) => {
+      // Only the existence of a release counts, so an archived one need not be read.
+      if (isStoreError(error, 'archived')) return `${JSON.stringify({ format: 1, name })}\n`;
+      throw error;
+    }),
+  );
   if (text !== undefined) await writeOnce(to, releaseName(name), text);
 }
 
@@ -176,9 +188,9 @@ async function digestFor(chunks: Chunks, bytes: number): Promise<Digest> {
 }
 
 /** Writes a text that another copy may have written meanwhile. */
-async function writeOnce(store: Store, name: string, text: string): Promise<void> {
+async function writeOnce(store: Store, name: string, text: string, summary?: string): Promise<void> {
   try {
-    await store.writeText(name, text);
+    await store.writeText(name, text, summary);
   } catch (error) {
     if (!isStoreError(error, 'taken') || (await store.readText(name)) !== text) throw error;
   }

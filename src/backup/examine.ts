@@ -1,8 +1,9 @@
-import { Failure, isFailure } from '../errors.ts';
-import type { Store } from '../storage/store.ts';
+import { Failure, isFailure, messageOf } from '../errors.ts';
+import { isStoreError, type Store } from '../storage/store.ts';
 import { AT_ONCE, inParallel } from '../util/waiting.ts';
 import { type CatalogEntry, incompleteBecause, manifestName } from './catalog.ts';
 import { type Manifest, type ParsedManifest, parseManifest } from './manifest.ts';
+import { parseSummary } from './summary.ts';
 
 /**
  * Reads and checks manifests, for all that count, list, fetch or delete backups. A backup is only what has a whole manifest
@@ -18,11 +19,15 @@ export interface Repository {
   clusterId?: string | undefined;
 }
 
-/** Why something is not a backup. `other-id`: it is a good one, but of a cluster with another ID. */
-type Fault = 'incomplete' | 'unusable' | 'disagrees' | 'other-id';
+/** Why something is not a backup. `other-id`: it is a good one, but of a cluster with another ID. `archived`: unknown. */
+type Fault = 'incomplete' | 'unusable' | 'disagrees' | 'other-id' | 'archived';
 
 /** What is known of a backup whose data file was not read. */
-export type Examined = { entry: CatalogEntry } & (
+export type Examined = {
+  entry: CatalogEntry;
+  /** The store's error if the manifest is archived. `manifest` is then only its summary, which is not enough to read the backup. */
+  archived?: Failure | undefined;
+} & (
   | { ok: true; manifest: Manifest }
   | {
       ok: false;
@@ -47,11 +52,14 @@ export async function examine(repository: Repository, entry: CatalogEntry): Prom
 /** Like `examine`, but the data file may be missing: shows whose backup it was. */
 export async function examineManifest(repository: Repository, entry: CatalogEntry): Promise<Examined> {
   const read = await readManifestOf(repository, entry);
+  const archived = read.archived && { archived: read.archived };
+  if (!read.ok && archived)
+    return { entry, ok: false, fault: 'archived', problem: read.problem, ...archived };
   if (!read.ok)
     return { entry, ok: false, fault: 'unusable', problem: `its manifest cannot be used: ${read.problem}` };
   const disagreement = disagreementOf(read.value, entry, repository);
   return disagreement === undefined
-    ? { entry, ok: true, manifest: read.value }
+    ? { entry, ok: true, manifest: read.value, ...archived }
     : { entry, ok: false, ...disagreement, manifest: read.value };
 }
 
@@ -59,14 +67,32 @@ export async function examineManifest(repository: Repository, entry: CatalogEntr
 export const holdOf = ({ hold }: Manifest, { isReleased }: CatalogEntry): string | undefined =>
   isReleased ? undefined : hold;
 
-async function readManifestOf({ store }: Repository, { name }: CatalogEntry): Promise<ParsedManifest> {
+async function readManifestOf(
+  { store }: Repository,
+  { name }: CatalogEntry,
+): Promise<ParsedManifest & Pick<Examined, 'archived'>> {
   try {
     const text = await store.readText(manifestName(name));
     return text === undefined ? { ok: false, problem: 'it is gone' } : parseManifest(text);
   } catch (error) {
-    if (isFailure(error, 'backup')) return { ok: false, problem: error.message };
-    throw error;
+    if (!isFailure(error, 'backup')) throw error;
+    if (!isStoreError(error, 'archived')) return { ok: false, problem: error.message };
+    return { ...(await readSummary(store, name, error)), archived: error };
   }
+}
+
+async function readSummary(store: Store, name: string, archived: Failure): Promise<ParsedManifest> {
+  let why = 'has no summary in its metadata';
+  try {
+    const summary = (await store.readArchiveState?.(manifestName(name)))?.summary;
+    const parsed = summary === undefined ? undefined : parseSummary(summary);
+    if (parsed?.ok) return parsed;
+  } catch (error) {
+    if (!isFailure(error, 'backup')) throw error;
+    why = `its metadata cannot be read (${messageOf(error)})`;
+  }
+  const unknown = "so retention keeps the backup: it may be held, or another cluster's";
+  return { ok: false, problem: `its manifest is archived and ${why}, ${unknown}; ${archived.message}` };
 }
 
 /** Examines backups in this order, a few at a time. Stop to iterate, and the rest is not read. */
@@ -83,6 +109,7 @@ export async function* examineInOrder(
 /** Like `examine`, but returns the manifest. @throws Failure `backup` with the problem */
 export async function readManifest(repository: Repository, entry: CatalogEntry): Promise<Manifest> {
   const examined = await examine(repository, entry);
+  if (examined.archived !== undefined) throw examined.archived;
   if (examined.ok) return examined.manifest;
   throw new Failure('backup', examined.problem);
 }
@@ -149,6 +176,8 @@ const MAX_READ = 1000;
 export interface PassedOver {
   name: string;
   problem: string;
+  /** Whether it may be the latest one: its manifest is archived, and nothing is known of it. */
+  isArchived?: true;
 }
 
 /** Successive backups with the same cluster ID. */
@@ -213,7 +242,12 @@ async function newestGood(
     examined += 1;
     if (one.ok || one.fault !== 'incomplete') read += 1; // the manifest of an incomplete one is not read
     if (one.ok) good.push(one);
-    else if (good.length === 0) newer.push({ name: one.entry.name, problem: one.problem });
+    else if (good.length === 0)
+      newer.push({
+        name: one.entry.name,
+        problem: one.problem,
+        ...(one.fault === 'archived' && { isArchived: true }),
+      });
     if (good.length >= MAX_GOOD || read >= MAX_READ) break;
   }
   return { good, newer, examined };

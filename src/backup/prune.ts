@@ -38,7 +38,7 @@ export interface Outdated {
    * What looks like a backup but is not a whole one of this cluster, by name. No rule counts it, and only remnants of this
    * cluster are removed.
    */
-  ignored: { name: string; reason: string }[];
+  ignored: { name: string; reason: string; isArchived?: true }[];
   /** how many more are not kept by any rule, and left to later runs */
   left: number;
   /** releases whose backups are gone */
@@ -65,6 +65,7 @@ export async function findOutdated(
     held: new Map(),
     rescues: new Set(),
     foreign: new Map(),
+    archived: new Set(),
   };
   const backups = await countableBackups(search, catalog.filter(isComplete));
   const selection = selectForRemoval(backups, retention);
@@ -104,6 +105,8 @@ interface Search {
   held: Map<CatalogEntry, string>;
   /** not a whole backup of this cluster, and why */
   foreign: Map<CatalogEntry, string>;
+  /** those of `foreign` of which nothing is known, because their manifest is archived */
+  archived: Set<CatalogEntry>;
 }
 
 /** Whether the manifest of a backup has shown that no rule counts it. */
@@ -152,7 +155,7 @@ function withNeighbours(
 
 /** Reads the manifests that were not read yet. @returns the backups among them that are `ours` */
 async function oursAmong(
-  { repository, ours, rescues, held, foreign }: Search,
+  { repository, ours, rescues, held, foreign, archived }: Search,
   entries: readonly CatalogEntry[],
 ): Promise<CatalogEntry[]> {
   const unread = entries.filter((entry) =>
@@ -162,6 +165,7 @@ async function oursAmong(
     const examined = await examineManifest(repository, entry);
     if (!examined.ok) {
       foreign.set(entry, examined.problem);
+      if (examined.fault === 'archived') archived.add(entry);
       return;
     }
     const hold = holdOf(examined.manifest, entry);
@@ -198,13 +202,22 @@ function someOf<T>(all: readonly T[], most: number): T[] {
   return [...all.slice(start), ...all.slice(0, start)].slice(0, most);
 }
 
-function ignoredIn(catalog: readonly CatalogEntry[], { foreign, held }: Search): Outdated['ignored'] {
+function ignoredIn(
+  catalog: readonly CatalogEntry[],
+  { foreign, held, archived }: Search,
+): Outdated['ignored'] {
   const ignored = catalog.flatMap((entry) => {
     const reason = foreign.get(entry) ?? incompleteBecause(entry);
     if (reason === undefined) return [];
     const [name = entry.name] = filesOf(entry);
     const hold = held.get(entry);
-    return [{ name, reason: hold === undefined ? reason : `${reason} (held: ${hold})` }];
+    return [
+      {
+        name,
+        reason: hold === undefined ? reason : `${reason} (held: ${hold})`,
+        ...(archived.has(entry) && { isArchived: true as const }),
+      },
+    ];
   });
   return ignored.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }

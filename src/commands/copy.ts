@@ -162,6 +162,7 @@ async function copyOne(
   if (there !== undefined && isComplete(there)) {
     if (there.storedSize !== storedSize) return differs(entry, there);
     const copied = await examine({ ...repository, store: stores.to }, there);
+    if (!copied.ok && copied.archived) return `its copy cannot be compared: ${copied.archived.message}`;
     if (!copied.ok) return badCopy(stores, copied.problem);
     if (copied.manifest.stored.sha256 !== examined.manifest.stored.sha256)
       return badCopy(stores, 'its manifest has another SHA-256');

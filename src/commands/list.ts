@@ -9,6 +9,7 @@ import {
   stretchesOf,
 } from '../backup/examine.ts';
 import { loadStoreSettings } from '../config/settings.ts';
+import { type Store, StoreError } from '../storage/store.ts';
 import { formatAge, formatBytes, formatMinute, formatTime, plural } from '../util/text.ts';
 import { AT_ONCE, inParallel } from '../util/waiting.ts';
 import type { InvocationOf } from './arguments.ts';
@@ -41,7 +42,10 @@ export async function listBackups(
   const examined = await inParallel(entries.slice(0, MANIFESTS_READ), AT_ONCE, (entry) =>
     examine(repository, entry),
   );
-  const backups = entries.map((entry, index) => describe(entry, examined[index], now));
+  const archived = await findArchived(store, entries, examined);
+  const backups = entries.map((entry, index) => describe(entry, examined[index], now, archived.has(entry)));
+  const [advice] = archived.values();
+  if (advice !== undefined) note(`${archived.size} of ${backups.length} backups are archived. ${advice}`);
   const stretches = stretchesOf(examined.flatMap((one) => (one.ok ? one : [])));
   const newest = newestOfEach(stretches);
   if (newest.length < stretches.length) note(severalClusters(newest, store.location));
@@ -67,6 +71,26 @@ export async function listBackups(
   return 0;
 }
 
+/** Finds the backups whose data file or manifest is archived. Returns how to rehydrate each. */
+async function findArchived(
+  store: Store,
+  entries: readonly CatalogEntry[],
+  examined: readonly Examined[],
+): Promise<Map<CatalogEntry, string>> {
+  const found = new Map<CatalogEntry, string>();
+  for (const { entry, archived } of examined)
+    if (archived instanceof StoreError) found.set(entry, archived.advice);
+  const unknown = entries.filter((entry) => entry.mayBeArchived && !found.has(entry));
+  await inParallel(unknown.slice(0, MANIFESTS_READ), AT_ONCE, async (entry) => {
+    const state = await store.readArchiveState?.(entry.name).catch((error: unknown) => {
+      // The listing is still correct without it.
+      if (!(error instanceof StoreError)) throw error;
+    });
+    if (state?.advice !== undefined) found.set(entry, state.advice);
+  });
+  return found;
+}
+
 type Listed = ReturnType<typeof describe>;
 
 /** Narrow enough for a terminal of 80 columns. The name also shows the revision, and whether the backup is encrypted. */
@@ -78,7 +102,7 @@ const NAME_COLUMNS: Columns<Listed> = {
 };
 
 const STATE_COLUMNS: Columns<Listed> = {
-  COMPLETE: ({ complete }) => (complete ? 'yes' : 'no'),
+  COMPLETE: ({ complete, archived }) => (complete ? (archived ? 'archived' : 'yes') : 'no'),
 };
 
 const COLUMNS: Columns<Listed> = { ...NAME_COLUMNS, ...STATE_COLUMNS };
@@ -114,7 +138,7 @@ const HELD_COLUMNS: Columns<Listed> = {
 };
 
 /** A backup as `-o json` prints it. @param examined undefined if the manifest was not read */
-function describe(entry: CatalogEntry, examined: Examined | undefined, now: number) {
+function describe(entry: CatalogEntry, examined: Examined | undefined, now: number, isArchived: boolean) {
   const { name, at, revision, storedSize, compression, encrypted } = entry;
   const incomplete = examined?.ok === false ? examined.problem : incompleteBecause(entry);
   const held = examined?.manifest && holdOf(examined.manifest, entry);
@@ -128,8 +152,10 @@ function describe(entry: CatalogEntry, examined: Examined | undefined, now: numb
     compression,
     encrypted,
     /** whether both files are there and, if the manifest was read, agree with each other, the name and the cluster */
-    complete: incomplete === undefined,
-    /** why it is not complete, or why `latest` does not take it */
+    complete: incomplete === undefined || (examined?.ok === false && examined.fault === 'archived'),
+    /** whether it must be rehydrated before it can be read */
+    ...(isArchived && { archived: true }),
+    /** why it is not complete, why `latest` does not take it, or why retention cannot judge it */
     ...(problem !== undefined && { problem }),
     /** why retention keeps it until it is released */
     ...(held !== undefined && { held }),

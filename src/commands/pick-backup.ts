@@ -3,6 +3,7 @@ import { MissingKey } from '../backup/codec.ts';
 import { findLatest, type PassedOver, readManifest, type Stretch } from '../backup/examine.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import { Failure, isFailure, messageOf } from '../errors.ts';
+import { isStoreError } from '../storage/store.ts';
 import { inTime } from '../util/waiting.ts';
 import type { ListedRepository } from './repository.ts';
 
@@ -31,6 +32,8 @@ export async function pickManifest(
   try {
     return { repository, manifest: await readManifest(repository, entry) };
   } catch (error) {
+    if (repository.findCopy && isStoreError(error, 'archived'))
+      note('the second store may have a copy that is not archived: try again with --store copy');
     throw unusable(entry.name, error, consequence);
   }
 }
@@ -123,6 +126,10 @@ export async function pickBackup(
 async function pickLatest(repository: ListedRepository, note: Note): Promise<CatalogEntry> {
   const { location } = repository.store;
   const latest = await findLatest(repository, repository.entries, Date.now());
+  // An older backup must not replace one that only needs to be rehydrated.
+  const archived =
+    'passedOver' in latest ? latest.passedOver.find(({ isArchived }) => isArchived) : undefined;
+  if (archived !== undefined) return pickBackup(repository, archived.name, note);
   switch (latest.kind) {
     case 'found':
       notePassedOver(latest.passedOver, note);

@@ -3,6 +3,7 @@ import { examine } from '../backup/examine.ts';
 import { MissingKey } from '../backup/codec.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
 import { Failure, isFailure } from '../errors.ts';
+import { isStoreError } from '../storage/store.ts';
 import { formatBytes, formatSeconds, plural } from '../util/text.ts';
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type Columns, type CommandContext, formatTable, orDash } from './output.ts';
@@ -44,6 +45,12 @@ export async function verifyBackups(
       'backup',
       `${failed} of ${backups.length} backups cannot be used: the column WHOLE shows why. Make a new backup`,
     );
+  const archived = backups.filter((backup) => backup.archived).length;
+  if (archived > 0)
+    throw new Failure(
+      'backup',
+      `${archived} of ${backups.length} backups are archived and were not verified: the column WHOLE shows how to rehydrate them`,
+    );
   if (notVerified > 0)
     throw new Failure(
       'configuration',
@@ -58,8 +65,9 @@ interface Verified {
   name: string;
   /** false, too, if it was not verified */
   whole: boolean;
-  /** It is encrypted, and no key was given that opens it. */
+  /** It is archived, or it is encrypted and no key was given that opens it. */
   notVerified?: true;
+  archived?: true;
   /** why it is not whole, or was not verified */
   problem?: string;
   rawBytes?: number;
@@ -87,6 +95,11 @@ async function verify(
   const seconds = (): number => Math.round(performance.now() - began) / 1000;
   const damaged = (problem: string): Verified => ({ name, whole: false, problem, seconds: seconds() });
   const examined = await examine(source.repository, entry);
+  const archived = ({ message }: Failure) => ({
+    verified: { ...damaged(message), notVerified: true, archived: true } as const,
+    hasOtherId: false,
+  });
+  if (examined.archived !== undefined) return archived(examined.archived);
   if (!examined.ok) return { verified: damaged(examined.problem), hasOtherId: examined.fault === 'other-id' };
   const { raw, stored } = examined.manifest;
   try {
@@ -97,6 +110,7 @@ async function verify(
     if (error instanceof MissingKey)
       return { verified: { ...damaged(error.message), notVerified: true }, hasOtherId: false };
     if (!isFailure(error, 'backup')) throw error;
+    if (isStoreError(error, 'archived')) return archived(error);
     return { verified: damaged(error.message), hasOtherId: false };
   }
 }

@@ -31,8 +31,14 @@ export interface Store {
    * @throws StoreError `too-large` if the store does not accept a file of that size
    */
   create(name: string, expectedBytes?: number): Promise<PendingFile>;
-  /** Writes a small text whole or not at all. @throws StoreError `taken` if the file exists */
-  writeText(name: string, text: string): Promise<void>;
+  /**
+   * Writes a small text whole or not at all.
+   * @param summary a line of ASCII for `readArchiveState`
+   * @throws StoreError `taken` if the file exists
+   */
+  writeText(name: string, text: string, summary?: string): Promise<void>;
+  /** Reads what stays readable of an archived file; undefined if the file does not exist. Missing if the store never archives. */
+  readArchiveState?(name: string): Promise<ArchiveState | undefined>;
   /** Reads a published file. @throws StoreError `not-found` if it does not exist */
   read(name: string): Chunks;
   /** Reads a small text; undefined if the file does not exist. @throws StoreError `too-large` above 1 MiB */
@@ -52,6 +58,15 @@ export interface StoredFile {
   name: string;
   /** bytes */
   size: number;
+  /** Whether its storage class can make it unreadable. `readArchiveState` shows whether it is. */
+  mayBeArchived?: true;
+}
+
+export interface ArchiveState {
+  /** How to make the file readable, as a sentence without its full stop; undefined if the file is not archived. */
+  readonly advice: string | undefined;
+  /** What was given to `writeText`. */
+  readonly summary: string | undefined;
 }
 
 /**
@@ -80,6 +95,7 @@ export type StoreErrorCode =
   | 'no-store' // the bucket that the store is to be in does not exist
   | 'access' // the credentials or the user of the job may not do it
   | 'retained' // the store keeps the file by a rule of its own: a retention time or a legal hold
+  | 'archived' // the file is in an offline tier, and cannot be read until it is rehydrated
   | 'read-only' // the file system is mounted read-only
   | 'no-space' // the store or a quota is full
   | 'not-a-folder' // something other than a folder has its name, for example a link
@@ -108,6 +124,7 @@ export function findAccessError(refusals: Refusals, response: string): Explanati
 /** A failure of a store. Its message is complete: what failed, why, what the system said, what to do. */
 export class StoreError extends Failure {
   readonly code: StoreErrorCode;
+  readonly advice: string;
 
   /**
    * @param advice a sentence without its full stop
@@ -116,6 +133,7 @@ export class StoreError extends Failure {
   constructor(code: StoreErrorCode, problem: string, advice: string, cause?: unknown) {
     super('backup', `${problem}. ${advice}`, { cause });
     this.code = code;
+    this.advice = advice;
   }
 }
 

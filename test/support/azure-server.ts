@@ -30,6 +30,7 @@ export interface AzureServer extends AsyncDisposable {
   names(): Promise<string[]>;
   put(name: string, content: string): Promise<void>;
   read(name: string): Promise<Buffer>;
+  setTier(name: string, tier: 'Archive' | 'Cool'): Promise<void>;
   /** Removes all blobs. */
   clear(): Promise<void>;
   /** None: blocks that are in no list need no end. */
@@ -87,6 +88,9 @@ export async function startAzure(): Promise<AzureServer> {
         });
       },
       read: (name) => ask('GET', `/${name}`),
+      setTier: async (name, tier) => {
+        await ask('PUT', `/${name}?comp=tier`, { headers: { 'x-ms-access-tier': tier } });
+      },
       clear: async () => {
         for (const name of await names()) await ask('DELETE', `/${name}`);
       },

@@ -3,6 +3,7 @@ import type { Encoding } from '../../backup/codec.ts';
 import { contentsOf } from '../../backup/fingerprints.ts';
 import { formatManifest, type Manifest } from '../../backup/manifest.ts';
 import { type VerifiedBackup, verifyStored, WrongSnapshot } from '../../backup/proof.ts';
+import { formatSummary } from '../../backup/summary.ts';
 import { checkAnnouncedSize, checkSpace, writeSnapshot } from '../../backup/write.ts';
 import { messageOf } from '../../errors.ts';
 import type { Connection } from '../../etcd/client/connection.ts';
@@ -77,7 +78,7 @@ export async function takeBackup(task: BackupTask): Promise<{ backup: VerifiedBa
     });
     signal.throwIfAborted();
     await pending.publish();
-    await store.writeText(manifestName(name), formatManifest(manifest));
+    await store.writeText(manifestName(name), formatManifest(manifest), formatSummary(manifest));
     return {
       backup: { kind: 'verified', proof, manifest },
       times: {

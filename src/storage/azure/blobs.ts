@@ -6,9 +6,9 @@ import { urlOf } from '../bucket/folder.ts';
 import { strangeAnswer } from '../bucket/network-errors.ts';
 import { open, RefusedRequest, type RestResponse } from '../bucket/requests.ts';
 import { type StoredObject, UPLOAD_FIELD } from '../bucket/upload.ts';
-import { isStoreError, RetainedError, StoreError } from '../store.ts';
+import { type ArchiveState, isStoreError, RetainedError, StoreError } from '../store.ts';
 import { blobRequest, blobUrl, type Folder } from './client.ts';
-import { CODES } from './errors.ts';
+import { CODES, REHYDRATE } from './errors.ts';
 
 // Looks at, reads and removes one blob.
 
@@ -37,6 +37,21 @@ export async function lookAt(
   const found = await propertiesOf(folder, name, signal);
   if (found === undefined) return undefined;
   return { uploadId: found[`x-ms-meta-${UPLOAD_FIELD}`]?.toString() ?? '', version: found.etag ?? '' };
+}
+
+export const SUMMARY_HEADER = 'x-ms-meta-etcd_upkeep_summary';
+
+export async function readArchiveState(
+  folder: Folder,
+  name: string,
+  signal: AbortSignal,
+): Promise<ArchiveState | undefined> {
+  const found = await propertiesOf(folder, name, signal);
+  if (found === undefined) return undefined;
+  return {
+    advice: found['x-ms-access-tier'] === 'Archive' ? REHYDRATE : undefined,
+    summary: found[SUMMARY_HEADER]?.toString(),
+  };
 }
 
 /** Compares the size of a blob with what was sent. @throws StoreError `damaged` */

@@ -54,6 +54,9 @@ const UNSUPPORTED: Explanation = [
   'the server or this kind of storage account does not support the request',
   'Use a general-purpose v2 account or a block blob account, and check the proxies in between',
 ];
+export const REHYDRATE =
+  'Rehydrate the backup and its manifest (.json), which can take 15 hours: ' +
+  'az storage blob set-tier --tier Cool --account-name ACCOUNT --container-name CONTAINER --name BLOB';
 const FULL: Explanation = [
   'no-space',
   'the storage account is full',
@@ -89,6 +92,12 @@ export const CODES: Readonly<Record<string, Explanation>> = {
   BlobNotFound: NOT_FOUND,
   // With a hierarchical namespace.
   PathNotFound: NOT_FOUND,
+  BlobArchived: ['archived', 'it is archived', REHYDRATE],
+  BlobBeingRehydrated: [
+    'archived',
+    'it is archived, and is being rehydrated',
+    'Try again later: it can take 15 hours',
+  ],
   BlobAlreadyExists: CHANGED,
   InvalidBlockList: BLOCKS_GONE,
   InvalidBlobOrBlock: [

@@ -6,7 +6,7 @@ import { strangeAnswer } from '../bucket/network-errors.ts';
 import { BucketStore, type BucketStoreOptions, listBucketClusters, type Service } from '../bucket/store.ts';
 import type { ClusterFolders } from '../clusters.ts';
 import type { Store } from '../store.ts';
-import { lookAt, readBlob, removeBlob } from './blobs.ts';
+import { lookAt, readArchiveState, readBlob, removeBlob } from './blobs.ts';
 import { type AzureClient, blobRequest, type Folder, listUrl, openClient } from './client.ts';
 import { BlockUpload, blockSizeFor, putWhole, tryWriting } from './upload.ts';
 import { elementsIn, textIn } from './xml.ts';
@@ -18,16 +18,17 @@ const SERVICE: Service<AzureStoreConfig, AzureClient> = {
     await lookAt(folder, probe, signal);
     await tryWriting(folder, probe, signal);
   },
-  writerOf: (folder, name, expectedBytes) => ({
+  writerOf: (folder, name, expectedBytes, summary) => ({
     url: urlOf(folder, name),
     ...blockSizeFor(folder, name, expectedBytes),
-    putWhole: (bytes, uploadId, signal) => putWhole(folder, name, bytes, uploadId, signal),
+    putWhole: (bytes, uploadId, signal) => putWhole(folder, name, bytes, { uploadId, summary }, signal),
     begin: async (uploadId) => new BlockUpload(folder, name, uploadId),
     look: (signal) => lookAt(folder, name, signal),
     removeVersion: (etag, signal) => removeBlob(folder, name, signal, etag),
     read: (signal) => readBlob(folder, name, signal),
   }),
   read: readBlob,
+  readArchiveState,
   remove: removeBlob,
 };
 
@@ -64,6 +65,7 @@ async function readPage(folder: Folder, start: string | undefined, signal: Abort
       .map((blob) => ({
         name: textIn(blob, 'Name') ?? '',
         size: Number(textIn(blob, 'Content-Length') ?? Number.NaN),
+        mayBeArchived: textIn(blob, 'AccessTier') === 'Archive',
       })),
     folders: elementsIn(xml, 'BlobPrefix').map((element) => textIn(element, 'Name') ?? ''),
     next: next === '' ? undefined : next,

@@ -5,7 +5,7 @@ import { urlOf } from '../bucket/folder.ts';
 import { ask, RefusedRequest } from '../bucket/requests.ts';
 import { type PartsUpload, UPLOAD_FIELD } from '../bucket/upload.ts';
 import { StoreError } from '../store.ts';
-import { checkStored } from './blobs.ts';
+import { checkStored, SUMMARY_HEADER } from './blobs.ts';
 import { blobRequest, blobUrl, type Folder } from './client.ts';
 
 // Writes a blob: whole, or in blocks of which nothing can be seen before their list is written.
@@ -48,10 +48,15 @@ export async function putWhole(
   folder: Folder,
   name: string,
   bytes: Uint8Array,
-  uploadId: string,
+  { uploadId, summary }: { uploadId: string; summary: string | undefined },
   signal: AbortSignal,
 ): Promise<void> {
-  const headers = { ...newBlob(uploadId), ...checksumOf(bytes), 'x-ms-blob-type': 'BlockBlob' };
+  const headers = {
+    ...newBlob(uploadId),
+    ...(summary !== undefined && { [SUMMARY_HEADER]: summary }),
+    ...checksumOf(bytes),
+    'x-ms-blob-type': 'BlockBlob',
+  };
   const request = { method: 'PUT', url: blobUrl(folder, name), headers, body: bytes } as const;
   await send(folder, blobRequest(folder, 'write', 'write', name), request, signal);
   await checkStored(folder, name, bytes.byteLength, signal);

@@ -19,6 +19,7 @@ export interface ListedObject {
   readonly name: string;
   /** In bytes; NaN if the server does not say it. */
   readonly size: number;
+  readonly mayBeArchived?: boolean;
 }
 
 /** A part of a bucket that can be listed. */
@@ -45,13 +46,13 @@ export async function listFiles<Start>(
 ): Promise<StoredFile[]> {
   const files = new Map<string, StoredFile>();
   for await (const { objects } of objectPages(folder)) {
-    for (const { name: path, size } of objects) {
+    for (const { name: path, size, mayBeArchived } of objects) {
       const name = nameIn(folder, path);
       if (name === '' || name.includes('/') || !isWanted(name)) continue;
       if (files.has(name)) throw incomplete(folder, `the list has ${JSON.stringify(name)} twice`);
       if (!Number.isSafeInteger(size) || size < 0)
         throw incomplete(folder, `the size of ${JSON.stringify(name)} is missing`);
-      files.set(name, { name, size });
+      files.set(name, { name, size, ...(mayBeArchived && { mayBeArchived }) });
     }
     checkCount(folder, files.size);
     expectMany(files.size);

@@ -1,6 +1,7 @@
 import type { Chunks, LentBuffer } from '../../util/lent.ts';
 import { type ClusterFolders, foldersWithBackups } from '../clusters.ts';
 import {
+  type ArchiveState,
   clusterFolder,
   type PendingFile,
   plainName,
@@ -22,7 +23,13 @@ export interface Service<Config extends BucketConfig, Client extends BucketClien
   /** Uses the rights to read and to write, and leaves nothing behind. */
   tryRights(folder: Folder<Client>, probe: string, signal: AbortSignal): Promise<void>;
   /** @throws StoreError `too-large` if an object of the expected size cannot be uploaded */
-  writerOf(folder: Folder<Client>, name: string, expectedBytes: number): ObjectWriter;
+  writerOf(folder: Folder<Client>, name: string, expectedBytes: number, summary?: string): ObjectWriter;
+  /** Missing if the service can read every storage class at once. */
+  readArchiveState?(
+    folder: Folder<Client>,
+    name: string,
+    signal: AbortSignal,
+  ): Promise<ArchiveState | undefined>;
   read(folder: Folder<Client>, name: string, signal: AbortSignal): Chunks;
   /** No failure if the object does not exist. @throws RetainedError if the bucket keeps it */
   remove(folder: Folder<Client>, name: string, signal: AbortSignal): Promise<void>;
@@ -103,8 +110,14 @@ export class BucketStore<Config extends BucketConfig, Client extends BucketClien
     return new Upload(this.#service.writerOf(this.#folder, plainName(name), expectedBytes), this.#signal);
   }
 
-  async writeText(name: string, text: string): Promise<void> {
-    await publishText(await this.create(name), text, urlOf(this.#folder, name));
+  async writeText(name: string, text: string, summary?: string): Promise<void> {
+    this.#signal.throwIfAborted();
+    const writer = this.#service.writerOf(this.#folder, plainName(name), 0, summary);
+    await publishText(new Upload(writer, this.#signal), text, urlOf(this.#folder, name));
+  }
+
+  async readArchiveState(name: string): Promise<ArchiveState | undefined> {
+    return this.#service.readArchiveState?.(this.#folder, plainName(name), this.#signal);
   }
 
   async *read(name: string): AsyncGenerator<LentBuffer, void> {

@@ -10,6 +10,10 @@ export const CHECKSUMS: Explanation = [
   'Set AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED, which Cloudflare R2, Backblaze B2 and others need. If it is set, check what else the server does not support',
 ];
 
+export const REHYDRATE =
+  'Rehydrate the backup and its manifest (.json), which can take 48 hours: ' +
+  'aws s3api restore-object --restore-request Days=7 --bucket BUCKET --key KEY (in Intelligent-Tiering: {} instead of Days=7)';
+
 const UNKNOWN_KEY: Explanation = ['access', 'the server does not know the access key', CREDENTIALS];
 const DISABLED: Explanation = [
   'access',
@@ -78,11 +82,7 @@ const NAMES: Record<string, Explanation> = {
     'another program aborted the upload',
     'Check the lifecycle rules of the bucket: one may abort uploads sooner than BACKUP_TIMEOUT',
   ],
-  InvalidObjectState: [
-    'other',
-    'it is archived, so it cannot be read directly',
-    'Restore it in S3 first, and exclude backups from lifecycle rules that archive objects',
-  ],
+  InvalidObjectState: ['archived', 'it is archived', REHYDRATE],
   EntityTooLarge: [
     'too-large',
     'the server does not accept an object of this size',

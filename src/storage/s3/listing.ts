@@ -8,6 +8,7 @@ import {
 import { allPages, incomplete as incompleteList, type Listed, type Page } from '../bucket/listing.ts';
 import type { StoreError } from '../store.ts';
 import { bucketRequest, type Folder, send, urlOf } from './folder.ts';
+import { isArchiveClass } from './objects.ts';
 import { abortUpload, isUploadId } from './upload.ts';
 
 // Lists objects and unfinished uploads. The SDK's own paging does not check whether a listing is complete.
@@ -31,7 +32,11 @@ async function readPage(folder: Folder, start: ObjectStart | undefined): Promise
   const { bucket: Bucket, prefix: Prefix } = folder;
   const command = new ListObjectsV2Command({ Bucket, Prefix, Delimiter: '/', ...start });
   const page = await send(folder, bucketRequest(folder, 'list', 's3:ListBucket'), command);
-  const objects = (page.Contents ?? []).map(({ Key = '', Size = Number.NaN }) => ({ name: Key, size: Size }));
+  const objects = (page.Contents ?? []).map(({ Key = '', Size = Number.NaN, StorageClass }) => ({
+    name: Key,
+    size: Size,
+    mayBeArchived: isArchiveClass(StorageClass) || StorageClass === 'INTELLIGENT_TIERING',
+  }));
   const folders = (page.CommonPrefixes ?? []).map(({ Prefix: name = '' }) => name);
   const names = { keys: objects.map(({ name }) => name), folders };
   if (start !== undefined && 'StartAfter' in start) checkProgress(folder, start.StartAfter, names);

@@ -10,7 +10,8 @@ import { gathered, type LentBuffer, lend } from '../../util/lent.ts';
 import { formatTime } from '../../util/text.ts';
 import { pause } from '../../util/waiting.ts';
 import type { StoredObject } from '../bucket/upload.ts';
-import { isStoreError, RetainedError, StoreError } from '../store.ts';
+import { type ArchiveState, isStoreError, RetainedError, StoreError } from '../store.ts';
+import { REHYDRATE } from './error-names.ts';
 import { toS3Error } from './errors.ts';
 import { type Folder, objectOf, objectRequest, send, tooSlow, urlOf } from './folder.ts';
 
@@ -137,10 +138,29 @@ function parseRange(contentRange: string): { from: number; total: number | undef
 /** The field of an object's metadata that holds the ID of its upload. Only the run that uploaded it may remove it again. */
 const UPLOAD_ID_FIELD = 'etcd-upkeep-upload';
 
+const SUMMARY_FIELD = 'etcd-upkeep-summary';
+
 /** The metadata of an object. */
-export const markOf = (uploadId: string): Readonly<Record<string, string>> => ({
+export const markOf = (uploadId: string, summary?: string): Readonly<Record<string, string>> => ({
   [UPLOAD_ID_FIELD]: uploadId,
+  ...(summary !== undefined && { [SUMMARY_FIELD]: summary }),
 });
+
+export const isArchiveClass = (storageClass: string | undefined): boolean =>
+  storageClass === 'GLACIER' || storageClass === 'DEEP_ARCHIVE';
+
+export async function readArchiveState(folder: Folder, name: string): Promise<ArchiveState | undefined> {
+  try {
+    const { StorageClass, ArchiveStatus, Restore = '', Metadata } = await headOf(folder, name);
+    // An object keeps its storage class while a restored copy can be read.
+    const isRestored = Restore.includes('ongoing-request="false"');
+    const isArchived = ArchiveStatus !== undefined || (isArchiveClass(StorageClass) && !isRestored);
+    return { advice: isArchived ? REHYDRATE : undefined, summary: Metadata?.[SUMMARY_FIELD] };
+  } catch (error) {
+    if (isStoreError(error, 'not-found')) return undefined;
+    throw error;
+  }
+}
 
 /** Looks at an object; undefined if it does not exist. */
 export async function lookAt(folder: Folder, name: string): Promise<StoredObject | undefined> {

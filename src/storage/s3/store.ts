@@ -4,6 +4,7 @@ import { holdsAny, listFiles, listFolders } from '../bucket/listing.ts';
 import { Upload } from '../bucket/upload.ts';
 import { type ClusterFolders, foldersWithBackups } from '../clusters.ts';
 import {
+  type ArchiveState,
   clusterFolder,
   type PendingFile,
   plainName,
@@ -15,7 +16,7 @@ import {
 } from '../store.ts';
 import { type Folder, openClient, REQUEST_TIMEOUT_MS, urlOf } from './folder.ts';
 import { abortOldUploads, listedOf, PROBE, tryListing } from './listing.ts';
-import { readObject, removeObject } from './objects.ts';
+import { readArchiveState, readObject, removeObject } from './objects.ts';
 import { beginMultipart, writerOf } from './upload.ts';
 
 interface S3StoreOptions {
@@ -80,8 +81,14 @@ export class S3Store implements Store {
     return new Upload(writerOf(this.#folder, plainName(name), expectedBytes), this.#folder.signal);
   }
 
-  async writeText(name: string, text: string): Promise<void> {
-    await publishText(await this.create(name), text, urlOf(this.#folder, name));
+  async writeText(name: string, text: string, summary?: string): Promise<void> {
+    this.#folder.signal.throwIfAborted();
+    const writer = writerOf(this.#folder, plainName(name), 0, summary);
+    await publishText(new Upload(writer, this.#folder.signal), text, urlOf(this.#folder, name));
+  }
+
+  readArchiveState(name: string): Promise<ArchiveState | undefined> {
+    return readArchiveState(this.#folder, name);
   }
 
   async *read(name: string): AsyncGenerator<LentBuffer, void> {

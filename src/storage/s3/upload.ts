@@ -23,12 +23,12 @@ import { lookAt, markOf, readObject, removeObject } from './objects.ts';
 import { MAX_PARTS, partSizeFor } from './parts.ts';
 
 /** Writes an object, in parts or in one request. @throws StoreError `too-large` if the expected size cannot be uploaded */
-export function writerOf(folder: Folder, name: string, expectedBytes = 0): ObjectWriter {
+export function writerOf(folder: Folder, name: string, expectedBytes = 0, summary?: string): ObjectWriter {
   const at = (signal: AbortSignal): Folder => withSignal(signal, folder);
   return {
     url: urlOf(folder, name),
     ...partSizeFor(urlOf(folder, name), expectedBytes),
-    putWhole: (bytes, uploadId, signal) => putWhole(at(signal), name, bytes, uploadId),
+    putWhole: (bytes, uploadId, signal) => putWhole(at(signal), name, bytes, markOf(uploadId, summary)),
     begin: (uploadId, signal) => beginMultipart(at(signal), name, markOf(uploadId)),
     look: (signal) => lookAt(at(signal), name),
     removeVersion: (_, signal) => removeObject(at(signal), name),
@@ -48,9 +48,14 @@ const ifFree = (publishWith: (condition: Condition) => Promise<unknown>): Promis
     return publishWith({}); // the look before has to do
   });
 
-async function putWhole(folder: Folder, name: string, body: Uint8Array, uploadId: string): Promise<void> {
+async function putWhole(
+  folder: Folder,
+  name: string,
+  body: Uint8Array,
+  metadata: Readonly<Record<string, string>>,
+): Promise<void> {
   const object = {
-    ...newObject(folder, name, markOf(uploadId)),
+    ...newObject(folder, name, metadata),
     ...(await checksumOf(folder, body)),
     Body: body,
   };

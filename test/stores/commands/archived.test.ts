@@ -1,0 +1,189 @@
+import assert from 'node:assert/strict';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, describe, test } from 'node:test';
+import { DeleteObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
+import { manifestName, releaseName } from '../../../src/backup/catalog.ts';
+import { runRestore } from '../../etcd/restore/run-restore.ts';
+import { startAzure } from '../../support/azure-server.ts';
+import { startCluster } from '../../support/etcd-cluster.ts';
+import { forCopy } from '../../support/for-copy.ts';
+import { backupNameOf, runWithStore, storeOfDays } from '../../support/kept-backups.ts';
+import { assertRunEnded } from '../../support/run-assertions.ts';
+import { assertCommandEnded, assertCommandRefused, jsonOf, runCommand } from '../../support/run-command.ts';
+import { startS3Proxy } from '../../support/s3-proxy.ts';
+import { startS3 } from '../../support/s3-server.ts';
+import { scratchFolder } from '../../support/scratch-folder.ts';
+
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const cluster = stack.use(await startCluster());
+const { store: source, earlier } = await storeOfDays(cluster, 1, 2, 3, 4, 5);
+stack.use(source);
+const [dataOnly = '', outdated = '', held = '', foreign = '', legacy = ''] = earlier;
+const readManifest = (name: string) => readFile(join(source.path, 'prod', manifestName(name)), 'utf8');
+for (const [name, fields] of [
+  [held, { hold: 'before the upgrade '.repeat(50) }],
+  [foreign, { cluster: { name: 'prod', id: 'cafe' } }],
+] as const) {
+  const manifest = { ...JSON.parse(await readManifest(name)), ...fields };
+  await writeFile(join(source.path, 'prod', manifestName(name)), JSON.stringify(manifest));
+}
+
+/** A bucket whose objects can be archived. Names are those in the directory of the cluster. */
+interface Bucket {
+  url: string;
+  env: Record<string, string>;
+  advice: RegExp;
+  names(): Promise<string[]>;
+  /** Writes an object without metadata. */
+  put(name: string, text: string): Promise<unknown>;
+  setArchived(name: string, isArchived: boolean): Promise<unknown>;
+}
+
+async function startAzureBucket(): Promise<Bucket> {
+  const server = stack.use(await startAzure());
+  return {
+    url: 'azblob://backups',
+    env: server.env,
+    advice: /az storage blob set-tier/,
+    names: () => server.names(),
+    put: (name, text) => server.put(`prod/${name}`, text),
+    setArchived: (name, isArchived) => server.setTier(`prod/${name}`, isArchived ? 'Archive' : 'Cool'),
+  };
+}
+
+/** The S3 server has no archive, so a proxy changes its responses. */
+async function startS3Bucket(): Promise<Bucket> {
+  const server = stack.use(await startS3());
+  const proxy = stack.use(await startS3Proxy(server.url));
+  /** For each object in Glacier: whether it has no restored copy. */
+  const glacier = new Map<string, boolean>();
+  const relabel = (xml: string) =>
+    xml.replaceAll(/<Contents>.*?<\/Contents>/gs, (one) =>
+      glacier.has(/<Key>(.*?)</.exec(one)?.[1] ?? '') ? one.replace('STANDARD', 'GLACIER') : one,
+    );
+  proxy.fail(({ operation, key }) => {
+    if (operation === 'ListObjectsV2') return { kind: 'change', body: relabel };
+    if (operation === 'GetObject' && glacier.get(key))
+      return { kind: 'answer', status: 403, code: 'InvalidObjectState' };
+    if (operation !== 'HeadObject' || !glacier.has(key)) return undefined;
+    const restore = glacier.get(key) ? undefined : 'ongoing-request="false"';
+    return { kind: 'change', headers: { 'x-amz-storage-class': 'GLACIER', 'x-amz-restore': restore } };
+  });
+  return {
+    url: 's3://backups?forcePathStyle=true',
+    env: server.env(proxy.url),
+    advice: /aws s3api restore-object/,
+    names: () => server.keys(),
+    put: async (name, Body) => {
+      const object = { Bucket: server.bucket, Key: `prod/${name}` };
+      // This server keeps the metadata of an object that is overwritten.
+      await server.client.send(new DeleteObjectCommand(object));
+      await server.client.send(new PutObjectCommand({ ...object, Body }));
+    },
+    setArchived: async (name, isArchived) => glacier.set(`prod/${name}`, isArchived),
+  };
+}
+
+for (const [title, bucket] of [
+  ['Azure', await startAzureBucket()],
+  ['S3', await startS3Bucket()],
+] as const) {
+  // The tests are steps on one bucket.
+  describe(`archived backups in ${title}`, () => {
+    const env = { CLUSTER_NAME: 'prod', BACKUP_STORE: bucket.url, ...bucket.env };
+    const asCopy = {
+      CLUSTER_NAME: 'prod',
+      BACKUP_STORE: source.path,
+      BACKUP_COPY_STORE: bucket.url,
+      ...forCopy(bucket.env),
+    };
+    const archive = async (...names: string[]) => {
+      for (const name of names) await bucket.setArchived(name, true);
+    };
+    let newest = '';
+
+    test('are listed as archived and complete', async () => {
+      assertCommandEnded(await runCommand(['copy'], asCopy), 0);
+      await bucket.put(manifestName(legacy), await readManifest(legacy));
+      await archive(...earlier, ...[outdated, held, foreign, legacy].map(manifestName));
+      const { backups } = await jsonOf(['list'], env);
+      const expected = earlier.map((name) => ({ name, complete: true, archived: true }));
+      assert.partialDeepStrictEqual(backups, expected);
+      assert.match(backups[2].held, /^before the upgrade/);
+      const { stdout, stderr } = assertCommandEnded(await runCommand(['list'], env), 0);
+      assert.equal(stdout.match(/ archived$/gm)?.length, earlier.length);
+      assert.match(stderr, bucket.advice);
+    });
+
+    test('are not called broken by the commands that read them', async () => {
+      await using scratch = await scratchFolder('archived');
+      const onlyOurs = { ...env, CLUSTER_ID: JSON.parse(await readManifest(held)).cluster.id };
+      await assertCommandRefused(
+        ['fetch', 'latest', join(scratch.path, 'db')],
+        onlyOurs,
+        4,
+        new RegExp(dataOnly),
+        bucket.advice,
+      );
+      const restored = await runRestore(
+        scratch.path,
+        [outdated, '--into', join(scratch.path, 'member')],
+        env,
+      );
+      assert.match(assertCommandEnded(restored, 4).stderr, bucket.advice);
+      const { backups } = await jsonOf(['verify', 'all'], env, 4);
+      assert.partialDeepStrictEqual(
+        backups,
+        earlier.map((name) => ({ name, notVerified: true, archived: true })),
+      );
+      const { failed } = await jsonOf(['copy'], { ...env, BACKUP_COPY_STORE: scratch.path }, 4);
+      assert.equal(failed.length, earlier.length);
+      for (const { problem } of failed) assert.match(problem, bucket.advice);
+    });
+
+    test("are pruned, unless they are held, another cluster's or unknown", async () => {
+      const result = await runWithStore(cluster, source, { ...env, BACKUP_KEEP_LAST: '1' });
+      const { warnings } = assertRunEnded(result, 0, 'nothing-needed');
+      newest = backupNameOf(result);
+      const kept = [legacy, foreign, held, newest].flatMap((name) => [
+        `prod/${name}`,
+        `prod/${manifestName(name)}`,
+      ]);
+      assert.deepEqual(await bucket.names(), kept);
+      assert.match(
+        warnings.join('\n'),
+        new RegExp(`${legacy}: its manifest is archived .* so retention keeps the backup`),
+      );
+    });
+
+    test('can be released, also if the release is archived before it reaches the second store', async () => {
+      assertCommandEnded(await runCommand(['release', held], env), 0);
+      await archive(releaseName(held), newest, manifestName(newest));
+      const withCopy = { ...env, BACKUP_COPY_STORE: source.path };
+      assert.deepEqual((await jsonOf(['copy', held], withCopy)).present, [held]);
+      // Fails if the release did not arrive.
+      await rm(join(source.path, 'prod', releaseName(held)));
+      assertCommandEnded(await runCommand(['delete', held, '--yes'], env), 0);
+    });
+
+    test('stay the latest without a summary, and can be fetched once they are rehydrated', async () => {
+      await using scratch = await scratchFolder('archived');
+      const file = join(scratch.path, 'db');
+      for (const name of [newest, manifestName(newest)]) await bucket.setArchived(name, false);
+      assert.equal((await jsonOf(['list'], env)).backups[0].archived, undefined);
+      const { manifest } = await jsonOf(['fetch', 'latest', file], env);
+      await rm(file);
+      await bucket.put(manifestName(newest), JSON.stringify(manifest));
+      await archive(manifestName(newest));
+      await assertCommandRefused(
+        ['fetch', 'latest', file],
+        env,
+        4,
+        new RegExp(`the backup ${newest} `),
+        bucket.advice,
+      );
+    });
+  });
+}
