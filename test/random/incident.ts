@@ -17,9 +17,11 @@ const args = ['guard'];
 /** Writes until the cluster is at NOSPACE. */
 export async function fillCluster({ cluster, shape }: Site, incident: Incident): Promise<void> {
   const count = (2 * shape.quotaBytes) / MIB;
-  const data = incident === 'full of history' ? { keys: 1, overwrites: count } : { keys: count };
+  // Values of 1 MiB leave so many free pages that a defragmentation would make room.
+  const live = { keys: 16 * count, valueBytes: MIB / 16 };
+  const data = incident === 'stays full' ? live : { keys: 1, valueBytes: MIB, overwrites: count };
   for (let tries = 0; tries < 5; tries += 1) {
-    await fill(cluster, { prefix: BALLAST, valueBytes: MIB, ...data }).catch(() => undefined); // it is full
+    await fill(cluster, { prefix: BALLAST, ...data }).catch(() => undefined); // it is full
     if (/NOSPACE/.test(await cluster.etcdctl('alarm', 'list'))) return;
   }
   throw new Error('the cluster could not be filled');
