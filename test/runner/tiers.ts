@@ -60,12 +60,8 @@ const API: Tool[] = [
   () => helm('3.19'),
 ];
 const OLDER_API: Tool = () => kubernetes('kube-apiserver', '1.32.3');
-const NODE: Tool[] = [
-  () => kubernetes('kube-controller-manager'),
-  () => kubernetes('kube-scheduler'),
-  () => kubernetes('kubelet'),
-  () => dockerCompose(),
-];
+const CONTROLLERS: Tool[] = [() => kubernetes('kube-controller-manager'), () => kubernetes('kube-scheduler')];
+const NODE: Tool[] = [...CONTROLLERS, () => kubernetes('kubelet'), () => dockerCompose()];
 
 export const TIERS = {
   unit: {
@@ -103,7 +99,7 @@ export const TIERS = {
   chart: {
     covers: 'the chart under Helm 3 and 4, and kube-apiserver',
     usualSeconds: 480,
-    tools: [...CORE, ...API, OLDER_API, ...MONITORING, () => helmDocs(), () => actionlint()],
+    tools: [...CORE, ...API, OLDER_API, ...CONTROLLERS, ...MONITORING, () => helmDocs(), () => actionlint()],
     parallel: 2,
   },
   image: {
