@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CHART, envIn, render } from '../support/chart.ts';
+import { copyChartWithDefaults, observeChart } from '../support/contract/chart.ts';
+import { assertStillOffered, RELEASES, readContract } from '../support/contract/contract.ts';
+import { observeKubernetes } from '../support/contract/kubernetes.ts';
+import { jobScript } from '../support/run-job.ts';
+
+for (const commit of RELEASES) {
+  const { chart, values, valuesFiles } = readContract(commit);
+
+  test(`the values files of ${commit} give the same objects, alerts and variables`, async () => {
+    // The default retention changed, as the upgrade notes of 0.2.0 say.
+    const unchanged = chart.filter((fact) => !fact.startsWith('BACKUP_KEEP_'));
+    assertStillOffered(unchanged, await observeChart(CHART, valuesFiles));
+  });
+
+  test(`the same holds over the defaults of ${commit}, as with --reuse-values`, async () => {
+    await using reused = await copyChartWithDefaults(values);
+    assertStillOffered(chart, await observeChart(reused.path, valuesFiles));
+    const readMoveLeader = async (...set: string[]): Promise<string | undefined> =>
+      envIn(await render({ chart: reused.path, set }), 'guard')['DEFRAG_MOVE_LEADER'];
+    assert.equal(await readMoveLeader(), undefined);
+    assert.equal(await readMoveLeader('defrag.moveLeader=false'), 'false');
+  });
+}
+
+test('commands with a kube-apiserver have the released exit codes, JSON fields and metrics', async (t) => {
+  const facts = await observeKubernetes(jobScript());
+  for (const commit of RELEASES)
+    await t.test(commit, () => assertStillOffered(readContract(commit).kubernetes, facts));
+});

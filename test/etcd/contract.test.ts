@@ -1,0 +1,23 @@
+import { test } from 'node:test';
+import { observeCommands } from '../support/contract/commands.ts';
+import { assertStillOffered, RELEASES, readContract } from '../support/contract/contract.ts';
+import { jobScript } from '../support/run-job.ts';
+import { scratchFolder } from '../support/scratch-folder.ts';
+
+/** Renamed, as the upgrade notes of 0.2.0 say: log stores refuse a field that is a string here and an object in the report. */
+const RENAMED = new Set([
+  'log "backup written, reading it back": .backup is string',
+  'log "plan": .backup is string',
+]);
+
+test('commands have the released exit codes, JSON fields, log messages, metrics and stored files', async (t) => {
+  await using directory = await scratchFolder('contract');
+  const facts = await observeCommands(jobScript(), directory.path);
+  for (const commit of RELEASES)
+    await t.test(commit, () =>
+      assertStillOffered(
+        readContract(commit).commands.filter((fact) => !RENAMED.has(fact)),
+        facts,
+      ),
+    );
+});

@@ -1,0 +1,189 @@
+import { copyFile, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { startFakeNode } from '../../etcd/restore/fake-node.ts';
+import { type Cluster, startCluster } from '../etcd-cluster.ts';
+import { askGateway } from '../etcd-gateway.ts';
+import { fill } from '../fill.ts';
+import { freePort } from '../free-port.ts';
+import { hundredManifests, putInvented } from '../invented-manifests.ts';
+import { startPushgateway } from '../pushgateway.ts';
+import { restoreSnapshot } from '../restored-cluster.ts';
+import { LOCK_KEY } from '../run-lock.ts';
+import { scratchFolder } from '../scratch-folder.ts';
+import { startTcpProxy } from '../tcp-proxy.ts';
+import { etcdutl } from '../tools.ts';
+import { MIB } from '../units.ts';
+import { until } from '../until.ts';
+import { listCommands, listFields } from './contract.ts';
+import { Observer } from './observer.ts';
+
+const AS_JSON = ['-o', 'json'];
+
+interface Site {
+  observer: Observer;
+  cluster: Cluster;
+  directory: string;
+  env: Record<string, string>;
+  /** the commands that this version has */
+  commands: readonly string[];
+}
+
+/**
+ * Runs the commands of a version against a real etcd, and returns facts about their results.
+ * @param directory gets `store/`, `journal.json` and `ticket.txt`
+ */
+export async function observeCommands(script: string, directory: string): Promise<string[]> {
+  const observer = new Observer(script);
+  await using cluster = await startCluster({ size: 3, quotaBytes: 16 * MIB });
+  await using gateway = await startPushgateway();
+  const env = {
+    ...cluster.env,
+    CLUSTER_NAME: 'prod',
+    NODE_NAME: 'cp-1',
+    BACKUP_STORE: `file://${directory}/store`,
+    COMPACTION_RETENTION: '2',
+    DEFRAG_WAIT: '0s',
+    DEFRAG_MIN_DB_SIZE: '0',
+    DEFRAG_MIN_FRAGMENTATION: '0',
+    METRICS_PUSHGATEWAY_URL: gateway.url,
+    METRICS_TEXTFILE: join(directory, 'metrics.prom'),
+  };
+  const commands = listCommands((await observer.run('help', ['help'], {})).stdout);
+  const site = { observer, cluster, directory, env, commands };
+  const stages = [
+    observeBackups,
+    observeDrill,
+    observeHolds,
+    observeRestore,
+    observeFailures,
+    observeFullCluster,
+  ];
+  for (const stage of stages) {
+    await stage(site);
+    observer.addMetrics('pushed', await gateway.metrics());
+    observer.addMetrics('textfile', await readFile(env.METRICS_TEXTFILE, 'utf8'));
+  }
+  for (const name of await readdir(join(directory, 'store/prod'))) {
+    const pattern = name.replace(/^\d{8}T\d{6}Z-\d+/, 'TIME-REVISION');
+    observer.add('store', [pattern]);
+    if (name.endsWith('.json')) await observer.addFile(pattern, join(directory, 'store/prod', name));
+  }
+  return observer.facts;
+}
+
+async function backUp({ observer, env }: Site, name: string, extra = {}): Promise<string> {
+  return Object((await observer.run(name, ['run'], { ...env, ...extra })).report?.backup).name;
+}
+
+async function observeBackups(site: Site): Promise<void> {
+  const { observer, cluster, directory, env } = site;
+  await fill(cluster, { keys: 3, valueBytes: 100, overwrites: 9 });
+  await observer.run('dry run', ['run'], { ...env, DRY_RUN: 'true' });
+  const older = await backUp(site, 'first run');
+  await fill(cluster, { keys: 1, valueBytes: 100, overwrites: 9 });
+  await cluster.etcdctl('del', '/registry/configmaps/default/000002');
+  await fill(cluster, { prefix: '/registry/events/shop/', keys: 9, valueBytes: 100 });
+  await backUp(site, 'second run');
+  for (const args of [
+    ['status'],
+    ['list'],
+    ['history'],
+    ['usage'],
+    ['verify', 'all'],
+    ['diff', older, 'latest'],
+  ])
+    await observer.run(String(args[0]), [...args, ...AS_JSON], env);
+  // A forecast needs backups of several days.
+  await putInvented(join(directory, 'past/prod'), hundredManifests(Date.now()));
+  const past = { BACKUP_STORE: `file://${directory}/past` };
+  for (const command of ['history', 'list'])
+    await observer.run(`long ${command}`, [command, ...AS_JSON], past);
+}
+
+async function observeDrill({ observer, directory, env }: Site): Promise<void> {
+  const [file, receipt] = [join(directory, 'snapshot.db'), join(directory, 'receipt.json')];
+  await observer.run('fetch', ['fetch', 'latest', file, '--receipt', receipt, ...AS_JSON], env);
+  await observer.addFile('receipt', receipt);
+  await using restored = await restoreSnapshot(file);
+  const drill = ['drill', '--receipt', receipt, ...AS_JSON];
+  await observer.run('drill', drill, { ...env, ...restored.env });
+  await using empty = await startCluster();
+  await observer.run('drill with a difference', drill, { ...env, ...empty.env });
+}
+
+async function observeHolds(site: Site): Promise<void> {
+  const { observer, directory, env, commands } = site;
+  if (!commands.includes('release')) return;
+  const copy = { BACKUP_COPY_STORE: `file://${directory}/copy` };
+  const released = await backUp(site, 'held run with a copy', { ...copy, BACKUP_HOLD: 'before the upgrade' });
+  await backUp(site, 'held run', { BACKUP_HOLD: 'for the audit' });
+  await observer.run('release', ['release', released], env);
+  await observer.run('copy', ['copy', ...AS_JSON], { ...env, ...copy });
+  await observer.run('list of holds', ['list', ...AS_JSON], env);
+  await observer.run('delete', ['delete', released, '--yes', '--store', 'copy'], { ...env, ...copy });
+}
+
+async function observeRestore({ observer, directory, commands }: Site): Promise<void> {
+  if (!commands.includes('restore')) return;
+  await using bin = await scratchFolder('bin');
+  await symlink(await etcdutl(), join(bin.path, 'etcdutl'));
+  const env = { PATH: `${bin.path}:${process.env.PATH}` };
+  const file = join(directory, 'snapshot.db');
+  await observer.run('restore --into', ['restore', file, '--into', join(directory, 'into')], env);
+  const peerPort = await freePort();
+  await using node = await startFakeNode({ peerPort });
+  const members = `cp-1=http://127.0.0.1:${peerPort},cp-2=http://127.0.0.1:${await freePort()}`;
+  const args = ['restore', file, '--root', node.root, '--yes', '--initial-cluster', members];
+  await observer.run('restore of a healthy etcd', args, env);
+  const { stdout } = await observer.run('restore', [...args, '--replace-healthy', '--another-cluster'], env);
+  const [, ticket = ''] = /--ticket (\S+)/.exec(stdout) ?? [];
+  observer.add('ticket', listFields(JSON.parse(Buffer.from(ticket, 'base64url').toString())));
+  await observer.addFile('journal', join(node.data, 'restore/journal.json'));
+  await copyFile(join(node.data, 'restore/journal.json'), join(directory, 'journal.json'));
+  await writeFile(join(directory, 'ticket.txt'), ticket);
+}
+
+async function observeFailures({ observer, cluster, directory, env }: Site): Promise<void> {
+  await observer.run('unknown flag', ['list', '--unknown'], env);
+  await observer.run('wrong variable', ['run'], { ...env, DRY_RUN: 'maybe' });
+  const dead = { ...env, ETCDCTL_ENDPOINTS: `http://127.0.0.1:${await freePort()}` };
+  for (const command of ['run', 'status']) await observer.run(`${command} without etcd`, [command], dead);
+  const broken = { ...env, BACKUP_STORE: `file://${directory}/receipt.json/store` };
+  for (const command of ['run', 'list', 'verify'])
+    await observer.run(`${command} without a store`, [command], broken);
+  await cluster.etcdctl('put', LOCK_KEY, 'another run', `--lease=${await grantLease(cluster)}`);
+  await observer.run('locked run', ['run'], { ...env, LOCK_TTL: '5s' });
+  await cluster.etcdctl('del', LOCK_KEY);
+  for (const signal of ['SIGTERM', 'SIGINT'] as const) {
+    await using silent = await startTcpProxy(cluster.member(0).clientUrl);
+    silent.hang();
+    await using job = await observer.start(['run'], { ETCDCTL_ENDPOINTS: silent.url });
+    await until('a connection', () => silent.connections > 0);
+    job.kill(signal);
+    observer.add(signal, [`exits with ${(await job.finished).code}`]);
+  }
+}
+
+const grantLease = async (cluster: Cluster): Promise<string | undefined> =>
+  (await cluster.etcdctl('lease', 'grant', '600')).split(' ')[1];
+
+async function observeFullCluster({ observer, cluster, directory, env, commands }: Site): Promise<void> {
+  const large = { ...env, BACKUP_STORE: `file://${directory}/large` };
+  const events = { prefix: '/registry/events/shop/', valueBytes: 16_384 };
+  if (commands.includes('guard')) {
+    await observer.run('quiet guard', ['guard'], env);
+    const [{ memberId } = { memberId: '' }] = await cluster.status();
+    const alarm = { action: 'ACTIVATE', alarm: 'NOSPACE', memberID: BigInt(`0x${memberId}`).toString() };
+    await askGateway(cluster.member(0).clientUrl, cluster.access, 'maintenance/alarm', { body: alarm });
+    // The guard of the member with the lowest ID starts at once.
+    const [first] = cluster.members.toSorted((a, b) => Number(BigInt(`0x${a.id}`) - BigInt(`0x${b.id}`)));
+    await observer.run('rescue', ['guard'], { ...env, ETCDCTL_ENDPOINTS: String(first?.clientUrl) });
+    await observer.run('run before the flood', ['run'], large);
+    await fill(cluster, { ...events, keys: 400 });
+    await observer.run('guard with live data', ['guard'], { ...large, GUARD_QUOTA_USAGE: '0.3' });
+    observer.addMetrics('textfile', await readFile(String(env['METRICS_TEXTFILE']), 'utf8'));
+  }
+  await cluster.followers().then(([follower]) => follower?.kill());
+  await observer.run('status with a member down', ['status', ...AS_JSON], large);
+  await observer.run('run with a member down', ['run'], large);
+}

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { REPOSITORY } from '../repository.ts';
+
+/** The released commits. `record.ts` writes a contract for each. */
+export const RELEASES = ['0d8bcce', '5b24b2d'] as const;
+
+/** What a release offers. Each entry of a list is one fact, such as `list -o json: backups[].name is string`. */
+export interface Contract {
+  variables: string[];
+  /** commands, flags, formats and exit codes in the help */
+  help: string[];
+  /** exit codes, JSON fields, log messages, metrics and stored files of real commands */
+  commands: string[];
+  /** the same for a drill with a kube-apiserver */
+  kubernetes: string[];
+  /** objects, alerts and variables that the chart renders */
+  chart: string[];
+  /** the chart's defaults */
+  values: object;
+  /** the values files that came with the chart, by name */
+  valuesFiles: Record<string, object>;
+}
+
+export const locateRelease = (commit: string): string => join(REPOSITORY, 'test/support/released', commit);
+
+export const readContract = (commit: string): Contract =>
+  JSON.parse(readFileSync(join(locateRelease(commit), 'contract.json'), 'utf8'));
+
+/** Fails with the released facts that no longer hold. New facts are allowed. */
+export function assertStillOffered(released: readonly string[], current: readonly string[]): void {
+  assert.ok(released.length > 0, 'the contract is empty');
+  const missing = released.filter((fact) => !current.includes(fact));
+  assert.ok(missing.length === 0, `released, and now missing:\n${missing.join('\n')}`);
+}
+
+/** The path and type of every field. Member IDs as keys become `ID`. */
+export function listFields(value: unknown, path = ''): string[] {
+  if (Array.isArray(value))
+    return [`${path} is array`, ...value.flatMap((item) => listFields(item, `${path}[]`))];
+  if (typeof value !== 'object' || value === null)
+    return [`${path} is ${value === null ? 'null' : typeof value}`];
+  const fields = Object.entries(value).flatMap(([key, one]) =>
+    listFields(one, `${path}.${key.replace(/^[0-9a-f]{12,16}$/, 'ID')}`),
+  );
+  return fields.length > 0 ? fields : [`${path} is object`];
+}
+
+/** The paths of all values, without the items of lists. */
+export const listKeys = (values: object, prefix = ''): string[] =>
+  Object.entries(values).flatMap(([key, value]) => [
+    `${prefix}${key}`,
+    ...(typeof value === 'object' && value !== null && !Array.isArray(value)
+      ? listKeys(value, `${prefix}${key}.`)
+      : []),
+  ]);
+
+/** The commands in the overview of the help. */
+export const listCommands = (overview: string): string[] =>
+  Array.from(overview.matchAll(/^ {2}([a-z]+) {2}/gm), ([, name = '']) => name);
+
+/** The flags, formats and exit codes in the help of a command. */
+export function parseHelp(command: string, help: string): string[] {
+  const options = [...help.matchAll(/^ {2}(?:(-\w), )?(--[\w-]+)(?: (\S+))?/gm)];
+  const flags = options.flatMap(([, short, long, value = '']) => [
+    ...[short, long].flatMap((flag) => flag ?? []),
+    ...(long === '--output' ? value.split('|').map((format) => `--output ${format}`) : []),
+  ]);
+  const codes = Array.from(help.matchAll(/^ {2}(\d+) {2}/gm), ([, code]) => `exits with ${code}`);
+  return [command, ...[...flags, ...codes].map((fact) => `${command} ${fact}`)];
+}

@@ -1,0 +1,103 @@
+import { existsSync, globSync } from 'node:fs';
+import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { REPOSITORY } from '../repository.ts';
+import { runJob } from '../run-job.ts';
+import { runProgram } from '../run-program.ts';
+import { say } from '../say.ts';
+import { scratchFolder } from '../scratch-folder.ts';
+import { observeChart } from './chart.ts';
+import { observeCommands } from './commands.ts';
+import { type Contract, listCommands, locateRelease, parseHelp } from './contract.ts';
+import { observeKubernetes } from './kubernetes.ts';
+
+// Records the contract of a released commit by running it: node test/support/contract/record.ts COMMIT
+
+const [commit] = process.argv.slice(2);
+if (commit === undefined) throw new Error('give the commit of a release');
+await using checkout = await scratchFolder('release');
+const root = checkout.path;
+const script = join(root, 'src/main.ts');
+const target = locateRelease(commit);
+await runProgram('git', ['archive', `--output=${root}/release.tar`, commit], { cwd: REPOSITORY });
+await runProgram('tar', ['-xf', 'release.tar'], { cwd: root });
+await runProgram('npm', ['ci', '--ignore-scripts', '--no-audit'], { cwd: root, timeoutMs: 600_000 });
+await mkdir(target, { recursive: true });
+
+const valuesFiles: Contract['valuesFiles'] = {};
+for (const file of globSync('{ci,presets}/*.yaml', { cwd: join(root, 'chart') }).toSorted())
+  valuesFiles[file] = await readValues(file);
+const contract: Contract = {
+  variables: await listVariables(),
+  help: await readHelp(),
+  commands: await keepRepeatable(recordCommands),
+  kubernetes: await keepRepeatable(() => observeKubernetes(script)),
+  chart: await observeChart(join(root, 'chart'), valuesFiles),
+  values: await readValues('values.yaml'),
+  valuesFiles,
+};
+await writeFile(join(target, 'contract.json'), `${JSON.stringify(contract, undefined, 2)}\n`);
+say(`recorded ${target}`);
+
+async function readValues(file: string): Promise<object> {
+  return parse(await readFile(join(root, 'chart', file), 'utf8'));
+}
+
+/** Leaves out facts that depend on timing. */
+async function keepRepeatable(observe: () => Promise<string[]>): Promise<string[]> {
+  const [first, second, third] = [await observe(), await observe(), await observe()];
+  return first.filter((fact) => second.includes(fact) && third.includes(fact));
+}
+
+/** Also keeps the files that the release stored, unless there are some already. */
+async function recordCommands(): Promise<string[]> {
+  await using directory = await scratchFolder('contract');
+  const facts = await observeCommands(script, directory.path);
+  if (existsSync(join(directory.path, 'journal.json')) && !existsSync(join(target, 'store'))) {
+    await cp(join(directory.path, 'store'), join(target, 'store'), { recursive: true });
+    const { stdout } = await runJob(
+      { BACKUP_STORE: `file://${target}/store` },
+      { script, args: ['list', '-o', 'json'] },
+    );
+    const { backups } = JSON.parse(stdout, (key, value) => (key === 'ageSeconds' ? undefined : value));
+    await writeFile(join(target, 'list.json'), JSON.stringify(backups, undefined, 2));
+    const journal = await readFile(join(directory.path, 'journal.json'), 'utf8');
+    await writeFile(join(target, 'journal.json'), stripScratchPaths(journal));
+    const ticket = Buffer.from(await readFile(join(directory.path, 'ticket.txt'), 'utf8'), 'base64url');
+    await writeFile(
+      join(target, 'ticket.txt'),
+      Buffer.from(stripScratchPaths(ticket.toString())).toString('base64url'),
+    );
+  }
+  return facts;
+}
+
+function stripScratchPaths(json: string): string {
+  return json.replaceAll(/"\/[^"]*etcd-upkeep-(?:node|contract)-[^/"]*/g, '"');
+}
+
+async function print(...args: string[]): Promise<string> {
+  return (await runJob({}, { script, args })).stdout;
+}
+
+async function readHelp(): Promise<string[]> {
+  const facts: string[] = [];
+  for (const command of listCommands(await print('help')))
+    facts.push(...parseHelp(command, await print(command, '--help')));
+  return facts;
+}
+
+/** The names in the release's table of variables, and those that it accepts for the second store. */
+async function listVariables(): Promise<string[]> {
+  const read = (file: string): Promise<string> => readFile(join(root, 'src/config', file), 'utf8');
+  const tables = `${await read('secrecy.ts')}${await read('variables.ts')}`;
+  const names = Array.from(
+    tables.matchAll(/^ {2}([A-Z][A-Z0-9_]+|[a-z]+_proxy): /gm),
+    ([, name = '']) => name,
+  );
+  const module = join(root, 'src/config/copy-environment.ts');
+  const { isForCopy = () => false } = existsSync(module) ? await import(module) : {};
+  const forCopy = names.map((name) => `BACKUP_COPY_${name.replace(/^BACKUP_/, '')}`);
+  return [...new Set([...names, ...forCopy.filter((name) => isForCopy(name))])].toSorted();
+}

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict';
+import { cp, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { parse } from 'yaml';
+import { helpFor, isCommand, overview } from '../../src/commands/help.ts';
+import { isForCopy } from '../../src/config/copy-environment.ts';
+import { isKnown } from '../../src/config/variables.ts';
+import { readJournal } from '../../src/restore/journal.ts';
+import { decodeTicket } from '../../src/restore/ticket.ts';
+import { CHART } from '../support/chart.ts';
+import {
+  assertStillOffered,
+  listCommands,
+  listKeys,
+  locateRelease,
+  parseHelp,
+  RELEASES,
+  readContract,
+} from '../support/contract/contract.ts';
+import { jsonOf } from '../support/run-command.ts';
+import { scratchFolder } from '../support/scratch-folder.ts';
+
+// The part of the releases' contracts that needs no server. test/etcd and test/chart have the rest.
+
+const values: object = parse(await readFile(join(CHART, 'values.yaml'), 'utf8'));
+const help = listCommands(overview())
+  .filter(isCommand)
+  .flatMap((command) => parseHelp(command, helpFor(command)));
+
+for (const commit of RELEASES) {
+  const contract = readContract(commit);
+  describe(`what ${commit} offers is still there`, () => {
+    test('variables', () => {
+      const known = contract.variables.filter((name) => isKnown(name) || isForCopy(name));
+      assertStillOffered(contract.variables, known);
+    });
+
+    test('commands, flags, formats and exit codes in the help', () =>
+      assertStillOffered(contract.help, help));
+
+    test('chart values, also those of each alert', () =>
+      assertStillOffered(listKeys(contract.values), listKeys(values)));
+  });
+}
+
+test('a fact that is missing fails the contract, and a new one does not', () => {
+  assert.throws(() => assertStillOffered(['list --output json', 'list'], ['list']), /list --output json$/);
+  assertStillOffered(['list'], ['list', 'list --output wide']);
+});
+
+describe('what 5b24b2d stored still opens', () => {
+  const release = locateRelease('5b24b2d');
+
+  test('backups, with their holds, releases and rescues', async () => {
+    const env = { BACKUP_STORE: `file://${release}/store` };
+    const [listed, verified] = await Promise.all([jsonOf(['list'], env), jsonOf(['verify', 'all'], env)]);
+    assert.partialDeepStrictEqual(
+      listed.backups,
+      JSON.parse(await readFile(join(release, 'list.json'), 'utf8')),
+    );
+    assert.deepEqual(
+      verified.backups.map(({ whole }: { whole: boolean }) => whole),
+      [true, true, true, true, true],
+    );
+  });
+
+  test('the journal and the ticket of an unfinished restore', async () => {
+    await using data = await scratchFolder('data');
+    await cp(join(release, 'journal.json'), join(data.path, 'restore/journal.json'));
+    const stored = JSON.parse(await readFile(join(release, 'journal.json'), 'utf8'));
+    assert.partialDeepStrictEqual(await readJournal(data.path), stored);
+    assert.partialDeepStrictEqual(
+      decodeTicket(await readFile(join(release, 'ticket.txt'), 'utf8')),
+      stored.ticket,
+    );
+  });
+});
