@@ -161,7 +161,10 @@ export class Lock {
     // The holder of a role lock releases it by itself.
     const prefixes = [PAUSE_ROLE_PREFIX, ...(this.roleLock.isHeld ? [] : [LOCK_ROLE_PREFIX])];
     try {
-      for (const role of await roles.list(...prefixes)) await roles.delete(role);
+      const stale = await roles.list(...prefixes);
+      // If this run has lost the key, a role may be the lock of a run in progress.
+      if (stale.length === 0 || (await this.readKey())?.leaseId !== this.leaseId) return;
+      for (const role of stale) await roles.delete(role);
     } catch (error) {
       this.options.log.debug({ reason: messageOf(error) }, 'roles of earlier runs not checked');
     }
