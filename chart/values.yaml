@@ -91,6 +91,8 @@ etcd:
   commandTimeout: 10s
   # -- etcd's quota, for example `8Gi`. Empty: what the members report
   quotaBytes: ""
+  # -- Use `quotaBytes` only for members that do not report their quota
+  preferReportedQuota: false
   # -- Highest number of members, to calculate `activeDeadlineSeconds`
   members: 5
   # -- etcd's data folder on the node, on kubeadm `/var/lib/etcd`. A run then checks its free space. Only root can read it, and it has every Secret

@@ -5,8 +5,10 @@ etcd:
       cacert: /var/lib/rancher/rke2/server/tls/etcd/server-ca.crt
       cert: /var/lib/rancher/rke2/server/tls/etcd/client.crt
       key: /var/lib/rancher/rke2/server/tls/etcd/client.key
-  # RKE2 serves no metrics on the client URL, so the quota is unknown below etcd 3.6.6. Set it if you changed it.
-  quotaBytes: ""
+  # RKE2 serves no metrics on the client URL, so etcd below 3.6.6 does not report its quota. RKE2 leaves it at etcd's
+  # default. Change this if you set quota-backend-bytes in etcd-arg.
+  quotaBytes: 2Gi
+  preferReportedQuota: true
 # RKE2 takes snapshots of its own at 00:00 and 12:00 of the node's clock. Without metrics, a run cannot see them: choose other
 # hours.
 schedule: "" # 01:00 to 04:59 UTC. Set one if that is about noon or midnight on the nodes

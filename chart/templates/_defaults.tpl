@@ -43,6 +43,7 @@ etcd:
   dialTimeout: 5s
   commandTimeout: 10s
   quotaBytes: ""
+  preferReportedQuota: false
   members: 5
   dataDir: ""
   tls:

@@ -68,6 +68,7 @@ less. The chart's defaults are those of the program.
   "ETCDCTL_COMMAND_TIMEOUT" .etcd.commandTimeout
   "DISCOVER_MEMBERS" .etcd.discoverMembers
   "QUOTA_BYTES" .etcd.quotaBytes
+  "QUOTA_PREFER_REPORTED" (ternary true "" (eq (toString .etcd.preferReportedQuota) "true"))
   "CLUSTER_NAME" .clusterName
   "DRY_RUN" .dryRun
   "LOG_LEVEL" .logLevel

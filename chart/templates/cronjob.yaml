@@ -4,10 +4,8 @@ kind: CronJob
 metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "name" (include "etcd-upkeep.fullname" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
-  {{- $schedule := include "etcd-upkeep.schedule" . }}
-  {{- $policy := include "etcd-upkeep.concurrencyPolicy" (list . $schedule (include "etcd-upkeep.activeDeadlineSeconds" .)) }}
-  schedule: {{ quote $schedule }}
-  {{- include "etcd-upkeep.cronJobSpec" (list . .Values $policy) | nindent 2 }}
+  schedule: {{ include "etcd-upkeep.schedule" . | quote }}
+  {{- include "etcd-upkeep.cronJobSpec" (list . .Values) | nindent 2 }}
   jobTemplate:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}

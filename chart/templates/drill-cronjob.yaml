@@ -2,23 +2,20 @@
 {{- if .Values.drill.enabled }}
 {{- /* The weekly restore test. It does not touch the cluster: the temporary etcd listens on the pod's own loopback. */}}
 {{- $tries := 2 }}
-{{- $deadline := add 60 (mul $tries (int64 .Values.drill.activeDeadlineSeconds)) }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "component" "drill" "name" (include "etcd-upkeep.drillName" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
-  {{- $schedule := include "etcd-upkeep.drillSchedule" . }}
-  {{- $policy := include "etcd-upkeep.concurrencyPolicy" (list . $schedule $deadline) }}
-  schedule: {{ quote $schedule }}
-  {{- include "etcd-upkeep.cronJobSpec" (list . .Values $policy) | nindent 2 }}
+  schedule: {{ include "etcd-upkeep.drillSchedule" . | quote }}
+  {{- include "etcd-upkeep.cronJobSpec" (list . .Values) | nindent 2 }}
   jobTemplate:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "drill" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}
     spec:
       backoffLimit: {{ sub $tries 1 }}
       {{- /* The pods have their own deadline, and stay for inspection. This one deletes them. */}}
-      activeDeadlineSeconds: {{ $deadline }}
+      activeDeadlineSeconds: {{ add 60 (mul $tries (int64 .Values.drill.activeDeadlineSeconds)) }}
       # A disruption counts as a failure. Otherwise a drill that is evicted because it fills the node's disk would be repeated.
       podFailurePolicy:
         rules:

@@ -109,7 +109,7 @@ function readAll(env: EnvironmentReader, reporting: ReportingConfig) {
     objectPrefix: read('OBJECT_PREFIX'),
     objectCounts: read('OBJECT_COUNTS'),
     /** Undefined: what each member reports. */
-    quotaBytes: read('QUOTA_BYTES'),
+    quotaBytes: read('QUOTA_PREFER_REPORTED') ? undefined : read('QUOTA_BYTES'),
     /** What is allowed but looks like a mistake. The checks below may add to it. */
     warnings: env.warnings,
   };

@@ -17,6 +17,8 @@ interface EtcdConfig {
   /** For a unary call that has no deadline of its own. */
   readonly commandTimeoutMs: number;
   readonly discoverMembers: boolean;
+  /** The quota of a member that does not report its own. */
+  readonly quotaFallbackBytes?: number | undefined;
 }
 
 export function readEtcd(env: EnvironmentReader): EtcdConfig {
@@ -33,6 +35,7 @@ export function readEtcd(env: EnvironmentReader): EtcdConfig {
     dialTimeoutMs: read('ETCDCTL_DIAL_TIMEOUT'),
     commandTimeoutMs: read('ETCDCTL_COMMAND_TIMEOUT'),
     discoverMembers: read('DISCOVER_MEMBERS'),
+    quotaFallbackBytes: read('QUOTA_PREFER_REPORTED') ? read('QUOTA_BYTES') : undefined,
   };
 }
 

@@ -80,6 +80,8 @@ export const OWN_VARIABLES = {
   ETCD_DATA_DIR: { parse: anyText, secrecy: 'public' },
   /** The quota of the members' databases. By default each member reports its own, otherwise 2Gi is assumed. */
   QUOTA_BYTES: { parse: sizeAboveZero, secrecy: 'public' },
+  /** Use QUOTA_BYTES only for members that do not report their quota. */
+  QUOTA_PREFER_REPORTED: { parse: trueOrFalse, default: 'false', secrecy: 'public' },
 
   /** The cluster's name in reports and metrics, and its folder in the store. By default the cluster's ID in hex. */
   CLUSTER_NAME: { parse: clusterName, secrecy: 'public' },

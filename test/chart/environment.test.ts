@@ -41,6 +41,7 @@ const EVERY_VALUE = {
     dialTimeout: '1s',
     commandTimeout: '2s',
     quotaBytes: 8_589_934_592,
+    preferReportedQuota: true,
     dataDir: '/var/lib/etcd',
   },
   backup: {
@@ -118,6 +119,7 @@ describe('the environment', () => {
       ETCDCTL_COMMAND_TIMEOUT: '2s',
       DISCOVER_MEMBERS: 'false',
       QUOTA_BYTES: '8589934592',
+      QUOTA_PREFER_REPORTED: 'true',
       ACTIVE_DEADLINE_SECONDS: '7200',
       ETCD_DATA_DIR: '/etcd-data',
       CLUSTER_NAME: 'c',

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import { nameOf, render, renderCronJob, valuesFiles } from '../support/chart.ts';
+import { envIn, nameOf, render, renderCronJob, valuesFiles } from '../support/chart.ts';
 import { presetFiles } from './values.ts';
 
 const files = await valuesFiles();
@@ -49,4 +49,14 @@ test('claims have one size in all of them: one that was made does not shrink', a
   const standard = await render({ values: { backup: { persistence: { enabled: true } } } });
   const byHand = standard.find(({ kind }) => kind === 'PersistentVolumeClaim');
   assert.deepEqual(new Set(sizes.flat()), new Set([JSON.stringify(byHand?.spec)]));
+});
+
+test('k3s and RKE2 give run and guard their default quota, and do not override a reported one', async () => {
+  for (const name of ['k3s', 'rke2']) {
+    const manifests = await render({
+      file: presets.find((file) => nameOf(file) === name) ?? assert.fail(name),
+    });
+    for (const env of [envIn(manifests), envIn(manifests, 'guard')])
+      assert.deepEqual([env['QUOTA_BYTES'], env['QUOTA_PREFER_REPORTED']], ['2Gi', 'true']);
+  }
 });

@@ -7,10 +7,18 @@ const QUOTA_METRIC = 'etcd_server_quota_backend_bytes';
 /** The quota of a member that does not report one. */
 export const ASSUMED_QUOTA: Quota = { kind: 'assumed', bytes: DEFAULT_QUOTA_BYTES };
 
-/** The quota in a member's status or, for versions that do not have it there, in its metrics. */
-export async function readQuota(place: Place, { version, quotaBytes }: MemberStatus): Promise<Quota> {
+/** A file grows only a little beyond its quota before etcd refuses writes. */
+const MAX_OVERSHOOT = 1.1;
+
+/**
+ * The quota in a member's status or, for versions that do not have it there, in its metrics. Otherwise
+ * the fallback of QUOTA_PREFER_REPORTED, unless the size of the file shows that the real quota is higher.
+ */
+export async function readQuota(place: Place, { version, quotaBytes, dbSize }: MemberStatus): Promise<Quota> {
   if (quotaBytes !== undefined && reportsQuota(version)) return toQuota(quotaBytes);
-  return toQuota((await readMetrics(place)).get(QUOTA_METRIC));
+  const { quotaFallbackBytes = 0 } = place.settings;
+  const fallback = dbSize < MAX_OVERSHOOT * quotaFallbackBytes ? quotaFallbackBytes : undefined;
+  return toQuota((await readMetrics(place)).get(QUOTA_METRIC) ?? fallback);
 }
 
 function toQuota(bytes: number | undefined): Quota {

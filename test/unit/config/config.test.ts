@@ -14,6 +14,7 @@ const defaults = {
     dialTimeoutMs: 5000,
     commandTimeoutMs: 10_000,
     discoverMembers: true,
+    quotaFallbackBytes: undefined,
   },
   etcdDataDir: undefined,
   clusterName: undefined,
@@ -194,6 +195,7 @@ const wrong: Readonly<Record<string, readonly string[]>> = {
   DEFRAG_TIMEOUT: notTimeout,
   DEFRAG_ALLOW_KNOWN_BAD_VERSIONS: notBoolean,
   ALARM_DISARM: notBoolean,
+  QUOTA_PREFER_REPORTED: ['maybe'],
   QUOTA_BYTES: [...notSize, '0', '0Gi'],
 };
 
