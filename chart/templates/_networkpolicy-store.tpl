@@ -25,7 +25,7 @@ store (list EGRESS ROOT ""), for the copy (list EGRESS ROOT "copy").
 - [AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3]
 - [GOOGLE_APPLICATION_CREDENTIALS, STORAGE_EMULATOR_HOST, GCE_METADATA_HOST]
 - [AZURE_STORAGE_ACCOUNT, AZURE_STORAGE_SERVICE_ENDPOINT, AZURE_STORAGE_CONNECTION_STRING, AZURE_STORAGE_KEY, AZURE_STORAGE_SAS_TOKEN]
-- [AZURE_CLIENT_ID, AZURE_CLIENT_SECRET, AZURE_FEDERATED_TOKEN_FILE, AZURE_TENANT_ID]
+- [AZURE_CLIENT_ID, AZURE_CLIENT_SECRET, AZURE_CLIENT_CERTIFICATE_PATH, AZURE_FEDERATED_TOKEN_FILE, AZURE_TENANT_ID]
 {{- end }}
 
 {{/*
@@ -45,10 +45,14 @@ stands for the value of a Secret, which the chart cannot read. The copy has thos
 {{- if $isOwn }}{{ range $set }}{{ $_ := unset $variables . }}{{ end }}{{ end }}
 {{- end }}
 {{- /* An identity of its own replaces the key of the first store, and needs a server for tokens. */}}
-{{- if pick $own "AZURE_CLIENT_ID" "AZURE_CLIENT_SECRET" "AZURE_FEDERATED_TOKEN_FILE" "AZURE_TENANT_ID" }}
+{{- if pick $own "AZURE_CLIENT_ID" "AZURE_CLIENT_SECRET" "AZURE_CLIENT_CERTIFICATE_PATH" "AZURE_FEDERATED_TOKEN_FILE" "AZURE_TENANT_ID" }}
 {{- $variables = omit $variables "AZURE_STORAGE_CONNECTION_STRING" "AZURE_STORAGE_KEY" "AZURE_STORAGE_SAS_TOKEN" }}
 {{- end }}
 {{- if pick $own "AWS_CONFIG_FILE" "AWS_SHARED_CREDENTIALS_FILE" }}{{ $_ := unset $variables "AWS_ACCESS_KEY_ID" }}{{ end }}
+{{- /* A copy with its own credentials does not use the STS of a first store on another server. */}}
+{{- if and (pick $own "AWS_ROLE_ARN" "AWS_PROFILE" "AWS_CONFIG_FILE") (pick $own "AWS_ENDPOINT_URL" "AWS_ENDPOINT_URL_S3") (not $own.AWS_ENDPOINT_URL_STS) }}
+{{- $_ := set $variables "mayUseOwnSts" true }}
+{{- end }}
 {{- $_ := unset $variables "BACKUP_STORE" }}
 {{- $variables = merge $own $variables $token }}
 {{- end }}
@@ -83,6 +87,7 @@ stands for the value of a Secret, which the chart cannot read. The copy has thos
 {{- include "etcd-upkeep.allow" (list (index . 0) (index . 1) (list (get $variables "AWS_ENDPOINT_URL_S3" | default $all)) 443) }}
 {{- if not (get $variables "AWS_ACCESS_KEY_ID") }}
 {{- include "etcd-upkeep.allow" (list (index . 0) (index . 2) (list (get $variables "AWS_ENDPOINT_URL_STS" | default $all)) 443) }}
+{{- if $variables.mayUseOwnSts }}{{ include "etcd-upkeep.allow" (list (index . 0) (index . 2) (list $all) 443) }}{{ end }}
 {{- end }}
 {{- end }}
 
@@ -105,7 +110,7 @@ stands for the value of a Secret, which the chart cannot read. The copy has thos
 {{- /* With a key or a signature, no token is needed. */}}
 {{- if not (or (get $variables "AZURE_STORAGE_CONNECTION_STRING") (get $variables "AZURE_STORAGE_KEY") (get $variables "AZURE_STORAGE_SAS_TOKEN")) }}
 {{- $labels := include "etcd-upkeep.overlay" (list $values.commonLabels $values.podLabels) | fromYaml }}
-{{- if or (get $variables "AZURE_CLIENT_SECRET") (get $variables "AZURE_FEDERATED_TOKEN_FILE") (get $labels "azure.workload.identity/use") }}
+{{- if or (pick $variables "AZURE_CLIENT_SECRET" "AZURE_CLIENT_CERTIFICATE_PATH" "AZURE_FEDERATED_TOKEN_FILE") (get $labels "azure.workload.identity/use") }}
 {{- include "etcd-upkeep.allow" (list (index . 0) (index . 2) (list (get $variables "AZURE_AUTHORITY_HOST")) 443) }}
 {{- else }}
 {{- include "etcd-upkeep.allowMetadata" (list (index . 0) (index . 2) (get $variables "AZURE_POD_IDENTITY_AUTHORITY_HOST")) }}

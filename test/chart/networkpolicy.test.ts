@@ -224,6 +224,28 @@ describe('the ports of', () => {
       },
       [9000],
     ],
+    'a second store with its own role, beside a first one with its own STS': [
+      {
+        backup: {
+          store: 's3://one',
+          s3: { existingSecret: 'keys', endpoint: 'https://m:9000' },
+          copy: { store: 's3://two', s3: { endpoint: 'https://s3.eu-west-1.amazonaws.com' } },
+        },
+        extraEnv: [
+          { name: 'AWS_ENDPOINT_URL_STS', value: 'https://m:9000' },
+          { name: 'BACKUP_COPY_AWS_ROLE_ARN', value: 'arn:aws:iam::1:role/copy' },
+        ],
+      },
+      [9000, 443],
+      { copy: { ports: [9000] }, credentials: { ports: [] } },
+    ],
+    'Azure with a certificate': [
+      {
+        backup: { store: 'azblob://one', azure: { account: 'acme' } },
+        extraEnv: [{ name: 'AZURE_CLIENT_CERTIFICATE_PATH', value: '/azure/client.pem' }],
+      },
+      [443],
+    ],
     'a second store at another provider': [
       {
         backup: {
