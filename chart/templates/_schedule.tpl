@@ -88,17 +88,6 @@ The first minute from FIRST on, modulo PERIOD, in which neither schedule starts.
 {{- if and $shared.minutes $shared.hours }}yes{{ end }}
 {{- end }}
 
-{{/*
-A Job whose node has died stays active past its deadline, and with Forbid no later one would start. So it is replaced, if the
-schedule starts at most once a day and any other Job is over by then. (list ROOT SCHEDULE DEADLINE_SECONDS)
-*/}}
-{{- define "etcd-upkeep.concurrencyPolicy" -}}
-{{- $times := include "etcd-upkeep.parseSchedule" (index . 1) | fromJson }}
-{{- $latestEnd := add (first .).Values.startingDeadlineSeconds (last .) }}
-{{- /* A day has 23 hours when summer time starts. */}}
-{{- if and (eq (len $times.minutes) 1) (eq (len $times.hours) 1) (lt $latestEnd (mul 23 3600)) }}Replace{{ else }}Forbid{{ end }}
-{{- end }}
-
 {{/* The fields that all CronJobs have, except the schedule. (list ROOT VALUES_WITH_HISTORY_LIMITS CONCURRENCY_POLICY) */}}
 {{- define "etcd-upkeep.cronJobSpec" -}}
 {{- $limits := index . 1 }}

@@ -5,7 +5,7 @@ metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "name" (include "etcd-upkeep.fullname" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
   schedule: {{ include "etcd-upkeep.schedule" . | quote }}
-  {{- include "etcd-upkeep.cronJobSpec" (list . .Values) | nindent 2 }}
+  {{- include "etcd-upkeep.cronJobSpec" (list . .Values "Forbid") | nindent 2 }}
   jobTemplate:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}

@@ -8,7 +8,7 @@ metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "component" "drill" "name" (include "etcd-upkeep.drillName" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
   schedule: {{ include "etcd-upkeep.drillSchedule" . | quote }}
-  {{- include "etcd-upkeep.cronJobSpec" (list . .Values) | nindent 2 }}
+  {{- include "etcd-upkeep.cronJobSpec" (list . .Values "Forbid") | nindent 2 }}
   jobTemplate:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "drill" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}

@@ -18,26 +18,23 @@ function moveToDeadNode(original: CronJob, name: string): CronJob {
   return cronJob;
 }
 
-test('a node that dies under a check, a run or a drill does not block the next one', async () => {
+test('a node that dies under a check does not block the next one', async () => {
   await using etcd = await startCluster();
   await using api = await startApiServer({ etcd });
   await using _controllers = await startControllers(api);
-  const manifests = await render({ values: { drill: { enabled: true } } });
-  const names = ['guard', 'run', 'drill'] as const;
-  const cronJobs = names.map((name) =>
-    moveToDeadNode(cronJobIn(manifests, name === 'run' ? undefined : name), name),
-  );
+  const manifests = await render();
+  const guard = moveToDeadNode(cronJobIn(manifests, 'guard'), 'guard');
   const control = moveToDeadNode(cronJobIn(manifests, 'guard'), 'forbid');
   control.spec.concurrencyPolicy = 'Forbid';
   await apply(api, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'dead' } });
-  for (const manifest of [...manifests.filter(({ kind }) => kind === 'ServiceAccount'), control, ...cronJobs])
+  for (const manifest of [...manifests.filter(({ kind }) => kind === 'ServiceAccount'), control, guard])
     await apply(api, manifest);
   // Without a kubelet no pod is ever removed, so there is one for each Job.
   let pods: string[] = [];
   const countPods = (name: string): number => pods.filter((pod) => pod.startsWith(`pod/${name}-`)).length;
-  await until('a second Job of each', async () => {
+  await until('a second check', async () => {
     pods = (await api.kubectl('--namespace=kube-system', 'get', 'pods', '--output=name')).split('\n');
-    return names.every((name) => countPods(name) >= 2);
+    return countPods('guard') >= 2;
   });
   assert.equal(countPods('forbid'), 1);
 });

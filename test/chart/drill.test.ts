@@ -81,7 +81,7 @@ test('by default: fetch, restore, serve and compare, on the control plane but ne
       schedule: '1 2 * * 3',
       timeZone: 'Etc/UTC',
       suspend: false,
-      concurrencyPolicy: 'Replace',
+      concurrencyPolicy: 'Forbid',
       startingDeadlineSeconds: 7200,
       successfulJobsHistoryLimit: 3,
       failedJobsHistoryLimit: 3,

@@ -68,10 +68,7 @@ for (const version of HELM_VERSIONS) {
         assert.deepEqual(others, uidsOf(earlier));
         assert.deepEqual(claimsIn(now), claimsIn(earlier));
         const [was, is] = [cronJobIn(earlier).spec, cronJobIn(now).spec];
-        assert.deepEqual(
-          { ...is, jobTemplate: undefined },
-          { ...was, concurrencyPolicy: 'Replace', jobTemplate: undefined },
-        );
+        assert.deepEqual({ ...is, jobTemplate: undefined }, { ...was, jobTemplate: undefined });
         assert.equal(
           envIn(now, 'guard')['DEFRAG_MOVE_LEADER'],
           undefined,

@@ -68,23 +68,3 @@ test('pods that share a PVC prefer one node, unless the user sets podAffinity', 
     }
   }
 });
-
-test('a stuck run or drill is replaced only if a working one would be over by then', async () => {
-  const rendered = await renderEach([
-    DRILL,
-    { schedule: '@daily', drill: { enabled: true, schedule: '0 */12 * * *' } },
-    { schedule: '@hourly', drill: { enabled: true, activeDeadlineSeconds: 40_000 } },
-    { ...DRILL, activeDeadlineSeconds: 80_000 },
-    { ...DRILL, schedule: '@every 1h' },
-  ]);
-  assert.deepEqual(
-    rendered.map((manifests) => listSpecs(manifests).map(({ concurrencyPolicy }) => concurrencyPolicy)),
-    [
-      ['Replace', 'Replace', 'Allow'],
-      ['Replace', 'Forbid', 'Allow'],
-      ['Forbid', 'Forbid', 'Allow'],
-      ['Forbid', 'Replace', 'Allow'],
-      ['Forbid', 'Replace', 'Allow'],
-    ],
-  );
-});
