@@ -14,9 +14,11 @@ import { findOutdated, type Outdated, prune } from '../backup/prune.ts';
 import { type Retention, selectForRemoval, selectRescues } from '../backup/retention.ts';
 import type { Config, CopyConfig } from '../config/config.ts';
 import { isBug, messageOf } from '../errors.ts';
+import type { ClusterStatus } from '../etcd/types.ts';
 import type { Log } from '../log.ts';
 import { alarmsOf } from '../plan/health.ts';
 import { judgePrune } from '../plan/judges.ts';
+import { checkReserve, findReserve } from '../steps/backup/reserve.ts';
 import type { RunContext } from '../steps/context.ts';
 import { openStore } from '../storage/open.ts';
 import { RetainedError } from '../storage/store.ts';
@@ -47,7 +49,7 @@ export async function copyBackups(state: RunState, config: Config, context: RunC
     own: backup.name,
     copy,
     mayDelete,
-    isFull: alarmsOf(clusterStatus, 'NOSPACE').length > 0,
+    cluster: clusterStatus,
     log: context.log,
     warn: (warning) => {
       state.warnings.push(warning);
@@ -79,8 +81,8 @@ interface Task {
   copy: CopyConfig;
   /** false if an older backup may be the only good one */
   mayDelete: boolean;
-  /** whether the cluster was at NOSPACE when the run began */
-  isFull: boolean;
+  /** as it was when the run began */
+  cluster: ClusterStatus;
   log: Log;
   warn: (warning: string) => void;
 }
@@ -125,7 +127,8 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
   progress.isOwnCopied = true;
 
   await copyReleases(stores, copies);
-  const retention = { keep: copy.keep, now: new Date(), own, hold: manifest.hold, isFull: task.isFull };
+  const isFull = alarmsOf(task.cluster, 'NOSPACE').length > 0;
+  const retention = { keep: copy.keep, now: new Date(), own, hold: manifest.hold, isFull };
   const outdated = await deleteOutdated(task, retention);
   progress.backups = outdated.kept;
   const wanted = await findMissing(from, { originals, copies }, outdated, retention);
@@ -157,14 +160,16 @@ function warnOfDamage({ to, warn }: Task, { ignored }: Outdated, copied: readonl
 
 /** @throws UnreadableSource if it is not a whole backup of this cluster */
 async function copyOne(
-  { from, to, log }: Task,
+  { from, to, cluster, copy, log }: Task,
   entry: CatalogEntry,
   copies: readonly CatalogEntry[],
 ): Promise<Manifest> {
   const { name, storedSize } = entry;
   const examined = await examine(from, entry);
   if (!examined.ok) throw new UnreadableSource(`${name} was not copied: ${examined.problem}`);
-  const there = copies.find((copy) => copy.name === name);
+  const reserve = await findReserve(cluster, copy.config);
+  if (reserve !== undefined) await checkReserve(to.store, reserve, storedSize ?? 0);
+  const there = copies.find((one) => one.name === name);
   await copyBackup({ from: from.store, to: to.store }, examined, there);
   log.info({ backupName: name, storedBytes: storedSize }, 'backup copied');
   return examined.manifest;

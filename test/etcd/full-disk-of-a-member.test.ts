@@ -96,7 +96,10 @@ describe('with ETCD_DATA_DIR', () => {
     const report = assertRunEnded(await runJob(here), 4, 'failed');
     assert.match(report.error ?? '', /too little space for .* it is on the disk of m0 .*stay free for etcd/);
     assert.deepEqual(await filesBelow(join(disk.path, 'backups')), []);
-    assertRunEnded(await runJob({ ...env, DEFRAG_ENABLED: 'false' }), 0, 'ok');
+    const copying = { ...env, DEFRAG_ENABLED: 'false', BACKUP_COPY_STORE: here.BACKUP_STORE };
+    const { copy } = assertRunEnded(await runJob(copying), 0, 'ok');
+    assert.match(copy?.reason ?? '', /too little space for .*stay free for etcd.*BACKUP_COPY_STORE/);
+    assert.deepEqual(await filesBelow(join(disk.path, 'backups')), []);
     const withoutPath = { ...here, ETCD_DATA_DIR: '', DEFRAG_ENABLED: 'false' };
     assertSteps(assertRunEnded(await runJob(withoutPath), 0, 'ok'), { backup: 'done' });
   });
