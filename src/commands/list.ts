@@ -58,6 +58,8 @@ export async function listBackups(
   const encrypted = backups.filter((backup) => backup.encrypted).length;
   if (encrypted > 0 && !env.BACKUP_AGE_IDENTITY_FILE)
     note(`${encrypted} are encrypted: to verify or fetch them, set BACKUP_AGE_IDENTITY_FILE`);
+  const rescues = backups.filter(({ rescue }) => rescue).map(({ name }) => name);
+  if (rescues.length > 0) note(`rescue backups, which count in no retention rule: ${rescues.join(', ')}`);
   const hasOneId = new Set(backups.flatMap(({ clusterId }) => clusterId ?? [])).size <= 1;
   print(
     wide
@@ -159,6 +161,8 @@ function describe(entry: CatalogEntry, examined: Examined | undefined, now: numb
     ...(problem !== undefined && { problem }),
     /** why retention keeps it until it is released */
     ...(held !== undefined && { held }),
+    /** whether `guard` started its run */
+    ...(examined?.manifest?.rescue && { rescue: true }),
     ...(examined?.ok && {
       rawBytes: examined.manifest.raw.size,
       clusterId: examined.manifest.cluster.id,

@@ -5,6 +5,7 @@ import { BY_QUOTA, startFullCluster } from '../support/full-cluster.ts';
 import { withMessage } from '../support/log-lines.ts';
 import { startProxiedCluster } from '../support/proxied-cluster.ts';
 import { assertOnlyLogLines, assertRunEnded, assertSteps } from '../support/run-assertions.ts';
+import { jsonOf } from '../support/run-command.ts';
 import { runJob } from '../support/run-job.ts';
 import { filesBelow, onlyBackup } from '../support/stored-backup.ts';
 
@@ -39,6 +40,7 @@ describe('guard', { concurrency: 2 }, () => {
     assertSteps(report, { backup: 'done', compact: 'done', defragment: 'done', disarm: 'done' });
     assert.ok(result.lines.some(withMessage('starting a run')));
     assert.equal((await onlyBackup(store)).manifest.rescue, true);
+    assert.equal((await jsonOf(['list'], proxied.env())).backups[0].rescue, true);
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
   });
 });
