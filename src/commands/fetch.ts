@@ -13,7 +13,7 @@ import { clockFrom } from '../util/waiting.ts';
 import type { InvocationOf } from './arguments.ts';
 import { asJson, type CommandContext, formatJson, formatRows } from './output.ts';
 import { type BackupSource, verifyBackup } from './read-backup.ts';
-import { pickManifest, unusable } from './pick-backup.ts';
+import { pickManifest, suggestCopy, unusable } from './pick-backup.ts';
 import { openRepository } from './repository.ts';
 import type { Receipt } from './scratch.ts';
 
@@ -104,9 +104,7 @@ async function writeSnapshot(target: Target, task: Task): Promise<void> {
   try {
     await verifyBackup(manifest, task, (chunks) => writeChunks(chunks, target.write));
   } catch (error) {
-    const { repository, context } = task;
-    if (!target.failure() && !repository.isCopy && context.env.BACKUP_COPY_STORE)
-      context.note('the copy in the second store may be intact: try again with --store copy');
+    if (!target.failure()) suggestCopy(task.repository, task.context.note);
     throw target.failure() ?? unusable(manifest.name, error, NOTHING_WRITTEN);
   }
 }

@@ -9,7 +9,10 @@ import type { CommandContext } from './output.ts';
  * Looks how full the databases are, and starts a run only if one is needed.
  * @returns the exit code
  */
-export async function guard({ everyMs }: InvocationOf<'guard'>, context: CommandContext): Promise<number> {
+export async function guard({ everyMs }: InvocationOf<'guard'>, given: CommandContext): Promise<number> {
+  // A rescue copies nothing, so a mistake in the settings of the second store must not prevent it.
+  const env = Object.entries(given.env).filter(([name]) => !name.startsWith('BACKUP_COPY_'));
+  const context = { ...given, env: Object.fromEntries(env) };
   const configuration = readConfiguration(context.env);
   const { logLevel } = configuration.reporting;
   const log = await createLog({ level: logLevel, pretty: context.stdoutIsTTY, hiding: context.hiding });

@@ -4,8 +4,7 @@ import { findLatest, type PassedOver, readManifest, type Stretch } from '../back
 import type { Manifest } from '../backup/manifest.ts';
 import { Failure, isFailure, messageOf } from '../errors.ts';
 import { isStoreError } from '../storage/store.ts';
-import { inTime } from '../util/waiting.ts';
-import type { ListedRepository } from './repository.ts';
+import { type ListedRepository, withStoreTimeout } from './repository.ts';
 
 // Resolves the name of a backup, or `latest`, that a command was given.
 
@@ -66,10 +65,6 @@ export async function locateBackup(
   return found;
 }
 
-/** A restore must not wait long for the second store if the first one can be read. */
-const COPY_TIMEOUT_MS = 30_000;
-const timeoutError = (): Failure => new Failure('backup', `no response within ${COPY_TIMEOUT_MS / 1000} s`);
-
 /** The latest backup of the second store, if it is newer than that of the first store. A failure is only a warning. */
 async function locateNewerCopy(
   findCopy: NonNullable<ListedRepository['findCopy']>,
@@ -79,7 +74,7 @@ async function locateNewerCopy(
   const isNewer = (entry: CatalogEntry): boolean =>
     own instanceof Failure || (entry.name !== own.name && newestFirst(entry, own) < 0);
   try {
-    return await inTime(COPY_TIMEOUT_MS, timeoutError, async () => {
+    return await withStoreTimeout(async () => {
       const found = await findCopy();
       if (found.kind === 'nothing' || !found.repository.entries.some(isNewer)) return undefined;
       const entry = await pickLatest(found.repository, (text) => note(`in the second store: ${text}`));
@@ -90,6 +85,11 @@ async function locateNewerCopy(
     note(`warning: the second store may have a newer backup, but it cannot be used: ${messageOf(error)}`);
     return undefined;
   }
+}
+
+/** Notes that a backup that cannot be read from the first store may have a copy. */
+export function suggestCopy({ findCopy }: ListedRepository, note: Note): void {
+  if (findCopy) note('the copy in the second store may be intact: try again with --store copy');
 }
 
 /** Adds the backup's name and the consequence to a Failure `backup` or a MissingKey. Any other error is returned as it is. */

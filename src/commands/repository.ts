@@ -4,6 +4,7 @@ import type { CopyStore, StoreSettings } from '../config/settings.ts';
 import { Failure, isFailure } from '../errors.ts';
 import type { ClusterFolders } from '../storage/clusters.ts';
 import { clustersIn, openStore } from '../storage/open.ts';
+import { inTime } from '../util/waiting.ts';
 import type { CommandContext } from './output.ts';
 
 /** One cluster's backups in a store. */
@@ -50,12 +51,23 @@ export function requiredCopy(settings: StoreSettings): CopyStore {
   throw new Failure('configuration', 'BACKUP_COPY_STORE is not set. Set it to the store with the copies');
 }
 
+const STORE_TIMEOUT_MS = 30_000;
+const timeoutError = (): Failure =>
+  new Failure('backup', `the store did not respond within ${STORE_TIMEOUT_MS / 1000} s`);
+
+/** Limits the wait for one of two stores: a restore must not wait long if the other one can be read. */
+export const withStoreTimeout = <T>(work: () => Promise<T>): Promise<T> =>
+  inTime(STORE_TIMEOUT_MS, timeoutError, work);
+
 /** Looks into the second store if the first one cannot be read, or has no complete backup. */
 async function findInEither(settings: StoreSettings, caller: Caller): Promise<RepositoryLookup> {
-  const first = await findInFirst(settings, caller).catch((error: unknown) => {
-    if (isFailure(error, 'backup')) return error;
-    throw error;
-  });
+  const lookup = () => findInFirst(settings, caller);
+  const first = await (caller.env.BACKUP_COPY_STORE ? withStoreTimeout(lookup) : lookup()).catch(
+    (error: unknown) => {
+      if (isFailure(error, 'backup')) return error;
+      throw error;
+    },
+  );
   if (first.kind === 'repository' && first.repository.entries.some(isComplete)) return first;
   const why = whyNot(first);
   try {

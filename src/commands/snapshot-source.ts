@@ -9,7 +9,7 @@ import { exists } from '../restore/files.ts';
 import { type Snapshot, snapshotFile, writeNewFile } from '../restore/snapshot.ts';
 import type { CommandContext } from './output.ts';
 import { verifyBackup } from './read-backup.ts';
-import { pickManifest, unusable } from './pick-backup.ts';
+import { pickManifest, suggestCopy, unusable } from './pick-backup.ts';
 import { openRepository } from './repository.ts';
 
 const NOTHING_CHANGED = ', so nothing was changed';
@@ -47,6 +47,7 @@ async function storedSnapshot(which: string, env: Environment, context: CommandC
           );
         });
       } catch (error) {
+        suggestCopy(repository, note);
         throw unusable(name, error, NOTHING_CHANGED);
       }
       return target;

@@ -144,6 +144,8 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
       task.warn(error.message);
     }
   }
+  // The backups that were missing may have replaced some that other nodes have copied.
+  if (progress.copied > 1) progress.backups = (await deleteOutdated(task, retention)).kept;
   await removeRest(to.store);
   warnOfDamage(task, outdated, wanted);
 }

@@ -8,7 +8,13 @@ import { mayHaveBeenDone, toEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, label, type Member, votersOf } from '../etcd/types.ts';
 import { hasRoom } from '../plan/compaction.ts';
 import { fullestOf, usageText } from '../plan/guard.ts';
-import { alarmsOf, isTooFullToDisarm, membersWithAssumedQuota, quotaFor } from '../plan/health.ts';
+import {
+  alarmsOf,
+  isTooFullToDisarm,
+  MAX_USAGE_TO_DISARM,
+  membersWithAssumedQuota,
+  quotaFor,
+} from '../plan/health.ts';
 import type { StepEnd } from '../plan/steps.ts';
 import { formatMebibytes } from '../util/text.ts';
 import type { Run } from './context.ts';
@@ -49,7 +55,7 @@ function refuseWhileFull(now: ClusterStatus, { cluster, config }: Run, guarantee
     throw new Failure(
       'refused',
       `NOSPACE was not disarmed: the database of ${label(member)} still takes ${status.dbSize} of ${quota.bytes} bytes. The ` +
-        `cluster refuses writes. ${advice}`,
+        `cluster refuses writes. ${advice}. The file has to shrink by ${formatMebibytes(status.dbSize - MAX_USAGE_TO_DISARM * quota.bytes)}, to below 90 % of the quota`,
     );
   }
 }

@@ -35,7 +35,7 @@ describe('guard', { concurrency: 2 }, () => {
     const { cluster, store } = proxied;
     const dry = await runJob(proxied.env({ ...BY_QUOTA, DRY_RUN: 'true' }), { args });
     assertSteps(assertRunEnded(dry, 0, 'dry-run'), { disarm: ['skipped', /would be done: NOSPACE at m0/] });
-    const result = await runJob(proxied.env(BY_QUOTA), { args });
+    const result = await runJob(proxied.env({ ...BY_QUOTA, BACKUP_COPY_STORE: 'nowhere://' }), { args });
     const report = assertRunEnded(result, 0, 'ok');
     assertSteps(report, { backup: 'done', compact: 'done', defragment: 'done', disarm: 'done' });
     assert.ok(result.lines.some(withMessage('starting a run')));

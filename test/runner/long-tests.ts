@@ -8,6 +8,7 @@ export const LONG_TESTS = [
   'test/{etcd,chart}/contract.test.ts',
   'test/etcd/support/**',
   'test/stores/{azure,gcs}/run.test.ts',
+  'test/stores/copy/silent.test.ts',
   'test/chart/{drift,nulls,upgrades,names,installers,first-job,claim,bounds,schedule,apiserver,move,dead-node}.test.ts',
   'test/chart/commands/drill-*.test.ts',
   'test/chart/support/**',

@@ -187,6 +187,9 @@ function expectedHash(
   // There is no better member. The report says so.
   if (hashes.kind === 'mismatch' && !hashes.majority.includes(source.id))
     return notComparable(`${label(source)} does not belong to the majority that holds the same data`);
+  // For the revision of a compaction, etcd returns the hash that it computed before that compaction.
+  if (file.compactRevision > hash.compactRevision && file.compactRevision === file.revision)
+    return notComparable(`nothing was written since the compaction to revision ${file.compactRevision}`);
   if (file.compactRevision > hash.compactRevision)
     return notComparable(
       `the cluster was compacted (to revision ${file.compactRevision}) between the members' hashes and the snapshot`,

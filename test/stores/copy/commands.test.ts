@@ -95,6 +95,10 @@ describe('with two folders', () => {
   });
   const copy = async (...names: string[]): Promise<string> =>
     assertCommandEnded(await runCommand(['copy', ...names], env), 0).stdout;
+  async function withEtcdutl(): Promise<Record<string, string>> {
+    await symlink(await etcdutl(), join(first.path, 'etcdutl'));
+    return { ...env, PATH: `${first.path}:${process.env.PATH}` };
+  }
   /** Who moves to another store reads this line before deleting the first one. */
   const lastLine = async (code: number, ...names: string[]): Promise<string> =>
     assertCommandEnded(await runCommand(['copy', ...names], env), code)
@@ -210,8 +214,7 @@ describe('with two folders', () => {
     // Another node made the newest backup.
     for (const name of [ENCRYPTED, `${ENCRYPTED}.json`]) await rm(inFirst(name));
     const restore = ['restore', 'latest', '--into', join(second.path, 'restored')];
-    await symlink(await etcdutl(), join(first.path, 'etcdutl'));
-    const withEtcdutl = { ...env, PATH: `${first.path}:${process.env.PATH}` };
+    const all = await withEtcdutl();
     for (const args of [
       ['fetch', 'latest', file],
       restore,
@@ -219,7 +222,7 @@ describe('with two folders', () => {
       ['usage'],
       ['diff', PLAIN, 'latest'],
     ]) {
-      const { stderr } = assertCommandEnded(await runCommand(args, withEtcdutl), 0);
+      const { stderr } = assertCommandEnded(await runCommand(args, all), 0);
       assert.ok(stderr.includes(`latest is ${ENCRYPTED}, from the second store, ${inSecond('')}`), stderr);
     }
     assert.equal(await copy('latest'), '', 'commands that change a store stay in the first one');
@@ -256,6 +259,12 @@ describe('with two folders', () => {
     await flipMiddleBit(inFirst(ZSTD));
     const file = join(second.path, 'snapshot.db');
     await assertCommandRefused(['fetch', ZSTD, file], env, 4, /try again with --store copy/);
+    await assertCommandRefused(
+      ['restore', ZSTD, '--into', `${file}.d`],
+      await withEtcdutl(),
+      4,
+      /--store copy/,
+    );
     assertCommandEnded(await runCommand(['fetch', ZSTD, file, '--store', 'copy'], env), 0);
   });
 

@@ -87,10 +87,9 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
         assert.ok(copies.includes(name), `${name} is missing in the second store`);
       for (const name of all.filter((one) => held.has(one)))
         assert.ok(copies.includes(name), `${name} is held`);
-      // The second store is pruned before the missing backups are copied, so it can have both sets until the next run.
       const limit = Object.values(copy?.keep ?? keep).reduce((sum, count) => sum + count, 1);
-      assert.ok(copies.filter(isCountedInCopy).length <= 2 * limit);
-      assert.ok(countRescues('copy') <= 2 * MAX_RESCUES);
+      assert.ok(copies.filter(isCountedInCopy).length <= limit);
+      assert.ok(countRescues('copy') <= MAX_RESCUES);
     }
 
     async function runRescue(node: string): Promise<void> {
