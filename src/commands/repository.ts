@@ -144,8 +144,8 @@ async function onlyCluster(config: StoreSettings['store'], caller: Caller): Prom
   return names[0];
 }
 
-/** The most unreadable folders that are named. */
-const MOST_NOTED = 5;
+/** How many unreadable directories are named. */
+const MAX_NOTED_DIRECTORIES = 5;
 
 /** Lists the clusters, and notes which folders cannot be read. */
 async function findClusters(
@@ -153,9 +153,9 @@ async function findClusters(
   { note, signal }: Caller,
 ): Promise<ClusterFolders> {
   const clusters = await clustersIn(config, isBackupFile, signal);
-  for (const { name, problem } of clusters.unreadable.slice(0, MOST_NOTED))
+  for (const { name, problem } of clusters.unreadable.slice(0, MAX_NOTED_DIRECTORIES))
     note(`ignored the folder ${name}: ${problem}`);
-  const more = clusters.unreadable.length - MOST_NOTED;
+  const more = clusters.unreadable.length - MAX_NOTED_DIRECTORIES;
   if (more > 0) note(`ignored ${more} more folders that cannot be read`);
   return clusters;
 }

@@ -56,11 +56,19 @@ const isSame = (change: Change, other: ForeignChange): boolean =>
 const describe = ({ kind, member, begin, revision }: Change): string =>
   `${kind}${revision === undefined ? '' : ` to ${revision}`} of ${member} at ${new Date(begin).toISOString()}`;
 
+/** At NOSPACE the window can shrink to nothing. A run that did not finish its compaction does not report that. */
+function mayHaveShrunkWindow({ settings, injected, result, others }: EndedRun): boolean {
+  if (settings.incident !== undefined) return true;
+  if (!injected.some(({ name, begun }) => begun && name === 'database full')) return false;
+  return [result, ...others].some((job) => {
+    if (job.report === undefined) return true;
+    const { compaction, steps } = reportOf(job);
+    return compaction?.windowFrom === 'NOSPACE' || ['failed', 'refused'].includes(steps.compact.status);
+  });
+}
+
 function withoutBackup(change: Change, run: EndedRun, known: readonly StoredBackup[]): string[] {
-  // At NOSPACE the window shrinks, down to nothing.
-  const wasFull =
-    run.settings.incident || run.injected.some(({ name, begun }) => begun && name === 'database full');
-  const retention = wasFull ? 0 : run.settings.retention;
+  const retention = mayHaveShrunkWindow(run) ? 0 : run.settings.retention;
   const before = known.filter(({ storedAt }) => storedAt <= change.begin);
   const isAllowed =
     change.kind === 'compaction'

@@ -156,4 +156,20 @@ describe('above the threshold', () => {
       assert.match(decision.reason, reason);
     });
   }
+
+  test('no run is repeated above 90 % if nothing was written since the last rescue', () => {
+    const view = filled(0.95);
+    const facts = { fullest: fullestIn(view), estimate: whole(500), isUnchanged: true };
+    assert.deepEqual(judgeRescue(view, policyOf(), [], facts), {
+      kind: 'warn',
+      reason: 'no client has written since the last run that guard started',
+    });
+  });
+
+  test('no run starts that would refuse to defragment', () => {
+    const view = filled(0.95, { downgrade: { kind: 'enabled' } });
+    const decision = judgeRescue(view, policyOf(), [], { fullest: fullestIn(view), estimate: whole(500) });
+    assert.equal(decision.kind, 'warn');
+    assert.match(decision.reason, /a downgrade is enabled/);
+  });
 });

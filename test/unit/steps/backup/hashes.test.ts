@@ -50,6 +50,12 @@ describe("a backup's hash and those of the members", () => {
       ['nobody was asked', { kind: 'not-checked', message: 'nobody was asked' }, /^nobody was asked$/],
       ['the members could not be compared', { kind: 'not-comparable', message: 'a lag' }, /^a lag$/],
       ['no member answered', { kind: 'agreed', byMember: {} }, /no member returned/],
+      [
+        'the members returned the hash of their last compaction',
+        agreed,
+        /^nothing was written since the compaction to revision 100$/,
+        { file: { revision: 100, compactRevision: 100 } },
+      ],
       ['no majority agrees', mismatch(), /no majority/],
       [
         'it had to be taken from the odd one',
