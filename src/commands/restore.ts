@@ -3,19 +3,19 @@ import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Failure } from '../errors.ts';
 import type { RestoreArguments } from '../restore/arguments.ts';
-import { type Distribution, findDistribution, snapshotPath } from '../restore/distributions.ts';
-import { findEtcdutl } from '../restore/etcdutl.ts';
-import { checkFree, exists } from '../restore/files.ts';
+import { type Distribution, findDistribution, snapshotPath } from '../restore/host/distributions.ts';
+import { findEtcdutl } from '../restore/data/etcdutl.ts';
+import { checkFree, exists } from '../restore/host/files.ts';
 import { checkEmpty, restoreInto, startCommand } from '../restore/into.ts';
 import { type Journal, removeRemains, removeWork } from '../restore/journal.ts';
-import { makePlan, type Plan, refuseHealthy } from '../restore/look.ts';
-import { initialClusterOf, parseInitialCluster } from '../restore/members.ts';
-import { type Node, openNode } from '../restore/node.ts';
-import { afterwardsOf, describePlan } from '../restore/plan-text.ts';
-import { proceed, undo } from '../restore/proceed.ts';
-import { lockSite, openSite, type Site } from '../restore/site.ts';
-import type { Snapshot } from '../restore/snapshot.ts';
-import { compactTime } from '../restore/swap.ts';
+import { planRestore, type RestorePlan, refuseHealthy } from '../restore/preflight/plan.ts';
+import { formatInitialCluster, parseInitialCluster } from '../restore/data/members.ts';
+import { type Node, openNode } from '../restore/host/paths.ts';
+import { listNextSteps, describePlan } from '../restore/preflight/plan-text.ts';
+import { runPhases, undo } from '../restore/phases.ts';
+import { lockTarget, openTarget, type Target } from '../restore/target.ts';
+import type { Snapshot } from '../restore/data/snapshot.ts';
+import { compactTime } from '../restore/data/swap.ts';
 import { decodeTicket, encodeTicket } from '../restore/ticket.ts';
 import { formatAge, formatSeconds, formatWhen } from '../util/text.ts';
 import { clockFrom } from '../util/waiting.ts';
@@ -71,20 +71,20 @@ async function restoreNode(given: RestoreArguments, called: CommandContext): Pro
   const context = onNode(called, node);
   const distribution = await findDistribution(node);
   if (distribution !== undefined) return fetchFor(distribution, node, given, context);
-  const site = await openSite(node, { signal, note });
-  await lockSite(site);
-  const unfinished = site.journal();
-  if (given.undo) return goBack(site, unfinished, given, context);
+  const target = await openTarget(node, { signal, note });
+  await lockTarget(target);
+  const unfinished = target.journal();
+  if (given.undo) return goBack(target, unfinished, given, context);
   const isOver = unfinished === undefined || unfinished.phase === 'done';
   if (isOver && (given.accept || given.start))
     throw new Failure('configuration', 'no restore on this node waits for --start or --accept');
-  const journal = isOver ? await begin(site, given, context) : goOn(unfinished, given, note);
+  const journal = isOver ? await begin(target, given, context) : goOn(unfinished, given, note);
   const options = { path: env['PATH'], start: given.start, accept: given.accept || given.yes };
-  const ended = await proceed(site, journal, options).catch((error: unknown) => {
+  const ended = await runPhases(target, journal, options).catch((error: unknown) => {
     note('To continue, run the same command again. To go back to the old data: etcd-upkeep restore --undo');
     throw error;
   });
-  print(await describeEnd(site, ended));
+  print(await describeEnd(target, ended));
 }
 
 /** The chart's folder for backups on a node. */
@@ -93,13 +93,13 @@ const BACKUPS = '/var/backups/etcd-upkeep';
 /** Without a store in the environment, the backups are those that the chart's job left on this node. */
 const onNode = (context: CommandContext, node: Node): CommandContext => ({
   ...context,
-  env: { BACKUP_STORE: pathToFileURL(node.here(BACKUPS)).href, ...context.env },
+  env: { BACKUP_STORE: pathToFileURL(node.toLocalPath(BACKUPS)).href, ...context.env },
 });
 
 /** A file may be named as the node has it, also from within a container. */
 const pathHere = async (node: Node, which: string): Promise<string> =>
-  which.startsWith('/') && !(await exists(which)) && (await exists(node.here(which)))
-    ? node.here(which)
+  which.startsWith('/') && !(await exists(which)) && (await exists(node.toLocalPath(which)))
+    ? node.toLocalPath(which)
     : which;
 
 /** Brings the snapshot to where the distribution's own command takes it from, and prints that command. */
@@ -111,41 +111,41 @@ async function fetchFor(
 ): Promise<void> {
   const snapshot = await findSnapshot(await pathHere(node, which ?? 'latest'), context);
   const target = await snapshotPath(node, distribution, compactTime(new Date().toISOString()));
-  await checkFree(dirname(node.here(target)), snapshot.bytes);
+  await checkFree(dirname(node.toLocalPath(target)), snapshot.bytes);
   try {
-    const file = node.there(await snapshot.fetch(node.here(target), context.signal));
+    const file = node.toHostPath(await snapshot.fetch(node.toLocalPath(target), context.signal));
     context.print(
       `etcd on this node belongs to ${distribution.name}, which restores it by itself. Nothing was changed.\n` +
         `The verified snapshot is ${file}\n\n${distribution.describe(file)}`,
     );
   } catch (error) {
-    await rm(node.here(target), { force: true });
+    await rm(node.toLocalPath(target), { force: true });
     throw error;
   }
 }
 
 /** Looks, shows the plan, and writes the journal if the operator agrees. */
-async function begin(site: Site, given: RestoreArguments, context: CommandContext): Promise<Journal> {
+async function begin(target: Target, given: RestoreArguments, context: CommandContext): Promise<Journal> {
   const { env, print, signal } = context;
   const startedAt = new Date();
   const ticket = given.ticket === undefined ? undefined : decodeTicket(given.ticket);
   const confirmed = { ...given, ticket };
   const asked = given.which ?? ticket?.backup ?? 'latest';
-  await refuseHealthy(site, confirmed);
+  await refuseHealthy(target, confirmed);
   await findEtcdutl(env['PATH'], signal);
-  const snapshot = await findSnapshot(await pathHere(site.node, asked), context);
-  await removeRemains(site.data);
-  await mkdir(site.work, { recursive: true, mode: 0o700 });
+  const snapshot = await findSnapshot(await pathHere(target.node, asked), context);
+  await removeRemains(target.data);
+  await mkdir(target.work, { recursive: true, mode: 0o700 });
   try {
-    const plan = await makePlan(site, snapshot, confirmed, startedAt);
+    const plan = await planRestore(target, snapshot, confirmed, startedAt);
     print(
-      `${describePlan(plan, site, startedAt)}\n${asked === 'latest' ? warnOfOld(snapshot, context, startedAt) : ''}`,
+      `${describePlan(plan, target, startedAt)}\n${asked === 'latest' ? warnOfOld(snapshot, context, startedAt) : ''}`,
     );
     if (!given.yes) await confirm(context);
-    return await site.record(journalOf(site, plan, asked, startedAt));
+    return await target.record(journalOf(target, plan, asked, startedAt));
   } catch (error) {
     // With a journal the restore before this one can still be undone.
-    await (site.journal() === undefined ? removeWork : removeRemains)(site.data);
+    await (target.journal() === undefined ? removeWork : removeRemains)(target.data);
     throw error;
   }
 }
@@ -176,8 +176,8 @@ async function confirm({ note, readLine, signal, stderrIsTTY }: CommandContext):
     throw new Failure('backup', 'nothing was changed: the answer was not yes');
 }
 
-function journalOf(site: Site, plan: Plan, asked: string, startedAt: Date): Journal {
-  const { member } = site;
+function journalOf(target: Target, plan: RestorePlan, asked: string, startedAt: Date): Journal {
+  const { member } = target;
   const time = startedAt.toISOString();
   return {
     format: 1,
@@ -188,12 +188,12 @@ function journalOf(site: Site, plan: Plan, asked: string, startedAt: Date): Jour
     startedAt: time,
     oldData: `member-before-restore-${compactTime(time)}`,
     ...(!plan.hasData && { hadNoData: true }),
-    afterwards: afterwardsOf(plan, site),
+    afterwards: listNextSteps(plan, target),
     ...(plan.ticket && { ticket: plan.ticket }),
     member: {
       name: member.name,
       peerUrls: member.peerUrls,
-      initialCluster: initialClusterOf(plan.peers),
+      initialCluster: formatInitialCluster(plan.peers),
       // With one member the cluster keeps its ID, and so its folder in the store.
       token: plan.ticket?.token ?? 'etcd-cluster',
     },
@@ -224,7 +224,7 @@ function goOn(
 }
 
 async function goBack(
-  site: Site,
+  target: Target,
   journal: Journal | undefined,
   { yes }: RestoreArguments,
   context: CommandContext,
@@ -236,8 +236,8 @@ async function goBack(
     );
     await confirm(context);
   }
-  const { hasData, restored } = await undo(site, journal);
-  const folder = site.node.there(site.data);
+  const { hasData, restored } = await undo(target, journal);
+  const folder = target.node.toHostPath(target.data);
   const kept = restored === undefined ? '' : `The restored data are kept in ${folder}/${restored}.\n`;
   if (!hasData) {
     context.print(
@@ -255,12 +255,12 @@ async function goBack(
 
 const LOOK = 'kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes,pods --all-namespaces';
 
-async function describeEnd(site: Site, journal: Journal): Promise<string> {
-  if (journal.phase === 'done') return finished(site, journal);
-  return journal.phase === 'wait' ? waiting(site, journal) : readyToLook();
+async function describeEnd(target: Target, journal: Journal): Promise<string> {
+  if (journal.phase === 'done') return finished(target, journal);
+  return journal.phase === 'wait' ? waiting(target, journal) : readyToLook();
 }
 
-function waiting({ node }: Site, { ticket, member, snapshot }: Journal): string {
+function waiting({ node }: Target, { ticket, member, snapshot }: Journal): string {
   if (ticket === undefined) return '';
   const others = parseInitialCluster(ticket.initialCluster).flatMap(({ name }) =>
     name === member.name ? [] : [name],
@@ -269,7 +269,7 @@ function waiting({ node }: Site, { ticket, member, snapshot }: Journal): string 
 
   etcd-upkeep restore --ticket ${encodeTicket(ticket)} --yes
 
-If the backup is not found there, copy ${node.there(snapshot)} of this node to it, and add the file's path.
+If the backup is not found there, copy ${node.toHostPath(snapshot)} of this node to it, and add the file's path.
 When etcd is stopped on all of them, run this on each one, this one too: etcd-upkeep restore --start
 `;
 }
@@ -283,9 +283,9 @@ If that is what you want: etcd-upkeep restore --accept
 If not, go back to what was here before: etcd-upkeep restore --undo. Then you can restore another backup.
 `;
 
-async function finished({ node, data }: Site, { backup, oldData, afterwards }: Journal): Promise<string> {
+async function finished({ node, data }: Target, { backup, oldData, afterwards }: Journal): Promise<string> {
   const kept = (await exists(join(data, oldData)))
-    ? `The old data are in ${node.there(data)}/${oldData}. Remove them when the cluster works.\n`
+    ? `The old data are in ${node.toHostPath(data)}/${oldData}. Remove them when the cluster works.\n`
     : '';
   return `restored ${backup}\n${kept}\nYour next steps:\n${afterwards.map((one) => `- ${one}\n`).join('')}`;
 }

@@ -5,8 +5,8 @@ import { TRAILER_BYTES } from '../backup/proof.ts';
 import { writeChunks } from '../backup/write.ts';
 import type { Environment } from '../config/environment.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
-import { exists } from '../restore/files.ts';
-import { type Snapshot, snapshotFile, writeNewFile } from '../restore/snapshot.ts';
+import { exists } from '../restore/host/files.ts';
+import { type Snapshot, snapshotFile, writeNewFile } from '../restore/data/snapshot.ts';
 import type { CommandContext } from './output.ts';
 import { verifyBackup } from './read-backup.ts';
 import { pickManifest, suggestCopy, unusable } from './pick-backup.ts';
@@ -37,7 +37,7 @@ async function storedSnapshot(which: string, env: Environment, context: CommandC
   return {
     name,
     bytes: raw.size + TRAILER_BYTES,
-    isHere: false,
+    isLocal: false,
     backup: { cluster: cluster.name, takenAt: startedAt, etcdVersion },
     async fetch(target) {
       try {

@@ -2,10 +2,10 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { Failure } from '../errors.ts';
 import { syncFolder } from '../storage/file/system.ts';
-import { buildData, neededBytes } from './build.ts';
-import type { Etcdutl } from './etcdutl.ts';
-import { checkFree, exists, move, namesIn } from './files.ts';
-import type { Snapshot } from './snapshot.ts';
+import { buildData, neededBytes } from './data/build.ts';
+import type { Etcdutl } from './data/etcdutl.ts';
+import { checkFree, exists, move, listDirectory } from './host/files.ts';
+import type { Snapshot } from './data/snapshot.ts';
 
 /** Has everything that is not finished. The next restore into the folder removes it. */
 const WORK = '.restore';
@@ -47,7 +47,7 @@ export async function restoreInto(given: string, options: IntoOptions): Promise<
     return folder;
   } finally {
     await rm(work, { recursive: true, force: true, maxRetries: 5 });
-    if (isNew && (await namesIn(folder)).length === 0) await rm(folder, { recursive: true });
+    if (isNew && (await listDirectory(folder)).length === 0) await rm(folder, { recursive: true });
     else await syncFolder(folder);
   }
 }
@@ -55,7 +55,7 @@ export async function restoreInto(given: string, options: IntoOptions): Promise<
 /** @throws Failure `configuration` if there is anything in the folder that a restore did not leave behind */
 export async function checkEmpty(given: string): Promise<void> {
   const folder = resolve(given);
-  const names = (await namesIn(folder)).filter((name) => name !== WORK);
+  const names = (await listDirectory(folder)).filter((name) => name !== WORK);
   if (names.length === 0) return;
   throw new Failure(
     'configuration',

@@ -5,8 +5,8 @@ import { Failure } from '../errors.ts';
 import { at } from '../kubernetes/fields.ts';
 import { ignoring } from '../storage/file/system.ts';
 import { jsonText } from '../util/text.ts';
-import type { MemberSettings } from './etcdutl.ts';
-import { exists, namesIn, replaceFile } from './files.ts';
+import type { MemberSettings } from './data/etcdutl.ts';
+import { exists, listDirectory, replaceFile } from './host/files.ts';
 import type { Ticket } from './ticket.ts';
 
 /**
@@ -89,7 +89,7 @@ export async function writeJournal(data: string, journal: Journal): Promise<void
 /** Removes what a restore left in its own folder; the old data are not in there. The journal stays, for `--undo`. */
 export async function removeRemains(data: string): Promise<void> {
   const folder = join(data, WORK);
-  for (const name of (await namesIn(folder)).filter((one) => ![FILE, RESERVE].includes(one)))
+  for (const name of (await listDirectory(folder)).filter((one) => ![FILE, RESERVE].includes(one)))
     await rm(join(folder, name), { recursive: true, force: true, maxRetries: 5 });
 }
 

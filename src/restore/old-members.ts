@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Failure } from '../errors.ts';
-import { type Database, openDatabase } from './database.ts';
-import { ask, readTls } from './health.ts';
+import { type Database, openDatabase } from '../bolt/database.ts';
+import { ask, readTls } from './host/health.ts';
 import type { Journal } from './journal.ts';
-import { parseInitialCluster } from './members.ts';
-import type { Site } from './site.ts';
+import { parseInitialCluster } from './data/members.ts';
+import type { Target } from './target.ts';
 
 /** Every etcd names its cluster to the others in this header (etcd's server/etcdserver/api/etcdhttp/peer.go). */
 const PATH = '/members';
@@ -15,16 +15,16 @@ const CLUSTER_ID = 'x-etcd-cluster-id';
  * Asks the other nodes of a restore whether their etcd still runs on the old data. One that does not answer has stopped.
  * @throws Failure `refused` if one does: it would go on taking writes
  */
-export async function refuseOldMembers(site: Site, { ticket, member }: Journal): Promise<void> {
+export async function refuseOldMembers(target: Target, { ticket, member }: Journal): Promise<void> {
   if (ticket === undefined) return;
-  await using database = await openDatabase(join(site.work, 'new/member/snap/db'));
+  await using database = await openDatabase(join(target.work, 'new/member/snap/db'));
   const restored = await clusterIdIn(database);
-  const tls = await readTls(site.node, site.member.peerTls);
+  const tls = await readTls(target.node, target.member.peerTls);
   const peers = parseInitialCluster(ticket.initialCluster).filter(({ name }) => name !== member.name);
   const asked = peers.flatMap(({ name, urls }) => urls.map((url) => ({ name, url })));
   const answers = await Promise.all(
     asked.map(async ({ name, url }) => {
-      const { headers } = await ask(`${url}${PATH}`, tls, site.signal);
+      const { headers } = await ask(`${url}${PATH}`, tls, target.signal);
       const id = headers[CLUSTER_ID];
       return typeof id === 'string' && id !== restored ? [`${name} (${url})`] : [];
     }),

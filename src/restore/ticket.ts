@@ -59,7 +59,7 @@ export async function hashFile(path: string, signal: AbortSignal): Promise<strin
 }
 
 /** The part of a version that members must have in common: `3.6`. */
-export const minorOf = (version: string | undefined): string =>
+export const toMinorVersion = (version: string | undefined): string =>
   /^\d+\.\d+/.exec(version ?? '')?.[0] ?? 'unknown';
 
 /** @throws Failure `refused` if this node cannot take part in the restore that the ticket is for */
@@ -73,7 +73,7 @@ export function checkTicket(
       `${here.snapshot} is not the snapshot of the first node, and members that start from different data never agree. ` +
         'Nothing was changed. Copy the file from the first node, and add its path to the command',
     );
-  const minor = minorOf(here.version);
+  const minor = toMinorVersion(here.version);
   if (minor !== ticket.etcd)
     throw new Failure(
       'refused',

@@ -2,9 +2,9 @@ import { readFile, realpath } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { Failure } from '../errors.ts';
-import { textAt } from '../kubernetes/fields.ts';
-import { ignoring } from '../storage/file/system.ts';
+import { Failure } from '../../errors.ts';
+import { textAt } from '../../kubernetes/fields.ts';
+import { ignoring } from '../../storage/file/system.ts';
 import { exists } from './files.ts';
 import { type Ended, runProgram } from './programs.ts';
 
@@ -12,9 +12,9 @@ import { type Ended, runProgram } from './programs.ts';
 export interface Node {
   root: string;
   /** Where a path of the node is for this process. */
-  here(path: string): string;
-  /** The reverse of `here`, for messages. */
-  there(path: string): string;
+  toLocalPath(path: string): string;
+  /** The reverse of `toLocalPath`, for messages. */
+  toHostPath(path: string): string;
   /** What kubelet starts by itself, and where manifests are that it must not start. */
   manifests: string;
   stopped: string;
@@ -45,18 +45,18 @@ export async function openNode(given: string | undefined, path: string | undefin
       `${mounted} does not exist: --root is the folder that has the node's files`,
     );
   });
-  const here = (on: string): string => join(root, on);
-  if (!(await exists(here('/proc/1/net/tcp'))))
+  const toLocalPath = (on: string): string => join(root, on);
+  if (!(await exists(toLocalPath('/proc/1/net/tcp'))))
     throw new Failure(
       'configuration',
-      `${here('/proc')} does not show the node's processes: mount all of the node's file systems, with rbind`,
+      `${toLocalPath('/proc')} does not show the node's processes: mount all of the node's file systems, with rbind`,
     );
   return {
     root,
-    here,
-    there: (path_) => (root === '/' ? path_ : path_.slice(root.length) || '/'),
-    manifests: here(await manifestFolder(here(KUBELET_CONFIG))),
-    stopped: here(STOPPED),
+    toLocalPath,
+    toHostPath: (path_) => (root === '/' ? path_ : path_.slice(root.length) || '/'),
+    manifests: toLocalPath(await manifestFolder(toLocalPath(KUBELET_CONFIG))),
+    stopped: toLocalPath(STOPPED),
     async run(command, signal) {
       // The node's programs are on the node's PATH.
       const [line, where] =

@@ -1,6 +1,6 @@
-import { Failure } from '../errors.ts';
-import { at, listAt, textAt } from '../kubernetes/fields.ts';
-import type { Database } from './database.ts';
+import { Failure } from '../../errors.ts';
+import { at, listAt, textAt } from '../../kubernetes/fields.ts';
+import type { Database } from '../../bolt/database.ts';
 
 /** A voting member, as all others know it. */
 export interface Peer {
@@ -9,7 +9,7 @@ export interface Peer {
 }
 
 /** The voting members that a database names, by name. One that never started has no name, and is left out. */
-export async function peersIn(database: Database): Promise<Peer[]> {
+export async function readPeers(database: Database): Promise<Peer[]> {
   const peers: Peer[] = [];
   for (const text of (await database.bucket('members')).values()) {
     const member: unknown = JSON.parse(text.toString());
@@ -21,7 +21,7 @@ export async function peersIn(database: Database): Promise<Peer[]> {
 }
 
 /** As etcd's `--initial-cluster` has it. */
-export const initialClusterOf = (peers: readonly Peer[]): string =>
+export const formatInitialCluster = (peers: readonly Peer[]): string =>
   peers.flatMap(({ name, urls }) => urls.map((url) => `${name}=${url}`)).join(',');
 
 /** Reads the value of `--initial-cluster`. @throws Failure `configuration` */

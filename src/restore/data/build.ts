@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Failure, messageOf } from '../errors.ts';
-import { openDatabase } from './database.ts';
+import { Failure, messageOf } from '../../errors.ts';
+import { openDatabase } from '../../bolt/database.ts';
 import type { Etcdutl, MemberSettings } from './etcdutl.ts';
-import { checkFree, move, namesIn } from './files.ts';
+import { checkFree, move, listDirectory } from '../host/files.ts';
 import type { Snapshot } from './snapshot.ts';
 
 /** etcd makes two files of its log in advance, of 64 MiB each. */
@@ -15,8 +15,8 @@ const UNFINISHED = 'unfinished-';
 export const newDataBytes = (databaseBytes: number): number => databaseBytes + LOG_BYTES;
 
 /** What a restore needs at the most while it builds. */
-export const neededBytes = ({ bytes, isHere }: Snapshot): number =>
-  (isHere ? 0 : bytes) + newDataBytes(bytes);
+export const neededBytes = ({ bytes, isLocal }: Snapshot): number =>
+  (isLocal ? 0 : bytes) + newDataBytes(bytes);
 
 export interface NewData {
   etcdutl: Etcdutl;
@@ -52,7 +52,7 @@ export async function buildData(folder: string, data: NewData): Promise<string> 
 }
 
 async function removeUnfinished(folder: string): Promise<void> {
-  const names = (await namesIn(folder)).filter((name) => name.startsWith(UNFINISHED));
+  const names = (await listDirectory(folder)).filter((name) => name.startsWith(UNFINISHED));
   for (const name of names) await rm(join(folder, name), { recursive: true, force: true, maxRetries: 5 });
 }
 

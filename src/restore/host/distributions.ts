@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { exists, namesIn } from './files.ts';
-import type { Node } from './node.ts';
+import { exists, listDirectory } from './files.ts';
+import type { Node } from './paths.ts';
 import { findStaticPods } from './static-pods.ts';
 import { findUnit } from './systemd.ts';
 
@@ -24,7 +24,7 @@ const RANCHER = [
 export async function findDistribution(node: Node): Promise<Distribution | undefined> {
   for (const { program, unit } of RANCHER) {
     const folder = `/var/lib/rancher/${program}/server`;
-    if (await exists(node.here(folder)))
+    if (await exists(node.toLocalPath(folder)))
       return {
         name: program,
         snapshots: `${folder}/db/snapshots`,
@@ -64,10 +64,10 @@ interface PodSet {
 const LOGS = '/var/log/pods';
 
 async function statefulSet(node: Node): Promise<PodSet | undefined> {
-  for (const folder of await namesIn(node.here(LOGS))) {
+  for (const folder of await listDirectory(node.toLocalPath(LOGS))) {
     const [, namespace, name] = /^([^_]+)_(.+)-\d+_[^_]+$/.exec(folder) ?? [];
     if (namespace === undefined || name === undefined) continue;
-    if (await exists(node.here(join(LOGS, folder, 'etcd')))) return { namespace, name };
+    if (await exists(node.toLocalPath(join(LOGS, folder, 'etcd')))) return { namespace, name };
   }
   return undefined;
 }
@@ -89,6 +89,6 @@ of each. Put the new folder member in the place of the old one, and scale up aga
 
 /** Where the snapshot is written on the node: a name that no earlier one has. */
 export async function snapshotPath(node: Node, { snapshots }: Distribution, time: string): Promise<string> {
-  await mkdir(node.here(snapshots), { recursive: true, mode: 0o700 });
+  await mkdir(node.toLocalPath(snapshots), { recursive: true, mode: 0o700 });
   return join(snapshots, `etcd-upkeep-${time}.db`);
 }

@@ -1,17 +1,17 @@
 import { join } from 'node:path';
-import { holderOf } from './processes.ts';
-import type { Site } from './site.ts';
+import { findLockHolder } from './processes.ts';
+import type { Target } from '../target.ts';
 
 /**
  * Watches the process of an etcd that is not ready yet.
  * @returns a function for each look. It returns what happened, if etcd has ended since the last one
  */
-export function watchEtcd({ node, data, pods }: Site): () => Promise<string | undefined> {
+export function watchEtcd({ node, data, pods }: Target): () => Promise<string | undefined> {
   const pod = pods.get('etcd');
   let process: string | undefined;
   let since = 0;
   return async () => {
-    const holder = await holderOf(node, join(data, 'member/snap/db'));
+    const holder = await findLockHolder(node, join(data, 'member/snap/db'));
     if (holder === process) return undefined;
     const hadProcess = process !== undefined;
     const seconds = Math.round((performance.now() - since) / 1000);
@@ -24,7 +24,7 @@ export function watchEtcd({ node, data, pods }: Site): () => Promise<string | un
     if (pod === undefined || probe === undefined || seconds < probe.seconds - probe.period)
       return `${ended}. See its log`;
     return (
-      `${ended}: the ${probe.name} in ${node.there(node.manifests)}/${pod.file} gives it ${probe.seconds} s. If it needs more, ` +
+      `${ended}: the ${probe.name} in ${node.toHostPath(node.manifests)}/${pod.file} gives it ${probe.seconds} s. If it needs more, ` +
       'raise failureThreshold there'
     );
   };

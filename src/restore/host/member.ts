@@ -1,4 +1,4 @@
-import { Failure } from '../errors.ts';
+import { Failure } from '../../errors.ts';
 import type { Component, StaticPod } from './static-pods.ts';
 
 interface TlsFiles {
@@ -8,7 +8,7 @@ interface TlsFiles {
 }
 
 /** The etcd of this node, running or not. Paths are the node's. */
-export interface Member {
+export interface LocalMember {
   /** undefined: a static pod */
   unit?: string;
   /** it is not set up yet */
@@ -27,12 +27,16 @@ export interface Member {
   version?: string;
   /** what it was told at its first start: on kubeadm's later nodes not all members */
   initialCluster: string;
+  /** The value of --initial-cluster-token, if it is set. */
+  token?: string;
+  /** Set if etcd starts with --force-new-cluster. */
+  forcesNewCluster?: true;
   ports: number[];
 }
 
 /** What runs on this node and has to stop. */
 export interface ControlPlane {
-  member: Member;
+  member: LocalMember;
   pods: ReadonlyMap<Component, StaticPod>;
 }
 
@@ -45,7 +49,7 @@ const DEFAULT_PEER_URL = 'http://localhost:2380';
  * Reads what etcd is told, by its manifest or its unit.
  * @throws Failure `configuration` if its data are laid out in a way that cannot be restored
  */
-export function memberOf(source: string, { flag, onNode }: Settings): Member {
+export function parseMemberSettings(source: string, { flag, onNode }: Settings): LocalMember {
   const dataDir = flag('data-dir');
   const name = flag('name') ?? 'default';
   if (dataDir === undefined)
@@ -64,6 +68,7 @@ export function memberOf(source: string, { flag, onNode }: Settings): Member {
     const [ca, cert, key] = ['trusted-ca-file', 'cert-file', 'key-file'].map((file) => flag(prefix + file));
     return ca && cert && key ? { ca: onNode(ca), cert: onNode(cert), key: onNode(key) } : undefined;
   };
+  const token = flag('initial-cluster-token');
   const [tls, peerTls] = [tlsOf(''), tlsOf('peer-')];
   return {
     name,
@@ -74,6 +79,8 @@ export function memberOf(source: string, { flag, onNode }: Settings): Member {
     ...(tls && { tls }),
     ...(peerTls && { peerTls }),
     initialCluster: flag('initial-cluster') ?? `${name}=${peerUrls}`,
+    ...(token && { token }),
+    ...(flag('force-new-cluster') === 'true' && { forcesNewCluster: true }),
     ports: [...new Set(listening.map(portOf))],
   };
 }

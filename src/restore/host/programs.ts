@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { Failure } from '../errors.ts';
+import { Failure } from '../../errors.ts';
 
 /** How a program ended. */
 export interface Ended {

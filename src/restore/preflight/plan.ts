@@ -1,20 +1,21 @@
 import { rm } from 'node:fs/promises';
-import { Failure, messageOf } from '../errors.ts';
-import type { RestoreArguments } from './arguments.ts';
-import { neededBytes } from './build.ts';
-import { type Compared, compareContents } from './contents.ts';
-import { openDatabase } from './database.ts';
-import { isAtLeast } from './etcdutl.ts';
-import { checkFree } from './files.ts';
-import { etcdHealth } from './health.ts';
-import type { Member } from './member.ts';
-import { initialClusterOf, type Peer, parseInitialCluster, peersIn } from './members.ts';
-import { findPresent } from './present.ts';
-import { checkCertificates, checkEncryption } from './readiness.ts';
+import { Failure, messageOf } from '../../errors.ts';
+import type { RestoreArguments } from '../arguments.ts';
+import { neededBytes } from '../data/build.ts';
+import { type Compared, compareContents } from './compare.ts';
+import { openDatabase } from '../../bolt/database.ts';
+import { isAtLeast } from '../data/etcdutl.ts';
+import { checkFree } from '../host/files.ts';
+import { checkEtcdHealth } from '../host/health.ts';
+import type { LocalMember } from '../host/member.ts';
+import { formatInitialCluster, type Peer, parseInitialCluster, readPeers } from '../data/members.ts';
+import { locateCurrentDatabase } from './current-database.ts';
+import { checkCertificates } from './certificates.ts';
+import { checkEncryption } from './encryption-keys.ts';
 import { foreignTokens } from './service-accounts.ts';
-import type { Site } from './site.ts';
-import type { Snapshot } from './snapshot.ts';
-import { checkTicket, hashFile, minorOf, type Ticket } from './ticket.ts';
+import type { Target } from '../target.ts';
+import type { Snapshot } from '../data/snapshot.ts';
+import { checkTicket, hashFile, toMinorVersion, type Ticket } from '../ticket.ts';
 
 /** What the operator has confirmed in so many words. */
 export interface Confirmed
@@ -24,7 +25,7 @@ export interface Confirmed
 }
 
 /** What a restore would do here. Nothing was changed to find it out. */
-export interface Plan {
+export interface RestorePlan {
   snapshot: Snapshot;
   /** the verified snapshot */
   file: string;
@@ -51,12 +52,12 @@ export interface Plan {
 const NOTHING = 'Nothing was changed';
 
 /** @throws Failure `refused` if etcd here is healthy */
-export async function refuseHealthy({ node, member, signal }: Site, confirmed: Confirmed): Promise<void> {
+export async function refuseHealthy({ node, member, signal }: Target, confirmed: Confirmed): Promise<void> {
   // Whoever has a ticket has confirmed it on the first node.
   if (
     confirmed.ticket !== undefined ||
     confirmed.replaceHealthy ||
-    !(await etcdHealth(node, member, signal)).isWell
+    !(await checkEtcdHealth(node, member, signal)).isHealthy
   )
     return;
   throw new Failure(
@@ -68,18 +69,18 @@ export async function refuseHealthy({ node, member, signal }: Site, confirmed: C
 }
 
 /** Fetches the backup, and compares it with what is here. @throws Failure if it must not be restored here */
-export async function makePlan(
-  site: Site,
+export async function planRestore(
+  target: Target,
   snapshot: Snapshot,
   confirmed: Confirmed,
   startedAt: Date,
-): Promise<Plan> {
-  const { data, work, member, pods, signal, node } = site;
+): Promise<RestorePlan> {
+  const { data, work, member, pods, signal, node } = target;
   refuseOldEtcd(snapshot.name, snapshot.backup?.etcdVersion, member.version);
-  const validUntil = await checkCertificates(node, site, startedAt);
+  const validUntil = await checkCertificates(node, target, startedAt);
   await checkFree(data, neededBytes(snapshot));
   const file = await snapshot.fetch(`${work}/snapshot.db`, signal);
-  const present = await findPresent(site);
+  const present = await locateCurrentDatabase(target);
   const prefix = `${pods.get('kube-apiserver')?.flag('etcd-prefix') ?? '/registry'}/`;
   await using backup = await openDatabase(file);
   // A file does not say it before it is opened.
@@ -91,7 +92,7 @@ export async function makePlan(
   if (present !== undefined) {
     try {
       await using now = await openDatabase(present);
-      presentPeers = await peersIn(now);
+      presentPeers = await readPeers(now);
       compared = await compareContents(backup, now, prefix, signal);
     } catch (error) {
       signal.throwIfAborted();
@@ -101,7 +102,7 @@ export async function makePlan(
     if (present.startsWith(work)) await rm(present, { force: true }); // makes room for the new data
   }
   compared ??= await compareContents(backup, undefined, prefix, signal);
-  const inBackup = await peersIn(backup);
+  const inBackup = await readPeers(backup);
   const lostData =
     notCompared === undefined &&
     isNewCluster(member, compared, presentPeers) &&
@@ -115,15 +116,17 @@ export async function makePlan(
     throw new Failure(
       'refused',
       `${snapshot.name} is a backup of another cluster: its namespace kube-system has another UID than the one in ` +
-        `${node.there(data)}. ${NOTHING}. If this node should join that cluster, add --another-cluster`,
+        `${node.toHostPath(data)}. ${NOTHING}. If this node should join that cluster, add --another-cluster`,
     );
-  await checkEncryption(node, site, compared.sealed);
+  await checkEncryption(node, target, compared.sealed);
   const given = confirmed.ticket?.initialCluster ?? confirmed.initialCluster;
   const known = lostData || presentPeers.length === 0 ? inBackup : presentPeers;
   const peers = peersAfter(member, known, given);
   const bumpRevision = Math.max(startedAt.getTime(), compared.presentRevision + MARGIN_REVISIONS);
   const ticket =
-    peers.length > 1 ? await ticketFor(site, { snapshot, file, peers, bumpRevision }, startedAt) : undefined;
+    peers.length > 1
+      ? await ticketFor(target, { snapshot, file, peers, bumpRevision }, startedAt)
+      : undefined;
   if (confirmed.ticket !== undefined && ticket !== undefined)
     checkTicket(confirmed.ticket, { version: member.version, sha256: ticket.sha256, snapshot: file });
   return {
@@ -132,7 +135,7 @@ export async function makePlan(
     compared,
     ...(notCompared !== undefined && { notCompared }),
     ...(validUntil !== undefined && { validUntil }),
-    foreignTokens: await foreignTokens(node, site, compared.tokens),
+    foreignTokens: await foreignTokens(node, target, compared.tokens),
     peers,
     morePeers: given === undefined && inBackup.length > peers.length ? inBackup : [],
     lostData,
@@ -146,18 +149,18 @@ export async function makePlan(
 const MARGIN_REVISIONS = 1_000_000_000;
 
 async function ticketFor(
-  { member, signal }: Site,
-  { snapshot, file, peers, bumpRevision }: Pick<Plan, 'snapshot' | 'file' | 'peers' | 'bumpRevision'>,
+  { member, signal }: Target,
+  { snapshot, file, peers, bumpRevision }: Pick<RestorePlan, 'snapshot' | 'file' | 'peers' | 'bumpRevision'>,
   startedAt: Date,
 ): Promise<Ticket> {
   return {
     format: 1,
     backup: snapshot.name,
     sha256: await hashFile(file, signal),
-    initialCluster: initialClusterOf(peers),
+    initialCluster: formatInitialCluster(peers),
     token: `restored-${startedAt.getTime()}`,
     bumpRevision,
-    etcd: minorOf(member.version),
+    etcd: toMinorVersion(member.version),
   };
 }
 
@@ -172,12 +175,12 @@ function refuseOldEtcd(name: string, version: string | undefined, here: string |
 }
 
 /** Whether the data here are those of a cluster that this member began alone, and that nobody uses. */
-const isNewCluster = (member: Member, compared: Compared, present: readonly Peer[]): boolean =>
+const isNewCluster = (member: LocalMember, compared: Compared, present: readonly Peer[]): boolean =>
   present.length === 1 &&
   present.every((peer) => isPeer(member, peer)) &&
   (compared.presentRevision === 0 || (compared.isSameCluster === false && !compared.isInUse));
 
-const isPeer = (member: Member, { name, urls }: Peer): boolean =>
+const isPeer = (member: LocalMember, { name, urls }: Peer): boolean =>
   name === member.name && urls.toSorted().join() === member.peerUrls.split(',').toSorted().join();
 
 /**
@@ -185,7 +188,7 @@ const isPeer = (member: Member, { name, urls }: Peer): boolean =>
  * @param known by the present data, which know them best: kubeadm's `--initial-cluster` on a node has only those that were
  * there when it joined
  */
-function peersAfter(member: Member, known: Peer[], given: string | undefined): Peer[] {
+function peersAfter(member: LocalMember, known: Peer[], given: string | undefined): Peer[] {
   const peers = given === undefined ? known : parseInitialCluster(given);
   if (peers.some((peer) => isPeer(member, peer))) return peers;
   // A single node may have got a new name or address since.

@@ -1,7 +1,7 @@
-import { Failure } from '../errors.ts';
-import { type ControlPlane, memberOf } from './member.ts';
+import { Failure } from '../../errors.ts';
+import { type ControlPlane, parseMemberSettings } from './member.ts';
 import { futureMember } from './new-machine.ts';
-import type { Node } from './node.ts';
+import type { Node } from './paths.ts';
 import { findStaticPods } from './static-pods.ts';
 import { findUnit } from './systemd.ts';
 
@@ -11,7 +11,7 @@ export async function findControlPlane(node: Node): Promise<ControlPlane> {
   const pod = pods.get('etcd');
   if (pod !== undefined) {
     const [, version] = /:v?(\d+\.\d+\.\d+)[^/]*$/.exec(pod.image) ?? [];
-    const member = memberOf(`${node.there(node.manifests)}/${pod.file}`, pod);
+    const member = parseMemberSettings(`${node.toHostPath(node.manifests)}/${pod.file}`, pod);
     return { member: { ...member, ...(version !== undefined && { version }) }, pods };
   }
   const unit = await findUnit(node);
@@ -20,8 +20,8 @@ export async function findControlPlane(node: Node): Promise<ControlPlane> {
   if (unit === undefined)
     throw new Failure(
       'configuration',
-      `there is no etcd on this node: neither a manifest in ${node.there(node.manifests)} nor the systemd unit etcd. ` +
+      `there is no etcd on this node: neither a manifest in ${node.toHostPath(node.manifests)} nor the systemd unit etcd. ` +
         "Run it on a control-plane node with the node's files mounted at /host, or restore into a folder with --into DIR",
     );
-  return { member: { ...memberOf(unit.file, unit), unit: unit.name }, pods };
+  return { member: { ...parseMemberSettings(unit.file, unit), unit: unit.name }, pods };
 }

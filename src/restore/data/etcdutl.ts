@@ -1,5 +1,5 @@
-import { Failure } from '../errors.ts';
-import { runProgram } from './programs.ts';
+import { Failure } from '../../errors.ts';
+import { runProgram } from '../host/programs.ts';
 
 /** How the member is called that the data are for, and its cluster. */
 export interface MemberSettings {

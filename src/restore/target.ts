@@ -5,13 +5,13 @@ import { createServer } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import { Failure } from '../errors.ts';
 import { ignoring } from '../storage/file/system.ts';
-import { findControlPlane } from './find-control-plane.ts';
+import { findControlPlane } from './host/find-control-plane.ts';
 import { type Journal, readJournal, WORK, writeJournal } from './journal.ts';
-import type { ControlPlane } from './member.ts';
-import type { Node } from './node.ts';
+import type { ControlPlane } from './host/member.ts';
+import type { Node } from './host/paths.ts';
 
 /** The etcd of a node with its journal, and what tells the operator of it. */
-export interface Site extends ControlPlane {
+export interface Target extends ControlPlane {
   node: Node;
   /** etcd's data folder, as this process sees it */
   data: string;
@@ -25,7 +25,7 @@ export interface Site extends ControlPlane {
   record: (journal: Journal) => Promise<Journal>;
 }
 
-export async function openSite(node: Node, screen: Pick<Site, 'signal' | 'note'>): Promise<Site> {
+export async function openTarget(node: Node, screen: Pick<Target, 'signal' | 'note'>): Promise<Target> {
   const controlPlane = await findControlPlane(node);
   const data = await resolved(node, controlPlane.member.dataDir);
   await mkdir(data, { recursive: true, mode: 0o700 });
@@ -46,17 +46,17 @@ export async function openSite(node: Node, screen: Pick<Site, 'signal' | 'note'>
   };
 }
 
-const MOST_LINKS = 16;
+const MAX_LINKS = 16;
 
 /** Follows links on the node: from within a container they would lead into that. */
 async function resolved(node: Node, path: string): Promise<string> {
   let found = path;
-  for (let links = 0; links < MOST_LINKS; links += 1) {
-    const target = await ignoring(['ENOENT', 'EINVAL'], () => readlink(node.here(found)));
+  for (let links = 0; links < MAX_LINKS; links += 1) {
+    const target = await ignoring(['ENOENT', 'EINVAL'], () => readlink(node.toLocalPath(found)));
     if (target === undefined) break;
     found = resolve(dirname(found), target);
   }
-  return node.here(found);
+  return node.toLocalPath(found);
 }
 
 /** Data can only be swapped by renaming if `member` lies on the disk of the folder around it. */
@@ -67,7 +67,7 @@ async function checkOneDisk(node: Node, data: string): Promise<void> {
   if (found.isDirectory() && found.dev === (await lstat(data)).dev) return;
   throw new Failure(
     'configuration',
-    `${node.there(member)} is a link or a disk of its own, so it cannot be swapped by renaming. Restore into a folder on ` +
+    `${node.toHostPath(member)} is a link or a disk of its own, so it cannot be swapped by renaming. Restore into a folder on ` +
       'that disk with --into DIR, and move its files by hand',
   );
 }
@@ -76,7 +76,7 @@ async function checkOneDisk(node: Node, data: string): Promise<void> {
  * Keeps a second restore away from the same data until this process ends, however it ends.
  * @throws Failure `locked`
  */
-export async function lockSite({ node, data }: Pick<Site, 'node' | 'data'>): Promise<void> {
+export async function lockTarget({ node, data }: Pick<Target, 'node' | 'data'>): Promise<void> {
   const { dev, ino } = await lstat(data, { bigint: true });
   const name = createHash('sha256').update(`${dev} ${ino}`).digest('hex').slice(0, 32);
   const server = createServer();
@@ -88,7 +88,7 @@ export async function lockSite({ node, data }: Pick<Site, 'node' | 'data'>): Pro
   } catch {
     throw new Failure(
       'locked',
-      `another restore works on ${node.there(data)}: wait until it ends, or stop it`,
+      `another restore works on ${node.toHostPath(data)}: wait until it ends, or stop it`,
     );
   }
 }

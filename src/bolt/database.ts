@@ -8,8 +8,8 @@ import {
   NotADatabase,
   PAGE_HEADER_BYTES,
   readMetaPage,
-} from '../bolt/file/layout.ts';
-import { fieldsOf } from './protobuf.ts';
+} from './file/layout.ts';
+import { fieldsOf } from '../util/protobuf.ts';
 
 // Reads etcd's database on a disk, where one can seek: that of a stopped member, or a fetched snapshot. `src/bolt` reads
 // the same format while it streams by, and verifies all of it.
@@ -26,6 +26,8 @@ export interface Revision {
 export interface Database extends AsyncDisposable {
   /** Reads all of a small bucket. */
   bucket(name: string): Promise<Map<string, Buffer>>;
+  /** The newest revision. */
+  revision(): Promise<number>;
   /** Shows every revision of every key, in any order. */
   revisions(visit: (revision: Revision) => void, signal: AbortSignal): Promise<void>;
 }
@@ -56,6 +58,14 @@ export async function openDatabase(path: string): Promise<Database> {
         for await (const element of bucketElements(file, buckets.get(name)))
           found.set(element.name.toString('latin1'), Buffer.from(element.value));
         return found;
+      },
+      async revision() {
+        // A compaction or a raised revision leaves no key at the newest revision.
+        let newest = await readLastRevision(file, buckets.get('key'));
+        for await (const { name, value } of bucketElements(file, buckets.get('meta')))
+          if (name.toString().endsWith('CompactRev'))
+            newest = Math.max(newest, Number(value.readBigUInt64BE()));
+        return newest;
       },
       revisions: (visit, signal) => readRevisions(file, buckets.get('key'), visit, signal),
       [Symbol.asyncDispose]: () => handle.close(),
@@ -166,6 +176,15 @@ async function* bucketElements(file: File, bucket: Buffer | undefined): AsyncGen
   const root = u64(bucket, 0, file);
   if (root === 0) yield* elementsOf(pageIn(bucket.subarray(BUCKET_HEADER_BYTES), file), file);
   else yield* elementsBelow(file, root);
+}
+
+async function readLastRevision(file: File, bucket: Buffer | undefined): Promise<number> {
+  if (bucket === undefined) return 0;
+  const root = u64(bucket, 0, file);
+  let page = root === 0 ? pageIn(bucket.subarray(BUCKET_HEADER_BYTES), file) : await readPage(file, root);
+  while (page.flags === BRANCH_PAGE) page = await readPage(file, [...childrenOf(page, file)].at(-1) ?? 0);
+  const last = [...elementsOf(page, file)].at(-1);
+  return last === undefined ? 0 : revisionIn(last).main;
 }
 
 /** Reads the leaves in the order in which they lie in the file, which is several times faster than in that of the tree. */

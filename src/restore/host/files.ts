@@ -2,16 +2,16 @@ import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { lstat, open, readdir, rename, rm, statfs } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { Failure } from '../errors.ts';
-import { ignoring, syncFolder } from '../storage/file/system.ts';
-import { formatBytes } from '../util/text.ts';
+import { Failure } from '../../errors.ts';
+import { ignoring, syncFolder } from '../../storage/file/system.ts';
+import { formatBytes } from '../../util/text.ts';
 
 /** Whether there is anything with this name. */
 export const exists = async (path: string): Promise<boolean> =>
   (await ignoring(['ENOENT', 'ENOTDIR'], () => lstat(path))) !== undefined;
 
 /** The names in a folder; empty if there is no such folder. */
-export const namesIn = async (folder: string): Promise<string[]> =>
+export const listDirectory = async (folder: string): Promise<string[]> =>
   (await ignoring(['ENOENT'], () => readdir(folder))) ?? [];
 
 /** Renames, and makes that durable before it returns. */

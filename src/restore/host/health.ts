@@ -1,10 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
-import { messageOf } from '../errors.ts';
-import { readBounded } from '../util/bounded.ts';
-import { createAgents, sendRequest } from '../util/http.ts';
-import type { Member } from './member.ts';
-import type { Node } from './node.ts';
+import { messageOf } from '../../errors.ts';
+import { readBounded } from '../../util/bounded.ts';
+import { createAgents, sendRequest } from '../../util/http.ts';
+import type { LocalMember } from './member.ts';
+import type { Node } from './paths.ts';
 import type { StaticPod } from './static-pods.ts';
 
 const TIMEOUT_MS = 3000;
@@ -12,7 +12,7 @@ const MAX_BYTES = 2 ** 16;
 
 /** What a server answered, or why it did not. */
 export interface Health {
-  isWell: boolean;
+  isHealthy: boolean;
   answer: string;
 }
 
@@ -47,19 +47,19 @@ export async function ask(url: string, tls: Tls, signal: AbortSignal): Promise<A
   }
 }
 
-export const readTls = async (node: Node, files: Member['tls']): Promise<Tls> =>
+export const readTls = async (node: Node, files: LocalMember['tls']): Promise<Tls> =>
   files === undefined
     ? {}
     : {
-        ca: await readFile(node.here(files.ca)),
-        cert: await readFile(node.here(files.cert)),
-        key: await readFile(node.here(files.key)),
+        ca: await readFile(node.toLocalPath(files.ca)),
+        cert: await readFile(node.toLocalPath(files.cert)),
+        key: await readFile(node.toLocalPath(files.key)),
       };
 
 /** Whether etcd of this node takes writes: it has a leader, and no alarm but NOSPACE. */
-export async function etcdHealth(
+export async function checkEtcdHealth(
   node: Node,
-  { metricsUrls, clientUrls, tls }: Member,
+  { metricsUrls, clientUrls, tls }: LocalMember,
   signal: AbortSignal,
 ): Promise<Health> {
   const files = await readTls(node, tls);
@@ -70,10 +70,10 @@ export async function etcdHealth(
       url.startsWith('https:') ? files : {},
       signal,
     );
-    if (status === 200) return { isWell: text.includes('"health":"true"'), answer: text };
+    if (status === 200) return { isHealthy: text.includes('"health":"true"'), answer: text };
     answer = `${url}: ${text}`;
   }
-  return { isWell: false, answer };
+  return { isHealthy: false, answer };
 }
 
 const API_PORT = '6443';
@@ -83,9 +83,9 @@ export const apiServerUrl = ({ flag }: StaticPod): string =>
   `https://${flag('advertise-address') ?? '127.0.0.1'}:${flag('secure-port') ?? API_PORT}`;
 
 /** Whether the API server of this node is ready. One that refuses to say it to strangers counts. */
-export async function apiServerHealth(node: Node, pod: StaticPod, signal: AbortSignal): Promise<Health> {
+export async function checkApiServerHealth(node: Node, pod: StaticPod, signal: AbortSignal): Promise<Health> {
   const file = pod.flag('client-ca-file');
-  const ca = file === undefined ? {} : { ca: await readFile(node.here(pod.onNode(file))) };
+  const ca = file === undefined ? {} : { ca: await readFile(node.toLocalPath(pod.onNode(file))) };
   const { status, text } = await ask(`${apiServerUrl(pod)}/readyz`, ca, signal);
-  return { isWell: [200, 401, 403].includes(status), answer: text };
+  return { isHealthy: [200, 401, 403].includes(status), answer: text };
 }

@@ -1,39 +1,39 @@
 import { join } from 'node:path';
-import { alignedLines, formatBytes, formatCount, formatDuration, formatWhen } from '../util/text.ts';
-import { neededBytes } from './build.ts';
-import type { Difference } from './contents.ts';
-import type { Plan } from './look.ts';
-import { initialClusterOf } from './members.ts';
-import { SET_UP } from './new-machine.ts';
-import type { Site } from './site.ts';
+import { alignedLines, formatBytes, formatCount, formatDuration, formatWhen } from '../../util/text.ts';
+import { neededBytes } from '../data/build.ts';
+import type { Difference } from './compare.ts';
+import type { RestorePlan } from './plan.ts';
+import { formatInitialCluster } from '../data/members.ts';
+import { SET_UP } from '../host/new-machine.ts';
+import type { Target } from '../target.ts';
 
 /** The most names in each list. */
-const MOST_NAMED = 10;
+const MAX_NAMED = 10;
 
 /** What stopping and starting usually take, and how fast etcdutl copies. For an estimate. */
 const RESTART_SECONDS = 20;
 const BYTES_PER_SECOND = 150e6;
 
 /** What a restore would do, for the operator to say yes to. */
-export function describePlan(plan: Plan, site: Site, now: Date): string {
+export function describePlan(plan: RestorePlan, target: Target, now: Date): string {
   const { snapshot, compared, notCompared, validUntil, peers, hasData } = plan;
-  const { node, member, pods, data } = site;
+  const { node, member, pods, data } = target;
   const files = [...pods.values()].map(({ file }) => file).join(', ');
   const rows = [
     ['BACKUP', snapshot.name],
     ...(snapshot.backup === undefined ? [] : [['TAKEN', describeAge(snapshot.backup, now)]]),
-    ['NODE', `${member.name}, ${describeEtcd(site)}`],
-    ['MEMBERS', initialClusterOf(peers)],
+    ['NODE', `${member.name}, ${describeEtcd(target)}`],
+    ['MEMBERS', formatInitialCluster(peers)],
     [
       'NEEDS',
-      `${formatBytes(neededBytes(snapshot))} in ${node.there(data)}; about ${estimate(snapshot.bytes)} in all`,
+      `${formatBytes(neededBytes(snapshot))} in ${node.toHostPath(data)}; about ${estimate(snapshot.bytes)} in all`,
     ],
     ...(validUntil === undefined
       ? []
       : [['CERTIFICATES', `valid until ${validUntil.toISOString().slice(0, 10)}`]]),
-    ...(files === '' ? [] : [['STOPS', `${files} in ${node.there(node.manifests)}`]]),
+    ...(files === '' ? [] : [['STOPS', `${files} in ${node.toHostPath(node.manifests)}`]]),
     ...(member.unit === undefined ? [] : [['STOPS', `the systemd unit ${member.unit}`]]),
-    ['OLD DATA', hasData ? `kept, beside ${join(node.there(data), 'member')}` : 'none'],
+    ['OLD DATA', hasData ? `kept, beside ${join(node.toHostPath(data), 'member')}` : 'none'],
   ];
   const difference =
     compared.difference === undefined
@@ -49,13 +49,13 @@ export function describePlan(plan: Plan, site: Site, now: Date): string {
 }
 
 /** What the operator should know of `MEMBERS`. */
-function describeMembers({ lostData, morePeers, peers }: Plan): string {
+function describeMembers({ lostData, morePeers, peers }: RestorePlan): string {
   if (lostData)
     return '\netcd on this node lost its data, and started a new cluster. MEMBERS are those of the backup.\n';
   if (morePeers.length === 0) return '';
   return (
     `\nThe backup has ${morePeers.length} members, and MEMBERS has ${peers.length}. If one is missing, do not continue: name ` +
-    `all of them. For those of the backup, add\n  --initial-cluster ${initialClusterOf(morePeers)}\n`
+    `all of them. For those of the backup, add\n  --initial-cluster ${formatInitialCluster(morePeers)}\n`
   );
 }
 
@@ -64,7 +64,7 @@ const describeAge = (
   now: Date,
 ) => `${formatWhen(takenAt, now)}, of ${cluster} with etcd ${etcdVersion}`;
 
-const describeEtcd = ({ member }: Site): string =>
+const describeEtcd = ({ member }: Target): string =>
   member.isFuture
     ? 'on which etcd is not set up yet'
     : `etcd ${member.version ?? 'of an unknown version'}, ${member.unit === undefined ? 'a static pod' : 'a systemd unit'}`;
@@ -95,12 +95,12 @@ function describeDifference({ resources, named }: Difference): string {
 }
 
 const shorten = (names: readonly string[]): string =>
-  names.length <= MOST_NAMED
+  names.length <= MAX_NAMED
     ? names.join(', ')
-    : `${names.slice(0, MOST_NAMED).join(', ')} and ${formatCount(names.length - MOST_NAMED)} more`;
+    : `${names.slice(0, MAX_NAMED).join(', ')} and ${formatCount(names.length - MAX_NAMED)} more`;
 
 /** What no program on this node can do. It is shown at the end. */
-export function afterwardsOf({ compared, foreignTokens }: Plan, { member }: Site): string[] {
+export function listNextSteps({ compared, foreignTokens }: RestorePlan, { member }: Target): string[] {
   const { difference, requiredWebhooks } = compared;
   const list = (resource: string, fate: 'gone' | 'back'): string =>
     shorten(difference?.named.get(resource)?.[fate] ?? []);

@@ -1,13 +1,13 @@
 import { readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isTls } from '../config/etcd.ts';
-import { chunksOf } from '../etcd/snapshot/chunks.ts';
-import { openSession, startCall } from '../etcd/snapshot/session.ts';
-import { newDataBytes } from './build.ts';
-import { exists, freeBytes } from './files.ts';
-import { holderOf } from './processes.ts';
-import type { Site } from './site.ts';
-import { writeNewFile } from './snapshot.ts';
+import { isTls } from '../../config/etcd.ts';
+import { chunksOf } from '../../etcd/snapshot/chunks.ts';
+import { openSession, startCall } from '../../etcd/snapshot/session.ts';
+import { newDataBytes } from '../data/build.ts';
+import { exists, freeBytes } from '../host/files.ts';
+import { findLockHolder } from '../host/processes.ts';
+import type { Target } from '../target.ts';
+import { writeNewFile } from '../data/snapshot.ts';
 
 const DIAL_TIMEOUT_MS = 5000;
 const CALL_TIMEOUT_MS = 10_000;
@@ -18,34 +18,34 @@ const SNAPSHOT_METHOD = '/etcdserverpb.Maintenance/Snapshot';
  * So etcd is asked for a snapshot, which it gives without a leader, too.
  * @returns a file; undefined if there are no data, as on a new machine
  */
-export async function findPresent(site: Site): Promise<string | undefined> {
-  const path = join(site.data, 'member/snap/db');
+export async function locateCurrentDatabase(target: Target): Promise<string | undefined> {
+  const path = join(target.data, 'member/snap/db');
   if (!(await exists(path))) return undefined;
-  if ((await holderOf(site.node, path)) === undefined) return path;
-  const target = join(site.work, 'present.db');
-  await rm(target, { force: true });
+  if ((await findLockHolder(target.node, path)) === undefined) return path;
+  const copy = join(target.work, 'present.db');
+  await rm(copy, { force: true });
   // A copy that fills the disk would end the etcd that runs. The file itself can mostly be read, too.
-  if ((await freeBytes(site.work)) < newDataBytes((await stat(path)).size)) return path;
+  if ((await freeBytes(target.work)) < newDataBytes((await stat(path)).size)) return path;
   try {
-    await saveSnapshot(site, target);
-    return target;
+    await saveSnapshot(target, copy);
+    return copy;
   } catch {
-    await rm(target, { force: true });
-    site.signal.throwIfAborted();
+    await rm(copy, { force: true });
+    target.signal.throwIfAborted();
     // A member that does not even give a snapshot does not write either.
     return path;
   }
 }
 
-async function saveSnapshot({ node, member, signal }: Site, target: string): Promise<void> {
+async function saveSnapshot({ node, member, signal }: Target, copy: string): Promise<void> {
   const { tls: files, clientUrls } = member;
   const [endpoint = ''] = clientUrls;
   const tls =
     isTls(endpoint) && files !== undefined
       ? {
-          ca: await readFile(node.here(files.ca)),
-          cert: await readFile(node.here(files.cert)),
-          key: await readFile(node.here(files.key)),
+          ca: await readFile(node.toLocalPath(files.ca)),
+          cert: await readFile(node.toLocalPath(files.cert)),
+          key: await readFile(node.toLocalPath(files.key)),
         }
       : undefined;
   const settings = {
@@ -57,7 +57,7 @@ async function saveSnapshot({ node, member, signal }: Site, target: string): Pro
   };
   const session = await openSession({ endpoint, settings }, signal);
   try {
-    await writeNewFile(target, async (append) => {
+    await writeNewFile(copy, async (append) => {
       // Not called before the file is open: a short answer would be over before it is listened to.
       const call = startCall(session, SNAPSHOT_METHOD, undefined, signal);
       for await (const { chunk } of chunksOf(call, session.wire)) await append(chunk);

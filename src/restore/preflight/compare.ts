@@ -1,11 +1,10 @@
-import { isIgnoredKey, memoryBudget, newKeyIds } from '../bolt/keys.ts';
-import { Failure } from '../errors.ts';
-import { sealedAs } from '../kubernetes/encryption.ts';
-import { resourceOf } from '../util/etcd-keys.ts';
-import type { Database, Revision } from './database.ts';
-import { failurePolicies, tokenIn, uidOf } from './objects.ts';
-import type { SealedSecrets } from './readiness.ts';
-import type { SealedValue } from './sealed.ts';
+import { isIgnoredKey, memoryBudget, newKeyIds } from '../../bolt/keys.ts';
+import { Failure } from '../../errors.ts';
+import { sealedAs } from '../../kubernetes/encryption.ts';
+import { resourceOf } from '../../util/etcd-keys.ts';
+import type { Database, Revision } from '../../bolt/database.ts';
+import { failurePolicies, readToken, readUid } from './objects.ts';
+import type { EncryptedSecrets, EncryptedValue } from './encryption-keys.ts';
 
 /** What becomes of an object by the restore: it vanishes, comes back, or gets back an older state. */
 export type Fate = 'gone' | 'back' | 'older';
@@ -28,7 +27,7 @@ export interface Compared {
   /** webhooks in the backup without whose answer nothing is created */
   requiredWebhooks: string[];
   /** one Secret for each key that Secrets are encrypted with */
-  sealed: SealedSecrets;
+  sealed: EncryptedSecrets;
   /** of service accounts, by the names of their Secrets */
   tokens: Map<string, string>;
   /** by the UID of the namespace kube-system; undefined if one of them has none */
@@ -64,7 +63,7 @@ export async function compareContents(
   const keys = knownKeys(Buffer.from(prefix));
   const webhooks = new Map<number, { main: number; value: Buffer }>();
   const secrets = new Map<number, { main: number; key: string | undefined; token: string | undefined }>();
-  const samples = new Map<string, SealedValue & { main: number }>();
+  const samples = new Map<string, EncryptedValue & { main: number }>();
   const uids: (string | undefined)[] = [];
   let presentRevision = 0;
   const visit = (side: Side) => (revision: Revision) => {
@@ -77,13 +76,13 @@ export async function compareContents(
     if (side === BACKUP && keys.resource(id) === 'secrets' && main >= (secrets.get(id)?.main ?? 0)) {
       const sealed = sealedAs(value);
       const name = sealed && `${sealed.provider}:${sealed.key}`;
-      secrets.set(id, { main, key: name, token: tokenIn(value) });
+      secrets.set(id, { main, key: name, token: readToken(value) });
       // The newest one: a key may have been replaced by another of its name.
       if (name !== undefined && main >= (samples.get(name)?.main ?? 0))
         samples.set(name, { main, path: key.toString(), value: Buffer.from(value) });
     }
     if (keys.resource(id) === 'namespaces' && key.toString() === `${prefix}namespaces/kube-system`)
-      uids[side] = uidOf(value) ?? uids[side];
+      uids[side] = readUid(value) ?? uids[side];
   };
   await backup.revisions(visit(BACKUP), signal);
   await present?.revisions(visit(PRESENT), signal);

@@ -1,8 +1,8 @@
 import { createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { ignoring } from '../storage/file/system.ts';
-import type { ControlPlane } from './member.ts';
-import type { Node } from './node.ts';
+import { ignoring } from '../../storage/file/system.ts';
+import type { ControlPlane } from '../host/member.ts';
+import type { Node } from '../host/paths.ts';
 
 /** Where kubeadm keeps the key, and where it takes it from when it sets up a machine. */
 const KUBEADM_KEY = '/etc/kubernetes/pki/sa.pub';
@@ -23,7 +23,7 @@ export async function foreignTokens(
   if (tokens.size === 0 || files.length === 0) return [];
   const keys: KeyObject[] = [];
   for (const file of files)
-    keys.push(...keysIn((await ignoring(['ENOENT'], () => readFile(node.here(file), 'utf8'))) ?? ''));
+    keys.push(...keysIn((await ignoring(['ENOENT'], () => readFile(node.toLocalPath(file), 'utf8'))) ?? ''));
   return [...tokens]
     .flatMap(([name, token]) => (keys.some((key) => signed(key, token)) ? [] : [name]))
     .toSorted();

@@ -1,9 +1,9 @@
 import { constants } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
-import { drain, snapshotVerifier, structureVerifier } from '../backup/proof.ts';
-import { Failure, messageOf } from '../errors.ts';
-import { NotRegular, openRegular } from '../util/bounded.ts';
-import { type Chunks, lend, observed } from '../util/lent.ts';
+import { drain, snapshotVerifier, structureVerifier } from '../../backup/proof.ts';
+import { Failure, messageOf } from '../../errors.ts';
+import { NotRegular, openRegular } from '../../util/bounded.ts';
+import { type Chunks, lend, observed } from '../../util/lent.ts';
 
 /** What is restored: a backup in a store, or a file. */
 export interface Snapshot {
@@ -12,7 +12,7 @@ export interface Snapshot {
   /** of the file that `etcdctl snapshot save` writes */
   bytes: number;
   /** whether it is a file on this machine, which is not copied */
-  isHere: boolean;
+  isLocal: boolean;
   /** undefined if only the database itself could say it */
   backup?: { cluster: string; takenAt: string; etcdVersion: string };
   /**
@@ -32,7 +32,7 @@ export async function snapshotFile(path: string): Promise<Snapshot> {
   return {
     name: path,
     bytes: found.size,
-    isHere: true,
+    isLocal: true,
     async fetch(_target, signal) {
       const refusal = (problem: string): Failure =>
         new Failure(

@@ -1,11 +1,11 @@
 import { join } from 'node:path';
-import { Failure } from '../errors.ts';
-import { pause } from '../util/waiting.ts';
-import { watchEtcd } from './early-end.ts';
+import { Failure } from '../../errors.ts';
+import { pause } from '../../util/waiting.ts';
+import { watchEtcd } from './early-exit.ts';
 import { exists } from './files.ts';
-import { apiServerHealth, etcdHealth, type Health } from './health.ts';
-import { holderOf, openPorts } from './processes.ts';
-import type { Site } from './site.ts';
+import { checkApiServerHealth, checkEtcdHealth, type Health } from './health.ts';
+import { findLockHolder, openPorts } from './processes.ts';
+import type { Target } from '../target.ts';
 import { COMPONENTS, type Component, putAside, putBack } from './static-pods.ts';
 
 // Stops and starts the control plane of this node, each step as often as it takes.
@@ -26,8 +26,8 @@ const START_MS = 5 * 60_000;
 const REMIND_MS = 15_000;
 
 /** Stops etcd and what writes to it, and waits until nothing of them runs. */
-export async function stopControlPlane(site: Site): Promise<void> {
-  const { node, member, pods, signal, note } = site;
+export async function stopControlPlane(target: Target): Promise<void> {
+  const { node, member, pods, signal, note } = target;
   for (const component of COMPONENTS.toReversed()) {
     const pod = pods.get(component);
     if (pod !== undefined) await putAside(node, pod.file);
@@ -42,7 +42,7 @@ export async function stopControlPlane(site: Site): Promise<void> {
   let leftoverAt = began + LEFTOVER_MS;
   for (;;) {
     const now = performance.now();
-    const running = await runningParts(site);
+    const running = await runningParts(target);
     if (running.length === 0) {
       quietSince ??= now;
       if (now - quietSince >= QUIET_MS) return;
@@ -52,7 +52,7 @@ export async function stopControlPlane(site: Site): Promise<void> {
       remindAt = now + REMIND_MS;
     }
     if (running.length > 0 && now >= leftoverAt) {
-      await stopLeftovers(site);
+      await stopLeftovers(target);
       leftoverAt = now + LEFTOVER_MS;
     }
     if (now - began > STOP_MS)
@@ -66,10 +66,10 @@ export async function stopControlPlane(site: Site): Promise<void> {
 }
 
 /** What of the control plane still runs, in words. */
-async function runningParts({ node, member, pods, data }: Site): Promise<string[]> {
+async function runningParts({ node, member, pods, data }: Target): Promise<string[]> {
   const open = await openPorts(node);
   const running: string[] = [];
-  const holder = await holderOf(node, join(data, 'member/snap/db'));
+  const holder = await findLockHolder(node, join(data, 'member/snap/db'));
   const busy = member.ports.filter((port) => open.has(port));
   if (holder !== undefined) running.push(`etcd (process ${holder} has the database open)`);
   else if (busy.length > 0) running.push(`etcd (port ${busy.join(', ')} is in use)`);
@@ -82,7 +82,7 @@ async function runningParts({ node, member, pods, data }: Site): Promise<string[
 }
 
 /** A kubelet that was restarted without an API server does not stop containers whose manifests are gone. */
-async function stopLeftovers({ node, pods, signal, note }: Site): Promise<void> {
+async function stopLeftovers({ node, pods, signal, note }: Target): Promise<void> {
   for (const component of pods.keys()) {
     const listed = await node.run(['crictl', 'ps', '--quiet', '--name', `^${component}$`], signal);
     for (const id of listed?.code === 0 ? listed.output.split('\n').filter(Boolean) : []) {
@@ -95,13 +95,13 @@ async function stopLeftovers({ node, pods, signal, note }: Site): Promise<void> 
 const GO_ON = 'Then run the same command again, or etcd-upkeep restore --undo to go back to the old data';
 
 /** Starts etcd and then the API server, and waits for each. `advice` is for when one does not get ready. */
-export async function startServers(site: Site, advice = GO_ON): Promise<void> {
-  const { node, member, pods, data, signal, note } = site;
+export async function startServers(target: Target, advice = GO_ON): Promise<void> {
+  const { node, member, pods, data, signal, note } = target;
   // On an empty folder etcd would begin a new, empty cluster.
   if (!(await exists(join(data, 'member/snap/db'))))
     throw new Failure(
       'step',
-      `there are no data in ${node.there(data)}, so etcd was not started: run etcd-upkeep restore --undo`,
+      `there are no data in ${node.toHostPath(data)}, so etcd was not started: run etcd-upkeep restore --undo`,
     );
   const etcd = pods.get('etcd');
   if (etcd !== undefined) await putBack(node, etcd.file);
@@ -109,25 +109,25 @@ export async function startServers(site: Site, advice = GO_ON): Promise<void> {
     const ended = await node.run(['systemctl', 'start', '--no-block', member.unit], signal);
     if (ended?.code !== 0) note(`now start etcd, in another terminal: systemctl start ${member.unit}`);
   }
-  const earlyEnd = watchEtcd(site);
-  await waitFor(site, 'etcd', advice, async () => {
+  const earlyEnd = watchEtcd(target);
+  await waitFor(target, 'etcd', advice, async () => {
     const ended = await earlyEnd();
     if (ended !== undefined) note(ended);
-    return etcdHealth(node, member, signal);
+    return checkEtcdHealth(node, member, signal);
   });
   const server = pods.get('kube-apiserver');
   if (server === undefined) return;
   await putBack(node, server.file);
-  await waitFor(site, 'kube-apiserver', advice, () => apiServerHealth(node, server, signal));
+  await waitFor(target, 'kube-apiserver', advice, () => checkApiServerHealth(node, server, signal));
 }
 
 /** Has every pod of the control plane started that does not run yet, and does not wait for it. */
-export async function startAll({ node, pods }: Site): Promise<void> {
+export async function startAll({ node, pods }: Target): Promise<void> {
   for (const { file } of pods.values()) await putBack(node, file);
 }
 
 async function waitFor(
-  { signal, note }: Site,
+  { signal, note }: Target,
   what: string,
   advice: string,
   ask: () => Promise<Health>,
@@ -135,8 +135,8 @@ async function waitFor(
   const began = performance.now();
   let remindAt = began + REMIND_MS;
   for (;;) {
-    const { isWell, answer } = await ask();
-    if (isWell) return;
+    const { isHealthy, answer } = await ask();
+    if (isHealthy) return;
     const now = performance.now();
     if (now >= remindAt) {
       note(`waiting for ${what}: ${answer}`);

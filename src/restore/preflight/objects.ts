@@ -1,5 +1,5 @@
-import { textAt } from '../kubernetes/fields.ts';
-import { bytesIn, fieldsOf } from './protobuf.ts';
+import { textAt } from '../../kubernetes/fields.ts';
+import { bytesIn, fieldsOf } from '../../util/protobuf.ts';
 
 // Looks into the few objects of Kubernetes that matter for a restore. kube-apiserver keeps its own resources as protobuf:
 // `k8s\0`, and then a runtime.Unknown (apimachinery's pkg/runtime/generated.proto).
@@ -19,7 +19,7 @@ const messageIn = (value: Buffer): Buffer | undefined =>
   value.subarray(0, MAGIC.length).equals(MAGIC) ? bytesIn(value.subarray(MAGIC.length), RAW) : undefined;
 
 /** The object's UID; undefined if it cannot be read. */
-export function uidOf(value: Buffer): string | undefined {
+export function readUid(value: Buffer): string | undefined {
   const message = messageIn(value);
   const uid = message === undefined ? jsonUid(value) : bytesIn(bytesIn(message, METADATA), UID).toString();
   return uid === '' ? undefined : uid;
@@ -37,7 +37,7 @@ function jsonUid(value: Buffer): string {
 const TOKEN_TYPE = 'kubernetes.io/service-account-token';
 
 /** The token of a service account that a Secret keeps; undefined if it has none, or is encrypted. */
-export function tokenIn(value: Buffer): string | undefined {
+export function readToken(value: Buffer): string | undefined {
   const message = messageIn(value);
   if (message === undefined || bytesIn(message, SECRET_TYPE).toString() !== TOKEN_TYPE) return undefined;
   for (const { id, bytes } of fieldsOf(message))

@@ -1,9 +1,9 @@
 import { chmod, chown, open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncFolder } from '../storage/file/system.ts';
-import { exists, move } from './files.ts';
-import type { Journal } from './journal.ts';
-import type { Site } from './site.ts';
+import { syncFolder } from '../../storage/file/system.ts';
+import { exists, move } from '../host/files.ts';
+import type { Journal } from '../journal.ts';
+import type { Target } from '../target.ts';
 
 const NEW = 'new/member';
 const DATA = 'member';
@@ -12,7 +12,7 @@ const DATA = 'member';
  * Puts the new data in the place of the old, by two renames. It can be interrupted between them: as long as the new data
  * are not in their place, `member` is the old one, or nothing.
  */
-export async function swapIn({ data, work }: Site, { oldData }: Journal): Promise<void> {
+export async function swapIn({ data, work }: Target, { oldData }: Journal): Promise<void> {
   const built = join(work, NEW);
   if (!(await exists(built))) return;
   const current = join(data, DATA);
@@ -21,14 +21,14 @@ export async function swapIn({ data, work }: Site, { oldData }: Journal): Promis
 }
 
 /** Whether there are old data to go back to: those in their place, or those that were put aside. */
-export const hasOldData = async ({ data, work }: Site, { oldData }: Journal): Promise<boolean> =>
+export const hasOldData = async ({ data, work }: Target, { oldData }: Journal): Promise<boolean> =>
   (await exists(join(work, NEW))) || (await exists(join(data, oldData)));
 
 /**
  * Puts the old data back in their place, if there were any. What was restored is kept beside them.
  * @returns the name that the restored data have now; undefined if they never were in the place
  */
-export async function swapBack({ data, work }: Site, journal: Journal): Promise<string | undefined> {
+export async function swapBack({ data, work }: Target, journal: Journal): Promise<string | undefined> {
   const { oldData, startedAt, hadNoData } = journal;
   const restored = `member-undone-${compactTime(startedAt)}`;
   const current = join(data, DATA);
@@ -44,8 +44,8 @@ export async function swapBack({ data, work }: Site, journal: Journal): Promise<
 export const compactTime = (time: string): string => time.replace(/\.\d+/, '').replaceAll(/[-:]/g, '');
 
 /** Gives the new data the owner, mode and SELinux label of the old, and makes them durable. */
-export async function adopt(site: Site, built: string): Promise<void> {
-  const { data, node, signal } = site;
+export async function copyOwnership(target: Target, built: string): Promise<void> {
+  const { data, node, signal } = target;
   const current = join(data, DATA);
   const example = (await exists(current)) ? current : data;
   const { uid, gid, mode } = await stat(example);
@@ -65,11 +65,11 @@ export async function adopt(site: Site, built: string): Promise<void> {
   await chmod(fresh, mode & 0o7777);
   await syncFolder(fresh);
   await syncFolder(built);
-  if (!(await exists(node.here('/sys/fs/selinux/enforce')))) return;
-  const paths = [`--reference=${node.there(example)}`, node.there(fresh)] as const;
+  if (!(await exists(node.toLocalPath('/sys/fs/selinux/enforce')))) return;
+  const paths = [`--reference=${node.toHostPath(example)}`, node.toHostPath(fresh)] as const;
   const ended = await node.run(['chcon', '--recursive', ...paths], signal);
   if (ended?.code !== 0)
-    site.note(
+    target.note(
       `could not copy the SELinux label of ${paths[0]}: ${ended?.output.trim() ?? 'there is no chcon'}`,
     );
 }

@@ -1,10 +1,10 @@
 import { mkdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parse } from 'yaml';
-import { Failure, messageOf } from '../errors.ts';
-import { at, listAt, textAt } from '../kubernetes/fields.ts';
-import { exists, move, namesIn } from './files.ts';
-import type { Node } from './node.ts';
+import { Failure, messageOf } from '../../errors.ts';
+import { at, listAt, textAt } from '../../kubernetes/fields.ts';
+import { exists, move, listDirectory } from './files.ts';
+import type { Node } from './paths.ts';
 
 /** What is stopped for a restore, in the order in which it is started again. No other pod is touched. */
 export const COMPONENTS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
@@ -42,7 +42,7 @@ export async function findStaticPods(node: Node): Promise<Map<Component, StaticP
   const pods = new Map<Component, StaticPod>();
   for (const folder of [node.manifests, node.stopped]) {
     // kubelet reads every file whose name does not begin with a dot, whatever it ends in.
-    for (const file of (await namesIn(folder)).filter((name) => !name.startsWith('.')).toSorted()) {
+    for (const file of (await listDirectory(folder)).filter((name) => !name.startsWith('.')).toSorted()) {
       const path = join(folder, file);
       const pod = (await stat(path)).isFile() ? podIn(file, await readManifest(path)) : undefined;
       if (pod === undefined) continue;
@@ -50,7 +50,7 @@ export async function findStaticPods(node: Node): Promise<Map<Component, StaticP
       if (other !== undefined && other.file !== file)
         throw new Failure(
           'configuration',
-          `${node.there(node.manifests)} has two manifests of ${pod.component}: ${other.file} and ${file}. kubelet starts ` +
+          `${node.toHostPath(node.manifests)} has two manifests of ${pod.component}: ${other.file} and ${file}. kubelet starts ` +
             'every file there, so after a restore both would run. Move the one that is not in use to another folder',
         );
       pods.set(pod.component, pod);

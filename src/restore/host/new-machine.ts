@@ -1,8 +1,8 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { ignoring } from '../storage/file/system.ts';
-import type { Member } from './member.ts';
-import type { Node } from './node.ts';
+import { ignoring } from '../../storage/file/system.ts';
+import type { LocalMember } from './member.ts';
+import type { Node } from './paths.ts';
 
 const CERTIFICATE = '/etc/kubernetes/pki/etcd/peer.crt';
 const DATA = '/var/lib/etcd';
@@ -11,8 +11,8 @@ const DATA = '/var/lib/etcd';
  * The etcd that kubeadm will set up on a machine that has only its certificates yet: they say its name and its address.
  * Undefined if there are none.
  */
-export async function futureMember(node: Node): Promise<Member | undefined> {
-  const text = await ignoring(['ENOENT'], () => readFile(node.here(CERTIFICATE)));
+export async function futureMember(node: Node): Promise<LocalMember | undefined> {
+  const text = await ignoring(['ENOENT'], () => readFile(node.toLocalPath(CERTIFICATE)));
   if (text === undefined) return undefined;
   const { subject, subjectAltName = '' } = new X509Certificate(text);
   const [, name] = /^CN=(.+)$/m.exec(subject) ?? [];

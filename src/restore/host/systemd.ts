@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ignoring } from '../storage/file/system.ts';
-import { namesIn } from './files.ts';
-import type { Node } from './node.ts';
+import { ignoring } from '../../storage/file/system.ts';
+import { listDirectory } from './files.ts';
+import type { Node } from './paths.ts';
 import { flagIn, variableOf } from './static-pods.ts';
 
 /** A systemd unit that starts etcd. */
@@ -52,13 +52,15 @@ export async function findUnit(node: Node): Promise<Unit | undefined> {
 }
 
 async function readOn(node: Node, path: string): Promise<string | undefined> {
-  return ignoring(['ENOENT'], () => readFile(node.here(path), 'utf8'));
+  return ignoring(['ENOENT'], () => readFile(node.toLocalPath(path), 'utf8'));
 }
 
 async function dropIns(node: Node): Promise<string[]> {
   const texts: string[] = [];
   for (const folder of FOLDERS.toReversed().map((one) => join(one, `${NAME}.d`)))
-    for (const name of (await namesIn(node.here(folder))).filter((one) => one.endsWith('.conf')).toSorted())
+    for (const name of (await listDirectory(node.toLocalPath(folder)))
+      .filter((one) => one.endsWith('.conf'))
+      .toSorted())
       texts.push((await readOn(node, join(folder, name))) ?? '');
   return texts;
 }

@@ -1,0 +1,96 @@
+import { createDecipheriv } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { parse } from 'yaml';
+import { Failure } from '../../errors.ts';
+import { sealedAs } from '../../kubernetes/encryption.ts';
+import { at, listAt, textAt } from '../../kubernetes/fields.ts';
+import type { ControlPlane } from '../host/member.ts';
+import type { Node } from '../host/paths.ts';
+
+/** A value that kube-apiserver encrypted, and its key in etcd. */
+export interface EncryptedValue {
+  path: string;
+  value: Buffer;
+}
+
+const GCM_NONCE_BYTES = 12;
+const GCM_TAG_BYTES = 16;
+const CBC_IV_BYTES = 16;
+
+/**
+ * Whether this key can read the value. Formats: k8s.io/apiserver, pkg/storage/value/encrypt/aes/aes.go.
+ * @returns undefined if Node.js does not have the cipher, as for `secretbox`
+ */
+export function canDecrypt(secret: Buffer, { path, value }: EncryptedValue): boolean | undefined {
+  const sealed = sealedAs(value);
+  if (sealed === undefined || !['aescbc', 'aesgcm'].includes(sealed.provider)) return undefined;
+  const bytes = value.subarray(value.indexOf(`:${sealed.key}:`) + sealed.key.length + 2);
+  try {
+    const read = sealed.provider === 'aescbc' ? readCbc(secret, bytes) : readGcm(secret, bytes, path);
+    // Protobuf, or the JSON of a custom resource.
+    return ['k8s\0', '{'].some((start) => read.toString('latin1', 0, start.length) === start);
+  } catch {
+    return false;
+  }
+}
+
+function readCbc(secret: Buffer, bytes: Buffer): Buffer {
+  const cipher = createDecipheriv(`aes-${8 * secret.length}-cbc`, secret, bytes.subarray(0, CBC_IV_BYTES));
+  return Buffer.concat([cipher.update(bytes.subarray(CBC_IV_BYTES)), cipher.final()]);
+}
+
+/** A value cannot be moved to another key of etcd: the path is authenticated, too. */
+function readGcm(secret: Buffer, bytes: Buffer, path: string): Buffer {
+  const name = secret.length === 32 ? 'aes-256-gcm' : secret.length === 24 ? 'aes-192-gcm' : 'aes-128-gcm';
+  const cipher = createDecipheriv(name, secret, bytes.subarray(0, GCM_NONCE_BYTES));
+  cipher.setAAD(Buffer.from(path));
+  cipher.setAuthTag(bytes.subarray(-GCM_TAG_BYTES));
+  return Buffer.concat([cipher.update(bytes.subarray(GCM_NONCE_BYTES, -GCM_TAG_BYTES)), cipher.final()]);
+}
+
+/** One encrypted Secret for each key, which is named as `provider:name`. */
+export type EncryptedSecrets = ReadonlyMap<string, EncryptedValue>;
+
+/**
+ * Compares the keys that a backup's Secrets are encrypted with and those that the API server has, and reads one Secret.
+ * @throws Failure `refused` if one is missing, or another one has its name: no Secret could be read
+ */
+export async function checkEncryption(
+  node: Node,
+  { pods }: Pick<ControlPlane, 'pods'>,
+  used: EncryptedSecrets,
+): Promise<void> {
+  const server = pods.get('kube-apiserver');
+  if (server === undefined || used.size === 0) return;
+  const path = server.flag('encryption-provider-config');
+  const known =
+    path === undefined
+      ? new Map<string, Buffer[]>()
+      : keysIn(await readFile(node.toLocalPath(server.onNode(path)), 'utf8'));
+  const missing = [...used].flatMap(([name, value]) =>
+    known.get(name)?.some((secret) => canDecrypt(secret, value) !== false) ? [] : [name],
+  );
+  if (missing.length === 0) return;
+  throw new Failure(
+    'refused',
+    `the backup has Secrets that are encrypted with the key ${missing.join(', ')}, which ` +
+      `${path ?? 'the API server, without --encryption-provider-config,'} does not have, or has with another secret: no Secret ` +
+      'could be read. Nothing was changed. Add the key that was in use then to the file, and run the same command again',
+  );
+}
+
+/** Entries for other resources can have keys of the same name. */
+function keysIn(text: string): Map<string, Buffer[]> {
+  const keys = new Map<string, Buffer[]>();
+  const add = (name: string, secret: string): void => {
+    keys.set(name, [...(keys.get(name) ?? []), Buffer.from(secret, 'base64')]);
+  };
+  for (const resource of listAt(parse(text, { merge: true, logLevel: 'error' }), 'resources'))
+    for (const provider of listAt(resource, 'providers')) {
+      for (const kind of ['aescbc', 'aesgcm', 'secretbox'])
+        for (const key of listAt(provider, kind, 'keys'))
+          add(`${kind}:${textAt(key, 'name')}`, textAt(key, 'secret'));
+      if (at(provider, 'kms') !== undefined) add(`kms:${textAt(provider, 'kms', 'name')}`, '');
+    }
+  return keys;
+}
