@@ -4,10 +4,11 @@ import {
   BUCKET_ELEMENT,
   BUCKET_HEADER_BYTES,
   ELEMENT_BYTES,
+  findCurrentMeta,
   LEAF_PAGE,
+  META_PAGES_BYTES,
   NotADatabase,
   PAGE_HEADER_BYTES,
-  readMetaPage,
 } from './file/layout.ts';
 import { fieldsOf } from '../util/protobuf.ts';
 
@@ -38,7 +39,6 @@ interface Page {
   count: number;
 }
 
-const MAX_PAGE_BYTES = 64 * 1024;
 const WINDOW_BYTES = 2 ** 20;
 /** More than etcd ever writes; a damaged length must not take all memory. */
 const MAX_NODE_BYTES = 256 * 2 ** 20;
@@ -47,10 +47,10 @@ const MAX_NODE_BYTES = 256 * 2 ** 20;
 export async function openDatabase(path: string): Promise<Database> {
   const handle = await open(path);
   try {
-    const meta = await newestMeta(handle);
+    const { pageSize, littleEndian, root } = findCurrentMeta(await read(handle, 0, META_PAGES_BYTES));
     const buckets = new Map<string, Buffer>();
-    const file: File = { handle, ...meta };
-    for await (const { name, value, isBucket } of elementsBelow(file, meta.root))
+    const file: File = { handle, pageSize, littleEndian };
+    for await (const { name, value, isBucket } of elementsBelow(file, Number(root)))
       if (isBucket) buckets.set(name.toString(), Buffer.from(value));
     return {
       async bucket(name) {
@@ -80,27 +80,6 @@ interface File {
   handle: FileHandle;
   pageSize: number;
   littleEndian: boolean;
-}
-
-/** bbolt writes its two meta pages in turns. After a crash one of them can be damaged. */
-async function newestMeta(handle: FileHandle) {
-  const start = await read(handle, 0, 2 * MAX_PAGE_BYTES);
-  const found: ReturnType<typeof readMetaPage>[] = [];
-  let problem: unknown = new NotADatabase('it is too short');
-  const tryPage = (offset: number, page: number): void => {
-    try {
-      found.push(readMetaPage(start, offset, page));
-    } catch (error) {
-      if (!(error instanceof NotADatabase || error instanceof RangeError)) throw error;
-      problem = error;
-    }
-  };
-  tryPage(0, 0);
-  for (let size = 512; size <= MAX_PAGE_BYTES && found.length < 2; size *= 2) tryPage(size, 1);
-  const [newest] = found.toSorted((a, b) => Number(b.transaction - a.transaction));
-  if (newest === undefined) throw problem;
-  const { pageSize, littleEndian, root } = newest;
-  return { pageSize, littleEndian, root: Number(root) };
 }
 
 async function read(handle: FileHandle, position: number, length: number): Promise<Buffer> {

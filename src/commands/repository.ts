@@ -56,7 +56,7 @@ const timeoutError = (): Failure =>
   new Failure('backup', `the store did not respond within ${STORE_TIMEOUT_MS / 1000} s`);
 
 /** Limits the wait for one of two stores: a restore must not wait long if the other one can be read. */
-export const withStoreTimeout = <T>(work: () => Promise<T>): Promise<T> =>
+export const withStoreTimeout = <T>(work: (timeout: AbortSignal) => Promise<T>): Promise<T> =>
   inTime(STORE_TIMEOUT_MS, timeoutError, work);
 
 /** Looks into the second store if the first one cannot be read, or has no complete backup. */
@@ -86,6 +86,41 @@ async function findInEither(settings: StoreSettings, caller: Caller): Promise<Re
   }
   if (first instanceof Failure) throw first;
   return first;
+}
+
+/** One of the two stores. `backups` is undefined if it has none of the cluster. */
+export interface SearchedStore {
+  which: 'first' | 'copy';
+  config: StoreSettings['store'];
+  backups: ListedRepository | undefined;
+}
+
+/**
+ * Lists the cluster's backups in both stores, or in the one that `--store` names. A store that fails or hangs is noted and skipped.
+ * @throws Failure if no store can be read
+ */
+export async function searchStores(settings: StoreSettings, caller: Caller): Promise<SearchedStore[]> {
+  const searched: SearchedStore[] = [];
+  const hasCopy = Boolean(caller.env.BACKUP_COPY_STORE);
+  const choices = caller.storeChoice === 'copy' ? ['copy'] : ['first', ...(hasCopy ? ['copy'] : [])];
+  for (const choice of choices) {
+    try {
+      const copy = choice === 'copy' ? requiredCopy(settings) : undefined;
+      const wanted = { ...settings, clusterName: searched[0]?.backups?.cluster ?? settings.clusterName };
+      const found = await withStoreTimeout((timeout) => {
+        const limited = { ...caller, signal: AbortSignal.any([caller.signal, timeout]) };
+        return copy ? findInCopy(wanted, copy, limited) : findInStore(wanted, limited);
+      });
+      const backups = found.kind === 'repository' ? found.repository : undefined;
+      searched.push({ which: copy ? 'copy' : 'first', config: copy?.config ?? settings.store, backups });
+    } catch (error) {
+      // A wrong setting of the first store also ends `latest`, so the second store must not hide it.
+      const canSkip = isFailure(error, 'backup') || (choice === 'copy' && isFailure(error, 'configuration'));
+      if (!canSkip || (choice === choices.at(-1) && searched.length === 0)) throw error;
+      caller.note(`the ${choice === 'copy' ? 'second' : 'first'} store cannot be used: ${error.message}`);
+    }
+  }
+  return searched;
 }
 
 function whyNot(first: RepositoryLookup | Failure): string {

@@ -1,50 +1,68 @@
+import { readFile } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { parseBackupName } from '../backup/catalog.ts';
-import { TRAILER_BYTES } from '../backup/proof.ts';
+import { type CatalogEntry, isComplete, newestFirst, parseBackupName } from '../backup/catalog.ts';
+import { examineInOrder } from '../backup/examine.ts';
+import { parseManifest } from '../backup/manifest.ts';
+import { STRUCTURE_NOT_CHECKED, TRAILER_BYTES } from '../backup/proof.ts';
 import { writeChunks } from '../backup/write.ts';
 import type { Environment } from '../config/environment.ts';
-import { loadRecoverySettings } from '../config/settings.ts';
-import { exists } from '../restore/host/files.ts';
-import { type Snapshot, snapshotFile, writeNewFile } from '../restore/data/snapshot.ts';
+import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../config/settings.ts';
+import { isFailure } from '../errors.ts';
+import { type Snapshot, writeNewFile } from '../restore/data/snapshot.ts';
+import { openSnapshotFile } from '../restore/data/snapshot-file.ts';
+import { checkFree, exists } from '../restore/host/files.ts';
 import type { CommandContext } from './output.ts';
-import { verifyBackup } from './read-backup.ts';
 import { pickManifest, suggestCopy, unusable } from './pick-backup.ts';
-import { openRepository } from './repository.ts';
+import { verifyBackup } from './read-backup.ts';
+import { type ListedRepository, openRepository, searchStores, withStoreTimeout } from './repository.ts';
 
 const NOTHING_CHANGED = ', so nothing was changed';
 
-/** Finds what is to be restored. A name without a slash is one in the store, unless there is such a file. */
+/** Finds what to restore. A name without a slash is the name of a backup, unless such a file exists. */
 export async function findSnapshot(which: string, context: CommandContext): Promise<Snapshot> {
+  const { env, note } = context;
   const isFile = which !== 'latest' && (which.includes('/') || (await exists(which)));
-  if (!isFile) return storedSnapshot(which, context.env, context);
+  if (!isFile) return openBackup(which, env, context);
   const path = resolve(which);
-  const isBackup = parseBackupName(basename(path)) !== undefined && (await exists(`${path}.json`));
-  if (!isBackup) return snapshotFile(path);
-  // A backup in the folder of a store: only its manifest says how it is to be read.
-  const folder = dirname(path);
-  const store = { BACKUP_STORE: pathToFileURL(dirname(folder)).href, CLUSTER_NAME: basename(folder) };
-  return storedSnapshot(basename(path), { ...context.env, ...store }, context);
+  if (!(await isInStore(path)))
+    return openSnapshotFile(path, { loadIdentities: () => loadIdentities(env), note });
+  const directory = dirname(path);
+  const store = { BACKUP_STORE: pathToFileURL(dirname(directory)).href, CLUSTER_NAME: basename(directory) };
+  return openBackup(basename(path), { ...env, ...store }, context);
 }
 
-async function storedSnapshot(which: string, env: Environment, context: CommandContext): Promise<Snapshot> {
+/** Whether the file is a backup with a valid manifest, in the directory of its cluster. */
+async function isInStore(path: string): Promise<boolean> {
+  if (parseBackupName(basename(path)) === undefined) return false;
+  const manifest = parseManifest(await readFile(`${path}.json`, 'utf8').catch(() => ''));
+  return manifest.ok && manifest.value.cluster.name === basename(dirname(path));
+}
+
+async function openBackup(which: string, env: Environment, context: CommandContext): Promise<Snapshot> {
   const { note } = context;
   const settings = loadRecoverySettings(env);
   const first = await openRepository(settings, context);
-  const { repository, manifest } = await pickManifest(first, which, note, NOTHING_CHANGED);
+  const source = (await findOnlyCopy(first, which, note)) ?? first;
+  const { repository, manifest } = await pickManifest(source, which, note, NOTHING_CHANGED);
   const { name, cluster, startedAt, etcdVersion, raw, problems } = manifest;
   for (const problem of problems) note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
+  const bytes = raw.size + TRAILER_BYTES;
+  const unchecked: string[] = [];
   return {
     name,
-    bytes: raw.size + TRAILER_BYTES,
+    bytes,
     isLocal: false,
     backup: { cluster: cluster.name, takenAt: startedAt, etcdVersion },
+    unchecked,
     async fetch(target) {
+      await checkFree(dirname(target), bytes);
       try {
         await writeNewFile(target, async (append) => {
-          await verifyBackup(manifest, { repository, settings, context }, (chunks) =>
+          const isChecked = await verifyBackup(manifest, { repository, settings, context }, (chunks) =>
             writeChunks(chunks, append),
           );
+          if (!isChecked) unchecked.push(settings.checkStructure ? STRUCTURE_NOT_CHECKED : CHECK_DISABLED);
         });
       } catch (error) {
         suggestCopy(repository, note);
@@ -53,4 +71,73 @@ async function storedSnapshot(which: string, env: Environment, context: CommandC
       return target;
     },
   };
+}
+
+const CHECK_DISABLED =
+  'the structure of the database was not checked, because BACKUP_CHECK_STRUCTURE is false';
+
+/** Returns the second store if the named backup is complete only there. */
+async function findOnlyCopy(
+  first: ListedRepository,
+  name: string,
+  note: CommandContext['note'],
+): Promise<ListedRepository | undefined> {
+  const hasBackup = ({ entries }: ListedRepository): boolean =>
+    entries.some((entry) => entry.name === name && isComplete(entry));
+  if (first.findCopy === undefined || parseBackupName(name) === undefined || hasBackup(first))
+    return undefined;
+  try {
+    const copy = await withStoreTimeout(first.findCopy);
+    if (copy.kind === 'nothing' || !hasBackup(copy.repository)) return undefined;
+    note(`${name} is read from the second store, ${copy.repository.store.location}`);
+    return copy.repository;
+  } catch (error) {
+    if (!isFailure(error, 'backup') && !isFailure(error, 'configuration')) throw error;
+    note(`the second store cannot be used: ${error.message}`);
+    return undefined;
+  }
+}
+
+export interface RestorableBackup {
+  name: string;
+  takenAt: string;
+  revision: number;
+  clusterId: string;
+  store: 'first' | 'copy' | 'both';
+  /** The size of the unpacked snapshot. */
+  bytes: number;
+}
+
+/**
+ * Lists the backups of both stores, newest first. It reads one manifest per backup, and no data file.
+ * @throws Failure if no store can be read
+ */
+export async function listRestorableBackups(context: CommandContext): Promise<RestorableBackup[]> {
+  const found = new Map<string, { entry: CatalogEntry; backup: RestorableBackup }>();
+  for (const { which, backups } of await searchStores(loadStoreSettings(context.env), context)) {
+    if (backups === undefined) continue;
+    const complete = backups.entries.filter(isComplete);
+    for (const { name } of complete) {
+      const known = found.get(name);
+      if (known !== undefined) known.backup.store = 'both';
+    }
+    const unread = complete.filter(({ name }) => !found.has(name));
+    try {
+      await withStoreTimeout(async (timeout) => {
+        for await (const one of examineInOrder(
+          { ...backups, store: backups.store.within(timeout) },
+          unread,
+        )) {
+          if (!one.ok) continue;
+          const { name, startedAt: takenAt, revision, cluster, raw } = one.manifest;
+          const backup = { name, takenAt, revision, clusterId: cluster.id, store: which };
+          found.set(name, { entry: one.entry, backup: { ...backup, bytes: raw.size + TRAILER_BYTES } });
+        }
+      });
+    } catch (error) {
+      if (!isFailure(error, 'backup')) throw error;
+      context.note(`not all backups in ${backups.store.location} are listed: ${error.message}`);
+    }
+  }
+  return [...found.values()].toSorted((a, b) => newestFirst(a.entry, b.entry)).map(({ backup }) => backup);
 }

@@ -1,4 +1,3 @@
-import { recipientProblem } from './age.ts';
 import {
   ConfigurationError,
   type Environment,
@@ -7,7 +6,7 @@ import {
 } from './environment.ts';
 import { readEtcd } from './etcd.ts';
 import { readForCopy } from './copy-environment.ts';
-import { readCopyStore, readStore } from './settings.ts';
+import { readCopyStore, readRecipients, readStore } from './settings.ts';
 import { readSinks, type SinksConfig } from './sinks.ts';
 import { SCHEMES, type StoreConfig } from './store.ts';
 import { checkUnknownVariables } from './unknown.ts';
@@ -177,17 +176,6 @@ function warnOfIdentity({ given, warn }: EnvironmentReader): void {
     'BACKUP_AGE_IDENTITY_FILE is not needed for a run, and anyone with access to the job can read every backup with it: ' +
       'set it only for the commands that read backups',
   );
-}
-
-/** The public keys of age that backups are encrypted for, each once. Without one backups are not encrypted. */
-function readRecipients({ read, report }: EnvironmentReader): string[] {
-  const recipients = read('BACKUP_AGE_RECIPIENTS') ?? [];
-  for (const [index, recipient] of recipients.entries()) {
-    const problem = recipientProblem(recipient);
-    if (problem !== undefined)
-      report('BACKUP_AGE_RECIPIENTS', `has an item, number ${index + 1}, that ${problem}`);
-  }
-  return [...new Set(recipients)];
 }
 
 /** Reports variables that are wrong only in combination. */

@@ -4,6 +4,7 @@ import {
   type EnvironmentReader,
   environmentReader,
 } from './environment.ts';
+import { recipientProblem } from './age.ts';
 import { readAzureAccess, withOwnAuthority } from './azure-access.ts';
 import { readGcsAccess } from './gcs-access.ts';
 import { type CopyVariables, isForCopy, readForCopy } from './copy-environment.ts';
@@ -48,6 +49,17 @@ const contentsSettings = (env: EnvironmentReader) => ({
   objectPrefix: env.read('OBJECT_PREFIX'),
 });
 
+/** The settings for storing a backup outside a run. */
+export type WriteSettings = ReturnType<typeof writeSettings>;
+
+const writeSettings = (env: EnvironmentReader) => ({
+  ...storeSettings(env),
+  compression: env.read('BACKUP_COMPRESSION'),
+  recipients: readRecipients(env),
+  timeoutMs: env.read('BACKUP_TIMEOUT'),
+  objectPrefix: env.read('OBJECT_PREFIX'),
+});
+
 /** What the pod of a scratch API server knows of itself. */
 export type PodSettings = ReturnType<typeof podSettings>;
 
@@ -82,7 +94,20 @@ const loadCopyStore = loaderOf((env) => {
 export const loadStoreSettings = loaderOf(storeSettings);
 export const loadRecoverySettings = loaderOf(recoverySettings);
 export const loadContentsSettings = loaderOf(contentsSettings);
+export const loadIdentities = loaderOf((env) => env.read('BACKUP_AGE_IDENTITY_FILE') ?? []);
+export const loadWriteSettings = loaderOf(writeSettings);
 export const loadPodSettings = loaderOf(podSettings);
+
+/** The public keys of age that backups are encrypted for, each once. Without one backups are not encrypted. */
+export function readRecipients({ read, report }: EnvironmentReader): string[] {
+  const recipients = read('BACKUP_AGE_RECIPIENTS') ?? [];
+  for (const [index, recipient] of recipients.entries()) {
+    const problem = recipientProblem(recipient);
+    if (problem !== undefined)
+      report('BACKUP_AGE_RECIPIENTS', `has an item, number ${index + 1}, that ${problem}`);
+  }
+  return [...new Set(recipients)];
+}
 
 /** The store, and how to reach it. */
 export function readStore(env: EnvironmentReader): StoreConfig {

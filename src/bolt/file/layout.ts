@@ -153,6 +153,47 @@ function metaIn(start: Buffer): Meta | undefined {
   };
 }
 
+/** The first bytes of a file that contain both meta pages, whatever the page size is. */
+export const META_PAGES_BYTES = 2 * MAX_PAGE_BYTES;
+
+/**
+ * Finds the meta page that bbolt uses in a member's database. bbolt writes the two pages alternately, and after a crash
+ * one of them can be damaged.
+ * @throws NotADatabase
+ */
+export function findCurrentMeta(start: Buffer) {
+  const found: (ReturnType<typeof readMetaPage> & { offset: number })[] = [];
+  let problem: NotADatabase | undefined;
+  const tryPage = (offset: number, page: number): void => {
+    try {
+      if (offset + META_END <= start.length) found.push({ ...readMetaPage(start, offset, page), offset });
+    } catch (error) {
+      if (!(error instanceof NotADatabase)) throw error;
+      problem ??= error;
+    }
+  };
+  tryPage(0, 0);
+  for (let size = MIN_PAGE_BYTES; size <= MAX_PAGE_BYTES && found.length < 2; size *= 2) tryPage(size, 1);
+  const [newest] = found.toSorted((a, b) => Number(b.transaction - a.transaction));
+  if (newest === undefined) throw problem ?? new NotADatabase('it is too short');
+  return { ...newest, isOtherDamaged: found.length < 2 };
+}
+
+/** Builds the first two pages of a snapshot from the first bytes of a database, as bbolt's `Tx.WriteTo` does. */
+export function buildSnapshotMetas(start: Buffer): Buffer {
+  const { offset, pageSize, transaction, littleEndian } = findCurrentMeta(start);
+  const pages = Buffer.alloc(2 * pageSize);
+  for (const page of [0, 1]) {
+    const at = page * pageSize;
+    start.copy(pages, at, offset, offset + META_END);
+    new DataView(pages.buffer, pages.byteOffset + at).setBigUint64(0, BigInt(page), littleEndian);
+    const meta = new DataView(pages.buffer, pages.byteOffset + at + PAGE_HEADER_BYTES, META_BYTES);
+    meta.setBigUint64(AT.transaction, transaction - BigInt(page), littleEndian);
+    meta.setBigUint64(AT.checksum, checksumOf(meta), littleEndian);
+  }
+  return pages;
+}
+
 /** @throws NotADatabase if bbolt would refuse the page */
 export function readMetaPage(start: Buffer, offset: number, page: number) {
   const header = new DataView(start.buffer, start.byteOffset + offset, PAGE_HEADER_BYTES);

@@ -1,0 +1,159 @@
+import { createHash } from 'node:crypto';
+import { constants } from 'node:fs';
+import { type FileHandle, rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { drain, STRUCTURE_NOT_CHECKED, structureVerifier, TRAILER_BYTES } from '../../backup/proof.ts';
+import { writeChunks } from '../../backup/write.ts';
+import {
+  buildSnapshotMetas,
+  findCurrentMeta,
+  META_PAGES_BYTES,
+  NotADatabase,
+} from '../../bolt/file/layout.ts';
+import { Failure, messageOf } from '../../errors.ts';
+import { openRegular } from '../../util/bounded.ts';
+import { bytesOf, type Chunks, copyOf, lend, observed } from '../../util/lent.ts';
+import { abortableItems } from '../../util/waiting.ts';
+import { checkFree } from '../host/files.ts';
+import { type Snapshot, writeNewFile } from './snapshot.ts';
+import { isPacked, type LoadIdentities, unpack, withHead } from './unpack.ts';
+import { readAt, UnpackError } from './zip.ts';
+
+const NO_MANIFEST = 'there is no manifest, so the cluster and the time of the snapshot are not verified';
+const NO_CHECKSUM = 'the database has no checksum from etcd, so a damaged value cannot be detected';
+const NO_WAL = "a copy of a database lacks the writes that were only in the member's WAL";
+const ONE_META = 'one of the two meta pages is damaged, so the last transaction may be missing';
+
+/** The length of a database file is a multiple of this. */
+const SECTOR_BYTES = 512;
+
+interface FileOptions {
+  loadIdentities: LoadIdentities;
+  note: (text: string) => void;
+}
+
+/**
+ * Opens a snapshot or a copy of `member/snap/db`, which may be compressed or encrypted.
+ * @throws Failure `backup` if it is neither; `configuration` without a matching age identity
+ */
+export async function openSnapshotFile(
+  path: string,
+  { loadIdentities, note }: FileOptions,
+): Promise<Snapshot> {
+  const { head, bytes, isLocal } = await withFile(path, (file) => inspect(file, loadIdentities));
+  const unchecked = [NO_MANIFEST];
+  const report = (text: string): void => {
+    if (!unchecked.includes(text)) unchecked.push(text);
+  };
+
+  async function verify(file: FileHandle, target: string, signal: AbortSignal): Promise<void> {
+    const structure = structureVerifier(
+      (damage) => new Failure('backup', `its database is damaged (${damage})`),
+    );
+    const converted = withHead(unpack(file, loadIdentities), META_PAGES_BYTES, (start, chunks) =>
+      convertToSnapshot(start, chunks, report),
+    );
+    const chunks = observed(abortableItems(converted, signal), (chunk) => structure.add(chunk));
+    await (isLocal ? drain(chunks) : writeNewFile(target, (append) => writeChunks(chunks, append)));
+    // bbolt overwrites pages of a transaction only after it has committed a later one, which changes a meta page.
+    if (!(await readAt(file, 0, 2 * head.pageSize)).equals(head.bytes))
+      throw new Failure(
+        'backup',
+        'it changed while it was read. If etcd is running on it, stop etcd, or use etcdctl snapshot save',
+      );
+    if (structure.structure() === undefined) report(STRUCTURE_NOT_CHECKED);
+  }
+
+  return {
+    name: path,
+    bytes,
+    isLocal,
+    unchecked,
+    async fetch(target, signal) {
+      if (!isLocal) await checkFree(dirname(target), bytes);
+      try {
+        await withFile(path, (file) => verify(file, target, signal));
+      } catch (error) {
+        const isTaken = error instanceof Error && 'code' in error && error.code === 'EEXIST';
+        if (!isLocal && !isTaken) await rm(target, { force: true });
+        throw error;
+      }
+      for (const text of unchecked) note(`not checked: ${text}`);
+      return isLocal ? path : target;
+    },
+  };
+}
+
+/** Reads the size of the snapshot from the meta pages, which needs only the first unpacked bytes. */
+async function inspect(file: FileHandle, loadIdentities: LoadIdentities) {
+  let start: Buffer = Buffer.alloc(0);
+  for await (const chunk of withHead(unpack(file, loadIdentities), META_PAGES_BYTES, (_, all) => all)) {
+    start = copyOf(chunk);
+    break;
+  }
+  const { pages, pageSize } = findCurrentMeta(start);
+  const bytes = Number(pages) * pageSize + TRAILER_BYTES;
+  const head = { pageSize, bytes: await readAt(file, 0, 2 * pageSize) };
+  return { head, bytes, isLocal: !isPacked(head.bytes) && (await file.stat()).size === bytes };
+}
+
+/**
+ * Turns a database into what etcd sends as a snapshot: both meta pages describe the last transaction, the preallocated
+ * space is dropped, and the SHA-256 follows. A snapshot passes through unchanged, and its checksum is verified.
+ */
+async function* convertToSnapshot(
+  start: Buffer,
+  chunks: Chunks,
+  report: (unchecked: string) => void,
+): Chunks {
+  const { pages, pageSize, isOtherDamaged } = findCurrentMeta(start);
+  const databaseBytes = Number(pages) * pageSize;
+  const metas = buildSnapshotMetas(start);
+  const hash = createHash('sha256').update(metas);
+  let size = 0;
+  let last: Buffer = Buffer.alloc(0);
+  yield lend(metas);
+  for await (const lent of chunks) {
+    const chunk = bytesOf(lent);
+    const used = chunk.subarray(Math.max(0, metas.length - size), Math.max(0, databaseBytes - size));
+    size += chunk.length;
+    last = Buffer.concat([last, chunk.subarray(-TRAILER_BYTES)]).subarray(-TRAILER_BYTES);
+    hash.update(used);
+    if (used.length > 0) yield lend(used);
+  }
+  const trailer = hash.digest();
+  if (size === databaseBytes + TRAILER_BYTES) {
+    if (!trailer.equals(last) || !metas.equals(start.subarray(0, metas.length)))
+      throw new Failure('backup', "it is damaged: it does not match etcd's own checksum");
+  } else if (size < databaseBytes || size % SECTOR_BYTES !== 0)
+    throw new Failure(
+      'backup',
+      `it is truncated or damaged: it has ${size} bytes, and its database has ${databaseBytes}`,
+    );
+  else for (const text of [NO_CHECKSUM, NO_WAL, ...(isOtherDamaged ? [ONE_META] : [])]) report(text);
+  yield lend(trailer);
+}
+
+/** Opens the file for `work`, and adds its path to errors about its content. */
+async function withFile<T>(path: string, work: (file: FileHandle) => Promise<T>): Promise<T> {
+  await using file = await openRegular(path, constants.O_RDONLY).catch((error: unknown) => {
+    const advice = 'Nothing was changed. Give a snapshot file, or member/snap/db of a data directory';
+    throw new Failure('backup', `${path} cannot be read: ${messageOf(error)}. ${advice}`, { cause: error });
+  });
+  try {
+    return await work(file);
+  } catch (error) {
+    const refuse = (kind: Failure['kind'], why: string): Failure =>
+      new Failure(kind, `${path} cannot be restored, so nothing was changed: ${why}`, { cause: error });
+    if (error instanceof NotADatabase)
+      throw refuse(
+        'backup',
+        `it is not an etcd database (${error.message}). Give a snapshot or a copy of member/snap/db, plain or packed ` +
+          'with gzip, zip, zstd or age',
+      );
+    if (error instanceof UnpackError) throw refuse('backup', error.message);
+    throw error instanceof Failure && error.kind !== 'interrupted'
+      ? refuse(error.kind, error.message)
+      : error;
+  }
+}

@@ -1,0 +1,22 @@
+import { type CommandContext, hidingFor, outputTo } from '../../../src/commands/output.ts';
+
+/** The context of `restore` for tests that call its parts directly. `notes` collects standard error. */
+export function createContext(env: Record<string, string> = {}): CommandContext & { notes: string[] } {
+  const notes: string[] = [];
+  const hiding = hidingFor(env);
+  return {
+    args: [],
+    env,
+    version: '0.0.0',
+    holder: 'test',
+    stdoutIsTTY: false,
+    stderrIsTTY: false,
+    signal: new AbortController().signal,
+    storeChoice: 'first-or-copy',
+    onLoaded: () => undefined,
+    onWarning: () => undefined,
+    hiding,
+    notes,
+    ...outputTo({ print: () => undefined, note: (text) => void notes.push(text) }, hiding),
+  };
+}

@@ -1,0 +1,276 @@
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { copyFile, cp, mkdir, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
+import { findSnapshot, listRestorableBackups } from '../../../src/commands/snapshot-source.ts';
+import { storeSnapshot } from '../../../src/commands/store-snapshot.ts';
+import { type AgeKey, ageEncrypt, ageKey } from '../../support/age.ts';
+import { type BackedUpCluster, startBackedUpCluster } from '../../support/backed-up-cluster.ts';
+import { installMissing } from '../../support/debian.ts';
+import { startCluster } from '../../support/etcd-cluster.ts';
+import { fill } from '../../support/fill.ts';
+import { mountTmpfs } from '../../support/mount-tmpfs.ts';
+import { assertCommandEnded, runCommand } from '../../support/run-command.ts';
+import { runProgram } from '../../support/run-program.ts';
+import { type Scratch, scratchFolder } from '../../support/scratch-folder.ts';
+import { createContext } from './command-context.ts';
+import { runRestore } from './run-restore.ts';
+import { startPrinted } from './start-printed.ts';
+
+let backedUp: BackedUpCluster;
+let out: Scratch;
+let key: AgeKey;
+let plain: string;
+let encrypted: string;
+/** The files of `etcdctl snapshot save`, and of the running member. */
+let saved: string;
+let live: string;
+let counter = 0;
+
+const { signal } = new AbortController();
+const newPath = (): string => join(out.path, `file-${(counter += 1)}`);
+
+before(async () => {
+  await installMissing('this test', { zip: '/usr/bin/zip' });
+  backedUp = await startBackedUpCluster();
+  out = await scratchFolder('restore');
+  key = await ageKey(out.path, 'key');
+  await fill(backedUp.cluster, { keys: 50, valueBytes: 10_000, overwrites: 2, compressible: true });
+  await backedUp.cluster.etcdctl('put', 'kept', 'value');
+  plain = await backedUp.backUp();
+  await backedUp.cluster.etcdctl('put', 'later', 'value');
+  encrypted = await backedUp.backUp({ BACKUP_AGE_RECIPIENTS: key.recipient });
+  saved = join(out.path, 'saved.db');
+  await backedUp.cluster.etcdctl('snapshot', 'save', saved);
+  live = join(backedUp.cluster.members[0]?.dataDir ?? '', 'member/snap/db');
+});
+
+after(async () => {
+  await backedUp[Symbol.asyncDispose]();
+  await out[Symbol.asyncDispose]();
+});
+
+async function save(bytes: Uint8Array | string): Promise<string> {
+  const path = newPath();
+  await writeFile(path, bytes);
+  return path;
+}
+
+async function zip(...args: string[]): Promise<string> {
+  const path = `${newPath()}.zip`;
+  await runProgram('zip', ['--quiet', '--junk-paths', path, ...args]);
+  return path;
+}
+
+/** Fetches a file, and asserts that the result has the announced size and etcd's checksum, and that the input is unchanged. */
+async function fetchFile(path: string, env: Record<string, string> = {}) {
+  const input = await readFile(path);
+  const snapshot = await findSnapshot(path, createContext(env));
+  const bytes = await readFile(await snapshot.fetch(newPath(), signal));
+  assert.equal(bytes.length, snapshot.bytes);
+  assert.deepEqual(createHash('sha256').update(bytes.subarray(0, -32)).digest(), bytes.subarray(-32));
+  assert.ok(input.equals(await readFile(path)));
+  return { bytes, unchecked: snapshot.unchecked.join('\n') };
+}
+
+const flipBit = (bytes: Buffer, at: number): Buffer =>
+  Buffer.concat([bytes.subarray(0, at), Buffer.of((bytes[at] ?? 0) ^ 1), bytes.subarray(at + 1)]);
+
+describe('restore FILE', () => {
+  test('unpacks gzip, zip, zstd and age, whatever the file is called', async () => {
+    const original = await readFile(saved);
+    const zstd = await save(zstdCompressSync(original));
+    const gzip = await save(gzipSync(original));
+    // `-fd` writes a data descriptor, as k3s does. `-fz` writes zip64 records.
+    const zips = [await zip(saved), await zip('-fd', saved), await zip('-fz', saved), await zip('-0', saved)];
+    for (const path of [
+      saved,
+      gzip,
+      zstd,
+      ...zips,
+      await ageEncrypt(saved, key),
+      await ageEncrypt(gzip, key),
+    ]) {
+      const { bytes, unchecked } = await fetchFile(path, { BACKUP_AGE_IDENTITY_FILE: key.file });
+      assert.ok(bytes.equals(original), path);
+      assert.match(unchecked, /^there is no manifest.*$/);
+    }
+  });
+
+  test('takes a backup that was copied out of its store, with or without the manifest', async () => {
+    for (const name of [plain, encrypted]) {
+      await copyFile(join(backedUp.folder, name), join(out.path, name));
+      await fetchFile(join(out.path, name), { BACKUP_AGE_IDENTITY_FILE: key.file });
+    }
+    await copyFile(join(backedUp.folder, `${plain}.json`), join(out.path, `${plain}.json`));
+    await fetchFile(join(out.path, plain));
+  });
+
+  for (const version of ['3.4', '3.6'] as const)
+    test(`restores a copy of member/snap/db of etcd ${version}, and says which checks were impossible`, async () => {
+      await using cluster = await startCluster({ version });
+      await fill(cluster, { keys: 20, valueBytes: 10_000, overwrites: 2 });
+      await cluster.etcdctl('put', 'kept', 'last');
+      await cluster.members[0]?.stop();
+      const database = join(cluster.members[0]?.dataDir ?? '', 'member/snap/db');
+      await truncate(database, 2 ** 24); // etcd preallocates like this, except with --unsafe-no-fsync
+      const { bytes } = await fetchFile(database);
+      assert.ok(bytes.length < (await stat(database)).size, 'the preallocated space is dropped');
+      const packed = await save(gzipSync(await readFile(database)));
+      const { stdout, stderr } = assertCommandEnded(
+        await runRestore(out.path, [packed, '--into', newPath()], {}),
+        0,
+      );
+      assert.match(stderr, /not checked: the database has no checksum/);
+      await using etcd = await startPrinted(stdout, out.path, version);
+      assert.match(await etcd.etcdctl('get', 'kept', '--print-value-only'), /^last$/m);
+    });
+
+  test('uses the intact meta page of a database', async () => {
+    for (const page of [0, 1]) {
+      const { unchecked } = await fetchFile(await save(flipBit(await readFile(live), page * 4096 + 40)));
+      assert.match(unchecked, /one of the two meta pages is damaged/);
+    }
+  });
+
+  test('refuses a database that etcd writes to meanwhile', async () => {
+    const snapshot = await findSnapshot(live, createContext());
+    await backedUp.cluster.etcdctl('put', 'meanwhile', 'value');
+    await backedUp.cluster.etcdctl('snapshot', 'save', newPath()); // makes etcd commit
+    await assert.rejects(snapshot.fetch(newPath(), signal), /changed while it was read.*stop etcd/);
+  });
+
+  test('refuses everything else with the reason, and leaves no file', async () => {
+    const original = await readFile(saved);
+    const tar = newPath();
+    await runProgram('tar', ['--create', '--gzip', '--file', tar, '--directory', out.path, 'saved.db']);
+    const backup = await readFile(join(backedUp.folder, plain));
+    const ciphertext = await readFile(join(backedUp.folder, encrypted));
+    const identity = { BACKUP_AGE_IDENTITY_FILE: key.file };
+    const other = { BACKUP_AGE_IDENTITY_FILE: (await ageKey(out.path, 'other')).file };
+    const stored = await readFile(await zip('-0', live));
+    const cases: [string, RegExp, Record<string, string>?][] = [
+      [await save(''), /not an etcd database/],
+      [await save('apiVersion: v1\n'.repeat(1000)), /not an etcd database/],
+      [await save(gzipSync('text')), /not an etcd database/],
+      [out.path, /not a regular file.*member\/snap\/db/],
+      [tar, /tar archive\. Extract/],
+      [await save(original.subarray(0, 5000)), /truncated/],
+      [await save(original.subarray(0, 40_960)), /truncated/],
+      [await save(original.subarray(0, -1)), /truncated/],
+      [await save(flipBit(original, 100_000)), /checksum/],
+      [await save(flipBit(original, 4096 + 40)), /checksum/],
+      [await save(flipBit(original, 3000)), /checksum/],
+      [
+        await save(Buffer.concat([original.subarray(0, 8192), Buffer.alloc(original.length - 32)])),
+        /damaged/,
+      ],
+      [await save(gzipSync(original).subarray(0, -100)), /truncated/],
+      [await save(backup.subarray(0, -100)), /truncated|too short/],
+      [await save((await readFile(await zip(saved))).subarray(0, -30)), /truncated/],
+      [await save(flipBit(stored, stored.length - 1000)), /checksum in the zip archive/],
+      [await zip(saved, key.file), /has 2 files/],
+      [await zip('--password', 'secret', saved), /password/],
+      [await save(ciphertext), /no identity was given.*BACKUP_AGE_IDENTITY_FILE/],
+      [await save(ciphertext), /none of the given identities/, other],
+      [await save(ciphertext.subarray(0, -100)), /cannot be decrypted/, identity],
+    ];
+    for (const [path, message, env] of cases) {
+      const target = newPath();
+      const fetching = async () => (await findSnapshot(path, createContext(env))).fetch(target, signal);
+      await assert.rejects(fetching, { name: 'Failure', message }, `${path}: ${message}`);
+      await assert.rejects(stat(target), { code: 'ENOENT' });
+    }
+  });
+
+  test('compares the unpacked size with the free space before it writes', async () => {
+    await using disk = await mountTmpfs(newPath(), 'size=512k');
+    const snapshot = await findSnapshot(await save(gzipSync(await readFile(saved))), createContext());
+    await assert.rejects(snapshot.fetch(join(disk.path, 'snapshot.db'), signal), /not enough space/);
+  });
+});
+
+/** Copies the named backups into a new store. */
+async function createStore(...names: string[]): Promise<string> {
+  const root = newPath();
+  await mkdir(join(root, 'prod'), { recursive: true });
+  for (const file of names.flatMap((name) => [name, `${name}.json`]))
+    await cp(join(backedUp.folder, file), join(root, 'prod', file));
+  return root;
+}
+
+const readManifest = async (root: string, name: string) =>
+  JSON.parse(await readFile(join(root, 'prod', `${name}.json`), 'utf8'));
+
+describe('the backups of two stores', () => {
+  test('are listed once each, and one that only the second store has is found by its name', async () => {
+    const env = {
+      BACKUP_STORE: await createStore(plain),
+      BACKUP_COPY_STORE: await createStore(plain, encrypted),
+    };
+    const listed = await listRestorableBackups(createContext(env));
+    assert.deepEqual(
+      listed.map(({ name, store }) => `${name} ${store}`),
+      [`${encrypted} copy`, `${plain} both`],
+    );
+    const snapshot = await findSnapshot(
+      encrypted,
+      createContext({ ...env, BACKUP_AGE_IDENTITY_FILE: key.file }),
+    );
+    assert.equal((await stat(await snapshot.fetch(newPath(), signal))).size, listed[0]?.bytes);
+  });
+
+  test('are listed as long as one store can be read', async () => {
+    const context = createContext({ BACKUP_STORE: saved, BACKUP_COPY_STORE: await createStore(plain) });
+    assert.equal((await listRestorableBackups(context))[0]?.store, 'copy');
+    assert.match(context.notes.join(), /the first store cannot be used/);
+    await assert.rejects(listRestorableBackups(createContext({ BACKUP_STORE: saved })), { name: 'Failure' });
+  });
+});
+
+async function storeRecovered(env: Record<string, string>): Promise<string> {
+  const { cluster, member, etcdVersion } = await readManifest(backedUp.root, plain);
+  const source = { clusterId: cluster.id, member, etcdVersion, raftTerm: 2, raftAppliedIndex: 100 };
+  return storeSnapshot(saved, source, createContext(env));
+}
+
+describe('a snapshot that was recovered from a member', () => {
+  test('becomes the latest backup, which list, verify and restore accept', async () => {
+    const env = { BACKUP_STORE: await createStore(plain) };
+    const name = await storeRecovered(env);
+    const { keys, problems } = await readManifest(env.BACKUP_STORE, name);
+    assert.equal(keys, 52);
+    assert.match(problems.join(), /no quorum/);
+    assert.ok(assertCommandEnded(await runCommand(['list'], env), 0).stdout.includes(name));
+    assertCommandEnded(await runCommand(['verify', name], env), 0);
+    const { stdout } = assertCommandEnded(
+      await runRestore(out.path, ['latest', '--into', newPath()], env),
+      0,
+    );
+    assert.ok(stdout.startsWith(`restored ${name}`));
+    assert.equal((await readdir(join(env.BACKUP_STORE, 'prod'))).length, 4);
+  });
+
+  test('is encrypted for the recipients of the newest backup if none are configured', async () => {
+    const env = { BACKUP_STORE: await createStore(encrypted), BACKUP_COMPRESSION: 'none' };
+    const name = await storeRecovered(env);
+    assert.match(name, /\.db\.age$/);
+    assertCommandEnded(await runCommand(['verify', name], { ...env, BACKUP_AGE_IDENTITY_FILE: key.file }), 0);
+    await writeFile(join(env.BACKUP_STORE, 'prod', `${name}.json`), '{}');
+    await rm(join(env.BACKUP_STORE, 'prod', encrypted));
+    await assert.rejects(storeRecovered(env), /Set BACKUP_AGE_RECIPIENTS/);
+  });
+
+  test('goes to the second store if the first is missing, unreadable or full', async () => {
+    await using full = await mountTmpfs(newPath(), 'size=512k');
+    await cp(await createStore(plain), full.path, { recursive: true });
+    for (const first of [newPath(), saved, full.path]) {
+      const copy = await createStore(plain);
+      const name = await storeRecovered({ BACKUP_STORE: first, BACKUP_COPY_STORE: copy });
+      assert.equal((await readManifest(copy, name)).name, name);
+    }
+    await assert.rejects(storeRecovered({ BACKUP_STORE: saved }), { name: 'Failure' });
+  });
+});
