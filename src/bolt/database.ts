@@ -12,10 +12,10 @@ import {
 } from './file/layout.ts';
 import { fieldsOf } from '../util/protobuf.ts';
 
-// Reads etcd's database on a disk, where one can seek: that of a stopped member, or a fetched snapshot. `src/bolt` reads
-// the same format while it streams by, and verifies all of it.
+// Random access to an etcd database file: that of a stopped member, or a fetched snapshot. The rest of `src/bolt` reads
+// the same format as a stream, and verifies it.
 
-/** One revision of a key. Its buffers are overwritten after the call that shows it. */
+/** One revision of a key. Its buffers are valid only during the visit. */
 export interface Revision {
   key: Buffer;
   value: Buffer;
@@ -29,7 +29,9 @@ export interface Database extends AsyncDisposable {
   bucket(name: string): Promise<Map<string, Buffer>>;
   /** The newest revision. */
   revision(): Promise<number>;
-  /** Shows every revision of every key, in any order. */
+  /** The newest revision that still has an entry. After a compaction it can be lower than `revision`. */
+  lastKeyRevision(): Promise<number>;
+  /** Visits every revision of every key, in any order. */
   revisions(visit: (revision: Revision) => void, signal: AbortSignal): Promise<void>;
 }
 
@@ -50,23 +52,24 @@ export async function openDatabase(path: string): Promise<Database> {
     const { pageSize, littleEndian, root } = findCurrentMeta(await read(handle, 0, META_PAGES_BYTES));
     const buckets = new Map<string, Buffer>();
     const file: File = { handle, pageSize, littleEndian };
-    for await (const { name, value, isBucket } of elementsBelow(file, Number(root)))
+    for await (const { name, value, isBucket } of walkElements(file, Number(root)))
       if (isBucket) buckets.set(name.toString(), Buffer.from(value));
     return {
       async bucket(name) {
         const found = new Map<string, Buffer>();
-        for await (const element of bucketElements(file, buckets.get(name)))
+        for await (const element of walkBucket(file, buckets.get(name)))
           found.set(element.name.toString('latin1'), Buffer.from(element.value));
         return found;
       },
       async revision() {
         // A compaction or a raised revision leaves no key at the newest revision.
         let newest = await readLastRevision(file, buckets.get('key'));
-        for await (const { name, value } of bucketElements(file, buckets.get('meta')))
+        for await (const { name, value } of walkBucket(file, buckets.get('meta')))
           if (name.toString().endsWith('CompactRev'))
             newest = Math.max(newest, Number(value.readBigUInt64BE()));
         return newest;
       },
+      lastKeyRevision: () => readLastRevision(file, buckets.get('key')),
       revisions: (visit, signal) => readRevisions(file, buckets.get('key'), visit, signal),
       [Symbol.asyncDispose]: () => handle.close(),
     };
@@ -100,13 +103,13 @@ const u32 = (bytes: Buffer, at: number, { littleEndian }: File): number =>
 const u64 = (bytes: Buffer, at: number, { littleEndian }: File): number =>
   Number(littleEndian ? bytes.readBigUInt64LE(at) : bytes.readBigUInt64BE(at));
 
-function pageIn(bytes: Buffer, file: File): Page {
+function parsePage(bytes: Buffer, file: File): Page {
   if (bytes.length < PAGE_HEADER_BYTES) throw new NotADatabase('it ends within a page');
   return { bytes, flags: u16(bytes, 8, file), count: u16(bytes, 10, file) };
 }
 
-/** How long a page is with its overflow pages. */
-function lengthOf(header: Buffer, id: number, file: File): number {
+/** Returns the length of a page, including its overflow pages. */
+function readPageLength(header: Buffer, id: number, file: File): number {
   const length = header.length < PAGE_HEADER_BYTES ? 0 : (u32(header, 12, file) + 1) * file.pageSize;
   if (length === 0 || length > MAX_NODE_BYTES || u64(header, 0, file) !== id)
     throw new NotADatabase(`its page ${id} is damaged`);
@@ -115,11 +118,14 @@ function lengthOf(header: Buffer, id: number, file: File): number {
 
 async function readPage(file: File, id: number): Promise<Page> {
   const first = await read(file.handle, id * file.pageSize, file.pageSize);
-  const length = lengthOf(first, id, file);
-  return pageIn(length === first.length ? first : await read(file.handle, id * file.pageSize, length), file);
+  const length = readPageLength(first, id, file);
+  return parsePage(
+    length === first.length ? first : await read(file.handle, id * file.pageSize, length),
+    file,
+  );
 }
 
-function* childrenOf({ bytes, count }: Page, file: File): Generator<number> {
+function* listChildren({ bytes, count }: Page, file: File): Generator<number> {
   for (let index = 0; index < count; index += 1)
     yield u64(bytes, PAGE_HEADER_BYTES + index * ELEMENT_BYTES + 8, file);
 }
@@ -130,7 +136,7 @@ interface Element {
   isBucket: boolean;
 }
 
-function* elementsOf({ bytes, flags, count }: Page, file: File): Generator<Element> {
+function* listElements({ bytes, flags, count }: Page, file: File): Generator<Element> {
   if (flags !== LEAF_PAGE) throw new NotADatabase('a page has a wrong type');
   for (let index = 0; index < count; index += 1) {
     const element = PAGE_HEADER_BYTES + index * ELEMENT_BYTES;
@@ -143,30 +149,30 @@ function* elementsOf({ bytes, flags, count }: Page, file: File): Generator<Eleme
   }
 }
 
-async function* elementsBelow(file: File, id: number): AsyncGenerator<Element> {
+async function* walkElements(file: File, id: number): AsyncGenerator<Element> {
   const page = await readPage(file, id);
-  if (page.flags !== BRANCH_PAGE) yield* elementsOf(page, file);
-  else for (const child of childrenOf(page, file)) yield* elementsBelow(file, child);
+  if (page.flags !== BRANCH_PAGE) yield* listElements(page, file);
+  else for (const child of listChildren(page, file)) yield* walkElements(file, child);
 }
 
-/** A small bucket lies within its parent's page. */
-async function* bucketElements(file: File, bucket: Buffer | undefined): AsyncGenerator<Element> {
+/** A small bucket is stored inline, in the page of its parent. */
+async function* walkBucket(file: File, bucket: Buffer | undefined): AsyncGenerator<Element> {
   if (bucket === undefined) return;
   const root = u64(bucket, 0, file);
-  if (root === 0) yield* elementsOf(pageIn(bucket.subarray(BUCKET_HEADER_BYTES), file), file);
-  else yield* elementsBelow(file, root);
+  if (root === 0) yield* listElements(parsePage(bucket.subarray(BUCKET_HEADER_BYTES), file), file);
+  else yield* walkElements(file, root);
 }
 
 async function readLastRevision(file: File, bucket: Buffer | undefined): Promise<number> {
   if (bucket === undefined) return 0;
   const root = u64(bucket, 0, file);
-  let page = root === 0 ? pageIn(bucket.subarray(BUCKET_HEADER_BYTES), file) : await readPage(file, root);
-  while (page.flags === BRANCH_PAGE) page = await readPage(file, [...childrenOf(page, file)].at(-1) ?? 0);
-  const last = [...elementsOf(page, file)].at(-1);
-  return last === undefined ? 0 : revisionIn(last).main;
+  let page = root === 0 ? parsePage(bucket.subarray(BUCKET_HEADER_BYTES), file) : await readPage(file, root);
+  while (page.flags === BRANCH_PAGE) page = await readPage(file, [...listChildren(page, file)].at(-1) ?? 0);
+  const last = [...listElements(page, file)].at(-1);
+  return last === undefined ? 0 : parseRevision(last).main;
 }
 
-/** Reads the leaves in the order in which they lie in the file, which is several times faster than in that of the tree. */
+/** Reads the leaves in file order, which is several times faster than tree order. */
 async function readRevisions(
   file: File,
   bucket: Buffer | undefined,
@@ -175,10 +181,10 @@ async function readRevisions(
 ): Promise<void> {
   const root = bucket === undefined ? 0 : u64(bucket, 0, file);
   if (root === 0) {
-    for await (const element of bucketElements(file, bucket)) visit(revisionIn(element));
+    for await (const element of walkBucket(file, bucket)) visit(parseRevision(element));
     return;
   }
-  const leaves = Float64Array.from(await leavesBelow(file, root)).toSorted();
+  const leaves = Float64Array.from(await findLeaves(file, root)).toSorted();
   let window: Buffer = Buffer.alloc(0);
   let from = 0;
   for (const id of leaves) {
@@ -189,21 +195,21 @@ async function readRevisions(
       from = start;
     };
     if (start + PAGE_HEADER_BYTES > from + window.length || start < from) await load(0);
-    const length = lengthOf(window.subarray(start - from), id, file);
+    const length = readPageLength(window.subarray(start - from), id, file);
     if (start + length > from + window.length) await load(length);
-    const page = pageIn(window.subarray(start - from, start - from + length), file);
-    for (const element of elementsOf(page, file)) visit(revisionIn(element));
+    const page = parsePage(window.subarray(start - from, start - from + length), file);
+    for (const element of listElements(page, file)) visit(parseRevision(element));
   }
 }
 
-/** The pages of all leaves. Those of a B+ tree are at one depth, so one child shows what its siblings are. */
-async function leavesBelow(file: File, root: number): Promise<number[]> {
+/** Finds all leaf pages. All leaves of a B+ tree have the same depth, so one page per level is read for its type. */
+async function findLeaves(file: File, root: number): Promise<number[]> {
   let level = [root];
   for (;;) {
     const [first = root] = level;
     if ((await readPage(file, first)).flags !== BRANCH_PAGE) return level;
     const next: number[] = [];
-    for (const id of level) next.push(...childrenOf(await readPage(file, id), file));
+    for (const id of level) next.push(...listChildren(await readPage(file, id), file));
     level = next;
   }
 }
@@ -211,7 +217,7 @@ async function leavesBelow(file: File, root: number): Promise<number[]> {
 const TOMBSTONE_KEY_BYTES = 18;
 
 /** etcd's api/mvccpb/kv.proto; the name of an element is the revision (its mvcc/revision.go). */
-function revisionIn({ name, value: record }: Element): Revision {
+function parseRevision({ name, value: record }: Element): Revision {
   if (name.length < TOMBSTONE_KEY_BYTES - 1) throw new NotADatabase('a key is not a revision');
   let key = record.subarray(0, 0);
   let value = key;

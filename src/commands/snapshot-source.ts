@@ -9,6 +9,7 @@ import { writeChunks } from '../backup/write.ts';
 import type { Environment } from '../config/environment.ts';
 import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../config/settings.ts';
 import { isFailure } from '../errors.ts';
+import { describeAlarms } from '../restore/data/alarms.ts';
 import { type Snapshot, writeNewFile } from '../restore/data/snapshot.ts';
 import { openSnapshotFile } from '../restore/data/snapshot-file.ts';
 import { checkFree, exists } from '../restore/host/files.ts';
@@ -21,6 +22,19 @@ const NOTHING_CHANGED = ', so nothing was changed';
 
 /** Finds what to restore. A name without a slash is the name of a backup, unless such a file exists. */
 export async function findSnapshot(which: string, context: CommandContext): Promise<Snapshot> {
+  const snapshot = await openSource(which, context);
+  return {
+    ...snapshot,
+    async fetch(target, signal, options) {
+      const file = await snapshot.fetch(target, signal, options);
+      const alarms = options?.reportAlarms ? await describeAlarms(file) : undefined;
+      if (alarms !== undefined) context.note(alarms);
+      return file;
+    },
+  };
+}
+
+async function openSource(which: string, context: CommandContext): Promise<Snapshot> {
   const { env, note } = context;
   const isFile = which !== 'latest' && (which.includes('/') || (await exists(which)));
   if (!isFile) return openBackup(which, env, context);
@@ -55,15 +69,18 @@ async function openBackup(which: string, env: Environment, context: CommandConte
     isLocal: false,
     backup: { cluster: cluster.name, takenAt: startedAt, etcdVersion },
     unchecked,
-    async fetch(target) {
+    async fetch(target, _signal, options) {
       await checkFree(dirname(target), bytes);
-      try {
-        await writeNewFile(target, async (append) => {
-          const isChecked = await verifyBackup(manifest, { repository, settings, context }, (chunks) =>
+      const write = async (append: (chunk: Uint8Array) => Promise<void>): Promise<void> => {
+        if (
+          !(await verifyBackup(manifest, { repository, settings, context }, (chunks) =>
             writeChunks(chunks, append),
-          );
-          if (!isChecked) unchecked.push(settings.checkStructure ? STRUCTURE_NOT_CHECKED : CHECK_DISABLED);
-        });
+          ))
+        )
+          unchecked.push(settings.checkStructure ? STRUCTURE_NOT_CHECKED : CHECK_DISABLED);
+      };
+      try {
+        await writeNewFile(target, write, options);
       } catch (error) {
         suggestCopy(repository, note);
         throw unusable(name, error, NOTHING_CHANGED);

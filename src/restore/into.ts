@@ -1,16 +1,18 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { openDatabase } from '../bolt/database.ts';
 import { Failure } from '../errors.ts';
 import { syncFolder } from '../storage/file/system.ts';
 import { buildData, neededBytes } from './data/build.ts';
 import type { Etcdutl } from './data/etcdutl.ts';
+import { chooseRevision } from './data/revision.ts';
 import { checkFree, exists, move, listDirectory } from './host/files.ts';
 import type { Snapshot } from './data/snapshot.ts';
 
-/** Has everything that is not finished. The next restore into the folder removes it. */
+/** Holds unfinished files. The next restore into the directory removes it. */
 const WORK = '.restore';
 
-/** etcd's own defaults, so that it needs no flag for them. */
+/** etcd's defaults, so that the start command needs no flags for them. */
 const MEMBER = {
   name: 'default',
   peerUrls: 'http://localhost:2380',
@@ -25,8 +27,8 @@ interface IntoOptions {
 }
 
 /**
- * Restores into an empty folder, for an etcd with one member. What it makes appears whole or not at all.
- * @returns the folder's path
+ * Restores into an empty directory, for a cluster of one member. The result appears atomically.
+ * @returns the absolute path of the directory
  */
 export async function restoreInto(given: string, options: IntoOptions): Promise<string> {
   const folder = resolve(given);
@@ -38,10 +40,15 @@ export async function restoreInto(given: string, options: IntoOptions): Promise<
     await rm(work, { recursive: true, force: true, maxRetries: 5 });
     await mkdir(work, { mode: 0o700 });
     await checkFree(folder, neededBytes(snapshot));
-    const file = await snapshot.fetch(join(work, 'snapshot.db'), signal);
+    const file = await snapshot.fetch(join(work, 'snapshot.db'), signal, {
+      isTemporary: true,
+      reportAlarms: true,
+    });
     const member = { ...MEMBER, token: `restored-${startedAt.getTime()}` };
-    // 1000 revisions for each second since 1970: more than a cluster writes, also between two restores.
-    const data = { etcdutl, snapshot: file, member, bumpRevision: startedAt.getTime(), signal };
+    const revision = await readRevision(file);
+    const bumpRevision = chooseRevision(revision, startedAt) - revision;
+    // A file of the user can change after its verification. The private copy cannot.
+    const data = { etcdutl, snapshot: file, member, bumpRevision, skipHashCheck: !snapshot.isLocal, signal };
     const built = await buildData(work, data);
     await move(join(built, 'member'), join(folder, 'member'));
     return folder;
@@ -52,7 +59,12 @@ export async function restoreInto(given: string, options: IntoOptions): Promise<
   }
 }
 
-/** @throws Failure `configuration` if there is anything in the folder that a restore did not leave behind */
+async function readRevision(file: string): Promise<number> {
+  await using database = await openDatabase(file);
+  return await database.revision();
+}
+
+/** @throws Failure `configuration` if the directory has anything but the leftovers of a restore */
 export async function checkEmpty(given: string): Promise<void> {
   const folder = resolve(given);
   const names = (await listDirectory(folder)).filter((name) => name !== WORK);
@@ -63,7 +75,7 @@ export async function checkEmpty(given: string): Promise<void> {
   );
 }
 
-/** The command that starts an etcd on the folder, for this machine alone. */
+/** The command that starts etcd on the directory, listening on loopback only. */
 export const startCommand = (folder: string): string =>
   `etcd --data-dir='${folder.replaceAll("'", `'\\''`)}' \\\n` +
   '  --listen-client-urls=http://127.0.0.1:2379 --advertise-client-urls=http://127.0.0.1:2379';

@@ -13,6 +13,7 @@ import { memory, s3Memory } from './memory.ts';
 import { quietLook } from './quiet-look.ts';
 import { reading } from './reading.ts';
 import { precompile } from './job.ts';
+import { benchRestore } from './restore.ts';
 import { type Row, table } from './rows.ts';
 import { s3 } from './s3.ts';
 import { shaWays, useSha } from './sha.ts';
@@ -42,6 +43,7 @@ const OTHERS: Record<string, (bench: Bench) => Promise<Row[]>> = {
   's3-memory': s3Memory,
   list,
   upload: uploads,
+  restore: benchRestore,
   'way-back': wayBack,
   start,
   structure,
@@ -66,7 +68,7 @@ const { values, positionals } = parseArgs({
     filling: { type: 'string', default: 'text' },
   },
 });
-const names = positionals.length > 0 ? positionals : Object.keys(GOALS);
+const names = positionals.length > 0 ? positionals : [...Object.keys(GOALS), 'restore'];
 const known = Object.keys({ ...CONTESTS, ...OTHERS });
 const unknown = names.filter((name) => !known.includes(name));
 if (unknown.length > 0) throw new Error(`no bench ${unknown.join(', ')}; there are ${known.join(', ')}`);

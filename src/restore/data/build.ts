@@ -1,71 +1,77 @@
 import { randomBytes } from 'node:crypto';
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Failure, messageOf } from '../../errors.ts';
 import { openDatabase } from '../../bolt/database.ts';
+import { Failure, messageOf } from '../../errors.ts';
+import { checkFree, listDirectory, move } from '../host/files.ts';
 import type { Etcdutl, MemberSettings } from './etcdutl.ts';
-import { checkFree, move, listDirectory } from '../host/files.ts';
 import type { Snapshot } from './snapshot.ts';
 
-/** etcd makes two files of its log in advance, of 64 MiB each. */
-const LOG_BYTES = 128 * 2 ** 20;
+/** etcd preallocates two WAL files of 64 MiB each. */
+const WAL_BYTES = 128 * 2 ** 20;
 const UNFINISHED = 'unfinished-';
 
-/** What the data of a member take whose database has so many bytes. */
-export const newDataBytes = (databaseBytes: number): number => databaseBytes + LOG_BYTES;
+/** The disk space for a member whose database has this size. */
+export const newDataBytes = (databaseBytes: number): number => databaseBytes + WAL_BYTES;
 
-/** What a restore needs at the most while it builds. */
+/** The peak disk space of a restore: the fetched snapshot and the new data. */
 export const neededBytes = ({ bytes, isLocal }: Snapshot): number =>
   (isLocal ? 0 : bytes) + newDataBytes(bytes);
 
 export interface NewData {
   etcdutl: Etcdutl;
-  /** a verified snapshot */
+  /** The path of a verified snapshot. */
   snapshot: string;
   member: MemberSettings;
+  /** The amount that is added to the snapshot's `Database.revision()`. */
   bumpRevision: number;
+  /** Set only if this process has just written and verified the snapshot file. */
+  skipHashCheck?: boolean;
   signal: AbortSignal;
 }
 
 /**
- * Builds a member's data below `folder`, which has nothing else, and checks them.
- * @returns the folder that holds `member`
+ * Builds and checks the data of a member in a subdirectory of `directory`.
+ * @returns the directory that contains `member`
  */
-export async function buildData(folder: string, data: NewData): Promise<string> {
-  const { etcdutl, snapshot, member, bumpRevision, signal } = data;
-  // An etcdutl whose restore was killed may still write: so each one gets a name of its own.
-  await removeUnfinished(folder);
-  await checkFree(folder, newDataBytes((await stat(snapshot)).size));
-  const unfinished = join(folder, `${UNFINISHED}${randomBytes(4).toString('hex')}`);
+export async function buildData(directory: string, data: NewData): Promise<string> {
+  const { etcdutl, snapshot, member, skipHashCheck = false, signal } = data;
+  await removeUnfinished(directory);
+  await checkFree(directory, newDataBytes((await stat(snapshot)).size));
+  await using source = await openDatabase(snapshot);
+  const revision = (await source.revision()) + data.bumpRevision;
+  // etcdutl adds to the revision of the last key. After a compaction that can be far below the snapshot's revision.
+  const bumpRevision = revision - (await source.lastKeyRevision());
+  // The etcdutl of a killed restore may still be writing, so each attempt gets its own directory.
+  const unfinished = join(directory, `${UNFINISHED}${randomBytes(4).toString('hex')}`);
   try {
-    await etcdutl.restore(snapshot, unfinished, member, { bumpRevision, signal });
-    await checkData(unfinished, bumpRevision);
+    await etcdutl.restore(snapshot, unfinished, member, { bumpRevision, skipHashCheck, signal });
+    await checkData(unfinished, revision);
   } catch (error) {
-    // On a full disk an etcd that still runs would end.
-    if (!signal.aborted) await removeUnfinished(folder);
+    // Frees the space: an etcd that is still running stops if its disk is full.
+    if (!signal.aborted) await removeUnfinished(directory);
     throw error;
   }
-  const built = join(folder, 'new');
+  const built = join(directory, 'new');
   await rm(built, { recursive: true, force: true });
   await move(unfinished, built);
   return built;
 }
 
-async function removeUnfinished(folder: string): Promise<void> {
-  const names = (await listDirectory(folder)).filter((name) => name.startsWith(UNFINISHED));
-  for (const name of names) await rm(join(folder, name), { recursive: true, force: true, maxRetries: 5 });
+async function removeUnfinished(directory: string): Promise<void> {
+  const names = (await listDirectory(directory)).filter((name) => name.startsWith(UNFINISHED));
+  for (const name of names) await rm(join(directory, name), { recursive: true, force: true, maxRetries: 5 });
 }
 
-/** The database can be opened, has its members, and its revisions are ahead of all that clients may remember. */
-async function checkData(folder: string, bumpRevision: number): Promise<void> {
-  const path = join(folder, 'member/snap/db');
+/** Checks that the new database opens, has members, and is marked as compacted at the expected revision. */
+async function checkData(directory: string, expected: number): Promise<void> {
+  const path = join(directory, 'member/snap/db');
   try {
     await using database = await openDatabase(path);
-    const members = await database.bucket('members');
+    if ((await database.bucket('members')).size === 0) throw new Error('it has no members');
     const scheduled = (await database.bucket('meta')).get('scheduledCompactRev');
     const revision = scheduled === undefined ? 0 : Number(scheduled.readBigUInt64BE());
-    if (members.size === 0 || revision < bumpRevision)
-      throw new Error('it has no members, or its revision was not raised');
+    if (revision < expected) throw new Error(`its revision is ${revision} instead of ${expected}`);
   } catch (error) {
     const message = `the restored database ${path} is not usable: ${messageOf(error)}. Nothing was changed`;
     throw new Failure('step', message, { cause: error });

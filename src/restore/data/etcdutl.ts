@@ -1,58 +1,66 @@
 import { Failure } from '../../errors.ts';
 import { runProgram } from '../host/programs.ts';
 
-/** How the member is called that the data are for, and its cluster. */
+/** The member that the data is built for, and its cluster. */
 export interface MemberSettings {
   name: string;
-  /** of this member, comma separated */
+  /** The peer URLs of this member, separated by commas. */
   peerUrls: string;
-  /** all members: `name=url,name=url` */
+  /** All members: `name=url,name=url`. */
   initialCluster: string;
   token: string;
 }
 
-/** `etcdutl` of etcd, which makes a member's data out of a snapshot. */
+/** etcd's `etcdutl`, which builds a data directory from a snapshot. */
 export interface Etcdutl {
   version: string;
-  /** Makes `folder`, with the folder `member` in it. @throws Failure `backup` if it refuses the snapshot */
-  restore(snapshot: string, folder: string, member: MemberSettings, how: RestoreOptions): Promise<void>;
+  /** Creates `directory` with the subdirectory `member`. @throws Failure `step` if etcdutl fails */
+  restore(
+    snapshot: string,
+    directory: string,
+    member: MemberSettings,
+    options: RestoreOptions,
+  ): Promise<void>;
 }
 
 export interface RestoreOptions {
-  /** how many revisions the new data is ahead of the snapshot */
+  /** The amount that is added to the revision of the last key. */
   bumpRevision: number;
+  skipHashCheck: boolean;
   signal: AbortSignal;
 }
 
-const GET_IT = "use the image of etcd-upkeep, which has it, or put etcdutl 3.6 of etcd's release on the PATH";
+const INSTALL_ADVICE =
+  "use the image of etcd-upkeep, which has it, or put etcdutl 3.6 of etcd's release on the PATH";
 
 /** @throws Failure `configuration` if there is no `etcdutl` on the PATH, or one that is too old */
 export async function findEtcdutl(path: string | undefined, signal: AbortSignal): Promise<Etcdutl> {
-  const asked = await runProgram(['etcdutl', 'version'], { path, signal });
-  if (asked === undefined)
+  const result = await runProgram(['etcdutl', 'version'], { path, signal });
+  if (result === undefined)
     throw new Failure(
       'configuration',
-      `there is no etcdutl on the PATH, which makes etcd's files: ${GET_IT}`,
+      `there is no etcdutl on the PATH, which makes etcd's files: ${INSTALL_ADVICE}`,
     );
-  const [, version = ''] = /etcdutl version: (\S+)/.exec(asked.output) ?? [];
-  // Older ones restore snapshots of newer versions so that etcd may not start from them.
+  const [, version = ''] = /etcdutl version: (\S+)/.exec(result.output) ?? [];
+  // From a snapshot of a newer etcd, older versions can build data that etcd does not start on.
   if (!isAtLeast(version, 3, 6))
     throw new Failure(
       'configuration',
-      `etcdutl on the PATH is ${version || 'of an unknown version'}, too old: ${GET_IT}`,
+      `etcdutl on the PATH is ${version || 'of an unknown version'}, too old: ${INSTALL_ADVICE}`,
     );
   return {
     version,
-    async restore(snapshot, folder, member, { bumpRevision, signal: ending }) {
+    async restore(snapshot, directory, member, { bumpRevision, skipHashCheck, signal: ending }) {
       const args = [
-        `--data-dir=${folder}`,
+        `--data-dir=${directory}`,
         `--name=${member.name}`,
         `--initial-advertise-peer-urls=${member.peerUrls}`,
         `--initial-cluster=${member.initialCluster}`,
         `--initial-cluster-token=${member.token}`,
-        // Without these two, clients that remember a later revision would miss changes and never be told.
+        // Without these two flags, watchers that remember a later revision silently miss changes.
         `--bump-revision=${bumpRevision}`,
         '--mark-compacted',
+        `--skip-hash-check=${skipHashCheck}`,
       ];
       const ended = await runProgram(['etcdutl', 'snapshot', 'restore', snapshot, ...args], {
         path,
@@ -61,7 +69,7 @@ export async function findEtcdutl(path: string | undefined, signal: AbortSignal)
       if (ended?.code === 0) return;
       throw new Failure(
         'step',
-        `etcdutl could not restore ${snapshot}: ${reasonIn(ended?.output ?? '')}. Nothing was changed. Correct that, and ` +
+        `etcdutl could not restore ${snapshot}: ${extractReason(ended?.output ?? '')}. Nothing was changed. Correct that, and ` +
           'run the same command again',
       );
     },
@@ -74,8 +82,8 @@ export function isAtLeast(version: string, major: number, minor: number): boolea
   return Number(first) > major || (Number(first) === major && Number(second) >= minor);
 }
 
-/** etcd's tools log much, and end with one line for people. */
-function reasonIn(output: string): string {
+/** Finds the error message among etcdutl's log lines. */
+function extractReason(output: string): string {
   const lines = output.trim().split('\n');
   return (
     lines.findLast((line) => line.startsWith('Error: ')) ??

@@ -15,7 +15,7 @@ import { openRegular } from '../../util/bounded.ts';
 import { bytesOf, type Chunks, copyOf, lend, observed } from '../../util/lent.ts';
 import { abortableItems } from '../../util/waiting.ts';
 import { checkFree } from '../host/files.ts';
-import { type Snapshot, writeNewFile } from './snapshot.ts';
+import { type FetchOptions, type Snapshot, writeNewFile } from './snapshot.ts';
 import { isPacked, type LoadIdentities, unpack, withHead } from './unpack.ts';
 import { readAt, UnpackError } from './zip.ts';
 
@@ -46,7 +46,12 @@ export async function openSnapshotFile(
     if (!unchecked.includes(text)) unchecked.push(text);
   };
 
-  async function verify(file: FileHandle, target: string, signal: AbortSignal): Promise<void> {
+  async function verify(
+    file: FileHandle,
+    target: string,
+    signal: AbortSignal,
+    options?: FetchOptions,
+  ): Promise<void> {
     const structure = structureVerifier(
       (damage) => new Failure('backup', `its database is damaged (${damage})`),
     );
@@ -54,7 +59,7 @@ export async function openSnapshotFile(
       convertToSnapshot(start, chunks, report),
     );
     const chunks = observed(abortableItems(converted, signal), (chunk) => structure.add(chunk));
-    await (isLocal ? drain(chunks) : writeNewFile(target, (append) => writeChunks(chunks, append)));
+    await (isLocal ? drain(chunks) : writeNewFile(target, (append) => writeChunks(chunks, append), options));
     // bbolt overwrites pages of a transaction only after it has committed a later one, which changes a meta page.
     if (!(await readAt(file, 0, 2 * head.pageSize)).equals(head.bytes))
       throw new Failure(
@@ -69,10 +74,10 @@ export async function openSnapshotFile(
     bytes,
     isLocal,
     unchecked,
-    async fetch(target, signal) {
+    async fetch(target, signal, options) {
       if (!isLocal) await checkFree(dirname(target), bytes);
       try {
-        await withFile(path, (file) => verify(file, target, signal));
+        await withFile(path, (file) => verify(file, target, signal, options));
       } catch (error) {
         const isTaken = error instanceof Error && 'code' in error && error.code === 'EEXIST';
         if (!isLocal && !isTaken) await rm(target, { force: true });

@@ -17,17 +17,25 @@ export interface Snapshot {
    * @returns `target`, or the path of the source if `isLocal` is set
    * @throws Failure `backup` if the source is unreadable or damaged, or if there is not enough space
    */
-  fetch(target: string, signal: AbortSignal): Promise<string>;
+  fetch(target: string, signal: AbortSignal, options?: FetchOptions): Promise<string>;
 }
 
-/** Writes a stream to a new file, and syncs the file. */
+export interface FetchOptions {
+  /** The file is not needed after a crash, so it is not synced. */
+  isTemporary?: boolean;
+  /** Warn of alarms in the snapshot. For callers that do not start etcd, and so cannot clear them. */
+  reportAlarms?: boolean;
+}
+
+/** Writes a stream to a new file, and syncs the file unless it is temporary. */
 export async function writeNewFile(
   path: string,
   write: (append: (bytes: Uint8Array) => Promise<void>) => Promise<void>,
+  { isTemporary = false }: FetchOptions = {},
 ): Promise<void> {
   await using file = await open(path, 'wx', 0o600);
   await write(async (bytes) => {
     for (let at = 0; at < bytes.length; ) at += (await file.write(bytes, at)).bytesWritten;
   });
-  await file.sync();
+  if (!isTemporary) await file.sync();
 }

@@ -90,6 +90,48 @@ describe('restore --into', () => {
     });
   }
 
+  test('raises the revision of a restored cluster by a margin, and does not double it', async () => {
+    let source = name;
+    let previous = 0;
+    for (const round of [1, 2, 3]) {
+      const { stdout } = assertCommandEnded(
+        await run([source, '--into', join(out.path, `round-${round}`)]),
+        0,
+      );
+      await using etcd = await startPrinted(stdout, out.path);
+      const revision = await etcd.revision();
+      assert.ok(
+        revision > previous && Math.abs(revision - Date.now()) < 10 ** 8,
+        `${revision} after ${previous}`,
+      );
+      previous = revision;
+      source = join(out.path, `round-${round}.db`);
+      // Without a write, the start-up compaction can leave the snapshot without a key at its revision.
+      if (round === 2) await etcd.etcdctl('put', 'written', 'value');
+      await etcd.etcdctl('snapshot', 'save', source);
+    }
+  });
+
+  test('reports the alarms of the snapshot, with a command that clears them', async () => {
+    await using cluster = await startCluster();
+    const file = join(out.path, 'alarms.db');
+    for (const alarm of ['NOSPACE', 'CORRUPT']) {
+      const body = JSON.stringify({ action: 'ACTIVATE', memberID: '7', alarm });
+      const url = `${cluster.member(0).clientUrl}/v3/maintenance/alarm`;
+      assert.ok((await fetch(url, { method: 'POST', body })).ok);
+    }
+    await cluster.etcdctl('snapshot', 'save', file);
+    const { stdout, stderr } = assertCommandEnded(
+      await run([file, '--into', join(out.path, 'alarms')], {}),
+      0,
+    );
+    assert.match(stderr, /the alarm NOSPACE and CORRUPT, .* run: etcdctl alarm disarm/);
+    await using etcd = await startPrinted(stdout, out.path);
+    await assert.rejects(etcd.etcdctl('put', 'key', 'value'), /space exceeded|corrupt/);
+    await etcd.etcdctl('alarm', 'disarm');
+    await etcd.etcdctl('put', 'key', 'value');
+  });
+
   test('refuses a folder that is not empty, and leaves it as it is', async () => {
     const folder = join(out.path, 'full');
     await mkdir(folder);

@@ -32,7 +32,11 @@ export async function startPrinted(
   });
   const run = async (...args: string[]): Promise<string> =>
     runProgram(await etcdctl(), [`--endpoints=http://127.0.0.1:${client}`, ...args], { env: plainEnv() });
-  while (!(await run('endpoint', 'health').catch(() => ''))) {
+  while (
+    !(await run('alarm', 'list')
+      .then(() => 'up')
+      .catch(() => ''))
+  ) {
     if (child.exitCode !== null) throw new Error(`the printed command failed:\n${script}\n${log}`);
     await sleep(50);
   }

@@ -1,0 +1,84 @@
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { installMissing } from '../support/debian.ts';
+import { etcdutl } from '../support/tools.ts';
+import { type Bench, say } from './context.ts';
+import { databaseOf } from './database.ts';
+import { backUp, storeCommand } from './job.ts';
+import { command, together } from './measure.ts';
+import { inPairs } from './pairs.ts';
+import { comparison, figure, mebibytes, type Row } from './rows.ts';
+import { folderStore } from './stores.ts';
+
+const SIZE = '2Gi';
+
+/** Compares `restore --into` with `zstd -d` and `etcdutl snapshot restore` of the same backup. */
+export async function benchRestore(bench: Bench): Promise<Row[]> {
+  await installMissing('the bench', { time: '/usr/bin/time', zstd: '/usr/bin/zstd' });
+  const store = folderStore(bench);
+  const { name, rawBytes } = await createBackup(bench);
+  const [bin, work] = [join(bench.folder, 'bin'), join(bench.folder, 'restored')];
+  // GNU time records the memory and the CPU time of the etcdutl that the restore starts.
+  const usage = join(bin, 'usage');
+  await mkdir(bin);
+  const wrapper = `#!/bin/sh\nexec /usr/bin/time --format='%M %U %S' --output='${usage}' '${await etcdutl()}' "$@"\n`;
+  await writeFile(join(bin, 'etcdutl'), wrapper, { mode: 0o755 });
+  const reset = async (): Promise<void> => {
+    await rm(work, { recursive: true, force: true });
+    await mkdir(work);
+    await command('sync', []);
+  };
+
+  async function restoreWithJob() {
+    await reset();
+    const cost = await storeCommand(store, ['restore', name, '--into', work], { PATH: bin });
+    const [kibibytes = 0, user = 0, system = 0] = (await readFile(usage, 'utf8')).split(' ').map(Number);
+    const processorSeconds = (cost.processorSeconds ?? Number.NaN) + user + system;
+    say(`restore --into: ${cost.seconds.toFixed(2)} s, CPU ${processorSeconds.toFixed(2)} s`);
+    return { ...cost, processorSeconds, etcdutlBytes: kibibytes * 1024 };
+  }
+
+  async function restoreByHand() {
+    await reset();
+    const file = join(work, 'snapshot.db');
+    const args = [
+      'snapshot',
+      'restore',
+      file,
+      `--data-dir=${work}/data`,
+      '--bump-revision=1000',
+      '--mark-compacted',
+    ];
+    const spent = together([
+      await command('zstd', ['-d', '-q', join(bench.store, 'bench', name), '-o', file]),
+      await command(await etcdutl(), args),
+    ]);
+    say(`zstd and etcdutl: ${spent.seconds.toFixed(2)} s, CPU ${spent.processorSeconds.toFixed(2)} s`);
+    return spent;
+  }
+
+  const { ours, theirs } = await inPairs(bench.runs, restoreWithJob, restoreByHand);
+  await rm(work, { recursive: true });
+  await store.clear();
+  const compareBy = (what: string, key: 'seconds' | 'processorSeconds'): Row =>
+    comparison(
+      what,
+      ours.map((one) => one[key]),
+      theirs.map((one) => one[key]),
+      rawBytes,
+    );
+  const findPeak = (key: 'peakRssBytes' | 'etcdutlBytes'): string =>
+    mebibytes(Math.max(...ours.map((one) => one[key] ?? Number.NaN)));
+  return [
+    compareBy(`\`restore --into\` of ${mebibytes(rawBytes)}: time (goal: 1.30)`, 'seconds'),
+    compareBy('the same: CPU time', 'processorSeconds'),
+    figure('the same: peak memory (goal: 200 MiB)', findPeak('peakRssBytes')),
+    figure('the same: peak memory of etcdutl, which maps the database', findPeak('etcdutlBytes')),
+  ];
+}
+
+async function createBackup(bench: Bench) {
+  await using cluster = await databaseOf(bench, bench.filling, { size: SIZE });
+  await folderStore(bench).clear();
+  return await backUp(bench, cluster, folderStore(bench), 'zstd');
+}
