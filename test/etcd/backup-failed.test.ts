@@ -9,6 +9,7 @@ import { settledSize } from '../support/settled-size.ts';
 import { startTcpProxiedCluster, type TcpProxiedCluster } from '../support/tcp-proxied-cluster.ts';
 import type { TcpProxy } from '../support/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/temporary-file.ts';
+import { until } from '../support/until.ts';
 
 const MIB = 2 ** 20;
 
@@ -19,6 +20,11 @@ describe('a backup that fails leaves nothing in the store and changes nothing', 
     proxied = await startTcpProxiedCluster();
     await fill(proxied.cluster, { keys: 100, valueBytes: 16_384, overwrites: 4 });
     await settledSize(proxied.cluster);
+    // The markers below need the storage version in the stream. A member can set it up to 4 s after its start.
+    await until('every member has a storage version', async () => {
+      const status = await proxied.cluster.etcdctl('endpoint', 'status', '--write-out=fields');
+      return status.match(/"StorageVersion" : "3\.6/g)?.length === proxied.proxies.length;
+    });
   });
 
   beforeEach(async () => {
