@@ -63,6 +63,14 @@ async function openBackup(which: string, env: Environment, context: CommandConte
   for (const problem of problems) note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
   const bytes = raw.size + TRAILER_BYTES;
   const unchecked: string[] = [];
+  const write = async (append: (chunk: Uint8Array) => Promise<void>): Promise<void> => {
+    if (
+      !(await verifyBackup(manifest, { repository, settings, context }, (chunks) =>
+        writeChunks(chunks, append),
+      ))
+    )
+      unchecked.push(settings.checkStructure ? STRUCTURE_NOT_CHECKED : CHECK_DISABLED);
+  };
   return {
     name,
     bytes,
@@ -71,14 +79,6 @@ async function openBackup(which: string, env: Environment, context: CommandConte
     unchecked,
     async fetch(target, _signal, options) {
       await checkFree(dirname(target), bytes);
-      const write = async (append: (chunk: Uint8Array) => Promise<void>): Promise<void> => {
-        if (
-          !(await verifyBackup(manifest, { repository, settings, context }, (chunks) =>
-            writeChunks(chunks, append),
-          ))
-        )
-          unchecked.push(settings.checkStructure ? STRUCTURE_NOT_CHECKED : CHECK_DISABLED);
-      };
       try {
         await writeNewFile(target, write, options);
       } catch (error) {
