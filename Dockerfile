@@ -15,6 +15,7 @@ COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund --no-update-notifier
 COPY LICENSE tsconfig.json ./
 COPY build build
+COPY chart/files chart/files
 COPY src src
 RUN node build/bundle.ts /app
 WORKDIR /app

@@ -1,4 +1,4 @@
-import { copyFile, rm } from 'node:fs/promises';
+import { copyFile, cp, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { build, type Metafile } from 'esbuild';
 import { lazyBuiltins } from './builtins.ts';
@@ -9,6 +9,8 @@ const ROOT = dirname(import.meta.dirname);
 
 /** Native code, which no bundler takes in: the package itself comes along. */
 const NATIVE = '@node-rs/crc32';
+
+const NODE_SCRIPT = 'chart/files/node-script.sh';
 
 /** What CommonJS has without asking, and what is bundled asks for. */
 const BANNER = `const require = process.getBuiltinModule('module').createRequire(import.meta.url);
@@ -37,6 +39,7 @@ export async function bundle(folder: string): Promise<Metafile> {
     logLevel: 'warning',
   });
   for (const name of ['package.json', 'LICENSE']) await copyFile(join(ROOT, name), join(folder, name));
+  await cp(join(ROOT, NODE_SCRIPT), join(folder, NODE_SCRIPT));
   await copyPapers(packagesIn(metafile), ROOT, folder);
   await copyNative(NATIVE, ROOT, folder);
   return metafile;

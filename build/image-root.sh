@@ -7,7 +7,7 @@ set -eu
 root=$1
 shift
 
-# docs/browse/compose.yaml needs rm, seq and sleep, docs/restore.md sleep, and `restore` chroot for the node's programs.
+# docs/browse/compose.yaml needs rm, seq and sleep, the node script sleep, and `restore` chroot for the node's programs.
 programs=$(for name in node sh cat rm seq sleep chroot; do command -v "$name"; done)
 # What names the system and its users, and says where names are looked up. LICENSE is Node's.
 texts='/etc/os-release /etc/debian_version /etc/passwd /etc/group /etc/nsswitch.conf /usr/local/LICENSE'

@@ -323,6 +323,10 @@ guard:
     # -- Pause between its checks
     every: 30s
 
+nodeScript:
+  # -- Create a ConfigMap whose `place.sh` installs the command `etcd-upkeep` on a node: docs/node-script.md. The static pod includes it
+  enabled: false
+
 drill:
   # -- Restore the latest backup into a temporary etcd every week, and compare them: docs/backups.md#restore-drill
   enabled: false

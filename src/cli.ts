@@ -78,6 +78,8 @@ async function dispatch(invocation: Invocation, context: CommandContext): Promis
       return (await load(import('./commands/browse.ts'))).browse(invocation, context);
     case 'kubeconfig':
       return (await load(import('./commands/browse.ts'))).printKubeconfig(invocation, context);
+    case 'node-script':
+      return (await load(import('./commands/node-script.ts'))).printNodeScript(context);
     default:
       return invocation satisfies never;
   }

@@ -26,6 +26,21 @@ process.on('exit', collectGarbage);
 // before the first call of etcd. The image sets NODE_COMPILE_CACHE instead, and an installed package writes nothing.
 if (import.meta.filename.endsWith('.ts'))
   enableCompileCache(fileURLToPath(new URL('../.cache/compile', import.meta.url)));
+
+// Under the node script, a lost terminal ends a prompt, but not work that is in progress.
+const hangup = new AbortController();
+const nodeState = process.env['ETCD_UPKEEP_NODE'];
+if (nodeState !== undefined) process.on('SIGHUP', () => hangup.abort());
+if (nodeState !== undefined && process.env['ETCD_UPKEEP_NODE_LOADED'] === undefined) {
+  const { loadNodeEnvironment } = await import('./commands/node/environment.ts');
+  const { env, args, cwd, notes } = loadNodeEnvironment(nodeState, process.argv.slice(2));
+  await new Promise((done) => process.stderr.write(`${notes.join('\n')}\n`, done));
+  process.chdir(cwd);
+  // Node reads NODE_EXTRA_CA_CERTS only at its start.
+  const command = [process.execPath, ...process.execArgv, import.meta.filename, ...args];
+  process.execve?.(process.execPath, command, { ...process.env, ...env, ETCD_UPKEEP_NODE_LOADED: 'true' });
+}
+
 const { main } = await import('./cli.ts');
 
 // Node prints its warnings as plain text, which is not a log line.
@@ -55,7 +70,8 @@ const onCrash = (listen: (error: unknown) => void): void => {
 
 async function readLine(): Promise<string | undefined> {
   const { createInterface } = await import('node:readline');
-  for await (const line of createInterface({ input: process.stdin, signal: ending.signal })) return line;
+  const signal = AbortSignal.any([ending.signal, hangup.signal]);
+  for await (const line of createInterface({ input: process.stdin, signal })) return line;
   return undefined;
 }
 

@@ -169,6 +169,8 @@ guard:
   staticPod:
     enabled: false
     every: 30s
+nodeScript:
+  enabled: false
 drill:
   enabled: false
   schedule: ""

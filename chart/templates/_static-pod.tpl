@@ -78,20 +78,20 @@ spec:
 {{- end }}
 
 {{/*
-Shell commands that write the pod's folder with the values from Secrets, ConfigMaps and the CronJob. Empty if there are none.
+Shell commands that write a directory on the node with values from Secrets, ConfigMaps and the CronJob:
+(list ROOT DIRECTORY VARIABLES FILES).
 */}}
 {{- define "etcd-upkeep.writeNodeFolder" -}}
-{{- $variables := include "etcd-upkeep.nodeVariables" . | fromYamlArray }}
-{{- $files := include "etcd-upkeep.bucketFiles" (list .Values.backup "store") | fromJsonArray }}
-{{- if or $variables $files -}}
-folder={{ include "etcd-upkeep.nodeFolder" . }}
+{{- $root := index . 0 }}
+{{- $variables := index . 2 }}
+{{- $files := index . 3 -}}
+folder={{ index . 1 }}
 mkdir -p "$folder"
 {{- range $files }}
-mkdir -p "$folder/{{ .folder }}"
+mkdir -p "$folder/{{ printf "%s/%s" .folder .name | dir }}"
 value={{ include "etcd-upkeep.shellValue" (list .secret .configMap .key) }}
 printf '%s\n' "$value" >"$folder/{{ .folder }}/{{ .name }}"
 {{- end }}
-{{- if $variables }}
 : >"$folder/env.new"
 set_variable() {
   case $2 in *"'"*) quote='`' ;; *) quote="'" ;; esac # as Node reads them
@@ -102,15 +102,14 @@ set_variable() {
 {{- $configMap := dig "valueFrom" "configMapKeyRef" dict . }}
 {{- if or $secret $configMap }}
 value={{ include "etcd-upkeep.shellValue" (list $secret.name $configMap.name ($secret.key | default $configMap.key)) }}
+{{- if or $secret.optional $configMap.optional }} || value={{ end }}
 {{- else }}
 {{- $container := "(index .spec.jobTemplate.spec.template.spec.containers 0)" }}
-value=$(get cronjob {{ include "etcd-upkeep.fullname" $ }} --output 'go-template={{ printf "{{range %s.env}}{{if eq .name %q}}{{.value}}{{end}}{{end}}" $container .name }}')
+value=$(get cronjob {{ include "etcd-upkeep.fullname" $root }} --output 'go-template={{ printf "{{range %s.env}}{{if eq .name %q}}{{.value}}{{end}}{{end}}" $container .name }}')
 {{- end }}
 set_variable {{ .name }} "$value"
 {{- end }}
 mv "$folder/env.new" "$folder/env"
-{{- end }}
-{{- end }}
 {{- end }}
 
 {{/* (list SECRET CONFIGMAP KEY). One of the first two is empty. */}}

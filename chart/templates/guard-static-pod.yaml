@@ -1,28 +1,46 @@
 {{- include "etcd-upkeep.fill" . }}
-{{- if .Values.guard.staticPod.enabled }}
+{{- if or .Values.guard.staticPod.enabled .Values.nodeScript.enabled }}
 {{- $name := include "etcd-upkeep.guardName" . }}
+{{- $settings := include "etcd-upkeep.nodeSettings" . | fromJson }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "component" "guard" "name" $name) | nindent 2 }}
 data:
+  {{- if .Values.guard.staticPod.enabled }}
   pod.yaml: |
     {{- include "etcd-upkeep.staticPod" . | nindent 4 }}
+  {{- end }}
+  node-script.sh: {{ .Files.Get "files/node-script.sh" | quote }}
+  settings.json: {{ pick $settings "env" "mounts" | toJson | quote }}
   place.sh: |
-    # Places the guard on this control-plane node, as a static pod. Run it as root. Repeat it after an upgrade of the chart
-    # or a change of a Secret. To remove the pod: rm /etc/kubernetes/manifests/{{ $name }}.yaml
+    # Prepares this control-plane node. Run it as root. Repeat it after an upgrade of the chart or a change of a Secret.
     set -eu
     umask 077
     export KUBECONFIG="${KUBECONFIG:-/etc/kubernetes/admin.conf}"
     get() { kubectl --namespace {{ .Release.Namespace }} get "$@"; }
-    {{- with include "etcd-upkeep.writeNodeFolder" . | trim }}
+    {{- if .Values.guard.staticPod.enabled }}
 
-    {{- . | nindent 4 }}
+    # The guard as a static pod. To remove it: rm /etc/kubernetes/manifests/{{ $name }}.yaml
+    {{- $variables := include "etcd-upkeep.nodeVariables" . | fromYamlArray }}
+    {{- $files := include "etcd-upkeep.bucketFiles" (list .Values.backup "store") | fromJsonArray }}
+    {{- if or $variables $files }}
+    {{- include "etcd-upkeep.writeNodeFolder" (list . (include "etcd-upkeep.nodeFolder" .) $variables $files) | nindent 4 }}
     {{- end }}
-
     manifests="${MANIFESTS:-/etc/kubernetes/manifests}"
-    pod=$(get configmap {{ $name }} --output 'go-template={{ "{{index .data \"pod.yaml\"}}" }}')
+    pod={{ include "etcd-upkeep.shellValue" (list "" $name "pod.yaml") }}
     # kubelet ignores a file whose name starts with a dot, so it never reads a half-written one.
     printf '%s\n' "$pod" | sed "s/placed: never/placed: '$(date +%s)'/" >"$manifests/.{{ $name }}.yaml"
     mv "$manifests/.{{ $name }}.yaml" "$manifests/{{ $name }}.yaml"
+    {{- end }}
+
+    # The command etcd-upkeep, and the settings of this release for it.
+    {{- $files := $settings.files }}
+    {{- range list "node-script.sh" "settings.json" }}
+    {{- $files = dict "folder" "." "name" . "key" . "secret" "" "configMap" $name | append $files }}
+    {{- end }}
+    {{- include "etcd-upkeep.writeNodeFolder" (list . "/etc/etcd-upkeep-node" $settings.variables $files) | nindent 4 }}
+    echo {{ include "etcd-upkeep.image" . | squote }} >"$folder/image"
+    echo {{ .Release.Namespace }} >"$folder/namespace"
+    sh "$folder/node-script.sh" --install
 {{- end }}

@@ -21,6 +21,7 @@ export type Invocation =
   | { command: 'help'; text: string }
   | { command: 'version' }
   | { command: 'run' }
+  | { command: 'node-script' }
   | { command: 'guard'; everyMs: number | undefined }
   | { command: 'status'; json: boolean }
   | { command: 'list'; json: boolean; wide?: true }
@@ -95,6 +96,7 @@ function invocationOf(name: CommandName, values: Values, positionals: readonly s
   });
   switch (name) {
     case 'run':
+    case 'node-script':
       return { command: name };
     case 'guard': {
       const { every } = values;

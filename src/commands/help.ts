@@ -287,6 +287,15 @@ the pod with kubectl port-forward. It has a token that reads every Secret.
 KUBECONFIG is the file that apiserver wrote.`,
     exitCodes: { 0: 'printed' },
   },
+  'node-script': {
+    synopsis: '',
+    summary: 'print the script that runs these commands on a node',
+    positionals: [0, 0],
+    options: [],
+    details: `The script needs containerd or podman, and no API server. To install it, save it
+on the node, and run as root: sh FILE --install. See docs/node-script.md.`,
+    exitCodes: { 0: 'printed' },
+  },
 } as const satisfies Record<string, Command>;
 
 export type CommandName = keyof typeof COMMANDS;
@@ -301,7 +310,7 @@ export function formatsOf(name: CommandName): readonly Format[] {
 
 /** All commands, one line each. */
 export function overview(): string {
-  const rows = Object.entries(COMMANDS).map(([name, { summary }]) => `  ${name.padEnd(12)}${summary}`);
+  const rows = Object.entries(COMMANDS).map(([name, { summary }]) => `  ${name.padEnd(13)}${summary}`);
   return [
     'Usage: etcd-upkeep [COMMAND] [ARGUMENTS]',
     '',

@@ -21,6 +21,7 @@ import { makeNamespaces, type Server, startServer } from './server.ts';
 
 const ON = { guard: { staticPod: { enabled: true } } };
 const FOLDER = '/etc/etcd-upkeep-guard';
+const NODE_FOLDER = '/etc/etcd-upkeep-node';
 const PASSWORD = `it's a "password"`;
 const KEY = 'p&ss#word=';
 const GOOGLE_KEY = JSON.stringify({ type: 'service_account', private_key: '-----BEGIN\nkey\n' }, null, 2);
@@ -150,14 +151,17 @@ describe('place.sh', () => {
     const manifests = join(folder.path, 'manifests');
     await mkdir(manifests);
     await symlink(await kubernetes('kubectl'), join(folder.path, 'kubectl'));
-    await runProgram('sh', ['-c', script.replaceAll(FOLDER, join(folder.path, 'etc'))], {
+    const [node, bin] = [join(folder.path, 'node'), join(folder.path, 'bin')];
+    const relocated = script.replaceAll(FOLDER, join(folder.path, 'etc')).replaceAll(NODE_FOLDER, node);
+    await runProgram('sh', ['-c', relocated], {
       env: plainEnv({
         ...server.api.env,
         MANIFESTS: manifests,
+        ETCD_UPKEEP_BIN_DIR: bin,
         PATH: `${folder.path}:${process.env['PATH']}`,
       }),
     });
-    return { folder, manifests, etc: join(folder.path, 'etc') };
+    return { folder, manifests, node, bin, etc: join(folder.path, 'etc') };
   }
 
   test('writes the manifest for kubelet, and nothing else where nothing is secret', async () => {
@@ -178,7 +182,12 @@ describe('place.sh', () => {
     await make(['secret', 'generic', 'google'], { 'credentials.json': GOOGLE_KEY });
     await make(['configmap', 'trust'], { 'ca.crt': 'a certificate' });
     await make(['configmap', 'proxy'], { 'no.proxy': '10.0.0.0/8' });
-    const { folder, etc } = await place(EVERYTHING);
+    await make(['secret', 'generic', 'etcd'], {
+      'ca.crt': 'the CA',
+      'tls.crt': 'the client',
+      'tls.key': 'its key',
+    });
+    const { folder, etc, node } = await place(EVERYTHING);
     await using _ = folder;
     const file = join(etc, 'env');
     assert.equal((await stat(file)).mode & 0o777, 0o600);
@@ -199,5 +208,23 @@ describe('place.sh', () => {
     });
     assert.equal(await readFile(join(etc, 'store-ca/ca.crt'), 'utf8'), 'a certificate\n');
     assert.equal(await readFile(join(etc, 'store-google/credentials.json'), 'utf8'), `${GOOGLE_KEY}\n`);
+
+    assert.equal(await readFile(join(node, 'env'), 'utf8'), await readFile(file, 'utf8'));
+    assert.equal((await stat(node)).mode & 0o777, 0o700);
+    assert.equal(await readFile(join(node, 'pki/client.key'), 'utf8'), 'its key\n');
+    const { env, mounts } = JSON.parse(await readFile(join(node, 'settings.json'), 'utf8'));
+    assert.equal(env.ETCDCTL_KEY, '/pki/client.key');
+    assert.equal(mounts['/pki'], `${NODE_FOLDER}/pki`);
+  });
+
+  test('installs the node script without the static pod', async () => {
+    const image = { repository: 'mirror.example.com/tools/upkeep', digest: `sha256:${'a'.repeat(64)}` };
+    const { folder, manifests, node, bin } = await place({ nodeScript: { enabled: true }, image });
+    await using _ = folder;
+    assert.deepEqual(await readdir(manifests), []);
+    const script = await readFile(join(CHART, 'files/node-script.sh'), 'utf8');
+    assert.equal(await readFile(join(bin, 'etcd-upkeep'), 'utf8'), script);
+    assert.equal(await readFile(join(node, 'image'), 'utf8'), `${image.repository}@${image.digest}\n`);
+    assert.equal(await readFile(join(node, 'namespace'), 'utf8'), 'ops\n');
   });
 });

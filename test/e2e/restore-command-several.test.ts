@@ -10,13 +10,12 @@ import {
   assertControllersWork,
   configMaps,
   createConfigMap,
-  INSTALL,
+  installNodeScript,
   KUBEADM_ETCD,
   revisions,
   TAGS,
   writePrograms,
 } from './restore-site.ts';
-import { readRunbook } from './runbook.ts';
 
 /** Three control-plane nodes, restored by the one command and its ticket. Only the first one has the backup. */
 
@@ -38,14 +37,19 @@ before(async () => {
   assert.equal(type, 'Complete', message);
   await plane.kubectl('delete', 'configmap', 'deleted-later');
   await createConfigMap(plane, 'made-later');
-  const runbook = await readRunbook(programs);
-  for (const host of plane.hosts) await runbook.follow(host, INSTALL);
+  for (const host of plane.hosts) await installNodeScript(host);
 });
 
 after(() => stack.disposeAsync());
 
 const restore = (host: Host, ...args: string[]): Promise<string> =>
-  host.inside('env', `PATH=${programs}:${process.env.PATH}`, '/var/restore/etcd-upkeep', 'restore', ...args);
+  host.inside(
+    'env',
+    `PATH=${programs}:${process.env.PATH}`,
+    '/usr/local/sbin/etcd-upkeep',
+    'restore',
+    ...args,
+  );
 
 /** What is /var/restore/snapshot.db on the machine. */
 const fileOf = ({ folder }: Host): string => join(folder, 'restore/snapshot.db');

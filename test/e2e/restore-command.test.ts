@@ -3,21 +3,18 @@ import { after, before, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
-import { read } from '../support/pages.ts';
 import { scratchFolder } from '../support/scratch-folder.ts';
 import { createJob, install, jobEnd } from './release.ts';
 import {
   assertControllersWork,
   configMaps,
   createConfigMap,
-  INSTALL,
+  installNodeScript,
   KUBEADM_ETCD,
-  LAST_RUN,
   revisions,
   TAGS,
   writePrograms,
 } from './restore-site.ts';
-import { readRunbook } from './runbook.ts';
 
 /** One control-plane node, restored by the one command, from the image, as the manual says. */
 
@@ -45,9 +42,7 @@ before(async () => {
   assert.equal(type, 'Complete', message);
   await createConfigMap(plane, 'made-later');
   await plane.kubectl('delete', 'namespace', 'shop', '--timeout=60s');
-  const runbook = await readRunbook(programs);
-  await runbook.follow(host, INSTALL);
-  assert.match(await runbook.follow(host, LAST_RUN), /^BACKUP_STORE=file:/m);
+  await installNodeScript(host);
 });
 
 after(() => stack.disposeAsync());
@@ -79,7 +74,13 @@ function webhook(name: string, failurePolicy: string): object {
 
 /** What it printed; throws if it failed. */
 const restore = (...args: string[]): Promise<string> =>
-  host.inside('env', `PATH=${programs}:${process.env.PATH}`, '/var/restore/etcd-upkeep', 'restore', ...args);
+  host.inside(
+    'env',
+    `PATH=${programs}:${process.env.PATH}`,
+    '/usr/local/sbin/etcd-upkeep',
+    'restore',
+    ...args,
+  );
 
 test('a healthy etcd is left alone', async () => {
   await assert.rejects(restore('--yes'), /--replace-healthy/);
@@ -122,26 +123,3 @@ test('an empty disk is filled again, and looked at first', async () => {
   assert.match(said, /OLD DATA +none/);
   await plane.kubectl('--namespace=shop', 'get', 'secret', 'till');
 });
-
-test('a run can be started on the node without Kubernetes, for a database that is full, and not twice', async () => {
-  const operations = await readRunbook(programs, { page: 'docs/operations.md' });
-  const start = () => operations.follow(host, 'A full database');
-  const [, image = ''] = Object.keys(TAGS);
-  const name = 'upkeep-now';
-  await ctr('run', '--detach', '--null-io', image, name, 'sleep', '1d');
-  await assert.rejects(start(), /already exists/);
-  assert.match(await ctr('task', 'ls'), new RegExp(`^${name} .*RUNNING`, 'm'), 'the first one goes on');
-  await ctr('task', 'rm', '--force', name);
-  assert.match(await start(), /"outcome":"(ok|nothing-needed)"/);
-});
-
-test('the image can be piped to another node', async () => {
-  const [, image = ''] = Object.keys(TAGS);
-  const [line = ''] = /^ctr .* images export .*/m.exec(read('docs/restore.md')) ?? [];
-  const here = line.replace('IMAGE-NAME', image).replace('ssh root@cp-2 ctr -n k8s.io', 'ctr -n another');
-  await host.inside('bash', '-eo', 'pipefail', '-c', here);
-  assert.ok((await host.inside('ctr', '-n', 'another', 'images', 'ls', '--quiet')).includes(image));
-});
-
-const ctr = (...args: string[]): Promise<string> =>
-  host.inside('env', `PATH=${process.env.PATH}`, 'ctr', '--namespace=k8s.io', ...args);

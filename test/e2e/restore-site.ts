@@ -7,6 +7,7 @@ import type { Host } from '../support/kubernetes/network.ts';
 import { filesBelow } from '../support/stored-backup.ts';
 import { age, etcdutl, kubernetes } from '../support/tools.ts';
 import { ETCD, IMAGE } from './images.ts';
+import { readRunbook } from './runbook.ts';
 
 /** What the machines of an operator have and those of the test have not, and what both look at. */
 
@@ -18,9 +19,7 @@ export const TAGS = {
   [`ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`]: IMAGE,
 };
 /** Headings of docs/restore.md. */
-export const INSTALL = '1. Install etcd-upkeep on one node';
 export const AFTER = '6. After the restore';
-export const LAST_RUN = 'Settings of the last run';
 export const UNPACK = 'Unpack the backup';
 export const BUILD = 'Build the new data';
 export const STOP = 'Stop Kubernetes';
@@ -35,6 +34,12 @@ export async function writePrograms(folder: string): Promise<void> {
   await symlink(await kubernetes('kubectl'), join(folder, 'kubectl'));
   await writeProgram(join(folder, 'etcdutl'), `exec ${await etcdutl()} "$@"\n`);
   await writeProgram(join(folder, 'age'), `exec ${await age()} "$@"\n`);
+}
+
+/** Installs the command `etcd-upkeep` on a machine, with the line of the manual. */
+export async function installNodeScript(host: Host): Promise<void> {
+  const runbook = await readRunbook('/usr/local/sbin', { page: 'docs/node-script.md' });
+  await runbook.follow(host, 'Install the script');
 }
 
 /** The path of the newest backup on a machine, as the machine sees it. */

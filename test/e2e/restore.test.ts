@@ -18,9 +18,7 @@ import {
   BUILD,
   configMaps,
   createConfigMap,
-  INSTALL,
   KUBEADM_ETCD,
-  LAST_RUN,
   newestBackup,
   revisions,
   START,
@@ -201,7 +199,7 @@ test('the same from nothing: a disk that came back empty', async (t) => {
 });
 
 test('these are all commands of the page; restore-command.test.ts runs the first and the third', () => {
-  assert.deepEqual(runbook.headings(), [INSTALL, AFTER, LAST_RUN, UNPACK, BUILD, STOP, SWAP, START]);
+  assert.deepEqual(runbook.headings(), [AFTER, UNPACK, BUILD, STOP, SWAP, START]);
 });
 
 const follow = (heading: string, edit?: (script: string) => string) =>

@@ -87,7 +87,14 @@ const namesIn = (folder: string): string[] =>
     .toSorted();
 
 test('it holds the job as it is bundled, and nothing of its development', async () => {
-  assert.deepEqual(namesIn('/app'), ['.compile-cache', 'LICENSE', 'lib', 'node_modules', 'package.json']);
+  assert.deepEqual(namesIn('/app'), [
+    '.compile-cache',
+    'LICENSE',
+    'chart',
+    'lib',
+    'node_modules',
+    'package.json',
+  ]);
   await using built = await builtBundle();
   const bundled = await readdir(built.folder, { recursive: true });
   const inside = [...paths].filter((path) => /^\/app\/(lib|node_modules)/.test(path));

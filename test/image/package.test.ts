@@ -42,7 +42,7 @@ test('it brings the bundle, and no package but the one with native code', async 
     'dist',
     'package.json',
   ]);
-  assert.deepEqual((await readdir(join(installed, 'dist'))).toSorted(), ['lib', 'node_modules']);
+  assert.deepEqual((await readdir(join(installed, 'dist'))).toSorted(), ['chart', 'lib', 'node_modules']);
   assert.match(await readFile(join(installed, 'dist/node_modules/pino/LICENSE'), 'utf8'), /MIT/);
 });
 

@@ -48,6 +48,8 @@ for part in etc var; do
   mount -t overlay -o "lowerdir=/$part,upperdir=$own/$part,workdir=$own/$part.work" overlay "/$part"
 done
 mount -t tmpfs -o mode=755 tmpfs /run
+# The node script is installed there.
+mount -t tmpfs -o mode=755 tmpfs /usr/local/sbin
 for setting in ${KERNEL_SETTINGS.join(' ')}; do
   copy="$own/$(echo "$setting" | tr / .)"
   cat "/proc/sys/$setting" >"$copy"

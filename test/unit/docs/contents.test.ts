@@ -96,7 +96,7 @@ test('docs/architecture.md has the codes of EtcdError and StoreError', () => {
 
 test('every command is in the table of docs/commands.md, and no other', () => {
   const told = rowsOf('docs/commands.md').flatMap(([first = '', ...rest]) =>
-    rest.length === 2 ? (/^`(\w+)/.exec(first)?.[1] ?? []) : [],
+    rest.length === 2 ? (/^`([\w-]+)/.exec(first)?.[1] ?? []) : [],
   );
   assert.deepEqual(sorted(told), sorted(Object.keys(COMMANDS)));
 });
