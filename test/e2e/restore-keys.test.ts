@@ -73,7 +73,7 @@ test('the plan names Secrets with tokens that another key has signed', async () 
   assert.ok(!stdout.includes(token));
 });
 
-for (const provider of ['aescbc', 'aesgcm']) {
+for (const provider of ['aescbc', 'aesgcm', 'secretbox']) {
   test(`a key of the same name with another secret is refused: ${provider}`, async () => {
     const config = (secret: Buffer): string => {
       const keys = [{ name: 'key1', secret: secret.toString('base64') }];

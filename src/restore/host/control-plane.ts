@@ -4,17 +4,11 @@ import { pause } from '../../util/waiting.ts';
 import { watchEtcd } from './early-exit.ts';
 import { exists } from './files.ts';
 import { checkApiServerHealth, checkEtcdHealth, type Health } from './health.ts';
-import { findLockHolder, openPorts } from './processes.ts';
+import { listRunningComponents } from './running.ts';
 import type { Target } from '../target.ts';
-import { COMPONENTS, type Component, putAside, putBack } from './static-pods.ts';
+import { COMPONENTS, putAside, putBack } from './static-pods.ts';
 
 // Stops and starts the control plane of this node, each step as often as it takes.
-
-const DEFAULT_PORTS: Record<Exclude<Component, 'etcd'>, number> = {
-  'kube-apiserver': 6443,
-  'kube-controller-manager': 10_257,
-  'kube-scheduler': 10_259,
-};
 
 const POLL_MS = 250;
 /** kubelet may be about to start once more what has just crashed. */
@@ -42,7 +36,7 @@ export async function stopControlPlane(target: Target): Promise<void> {
   let leftoverAt = began + LEFTOVER_MS;
   for (;;) {
     const now = performance.now();
-    const running = await runningParts(target);
+    const running = await listRunningComponents(target);
     if (running.length === 0) {
       quietSince ??= now;
       if (now - quietSince >= QUIET_MS) return;
@@ -63,22 +57,6 @@ export async function stopControlPlane(target: Target): Promise<void> {
       );
     await pause(POLL_MS, signal);
   }
-}
-
-/** What of the control plane still runs, in words. */
-async function runningParts({ node, member, pods, data }: Target): Promise<string[]> {
-  const open = await openPorts(node);
-  const running: string[] = [];
-  const holder = await findLockHolder(node, join(data, 'member/snap/db'));
-  const busy = member.ports.filter((port) => open.has(port));
-  if (holder !== undefined) running.push(`etcd (process ${holder} has the database open)`);
-  else if (busy.length > 0) running.push(`etcd (port ${busy.join(', ')} is in use)`);
-  for (const [component, pod] of pods) {
-    if (component === 'etcd') continue;
-    const port = Number(pod.flag('secure-port') ?? DEFAULT_PORTS[component]);
-    if (open.has(port)) running.push(`${component} (port ${port} is in use)`);
-  }
-  return running;
 }
 
 /** A kubelet that was restarted without an API server does not stop containers whose manifests are gone. */

@@ -1,57 +1,79 @@
-import { mkdir } from 'node:fs/promises';
+import { mkdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { Failure } from '../../errors.ts';
 import { exists, listDirectory } from './files.ts';
+import { findControlPlane, NoEtcdError } from './find-control-plane.ts';
+import type { ControlPlane } from './member.ts';
 import type { Node } from './paths.ts';
-import { findStaticPods } from './static-pods.ts';
-import { findUnit } from './systemd.ts';
+import { findLockHolder } from './processes.ts';
 
-/** A Kubernetes that restores its etcd in a way of its own, for which it needs a snapshot as a file. */
+/** A Kubernetes distribution with its own restore procedure, which needs the snapshot as a file. */
 export interface Distribution {
   name: string;
-  /** the folder on the node that the snapshot goes to */
+  /** The host directory for the snapshot. */
   snapshots: string;
-  /** What the operator has to do with the file. */
+  /** Returns the operator's steps for the file. */
   describe(file: string): string;
 }
 
-/** Both are built on the same code: docs.k3s.io/cli/etcd-snapshot, docs.rke2.io/backup_restore. */
+/** Both have the same procedure: docs.k3s.io/cli/etcd-snapshot, docs.rke2.io/backup_restore. */
 const RANCHER = [
   { program: 'k3s', unit: 'k3s' },
   { program: 'rke2', unit: 'rke2-server' },
 ];
+const DATABASE = 'member/snap/db';
 
-/** Finds out whether etcd on this node belongs to such a distribution. */
+/** Returns the distribution that manages etcd on this node. Undefined for kubeadm and systemd. */
 export async function findDistribution(node: Node): Promise<Distribution | undefined> {
+  const own = await findControlPlane(node).catch((error: unknown) => {
+    if (error instanceof Failure) return error; // the restore reports it, unless a distribution is found
+    throw error;
+  });
   for (const { program, unit } of RANCHER) {
-    const folder = `/var/lib/rancher/${program}/server`;
-    if (await exists(node.toLocalPath(folder)))
+    const directory = `/var/lib/rancher/${program}/server`;
+    if ((await exists(node.toLocalPath(directory))) && (await isInUse(node, program, own)))
       return {
         name: program,
-        snapshots: `${folder}/db/snapshots`,
-        describe: rancherSteps(program, unit, folder),
+        snapshots: `${directory}/db/snapshots`,
+        describe: describeRancher(program, unit, directory),
       };
   }
-  // A control plane may have an etcd of its own, and pods of somebody else's.
-  if ((await findStaticPods(node)).has('etcd') || (await findUnit(node)) !== undefined) return undefined;
-  const pods = await statefulSet(node);
+  // A node with its own etcd can also run the pods of another one.
+  const set = own instanceof NoEtcdError ? await findStatefulSet(node) : undefined;
   return (
-    pods && { name: 'a StatefulSet', snapshots: '/var/lib/etcd-upkeep', describe: statefulSetSteps(pods) }
+    set && { name: 'a StatefulSet', snapshots: '/var/lib/etcd-upkeep', describe: describeStatefulSet(set) }
   );
 }
 
-const rancherSteps = (program: string, unit: string, folder: string) => (file: string) =>
+/** Whether the files of k3s or RKE2 are current, and not leftovers beside another etcd. */
+async function isInUse(node: Node, program: string, own: ControlPlane | Failure): Promise<boolean> {
+  const base = `/var/lib/rancher/${program}/`;
+  const database = node.toLocalPath(join(base, 'server/db/etcd', DATABASE));
+  const hasOwnPods = `${node.manifests}/`.startsWith(`${node.toLocalPath(base)}/`);
+  if (hasOwnPods || (await findLockHolder(node, database)) !== undefined) return true;
+  if (own instanceof Failure) return own instanceof NoEtcdError && !own.hasPods;
+  const { dataDir, isFuture } = own.member;
+  if (dataDir.startsWith(base)) return true;
+  if (isFuture) return exists(database);
+  const other = node.toLocalPath(join(dataDir, DATABASE));
+  if (!(await exists(database)) || !(await exists(other))) return false;
+  return (await stat(database)).mtimeMs > (await stat(other)).mtimeMs;
+}
+
+/** With S3 in its configuration, k3s would look for the file in the bucket. */
+const describeRancher = (program: string, unit: string, directory: string) => (file: string) =>
   `On every server:
 
   systemctl stop ${unit}
 
 On this server:
 
-  ${program} server --cluster-reset --cluster-reset-restore-path='${file}'
+  ${program} server --cluster-reset --cluster-reset-restore-path='${file}' --etcd-s3=false
   systemctl start ${unit}
 
 Then on every other server, whose data it replaces:
 
-  mv ${folder}/db ${folder}/db-before-restore
+  mv ${directory}/db ${directory}/db-before-restore
   systemctl start ${unit}
 `;
 
@@ -63,16 +85,17 @@ interface PodSet {
 /** kubelet keeps the logs of a container in `NAMESPACE_POD_UID/CONTAINER`, also while no API server runs. */
 const LOGS = '/var/log/pods';
 
-async function statefulSet(node: Node): Promise<PodSet | undefined> {
+async function findStatefulSet(node: Node): Promise<PodSet | undefined> {
   for (const folder of await listDirectory(node.toLocalPath(LOGS))) {
-    const [, namespace, name] = /^([^_]+)_(.+)-\d+_[^_]+$/.exec(folder) ?? [];
+    // The UID of a static pod, such as etcd-cp-1, has no dashes.
+    const [, namespace, name] = /^([^_]+)_(.+)-\d+_[^_]+-[^_]+$/.exec(folder) ?? [];
     if (namespace === undefined || name === undefined) continue;
     if (await exists(node.toLocalPath(join(LOGS, folder, 'etcd')))) return { namespace, name };
   }
   return undefined;
 }
 
-const statefulSetSteps =
+const describeStatefulSet =
   ({ namespace, name }: PodSet) =>
   (file: string) =>
     `etcd runs in the StatefulSet ${name} of the namespace ${namespace}. Stop it:
@@ -87,7 +110,7 @@ With several members, etcdutl snapshot restore needs the --name, the --initial-a
 of each. Put the new folder member in the place of the old one, and scale up again.
 `;
 
-/** Where the snapshot is written on the node: a name that no earlier one has. */
+/** Returns a new host path for the snapshot, and creates its directory. */
 export async function snapshotPath(node: Node, { snapshots }: Distribution, time: string): Promise<string> {
   await mkdir(node.toLocalPath(snapshots), { recursive: true, mode: 0o700 });
   return join(snapshots, `etcd-upkeep-${time}.db`);

@@ -4,7 +4,7 @@ import type { Target } from '../target.ts';
 
 /**
  * Watches the process of an etcd that is not ready yet.
- * @returns a function for each look. It returns what happened, if etcd has ended since the last one
+ * @returns a function to poll. It returns a message if etcd has exited since the previous call
  */
 export function watchEtcd({ node, data, pods }: Target): () => Promise<string | undefined> {
   const pod = pods.get('etcd');
@@ -20,7 +20,7 @@ export function watchEtcd({ node, data, pods }: Target): () => Promise<string | 
     if (!hadProcess) return undefined;
     const ended = `etcd ended after ${seconds} s, before it was ready`;
     const probe = pod?.probe;
-    // kubelet may see the last failure a little earlier than this sees etcd's end.
+    // The measured time can be up to one probe period shorter than the limit.
     if (pod === undefined || probe === undefined || seconds < probe.seconds - probe.period)
       return `${ended}. See its log`;
     return (

@@ -6,22 +6,22 @@ import { Failure } from '../../errors.ts';
 import { ignoring, syncFolder } from '../../storage/file/system.ts';
 import { formatBytes } from '../../util/text.ts';
 
-/** Whether there is anything with this name. */
+/** Whether the path exists. A dangling symlink counts. */
 export const exists = async (path: string): Promise<boolean> =>
   (await ignoring(['ENOENT', 'ENOTDIR'], () => lstat(path))) !== undefined;
 
-/** The names in a folder; empty if there is no such folder. */
+/** Lists the names in a directory. Empty if the directory does not exist. */
 export const listDirectory = async (folder: string): Promise<string[]> =>
   (await ignoring(['ENOENT'], () => readdir(folder))) ?? [];
 
-/** Renames, and makes that durable before it returns. */
+/** Renames a file, and syncs the directories. */
 export async function move(from: string, to: string): Promise<void> {
   await rename(from, to);
   await syncFolder(dirname(to));
   if (dirname(from) !== dirname(to)) await syncFolder(dirname(from));
 }
 
-/** Writes a small file whole or not at all, with mode 0600. */
+/** Writes a small file atomically, with mode 0600. */
 export async function replaceFile(path: string, text: string): Promise<void> {
   const temporary = join(dirname(path), `.${basename(path)}-${randomBytes(4).toString('hex')}`);
   try {
@@ -39,13 +39,13 @@ export async function replaceFile(path: string, text: string): Promise<void> {
   }
 }
 
-/** How many bytes are free on the disk of that folder. Some file systems have no size, and so no limit. */
+/** Returns the free bytes of a directory's file system. Infinity if the file system reports no size. */
 export async function freeBytes(folder: string): Promise<number> {
   const { blocks, bavail, bsize } = await statfs(folder);
   return blocks === 0 ? Infinity : bavail * bsize;
 }
 
-/** @throws Failure `backup` if the disk of that folder has less than `bytes` free */
+/** @throws Failure `backup` if the directory's file system has less than `bytes` free */
 export async function checkFree(folder: string, bytes: number): Promise<void> {
   const free = await freeBytes(folder);
   if (free >= bytes) return;

@@ -1,27 +1,115 @@
+import { stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { Failure } from '../../errors.ts';
-import { type ControlPlane, parseMemberSettings } from './member.ts';
+import { exists } from './files.ts';
+import { type ControlPlane, type LocalMember, readMember } from './member.ts';
+import { findMovedManifests, hasUsedData } from './moved-manifests.ts';
 import { futureMember } from './new-machine.ts';
 import type { Node } from './paths.ts';
-import { findStaticPods } from './static-pods.ts';
+import { findOtherDatabase } from './processes.ts';
+import { findStaticPods, type StaticPod } from './static-pods.ts';
 import { findUnit } from './systemd.ts';
 
-/** @throws Failure `configuration` if there is no etcd here, or one that is laid out in a way that this cannot restore */
+const KUBEADM_DATA = '/var/lib/etcd';
+
+/** The node has no trace of a static pod or a systemd unit of etcd. */
+export class NoEtcdError extends Failure {
+  /** Whether it has other static pods of a control plane. */
+  readonly hasPods: boolean;
+
+  constructor(message: string, hasPods: boolean) {
+    super('configuration', message);
+    this.hasPods = hasPods;
+  }
+}
+
+/** @throws Failure `configuration` if the node has no etcd, or if its settings are uncertain or cannot be restored */
 export async function findControlPlane(node: Node): Promise<ControlPlane> {
   const pods = await findStaticPods(node);
   const pod = pods.get('etcd');
-  if (pod !== undefined) {
-    const [, version] = /:v?(\d+\.\d+\.\d+)[^/]*$/.exec(pod.image) ?? [];
-    const member = parseMemberSettings(`${node.toHostPath(node.manifests)}/${pod.file}`, pod);
-    return { member: { ...member, ...(version !== undefined && { version }) }, pods };
+  const member = pod === undefined ? await findWithoutPod(node, pods) : await readPodMember(node, pod);
+  if (pod !== undefined && !pods.has('kube-apiserver')) {
+    const moved = await findMovedManifests(node, pods);
+    if (moved.has('kube-apiserver')) throw movedError(node, moved);
   }
+  if (pods.size > 0) await checkOneFileSystem(node);
+  const other = await findOtherDatabase(
+    node,
+    member.sockets ?? [],
+    node.toLocalPath(join(member.dataDir, 'member/snap/db')),
+  );
+  if (other === undefined) return { member, pods };
+  throw new Failure(
+    'configuration',
+    `the running etcd (process ${other.pid}) uses ${other.path}, but its settings name the data directory ` +
+      `${member.dataDir}. Nothing was changed. If the settings are right, stop that etcd (after systemctl daemon-reload, ` +
+      'if it is a unit). Otherwise correct them. Then run the same command again',
+  );
+}
+
+async function readPodMember(node: Node, { file, image, command, locate }: StaticPod): Promise<LocalMember> {
+  const source = join(node.toHostPath(node.manifests), file);
+  const [, version] = /:v?(\d+\.\d+\.\d+)[^/]*$/.exec(image) ?? [];
+  const member = await readMember(node, { ...command, source, isOnHost: false, locate });
+  return { ...member, ...(version !== undefined && { version }) };
+}
+
+/** Finds the member of a systemd unit, or of a new machine. */
+async function findWithoutPod(node: Node, pods: ControlPlane['pods']): Promise<LocalMember> {
   const unit = await findUnit(node);
-  const future = unit === undefined ? await futureMember(node) : undefined;
-  if (future !== undefined) return { member: future, pods };
-  if (unit === undefined)
+  const member = unit && { ...(await readMember(node, unit)), unit: 'etcd' };
+  const future = await futureMember(node);
+  const data = node.toLocalPath(KUBEADM_DATA);
+  const hasData = await hasUsedData(data);
+  // Debian's package installs a unit, also on a kubeadm node that only needed etcdctl.
+  const isUnitInDoubt = future !== undefined && hasData && node.toLocalPath(member?.dataDir ?? '/') !== data;
+  if (member !== undefined && !isUnitInDoubt) return member;
+  const moved = await findMovedManifests(node, pods);
+  if (moved.has('etcd')) throw movedError(node, moved);
+  const missing = `there is no manifest of etcd in ${node.toHostPath(node.manifests)}`;
+  const putBack = `If you moved manifests away, move all of them to ${node.toHostPath(node.stopped)}, and run the same command again`;
+  if (hasData && (future !== undefined || pods.size > 0))
     throw new Failure(
       'configuration',
-      `there is no etcd on this node: neither a manifest in ${node.toHostPath(node.manifests)} nor the systemd unit etcd. ` +
-        "Run it on a control-plane node with the node's files mounted at /host, or restore into a folder with --into DIR",
+      `${missing}, but ${KUBEADM_DATA} has etcd's data. Nothing was changed. ${putBack}. If that data is obsolete, rename ` +
+        `${KUBEADM_DATA}/member`,
     );
-  return { member: { ...parseMemberSettings(unit.file, unit), unit: unit.name }, pods };
+  if (pods.size > 0)
+    throw new NoEtcdError(
+      `${missing}, although this node has ${[...pods.keys()].join(', ')}. Nothing was changed. ${putBack}. If etcd is ` +
+        'external, run the command on its hosts',
+      true,
+    );
+  if (future !== undefined) return future;
+  throw new NoEtcdError(
+    `there is no etcd on this node: neither a manifest in ${node.toHostPath(node.manifests)} nor the systemd unit etcd. ` +
+      `${putBack}. Otherwise run it on a control-plane node with the node's files mounted at /host, or restore into a ` +
+      'directory with --into DIR',
+    false,
+  );
+}
+
+function movedError(node: Node, moved: ReadonlyMap<string, string>): Failure {
+  const stopped = node.toHostPath(node.stopped);
+  const paths = [...moved.values()].map((path) =>
+    /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`,
+  );
+  return new Failure(
+    'configuration',
+    `${node.toHostPath(node.manifests)} has no manifest of ${[...moved.keys()].join(', ')}, so the restore could not start ` +
+      'the control plane. Nothing was changed. If these are the current manifests, move them, and run the same command ' +
+      `again: mkdir -p ${stopped} && mv ${paths.join(' ')} ${stopped}/`,
+  );
+}
+
+/** Manifests are moved by renaming, which is atomic. */
+async function checkOneFileSystem({ manifests, stopped, toHostPath }: Node): Promise<void> {
+  const nearest = (await exists(stopped)) ? stopped : dirname(stopped);
+  if (!(await exists(manifests)) || !(await exists(nearest))) return;
+  if ((await stat(manifests)).dev === (await stat(nearest)).dev) return;
+  throw new Failure(
+    'configuration',
+    `${toHostPath(manifests)} and ${toHostPath(stopped)} are on different file systems, so the manifests cannot be moved ` +
+      `atomically. Nothing was changed. Make ${toHostPath(stopped)} a symlink to a new directory beside the manifests`,
+  );
 }

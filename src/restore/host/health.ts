@@ -5,12 +5,13 @@ import { readBounded } from '../../util/bounded.ts';
 import { createAgents, sendRequest } from '../../util/http.ts';
 import type { LocalMember } from './member.ts';
 import type { Node } from './paths.ts';
-import type { StaticPod } from './static-pods.ts';
+import { toConnectHost } from './processes.ts';
+import { readBindAddress, type StaticPod } from './static-pods.ts';
 
 const TIMEOUT_MS = 3000;
 const MAX_BYTES = 2 ** 16;
 
-/** What a server answered, or why it did not. */
+/** The result of a health check. `answer` is the response, or the reason why there was none. */
 export interface Health {
   isHealthy: boolean;
   answer: string;
@@ -20,18 +21,19 @@ interface Tls {
   ca?: Buffer;
   cert?: Buffer;
   key?: Buffer;
+  rejectUnauthorized?: boolean;
 }
 
-interface Answer {
-  /** 0 if there was none */
+interface HttpResult {
+  /** 0 if there was no response. */
   status: number;
-  /** or why there was no answer */
+  /** The body, or the reason why there was no response. */
   text: string;
   headers: IncomingHttpHeaders;
 }
 
-/** Sends one request, and waits 3 s at most. */
-export async function ask(url: string, tls: Tls, signal: AbortSignal): Promise<Answer> {
+/** Sends one GET request, with a timeout of 3 s. */
+export async function ask(url: string, tls: Tls, signal: AbortSignal): Promise<HttpResult> {
   const agents = createAgents(undefined, tls);
   try {
     const both = AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]);
@@ -56,7 +58,7 @@ export const readTls = async (node: Node, files: LocalMember['tls']): Promise<Tl
         key: await readFile(node.toLocalPath(files.key)),
       };
 
-/** Whether etcd of this node takes writes: it has a leader, and no alarm but NOSPACE. */
+/** Checks that this node's etcd has a leader, and no alarm except NOSPACE. */
 export async function checkEtcdHealth(
   node: Node,
   { metricsUrls, clientUrls, tls }: LocalMember,
@@ -76,16 +78,19 @@ export async function checkEtcdHealth(
   return { isHealthy: false, answer };
 }
 
-const API_PORT = '6443';
+/** Returns the URL of this node's API server. Its advertised address can be a virtual IP that leads to another node. */
+export function apiServerUrl(pod: StaticPod): string {
+  const { host, port } = readBindAddress(pod);
+  return `https://${toConnectHost(host)}:${port}`;
+}
 
-/** Where the API server of this node listens. */
-export const apiServerUrl = ({ flag }: StaticPod): string =>
-  `https://${flag('advertise-address') ?? '127.0.0.1'}:${flag('secure-port') ?? API_PORT}`;
-
-/** Whether the API server of this node is ready. One that refuses to say it to strangers counts. */
-export async function checkApiServerHealth(node: Node, pod: StaticPod, signal: AbortSignal): Promise<Health> {
-  const file = pod.flag('client-ca-file');
-  const ca = file === undefined ? {} : { ca: await readFile(node.toLocalPath(pod.onNode(file))) };
-  const { status, text } = await ask(`${apiServerUrl(pod)}/readyz`, ca, signal);
+/** Checks whether this node's API server is ready. One that refuses anonymous requests counts as ready. */
+export async function checkApiServerHealth(
+  _node: Node,
+  pod: StaticPod,
+  signal: AbortSignal,
+): Promise<Health> {
+  // As kubelet's probe, this does not verify the certificate: kubeadm does not issue it for the loopback address.
+  const { status, text } = await ask(`${apiServerUrl(pod)}/readyz`, { rejectUnauthorized: false }, signal);
   return { isHealthy: [200, 401, 403].includes(status), answer: text };
 }

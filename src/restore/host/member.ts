@@ -1,4 +1,7 @@
 import { Failure } from '../../errors.ts';
+import { type Launch, readEtcdSettings, uncertainError } from './etcd-settings.ts';
+import type { Node } from './paths.ts';
+import { type SocketAddress, toConnectHost } from './processes.ts';
 import type { Component, StaticPod } from './static-pods.ts';
 
 interface TlsFiles {
@@ -7,88 +10,119 @@ interface TlsFiles {
   key: string;
 }
 
-/** The etcd of this node, running or not. Paths are the node's. */
+/** The etcd member of this node, whether it runs or not. Paths are host paths. */
 export interface LocalMember {
-  /** undefined: a static pod */
+  /** The systemd unit. Undefined for a static pod. */
   unit?: string;
-  /** it is not set up yet */
+  /** Set on a new machine, where kubeadm has not set up etcd yet. */
   isFuture?: true;
   name: string;
-  /** its own, comma separated */
+  /** The advertised peer URLs, separated by commas. */
   peerUrls: string;
+  /** The TCP URLs of --listen-peer-urls, as configured. The host can be a wildcard address. */
+  listenPeerUrls: string[];
   dataDir: string;
-  /** where it answers clients, and only `/health` and metrics */
+  /** The URLs at which this node reaches the member's client API. */
   clientUrls: string[];
+  /** Further URLs that serve `/health`. */
   metricsUrls: string[];
   tls?: TlsFiles;
-  /** what it shows the other members */
   peerTls?: TlsFiles;
-  /** undefined if nothing says it */
+  /** From the image tag, if there is one. */
   version?: string;
-  /** what it was told at its first start: on kubeadm's later nodes not all members */
+  /** The value of --initial-cluster. With kubeadm it lacks the members that joined later. */
   initialCluster: string;
   /** The value of --initial-cluster-token, if it is set. */
   token?: string;
   /** Set if etcd starts with --force-new-cluster. */
   forcesNewCluster?: true;
+  /** The TCP ports that etcd listens on. */
   ports: number[];
+  /** The same ports with their bind addresses. Undefined on a new machine. */
+  sockets?: SocketAddress[];
 }
 
-/** What runs on this node and has to stop. */
+/** The components on this node that a restore stops. */
 export interface ControlPlane {
   member: LocalMember;
   pods: ReadonlyMap<Component, StaticPod>;
 }
 
-type Settings = Pick<StaticPod, 'flag' | 'onNode'>;
-
 const DEFAULT_CLIENT_URL = 'http://localhost:2379';
 const DEFAULT_PEER_URL = 'http://localhost:2380';
+const TCP_URL = /^(https?):\/\/(\[.+\]|[^:/]*):(\d+)$/;
+/** The values that Go's strconv.ParseBool reads as true. */
+const TRUE = /^(?:1|t|true)$/i;
 
-/**
- * Reads what etcd is told, by its manifest or its unit.
- * @throws Failure `configuration` if its data are laid out in a way that cannot be restored
- */
-export function parseMemberSettings(source: string, { flag, onNode }: Settings): LocalMember {
-  const dataDir = flag('data-dir');
-  const name = flag('name') ?? 'default';
+/** @throws Failure `configuration` if the settings are uncertain, or describe a layout that cannot be restored */
+export async function readMember(node: Node, launch: Launch): Promise<LocalMember> {
+  const { source, locate } = launch;
+  const read = await readEtcdSettings(node, launch);
+  const name = read('name') ?? 'default';
+  const given = read('data-dir') ?? `${name}.etcd`;
+  const dataDir = locate(given);
   if (dataDir === undefined)
-    throw new Failure('configuration', `${source} has no --data-dir, so the place of etcd's data is unknown`);
-  if (flag('wal-dir'))
+    throw uncertainError(source, `its data directory ${given} is not a known path of the node`);
+  if (read('wal-dir'))
     throw new Failure(
       'configuration',
-      `${source} has --wal-dir, so etcd's data are in two places: this command cannot swap both at once. Restore into a ` +
-        'folder with --into, and move its files by hand',
+      `${source} has --wal-dir, so etcd's data is in two places, which cannot be swapped atomically. Restore into a ` +
+        'directory with --into DIR, and move the files by hand',
     );
-  const peerUrls = flag('initial-advertise-peer-urls') ?? DEFAULT_PEER_URL;
-  const clientUrls = listOf(flag('listen-client-urls') ?? DEFAULT_CLIENT_URL);
-  const metricsUrls = listOf(flag('listen-metrics-urls') ?? '');
-  const listening = [...clientUrls, ...metricsUrls, ...listOf(flag('listen-peer-urls') ?? DEFAULT_PEER_URL)];
-  const tlsOf = (prefix: string): TlsFiles | undefined => {
-    const [ca, cert, key] = ['trusted-ca-file', 'cert-file', 'key-file'].map((file) => flag(prefix + file));
-    return ca && cert && key ? { ca: onNode(ca), cert: onNode(cert), key: onNode(key) } : undefined;
+  const listUrls = (flag: string, byDefault = ''): ListenUrl[] =>
+    (read(flag) ?? byDefault).split(',').flatMap((item) => {
+      const url = item.trim();
+      const [, scheme, host, port] = TCP_URL.exec(url) ?? [];
+      if (scheme !== undefined && host !== undefined) return [{ url, scheme, host, port: Number(port) }];
+      if (url === '' || /^unixs?:/.test(url)) return [];
+      throw uncertainError(source, `--${flag} has an invalid URL`);
+    });
+  const readTlsFiles = (prefix: string): TlsFiles | undefined => {
+    const [ca, cert, key] = ['trusted-ca-file', 'cert-file', 'key-file'].map((file) => {
+      const path = read(prefix + file);
+      return path && (locate(path) ?? path);
+    });
+    return ca && cert && key ? { ca, cert, key } : undefined;
   };
-  const token = flag('initial-cluster-token');
-  const [tls, peerTls] = [tlsOf(''), tlsOf('peer-')];
+  const clients = listUrls('listen-client-urls', DEFAULT_CLIENT_URL);
+  if (clients.length === 0)
+    throw new Failure(
+      'configuration',
+      `${source} has only unix sockets in --listen-client-urls, so the result of a restore cannot be checked. Add a ` +
+        'TCP URL, or restore into a directory with --into DIR',
+    );
+  const metrics = [...listUrls('listen-metrics-urls'), ...listUrls('listen-client-http-urls')];
+  const peers = listUrls('listen-peer-urls', DEFAULT_PEER_URL);
+  const sockets = [...clients, ...metrics, ...peers].map(({ host, port }) => ({ host, port }));
+  const peerUrls = (read('initial-advertise-peer-urls') ?? DEFAULT_PEER_URL).replaceAll(' ', '');
+  const token = read('initial-cluster-token');
+  const [tls, peerTls] = [readTlsFiles(''), readTlsFiles('peer-')];
   return {
     name,
     peerUrls,
-    dataDir: onNode(dataDir),
-    clientUrls: clientUrls.map(reachable),
-    metricsUrls: metricsUrls.map(reachable),
+    listenPeerUrls: peers.map(({ url }) => url),
+    dataDir,
+    clientUrls: clients.map(toConnectUrl),
+    metricsUrls: metrics.map(toConnectUrl),
     ...(tls && { tls }),
     ...(peerTls && { peerTls }),
-    initialCluster: flag('initial-cluster') ?? `${name}=${peerUrls}`,
+    initialCluster:
+      read('initial-cluster') ??
+      peerUrls
+        .split(',')
+        .map((url) => `${name}=${url}`)
+        .join(','),
     ...(token && { token }),
-    ...(flag('force-new-cluster') === 'true' && { forcesNewCluster: true }),
-    ports: [...new Set(listening.map(portOf))],
+    ...(TRUE.test(read('force-new-cluster') ?? '') && { forcesNewCluster: true }),
+    ports: [...new Set(sockets.map(({ port }) => port))],
+    sockets,
   };
 }
 
-const listOf = (text: string): string[] => text.split(',').filter((part) => part !== '');
+interface ListenUrl extends SocketAddress {
+  url: string;
+  scheme: string;
+}
 
-/** A member that listens on all addresses is asked on this machine's own. */
-const reachable = (url: string): string =>
-  url.replace('//0.0.0.0:', '//127.0.0.1:').replace('//[::]:', '//[::1]:');
-
-const portOf = (url: string): number => Number(new URL(url).port);
+const toConnectUrl = ({ scheme, host, port }: ListenUrl): string =>
+  `${scheme}://${toConnectHost(host)}:${port}`;

@@ -25,6 +25,7 @@ export async function futureMember(node: Node): Promise<LocalMember | undefined>
     isFuture: true,
     name,
     peerUrls,
+    listenPeerUrls: [peerUrls],
     dataDir: DATA,
     clientUrls: [`https://${host}:2379`],
     metricsUrls: [],

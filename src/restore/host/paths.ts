@@ -1,6 +1,7 @@
+import { lstatSync, readlinkSync } from 'node:fs';
 import { readFile, realpath } from 'node:fs/promises';
 import { userInfo } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { parse } from 'yaml';
 import { Failure } from '../../errors.ts';
 import { textAt } from '../../kubernetes/fields.ts';
@@ -8,17 +9,18 @@ import { ignoring } from '../../storage/file/system.ts';
 import { exists } from './files.ts';
 import { type Ended, runProgram } from './programs.ts';
 
-/** The machine whose etcd is restored. Its files are below a folder if the command runs in a container. */
+/** The machine whose etcd is restored. If the command runs in a container, the machine's files are below `root`. */
 export interface Node {
   root: string;
-  /** Where a path of the node is for this process. */
-  toLocalPath(path: string): string;
-  /** The reverse of `toLocalPath`, for messages. */
-  toHostPath(path: string): string;
-  /** What kubelet starts by itself, and where manifests are that it must not start. */
+  /** Returns the path at which this process finds a host path. Symlinks are resolved as the node resolves them. */
+  toLocalPath: (path: string) => string;
+  /** The reverse of `toLocalPath`, for messages. A path outside `root` stays as it is. */
+  toHostPath: (path: string) => string;
+  /** The local path of kubelet's static pod directory. */
   manifests: string;
+  /** The local path of the directory for the manifests of stopped pods. */
   stopped: string;
-  /** Runs one of the node's own programs. @returns undefined if it has none of that name */
+  /** Runs a program of the node. @returns undefined if there is no such program */
   run(command: readonly [string, ...string[]], signal: AbortSignal): Promise<Ended | undefined>;
 }
 
@@ -28,10 +30,10 @@ const KUBELET_CONFIG = '/var/lib/kubelet/config.yaml';
 const MANIFESTS = '/etc/kubernetes/manifests';
 /** Beside `MANIFESTS`, so that a move is a rename. The steps by hand in docs/restore.md use the same folder. */
 const STOPPED = '/etc/kubernetes/stopped-for-restore';
-/** What `env`, `sh` and chroot return if there is no such program. */
+/** The exit code of `env`, `sh` and chroot if there is no such program. */
 const NOT_FOUND = 127;
 
-/** @param given the folder that has the node's files. By default `/host`, and without that this machine's own */
+/** @param given the directory with the node's files. The default is `/host` if it exists, and otherwise `/` */
 export async function openNode(given: string | undefined, path: string | undefined): Promise<Node> {
   if (userInfo().uid !== 0)
     throw new Failure(
@@ -45,7 +47,7 @@ export async function openNode(given: string | undefined, path: string | undefin
       `${mounted} does not exist: --root is the folder that has the node's files`,
     );
   });
-  const toLocalPath = (on: string): string => join(root, on);
+  const toLocalPath = (hostPath: string): string => resolveInRoot(root, hostPath);
   if (!(await exists(toLocalPath('/proc/1/net/tcp'))))
     throw new Failure(
       'configuration',
@@ -54,8 +56,8 @@ export async function openNode(given: string | undefined, path: string | undefin
   return {
     root,
     toLocalPath,
-    toHostPath: (path_) => (root === '/' ? path_ : path_.slice(root.length) || '/'),
-    manifests: toLocalPath(await manifestFolder(toLocalPath(KUBELET_CONFIG))),
+    toHostPath: (local) => (`${local}/`.startsWith(`${root}/`) ? local.slice(root.length) || '/' : local),
+    manifests: toLocalPath(await readStaticPodPath(toLocalPath(KUBELET_CONFIG))),
     stopped: toLocalPath(STOPPED),
     async run(command, signal) {
       // The node's programs are on the node's PATH.
@@ -67,7 +69,44 @@ export async function openNode(given: string | undefined, path: string | undefin
   };
 }
 
-async function manifestFolder(config: string): Promise<string> {
+/** Linux's limit for one path. */
+const MAX_LINKS = 40;
+
+/**
+ * Resolves a path as if `root` were `/`. The kernel would follow an absolute symlink into the container's own files.
+ * The path need not exist.
+ */
+function resolveInRoot(root: string, path: string): string {
+  // The links in /proc are not paths, and only the kernel can follow them.
+  if (/^\/proc(?:\/|$)/.test(path)) return join(root, path);
+  const pending = path.split('/');
+  let resolved = '/';
+  let links = 0;
+  for (let name = pending.shift(); name !== undefined; name = pending.shift()) {
+    const next = join(resolved, name);
+    const target = readLink(join(root, next));
+    if (target === undefined) resolved = next;
+    else if (links === MAX_LINKS)
+      throw new Failure('configuration', `${path} has a loop of symlinks. Correct them`);
+    else {
+      links += 1;
+      resolved = target.startsWith('/') ? '/' : dirname(next);
+      pending.unshift(...target.split('/'));
+    }
+  }
+  return join(root, resolved).replace(/(?<=.)\/$/, '');
+}
+
+/** Undefined if the path is not a symlink. Any other error is reported when the file is opened. */
+function readLink(path: string): string | undefined {
+  try {
+    return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+async function readStaticPodPath(config: string): Promise<string> {
   const text = await ignoring(['ENOENT'], () => readFile(config, 'utf8'));
   if (text === undefined) return MANIFESTS;
   return textAt(parse(text, { logLevel: 'error' }), 'staticPodPath') || MANIFESTS;

@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process';
 import { Failure } from '../../errors.ts';
 
-/** How a program ended. */
+/** The result of a program. */
 export interface Ended {
   code: number;
-  /** what it printed, both streams */
+  /** Standard output, followed by standard error. */
   output: string;
 }
 

@@ -1,57 +1,61 @@
 import { mkdir, readFile, stat } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { basename, join, relative, resolve } from 'node:path';
 import { parse } from 'yaml';
 import { Failure, messageOf } from '../../errors.ts';
 import { at, listAt, textAt } from '../../kubernetes/fields.ts';
-import { exists, move, listDirectory } from './files.ts';
+import { ignoring } from '../../storage/file/system.ts';
+import { type Command, parseFlags, UNKNOWN, unwrapCommand } from './command-line.ts';
+import { exists, listDirectory, move } from './files.ts';
 import type { Node } from './paths.ts';
+import type { SocketAddress } from './processes.ts';
 
-/** What is stopped for a restore, in the order in which it is started again. No other pod is touched. */
+/** The static pods that a restore stops, in the order in which they start again. */
 export const COMPONENTS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 export type Component = (typeof COMPONENTS)[number];
 
 interface Probe {
   name: string;
-  /** how long a container has */
+  /** The time until kubelet restarts a container that fails the probe. */
   seconds: number;
-  /** from one look to the next */
+  /** The probe's periodSeconds. */
   period: number;
 }
 
-/** A pod that kubelet starts from a file. */
 export interface StaticPod {
   component: Component;
-  /** the name of its file */
+  /** The file name of the manifest. */
   file: string;
   image: string;
-  /** By which kubelet ends a container that does not get ready. */
+  /** The probe by which kubelet restarts a container that does not become ready. */
   probe?: Probe;
-  /** The value of a flag of its program, or of etcd's variable for it. */
+  command: Command;
+  /** Returns the value of a flag. If the flag is repeated, the last value counts. */
   flag: (name: string) => string | undefined;
-  /** All values of a flag that can be given several times. */
+  /** Returns all values of a repeatable flag. */
   flags: (name: string) => string[];
-  /** Where a path in its container is on the node. */
+  /** Returns the host path for a path in the container. Undefined if it is not on a hostPath volume. */
+  locate: (path: string) => string | undefined;
+  /** Like `locate`, but returns other paths unchanged. */
   onNode: (path: string) => string;
 }
 
 /**
- * Finds the pods of the control plane, among those that run and those that are stopped.
- * @throws Failure `configuration` if one of them has two manifests: kubelet would start both
+ * Finds the static pods of the control plane, including those that a restore has stopped.
+ * @throws Failure `configuration` if a component has two manifests: kubelet would start both
  */
 export async function findStaticPods(node: Node): Promise<Map<Component, StaticPod>> {
   const pods = new Map<Component, StaticPod>();
-  for (const folder of [node.manifests, node.stopped]) {
-    // kubelet reads every file whose name does not begin with a dot, whatever it ends in.
-    for (const file of (await listDirectory(folder)).filter((name) => !name.startsWith('.')).toSorted()) {
-      const path = join(folder, file);
-      const pod = (await stat(path)).isFile() ? podIn(file, await readManifest(path)) : undefined;
+  for (const directory of [node.manifests, node.stopped]) {
+    // kubelet reads every file whose name does not begin with a dot, whatever its extension is.
+    for (const file of (await listDirectory(directory)).filter((name) => !name.startsWith('.')).toSorted()) {
+      const pod = await readStaticPod(node, join(node.toHostPath(directory), file));
       if (pod === undefined) continue;
       const other = pods.get(pod.component);
       if (other !== undefined && other.file !== file)
         throw new Failure(
           'configuration',
           `${node.toHostPath(node.manifests)} has two manifests of ${pod.component}: ${other.file} and ${file}. kubelet starts ` +
-            'every file there, so after a restore both would run. Move the one that is not in use to another folder',
+            'every file there, so after a restore both would run. Move the unused one to another directory',
         );
       pods.set(pod.component, pod);
     }
@@ -59,49 +63,67 @@ export async function findStaticPods(node: Node): Promise<Map<Component, StaticP
   return pods;
 }
 
-async function readManifest(path: string): Promise<unknown> {
+/**
+ * Reads the manifest at a host path. Undefined if it is not that of a control-plane component.
+ * @throws Failure `configuration` if it is unreadable or not YAML
+ */
+export async function readStaticPod(node: Node, path: string): Promise<StaticPod | undefined> {
+  const local = node.toLocalPath(path);
+  if (!(await ignoring(['ENOENT'], () => stat(local)))?.isFile()) return undefined;
   try {
-    return parse(await readFile(path, 'utf8'), { logLevel: 'error' });
+    return parsePod(basename(path), parse(await readFile(local, 'utf8'), { logLevel: 'error' }));
   } catch (error) {
-    throw new Failure(
-      'configuration',
-      `${path} cannot be read: ${messageOf(error)}. Correct it, or move it away`,
-      {
-        cause: error,
-      },
-    );
+    const message = `${path} cannot be read: ${messageOf(error)}. Correct it, or move it away`;
+    throw new Failure('configuration', message, { cause: error });
   }
 }
 
-function podIn(file: string, manifest: unknown): StaticPod | undefined {
+function parsePod(file: string, manifest: unknown): StaticPod | undefined {
   for (const container of listAt(manifest, 'spec', 'containers')) {
-    const args = [...listAt(container, 'command'), ...listAt(container, 'args')].map(String);
-    const names = [textAt(container, 'name'), basename(args[0] ?? '')];
-    const component = COMPONENTS.find((one) => names.includes(one));
+    const { args, env } = unwrapCommand(readCommand(container));
+    const names = new Set([textAt(container, 'name'), basename(args[0] ?? '')]);
+    const component = COMPONENTS.find((one) => names.has(one));
     if (component === undefined) continue;
-    const variables = new Map(
-      listAt(container, 'env').map((one) => [textAt(one, 'name'), textAt(one, 'value')]),
-    );
-    const mounts = listAt(container, 'volumeMounts').map((mount) => ({
-      to: textAt(mount, 'mountPath'),
-      from: hostPathOf(manifest, textAt(mount, 'name')),
-    }));
-    const probe = probeIn(container);
+    const hasProgram = args[0] !== undefined && !args[0].startsWith('-');
+    const flags = (wanted: string): string[] =>
+      parseFlags(args).flags.flatMap(([name, value]) => (name === wanted ? [value] : []));
+    const locate = (path: string): string | undefined => locateOnHost(manifest, container, path);
+    const probe = readProbe(container);
     return {
       component,
       file,
       image: textAt(container, 'image'),
       ...(probe && { probe }),
-      flags: (name) => flagsIn(args, name),
-      flag: (name) => flagIn(args, name) ?? variables.get(variableOf(name)),
-      onNode: (path) => onNode(mounts, path),
+      command: { args: hasProgram ? args : [component, ...args], env },
+      flags,
+      flag: (name) => flags(name).at(-1),
+      locate,
+      onNode: (path) => locate(path) ?? path,
     };
   }
   return undefined;
 }
 
-/** With a startupProbe, kubelet asks by no other one until that succeeds. */
-function probeIn(container: unknown): Probe | undefined {
+/** Expands `$(NAME)` as kubelet does: `$$` is an escape, and an undefined variable stays as it is. */
+function readCommand(container: unknown): Command {
+  const env = new Map<string, string>();
+  const expand = (text: string): string =>
+    text.replaceAll(/\$\$|\$\(([^)]*)\)/g, (match, name?: string) =>
+      name === undefined ? '$' : (env.get(name) ?? match),
+    );
+  for (const variable of listAt(container, 'env'))
+    env.set(
+      textAt(variable, 'name'),
+      at(variable, 'valueFrom') ? UNKNOWN : expand(textAt(variable, 'value')),
+    );
+  return {
+    args: [...listAt(container, 'command'), ...listAt(container, 'args')].map(String).map(expand),
+    env,
+  };
+}
+
+/** kubelet runs no other probe until the startupProbe has succeeded. */
+function readProbe(container: unknown): Probe | undefined {
   const name = ['startupProbe', 'livenessProbe'].find((one) => at(container, one) !== undefined);
   if (name === undefined) return undefined;
   const setting = (key: string, byDefault: number): number => Number(at(container, name, key) ?? byDefault);
@@ -113,31 +135,37 @@ function probeIn(container: unknown): Probe | undefined {
   };
 }
 
-function hostPathOf(manifest: unknown, volume: string): string {
-  const found = listAt(manifest, 'spec', 'volumes').find((one) => textAt(one, 'name') === volume);
-  return textAt(found, 'hostPath', 'path');
+function locateOnHost(manifest: unknown, container: unknown, given: string): string | undefined {
+  const directory = textAt(container, 'workingDir');
+  // Without workingDir, a relative path depends on the image.
+  if (!given.startsWith('/') && directory === '') return undefined;
+  const path = resolve('/', directory, given);
+  const [innermost] = listAt(container, 'volumeMounts')
+    .map((mount) => ({ mount, rest: relative(resolve('/', textAt(mount, 'mountPath')), path) }))
+    .filter(({ rest }) => rest.split('/')[0] !== '..')
+    .toSorted((a, b) => a.rest.length - b.rest.length);
+  if (innermost === undefined || at(innermost.mount, 'subPathExpr') !== undefined) return undefined;
+  const { mount, rest } = innermost;
+  const volume = listAt(manifest, 'spec', 'volumes').find(
+    (one) => textAt(one, 'name') === textAt(mount, 'name'),
+  );
+  const hostPath = textAt(volume, 'hostPath', 'path');
+  return hostPath === '' ? undefined : resolve('/', hostPath, textAt(mount, 'subPath'), rest);
 }
 
-/** The value of `--name=value` or `--name value`. */
-export const flagIn = (args: readonly string[], name: string): string | undefined => flagsIn(args, name)[0];
+const DEFAULT_PORTS: Partial<Record<Component, number>> = {
+  'kube-apiserver': 6443,
+  'kube-controller-manager': 10_257,
+  'kube-scheduler': 10_259,
+};
 
-const flagsIn = (args: readonly string[], name: string): string[] =>
-  args.flatMap((arg, index) => {
-    const [, flag, value] = /^--?([\w-]+)(?:=(.*))?$/s.exec(arg) ?? [];
-    return flag === name ? (value ?? args[index + 1] ?? []) : [];
-  });
-
-/** etcd takes each of its flags from such a variable too. */
-export const variableOf = (flag: string): string => `ETCD_${flag.toUpperCase().replaceAll('-', '_')}`;
-
-function onNode(mounts: readonly { to: string; from: string }[], path: string): string {
-  const [mount] = mounts
-    .filter(({ to, from }) => from !== '' && (path === to || path.startsWith(`${to}/`)))
-    .toSorted((a, b) => b.to.length - a.to.length);
-  return mount === undefined ? path : `${mount.from}${path.slice(mount.to.length)}`;
+/** Returns the address that a Kubernetes component listens on. */
+export function readBindAddress({ component, flag }: StaticPod): SocketAddress {
+  const host = flag('bind-address') ?? '';
+  return { host, port: Number(flag('secure-port') ?? DEFAULT_PORTS[component]) };
 }
 
-/** Moves a manifest to where kubelet does not see it, and so has the pod stopped. Does nothing if it is there already. */
+/** Stops a static pod by moving its manifest out of kubelet's directory. Does nothing if it is moved already. */
 export async function putAside(node: Node, file: string): Promise<void> {
   const path = join(node.manifests, file);
   if (!(await exists(path))) return;
@@ -145,7 +173,7 @@ export async function putAside(node: Node, file: string): Promise<void> {
   await move(path, join(node.stopped, file));
 }
 
-/** Moves a manifest back, and so has the pod started. */
+/** Starts a static pod by moving its manifest back. */
 export async function putBack(node: Node, file: string): Promise<void> {
   const path = join(node.stopped, file);
   if (await exists(path)) await move(path, join(node.manifests, file));

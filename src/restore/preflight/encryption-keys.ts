@@ -1,5 +1,6 @@
 import { createDecipheriv } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
 import { parse } from 'yaml';
 import { Failure } from '../../errors.ts';
 import { sealedAs } from '../../kubernetes/encryption.ts';
@@ -16,31 +17,45 @@ export interface EncryptedValue {
 const GCM_NONCE_BYTES = 12;
 const GCM_TAG_BYTES = 16;
 const CBC_IV_BYTES = 16;
+const SECRETBOX_NONCE_BYTES = 24;
+
+const DECRYPTERS = new Map([
+  ['aescbc', decryptCbc],
+  ['aesgcm', decryptGcm],
+  ['secretbox', decryptSecretbox],
+]);
 
 /**
- * Whether this key can read the value. Formats: k8s.io/apiserver, pkg/storage/value/encrypt/aes/aes.go.
- * @returns undefined if Node.js does not have the cipher, as for `secretbox`
+ * Whether this secret decrypts the value. Formats: k8s.io/apiserver, pkg/storage/value/encrypt.
+ * @returns undefined for `kms`, whose keys are not on the node
  */
 export function canDecrypt(secret: Buffer, { path, value }: EncryptedValue): boolean | undefined {
   const sealed = sealedAs(value);
-  if (sealed === undefined || !['aescbc', 'aesgcm'].includes(sealed.provider)) return undefined;
-  const bytes = value.subarray(value.indexOf(`:${sealed.key}:`) + sealed.key.length + 2);
+  const decrypt = DECRYPTERS.get(sealed?.provider ?? '');
+  if (sealed === undefined || decrypt === undefined) return undefined;
+  const bytes = value.subarray(`k8s:enc:${sealed.provider}:v1:${sealed.key}:`.length);
   try {
-    const read = sealed.provider === 'aescbc' ? readCbc(secret, bytes) : readGcm(secret, bytes, path);
+    const plain = decrypt(secret, bytes, path);
     // Protobuf, or the JSON of a custom resource.
-    return ['k8s\0', '{'].some((start) => read.toString('latin1', 0, start.length) === start);
+    return ['k8s\0', '{'].some((start) => plain.toString('latin1', 0, start.length) === start);
   } catch {
     return false;
   }
 }
 
-function readCbc(secret: Buffer, bytes: Buffer): Buffer {
+function decryptCbc(secret: Buffer, bytes: Buffer): Buffer {
   const cipher = createDecipheriv(`aes-${8 * secret.length}-cbc`, secret, bytes.subarray(0, CBC_IV_BYTES));
   return Buffer.concat([cipher.update(bytes.subarray(CBC_IV_BYTES)), cipher.final()]);
 }
 
-/** A value cannot be moved to another key of etcd: the path is authenticated, too. */
-function readGcm(secret: Buffer, bytes: Buffer, path: string): Buffer {
+/** Node.js has no XSalsa20. */
+function decryptSecretbox(secret: Buffer, bytes: Buffer): Buffer {
+  const cipher = xsalsa20poly1305(secret, bytes.subarray(0, SECRETBOX_NONCE_BYTES));
+  return Buffer.from(cipher.decrypt(bytes.subarray(SECRETBOX_NONCE_BYTES)));
+}
+
+/** The key in etcd is the additional authenticated data. */
+function decryptGcm(secret: Buffer, bytes: Buffer, path: string): Buffer {
   const name = secret.length === 32 ? 'aes-256-gcm' : secret.length === 24 ? 'aes-192-gcm' : 'aes-128-gcm';
   const cipher = createDecipheriv(name, secret, bytes.subarray(0, GCM_NONCE_BYTES));
   cipher.setAAD(Buffer.from(path));
@@ -52,8 +67,8 @@ function readGcm(secret: Buffer, bytes: Buffer, path: string): Buffer {
 export type EncryptedSecrets = ReadonlyMap<string, EncryptedValue>;
 
 /**
- * Compares the keys that a backup's Secrets are encrypted with and those that the API server has, and reads one Secret.
- * @throws Failure `refused` if one is missing, or another one has its name: no Secret could be read
+ * Checks that the API server has each key that the backup's Secrets are encrypted with, by decrypting one Secret per key.
+ * @throws Failure `refused` if a key is missing, or has another secret
  */
 export async function checkEncryption(
   node: Node,
@@ -66,7 +81,7 @@ export async function checkEncryption(
   const known =
     path === undefined
       ? new Map<string, Buffer[]>()
-      : keysIn(await readFile(node.toLocalPath(server.onNode(path)), 'utf8'));
+      : parseKeys(await readFile(node.toLocalPath(server.onNode(path)), 'utf8'));
   const missing = [...used].flatMap(([name, value]) =>
     known.get(name)?.some((secret) => canDecrypt(secret, value) !== false) ? [] : [name],
   );
@@ -80,14 +95,14 @@ export async function checkEncryption(
 }
 
 /** Entries for other resources can have keys of the same name. */
-function keysIn(text: string): Map<string, Buffer[]> {
+function parseKeys(text: string): Map<string, Buffer[]> {
   const keys = new Map<string, Buffer[]>();
   const add = (name: string, secret: string): void => {
     keys.set(name, [...(keys.get(name) ?? []), Buffer.from(secret, 'base64')]);
   };
   for (const resource of listAt(parse(text, { merge: true, logLevel: 'error' }), 'resources'))
     for (const provider of listAt(resource, 'providers')) {
-      for (const kind of ['aescbc', 'aesgcm', 'secretbox'])
+      for (const kind of DECRYPTERS.keys())
         for (const key of listAt(provider, kind, 'keys'))
           add(`${kind}:${textAt(key, 'name')}`, textAt(key, 'secret'));
       if (at(provider, 'kms') !== undefined) add(`kms:${textAt(provider, 'kms', 'name')}`, '');
