@@ -203,6 +203,8 @@ backup:
   checkStructure: true
   # -- Public keys of age (`age1...`). Backups are encrypted for them
   ageRecipients: []
+  # -- Files and directories of the node to store with each backup. Needs `ageRecipients`. For kubeadm: `[/etc/kubernetes/pki]`, and the directory of the encryption configuration
+  files: []
   # A backup stays if any of these rules keeps it: docs/backups.md. 0 turns a rule off. The notes of the release show the result.
   #   nothing set       7 last, 7 daily, 4 weekly
   #   keepHourly: 24    7 last, 24 hourly, 7 daily, 4 weekly

@@ -156,7 +156,7 @@ start_container() {
   done
   idle="while [ -d /proc/$$ ]; do sleep 5; done; sleep $GRACE_SECONDS"
   if [ "$runtime" = podman ]; then
-    podman run --detach --rm --pull never --network host --pid host --name $PREFIX$$ --entrypoint sh "$@" "$image" -c "$idle" &&
+    podman run --detach --rm --pull never --network host --pid host --uts host --name $PREFIX$$ --entrypoint sh "$@" "$image" -c "$idle" &&
       podman exec $PREFIX$$ sh -c "$SUPPORTED"
   else
     $runtime run --detach --null-io --net-host --with-ns pid:/proc/1/ns/pid "$@" "$image" $PREFIX$$ sh -c "$idle" &&

@@ -105,6 +105,7 @@ backup:
   compression: zstd
   checkStructure: true
   ageRecipients: []
+  files: []
   keepLast: ""
   keepHourly: ""
   keepDaily: ""

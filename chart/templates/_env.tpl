@@ -84,6 +84,7 @@ less. The chart's defaults are those of the program.
   "BACKUP_COMPRESSION" .backup.compression
   "BACKUP_CHECK_STRUCTURE" .backup.checkStructure
   "BACKUP_AGE_RECIPIENTS" (join "," .backup.ageRecipients)
+  "BACKUP_FILES" (join "," .backup.files)
   "BACKUP_KEEP_LAST" (include "etcd-upkeep.count" .backup.keepLast)
   "BACKUP_KEEP_HOURLY" (include "etcd-upkeep.count" .backup.keepHourly)
   "BACKUP_KEEP_DAILY" (include "etcd-upkeep.count" .backup.keepDaily)

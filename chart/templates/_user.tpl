@@ -20,7 +20,7 @@ the run, because no other can read its backups (mode 0600). The given values win
 {{- $pod := include "etcd-upkeep.overlay" (list $default $given) | fromYaml }}
 {{- $container := include "etcd-upkeep.overlay" (list $pod .Values.securityContext) | fromYaml }}
 {{- if and $container.runAsNonRoot (hasKey $container "runAsUser") (eq (int64 $container.runAsUser) 0) }}
-{{- fail "\n\nrunAsNonRoot is true, but the pod would run as root, so kubelet would not start it. The pod is root if podSecurityContext.runAsUser is 0, or if it uses files of the node: certificates (etcd.tls.hostPath), backups (backup.hostPath), metrics (metrics.textfile.hostPath) or a hostPath in extraVolumes. Do one of these:\n- remove runAsNonRoot\n- use a Secret (etcd.tls.existingSecret), and a claim (backup.persistence.enabled) or a bucket, instead of the node's files\n- set podSecurityContext.runAsUser to a user that can read and write these files" }}
+{{- fail "\n\nrunAsNonRoot is true, but the pod would run as root, so kubelet would not start it. The pod is root if podSecurityContext.runAsUser is 0, or if it uses files of the node: certificates (etcd.tls.hostPath), backups (backup.hostPath), backup.files, metrics (metrics.textfile.hostPath) or a hostPath in extraVolumes. Do one of these:\n- remove runAsNonRoot\n- use a Secret (etcd.tls.existingSecret), and a claim (backup.persistence.enabled) or a bucket, instead of the node's files\n- set podSecurityContext.runAsUser to a user that can read and write these files" }}
 {{- end }}
 {{- toYaml $pod }}
 {{- end }}

@@ -59,6 +59,7 @@
 - name: textfile
   mountPath: /textfile
 {{- end }}
+{{- include "etcd-upkeep.backupFileMounts" . }}
 {{- include "etcd-upkeep.storeMount" (dict "root" . "readOnly" false) }}
 {{- end }}
 
@@ -140,6 +141,7 @@
     # A missing folder must not prevent a backup.
     type: DirectoryOrCreate
 {{- end }}
+{{- include "etcd-upkeep.backupFileVolumes" . }}
 {{- include "etcd-upkeep.storeVolumes" . }}
 {{- end }}
 

@@ -15,6 +15,7 @@ export interface BackupName {
 const NAME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-(0|[1-9]\d*)\.db(\.zst|\.gz)?(\.age)?$/;
 const MANIFEST_SUFFIX = '.json';
 const RELEASE_SUFFIX = '.released.json';
+const ARCHIVE_SUFFIX = '.files.tar.age';
 
 /** `<YYYYMMDDTHHMMSSZ>-<revision>.db[.zst][.age]`, the time in UTC without its fraction. */
 export function backupName(of: {
@@ -53,6 +54,9 @@ export function releaseName(name: string): string {
   return `${name}${RELEASE_SUFFIX}`;
 }
 
+/** The name of the archive with a backup's BACKUP_FILES. */
+export const toArchiveName = (name: string): string => `${name}${ARCHIVE_SUFFIX}`;
+
 /** The name of the backup whose manifest has this name. Undefined if it is not a manifest's name. */
 export const backupOfManifest = (name: string): string | undefined => backupBefore(MANIFEST_SUFFIX, name);
 
@@ -64,9 +68,11 @@ function backupBefore(suffix: string, name: string): string | undefined {
   return parseBackupName(backup) === undefined ? undefined : backup;
 }
 
-/** Whether this is the name of a backup's data file or of its manifest. */
+/** Whether this is the name of a backup's data file, manifest or archive. */
 export function isBackupFile(name: string): boolean {
-  return parseBackupName(name) !== undefined || backupOfManifest(name) !== undefined;
+  return (
+    (parseBackupName(name) ?? backupOfManifest(name) ?? backupBefore(ARCHIVE_SUFFIX, name)) !== undefined
+  );
 }
 
 /** What a listing of the store shows of one backup. Its manifest was not read. */
@@ -75,6 +81,8 @@ export interface CatalogEntry extends BackupName {
   /** bytes; undefined if there is only a manifest */
   storedSize: number | undefined;
   hasManifest: boolean;
+  /** Whether BACKUP_FILES are stored with the backup. */
+  hasArchive?: true;
   /** Whether retention may delete the backup even if its manifest holds it. */
   isReleased: boolean;
   /** Whether the storage class of the data file can make it unreadable. */
@@ -86,15 +94,17 @@ export async function readCatalog(store: Store): Promise<CatalogEntry[]> {
   return (await readListing(store)).filter((entry) => !isStaleRelease(entry));
 }
 
-/** Like `readCatalog`, with the releases whose backups are gone. */
+/** Like `readCatalog`, with the releases and archives whose backups are gone. */
 export async function readListing(store: Store): Promise<CatalogEntry[]> {
   const found = new Map<string, CatalogEntry>();
   for (const { name: file, size, mayBeArchived } of await store.list(isListed)) {
-    const name = backupOfRelease(file) ?? backupOfManifest(file) ?? file;
+    const name =
+      backupOfRelease(file) ?? backupOfManifest(file) ?? backupBefore(ARCHIVE_SUFFIX, file) ?? file;
     const known = found.get(name) ?? entryOf(name);
     if (known === undefined) continue;
     if (file === name) Object.assign(known, { storedSize: size }, mayBeArchived && { mayBeArchived });
     else if (file === manifestName(name)) known.hasManifest = true;
+    else if (file === toArchiveName(name)) known.hasArchive = true;
     else known.isReleased = true;
     found.set(name, known);
   }
@@ -104,8 +114,8 @@ export async function readListing(store: Store): Promise<CatalogEntry[]> {
 const isListed = (name: string): boolean => isBackupFile(name) || backupOfRelease(name) !== undefined;
 
 /**
- * Whether only the release of a backup is left: the removal was interrupted, the bucket kept the file, or a version without
- * holds removed the rest.
+ * Whether only the release or the archive of a backup is left: the removal was interrupted, the bucket kept the file, or a
+ * version that does not know these files removed the rest.
  */
 export const isStaleRelease = ({ storedSize, hasManifest }: CatalogEntry): boolean =>
   storedSize === undefined && !hasManifest;
@@ -134,10 +144,11 @@ export const isComplete = (entry: CatalogEntry): boolean => incompleteBecause(en
  * is small and shows whose backup it was, so that a later run can finish. A data file without its manifest could never be
  * removed. The release comes last, because without it the manifest would be that of a held backup.
  */
-export function filesOf({ name, storedSize, hasManifest, isReleased }: CatalogEntry): string[] {
+export function filesOf({ name, storedSize, hasManifest, hasArchive, isReleased }: CatalogEntry): string[] {
   return [
     ...(storedSize === undefined ? [] : [name]),
     ...(hasManifest ? [manifestName(name)] : []),
+    ...(hasArchive ? [toArchiveName(name)] : []),
     ...(isReleased ? [releaseName(name)] : []),
   ];
 }

@@ -13,6 +13,7 @@ import {
   readCatalog,
   readListing,
   releaseName,
+  toArchiveName,
 } from './catalog.ts';
 import { type Digest, digestOf, hashesSlowly, newChecksum, requireSame } from './digest.ts';
 import type { Manifest } from './manifest.ts';
@@ -41,6 +42,7 @@ export class UnreadableSource extends Failure {
  * repeated: data that are there and whole are not sent again.
  * @param there what the other store has of this backup
  * @param onRead is called with the number of bytes that were just read
+ * @returns a warning if the backup was copied without its BACKUP_FILES
  * @throws UnreadableSource; a StoreError of the store `to`
  */
 export async function copyBackup(
@@ -48,7 +50,7 @@ export async function copyBackup(
   { entry, manifest }: { entry: CatalogEntry; manifest: Manifest },
   there: CatalogEntry | undefined,
   onRead: (bytes: number) => void = () => undefined,
-): Promise<void> {
+): Promise<string | undefined> {
   const { from, to } = stores;
   const { name } = entry;
   const text = await readSource(() => from.readText(manifestName(name)));
@@ -66,8 +68,33 @@ export async function copyBackup(
       if (!(error instanceof StoreError) || !(await isWhole(to, manifest).catch(() => false))) throw error;
     });
   }
+  const warning = await copyArchive(stores, manifest);
   await writeOnce(to, manifestName(name), text, formatSummary(manifest));
   await copyRelease(stores, entry);
+  return warning;
+}
+
+/** An unreadable archive must not prevent the copy of the snapshot. @returns a warning in that case */
+export async function copyArchive(stores: Stores, { name, files }: Manifest): Promise<string | undefined> {
+  if (files === undefined) return undefined;
+  const archive = { name: toArchiveName(name), stored: files };
+  const isCopied = (): Promise<boolean | undefined> =>
+    isWhole(stores.to, archive).catch((error: unknown) => {
+      if (isStoreError(error, 'not-found')) return undefined;
+      if (isStoreError(error, 'archived')) return false;
+      throw error;
+    });
+  const found = await isCopied();
+  if (found) return undefined;
+  if (found === false) await stores.to.remove(archive.name);
+  try {
+    await copyData(stores, archive, () => undefined);
+  } catch (error) {
+    if (error instanceof UnreadableSource) return `${name} was copied without its files: ${error.message}`;
+    // Another copy may have been faster.
+    if (!(error instanceof StoreError) || !(await isCopied())) throw error;
+  }
+  return undefined;
 }
 
 /**
@@ -99,7 +126,7 @@ async function copyRelease({ from, to }: Stores, { name, isReleased }: CatalogEn
 
 async function copyData(
   { from, to }: Stores,
-  { name, stored }: Manifest,
+  { name, stored }: Pick<Manifest, 'name' | 'stored'>,
   onRead: (bytes: number) => void,
 ): Promise<void> {
   const pending = await to.create(name, stored.size);
@@ -167,7 +194,7 @@ const damagedCopy =
     );
 
 /** Whether a stored file has the SHA-256 in the manifest. */
-async function isWhole(store: Store, { name, stored }: Manifest): Promise<boolean> {
+async function isWhole(store: Store, { name, stored }: Pick<Manifest, 'name' | 'stored'>): Promise<boolean> {
   const tooLong = new Failure('backup', 'too long');
   try {
     const found = await digestFor(
@@ -229,6 +256,6 @@ export async function removeLeftovers(to: Store, isFolder: boolean): Promise<str
 /** Removes unfinished files of backups that are complete: nobody needs them, however new they are. */
 export async function removeRest(to: Store): Promise<string[]> {
   const complete = (await readCatalog(to)).filter(isComplete);
-  const names = new Set(complete.flatMap(({ name }) => [name, manifestName(name)]));
+  const names = new Set(complete.flatMap(({ name }) => [name, manifestName(name), toArchiveName(name)]));
   return to.removeLeftovers(0, (name) => names.has(name));
 }

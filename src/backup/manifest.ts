@@ -1,4 +1,5 @@
 import { limitUsage, MAX_USAGE_ITEMS, type Usage, type UsageFigures } from '../bolt/usage/usage.ts';
+import { MAX_PATHS } from '../config/parsers.ts';
 import { COMPRESSIONS } from '../config/variables.ts';
 import { jsonText } from '../util/text.ts';
 import type { BackupName } from './catalog.ts';
@@ -40,6 +41,8 @@ export interface Manifest {
    * here: it is gone.
    */
   encryption: { recipients: string[] };
+  /** Missing if no files are stored with the backup. */
+  files?: FileArchive;
   /** Keys that existed at `revision`. */
   keys: number;
   /** The member's database at that moment: bytes in use, and its quota if it has one. */
@@ -55,6 +58,17 @@ export interface Manifest {
   /** What was wrong with the cluster when the backup was taken, in words. */
   problems: string[];
   createdBy: { name: 'etcd-upkeep'; version: string };
+}
+
+/** The archive of BACKUP_FILES, which is stored as `<name>.files.tar.age`. */
+export interface FileArchive {
+  /** Size and hash of the stored file. */
+  size: number;
+  sha256: string;
+  /** The value of BACKUP_FILES. */
+  paths: string[];
+  /** Paths that could not be read, each with the reason. */
+  skipped: string[];
 }
 
 /**
@@ -77,7 +91,7 @@ export type ParsedManifest = { ok: true; value: Manifest } | { ok: false; proble
 
 /** Writes the text of a manifest file. Texts for people are cut if they are longer than `parseManifest` accepts. */
 export function formatManifest(manifest: Manifest): string {
-  const { member, etcdVersion, usage, node, hold, problems } = manifest;
+  const { member, etcdVersion, usage, node, hold, problems, files } = manifest;
   const within: Manifest = {
     ...manifest,
     member: { ...member, name: cut(member.name) },
@@ -85,6 +99,7 @@ export function formatManifest(manifest: Manifest): string {
     ...(usage !== undefined && { usage: usageWithin(usage) }),
     ...(node !== undefined && { node: cut(node) }),
     ...(hold !== undefined && { hold: cut(hold) }),
+    ...(files !== undefined && { files: { ...files, skipped: files.skipped.map((path) => cut(path)) } }),
     problems: problems.slice(0, MAX_PROBLEMS).map((problem) => cut(problem)),
   };
   return `${jsonText(within, 2)}\n`;
@@ -147,6 +162,7 @@ export function manifestIn(fields: Fields): Manifest {
     // This version cannot read gzip, but it is a backup all the same.
     compression: fields.oneOf('compression', [...COMPRESSIONS, 'gzip']),
     encryption: { recipients: fields.object('encryption').texts('recipients', MAX_RECIPIENTS) },
+    ...(fields.has('files') ? { files: parseFileArchive(fields.object('files')) } : {}),
     keys: fields.integer('keys'),
     ...(fields.has('database') ? { database: databaseOf(fields.object('database')) } : {}),
     ...(fields.has('hashKV') ? { hashKV: hashOf(fields.object('hashKV')) } : {}),
@@ -162,6 +178,12 @@ export function manifestIn(fields: Fields): Manifest {
 function contentOf(fields: Fields): { size: number; sha256: string } {
   return { size: fields.integer('size'), sha256: fields.sha256('sha256') };
 }
+
+const parseFileArchive = (fields: Fields): FileArchive => ({
+  ...contentOf(fields),
+  paths: fields.texts('paths', MAX_PATHS),
+  skipped: fields.texts('skipped', MAX_PATHS),
+});
 
 const fingerprintsOf = (fields: Fields): Fingerprints => ({
   key: fields.hex('key', 64),

@@ -41,7 +41,7 @@ export interface Outdated {
   ignored: { name: string; reason: string; isArchived?: true }[];
   /** how many more are not kept by any rule, and left to later runs */
   left: number;
-  /** releases whose backups are gone */
+  /** releases and archives whose backups are gone */
   stale: CatalogEntry[];
 }
 

@@ -11,7 +11,14 @@ const shorten = (text: string, length: number): string =>
 
 /** Returns the summary in base64, which is safe in an HTTP header; undefined if it is too long. */
 export function formatSummary(manifest: Manifest): string | undefined {
-  const { usage: _usage, fingerprints: _fingerprints, hashKV: _hashKV, node: _node, ...rest } = manifest;
+  const {
+    usage: _usage,
+    fingerprints: _fingerprints,
+    hashKV: _hashKV,
+    node: _node,
+    files: _files,
+    ...rest
+  } = manifest;
   const { member, encryption, hold, problems } = rest;
   const summary: Manifest = {
     ...rest,

@@ -1,5 +1,6 @@
 import { type CatalogEntry, isComplete, readCatalog } from '../backup/catalog.ts';
 import {
+  copyArchive,
   copyBackup,
   copyReleases,
   removeLeftovers,
@@ -166,14 +167,14 @@ async function copyOne(
     if (!copied.ok) return badCopy(stores, copied.problem);
     if (copied.manifest.stored.sha256 !== examined.manifest.stored.sha256)
       return badCopy(stores, 'its manifest has another SHA-256');
-    return undefined;
+    // An earlier version copies a backup without its archive.
+    return there.hasArchive ? undefined : copyArchive(stores, examined.manifest);
   }
   const printProgress = progress(examined.manifest.stored.size, ({ percent, megabytesPerSecond }) =>
     note(`${name}: ${percent} % copied, ${megabytesPerSecond} MB/s`),
   );
   try {
-    await copyBackup(stores, examined, there, stderrIsTTY ? printProgress : undefined);
-    return undefined;
+    return await copyBackup(stores, examined, there, stderrIsTTY ? printProgress : undefined);
   } catch (error) {
     if (error instanceof UnreadableSource) return error.message;
     throw error;

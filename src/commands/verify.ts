@@ -1,6 +1,7 @@
 import type { CatalogEntry } from '../backup/catalog.ts';
 import { examine } from '../backup/examine.ts';
 import { MissingKey } from '../backup/codec.ts';
+import type { Manifest } from '../backup/manifest.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
 import { Failure, isFailure } from '../errors.ts';
 import { isStoreError } from '../storage/store.ts';
@@ -104,6 +105,7 @@ async function verify(
   const { raw, stored } = examined.manifest;
   try {
     const structureChecked = await verifyBackup(examined.manifest, source);
+    await verifyFiles(examined.manifest, source);
     const facts = { rawBytes: raw.size, storedBytes: stored.size, structureChecked };
     return { verified: { name, whole: true, ...facts, seconds: seconds() }, hasOtherId: false };
   } catch (error) {
@@ -113,4 +115,20 @@ async function verify(
     if (isStoreError(error, 'archived')) return archived(error);
     return { verified: damaged(error.message), hasOtherId: false };
   }
+}
+
+async function verifyFiles(
+  manifest: Manifest,
+  { repository, settings, context }: BackupSource,
+): Promise<void> {
+  if (manifest.files === undefined) return;
+  const { readArchive } = await import('../backup/files.ts');
+  await readArchive(repository.store, manifest, settings.identities).catch((error: unknown) => {
+    if (!isFailure(error, 'backup') || isStoreError(error, 'archived')) throw error;
+    throw new Failure('backup', `its snapshot is intact, but its files are not: ${error.message}`, {
+      cause: error,
+    });
+  });
+  const { skipped } = manifest.files;
+  if (skipped.length > 0) context.note(`${manifest.name} lacks these BACKUP_FILES: ${skipped.join(', ')}`);
 }

@@ -131,6 +131,7 @@ function readBackup(env: EnvironmentReader) {
     compression: read('BACKUP_COMPRESSION'),
     checkStructure: read('BACKUP_CHECK_STRUCTURE'),
     recipients: readRecipients(env),
+    files: read('BACKUP_FILES') ?? [],
     keep: readKeep(env),
     /** Undefined: the backup is not held. */
     hold: read('BACKUP_HOLD'),
@@ -196,6 +197,11 @@ function checkTogether(
       `is required with BACKUP_COPY_STORE=${SCHEMES[copy]}://...: clusters that share a bucket can have the same ID`,
     );
   }
+  if (backup.files.length > 0 && backup.recipients.length === 0)
+    report(
+      'BACKUP_FILES',
+      'needs BACKUP_AGE_RECIPIENTS: the files contain private keys, and are only stored encrypted',
+    );
   if (!backup.enabled && backup.copy !== undefined)
     warn('BACKUP_COPY_STORE has no effect, because BACKUP_ENABLED is false');
   if (!backup.enabled && backup.hold !== undefined)

@@ -1,4 +1,4 @@
-import { isAbsolute } from 'node:path';
+import { isAbsolute, normalize } from 'node:path';
 import { printable } from '../util/text.ts';
 import { DAY_MS } from '../util/waiting.ts';
 
@@ -17,6 +17,19 @@ const SEPARATOR = /\s*[,;]\s*|\s+(?=age1|[^\s,;]*[.:])/;
 export function commaSeparated(given: string): string[] {
   const items = given.trim().split(SEPARATOR);
   return items.length > 1 && items.at(-1) === '' ? items.slice(0, -1) : items;
+}
+
+export const MAX_PATHS = 100;
+
+/** Reads absolute paths with commas between them. Returns them normalized, each once. */
+export function parseAbsolutePaths(given: string): string[] {
+  const paths = given
+    .replace(/,$/, '')
+    .split(',')
+    .map((path) => normalize(path.trim()).replace(/\/$/, ''));
+  if (paths.length > MAX_PATHS || paths.some((path) => !path.startsWith('/') || path.length > 1024))
+    throw new Error(`should be at most ${MAX_PATHS} absolute paths other than /, separated by commas`);
+  return [...new Set(paths)];
 }
 
 /** Reads names of resources as reports show them, such as `events` or `policyreports.wgpolicyk8s.io`. */

@@ -27,6 +27,7 @@ import {
   keyPrefix,
   naturalNumber,
   oneOf,
+  parseAbsolutePaths,
   ratio,
   resourceNames,
   sizeAboveZero,
@@ -116,6 +117,8 @@ export const OWN_VARIABLES = {
   BACKUP_AGE_RECIPIENTS: { parse: commaSeparated, secrecy: 'public' },
   /** The file with the secret keys of age that decrypt backups. */
   BACKUP_AGE_IDENTITY_FILE: { parse: readIdentities, secrecy: 'file' },
+  /** Files and directories that are stored with each backup, comma separated. Needs BACKUP_AGE_RECIPIENTS. */
+  BACKUP_FILES: { parse: parseAbsolutePaths, secrecy: 'public' },
   /** How many of the latest backups to keep. If all rules are 0, every backup is kept. */
   BACKUP_KEEP_LAST: { parse: naturalNumber, default: '7', secrecy: 'public' },
   /** For how many hours to keep one backup an hour. */

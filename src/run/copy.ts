@@ -162,7 +162,7 @@ function warnOfDamage({ to, warn }: Task, { ignored }: Outdated, copied: readonl
 
 /** @throws UnreadableSource if it is not a whole backup of this cluster */
 async function copyOne(
-  { from, to, cluster, copy, log }: Task,
+  { from, to, cluster, copy, log, warn }: Task,
   entry: CatalogEntry,
   copies: readonly CatalogEntry[],
 ): Promise<Manifest> {
@@ -172,7 +172,8 @@ async function copyOne(
   const reserve = await findReserve(cluster, copy.config);
   if (reserve !== undefined) await checkReserve(to.store, reserve, storedSize ?? 0);
   const there = copies.find((one) => one.name === name);
-  await copyBackup({ from: from.store, to: to.store }, examined, there);
+  const warning = await copyBackup({ from: from.store, to: to.store }, examined, there);
+  if (warning !== undefined) warn(warning);
   log.info({ backupName: name, storedBytes: storedSize }, 'backup copied');
   return examined.manifest;
 }

@@ -51,6 +51,7 @@ const EVERY_VALUE = {
     compression: 'none',
     checkStructure: false,
     ageRecipients: [KEY, OTHER_KEY],
+    files: ['/etc/kubernetes/pki', '/etc/kubernetes/enc'],
     keepLast: 1,
     keepHourly: 5,
     keepDaily: 2,
@@ -139,6 +140,7 @@ describe('the environment', () => {
       BACKUP_COMPRESSION: 'none',
       BACKUP_CHECK_STRUCTURE: 'false',
       BACKUP_AGE_RECIPIENTS: `${KEY},${OTHER_KEY}`,
+      BACKUP_FILES: '/etc/kubernetes/pki,/etc/kubernetes/enc',
       BACKUP_KEEP_LAST: '1',
       BACKUP_KEEP_HOURLY: '5',
       BACKUP_KEEP_DAILY: '2',
@@ -196,7 +198,7 @@ describe('the environment', () => {
     };
     const defrag = { ...EVERY_VALUE.defrag, enabled: true };
     const etcd = { ...EVERY_VALUE.etcd, ...NO_TLS.etcd };
-    const backup = { ...EVERY_VALUE.backup, ageRecipients: [] }; // the keys there are none
+    const backup = { ...EVERY_VALUE.backup, ageRecipients: [], files: [] }; // the keys there are none
     for (const values of [NO_TLS, { ...EVERY_VALUE, defrag, etcd, backup }]) {
       const manifests = await render({ values: { ...values, guard: GUARD, lockWait: '5m' } });
       const { LOCK_WAIT, ...run } = envIn(manifests);

@@ -20,6 +20,7 @@ import { progress } from '../../util/text.ts';
 import { abortable, clockFrom } from '../../util/waiting.ts';
 import type { Run } from '../context.ts';
 import { contentsChecker } from './check.ts';
+import { storeFiles } from './files.ts';
 import { checkReserve, findReserve, withReserve } from './reserve.ts';
 
 /** The run, and the member that this backup is from. Its `signal` is also that of BACKUP_TIMEOUT. */
@@ -47,6 +48,7 @@ export async function takeBackup(task: BackupTask): Promise<{ backup: VerifiedBa
   const { announcedBytes } = snapshot;
   const contents = contentsChecker(task, origin);
   let pending: PendingFile | undefined;
+  let pendingFiles: PendingFile | undefined;
   try {
     await checkAnnouncement(task, snapshot);
     await checkSpace(store, announcedBytes);
@@ -78,6 +80,10 @@ export async function takeBackup(task: BackupTask): Promise<{ backup: VerifiedBa
     });
     signal.throwIfAborted();
     await pending.publish();
+    // After the data file: retention deletes an archive that has none.
+    const files = await storeFiles(task, name);
+    pendingFiles = files?.pending;
+    if (files !== undefined) manifest.files = files.archive;
     await store.writeText(manifestName(name), formatManifest(manifest), formatSummary(manifest));
     return {
       backup: { kind: 'verified', proof, manifest },
@@ -88,6 +94,7 @@ export async function takeBackup(task: BackupTask): Promise<{ backup: VerifiedBa
     };
   } catch (error) {
     await discard(task, pending);
+    await discard(task, pendingFiles);
     throw error;
   } finally {
     snapshot.close();

@@ -32,6 +32,7 @@ const defaults = {
     compression: 'zstd',
     checkStructure: true,
     recipients: [],
+    files: [],
     keep: { last: 7, hourly: 0, daily: 7, weekly: 4, monthly: 0 },
     copy: undefined,
     hold: undefined,

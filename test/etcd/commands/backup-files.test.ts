@@ -1,0 +1,129 @@
+import assert from 'node:assert/strict';
+import { mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { toArchiveName } from '../../../src/backup/catalog.ts';
+import { type BackedUpCluster, startBackedUpCluster } from '../../support/backed-up-cluster.ts';
+import { assertRunEnded } from '../../support/run-assertions.ts';
+import { assertCommandEnded, runCommand } from '../../support/run-command.ts';
+import { runJob } from '../../support/run-job.ts';
+import { runProgram } from '../../support/run-program.ts';
+import { scratchFolder } from '../../support/scratch-folder.ts';
+import { flipMiddleBit } from '../../support/three-backups.ts';
+import { age } from '../../support/tools.ts';
+
+/** BACKUP_FILES in the store. Each test has its own cluster name, and so its own directory. */
+
+const stack = new AsyncDisposableStack();
+let site: BackedUpCluster;
+let scratch: string;
+let pki: string;
+let key: string;
+let settings: Record<string, string>;
+
+before(async () => {
+  site = stack.use(await startBackedUpCluster());
+  scratch = stack.use(await scratchFolder('files')).path;
+  [pki, key] = [join(scratch, 'pki'), join(scratch, 'key.txt')];
+  await writeFile(key, await runProgram(await age('age-keygen'), []));
+  const [recipient = ''] = /age1\w+/.exec(await readFile(key, 'utf8')) ?? [];
+  await mkdir(join(pki, 'etcd'), { recursive: true });
+  await writeFile(join(pki, 'ca.crt'), 'certificate', { mode: 0o644 });
+  await writeFile(join(pki, 'etcd/ca.key'), 'private key', { mode: 0o600 });
+  await symlink('ca.crt', join(pki, 'link.crt'));
+  settings = { BACKUP_AGE_RECIPIENTS: recipient, BACKUP_FILES: pki };
+});
+
+after(() => stack.disposeAsync());
+
+/** Changes the revision first, so that two backups of one second have different names. */
+async function backUp(env: Record<string, string>) {
+  await site.cluster.etcdctl('put', 'key', 'value');
+  const only = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
+  const result = await runJob({ ...site.cluster.env, ...site.env, ...only, ...settings, ...env });
+  const { backup, warnings } = assertRunEnded(result, 0, 'nothing-needed');
+  return { name: backup?.name ?? '', warnings: warnings.join('\n') };
+}
+
+const run = async (code: number, args: string[], env: Record<string, string>) =>
+  assertCommandEnded(await runCommand(args, { ...site.env, BACKUP_AGE_IDENTITY_FILE: key, ...env }), code);
+const listFiles = async (...path: string[]): Promise<string[]> => (await readdir(join(...path))).toSorted();
+const expectFiles = (...names: string[]): string[] =>
+  names.flatMap((name) => [name, toArchiveName(name), `${name}.json`]).toSorted();
+
+test('BACKUP_FILES needs encryption and absolute paths', async () => {
+  assert.match(
+    (await run(2, ['run'], { BACKUP_FILES: pki })).stdout,
+    /BACKUP_FILES needs BACKUP_AGE_RECIPIENTS/,
+  );
+  for (const BACKUP_FILES of ['pki', '/', '/a,,/b'])
+    assert.match((await run(2, ['run'], { ...settings, BACKUP_FILES })).stdout, /absolute paths/);
+});
+
+test('age and tar open the archive, and verify finds damage to it', async () => {
+  const env = { CLUSTER_NAME: 'open' };
+  const { name, warnings } = await backUp(env);
+  assert.doesNotMatch(warnings, /BACKUP_FILES/);
+  const archive = join(site.root, 'open', toArchiveName(name));
+  const out = join(scratch, 'out');
+  await mkdir(out);
+  await runProgram('sh', ['-c', '"$0" -d -i "$1" "$2" | tar -xp -C "$3"', await age(), key, archive, out]);
+  assert.equal(await readFile(join(out, pki, 'etcd/ca.key'), 'utf8'), 'private key');
+  assert.equal((await stat(join(out, pki, 'etcd/ca.key'))).mode & 0o777, 0o600);
+  assert.equal(await readFile(join(out, pki, 'link.crt'), 'utf8'), 'certificate');
+  await run(0, ['verify'], env);
+  await flipMiddleBit(archive);
+  assert.match((await run(4, ['verify'], env)).stdout, /snapshot is intact, but its files are not/);
+  await run(0, ['fetch', 'latest', join(out, 'snapshot.db')], env);
+});
+
+test('paths that cannot be stored are a warning, and cost neither the backup nor the other files', async () => {
+  const odd = join(scratch, 'odd');
+  await mkdir(odd);
+  await symlink(odd, join(odd, 'loop'));
+  await runProgram('mkfifo', [join(odd, 'fifo')]);
+  await writeFile(join(odd, 'large'), Buffer.alloc(9 * 2 ** 20));
+  const env = { CLUSTER_NAME: 'odd' };
+  const some = await backUp({ ...env, BACKUP_FILES: `${scratch}/missing,${odd},${pki}` });
+  assert.match(
+    some.warnings,
+    /missing \(no such file.*fifo \(not a regular.*large \(more than.*loop \(a link/,
+  );
+  assert.match((await run(0, ['verify'], env)).stderr, /lacks these BACKUP_FILES: .*missing/);
+  const none = await backUp({ ...env, BACKUP_FILES: `${scratch}/missing` });
+  assert.deepEqual(await listFiles(site.root, 'odd'), [
+    ...expectFiles(some.name),
+    none.name,
+    `${none.name}.json`,
+  ]);
+});
+
+test('the archive is copied, held, pruned and deleted with its backup, and an orphan is removed', async () => {
+  const copy = join(scratch, 'copy');
+  await mkdir(copy);
+  const env = { CLUSTER_NAME: 'kept', BACKUP_COPY_STORE: copy, BACKUP_KEEP_LAST: '1' };
+  const held = await backUp({ ...env, BACKUP_HOLD: 'upgrade' });
+  await backUp(env);
+  for (const root of [site.root, copy])
+    await writeFile(join(root, 'kept', toArchiveName('20200101T000000Z-1.db.zst.age')), 'orphan');
+  const { name } = await backUp(env);
+  for (const root of [site.root, copy])
+    assert.deepEqual(await listFiles(root, 'kept'), expectFiles(held.name, name));
+
+  await rm(join(copy, 'kept', toArchiveName(name)));
+  await run(0, ['copy'], env);
+  await run(0, ['verify', 'all', '--store', 'copy'], env);
+
+  await run(0, ['release', held.name], { CLUSTER_NAME: 'kept' });
+  await run(0, ['delete', held.name, '--yes'], { CLUSTER_NAME: 'kept' });
+  assert.deepEqual(await listFiles(site.root, 'kept'), expectFiles(name));
+});
+
+test('a damaged archive does not prevent the copy of its snapshot', async () => {
+  const env = { CLUSTER_NAME: 'damaged', BACKUP_COPY_STORE: join(scratch, 'second') };
+  await mkdir(env.BACKUP_COPY_STORE);
+  const { name } = await backUp({ CLUSTER_NAME: 'damaged' });
+  await flipMiddleBit(join(site.root, 'damaged', toArchiveName(name)));
+  assert.match((await run(4, ['copy'], env)).stderr, /was copied without its files/);
+  await run(0, ['fetch', name, join(scratch, 'copied.db'), '--store', 'copy'], env);
+});
