@@ -17,6 +17,7 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
   await installMissing('the bench', { time: '/usr/bin/time', zstd: '/usr/bin/zstd' });
   const store = folderStore(bench);
   const { name, rawBytes } = await createBackup(bench);
+  const backup = join(bench.store, 'bench', name);
   const [bin, work] = [join(bench.folder, 'bin'), join(bench.folder, 'restored')];
   // GNU time records the memory and the CPU time of the etcdutl that the restore starts.
   const usage = join(bin, 'usage');
@@ -50,7 +51,7 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
       '--mark-compacted',
     ];
     const spent = together([
-      await command('zstd', ['-d', '-q', join(bench.store, 'bench', name), '-o', file]),
+      await command('zstd', ['-d', '-q', backup, '-o', file]),
       await command(await etcdutl(), args),
     ]);
     say(`zstd and etcdutl: ${spent.seconds.toFixed(2)} s, CPU ${spent.processorSeconds.toFixed(2)} s`);
@@ -58,6 +59,9 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
   }
 
   const { ours, theirs } = await inPairs(bench.runs, restoreWithJob, restoreByHand);
+  await reset();
+  await rm(`${backup}.json`);
+  const bare = await storeCommand(store, ['restore', backup, '--into', work], { PATH: bin });
   await rm(work, { recursive: true });
   await store.clear();
   const compareBy = (what: string, key: 'seconds' | 'processorSeconds'): Row =>
@@ -74,6 +78,10 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
     compareBy('the same: CPU time', 'processorSeconds'),
     figure('the same: peak memory (goal: 200 MiB)', findPeak('peakRssBytes')),
     figure('the same: peak memory of etcdutl, which maps the database', findPeak('etcdutlBytes')),
+    figure(
+      'the same without the manifest, once',
+      `${bare.seconds.toFixed(2)} s, ${mebibytes(bare.peakRssBytes)}`,
+    ),
   ];
 }
 

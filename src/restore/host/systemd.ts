@@ -130,14 +130,24 @@ async function buildEnvironment(
         `${unit} needs ${pattern}, which is missing, so etcd cannot start. Create it`,
       );
     for (const file of names)
-      for (const [name, value] of parseEnvironmentFile(
-        (await readText(node, join(dirname(pattern), file))) ?? '',
-      ))
+      for (const [name, value] of await readEnvironmentFile(node, join(dirname(pattern), file)))
         env.set(name, value);
   }
   const unset = listWords('UnsetEnvironment');
   return new Map(
     [...env].filter(([name, value]) => !unset.includes(name) && !unset.includes(`${name}=${value}`)),
+  );
+}
+
+async function readEnvironmentFile(node: Node, path: string): Promise<[string, string][]> {
+  const text = (await readText(node, path)) ?? '';
+  const variables = parseEnvironmentFile(text);
+  // Whether a backslash continues a comment depends on the version of systemd. In 252 it does.
+  const ifContinued = parseEnvironmentFile(text.replaceAll(/^[ \t]*[#;](?:.*\\\n)+.*/gm, ''));
+  if (ifContinued.length === variables.length) return variables;
+  throw uncertainError(
+    path,
+    'a comment ends in a backslash, which can hide the next line. Remove that backslash',
   );
 }
 

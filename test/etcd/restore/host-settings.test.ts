@@ -227,6 +227,10 @@ const CASES: Record<string, [HostFiles, Expected | RegExp]> = {
   'a chroot': [unit('', 'RootDirectory=/jail'), /it has RootDirectory=/],
   'a masked unit': [{ ...DEBIAN, [UNIT]: '-> /dev/null' }, /systemctl unmask etcd/],
   'a missing EnvironmentFile': [unit('', 'EnvironmentFile=/etc/etcd.env'), /etcd\.env, which is missing/],
+  'a comment that may hide the next variable': [
+    { ...DEBIAN, '/etc/default/etcd': '# old \\\nETCD_DATA_DIR=/a\n' },
+    /a comment ends in a backslash/,
+  ],
   'a missing configuration file': [unit('--config-file=/etc/etcd/c'), /the file is missing/],
   'only unix sockets': [unit('--listen-client-urls=unix://s:0'), /only unix sockets/],
   'a loop of symlinks': [{ ...unit('--data-dir=/loop/etcd'), '/loop': '-> /loop' }, /loop of symlinks/],

@@ -82,6 +82,10 @@ describe('restore --into', () => {
     test(`takes a snapshot of etcd ${version}, which starts on the result`, async () => {
       await using cluster = await startCluster({ version });
       await cluster.etcdctl('put', 'kept', version);
+      // etcd 3.4 drops a compacted tombstone, so its snapshot has no key at its revision.
+      await cluster.etcdctl('put', 'deleted', version);
+      await cluster.etcdctl('del', 'deleted');
+      await cluster.etcdctl('compact', '4', '--physical');
       const file = join(out.path, `${version}.db`);
       await cluster.etcdctl('snapshot', 'save', file);
       const { stdout } = assertCommandEnded(await run([file, '--into', join(out.path, version)], {}), 0);
@@ -106,7 +110,6 @@ describe('restore --into', () => {
       );
       previous = revision;
       source = join(out.path, `round-${round}.db`);
-      // Without a write, the start-up compaction can leave the snapshot without a key at its revision.
       if (round === 2) await etcd.etcdctl('put', 'written', 'value');
       await etcd.etcdctl('snapshot', 'save', source);
     }
