@@ -121,20 +121,7 @@ function invocationOf(name: CommandName, values: Values, positionals: readonly s
     case 'fetch':
       return { command: name, which, file: second, receipt, json };
     case 'restore':
-      return {
-        command: name,
-        which: positionals[0],
-        into: values.into,
-        root: values.root,
-        yes: values.yes ?? false,
-        start: values.start ?? false,
-        accept: values.accept ?? false,
-        undo: values.undo ?? false,
-        ticket: values.ticket,
-        replaceHealthy: values['replace-healthy'] ?? false,
-        anotherCluster: values['another-cluster'] ?? false,
-        initialCluster: values['initial-cluster'],
-      };
+      return { command: name, ...readRestoreArguments(values, positionals[0]) };
     case 'diff': {
       if (which === 'latest')
         throw refusal(name, 'diff: latest can only be the second argument, the newer backup');
@@ -168,7 +155,59 @@ function invocationOf(name: CommandName, values: Values, positionals: readonly s
   }
 }
 
-function parse(name: CommandName, args: string[]) {
+function readRestoreArguments(values: Values, argument: string | undefined): RestoreArguments {
+  const { join = false, 'from-member': fromMember = false, before } = values;
+  const sources = Object.entries({
+    'a backup': argument !== undefined && !join,
+    '--before': before !== undefined,
+    '--from-member': fromMember,
+    '--join': join,
+  }).flatMap(([source, isGiven]) => (isGiven ? [source] : []));
+  const [first, second] = sources;
+  const other = (['undo', 'into', 'ticket'] as const).find((option) => values[option] !== undefined);
+  const isCompatible = first === 'a backup' || (first === '--before' && other === 'into');
+  const conflict = second ?? (other && !isCompatible ? `--${other}` : undefined);
+  if (first !== undefined && conflict !== undefined)
+    throw refusal('restore', `restore: give ${first} or ${conflict}, not both`);
+  return {
+    which: join ? undefined : argument,
+    before: before === undefined ? undefined : parseTime(before),
+    into: values.into,
+    root: values.root,
+    join,
+    host: join ? argument : undefined,
+    fromMember,
+    yes: values.yes ?? false,
+    start: values.start ?? false,
+    accept: values.accept ?? false,
+    undo: values.undo ?? false,
+    ticket: values.ticket,
+    replaceHealthy: values['replace-healthy'] ?? false,
+    anotherCluster: values['another-cluster'] ?? false,
+    initialCluster: values['initial-cluster'],
+  };
+}
+
+/** Reads a time as RFC 3339, as `list` prints it, or as a backup's name has it. The default zone is UTC. */
+function parseTime(given: string): Date {
+  const text = given.trim().replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/, '$1-$2-$3T$4:$5:$6Z');
+  const [, day = '', clock = '00:00', zone = 'Z'] =
+    /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:UTC|(Z|[+-]\d\d:?\d\d))?)?$/.exec(text) ??
+    [];
+  const time = new Date(`${day}T${clock}${zone}`);
+  // Date would read 30 February as a day in March.
+  if (!Number.isNaN(time.getTime()) && new Date(day).toISOString().startsWith(day)) return time;
+  throw refusal(
+    'restore',
+    `restore: --before ${JSON.stringify(given)} should be a time such as 2026-12-22T14:30 (UTC)`,
+  );
+}
+
+function parse(name: CommandName, given: string[]) {
+  // The value of --join is optional, which `parseArgs` does not support. It is read as an argument.
+  const args = given.flatMap((arg) =>
+    arg.startsWith('--join=') ? ['--join', arg.slice('--join='.length)] : arg,
+  );
   try {
     const parsed = parseArgs({ args, options: OPTIONS, allowPositionals: true });
     const known: readonly string[] = [...COMMANDS[name].options, 'help'];

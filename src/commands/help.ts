@@ -191,15 +191,19 @@ ${STORE}`,
     exitCodes: { 0: 'all of them are in the second store', 4: 'a backup was not copied' },
   },
   restore: {
-    synopsis: '[NAME|latest|FILE] [--yes]\n[NAME|latest|FILE] --into DIR\n--start | --accept | --undo',
-    summary: 'restore a backup on this node, or into a folder',
+    synopsis:
+      '[NAME|latest|FILE | --before TIME] [--into DIR]\n--from-member | --join [HOST]\n--accept | --undo',
+    summary: 'restore etcd on this node, or into a directory',
     positionals: [0, 1],
     options: [
+      'before',
+      'from-member',
+      'join',
       'into',
       'yes',
-      'start',
       'accept',
       'undo',
+      'start',
       'ticket',
       'replace-healthy',
       'another-cluster',
@@ -207,10 +211,11 @@ ${STORE}`,
       'root',
       'store',
     ],
-    details: `Run it as root on a control-plane node, from the image: see docs/restore.md.
-It shows what will change and what will be lost, and asks. The old data stay.
-After an interruption, the same command continues.
-With --into it restores into an empty folder, on any machine.
+    details: `Run it as root on a control-plane node: see docs/restore.md. In a terminal and
+without arguments, it asks the other members and proposes the remedy that loses
+least. Restore one node, and run restore --join on the others, in any order.
+It shows a plan and asks. The old data is kept. After an interruption, the same
+command continues. With --into it restores into an empty directory, anywhere.
 FILE is a snapshot that etcdctl snapshot save or fetch wrote.
 ${STORE}
 ${EITHER}
@@ -218,10 +223,10 @@ On a node the default is /var/backups/etcd-upkeep.
 ${ENCRYPTED}`,
     exitCodes: {
       0: 'done, or waiting for --start or --accept',
-      3: 'etcd or the API server did not become ready',
-      4: 'the backup cannot be used, space is missing, or the answer was not yes',
-      5: 'refused because it is not safe, or a step failed',
-      6: 'another restore is at work',
+      3: 'etcd, the API server or the cluster to join did not become ready',
+      4: 'the backup cannot be used, not enough space, or the answer was not yes',
+      5: 'refused as unsafe, a step failed, or the result could not be verified',
+      6: 'another restore is in progress, or has taken over',
     },
   },
   diff: {

@@ -1,33 +1,42 @@
-import { mkdir, rm } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { ConfigurationError } from '../config/environment.ts';
+import { loadEtcdAccess } from '../config/settings.ts';
 import { Failure } from '../errors.ts';
+import type { EtcdAccess } from '../etcd/admin.ts';
 import type { RestoreArguments } from '../restore/arguments.ts';
-import { type Distribution, findDistribution, snapshotPath } from '../restore/host/distributions.ts';
+import { listPeers } from '../restore/cluster/old-cluster.ts';
+import { SCRIPT_WAIT_MS } from '../restore/cluster/wait.ts';
 import { findEtcdutl } from '../restore/data/etcdutl.ts';
-import { checkFree, exists } from '../restore/host/files.ts';
-import { checkEmpty, restoreInto, startCommand } from '../restore/into.ts';
-import { type Journal, removeRemains, removeWork } from '../restore/journal.ts';
-import { planRestore, type RestorePlan, refuseHealthy } from '../restore/preflight/plan.ts';
-import { formatInitialCluster, parseInitialCluster } from '../restore/data/members.ts';
-import { type Node, openNode } from '../restore/host/paths.ts';
-import { listNextSteps, describePlan } from '../restore/preflight/plan-text.ts';
-import { runPhases, undo } from '../restore/phases.ts';
-import { lockTarget, openTarget, type Target } from '../restore/target.ts';
-import type { Snapshot } from '../restore/data/snapshot.ts';
 import { compactTime } from '../restore/data/swap.ts';
-import { decodeTicket, encodeTicket } from '../restore/ticket.ts';
-import { formatAge, formatSeconds, formatWhen } from '../util/text.ts';
+import { type Distribution, findDistribution, snapshotPath } from '../restore/host/distributions.ts';
+import { checkFree } from '../restore/host/files.ts';
+import { type Node, openNode } from '../restore/host/paths.ts';
+import { checkEmpty, restoreInto, startCommand } from '../restore/into.ts';
+import type { Journal } from '../restore/journal.ts';
+import { runPhases } from '../restore/phases.ts';
+import { openTarget, type Target } from '../restore/target.ts';
+import { decodeTicket } from '../restore/ticket.ts';
+import { findUndoable, undoRestore } from '../restore/undo.ts';
+import { formatSeconds, formatWhen } from '../util/text.ts';
 import { clockFrom } from '../util/waiting.ts';
 import type { CommandContext } from './output.ts';
+import { beginRestore, hasSource, refuseForceNewCluster } from './restore/begin.ts';
+import { selectBackup } from './restore/choose.ts';
+import { canAsk, confirm } from './restore/prompt.ts';
+import { describeResult, describeUndo } from './restore/result.ts';
+import { findSnapshotOnNode, saveMember, useNodeStore } from './restore/source.ts';
 import { findSnapshot } from './snapshot-source.ts';
+
+/** How long --start waits for old members that are still stopping. */
+const START_WAIT_MS = 10_000;
 
 /** Restores a backup. @returns the exit code */
 export async function restore(given: RestoreArguments, context: CommandContext): Promise<number> {
   try {
     await (given.into === undefined
       ? restoreNode(given, context)
-      : restoreFolder(given.into, given, context));
+      : restoreDirectory(given.into, given, context));
     return 0;
   } catch (error) {
     context.signal.throwIfAborted();
@@ -43,12 +52,12 @@ export async function restore(given: RestoreArguments, context: CommandContext):
   }
 }
 
-/** Of the operating system, as for a disk that is full. */
+/** An error of the operating system, such as a full disk. */
 const isSystemError = (error: unknown): error is Error => error instanceof Error && 'syscall' in error;
 
-async function restoreFolder(
+async function restoreDirectory(
   into: string,
-  { which }: RestoreArguments,
+  given: RestoreArguments,
   context: CommandContext,
 ): Promise<void> {
   const { env, print, signal } = context;
@@ -56,7 +65,7 @@ async function restoreFolder(
   const clock = clockFrom(startedAt);
   await checkEmpty(into);
   const etcdutl = await findEtcdutl(env['PATH'], signal);
-  const snapshot = await findSnapshot(which ?? 'latest', context);
+  const snapshot = await findSnapshot(await selectBackup(given, context), context);
   const folder = await restoreInto(into, { etcdutl, snapshot, startedAt, signal });
   const seconds = (clock().getTime() - startedAt.getTime()) / 1000;
   print(
@@ -68,224 +77,125 @@ async function restoreFolder(
 async function restoreNode(given: RestoreArguments, called: CommandContext): Promise<void> {
   const { env, print, note, signal } = called;
   const node = await openNode(given.root, env['PATH']);
-  const context = onNode(called, node);
+  const context = useNodeStore(called, node);
   const distribution = await findDistribution(node);
-  if (distribution !== undefined) return fetchFor(distribution, node, given, context);
-  const target = await openTarget(node, { signal, note });
-  await lockTarget(target);
-  const unfinished = target.journal();
-  if (given.undo) return goBack(target, unfinished, given, context);
-  const isOver = unfinished === undefined || unfinished.phase === 'done';
-  if (isOver && (given.accept || given.start))
+  if (distribution !== undefined) return fetchForDistribution(distribution, node, given, context);
+  // A script that captures the ticket from standard output can have a terminal on the other streams.
+  const isInteractive = canAsk(context) && (context.stdoutIsTTY || !given.yes);
+  const target = await openTarget(node, { signal, note, isInteractive, access: loadAccess(context) });
+  if (given.undo) return undo(target, given, context);
+  const unfinished = await findUnfinished(target, given, context);
+  if (unfinished === undefined && (given.accept || given.start) && !hasSource(given))
     throw new Failure('configuration', 'no restore on this node waits for --start or --accept');
-  const journal = isOver ? await begin(target, given, context) : goOn(unfinished, given, note);
-  const options = { path: env['PATH'], start: given.start, accept: given.accept || given.yes };
-  const ended = await runPhases(target, journal, options).catch((error: unknown) => {
+  const journal = unfinished ?? (await beginRestore(target, given, context));
+  const ended = await runPhases(target, journal, {
+    path: env['PATH'],
+    start: given.start || isInteractive || journal.ticket === undefined,
+    waitMs: given.start && hasSource(given) ? SCRIPT_WAIT_MS : START_WAIT_MS,
+    accept: given.accept || given.yes,
+    saveMember: (from) => saveMember(target, from, context),
+  }).catch((error: unknown) => {
     note('To continue, run the same command again. To go back to the old data: etcd-upkeep restore --undo');
     throw error;
   });
-  print(await describeEnd(target, ended));
+  print(await describeResult(target, ended));
 }
 
-/** The chart's folder for backups on a node. */
-const BACKUPS = '/var/backups/etcd-upkeep';
+/** Wrong settings for etcd must not prevent a restore: the node has certificates of its own. */
+function loadAccess({ env, note }: CommandContext): EtcdAccess {
+  try {
+    return loadEtcdAccess(env);
+  } catch (error) {
+    if (!(error instanceof ConfigurationError)) throw error;
+    note(`ignoring the ETCDCTL_ variables: ${error.message}`);
+    return {};
+  }
+}
 
-/** Without a store in the environment, the backups are those that the chart's job left on this node. */
-const onNode = (context: CommandContext, node: Node): CommandContext => ({
-  ...context,
-  env: { BACKUP_STORE: pathToFileURL(node.toLocalPath(BACKUPS)).href, ...context.env },
-});
-
-/** A file may be named as the node has it, also from within a container. */
-const pathHere = async (node: Node, which: string): Promise<string> =>
-  which.startsWith('/') && !(await exists(which)) && (await exists(node.toLocalPath(which)))
-    ? node.toLocalPath(which)
-    : which;
-
-/** Brings the snapshot to where the distribution's own command takes it from, and prints that command. */
-async function fetchFor(
-  distribution: Distribution,
-  node: Node,
-  { which }: RestoreArguments,
+/**
+ * The restore to continue. Undefined if a new one may begin.
+ * @throws Failure `refused` if the arguments ask for another restore, which would disturb this one
+ */
+async function findUnfinished(
+  target: Target,
+  given: RestoreArguments,
   context: CommandContext,
-): Promise<void> {
-  const snapshot = await findSnapshot(await pathHere(node, which ?? 'latest'), context);
-  const target = await snapshotPath(node, distribution, compactTime(new Date().toISOString()));
-  await checkFree(dirname(node.toLocalPath(target)), snapshot.bytes);
-  try {
-    const file = node.toHostPath(await snapshot.fetch(node.toLocalPath(target), context.signal));
-    context.print(
-      `etcd on this node belongs to ${distribution.name}, which restores it by itself. Nothing was changed.\n` +
-        `The verified snapshot is ${file}\n\n${distribution.describe(file)}`,
-    );
-  } catch (error) {
-    await rm(node.toLocalPath(target), { force: true });
-    throw error;
-  }
-}
-
-/** Looks, shows the plan, and writes the journal if the operator agrees. */
-async function begin(target: Target, given: RestoreArguments, context: CommandContext): Promise<Journal> {
-  const { env, print, signal } = context;
-  const startedAt = new Date();
-  const ticket = given.ticket === undefined ? undefined : decodeTicket(given.ticket);
-  const confirmed = { ...given, ticket };
-  const asked = given.which ?? ticket?.backup ?? 'latest';
-  await refuseHealthy(target, confirmed);
-  await findEtcdutl(env['PATH'], signal);
-  const snapshot = await findSnapshot(await pathHere(target.node, asked), context);
-  await removeRemains(target.data);
-  await mkdir(target.work, { recursive: true, mode: 0o700 });
-  try {
-    const plan = await planRestore(target, snapshot, confirmed, startedAt);
-    print(
-      `${describePlan(plan, target, startedAt)}\n${asked === 'latest' ? warnOfOld(snapshot, context, startedAt) : ''}`,
-    );
-    if (!given.yes) await confirm(context);
-    return await target.record(journalOf(target, plan, asked, startedAt));
-  } catch (error) {
-    // With a journal the restore before this one can still be undone.
-    await (target.journal() === undefined ? removeWork : removeRemains)(target.data);
-    throw error;
-  }
-}
-
-/** A run makes a backup each day. */
-const OLD_MS = 2 * 24 * 60 * 60_000;
-
-/** The folder of this node is the default, and can have been out of use since the backups went elsewhere. */
-function warnOfOld({ backup }: Snapshot, { env }: CommandContext, now: Date): string {
-  const age = now.getTime() - Date.parse(backup?.takenAt ?? '');
-  if (!(age > OLD_MS) || !env['BACKUP_STORE']?.endsWith(BACKUPS)) return '';
-  return (
-    `The newest backup in ${BACKUPS} of this node is ${formatAge(age / 1000)} old. Newer ones may be on another ` +
-    'control-plane node, or in a bucket (BACKUP_STORE).\n\n'
-  );
-}
-
-async function confirm({ note, readLine, signal, stderrIsTTY }: CommandContext): Promise<void> {
-  if (readLine === undefined || !stderrIsTTY)
-    throw new Failure(
-      'configuration',
-      'nothing was changed: there is no terminal to ask on. Add --yes to continue',
-    );
-  note('Go on? Type yes:');
-  const answer = await readLine();
-  signal.throwIfAborted();
-  if (answer?.trim().toLowerCase() !== 'yes')
-    throw new Failure('backup', 'nothing was changed: the answer was not yes');
-}
-
-function journalOf(target: Target, plan: RestorePlan, asked: string, startedAt: Date): Journal {
-  const { member } = target;
-  const time = startedAt.toISOString();
-  return {
-    format: 1,
-    phase: 'build',
-    asked,
-    backup: plan.snapshot.name,
-    snapshot: resolve(plan.file),
-    startedAt: time,
-    oldData: `member-before-restore-${compactTime(time)}`,
-    ...(!plan.hasData && { hadNoData: true }),
-    afterwards: listNextSteps(plan, target),
-    ...(plan.ticket && { ticket: plan.ticket }),
-    member: {
-      name: member.name,
-      peerUrls: member.peerUrls,
-      initialCluster: formatInitialCluster(plan.peers),
-      // With one member the cluster keeps its ID, and so its folder in the store.
-      token: plan.ticket?.token ?? 'etcd-cluster',
-    },
-    bumpRevision: plan.bumpRevision,
-  };
-}
-
-function goOn(
-  journal: Journal,
-  { which, start, ticket }: RestoreArguments,
-  note: (text: string) => void,
-): Journal {
-  const { backup, asked, startedAt, phase } = journal;
-  const isAnother = ticket !== undefined && decodeTicket(ticket).token !== journal.member.token;
-  if (isAnother || (which !== undefined && which !== asked && which !== backup))
+): Promise<Journal | undefined> {
+  const journal = target.journal();
+  if (journal === undefined || journal.phase === 'done' || journal.phase === 'restart') return undefined;
+  const { backup, startedAt, phase } = journal;
+  if (!(await isSameRestore(journal, given, context))) {
+    // In these phases the data directory is complete, and the other command only takes another way from there.
+    const mayReplace =
+      journal.method === 'join'
+        ? phase === 'add' && !journal.clusterId
+        : given.join && ['wait', 'start', 'look'].includes(phase);
+    if (mayReplace) return undefined;
     throw new Failure(
       'refused',
       `a restore of ${backup} is not finished (started ${formatWhen(startedAt)}). To continue it, run etcd-upkeep restore. ` +
         'To go back to the old data, run etcd-upkeep restore --undo',
     );
-  if (start && ['build', 'stop'].includes(phase))
-    throw new Failure(
-      'refused',
-      `etcd on this node is not stopped yet: first run etcd-upkeep restore ${asked} here, then the command that it prints on the other nodes`,
-    );
-  note(`continuing the restore of ${backup} (started ${formatWhen(startedAt)})`);
+  }
+  refuseForceNewCluster(target, listPeers(journal).length > 0);
+  context.note(`continuing the restore of ${backup} (started ${formatWhen(startedAt)})`);
   return journal;
 }
 
-async function goBack(
-  target: Target,
-  journal: Journal | undefined,
-  { yes }: RestoreArguments,
+async function isSameRestore(
+  journal: Journal,
+  given: RestoreArguments,
   context: CommandContext,
-): Promise<void> {
+): Promise<boolean> {
+  if (given.ticket !== undefined) return decodeTicket(given.ticket).token === journal.ticket?.token;
+  if (!hasSource(given)) return true;
+  // A join that has found no cluster yet begins again, because the host can be another one.
+  if (journal.method === 'join')
+    return (
+      given.join && (given.host === undefined || journal.clusterId !== undefined || journal.phase !== 'add')
+    );
+  if (given.join || given.fromMember) return given.fromMember && journal.method === 'from-member';
+  return [journal.asked, journal.backup].includes(await selectBackup(given, context));
+}
+
+async function undo(target: Target, { yes }: RestoreArguments, context: CommandContext): Promise<void> {
+  const journal = await findUndoable(target);
   if (journal === undefined) throw new Failure('configuration', 'there is no restore on this node to undo');
   if (!yes && journal.phase === 'done') {
     context.print(
-      `The cluster runs on ${journal.backup}. You will lose what was written since the restore.\n`,
+      `etcd on this node stops, and goes back to ${journal.oldData}. The cluster loses this member. Once a majority has ` +
+        'gone back, what was written since the restore is lost.\n',
     );
-    await confirm(context);
+    await confirm(context, target);
   }
-  const { hasData, restored } = await undo(target, journal);
-  const folder = target.node.toHostPath(target.data);
-  const kept = restored === undefined ? '' : `The restored data are kept in ${folder}/${restored}.\n`;
-  if (!hasData) {
+  context.print(describeUndo(target, await undoRestore(target, journal)));
+}
+
+/** Writes the snapshot where the distribution's own command reads it, and prints that command. */
+async function fetchForDistribution(
+  distribution: Distribution,
+  node: Node,
+  given: RestoreArguments,
+  context: CommandContext,
+): Promise<void> {
+  const { undo: undoes, start, accept, join, fromMember, ticket } = given;
+  if (undoes || start || accept || join || fromMember || ticket !== undefined)
+    throw new Failure(
+      'configuration',
+      `etcd on this node belongs to ${distribution.name}, so etcd-upkeep restore can only fetch a backup for it. Nothing was ` +
+        `changed. Use the manual of ${distribution.name} for the other steps`,
+    );
+  const snapshot = await findSnapshotOnNode(node, await selectBackup(given, context), context);
+  const path = await snapshotPath(node, distribution, compactTime(new Date().toISOString()));
+  await checkFree(dirname(node.toLocalPath(path)), snapshot.bytes);
+  try {
+    const file = node.toHostPath(await snapshot.fetch(node.toLocalPath(path), context.signal));
     context.print(
-      `There were no data on this node before the restore, so etcd stays stopped.\n${kept}` +
-        'Restore another backup: etcd-upkeep restore NAME. If the other nodes run on their old data, replace this member.\n',
+      `etcd on this node belongs to ${distribution.name}, which restores it by itself. Nothing was changed.\n` +
+        `The verified snapshot is ${file}\n\n${distribution.describe(file)}`,
     );
-    return;
+  } catch (error) {
+    await rm(node.toLocalPath(path), { force: true });
+    throw error;
   }
-  context.print(
-    `The old data are back in ${folder}.\n${kept}` +
-      'If the restored API server was in use, clients remember revisions that are now in the future: restart every API ' +
-      'server, controller-manager, scheduler and kubelet.\n',
-  );
-}
-
-const LOOK = 'kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes,pods --all-namespaces';
-
-async function describeEnd(target: Target, journal: Journal): Promise<string> {
-  if (journal.phase === 'done') return finished(target, journal);
-  return journal.phase === 'wait' ? waiting(target, journal) : readyToLook();
-}
-
-function waiting({ node }: Target, { ticket, member, snapshot }: Journal): string {
-  if (ticket === undefined) return '';
-  const others = parseInitialCluster(ticket.initialCluster).flatMap(({ name }) =>
-    name === member.name ? [] : [name],
-  );
-  return `etcd on ${member.name} is now stopped, and its new data are ready. If you have not yet, run this on ${others.join(' and ')}:
-
-  etcd-upkeep restore --ticket ${encodeTicket(ticket)} --yes
-
-If the backup is not found there, copy ${node.toHostPath(snapshot)} of this node to it, and add the file's path.
-When etcd is stopped on all of them, run this on each one, this one too: etcd-upkeep restore --start
-`;
-}
-
-const readyToLook = (): string =>
-  `etcd and the API server run on the restored data; no controller acts on them yet. Look at them:
-
-  ${LOOK}
-
-If that is what you want: etcd-upkeep restore --accept
-If not, go back to what was here before: etcd-upkeep restore --undo. Then you can restore another backup.
-`;
-
-async function finished({ node, data }: Target, { backup, oldData, afterwards }: Journal): Promise<string> {
-  const kept = (await exists(join(data, oldData)))
-    ? `The old data are in ${node.toHostPath(data)}/${oldData}. Remove them when the cluster works.\n`
-    : '';
-  return `restored ${backup}\n${kept}\nYour next steps:\n${afterwards.map((one) => `- ${one}\n`).join('')}`;
 }

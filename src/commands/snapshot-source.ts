@@ -75,7 +75,7 @@ async function openBackup(which: string, env: Environment, context: CommandConte
     name,
     bytes,
     isLocal: false,
-    backup: { cluster: cluster.name, takenAt: startedAt, etcdVersion },
+    backup: { cluster: cluster.name, takenAt: startedAt, etcdVersion, location: repository.store.location },
     unchecked,
     async fetch(target, _signal, options) {
       await checkFree(dirname(target), bytes);

@@ -39,6 +39,12 @@ export function readEtcd(env: EnvironmentReader): EtcdConfig {
   };
 }
 
+/** The certificates and the password alone, for a command that finds the endpoints itself. */
+export const readEtcdAccess = (env: EnvironmentReader) => ({
+  tls: readTls(env),
+  credentials: readCredentials(env),
+});
+
 const ENDPOINTS = 'ETCDCTL_ENDPOINTS';
 
 /** Like etcdctl, it takes https for an endpoint without a scheme if a TLS file is given, otherwise http. */

@@ -6,6 +6,7 @@ import {
 } from './environment.ts';
 import { recipientProblem } from './age.ts';
 import { readAzureAccess, withOwnAuthority } from './azure-access.ts';
+import { readEtcdAccess } from './etcd.ts';
 import { readGcsAccess } from './gcs-access.ts';
 import { type CopyVariables, isForCopy, readForCopy } from './copy-environment.ts';
 import { findCopyWarnings } from './copy-warnings.ts';
@@ -96,6 +97,7 @@ export const loadRecoverySettings = loaderOf(recoverySettings);
 export const loadContentsSettings = loaderOf(contentsSettings);
 export const loadIdentities = loaderOf((env) => env.read('BACKUP_AGE_IDENTITY_FILE') ?? []);
 export const loadWriteSettings = loaderOf(writeSettings);
+export const loadEtcdAccess = loaderOf(readEtcdAccess);
 export const loadPodSettings = loaderOf(podSettings);
 
 /** The public keys of age that backups are encrypted for, each once. Without one backups are not encrypted. */

@@ -1,17 +1,21 @@
-/** What `restore` is called with. */
+/** The arguments of `restore`. */
 export interface RestoreArguments {
-  /** `latest`, a backup's name, or a file; undefined if none was given */
+  /** `latest`, a backup's name, or a file. */
   which: string | undefined;
-  /** an empty folder, instead of this node */
+  /** Selects the newest backup before this time. */
+  before: Date | undefined;
+  /** Restores into this empty directory instead of the node. */
   into: string | undefined;
-  /** the folder that has the node's files */
+  /** The directory that holds the node's files. */
   root: string | undefined;
+  join: boolean;
+  /** The argument of --join: a node of the cluster to join. */
+  host: string | undefined;
+  fromMember: boolean;
   yes: boolean;
-  /** all nodes have stopped */
   start: boolean;
   accept: boolean;
   undo: boolean;
-  /** what the first node printed for this one */
   ticket: string | undefined;
   replaceHealthy: boolean;
   anotherCluster: boolean;

@@ -7,57 +7,102 @@ import { ignoring } from '../storage/file/system.ts';
 import { jsonText } from '../util/text.ts';
 import type { MemberSettings } from './data/etcdutl.ts';
 import { exists, listDirectory, replaceFile } from './host/files.ts';
+import type { Peer } from './data/members.ts';
 import type { Ticket } from './ticket.ts';
 
 /**
- * What is to be done next. Every phase can be done again from its beginning, so that a restore that was interrupted
- * anywhere goes on.
+ * The phases of each method, in order. The journal names the next phase. Every phase can be repeated from its beginning,
+ * so a restore continues after an interruption at any point. `look` waits for --accept.
  */
-export const PHASES = ['build', 'stop', 'wait', 'swap', 'start', 'look', 'clean', 'done', 'undo'] as const;
-export type Phase = (typeof PHASES)[number];
+export const PHASES = {
+  backup: ['build', 'stop', 'wait', 'swap', 'start', 'look', 'clean', 'done'],
+  'from-member': [
+    'stop',
+    'wait',
+    'copy',
+    'replay',
+    'save',
+    'build',
+    'swap',
+    'start',
+    'look',
+    'clean',
+    'done',
+  ],
+  join: ['stop', 'wait', 'add', 'swap', 'start', 'look', 'clean', 'done'],
+} as const;
+/** `undo` puts the old data back, `restart` starts etcd on it. */
+const UNDO_PHASES = ['undo', 'restart'] as const;
 
-/** Where a restore stands, and what it needs to go on. It holds no secret. */
-export interface Journal {
-  format: 1;
+export type Method = keyof typeof PHASES;
+export type Phase = (typeof PHASES)[Method][number] | (typeof UNDO_PHASES)[number];
+
+/** The state of a restore on its node. It holds no secret. Format 1 has no `method`, `peers` or `revision`. */
+export type Journal = RestoreJournal | JoinJournal;
+
+interface BaseJournal {
+  format: 1 | 2;
   phase: Phase;
-  /** what the command was asked for: `latest`, a name, a file */
-  asked: string;
-  /** the backup's name or the file's path */
+  /** What is restored, for messages: a backup's name, a file's path, or a description. */
   backup: string;
-  /** the verified snapshot */
-  snapshot: string;
   startedAt: string;
-  /** what the old `member` is called afterwards, if there is one */
+  /** The name that the old directory `member` gets. */
   oldData: string;
-  /** the node had no data before the restore */
-  hadNoData?: true;
-  /** what only the operator can do, once the cluster runs again */
+  /** Set if the node had no directory `member`. */
+  hadNoData?: boolean;
+  /** The steps that are left to the operator. */
   afterwards: string[];
-  /** what the other nodes are restored with; undefined if there are none. All have to stop before one starts */
+  /** The other members, as far as they are known. */
+  peers?: Peer[];
+  /** With a ticket, the restore pauses until --start unless it runs in a terminal. */
   ticket?: Ticket;
+  /** The lowest revision that the member can have afterwards. */
+  revision?: number;
+}
+
+/** The journal of the first node, which starts a new cluster. */
+export interface RestoreJournal extends BaseJournal {
+  method?: 'backup' | 'from-member';
+  /** The command's argument: `latest`, a name, or a file. */
+  asked: string;
+  /** The path of the verified snapshot. */
+  snapshot: string;
   member: MemberSettings;
+  /** What etcdutl adds to the snapshot's revision. */
   bumpRevision: number;
 }
 
-/** Has the journal, and what is not finished. It lies in etcd's data folder, so that moving is renaming. */
+export interface JoinJournal extends BaseJournal {
+  method: 'join';
+  /** Set if `peers` is the node that the operator named. */
+  isHostGiven?: boolean;
+  /** The cluster that is being replaced. It is not joined, even while it has a quorum. */
+  oldClusterId?: string;
+  /** The cluster that has added this member. */
+  clusterId?: string;
+  /** Set if that cluster had this member before. Its controllers are running, so there is nothing to accept. */
+  isRejoin?: boolean;
+}
+
+/** Holds the journal and unfinished files. It is in etcd's data directory, so that every move is a rename. */
 export const WORK = 'restore';
 const FILE = 'journal.json';
-/** Space for the journal on a disk that is full: otherwise the restore could neither go on nor be undone there. */
+/** Reserves space for the journal, so that a restore can continue or be undone on a full disk. */
 const RESERVE = 'reserve';
 const RESERVE_BYTES = 2 ** 16;
 const FULL = ['ENOSPC', 'EDQUOT'];
 
-/** The journal in etcd's data folder; undefined if there is none. @throws Failure `step` if it cannot be read */
+/** @returns undefined if there is no journal @throws Failure `step` if it cannot be read */
 export async function readJournal(data: string): Promise<Journal | undefined> {
   const path = join(data, WORK, FILE);
   const text = await ignoring(['ENOENT'], () => readFile(path, 'utf8'));
   if (text === undefined) return undefined;
-  const journal = parsed(text);
+  const journal = parseJournal(text);
   if (journal !== undefined) return journal;
   throw new Failure('step', `${path} was written by another version of etcd-upkeep: use that version`);
 }
 
-function parsed(text: string): Journal | undefined {
+function parseJournal(text: string): Journal | undefined {
   try {
     const value: unknown = JSON.parse(text);
     return isJournal(value) ? value : undefined;
@@ -66,9 +111,10 @@ function parsed(text: string): Journal | undefined {
   }
 }
 
-/** Only this program writes it, whole or not at all. */
+/** Only this program writes the file, and it does so atomically. */
 const isJournal = (value: unknown): value is Journal =>
-  at(value, 'format') === 1 && PHASES.some((phase) => phase === at(value, 'phase'));
+  [1, 2].includes(Number(at(value, 'format'))) &&
+  [...Object.values(PHASES).flat(), ...UNDO_PHASES].some((phase) => phase === at(value, 'phase'));
 
 export async function writeJournal(data: string, journal: Journal): Promise<void> {
   const folder = join(data, WORK);
@@ -86,14 +132,14 @@ export async function writeJournal(data: string, journal: Journal): Promise<void
     await ignoring(FULL, () => replaceFile(reserve, randomBytes(RESERVE_BYTES).toString('base64')));
 }
 
-/** Removes what a restore left in its own folder; the old data are not in there. The journal stays, for `--undo`. */
+/** Removes a restore's temporary files. The journal stays, for --undo. */
 export async function removeRemains(data: string): Promise<void> {
   const folder = join(data, WORK);
   for (const name of (await listDirectory(folder)).filter((one) => ![FILE, RESERVE].includes(one)))
     await rm(join(folder, name), { recursive: true, force: true, maxRetries: 5 });
 }
 
-/** The same, with the journal. */
+/** Removes the temporary files and the journal. */
 export async function removeWork(data: string): Promise<void> {
   await rm(join(data, WORK), { recursive: true, force: true, maxRetries: 5 });
 }

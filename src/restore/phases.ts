@@ -1,135 +1,177 @@
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Failure } from '../errors.ts';
+import { addMember, promoteMember } from './cluster/join.ts';
+import {
+  announceRestore,
+  createRivalsError,
+  describeRivals,
+  findRivals,
+  waitForOldCluster,
+} from './cluster/old-cluster.ts';
+import { verifyMember } from './cluster/verify.ts';
 import { buildData } from './data/build.ts';
-import { startAll, startServers, stopControlPlane } from './host/control-plane.ts';
 import { findEtcdutl } from './data/etcdutl.ts';
+import type { MemberData } from './data/member-data.ts';
+import { prepareReplay, readOwnData } from './data/replay.ts';
+import { chooseRevision } from './data/revision.ts';
+import { copyOwnership, DATA, NEW, swapIn } from './data/swap.ts';
+import { startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
 import { exists } from './host/files.ts';
-import { type Journal, removeRemains, removeWork } from './journal.ts';
-import { refuseOldMembers } from './old-members.ts';
+import { checkEtcdHealth, type Health } from './host/health.ts';
+import {
+  type JoinJournal,
+  type Journal,
+  PHASES,
+  type Phase,
+  type RestoreJournal,
+  removeRemains,
+} from './journal.ts';
 import type { Target } from './target.ts';
-import { copyOwnership, hasOldData, swapBack, swapIn } from './data/swap.ts';
 
-export interface ProceedOptions {
-  /** where `etcdutl` is looked for */
+export interface PhaseOptions {
+  /** The PATH that has `etcdutl`. */
   path: string | undefined;
-  /** all nodes have stopped: swap, and start */
+  /** Whether to continue past `wait`. */
   start: boolean;
-  /** the operator has looked at the result */
+  /** How long the first node waits for the old cluster to stop, without a terminal. */
+  waitMs: number;
+  /** Whether to continue past `look`. */
   accept: boolean;
+  /** Writes a verified snapshot of a stopped member's database, and stores it as a backup if possible. */
+  saveMember: (from: { database: string; snapshot: string; data: MemberData }) => Promise<void>;
 }
 
 /**
- * Goes on with a restore from where its journal says, as far as it may.
- * @returns the journal with the phase that it waits in: `wait`, `look` or `done`
+ * Continues a restore from the phase in its journal, as far as the options allow.
+ * @returns the journal, in the phase `wait`, `look` or `done`
  */
-export async function runPhases(target: Target, from: Journal, options: ProceedOptions): Promise<Journal> {
-  const { data, work, note, signal, record } = target;
+export async function runPhases(target: Target, from: Journal, options: PhaseOptions): Promise<Journal> {
+  const order: readonly Phase[] = PHASES[from.method ?? 'backup'];
   let journal = from;
-  const next = async (phase: Journal['phase']): Promise<void> => {
-    signal.throwIfAborted();
-    journal = await record({ ...journal, phase });
-  };
   for (;;) {
-    switch (journal.phase) {
-      case 'build': {
-        note(`building the new data of ${journal.member.name}; nothing is changed yet`);
-        const etcdutl = await findEtcdutl(options.path, signal);
-        const { snapshot, member, bumpRevision } = journal;
-        await copyOwnership(
-          target,
-          await buildData(work, { etcdutl, snapshot, member, bumpRevision, signal }),
-        );
-        await next('stop');
-        break;
-      }
-      case 'stop':
-        note('stopping the control plane of this node');
-        await stopControlPlane(target);
-        await next(journal.ticket === undefined ? 'swap' : 'wait');
-        break;
-      case 'wait':
-        if (!options.start) return journal;
-        await refuseOldMembers(target, journal);
-        await next('swap');
-        break;
-      case 'swap':
-        await swapIn(target, journal);
-        await next('start');
-        break;
-      case 'start':
-        if (target.member.isFuture) {
-          await next('clean');
-          break;
-        }
-        note(
-          journal.ticket === undefined
-            ? 'starting etcd and the API server'
-            : 'starting etcd and the API server: that needs --start on more than half of the nodes',
-        );
-        await startServers(target);
-        await next('look');
-        break;
-      case 'look':
-        if (!options.accept) return journal;
-        await startAll(target);
-        await next('clean');
-        break;
-      case 'clean':
-        await removeRemains(data);
-        await next('done');
-        break;
-      case 'done': // the journal stays, so that --undo still works
-        return journal;
-      case 'undo':
-        throw new Failure(
-          'refused',
-          'this restore is being undone: run etcd-upkeep restore --undo again to finish that',
-        );
-      default:
-        return journal.phase satisfies never;
-    }
+    const { phase } = journal;
+    const isPaused =
+      phase === 'done' || // The journal stays, for --undo.
+      (phase === 'wait' && !options.start) ||
+      (phase === 'look' &&
+        !options.accept &&
+        !target.member.isFuture &&
+        !(journal.method === 'join' && journal.isRejoin));
+    if (isPaused) return journal;
+    journal = (await runPhase(target, journal, options, from.phase)) ?? journal;
+    target.signal.throwIfAborted();
+    journal = await target.record({ ...journal, phase: order[order.indexOf(phase) + 1] ?? 'done' });
   }
 }
 
-/** What `--undo` left. */
-export interface Undone {
-  /** whether there were old data; without any, etcd stays stopped */
-  hasData: boolean;
-  /** the name of the restored data, if they were in use */
-  restored?: string;
+/** @returns the journal, if the phase has changed it */
+async function runPhase(
+  target: Target,
+  journal: Journal,
+  options: PhaseOptions,
+  first: Phase,
+): Promise<Journal | void> {
+  const { member, note } = target;
+  switch (journal.phase) {
+    case 'stop':
+      note('stopping the control plane of this node');
+      return stopControlPlane(target);
+    case 'swap':
+      // systemd or a person may have started etcd since it was stopped.
+      await stopControlPlane(target, ['build', 'stop'].includes(first) ? 0 : undefined);
+      return swapIn(target, journal);
+    case 'start':
+      if (member.isFuture) return;
+      note('starting etcd');
+      await (journal.method === 'join' ? startLearner(target, journal) : startFirstMember(target, journal));
+      await verifyMember(target, journal);
+      if (target.pods.has('kube-apiserver')) note('starting the API server');
+      return startApiServer(target);
+    case 'look':
+      return startAll(target);
+    case 'clean':
+      return removeRemains(target.data);
+    case 'undo':
+    case 'restart':
+      throw new Failure(
+        'refused',
+        'this restore is being undone: run etcd-upkeep restore --undo again to finish that',
+      );
+    case 'add':
+    case 'build':
+    case 'copy':
+    case 'done':
+    case 'replay':
+    case 'save':
+    case 'wait':
+      if (journal.method !== 'join') return prepareFirstMember(target, journal, options);
+      return journal.phase === 'add' ? addMember(target, journal) : undefined;
+    default:
+      return journal.phase satisfies never;
+  }
 }
 
-/** Goes back to the old data, from any phase. */
-export async function undo(target: Target, journal: Journal): Promise<Undone> {
-  const { data, node, note, record } = target;
-  const current = join(data, 'member');
-  if (journal.phase === 'build') {
-    await removeWork(data);
-    return { hasData: await exists(current) };
+/** The phases in which the first node gets its new data. */
+async function prepareFirstMember(
+  target: Target,
+  journal: RestoreJournal,
+  options: PhaseOptions,
+): Promise<Journal | void> {
+  const { data, work, note, signal } = target;
+  const { phase, snapshot, member, bumpRevision } = journal;
+  if (phase === 'wait') return waitForOldCluster(target, journal, options.waitMs);
+  if (phase === 'build') {
+    note(`building the new data of ${member.name}`);
+    const etcdutl = await findEtcdutl(options.path, signal);
+    return copyOwnership(target, await buildData(work, { etcdutl, snapshot, member, bumpRevision, signal }));
   }
-  // Restored data that nobody has accepted are not worth keeping in their place, if there was nothing before.
-  const isInUse = journal.phase === 'look' ? !journal.hadNoData : ['clean', 'done'].includes(journal.phase);
-  if (isInUse && !(await hasOldData(target, journal)))
-    throw new Failure(
-      'refused',
-      `there are no old data in ${node.toHostPath(data)} to go back to: there were none, or they were removed. For another ` +
-        `backup, ${journal.phase === 'done' ? '' : 'first run etcd-upkeep restore --accept, and then '}run etcd-upkeep ` +
-        'restore NAME --replace-healthy',
-    );
-  const undoing = await record({ ...journal, phase: 'undo' });
-  note('stopping the control plane of this node');
-  await stopControlPlane(target);
-  const restored = await swapBack(target, undoing);
-  const hasData = await exists(current);
-  if (hasData) await startAll(target);
-  // Old data can be damaged. Then etcd never gets ready, and another backup has to be restored.
-  await removeWork(data);
-  if (hasData) {
-    note('starting etcd and the API server on the old data');
-    await startServers(
-      target,
-      'If the old data are damaged, restore another backup: etcd-upkeep restore NAME',
-    );
+  await stopControlPlane(target, 0);
+  if (phase === 'copy') return prepareReplay(target);
+  if (phase === 'replay') {
+    if (!(await exists(join(work, NEW))) && !(await exists(join(data, journal.oldData)))) return;
+    await waitForOldCluster(target, journal, options.waitMs);
+    await swapIn(target, journal);
+    note('starting etcd on the copy');
+    await startEtcd(target);
+    return stopControlPlane(target);
   }
-  return { hasData, ...(restored !== undefined && { restored }) };
+  const own = await readOwnData(target);
+  await rm(snapshot, { force: true });
+  await options.saveMember({ database: join(data, DATA, 'snap/db'), snapshot, data: own });
+  const revision = Math.max(journal.revision ?? 0, chooseRevision(own.revision, new Date()));
+  return { ...journal, revision, bumpRevision: revision - own.revision };
+}
+
+/**
+ * Checks for another writable cluster before and after the start. Of two nodes that are restored at the same time, at
+ * least one then finds the other.
+ */
+async function startFirstMember(target: Target, journal: RestoreJournal): Promise<void> {
+  const refuseRivals = async (): Promise<void> => {
+    const rivals = await findRivals(target, journal);
+    if (rivals.length === 0) return;
+    await stopControlPlane(target);
+    throw createRivalsError(describeRivals(rivals, await announceRestore(target, rivals)));
+  };
+  await refuseRivals();
+  await startEtcd(target, async () => {
+    const health = await checkServing(target);
+    // With format 1, etcd waits for the other members, which may have been restored separately.
+    if (health.isHealthy || journal.format === 1) await refuseRivals();
+    return health;
+  });
+}
+
+async function startLearner(target: Target, journal: JoinJournal): Promise<void> {
+  await startEtcd(target, async () => {
+    const promoted = await promoteMember(target, journal);
+    return promoted.isHealthy ? checkServing(target) : promoted;
+  });
+}
+
+/** Whether etcd responds. An alarm is left to `verifyMember`, which clears it or reports it. */
+async function checkServing({ node, member, signal }: Target): Promise<Health> {
+  const health = await checkEtcdHealth(node, member, signal);
+  return { ...health, isHealthy: health.isHealthy || health.answer.includes('ALARM') };
 }

@@ -1,39 +1,47 @@
-import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import { lstat, mkdir, readlink } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import { Failure } from '../errors.ts';
+import type { EtcdAccess } from '../etcd/admin.ts';
 import { ignoring } from '../storage/file/system.ts';
 import { findControlPlane } from './host/find-control-plane.ts';
-import { type Journal, readJournal, WORK, writeJournal } from './journal.ts';
 import type { ControlPlane } from './host/member.ts';
 import type { Node } from './host/paths.ts';
+import { type Journal, readJournal, WORK, writeJournal } from './journal.ts';
+import { lockDataDirectory, type RestoreLock } from './lock.ts';
 
-/** The etcd of a node with its journal, and what tells the operator of it. */
-export interface Target extends ControlPlane {
+/** The node being restored: its etcd member, data directory, journal and progress output. */
+export interface Target extends ControlPlane, RestoreLock {
   node: Node;
-  /** etcd's data folder, as this process sees it */
+  /** etcd's data directory, as this process sees it. */
   data: string;
-  /** for what is not finished, in there */
+  /** The restore's own directory in `data`. */
   work: string;
-  signal: AbortSignal;
-  /** prints one line for a person */
+  /** The certificate and password for etcd that the environment gives. */
+  access: EtcdAccess;
+  /** Whether a person watches in a terminal. Then the command waits for other nodes without a time limit. */
+  isInteractive: boolean;
+  /** Prints a line of progress. */
   note: (text: string) => void;
   journal: () => Journal | undefined;
-  /** Writes what is next, durably, before it is begun. */
-  record: (journal: Journal) => Promise<Journal>;
+  /** Writes the journal durably. */
+  record: <Next extends Journal>(journal: Next) => Promise<Next>;
 }
 
-export async function openTarget(node: Node, screen: Pick<Target, 'signal' | 'note'>): Promise<Target> {
+/** Finds the node's etcd, and locks its data directory until the process ends. */
+export async function openTarget(
+  node: Node,
+  caller: Pick<Target, 'signal' | 'note' | 'access' | 'isInteractive'>,
+): Promise<Target> {
   const controlPlane = await findControlPlane(node);
   const data = await resolved(node, controlPlane.member.dataDir);
   await mkdir(data, { recursive: true, mode: 0o700 });
   await checkOneDisk(node, data);
+  const lock = await lockDataDirectory(data, node.toHostPath(data), caller.signal);
   let journal = await readJournal(data);
   return {
     ...controlPlane,
-    ...screen,
+    ...caller,
+    ...lock,
     node,
     data,
     work: join(data, WORK),
@@ -59,7 +67,7 @@ async function resolved(node: Node, path: string): Promise<string> {
   return node.toLocalPath(found);
 }
 
-/** Data can only be swapped by renaming if `member` lies on the disk of the folder around it. */
+/** A rename can swap the data only if `member` is on the same file system as its parent. */
 async function checkOneDisk(node: Node, data: string): Promise<void> {
   const member = join(data, 'member');
   const found = await ignoring(['ENOENT'], () => lstat(member));
@@ -70,25 +78,4 @@ async function checkOneDisk(node: Node, data: string): Promise<void> {
     `${node.toHostPath(member)} is a link or a disk of its own, so it cannot be swapped by renaming. Restore into a folder on ` +
       'that disk with --into DIR, and move its files by hand',
   );
-}
-
-/**
- * Keeps a second restore away from the same data until this process ends, however it ends.
- * @throws Failure `locked`
- */
-export async function lockTarget({ node, data }: Pick<Target, 'node' | 'data'>): Promise<void> {
-  const { dev, ino } = await lstat(data, { bigint: true });
-  const name = createHash('sha256').update(`${dev} ${ino}`).digest('hex').slice(0, 32);
-  const server = createServer();
-  server.unref();
-  // An abstract socket: the kernel removes it with the process.
-  server.listen(`\0etcd-upkeep-restore-${name}`);
-  try {
-    await once(server, 'listening');
-  } catch {
-    throw new Failure(
-      'locked',
-      `another restore works on ${node.toHostPath(data)}: wait until it ends, or stop it`,
-    );
-  }
 }

@@ -10,13 +10,16 @@ const RENAMED = new Set([
   'log "plan": .backup is string',
 ]);
 
+/** A ticket is opaque to scripts. Only the first node reads a snapshot now, so there is no hash to compare. */
+const UNUSED = new Set(['journal: .ticket.sha256 is string', 'ticket: .sha256 is string']);
+
 test('commands have the released exit codes, JSON fields, log messages, metrics and stored files', async (t) => {
   await using directory = await scratchFolder('contract');
   const facts = await observeCommands(jobScript(), directory.path);
   for (const commit of RELEASES)
     await t.test(commit, () =>
       assertStillOffered(
-        readContract(commit).commands.filter((fact) => !RENAMED.has(fact)),
+        readContract(commit).commands.filter((fact) => !RENAMED.has(fact) && !UNUSED.has(fact)),
         facts,
       ),
     );

@@ -30,6 +30,8 @@ export class Message {
   signed = (field: number): string => BigInt.asIntN(64, this.numbers.get(field) ?? 0n).toString();
   unsigned = (field: number): string => (this.numbers.get(field) ?? 0n).toString();
   isTrue = (field: number): boolean => this.numbers.get(field) === 1n;
+  id = (field: number): string => (this.numbers.get(field) ?? 0n).toString(16);
+  buffer = (field: number): Buffer => this.bytes.get(field)?.at(-1) ?? Buffer.alloc(0);
   text = (field: number): string => this.bytes.get(field)?.at(-1)?.toString() ?? '';
   texts = (field: number): string[] => (this.bytes.get(field) ?? []).map(String);
   messages = (field: number): Message[] => (this.bytes.get(field) ?? []).map((data) => new Message(data));
@@ -74,15 +76,28 @@ class Reader {
 const damaged = (what: string): EtcdError =>
   new EtcdError('other', `the member's answer cannot be read: ${what}`);
 
-/** A message of texts: the first one is field 1, and so on. */
-export const messageOfTexts = (...texts: readonly string[]): Buffer =>
+type Value = bigint | number | boolean | string | Buffer;
+
+/** Encodes a protobuf message from its fields by number. An array is a repeated field. */
+export const encodeMessage = (fields: Readonly<Record<number, Value | readonly Value[]>>): Buffer =>
   Buffer.concat(
-    texts.flatMap((text, index) => {
-      const bytes = Buffer.from(text);
-      return [Buffer.from([((index + 1) << 3) | BYTES, ...varintOf(bytes.length)]), bytes];
-    }),
+    Object.entries(fields).flatMap(([field, values]) =>
+      [values].flat().map((value) => encodeField(BigInt(field) << 3n, value)),
+    ),
   );
 
-function varintOf(number: number): number[] {
-  return number < 128 ? [number] : [(number % 128) + 128, ...varintOf(Math.floor(number / 128))];
+function encodeField(tag: bigint, value: Value): Buffer {
+  if (typeof value !== 'string' && typeof value !== 'object')
+    return Buffer.from([...encodeVarint(tag), ...encodeVarint(BigInt(value))]);
+  const bytes = Buffer.from(value);
+  const head = [...encodeVarint(tag | BigInt(BYTES)), ...encodeVarint(BigInt(bytes.length))];
+  return Buffer.concat([Buffer.from(head), bytes]);
 }
+
+function encodeVarint(value: bigint): number[] {
+  return value < 128n ? [Number(value)] : [Number(value % 128n) + 128, ...encodeVarint(value / 128n)];
+}
+
+/** A message of texts: the first one is field 1, and so on. */
+export const messageOfTexts = (...texts: readonly string[]): Buffer =>
+  encodeMessage(Object.fromEntries(texts.map((text, index) => [index + 1, text])));

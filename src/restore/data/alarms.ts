@@ -1,17 +1,18 @@
-import { openDatabase } from '../../bolt/database.ts';
+import { type Database, openDatabase } from '../../bolt/database.ts';
+import { parseAlarm } from '../../etcd/admin.ts';
+import { Message } from '../../etcd/look/message.ts';
+import type { Alarm } from '../../etcd/types.ts';
 
-/** AlarmType in etcd's rpc.proto. */
-const ALARMS = new Map([
-  [1, 'NOSPACE'],
-  [2, 'CORRUPT'],
-]);
+/** Each key of the bucket is an AlarmMember message. */
+export const readAlarms = async (database: Database): Promise<Alarm[]> =>
+  [...(await database.bucket('alarm')).keys()].flatMap((key) =>
+    parseAlarm(new Message(Buffer.from(key, 'latin1'))),
+  );
 
 /** Describes the alarms in a snapshot, which a restored etcd inherits. Undefined if there are none. */
 export async function describeAlarms(snapshot: string): Promise<string | undefined> {
   await using database = await openDatabase(snapshot);
-  // Each key is an AlarmMember message, which ends with the type.
-  const types = [...(await database.bucket('alarm')).keys()].map((key) => key.charCodeAt(key.length - 1));
-  const names = new Set(types.flatMap((type) => ALARMS.get(type) ?? []));
+  const names = new Set((await readAlarms(database)).map(({ type }) => type));
   if (names.size === 0) return undefined;
   const quota = names.has('NOSPACE')
     ? '. If NOSPACE returns, compact and defragment, or raise --quota-backend-bytes'

@@ -1,28 +1,50 @@
-import { Failure } from '../../errors.ts';
-import { at, listAt, textAt } from '../../kubernetes/fields.ts';
+import { createHash } from 'node:crypto';
 import type { Database } from '../../bolt/database.ts';
+import { Failure } from '../../errors.ts';
+import type { ClusterMember } from '../../etcd/admin.ts';
+import { at, listAt, textAt } from '../../kubernetes/fields.ts';
+import type { LocalMember } from '../host/member.ts';
 
-/** A voting member, as all others know it. */
-export interface Peer {
-  name: string;
-  urls: readonly string[];
+/** A member's name and address, as --initial-cluster gives them. */
+export type Peer = Pick<ClusterMember, 'name' | 'peerUrls'>;
+
+/** Parses etcd's JSON of one member or of a list. IDs have 64 bits, so they are taken from the source text. */
+export function parseMembers(json: string): ClusterMember[] {
+  const parsed: unknown = JSON.parse(json, (key, value: unknown, context?: { source?: string }) =>
+    key === 'id' ? BigInt(context?.source ?? 0).toString(16) : value,
+  );
+  return [parsed ?? []].flat().map((member) => ({
+    id: textAt(member, 'id'),
+    name: textAt(member, 'name'),
+    peerUrls: listAt(member, 'peerURLs').map(String),
+    clientUrls: listAt(member, 'clientURLs').map(String),
+    isLearner: at(member, 'isLearner') === true,
+  }));
 }
 
-/** The voting members that a database names, by name. One that never started has no name, and is left out. */
-export async function readPeers(database: Database): Promise<Peer[]> {
-  const peers: Peer[] = [];
-  for (const text of (await database.bucket('members')).values()) {
-    const member: unknown = JSON.parse(text.toString());
-    const name = textAt(member, 'name');
-    if (name !== '' && at(member, 'isLearner') !== true)
-      peers.push({ name, urls: listAt(member, 'peerURLs').map(String) });
-  }
-  return peers.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+const compareNames = (a: Peer, b: Peer): number => (a.name < b.name ? -1 : 1);
+
+/** The members that a database lists, sorted by name. */
+export async function readMembers(database: Database): Promise<ClusterMember[]> {
+  const values = [...(await database.bucket('members')).values()];
+  return values.flatMap((json) => parseMembers(json.toString())).toSorted(compareNames);
 }
 
-/** As etcd's `--initial-cluster` has it. */
+export const toPeer = ({ name, peerUrls }: LocalMember): Peer => ({ name, peerUrls: peerUrls.split(',') });
+
+/** etcd tells members apart by their peer URLs: a name can change, and need not be unique. */
+export const isSameMember = (a: Pick<Peer, 'peerUrls'>, b: Pick<Peer, 'peerUrls'>): boolean =>
+  a.peerUrls.some((url) => b.peerUrls.includes(url));
+
+/** Names members for a message: `cp-2 (https://10.0.0.2:2380) and cp-3 (...)`. */
+export const formatMembers = (peers: readonly Peer[]): string =>
+  peers
+    .toSorted(compareNames)
+    .map(({ name, peerUrls }) => (name ? `${name} (${peerUrls.join()})` : peerUrls.join()))
+    .join(' and ');
+
 export const formatInitialCluster = (peers: readonly Peer[]): string =>
-  peers.flatMap(({ name, urls }) => urls.map((url) => `${name}=${url}`)).join(',');
+  peers.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(',');
 
 /** Reads the value of `--initial-cluster`. @throws Failure `configuration` */
 export function parseInitialCluster(text: string): Peer[] {
@@ -37,5 +59,31 @@ export function parseInitialCluster(text: string): Peer[] {
       );
     urls.set(name, [...(urls.get(name) ?? []), url]);
   }
-  return [...urls].map(([name, all]) => ({ name, urls: all }));
+  return [...urls].map(([name, peerUrls]) => ({ name, peerUrls }));
 }
+
+/** etcd's default for --initial-cluster-token. */
+const DEFAULT_TOKEN = 'etcd-cluster';
+
+/**
+ * Chooses the token of the restored cluster. The IDs of a cluster and its first members follow from the token, so an old
+ * token would let old members take the restored member over. Only a cluster that always had one member keeps its IDs.
+ * @param known All members that the old data and the backup list.
+ */
+export function chooseToken(
+  member: LocalMember,
+  known: readonly Pick<ClusterMember, 'id'>[],
+  now: Date,
+): string {
+  const urls = member.peerUrls.split(',').toSorted().join('');
+  // `computeMemberID` in etcd's membership/member.go
+  const toId = (token: string): string =>
+    createHash('sha1').update(`${urls}${token}`).digest().readBigUInt64BE().toString(16);
+  const tokens = [member.token ?? DEFAULT_TOKEN, DEFAULT_TOKEN];
+  const kept = tokens.find((token) => known.length > 0 && known.every(({ id }) => id === toId(token)));
+  return kept ?? `restored-${now.getTime()}`;
+}
+
+/** The IDs of the members that were removed from a cluster. */
+export const readRemovedMembers = async (database: Database): Promise<{ id: string }[]> =>
+  [...(await database.bucket('members_removed')).keys()].map((id) => ({ id }));

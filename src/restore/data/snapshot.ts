@@ -9,7 +9,7 @@ export interface Snapshot {
   /** Whether `fetch` returns the given file itself, and so needs no space. */
   isLocal: boolean;
   /** From the manifest. Undefined for a file without one. */
-  backup?: { cluster: string; takenAt: string; etcdVersion: string };
+  backup?: { cluster: string; takenAt: string; etcdVersion: string; location: string };
   /** The checks that were impossible, each as a clause. The list is complete after `fetch`. */
   unchecked: string[];
   /**

@@ -1,49 +1,59 @@
 import { chmod, chown, open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncFolder } from '../../storage/file/system.ts';
-import { exists, move } from '../host/files.ts';
+import { exists, listDirectory, move } from '../host/files.ts';
 import type { Journal } from '../journal.ts';
 import type { Target } from '../target.ts';
 
-const NEW = 'new/member';
-const DATA = 'member';
+export const NEW = 'new/member';
+export const DATA = 'member';
+const OLD_PREFIX = 'member-before-restore-';
+
+/** The name under which a restore keeps the old data. */
+export const nameOldData = (startedAt: string): string => `${OLD_PREFIX}${compactTime(startedAt)}`;
+
+/** The names of all old data in the data directory, oldest first. */
+export const listOldData = async (data: string): Promise<string[]> =>
+  (await listDirectory(data)).filter((name) => name.startsWith(OLD_PREFIX)).toSorted();
 
 /**
- * Puts the new data in the place of the old, by two renames. It can be interrupted between them: as long as the new data
- * are not in their place, `member` is the old one, or nothing.
+ * Replaces the old data with the new, by two renames. It can be interrupted between them: until the second one, `member` is
+ * not the new data.
  */
 export async function swapIn({ data, work }: Target, { oldData }: Journal): Promise<void> {
   const built = join(work, NEW);
   if (!(await exists(built))) return;
-  const current = join(data, DATA);
-  if (await exists(current)) await move(current, join(data, oldData));
-  await move(built, current);
+  // With the old data already aside, `member` is a replayed copy, or systemd started etcd between the two renames.
+  const isAside = await exists(join(data, oldData));
+  await moveAside(data, isAside ? oldData.replace(OLD_PREFIX, 'member-replaced-') : oldData);
+  await move(built, join(data, DATA));
 }
 
-/** Whether there are old data to go back to: those in their place, or those that were put aside. */
+/** Renames `member`, if it exists. A name that is taken gets a suffix: nothing is overwritten. */
+async function moveAside(data: string, name: string): Promise<void> {
+  if (await exists(join(data, name))) await moveAside(data, `${name}-1`);
+  else if (await exists(join(data, DATA))) await move(join(data, DATA), join(data, name));
+}
+
+/** Whether there is old data to go back to, in its place or aside. */
 export const hasOldData = async ({ data, work }: Target, { oldData }: Journal): Promise<boolean> =>
   (await exists(join(work, NEW))) || (await exists(join(data, oldData)));
 
-/**
- * Puts the old data back in their place, if there were any. What was restored is kept beside them.
- * @returns the name that the restored data have now; undefined if they never were in the place
- */
-export async function swapBack({ data, work }: Target, journal: Journal): Promise<string | undefined> {
-  const { oldData, startedAt, hadNoData } = journal;
-  const restored = `member-undone-${compactTime(startedAt)}`;
-  const current = join(data, DATA);
+/** Puts the old data back, if there was any, and keeps the restored data beside it. */
+export async function swapBack({ data, work }: Target, journal: Journal): Promise<void> {
+  const { oldData, hadNoData } = journal;
   if (await exists(join(data, oldData))) {
-    if (await exists(current)) await move(current, join(data, restored));
-    await move(join(data, oldData), current);
-  } else if (hadNoData && !(await exists(join(work, NEW))) && (await exists(current)))
-    await move(current, join(data, restored));
-  return (await exists(join(data, restored))) ? restored : undefined;
+    await moveAside(data, nameUndoneData(journal));
+    await move(join(data, oldData), join(data, DATA));
+  } else if (hadNoData && !(await exists(join(work, NEW)))) await moveAside(data, nameUndoneData(journal));
 }
 
-/** A time as a part of a file's name: `20261231T235959Z`. */
+export const nameUndoneData = ({ oldData }: Journal): string => oldData.replace(OLD_PREFIX, 'member-undone-');
+
+/** Formats a time for a file name: `20261231T235959Z`. */
 export const compactTime = (time: string): string => time.replace(/\.\d+/, '').replaceAll(/[-:]/g, '');
 
-/** Gives the new data the owner, mode and SELinux label of the old, and makes them durable. */
+/** Gives the new data the owner, mode and SELinux label of the old, and makes it durable. */
 export async function copyOwnership(target: Target, built: string): Promise<void> {
   const { data, node, signal } = target;
   const current = join(data, DATA);

@@ -20,7 +20,7 @@ const START_MS = 5 * 60_000;
 const REMIND_MS = 15_000;
 
 /** Stops etcd and what writes to it, and waits until nothing of them runs. */
-export async function stopControlPlane(target: Target): Promise<void> {
+export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Promise<void> {
   const { node, member, pods, signal, note } = target;
   for (const component of COMPONENTS.toReversed()) {
     const pod = pods.get(component);
@@ -39,7 +39,7 @@ export async function stopControlPlane(target: Target): Promise<void> {
     const running = await listRunningComponents(target);
     if (running.length === 0) {
       quietSince ??= now;
-      if (now - quietSince >= QUIET_MS) return;
+      if (now - quietSince >= quietMs) return;
     } else quietSince = undefined;
     if (running.length > 0 && now >= remindAt) {
       note(`still running: ${running.join(', ')}`);
@@ -72,40 +72,53 @@ async function stopLeftovers({ node, pods, signal, note }: Target): Promise<void
 
 const GO_ON = 'Then run the same command again, or etcd-upkeep restore --undo to go back to the old data';
 
-/** Starts etcd and then the API server, and waits for each. `advice` is for when one does not get ready. */
-export async function startServers(target: Target, advice = GO_ON): Promise<void> {
-  const { node, member, pods, data, signal, note } = target;
-  // On an empty folder etcd would begin a new, empty cluster.
-  if (!(await exists(join(data, 'member/snap/db'))))
-    throw new Failure(
-      'step',
-      `there are no data in ${node.toHostPath(data)}, so etcd was not started: run etcd-upkeep restore --undo`,
-    );
-  const etcd = pods.get('etcd');
-  if (etcd !== undefined) await putBack(node, etcd.file);
-  if (member.unit !== undefined) {
-    const ended = await node.run(['systemctl', 'start', '--no-block', member.unit], signal);
-    if (ended?.code !== 0) note(`now start etcd, in another terminal: systemctl start ${member.unit}`);
-  }
+/** Starts etcd, and waits until `isReady` is true. `advice` is for the error if that does not happen. */
+export async function startEtcd(
+  target: Target,
+  isReady?: () => Promise<Health>,
+  advice = GO_ON,
+): Promise<void> {
+  const { node, member, signal, note } = target;
+  await launchEtcd(target);
   const earlyEnd = watchEtcd(target);
   await waitFor(target, 'etcd', advice, async () => {
     const ended = await earlyEnd();
     if (ended !== undefined) note(ended);
-    return checkEtcdHealth(node, member, signal);
+    return isReady?.() ?? checkEtcdHealth(node, member, signal);
   });
+}
+
+/** Starts etcd, and does not wait for it. */
+export async function launchEtcd({ node, member, pods, data, signal, note }: Target): Promise<void> {
+  // Without data, etcd would start a new, empty cluster.
+  if (!(await exists(join(data, 'member'))))
+    throw new Failure(
+      'step',
+      `there is no data in ${node.toHostPath(data)}, so etcd was not started: run etcd-upkeep restore --undo`,
+    );
+  const etcd = pods.get('etcd');
+  if (etcd !== undefined) await putBack(node, etcd.file);
+  if (member.unit === undefined) return;
+  const ended = await node.run(['systemctl', 'start', '--no-block', member.unit], signal);
+  if (ended?.code !== 0) note(`now start etcd, in another terminal: systemctl start ${member.unit}`);
+}
+
+/** Starts the API server, if this node has one, and waits until it is ready. */
+export async function startApiServer(target: Target, advice = GO_ON): Promise<void> {
+  const { node, pods, signal } = target;
   const server = pods.get('kube-apiserver');
   if (server === undefined) return;
   await putBack(node, server.file);
   await waitFor(target, 'kube-apiserver', advice, () => checkApiServerHealth(node, server, signal));
 }
 
-/** Has every pod of the control plane started that does not run yet, and does not wait for it. */
+/** Starts the static pods of the control plane that are still stopped, and does not wait for them. */
 export async function startAll({ node, pods }: Target): Promise<void> {
   for (const { file } of pods.values()) await putBack(node, file);
 }
 
 async function waitFor(
-  { signal, note }: Target,
+  { whileIdle, note, signal }: Target,
   what: string,
   advice: string,
   ask: () => Promise<Health>,
@@ -126,6 +139,6 @@ async function waitFor(
         `${what} did not become ready within ${START_MS / 60_000} minutes: ${answer}. Its log says why (crictl ps --all, ` +
           `crictl logs ID). ${advice}`,
       );
-    await pause(POLL_MS, signal);
+    await whileIdle(() => pause(POLL_MS, signal));
   }
 }

@@ -1,63 +1,116 @@
 import { join } from 'node:path';
 import { alignedLines, formatBytes, formatCount, formatDuration, formatWhen } from '../../util/text.ts';
+import { formatJoinCommand } from '../cluster/old-cluster.ts';
 import { neededBytes } from '../data/build.ts';
-import type { Difference } from './compare.ts';
-import type { RestorePlan } from './plan.ts';
-import { formatInitialCluster } from '../data/members.ts';
+import { countPendingEntries, type MemberData } from '../data/member-data.ts';
+import { formatInitialCluster, formatMembers, type Peer } from '../data/members.ts';
 import { SET_UP } from '../host/new-machine.ts';
 import type { Target } from '../target.ts';
+import type { Difference } from './compare.ts';
+import type { Diagnosis } from './diagnose.ts';
+import type { RestorePlan } from './plan.ts';
 
-/** The most names in each list. */
+/** The maximum number of names in each list. */
 const MAX_NAMED = 10;
 
-/** What stopping and starting usually take, and how fast etcdutl copies. For an estimate. */
+/** For an estimate: the usual time for stopping and starting, and etcdutl's speed. */
 const RESTART_SECONDS = 20;
 const BYTES_PER_SECOND = 150e6;
 
-/** What a restore would do, for the operator to say yes to. */
-export function describePlan(plan: RestorePlan, target: Target, now: Date): string {
-  const { snapshot, compared, notCompared, validUntil, peers, hasData } = plan;
+/** The table at the top of every plan. */
+function formatRows(
+  target: Target,
+  { hasData }: Diagnosis,
+  first: string[][],
+  more: string[][] = [],
+): string {
   const { node, member, pods, data } = target;
   const files = [...pods.values()].map(({ file }) => file).join(', ');
   const rows = [
-    ['BACKUP', snapshot.name],
-    ...(snapshot.backup === undefined ? [] : [['TAKEN', describeAge(snapshot.backup, now)]]),
+    ...first,
     ['NODE', `${member.name}, ${describeEtcd(target)}`],
-    ['MEMBERS', formatInitialCluster(peers)],
-    [
-      'NEEDS',
-      `${formatBytes(neededBytes(snapshot))} in ${node.toHostPath(data)}; about ${estimate(snapshot.bytes)} in all`,
-    ],
-    ...(validUntil === undefined
-      ? []
-      : [['CERTIFICATES', `valid until ${validUntil.toISOString().slice(0, 10)}`]]),
+    ...more,
     ...(files === '' ? [] : [['STOPS', `${files} in ${node.toHostPath(node.manifests)}`]]),
     ...(member.unit === undefined ? [] : [['STOPS', `the systemd unit ${member.unit}`]]),
     ['OLD DATA', hasData ? `kept, beside ${join(node.toHostPath(data), 'member')}` : 'none'],
   ];
-  const difference =
-    compared.difference === undefined
-      ? `The backup could not be compared with the present data${notCompared === undefined ? ': there are none' : `: ${notCompared}`}\n`
-      : describeDifference(compared.difference);
-  const webhooks = compared.requiredWebhooks.length
-    ? `\nNothing can be created until these webhooks of the backup respond: ${shorten(compared.requiredWebhooks)}\n`
-    : '';
-  const tokens = plan.foreignTokens.length
-    ? `\nSecrets with tokens that the API server will refuse, because its service account key (sa.pub) is another one: ${shorten(plan.foreignTokens)}\n`
-    : '';
-  return `${alignedLines(rows).join('\n')}\n\n${difference}${webhooks}${tokens}${describeMembers(plan)}`;
+  return `${alignedLines(rows).join('\n')}\n`;
 }
 
-/** What the operator should know of `MEMBERS`. */
-function describeMembers({ lostData, morePeers, peers }: RestorePlan): string {
-  if (lostData)
-    return '\netcd on this node lost its data, and started a new cluster. MEMBERS are those of the backup.\n';
-  if (morePeers.length === 0) return '';
-  return (
-    `\nThe backup has ${morePeers.length} members, and MEMBERS has ${peers.length}. If one is missing, do not continue: name ` +
-    `all of them. For those of the backup, add\n  --initial-cluster ${formatInitialCluster(morePeers)}\n`
+/** Joins the paragraphs that apply. */
+const formatParagraphs = (...paragraphs: (string | false | undefined)[]): string =>
+  paragraphs.flatMap((text) => (text ? `${text.trimEnd()}\n\n` : [])).join('');
+
+export function describeBackupPlan(
+  plan: RestorePlan,
+  target: Target,
+  diagnosis: Diagnosis,
+  now: Date,
+): string {
+  const { snapshot, compared, notCompared, validUntil, members, foreignTokens } = plan;
+  const space = `${formatBytes(neededBytes(snapshot))} in ${target.node.toHostPath(target.data)}`;
+  const table = formatRows(
+    target,
+    diagnosis,
+    [['BACKUP', snapshot.name], ...(snapshot.backup ? [['TAKEN', describeAge(snapshot.backup, now)]] : [])],
+    [
+      ['MEMBERS', formatInitialCluster(members)],
+      ['NEEDS', `${space}; about ${estimate(snapshot.bytes)} in all`],
+      ...(validUntil ? [['CERTIFICATES', `valid until ${validUntil.toISOString().slice(0, 10)}`]] : []),
+    ],
+  );
+  return formatParagraphs(
+    table,
+    compared.difference === undefined
+      ? `The backup could not be compared with the current data: ${notCompared ?? 'there is none'}`
+      : describeDifference(compared.difference),
+    compared.requiredWebhooks.length > 0 &&
+      `Nothing can be created until these webhooks of the backup respond: ${shorten(compared.requiredWebhooks)}`,
+    foreignTokens.length > 0 &&
+      `Secrets with tokens that the API server will refuse, because it has another service account key (sa.pub): ${shorten(foreignTokens)}`,
+    plan.lostData && 'etcd on this node lost its data, and started a new cluster.',
+    ...describeConsequences(target, diagnosis),
   );
 }
+
+export function describeRecoveryPlan(target: Target, diagnosis: Diagnosis, data: MemberData): string {
+  const pending = countPendingEntries(data);
+  const source = `the data of this member: revision ${data.revision}${pending ? `, and WAL entries: ${pending}` : ''}`;
+  return formatParagraphs(
+    formatRows(target, diagnosis, [
+      ['RECOVERS', source],
+      ['WRITTEN', formatWhen(data.modifiedAt.toISOString())],
+    ]),
+    'The data is verified and stored as a backup first. Writes that only other members received are lost. If you can start ' +
+      'a majority of the members instead, nothing is lost.',
+    ...describeConsequences(target, diagnosis),
+  );
+}
+
+export const describeJoinPlan = (target: Target, diagnosis: Diagnosis): string =>
+  formatParagraphs(
+    formatRows(target, diagnosis, [
+      ['JOINS', `the cluster that runs on ${formatMembers(diagnosis.peers)}, once it is ready`],
+    ]),
+    'This member starts without data as a learner, copies the data, and is promoted. It replaces any member with its address.',
+  );
+
+/** What the start of a new cluster means for the other nodes. */
+function describeConsequences({ member, pods }: Target, { peers, silent }: Diagnosis): (string | false)[] {
+  return [
+    peers.length > 0 &&
+      `This node starts alone, once the other members have no quorum. On ${formatNames(peers)}, run: ${formatJoinCommand(member)}`,
+    silent.length > 0 &&
+      `No response from ${formatMembers(silent)}. If a majority of the old members starts again, it forms a second cluster. ` +
+        'Keep those machines away from clients until they have joined.',
+    pods.has('kube-apiserver') &&
+      'The controller manager and the scheduler wait for --accept. Kubelets and operators do not: they act on the restored ' +
+        'data as soon as the API server is up, and kubelets stop pods that it does not list.',
+  ];
+}
+
+export const formatNames = (peers: readonly Peer[]): string =>
+  peers.map(({ name, peerUrls }) => name || peerUrls.join()).join(' and ');
 
 const describeAge = (
   { takenAt, etcdVersion, cluster }: { takenAt: string; etcdVersion: string; cluster: string },
@@ -69,13 +122,13 @@ const describeEtcd = ({ member }: Target): string =>
     ? 'on which etcd is not set up yet'
     : `etcd ${member.version ?? 'of an unknown version'}, ${member.unit === undefined ? 'a static pod' : 'a systemd unit'}`;
 
-/** All copies of the data and the restart. */
+/** The time for all copies of the data, and for the restart. */
 const estimate = (bytes: number): string => formatDuration(RESTART_SECONDS + (3 * bytes) / BYTES_PER_SECOND);
 
 const HEAD = ['RESOURCE', 'GONE', 'BACK', 'OLDER'];
 
 function describeDifference({ resources, named }: Difference): string {
-  if (resources.length === 0) return 'The backup holds the same objects as the present data.\n';
+  if (resources.length === 0) return 'The backup holds the same objects as the current data.\n';
   const rows = resources.map(({ resource, gone, back, older }) => [
     resource,
     ...[gone, back, older].map(formatCount),
@@ -99,15 +152,21 @@ const shorten = (names: readonly string[]): string =>
     ? names.join(', ')
     : `${names.slice(0, MAX_NAMED).join(', ')} and ${formatCount(names.length - MAX_NAMED)} more`;
 
-/** What no program on this node can do. It is shown at the end. */
-export function listNextSteps({ compared, foreignTokens }: RestorePlan, { member }: Target): string[] {
-  const { difference, requiredWebhooks } = compared;
+/** The steps that are left to the operator after a new cluster has started. */
+export function listNextSteps({ member }: Target, plan?: RestorePlan): string[] {
+  const { difference, requiredWebhooks = [] } = plan?.compared ?? {};
+  const foreignTokens = plan?.foreignTokens ?? [];
   const list = (resource: string, fate: 'gone' | 'back'): string =>
     shorten(difference?.named.get(resource)?.[fate] ?? []);
   const [lostVolumes, oldVolumes] = [list('persistentvolumes', 'gone'), list('persistentvolumes', 'back')];
   const [newNodes, oldNodes] = [list('nodes', 'gone'), list('nodes', 'back')];
   return [
     ...(member.isFuture ? [SET_UP] : []),
+    ...(member.isFuture && plan?.hasAlarms
+      ? [
+          'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm',
+        ]
+      : []),
     'Restart kubelet on every node, workers too: systemctl restart kubelet. Otherwise pods keep running that the cluster does not know.',
     ...(requiredWebhooks.length > 0
       ? [`Nothing can be created until these webhooks respond: ${shorten(requiredWebhooks)}`]

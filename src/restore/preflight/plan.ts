@@ -1,78 +1,63 @@
 import { rm } from 'node:fs/promises';
-import { Failure, messageOf } from '../../errors.ts';
-import type { RestoreArguments } from '../arguments.ts';
-import { neededBytes } from '../data/build.ts';
-import { type Compared, compareContents } from './compare.ts';
 import { openDatabase } from '../../bolt/database.ts';
+import { Failure, messageOf } from '../../errors.ts';
+import type { ClusterMember } from '../../etcd/admin.ts';
+import type { RestoreArguments } from '../arguments.ts';
+import { listVoters } from '../cluster/peers.ts';
+import { neededBytes } from '../data/build.ts';
 import { isAtLeast } from '../data/etcdutl.ts';
-import { checkFree } from '../host/files.ts';
-import { checkEtcdHealth } from '../host/health.ts';
-import type { LocalMember } from '../host/member.ts';
-import { formatInitialCluster, type Peer, parseInitialCluster, readPeers } from '../data/members.ts';
-import { locateCurrentDatabase } from './current-database.ts';
-import { checkCertificates } from './certificates.ts';
-import { checkEncryption } from './encryption-keys.ts';
-import { foreignTokens } from './service-accounts.ts';
-import type { Target } from '../target.ts';
+import { readAlarms } from '../data/alarms.ts';
+import {
+  formatInitialCluster,
+  isSameMember,
+  type Peer,
+  parseInitialCluster,
+  readMembers,
+  readRemovedMembers,
+  toPeer,
+} from '../data/members.ts';
 import type { Snapshot } from '../data/snapshot.ts';
-import { checkTicket, hashFile, toMinorVersion, type Ticket } from '../ticket.ts';
+import { checkFree } from '../host/files.ts';
+import type { LocalMember } from '../host/member.ts';
+import type { Target } from '../target.ts';
+import { checkCertificates } from './certificates.ts';
+import { type Compared, compareContents } from './compare.ts';
+import { locateCurrentDatabase } from './current-database.ts';
+import { checkEncryption } from './encryption-keys.ts';
+import { findForeignTokens } from './service-accounts.ts';
 
-/** What the operator has confirmed in so many words. */
-export interface Confirmed
-  extends Pick<RestoreArguments, 'replaceHealthy' | 'anotherCluster' | 'initialCluster'> {
-  /** of the first node, if this is another one */
-  ticket: Ticket | undefined;
-}
-
-/** What a restore would do here. Nothing was changed to find it out. */
+/** What the restore of a backup would do on this node. */
 export interface RestorePlan {
   snapshot: Snapshot;
-  /** the verified snapshot */
+  /** The path of the verified snapshot. */
   file: string;
+  /** The snapshot's revision. */
+  revision: number;
+  hasAlarms: boolean;
   compared: Compared;
-  /** why the backup could not be compared with the present data */
+  /** Why the backup could not be compared with the current data. */
   notCompared?: string;
-  /** Secrets with tokens that the API server will refuse */
+  /** Secrets with tokens that the API server will refuse. */
   foreignTokens: string[];
-  /** when the first certificate of the control plane ends */
+  /** When the first certificate of the control plane expires. */
   validUntil?: Date;
-  /** all members of the restored cluster */
-  peers: Peer[];
-  /** of the backup, if it has more members than the restored cluster will have, and nobody named those */
-  morePeers: Peer[];
-  /** whether etcd here lost its data, and then began a new cluster by itself */
+  /** The members of the restored cluster, once all have joined. */
+  members: Peer[];
+  /** The backup's members, if this node is one of them. */
+  backupMembers: Peer[];
+  /** Every member that the backup or the current data lists, also as removed. */
+  knownIds: { id: string }[];
+  /** Whether etcd on this node lost its data, and then started a new cluster by itself. */
   lostData: boolean;
-  bumpRevision: number;
-  /** for the other nodes; undefined if there are none */
-  ticket?: Ticket;
-  /** whether there are data now */
-  hasData: boolean;
 }
 
 const NOTHING = 'Nothing was changed';
 
-/** @throws Failure `refused` if etcd here is healthy */
-export async function refuseHealthy({ node, member, signal }: Target, confirmed: Confirmed): Promise<void> {
-  // Whoever has a ticket has confirmed it on the first node.
-  if (
-    confirmed.ticket !== undefined ||
-    confirmed.replaceHealthy ||
-    !(await checkEtcdHealth(node, member, signal)).isHealthy
-  )
-    return;
-  throw new Failure(
-    'refused',
-    `etcd on this node is healthy: a restore would throw away everything that was written since the backup. ${NOTHING}. If ` +
-      'its data are wrong, or it lost them, add --replace-healthy. To get back a few objects, see "Recover one object" in ' +
-      'the manual',
-  );
-}
-
-/** Fetches the backup, and compares it with what is here. @throws Failure if it must not be restored here */
+/** Fetches the backup, and compares it with the current data. @throws Failure if it must not be restored here */
 export async function planRestore(
   target: Target,
   snapshot: Snapshot,
-  confirmed: Confirmed,
+  given: Pick<RestoreArguments, 'anotherCluster' | 'initialCluster'>,
   startedAt: Date,
 ): Promise<RestorePlan> {
   const { data, work, member, pods, signal, node } = target;
@@ -80,124 +65,84 @@ export async function planRestore(
   const validUntil = await checkCertificates(node, target, startedAt);
   await checkFree(data, neededBytes(snapshot));
   const file = await snapshot.fetch(`${work}/snapshot.db`, signal);
-  const present = await locateCurrentDatabase(target);
+  const currentFile = await locateCurrentDatabase(target);
   const prefix = `${pods.get('kube-apiserver')?.flag('etcd-prefix') ?? '/registry'}/`;
   await using backup = await openDatabase(file);
-  // A file does not say it before it is opened.
+  // A file has no manifest, so its version is known only now.
   const version = (await backup.bucket('cluster')).get('clusterVersion')?.toString();
   refuseOldEtcd(snapshot.name, version, member.version);
+  const inBackup = await readMembers(backup);
+  const knownIds = [...inBackup, ...(await readRemovedMembers(backup))];
   let notCompared: string | undefined;
   let compared: Compared | undefined;
-  let presentPeers: Peer[] = [];
-  if (present !== undefined) {
+  let inCurrent: ClusterMember[] = [];
+  if (currentFile !== undefined) {
     try {
-      await using now = await openDatabase(present);
-      presentPeers = await readPeers(now);
-      compared = await compareContents(backup, now, prefix, signal);
+      await using current = await openDatabase(currentFile);
+      inCurrent = await readMembers(current);
+      knownIds.push(...inCurrent, ...(await readRemovedMembers(current)));
+      compared = await compareContents(backup, current, prefix, signal);
     } catch (error) {
       signal.throwIfAborted();
-      // Damaged data are a reason for a restore, and must not prevent it.
+      // Damaged data is a reason for a restore, and must not prevent it.
       notCompared = messageOf(error);
     }
-    if (present.startsWith(work)) await rm(present, { force: true }); // makes room for the new data
+    if (currentFile.startsWith(work)) await rm(currentFile, { force: true }); // frees space for the new data
   }
   compared ??= await compareContents(backup, undefined, prefix, signal);
-  const inBackup = await readPeers(backup);
-  const lostData =
-    notCompared === undefined &&
-    isNewCluster(member, compared, presentPeers) &&
-    inBackup.some((peer) => isPeer(member, peer));
-  if (
-    compared.isSameCluster === false &&
-    !lostData &&
-    !confirmed.anotherCluster &&
-    confirmed.ticket === undefined
-  )
+  const isInBackup = inBackup.some((peer) => isSameMember(peer, toPeer(member)));
+  const lostData = notCompared === undefined && isInBackup && isNewCluster(member, compared, inCurrent);
+  if (compared.isSameCluster === false && !lostData && !given.anotherCluster)
     throw new Failure(
       'refused',
       `${snapshot.name} is a backup of another cluster: its namespace kube-system has another UID than the one in ` +
-        `${node.toHostPath(data)}. ${NOTHING}. If this node should join that cluster, add --another-cluster`,
+        `${node.toHostPath(data)}. ${NOTHING}. If this node should run that cluster, add --another-cluster`,
     );
   await checkEncryption(node, target, compared.sealed);
-  const given = confirmed.ticket?.initialCluster ?? confirmed.initialCluster;
-  const known = lostData || presentPeers.length === 0 ? inBackup : presentPeers;
-  const peers = peersAfter(member, known, given);
-  const bumpRevision = Math.max(startedAt.getTime(), compared.presentRevision + MARGIN_REVISIONS);
-  const ticket =
-    peers.length > 1
-      ? await ticketFor(target, { snapshot, file, peers, bumpRevision }, startedAt)
-      : undefined;
-  if (confirmed.ticket !== undefined && ticket !== undefined)
-    checkTicket(confirmed.ticket, { version: member.version, sha256: ticket.sha256, snapshot: file });
+  // The current data knows the members best. kubeadm's --initial-cluster has only those that existed when the node joined.
+  const known = listVoters(lostData || inCurrent.length === 0 ? inBackup : inCurrent).filter(
+    ({ name }) => name !== '',
+  );
   return {
     snapshot,
     file,
+    revision: await backup.revision(),
+    hasAlarms: (await readAlarms(backup)).length > 0,
     compared,
     ...(notCompared !== undefined && { notCompared }),
     ...(validUntil !== undefined && { validUntil }),
-    foreignTokens: await foreignTokens(node, target, compared.tokens),
-    peers,
-    morePeers: given === undefined && inBackup.length > peers.length ? inBackup : [],
+    foreignTokens: await findForeignTokens(node, target, compared.tokens),
+    members: chooseMembers(member, known, given.initialCluster),
+    backupMembers: isInBackup ? inBackup : [],
+    knownIds,
     lostData,
-    bumpRevision: confirmed.ticket?.bumpRevision ?? bumpRevision,
-    ...(ticket !== undefined && { ticket: confirmed.ticket ?? ticket }),
-    hasData: present !== undefined,
   };
 }
 
-/** Far more writes than an API server that still runs can make until it is stopped. */
-const MARGIN_REVISIONS = 1_000_000_000;
-
-async function ticketFor(
-  { member, signal }: Target,
-  { snapshot, file, peers, bumpRevision }: Pick<RestorePlan, 'snapshot' | 'file' | 'peers' | 'bumpRevision'>,
-  startedAt: Date,
-): Promise<Ticket> {
-  return {
-    format: 1,
-    backup: snapshot.name,
-    sha256: await hashFile(file, signal),
-    initialCluster: formatInitialCluster(peers),
-    token: `restored-${startedAt.getTime()}`,
-    bumpRevision,
-    etcd: toMinorVersion(member.version),
-  };
-}
-
-function refuseOldEtcd(name: string, version: string | undefined, here: string | undefined): void {
+function refuseOldEtcd(name: string, version: string | undefined, local: string | undefined): void {
   const [, major, minor] = /^(\d+)\.(\d+)/.exec(version ?? '') ?? [];
-  if (here === undefined || major === undefined || isAtLeast(here, Number(major), Number(minor))) return;
+  if (local === undefined || major === undefined || isAtLeast(local, Number(major), Number(minor))) return;
   throw new Failure(
     'refused',
-    `etcd on this node is ${here}, and ${name} was taken from ${version}: an older etcd does not start on newer ` +
+    `etcd on this node is ${local}, and ${name} was taken from ${version}: an older etcd does not start on newer ` +
       `data. ${NOTHING}. Give the manifest of etcd an image of ${major}.${minor}, and run the same command again`,
   );
 }
 
-/** Whether the data here are those of a cluster that this member began alone, and that nobody uses. */
-const isNewCluster = (member: LocalMember, compared: Compared, present: readonly Peer[]): boolean =>
-  present.length === 1 &&
-  present.every((peer) => isPeer(member, peer)) &&
+/** Whether the current data is a cluster that this member started alone, and that nobody uses. */
+const isNewCluster = (member: LocalMember, compared: Compared, current: readonly Peer[]): boolean =>
+  current.length === 1 &&
+  current.every((peer) => isSameMember(peer, toPeer(member))) &&
   (compared.presentRevision === 0 || (compared.isSameCluster === false && !compared.isInUse));
 
-const isPeer = (member: LocalMember, { name, urls }: Peer): boolean =>
-  name === member.name && urls.toSorted().join() === member.peerUrls.split(',').toSorted().join();
-
-/**
- * All members that the restored cluster has.
- * @param known by the present data, which know them best: kubeadm's `--initial-cluster` on a node has only those that were
- * there when it joined
- */
-function peersAfter(member: LocalMember, known: Peer[], given: string | undefined): Peer[] {
-  const peers = given === undefined ? known : parseInitialCluster(given);
-  if (peers.some((peer) => isPeer(member, peer))) return peers;
-  // A single node may have got a new name or address since.
-  if (given === undefined && peers.length <= 1)
-    return [{ name: member.name, urls: member.peerUrls.split(',') }];
-  const all = peers.map(({ name, urls }) => `${name}=${urls.join()}`).join(', ');
+function chooseMembers(member: LocalMember, known: Peer[], given: string | undefined): Peer[] {
+  const members = given === undefined ? known : parseInitialCluster(given);
+  if (members.some((peer) => isSameMember(peer, toPeer(member)))) return members;
+  // The node has a new address, or is a new machine. The others can join it all the same.
+  if (given === undefined) return [toPeer(member)];
   throw new Failure(
     'configuration',
-    `this node is ${member.name} at ${member.peerUrls}, which is not one of the members ${all}. ${NOTHING}. Name the ` +
-      'members of the restored cluster: --initial-cluster NAME=https://ADDRESS:2380,...',
+    `this node is ${member.name} at ${member.peerUrls}, which is not one of the members ${formatInitialCluster(members)}. ` +
+      `${NOTHING}. Add it to --initial-cluster, or leave out that flag`,
   );
 }

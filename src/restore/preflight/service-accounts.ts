@@ -12,7 +12,7 @@ const KUBEADM_KEY = '/etc/kubernetes/pki/sa.pub';
  * @param tokens of service accounts, by the names of their Secrets
  * @returns the names
  */
-export async function foreignTokens(
+export async function findForeignTokens(
   node: Node,
   { pods, member }: ControlPlane,
   tokens: ReadonlyMap<string, string>,

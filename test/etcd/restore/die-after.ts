@@ -1,14 +1,22 @@
 import files from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 
-/** Loaded into the command: it is killed right after so many renames, which are all that a restore changes. */
+/** Loaded into the command: kills it right after so many steps. A step is a rename, or a change of etcd's members. */
 
 const last = Number(process.env['DIE_AFTER']);
-const { rename } = files;
 let count = 0;
-files.rename = async (...args) => {
-  await rename(...args);
-  count += 1;
-  if (count === last) process.kill(process.pid, 'SIGKILL');
-};
+
+function countCalls(owner: object, name: string): void {
+  const original = Reflect.get(owner, name);
+  Reflect.set(owner, name, async function (this: unknown, ...args: unknown[]) {
+    const result = await original.apply(this, args);
+    count += 1;
+    if (count === last) process.kill(process.pid, 'SIGKILL');
+    return result;
+  });
+}
+
+countCalls(files, 'rename');
 syncBuiltinESMExports();
+const { AdminClient } = await import('../../../src/etcd/admin.ts');
+for (const name of ['removeMember', 'addLearner', 'promoteMember']) countCalls(AdminClient.prototype, name);

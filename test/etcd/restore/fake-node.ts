@@ -1,6 +1,7 @@
-import { copyFile, mkdir, symlink, writeFile } from 'node:fs/promises';
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { copyFile, mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { stringify } from 'yaml';
 import { freePort } from '../../support/free-port.ts';
 import { mountTmpfs } from '../../support/mount-tmpfs.ts';
@@ -8,7 +9,8 @@ import { createAuthority } from '../../support/pki.ts';
 import { plainEnv, runProgram } from '../../support/run-program.ts';
 import { scratchFolder } from '../../support/scratch-folder.ts';
 import { type EtcdVersion, etcdBinary, etcdctl } from '../../support/tools.ts';
-import { POLL_MS, startKubelet } from './kubelet.ts';
+import { until } from '../../support/until.ts';
+import { startKubelet } from './kubelet.ts';
 
 /** A folder laid out like a node of kubeadm, with a program that starts and stops a real etcd by the manifests in it. */
 export interface FakeNode extends Kubelet {
@@ -16,7 +18,11 @@ export interface FakeNode extends Kubelet {
   /** etcd's data folder */
   data: string;
   manifests: string;
+  name: string;
   clientUrl: string;
+  peerUrl: string;
+  /** Changes the text of etcd's manifest. A running etcd is not restarted. */
+  editManifest(edit: (text: string) => string): Promise<void>;
   etcdctl(...args: string[]): Promise<string>;
   untilHealthy(): Promise<void>;
 }
@@ -31,6 +37,9 @@ export interface NodeOptions {
   initialCluster?: string;
   /** bytes of a disk of its own for etcd's data */
   disk?: number;
+  /** The address of etcd. Default 127.0.0.1. */
+  host?: string;
+  flags?: Record<string, string | number | boolean>;
 }
 
 export const ALL = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'];
@@ -40,7 +49,7 @@ const PKI = '/etc/kubernetes/pki';
 
 export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode> {
   await using stack = new AsyncDisposableStack();
-  const { name = 'cp-1', version = '3.6' } = options;
+  const { name = 'cp-1', version = '3.6', host = '127.0.0.1' } = options;
   const root = stack.use(await scratchFolder('node')).path;
   const manifests = join(root, 'etc/kubernetes/manifests');
   const data = join(root, 'var/lib/etcd');
@@ -56,8 +65,8 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
     [key, 'apiserver.key'],
   ] as const)
     await copyFile(from, join(root, PKI, to));
-  const client = `http://127.0.0.1:${await freePort()}`;
-  const peer = `http://127.0.0.1:${options.peerPort ?? (await freePort())}`;
+  const client = `http://${host}:${await freePort()}`;
+  const peer = `http://${host}:${options.peerPort ?? (await freePort())}`;
   const flags = {
     name,
     'data-dir': '/var/lib/etcd',
@@ -69,6 +78,7 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
     'heartbeat-interval': 50,
     'election-timeout': 500,
     'unsafe-no-fsync': true,
+    ...options.flags,
   };
   for (const pod of ALL) {
     const own = {
@@ -84,9 +94,8 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
   stack.use(kubelet);
   const run = async (...args: string[]): Promise<string> =>
     runProgram(await etcdctl(), [`--endpoints=${client}`, ...args], { env: plainEnv() });
-  const untilHealthy = async (): Promise<void> => {
-    while (!(await run('endpoint', 'health').catch(() => ''))) await sleep(POLL_MS);
-  };
+  const untilHealthy = (): Promise<void> =>
+    until(`${name} is healthy`, () => run('endpoint', 'health').then(Boolean, () => false));
   kubelet.resume();
   await kubelet.untilRunning(...ALL);
   if (options.initialCluster === undefined) await untilHealthy();
@@ -96,11 +105,35 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
     root,
     data,
     manifests,
+    name,
     clientUrl: client,
+    peerUrl: peer,
+    async editManifest(edit) {
+      const paths = [manifests, join(root, 'etc/kubernetes/stopped-for-restore')];
+      const path = paths.map((one) => join(one, 'etcd.yaml')).find(existsSync) ?? '';
+      await writeFile(path, edit(await readFile(path, 'utf8')));
+    },
     etcdctl: run,
     untilHealthy,
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
+}
+
+/** Starts the nodes cp-1, cp-2 and so on as one cluster. */
+export async function startFakeCluster(size: number, options: NodeOptions = {}) {
+  await using stack = new AsyncDisposableStack();
+  const ports = await Promise.all(Array.from({ length: size }, freePort));
+  const host = options.host ?? '127.0.0.1';
+  const initialCluster = ports.map((port, index) => `cp-${index + 1}=http://${host}:${port}`).join(',');
+  const nodes = await Promise.all(
+    ports.map(async (peerPort, index) =>
+      stack.use(await startFakeNode({ ...options, name: `cp-${index + 1}`, peerPort, initialCluster })),
+    ),
+  );
+  await Promise.all(nodes.map((node) => node.untilHealthy()));
+  const node = (index: number): FakeNode => nodes[index] ?? assert.fail(`there is no node ${index}`);
+  const owned = stack.move();
+  return { nodes, node, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
 
 function manifest(name: string, command: string[], version: string): string {

@@ -9,13 +9,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parse } from 'yaml';
 import { endProcess, guardProcess } from '../../support/process-guard.ts';
 import { plainEnv } from '../../support/run-program.ts';
+import { until } from '../../support/until.ts';
 
-export const POLL_MS = 20;
+const POLL_MS = 20;
+/** Keeps an etcd that crashes at its start from using a whole CPU. */
+const BACKOFF_MS = 1000;
 
 /** What runs for a manifest. */
 interface Pod {
   runs(): boolean;
-  end(): Promise<void>;
+  end(signal?: NodeJS.Signals): Promise<void>;
 }
 
 /**
@@ -29,6 +32,7 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
   const member = join(etcd.data, 'member');
   const pods = new Map<string, Pod>();
   let looks = false;
+  let nextStart = 0;
   const running = (): string[] => [...pods].flatMap(([name, pod]) => (pod.runs() ? [name] : [])).toSorted();
 
   async function start(name: string): Promise<void> {
@@ -39,8 +43,10 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
       pods.set(name, await startServer(own));
       return;
     }
+    if (performance.now() < nextStart) return;
+    nextStart = performance.now() + BACKOFF_MS;
     started.push(await hashOf(member));
-    pods.set(name, startProcess([etcd.program, ...own], join(root, 'etcd.log')));
+    if (looks) pods.set(name, startProcess([etcd.program, ...own], join(root, 'etcd.log')));
   }
 
   async function look(): Promise<void> {
@@ -61,13 +67,14 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
     }
   })();
 
-  async function untilRunning(...names: string[]): Promise<void> {
-    while (running().join() !== names.toSorted().join()) await sleep(POLL_MS);
-  }
-  async function pause(): Promise<void> {
+  const untilRunning = (...names: string[]): Promise<void> =>
+    until(`only ${names.join(', ')} run`, () => running().join() === names.toSorted().join());
+  async function pause(signal?: NodeJS.Signals): Promise<void> {
     looks = false;
-    await sleep(5 * POLL_MS);
-    for (const pod of pods.values()) await pod.end();
+    const endAll = () => Promise.all([...pods.values()].map((pod) => pod.end(signal)));
+    await endAll();
+    await sleep(5 * POLL_MS); // A pod may have been starting.
+    await endAll();
   }
   return {
     /** Hashes of the data with which etcd was started, and of what it left when it ended. */
@@ -98,7 +105,7 @@ function startProcess([program = '', ...args]: string[], logFile: string): Pod {
   guardProcess(child);
   return {
     runs: () => child.exitCode === null && child.signalCode === null,
-    end: () => endProcess(child, 'SIGTERM'),
+    end: (signal = 'SIGTERM') => endProcess(child, signal),
   };
 }
 

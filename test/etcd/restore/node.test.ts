@@ -144,7 +144,7 @@ test('a node is restored with the owner and mode of the old data, and accepted a
   await node.untilRunning(...ALL);
   assert.match(await node.etcdctl('get', `${CONFIG_MAPS}/deleted`), /then/);
   assert.match(await node.etcdctl('get', `${CONFIG_MAPS}/changed`), /then/);
-  const [, kept = ''] = /The old data are in \/var\/lib\/etcd\/(\S+)\. /.exec(stdout) ?? [];
+  const [, kept = ''] = /The old data is in \/var\/lib\/etcd\/(\S+)\. /.exec(stdout) ?? [];
   assert.match(kept, /^member-before-restore-/);
   for (const path of ['', 'snap', 'snap/db', 'wal']) {
     const { uid, gid, mode } = await stat(join(old, path));

@@ -1,0 +1,128 @@
+import { Failure } from '../../errors.ts';
+import type { RestoreArguments } from '../../restore/arguments.ts';
+import { formatMembers } from '../../restore/data/members.ts';
+import {
+  type Diagnosis,
+  estimateRevision,
+  findRecoverableData,
+  readPeerRevisions,
+  refuseHealthy,
+} from '../../restore/preflight/diagnose.ts';
+import { findReasonToLeave } from '../../restore/preflight/join.ts';
+import type { Target } from '../../restore/target.ts';
+import { formatBytes, formatTime, formatWhen } from '../../util/text.ts';
+import { type CommandContext, formatTable } from '../output.ts';
+import { listRestorableBackups } from '../snapshot-source.ts';
+import { askUser } from './prompt.ts';
+
+type Backup = Awaited<ReturnType<typeof listRestorableBackups>>[number];
+
+/** The arguments that carry out a remedy. */
+type Remedy = Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>>;
+
+const MAX_LISTED = 20;
+
+/** Explains the state of the cluster, and chooses the remedy that loses least. The remedy then shows its plan. */
+export async function chooseRemedy(
+  target: Target,
+  diagnosis: Diagnosis,
+  { replaceHealthy }: RestoreArguments,
+  context: CommandContext,
+): Promise<Remedy> {
+  const { print } = context;
+  const { isHealthy, healthyCluster, clusters, peers } = diagnosis;
+  if (replaceHealthy && (isHealthy || healthyCluster))
+    return { which: await pickFromList(target, await listRestorableBackups(context), context) };
+  const reason =
+    (await findReasonToLeave(target, diagnosis)) ??
+    (!isHealthy &&
+      healthyCluster?.id &&
+      `the cluster on ${formatMembers(healthyCluster.running)} has a quorum, and only this member is broken`);
+  if (reason) {
+    print(`Proposed: --join, because ${reason}.\n\n`);
+    return { join: true };
+  }
+  refuseHealthy(diagnosis);
+
+  const own = await findRecoverableData(target, diagnosis);
+  const [best] = await readPeerRevisions(target, clusters);
+  const state = typeof own === 'string' ? `cannot be used: ${own}` : `has revision ${own.revision}`;
+  print(
+    `${peers.length > 0 ? 'The cluster has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.\n`,
+  );
+  const revision = Math.max(best?.revision ?? 0, typeof own === 'string' ? 0 : estimateRevision(own));
+  const backups = await listRestorableBackups(context).catch((error: unknown) => {
+    if (!(error instanceof Failure) || revision === 0) throw error;
+    context.signal.throwIfAborted();
+    context.note(`the backups could not be listed: ${error.message}`);
+    return [];
+  });
+  const [newest] = backups;
+  // Revisions of different clusters, as before and after an undone restore, say nothing about their age.
+  const isNewer =
+    newest === undefined || typeof own === 'string' || own.clusterId === newest.clusterId
+      ? revision > (newest?.revision ?? 1)
+      : own.modifiedAt > new Date(newest.takenAt);
+  if (!isNewer) return { which: await pickFromList(target, backups, context) };
+  const comparison =
+    newest === undefined ? 'no backup was found' : `the newest backup has revision ${newest.revision}`;
+  const instead = 'To restore a backup instead, answer no, and run etcd-upkeep restore NAME.\n\n';
+  if (best === undefined || (typeof own !== 'string' && estimateRevision(own) >= best.revision)) {
+    print(
+      `Proposed: --from-member, because no member that responds has newer data, and ${comparison}.\n${instead}`,
+    );
+    return { fromMember: true };
+  }
+  print(
+    `The most up-to-date member that responds is ${formatMembers([best.peer])}, with revision ${best.revision}; ${comparison}.\n` +
+      `Proposed: run etcd-upkeep restore --from-member there, and --join here.\n${instead}`,
+  );
+  return { join: true };
+}
+
+async function pickFromList(
+  target: Target,
+  backups: readonly Backup[],
+  context: CommandContext,
+): Promise<string> {
+  if (backups.length === 0) return 'latest'; // Its error says where it searched.
+  const listed = backups.slice(0, MAX_LISTED);
+  const columns = {
+    '#': (backup: Backup) => String(listed.indexOf(backup) + 1),
+    BACKUP: ({ name }: Backup) => name,
+    TAKEN: ({ takenAt }: Backup) => formatWhen(takenAt),
+    SIZE: ({ bytes }: Backup) => formatBytes(bytes),
+    STORE: ({ store }: Backup) => store,
+  };
+  const more = backups.length - listed.length;
+  context.print(
+    `\n${formatTable(columns, listed)}${more > 0 ? `and ${more} older ones: use --before TIME\n` : ''}\n`,
+  );
+  for (;;) {
+    const answer = await askUser(
+      'Choose the newest backup from before the failure. Type its number or name [1]:',
+      context,
+      target,
+    );
+    if (answer === undefined || /^(no?|q)$/i.test(answer))
+      throw new Failure('backup', 'nothing was changed: no backup was chosen');
+    const chosen = backups.find(({ name }) => name === answer) ?? listed[Number(answer || 1) - 1];
+    if (chosen !== undefined) return chosen.name;
+  }
+}
+
+/** The backup that the arguments select: a name, a file, the newest one before a time, or `latest`. */
+export async function selectBackup(
+  { which, before }: RestoreArguments,
+  context: CommandContext,
+): Promise<string> {
+  if (before === undefined) return which ?? 'latest';
+  const backups = await listRestorableBackups(context);
+  const found = backups.find(({ takenAt }) => new Date(takenAt) < before);
+  if (found !== undefined) return found.name;
+  const oldest = backups.at(-1);
+  throw new Failure(
+    'backup',
+    `there is no backup from before ${formatTime(before)} UTC${oldest ? `: the oldest was taken ${formatWhen(oldest.takenAt)}` : ''}. Nothing was changed`,
+  );
+}

@@ -1,0 +1,56 @@
+import { pathToFileURL } from 'node:url';
+import { Failure } from '../../errors.ts';
+import type { MemberData } from '../../restore/data/member-data.ts';
+import type { Snapshot } from '../../restore/data/snapshot.ts';
+import { exists } from '../../restore/host/files.ts';
+import type { Node } from '../../restore/host/paths.ts';
+import type { Target } from '../../restore/target.ts';
+import type { CommandContext } from '../output.ts';
+import { findSnapshot } from '../snapshot-source.ts';
+import { storeSnapshot } from '../store-snapshot.ts';
+
+/** The chart's directory for backups on a node. */
+export const NODE_STORE = '/var/backups/etcd-upkeep';
+
+/** Without a store in the environment, the backups are those that the chart's job left on this node. */
+export const useNodeStore = (context: CommandContext, node: Node): CommandContext => ({
+  ...context,
+  env: { BACKUP_STORE: pathToFileURL(node.toLocalPath(NODE_STORE)).href, ...context.env },
+});
+
+/** A file can be given by its path on the node, also from within a container. */
+export async function findSnapshotOnNode(
+  node: Node,
+  which: string,
+  context: CommandContext,
+): Promise<Snapshot> {
+  const isHostPath =
+    which.startsWith('/') && !(await exists(which)) && (await exists(node.toLocalPath(which)));
+  return findSnapshot(isHostPath ? node.toLocalPath(which) : which, context);
+}
+
+/** Writes a verified snapshot of a stopped member's database. A store that fails does not stop the recovery. */
+export async function saveMember(
+  { member, signal }: Target,
+  { database, snapshot, data }: { database: string; snapshot: string; data: MemberData },
+  context: CommandContext,
+): Promise<void> {
+  await (await findSnapshot(database, { ...context, note: () => undefined })).fetch(snapshot, signal);
+  context.note(`verified the data of ${member.name}: revision ${data.revision}`);
+  const source = {
+    clusterId: data.clusterId,
+    member: { id: data.memberId, name: member.name },
+    etcdVersion: member.version ?? data.clusterVersion,
+    raftTerm: data.wal.term,
+    raftAppliedIndex: data.appliedIndex,
+  };
+  try {
+    context.note(`stored it as the backup ${await storeSnapshot(snapshot, source, context)}`);
+  } catch (error) {
+    signal.throwIfAborted();
+    if (!(error instanceof Failure)) throw error;
+    context.note(
+      `it could not be stored as a backup: ${error.message}. The recovery continues, and keeps the old data`,
+    );
+  }
+}

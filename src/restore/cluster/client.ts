@@ -1,0 +1,53 @@
+import { AdminClient, type EtcdAccess } from '../../etcd/admin.ts';
+import { toEtcdError } from '../../etcd/errors.ts';
+import { ask, readTls } from '../host/health.ts';
+import type { Target } from '../target.ts';
+import { hasQuorum, listClientUrls, type RunningCluster } from './peers.ts';
+
+/**
+ * Sends requests to the first of these client URLs that accepts a connection.
+ * @throws EtcdError
+ */
+export async function withClient<T>(
+  target: Target,
+  urls: readonly string[],
+  work: (client: AdminClient) => Promise<T>,
+  timeoutMs?: number,
+): Promise<T> {
+  using client = await AdminClient.connect(urls, await chooseAccess(target), target.signal, timeoutMs);
+  return await work(client);
+}
+
+/** Like `withClient`, for requests that may fail. @returns undefined if one does */
+export const tryWithClient = <T>(...args: Parameters<typeof withClient<T>>): Promise<T | undefined> =>
+  withClient(...args).catch((error: unknown) => {
+    args[0].signal.throwIfAborted();
+    return void toEtcdError(error);
+  });
+
+/** Takes the client certificate of the environment, otherwise the API server's, otherwise etcd's own. */
+async function chooseAccess({ access, node, pods, member }: Target): Promise<EtcdAccess> {
+  const server = pods.get('kube-apiserver');
+  const [ca, cert, key] = ['cafile', 'certfile', 'keyfile'].map((name) => {
+    const path = server?.flag(`etcd-${name}`);
+    return path && server?.onNode(path);
+  });
+  const onNode = access.tls?.cert
+    ? {}
+    : await readTls(node, ca && cert && key ? { ca, cert, key } : member.tls);
+  return { ...access, tls: { ...access.tls, ...onNode } };
+}
+
+/** Whether the cluster has a quorum without this node, and no alarm but NOSPACE. If no member says so, it counts as healthy. */
+export async function isHealthyCluster(target: Target, cluster: RunningCluster): Promise<boolean> {
+  if (!hasQuorum(cluster)) return false;
+  const { ca, cert, key } = (await chooseAccess(target)).tls ?? {};
+  const tls = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
+  const responses = await Promise.all(
+    listClientUrls(cluster).map((url) => ask(`${url}/health?exclude=NOSPACE`, tls, target.signal)),
+  );
+  return (
+    responses.some(({ status }) => status === 200) ||
+    !responses.some(({ text }) => text.includes('"health":"false"'))
+  );
+}

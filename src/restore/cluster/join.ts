@@ -1,0 +1,190 @@
+import { rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { Failure } from '../../errors.ts';
+import type { ClusterMember, MemberState } from '../../etcd/admin.ts';
+import { accessDenied, toEtcdError } from '../../etcd/errors.ts';
+import { isAtLeast } from '../data/etcdutl.ts';
+import { readMemberData } from '../data/member-data.ts';
+import { formatMembers, isSameMember, toPeer } from '../data/members.ts';
+import { copyOwnership, DATA, NEW } from '../data/swap.ts';
+import { createEmptyWal } from '../data/wal.ts';
+import type { Health } from '../host/health.ts';
+import type { JoinJournal } from '../journal.ts';
+import type { Target } from '../target.ts';
+import { tryWithClient, withClient } from './client.ts';
+import { hasNotice } from './notice.ts';
+import { listPeers } from './old-cluster.ts';
+import { hasQuorum, listClientUrls, type RunningCluster, readClusterVersion, surveyPeers } from './peers.ts';
+import { SCRIPT_WAIT_MS, waitForPeers } from './wait.ts';
+
+/** Every restored cluster has a higher revision (see `chooseRevision`), and no other cluster gets there. */
+const RESTORED_REVISION = 1e12;
+/** How long --start waits for the first node after --ticket. That node has already built its data. */
+const TICKET_WAIT_MS = 5 * 60_000;
+
+const findSelf = ({ member }: Target, members: readonly ClusterMember[]): ClusterMember | undefined =>
+  members.find((one) => isSameMember(one, toPeer(member)));
+
+/**
+ * Waits for a cluster to join, adds this node to it as a learner, and builds the new member's empty data.
+ * @throws Failure `unreachable` if no cluster accepts it in time
+ */
+export async function addMember(target: Target, from: JoinJournal): Promise<JoinJournal> {
+  const oldClusterId = (await readMemberData(join(target.data, DATA))).data?.clusterId;
+  let journal = from;
+  const missing = await waitForPeers(target, from.ticket ? TICKET_WAIT_MS : SCRIPT_WAIT_MS, async () => {
+    const { clusters } = await surveyPeers(target, listPeers(journal));
+    return explainRefusal(async () => {
+      const found = findReservedPlace(target, clusters) ?? (await chooseCluster(target, journal, clusters));
+      if (typeof found === 'string') return found;
+      const { cluster, state } = found;
+      await checkVersion(target, cluster);
+      const old = findSelf(target, state.members);
+      const wasVoter = old !== undefined && !old.isLearner && old.clientUrls.length > 0;
+      const isRejoin =
+        !from.ticket && (journal.isRejoin === true || state.clusterId === oldClusterId || wasVoter);
+      // Recorded first, so that --undo finds a learner whose response was lost.
+      journal = await target.record({
+        ...journal,
+        clusterId: state.clusterId,
+        revision: state.revision,
+        isRejoin,
+      });
+      const memberId =
+        hasQuorum(cluster) || old === undefined ? await replaceMember(target, cluster, old) : old.id;
+      const built = join(target.work, NEW);
+      await rm(built, { recursive: true, force: true });
+      await createEmptyWal(built, { clusterId: state.clusterId, memberId });
+      await copyOwnership(target, dirname(built));
+      return undefined;
+    });
+  });
+  if (missing !== undefined)
+    throw new Failure('unreachable', `this node has not joined a cluster: ${missing}`);
+  return journal;
+}
+
+interface Destination {
+  cluster: RunningCluster;
+  state: Omit<MemberState, 'memberId'>;
+}
+
+/** A first node with a journal of format 1 lists this member already, and has no quorum without it. */
+function findReservedPlace(target: Target, clusters: readonly RunningCluster[]): Destination | undefined {
+  const cluster = clusters.find((one) => {
+    const self = findSelf(target, one.members);
+    return !hasQuorum(one) && self?.name && self.clientUrls.length === 0;
+  });
+  if (cluster?.id === undefined) return undefined;
+  return { cluster, state: { clusterId: cluster.id, revision: 0, members: cluster.members, alarms: [] } };
+}
+
+/** @returns the cluster with the highest revision among those that this node may join, or what is missing */
+async function chooseCluster(
+  target: Target,
+  journal: JoinJournal,
+  clusters: readonly RunningCluster[],
+): Promise<Destination | string> {
+  const { isHostGiven, ticket, oldClusterId } = journal;
+  const candidates: Destination[] = [];
+  for (const cluster of clusters.filter(
+    (one) => one.id !== undefined && one.id !== oldClusterId && hasQuorum(one),
+  )) {
+    const urls = listClientUrls(cluster);
+    if (await hasNotice(target, urls, cluster.running)) continue;
+    const state = await withClient(target, urls, (client) => client.readState());
+    // A member that lost its data can have started an empty cluster by itself.
+    const isWanted =
+      state.members.length > 1 ||
+      state.revision > RESTORED_REVISION ||
+      (isHostGiven && clusters.length === 1);
+    if (isWanted && state.revision >= (ticket?.bumpRevision ?? 0)) candidates.push({ cluster, state });
+  }
+  const [best] = candidates.toSorted((a, b) => b.state.revision - a.state.revision);
+  if (best === undefined) {
+    const problem = clusters.find((one) => one.problem !== undefined)?.problem;
+    return (
+      `no restored etcd runs on ${formatMembers(listPeers(journal))} yet${problem ? ` (${problem})` : ''}. ` +
+      `Run etcd-upkeep restore${ticket ? ' --start' : ''} on one node`
+    );
+  }
+  // The first node clears inherited alarms after it has freed the space. An earlier learner would copy the full database.
+  const { members, alarms } = best.state;
+  const others = members.filter((member) => member !== findSelf(target, members));
+  const alarm = alarms.find(
+    ({ memberId }) => members.length === 1 || others.some(({ id }) => id === memberId),
+  );
+  return alarm ? `the cluster of ${formatMembers(best.cluster.running)} has the alarm ${alarm.type}` : best;
+}
+
+/** The new member starts as a learner, which cannot affect the quorum. @returns its ID */
+const replaceMember = (
+  target: Target,
+  cluster: RunningCluster,
+  old: ClusterMember | undefined,
+): Promise<string> =>
+  withClient(target, listClientUrls(cluster), async (client) => {
+    if (old !== undefined) await client.removeMember(old.id);
+    const id = await client.addLearner(toPeer(target.member).peerUrls);
+    target.note(`joining the cluster of ${formatMembers(cluster.running)} as a learner`);
+    return id;
+  });
+
+/** @throws Failure `refused` if etcd on this node is too old for the cluster */
+export async function checkVersion(target: Target, { running: [peer] }: RunningCluster): Promise<void> {
+  const { version } = target.member;
+  const [major, minor] = (peer && (await readClusterVersion(target, peer)))?.split('.') ?? [];
+  if (version === undefined || minor === undefined || isAtLeast(version, Number(major), Number(minor)))
+    return;
+  throw new Failure(
+    'refused',
+    `etcd on this node is ${version}, and the cluster runs ${major}.${minor}: an older etcd cannot join it. Give the manifest of etcd an image of ${major}.${minor}`,
+  );
+}
+
+/** etcd refuses a change of members while another one settles. @returns its reason, so that the caller can retry */
+async function explainRefusal(attempt: () => Promise<string | undefined>): Promise<string | undefined> {
+  try {
+    return await attempt();
+  } catch (error) {
+    if (error instanceof Error && 'syscall' in error) throw error;
+    const refusal = toEtcdError(error);
+    if (refusal.code === 'access') throw accessDenied('the cluster to join', refusal);
+    return `the cluster has not accepted this member yet (${refusal.message}). etcd adds one learner at a time, and only after all members have been up for 5 s`;
+  }
+}
+
+async function findJoinedCluster(target: Target, journal: JoinJournal): Promise<RunningCluster | undefined> {
+  const { clusters } = await surveyPeers(target, listPeers(journal));
+  return clusters.find(
+    ({ id, members }) => id === journal.clusterId && findSelf(target, members) !== undefined,
+  );
+}
+
+/** Tries to promote this member. etcd refuses until the learner has caught up. */
+export async function promoteMember(target: Target, journal: JoinJournal): Promise<Health> {
+  const cluster = await findJoinedCluster(target, journal);
+  const self = cluster && findSelf(target, cluster.members);
+  if (cluster === undefined || self === undefined)
+    return { isHealthy: false, answer: 'no running member of the cluster lists this one' };
+  if (!self.isLearner) return { isHealthy: true, answer: '' };
+  try {
+    await withClient(target, listClientUrls(cluster), (client) => client.promoteMember(self.id));
+    return { isHealthy: true, answer: '' };
+  } catch (error) {
+    return { isHealthy: false, answer: toEtcdError(error).message };
+  }
+}
+
+/** Removes the member that an unfinished join has added. A learner that stays would block every other join. */
+export async function leaveCluster(target: Target, journal: JoinJournal): Promise<void> {
+  const cluster = await findJoinedCluster(target, journal);
+  const self = cluster && findSelf(target, cluster.members);
+  if (cluster === undefined || self === undefined || (journal.phase === 'add' && !self.isLearner)) return;
+  const isRemoved = await tryWithClient(target, listClientUrls(cluster), async (client) => {
+    await client.removeMember(self.id);
+    return true;
+  });
+  if (!isRemoved)
+    target.note(`the cluster still lists this member. To remove it: etcdctl member remove ${self.id}`);
+}

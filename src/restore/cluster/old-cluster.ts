@@ -1,0 +1,74 @@
+import { join } from 'node:path';
+import { Failure } from '../../errors.ts';
+import { formatMembers, type Peer, parseInitialCluster, toPeer } from '../data/members.ts';
+import { DATA, NEW } from '../data/swap.ts';
+import { readWal } from '../data/wal.ts';
+import type { LocalMember } from '../host/member.ts';
+import type { Journal, RestoreJournal } from '../journal.ts';
+import type { Target } from '../target.ts';
+import { writeNotice } from './notice.ts';
+import { hasQuorum, type RunningCluster, surveyPeers } from './peers.ts';
+import { waitForPeers } from './wait.ts';
+
+// Never two writable clusters: the first node starts only while no other cluster on its peers has a quorum.
+
+export const listPeers = ({ peers, ticket }: Journal): Peer[] =>
+  peers ?? (ticket === undefined ? [] : parseInitialCluster(ticket.initialCluster));
+
+/** The command that makes another node join this one. */
+export function formatJoinCommand(member: LocalMember): string {
+  const { hostname, host, port } = new URL(toPeer(member).peerUrls[0] ?? '');
+  return `etcd-upkeep restore --join ${port === '2380' ? hostname.replaceAll(/[[\]]/g, '') : host}`;
+}
+
+/** The clusters on other nodes that must stop before the restored one starts. */
+export async function findRivals(target: Target, journal: RestoreJournal): Promise<RunningCluster[]> {
+  const { clusters } = await surveyPeers(target, listPeers(journal));
+  if (clusters.length === 0) return [];
+  const restored = journal.phase === 'start' ? join(target.data, DATA) : join(target.work, NEW);
+  // Before the start, other members of the restored cluster can be running only with format 1.
+  const ownId = journal.phase === 'start' || journal.format === 1 ? (await readWal(restored)).clusterId : '';
+  // A journal of format 1 restores all members at once, so it needs each of them.
+  return clusters.filter((cluster) => cluster.id !== ownId && (journal.format === 1 || hasQuorum(cluster)));
+}
+
+export function describeRivals(rivals: readonly RunningCluster[], command: string): string {
+  const facts = rivals.map(({ members, running, problem }) => {
+    const where = formatMembers(running);
+    if (problem !== undefined) return `etcd may still run on ${where}: its peer port is open (${problem})`;
+    return members.length === 1
+      ? `etcd on ${where} runs a cluster of its own: it was restored separately, or it lost its data`
+      : `etcd still runs on the old data of ${where}`;
+  });
+  return `${facts.join('; ')}. Two clusters would accept writes. Only one node is restored: on the others, run ${command}`;
+}
+
+export const createRivalsError = (description: string): Failure =>
+  new Failure(
+    'refused',
+    `etcd was not started here: ${description}. Then repeat --start here. To join the other cluster instead, run etcd-upkeep restore --join here`,
+  );
+
+/** Tells the members of other clusters that they may stop for this restore. @returns the command to run on them */
+export async function announceRestore(target: Target, rivals: readonly RunningCluster[]): Promise<string> {
+  const written = await Promise.all(rivals.map((cluster) => writeNotice(target, cluster)));
+  return `${formatJoinCommand(target.member)}${written.includes(false) ? ' --replace-healthy' : ''}`;
+}
+
+/** @throws Failure `refused` if another cluster still has a quorum after `limitMs` without a terminal */
+export async function waitForOldCluster(
+  target: Target,
+  journal: RestoreJournal,
+  limitMs: number,
+): Promise<void> {
+  let announced = { clusters: '', command: '' };
+  const missing = await waitForPeers(target, limitMs, async () => {
+    const rivals = await findRivals(target, journal);
+    if (rivals.length === 0) return undefined;
+    const clusters = rivals.map(({ id }) => `${id}`).join();
+    if (clusters !== announced.clusters)
+      announced = { clusters, command: await announceRestore(target, rivals) };
+    return describeRivals(rivals, announced.command);
+  });
+  if (missing !== undefined) throw createRivalsError(missing);
+}

@@ -1,0 +1,156 @@
+import type { IncomingHttpHeaders } from 'node:http';
+import { messageOf } from '../../errors.ts';
+import type { ClusterMember } from '../../etcd/admin.ts';
+import { at } from '../../kubernetes/fields.ts';
+import { readBounded } from '../../util/bounded.ts';
+import { createAgents, sendRequest } from '../../util/http.ts';
+import { isSameMember, type Peer, parseMembers, toPeer } from '../data/members.ts';
+import { readTls } from '../host/health.ts';
+import type { Target } from '../target.ts';
+
+// Finds out what runs on the other nodes. It uses etcd's peer port, which needs no password and responds without a quorum.
+
+/** A cluster, as one of its running members lists it. */
+export interface RunningCluster {
+  /** Undefined if servers listen on the peer ports, but do not say what they are. */
+  id: string | undefined;
+  members: readonly ClusterMember[];
+  /** The members on other nodes that run, or may run. */
+  running: readonly ClusterMember[];
+  /** Why some of them could not be identified, such as a TLS error. */
+  problem?: string;
+}
+
+export interface PeerSurvey {
+  clusters: RunningCluster[];
+  /** Peers whose machines do not respond at all. Their etcd can be running behind a network fault, or start later. */
+  silent: Peer[];
+}
+
+type Response =
+  | { clusterId: string; members: ClusterMember[] }
+  | { clusterId?: undefined; state: 'stopped' | 'silent' | 'unknown'; reason: string };
+
+const TIMEOUT_MS = 2000;
+const HASH_TIMEOUT_MS = 30_000;
+const MAX_BYTES = 2 ** 20;
+const SILENT = ['ABORT_ERR', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN'];
+
+/** Asks these peers for their members, and then those members. It never asks this node. */
+export async function surveyPeers(target: Target, peers: readonly Peer[]): Promise<PeerSurvey> {
+  const self = toPeer(target.member);
+  const responses = new Map<string, Response>();
+  const askAll = async (some: readonly Peer[]): Promise<void> => {
+    const urls = some.filter((peer) => !isSameMember(peer, self)).flatMap(({ peerUrls }) => peerUrls);
+    const missing = [...new Set(urls)].filter((url) => !responses.has(url));
+    await Promise.all(missing.map(async (url) => responses.set(url, await askForMembers(target, url))));
+  };
+  const listViews = () => [...responses.values()].filter((response) => response.clusterId !== undefined);
+  await askAll(peers);
+  await askAll(listViews().flatMap(({ members }) => members));
+
+  const listResponses = ({ peerUrls }: Peer): Response[] =>
+    peerUrls.flatMap((url) => responses.get(url) ?? []);
+  const findProblem = (peer: Peer): string | undefined =>
+    listResponses(peer).flatMap((one) => ('state' in one && one.state === 'unknown' ? [one.reason] : []))[0];
+  const toCluster = (id: string | undefined, members: readonly ClusterMember[]): RunningCluster => {
+    const runs = (member: Peer): boolean =>
+      findProblem(member) !== undefined ||
+      (id !== undefined && listResponses(member).some(({ clusterId }) => clusterId === id));
+    const problem = members.map(findProblem).find(Boolean);
+    return { id, members, running: members.filter(runs), ...(problem && { problem }) };
+  };
+  // Two clusters can have the same ID: etcd starts a new one with the old IDs if the first member loses its data.
+  const distinct = new Map(
+    listViews().map((view) => [[view.clusterId, ...view.members.map(({ id }) => id)].join(), view]),
+  );
+  const clusters = [...distinct.values()].map(({ clusterId, members }) => toCluster(clusterId, members));
+  const all = mergePeers([self], peers);
+  const unidentified = toCluster(
+    undefined,
+    all.map((peer) => ({ ...peer, id: '', clientUrls: [], isLearner: false })),
+  );
+  const isSilent = (peer: Peer): boolean =>
+    listResponses(peer).every((one) => 'state' in one && one.state === 'silent');
+  return {
+    clusters: [...clusters, unidentified].filter(({ running }) => running.length > 0),
+    silent: all.slice(1).filter(isSilent),
+  };
+}
+
+/** Joins lists of peers. Of two entries for one member, the first stays. */
+export function mergePeers(...lists: (readonly Peer[])[]): Peer[] {
+  const all = lists.flat().map(({ name, peerUrls }) => ({ name, peerUrls }));
+  return all.filter((peer, index) => all.findIndex((other) => isSameMember(peer, other)) === index);
+}
+
+export const listVoters = (members: readonly ClusterMember[]): ClusterMember[] =>
+  members.filter(({ isLearner }) => !isLearner);
+
+/** Whether the cluster can accept writes without this node. */
+export const hasQuorum = ({ members, running }: RunningCluster): boolean =>
+  2 * listVoters(running).length > listVoters(members).length;
+
+export const listClientUrls = ({ running }: RunningCluster): string[] =>
+  listVoters(running).flatMap(({ clientUrls }) => clientUrls);
+
+async function askForMembers(target: Target, url: string): Promise<Response> {
+  try {
+    const { text, headers } = await getFromPeer(target, `${url}/members`, TIMEOUT_MS);
+    const clusterId = headers['x-etcd-cluster-id'];
+    if (typeof clusterId !== 'string') throw new Error('its response has no cluster ID');
+    return { clusterId, members: parseMembers(text) };
+  } catch (error) {
+    target.signal.throwIfAborted();
+    const code = error instanceof Error && 'code' in error ? String(error.code) : '';
+    const state = code === 'ECONNREFUSED' ? 'stopped' : SILENT.includes(code) ? 'silent' : 'unknown';
+    return { state, reason: `${url}: ${messageOf(error)}` };
+  }
+}
+
+/** A member's revision. etcd hashes its database to respond, so use this only for a member without a quorum. */
+export const readPeerRevision = async (target: Target, peer: Peer): Promise<number | undefined> =>
+  Number(at(await readPeerJson(target, peer, '/members/hashkv', HASH_TIMEOUT_MS), 'header', 'revision')) ||
+  undefined;
+
+/** The version of a member's cluster, such as `3.6.0`. */
+export const readClusterVersion = async (target: Target, peer: Peer): Promise<string | undefined> =>
+  /^\d+\.\d+.*/.exec(
+    String(at(await readPeerJson(target, peer, '/version', TIMEOUT_MS), 'etcdcluster')),
+  )?.[0];
+
+/** @returns undefined if the request fails */
+async function readPeerJson(
+  target: Target,
+  { peerUrls }: Peer,
+  path: string,
+  timeoutMs: number,
+): Promise<unknown> {
+  try {
+    return JSON.parse((await getFromPeer(target, `${peerUrls[0]}${path}`, timeoutMs)).text);
+  } catch {
+    target.signal.throwIfAborted();
+    return undefined;
+  }
+}
+
+async function getFromPeer(
+  { node, member, signal }: Target,
+  url: string,
+  timeoutMs: number,
+): Promise<{ text: string; headers: IncomingHttpHeaders }> {
+  // With --peer-auto-tls there is no CA, and etcd does not verify its peers either.
+  const tls =
+    member.peerTls === undefined ? { rejectUnauthorized: false } : await readTls(node, member.peerTls);
+  const agents = createAgents(undefined, tls);
+  try {
+    const either = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+    // /members/hashkv needs a JSON body; the other paths ignore it.
+    const request = { signal: either, body: '{}', headers: { 'content-length': '2' } };
+    const response = await sendRequest(new URL(url), request, agents);
+    return { text: (await readBounded(response, MAX_BYTES, either)).toString(), headers: response.headers };
+  } finally {
+    agents.httpAgent.destroy();
+    agents.httpsAgent.destroy();
+  }
+}

@@ -1,0 +1,145 @@
+import { join } from 'node:path';
+import { Failure } from '../../errors.ts';
+import { type AdminClient, LONG_CALL_TIMEOUT_MS, type MemberState } from '../../etcd/admin.ts';
+import { toEtcdError } from '../../etcd/errors.ts';
+import { pause } from '../../util/waiting.ts';
+import { readMemberData } from '../data/member-data.ts';
+import { formatMembers, isSameMember, parseInitialCluster, toPeer } from '../data/members.ts';
+import { DATA } from '../data/swap.ts';
+import { readWal, type WalIdentity } from '../data/wal.ts';
+import { findLockHolder } from '../host/processes.ts';
+import type { Journal } from '../journal.ts';
+import type { Target } from '../target.ts';
+import { withClient } from './client.ts';
+import { RESTORE_KEY } from './notice.ts';
+
+/** A member that has just joined or defragmented can cause an election. */
+const ATTEMPTS = 4;
+
+/**
+ * Proves that etcd runs on the restored data: it checks the IDs, the revision, the members, the alarms and one write.
+ * @throws Failure `step` with what differs
+ */
+export async function verifyMember(target: Target, journal: Journal): Promise<void> {
+  const { node, member, data, note, signal } = target;
+  const directory = join(data, DATA);
+  if ((await findLockHolder(node, join(directory, 'snap/db'))) === undefined)
+    throw createVerifyError(
+      `etcd responds, but it does not use ${node.toHostPath(directory)}. Compare its --data-dir with that directory`,
+    );
+  const expected = await readWal(directory);
+  const verify = async (client: AdminClient): Promise<void> => {
+    const state = await client.readState();
+    compareState(target, journal, expected, state);
+    await (journal.method === 'join'
+      ? disarmRemoved(client, state)
+      : clearInheritedAlarms(target, client, state));
+    const { alarms, revision } = await client.readState();
+    compareAlarms(alarms);
+    note(
+      `verified: revision ${revision}, members ${state.members.map(({ name }) => name || 'joining').join(', ')}, no alarm, one write`,
+    );
+  };
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await withClient(target, member.clientUrls, verify, LONG_CALL_TIMEOUT_MS);
+    } catch (error) {
+      signal.throwIfAborted();
+      const { code, message } = toEtcdError(error);
+      if (code === 'no-space')
+        throw createVerifyError(
+          'etcd refuses writes, because the data fills its quota even after a defragmentation. Raise --quota-backend-bytes',
+        );
+      if (code !== 'access' && attempt < ATTEMPTS) await pause(1000, signal);
+      else if (code === 'access' || code === 'unreachable')
+        return verifyFiles(target, journal, expected, message);
+      else throw createVerifyError(`a request to etcd failed: ${message}`);
+    }
+  }
+}
+
+/** Without a password or a client certificate, everything but the write can be checked in the files that etcd holds open. */
+async function verifyFiles(
+  target: Target,
+  journal: Journal,
+  expected: WalIdentity,
+  reason: string,
+): Promise<void> {
+  const { data, problem } = await readMemberData(join(target.data, DATA));
+  if (data === undefined)
+    throw createVerifyError(`etcd refused a request (${reason}), and its data cannot be read (${problem})`);
+  compareState(target, journal, expected, data);
+  compareAlarms(data.alarms);
+  target.note(
+    `verified in etcd's files: revision ${data.revision}, no alarm. A write could not be tested (${reason}): that needs ETCDCTL_USER and ETCDCTL_PASSWORD, or ETCDCTL_CERT and ETCDCTL_KEY`,
+  );
+}
+
+function compareState({ member }: Target, journal: Journal, expected: WalIdentity, state: MemberState): void {
+  const { clusterId, memberId, revision, members } = state;
+  if (clusterId !== expected.clusterId || memberId !== expected.memberId)
+    throw createVerifyError(
+      `member ${memberId} of cluster ${clusterId} responds, but the restored data belongs to member ${expected.memberId} of cluster ${expected.clusterId}`,
+    );
+  const lowest = journal.revision ?? (journal.method === 'join' ? 0 : journal.bumpRevision);
+  if (revision < lowest)
+    throw createVerifyError(`its revision is ${revision}, and should be at least ${lowest}`);
+  // Other nodes may be joining, so the list can be longer.
+  const wanted =
+    journal.method === 'join' ? [toPeer(member)] : parseInitialCluster(journal.member.initialCluster);
+  const missing = wanted.filter((peer) => !members.some((one) => isSameMember(one, peer) && !one.isLearner));
+  if (missing.length > 0)
+    throw createVerifyError(
+      `its members are ${formatMembers(members)}, without a voting ${formatMembers(missing)}`,
+    );
+}
+
+function compareAlarms([alarm]: MemberState['alarms']): void {
+  if (alarm !== undefined)
+    throw createVerifyError(
+      `the cluster has the alarm ${alarm.type} for member ${alarm.memberId}. See etcd-upkeep status`,
+    );
+}
+
+/** An alarm outlives its member. The member that this node replaced may have raised one. */
+async function disarmRemoved(client: AdminClient, { alarms, members }: MemberState): Promise<void> {
+  const stale = alarms.filter(
+    ({ memberId }) => memberId !== '0' && !members.some(({ id }) => id === memberId),
+  );
+  for (const alarm of stale) await client.disarm(alarm);
+  if (stale.length === alarms.length) await testWrite(client);
+}
+
+/**
+ * A snapshot carries the alarms of its cluster, and the size of its file. A restored etcd compacts all history, so a
+ * defragmentation frees that space.
+ */
+async function clearInheritedAlarms(target: Target, client: AdminClient, state: MemberState): Promise<void> {
+  const clear = async ({ alarms, revision }: MemberState): Promise<void> => {
+    for (const alarm of alarms.filter(({ type }) => type === 'CORRUPT')) await client.disarm(alarm);
+    if (alarms.length > 0)
+      target.note(
+        `clearing the alarm ${[...new Set(alarms.map(({ type }) => type))].join(' and ')} that the backup carried`,
+      );
+    const full = alarms.filter(({ type }) => type === 'NOSPACE');
+    if (full.length > 0) {
+      await client.compact(revision);
+      await client.defragment();
+      for (const alarm of full) await client.disarm(alarm);
+    }
+    await testWrite(client);
+  };
+  await clear(state).catch(async (error: unknown) => {
+    // A file above the quota raises the alarm only with the first write.
+    if (toEtcdError(error).code !== 'no-space' || state.alarms.length > 0) throw error;
+    await clear(await client.readState());
+  });
+}
+
+async function testWrite(client: AdminClient): Promise<void> {
+  await client.put(RESTORE_KEY, '');
+  await client.delete(RESTORE_KEY);
+}
+
+const createVerifyError = (difference: string): Failure =>
+  new Failure('step', `the restore could not be verified, so the API server stays stopped: ${difference}`);

@@ -1,0 +1,58 @@
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { openDatabase } from '../../bolt/database.ts';
+import { messageOf } from '../../errors.ts';
+import type { MemberState } from '../../etcd/admin.ts';
+import { exists } from '../host/files.ts';
+import { readAlarms } from './alarms.ts';
+import { readMembers, readRemovedMembers } from './members.ts';
+import { readWal, type Wal } from './wal.ts';
+
+/** What the directory `member` holds. */
+export interface MemberData extends MemberState {
+  /** The index of the last Raft entry in the database. */
+  appliedIndex: number;
+  clusterVersion: string;
+  removedMembers: { id: string }[];
+  wal: Wal;
+  /** When etcd last wrote to its WAL. */
+  modifiedAt: Date;
+}
+
+/** A member's data, or why it cannot be read. The members are known more often than the rest. */
+export type DataResult =
+  | { data: MemberData; problem?: undefined; members: MemberState['members'] }
+  | { data?: undefined; problem: string; members: MemberState['members'] };
+
+/** Never throws for damaged data: that is the usual reason for a restore. */
+export async function readMemberData(member: string): Promise<DataResult> {
+  let members: MemberState['members'] = [];
+  if (!(await exists(member))) return { problem: 'there is none', members };
+  try {
+    await using database = await openDatabase(join(member, 'snap/db'));
+    members = await readMembers(database);
+    const appliedIndex = Number(
+      (await database.bucket('meta')).get('consistent_index')?.readBigUInt64BE() ?? 0,
+    );
+    const wal = await readWal(member, appliedIndex);
+    const data = {
+      clusterId: wal.clusterId,
+      memberId: wal.memberId,
+      revision: await database.revision(),
+      members,
+      alarms: await readAlarms(database),
+      appliedIndex,
+      clusterVersion: (await database.bucket('cluster')).get('clusterVersion')?.toString() ?? 'unknown',
+      removedMembers: await readRemovedMembers(database),
+      wal,
+      modifiedAt: (await stat(join(member, 'wal', wal.end.segment))).mtime,
+    };
+    return { data, members };
+  } catch (error) {
+    return { problem: messageOf(error), members };
+  }
+}
+
+/** The number of requests that only the WAL holds. With a CORRUPT alarm, etcd would apply none of them. */
+export const countPendingEntries = ({ wal, alarms }: MemberData): number =>
+  alarms.some(({ type }) => type === 'CORRUPT') ? 0 : wal.pendingEntries;

@@ -1,0 +1,61 @@
+import { cp, rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { Failure } from '../../errors.ts';
+import { checkFree, exists, listDirectory, move } from '../host/files.ts';
+import type { Target } from '../target.ts';
+import { newDataBytes } from './build.ts';
+import { countPendingEntries, type MemberData, readMemberData } from './member-data.ts';
+import { copyOwnership, DATA, NEW } from './swap.ts';
+import { commitAlone } from './wal.ts';
+
+/** @throws Failure `backup` if the data of this node's member cannot be read */
+export async function readOwnData({ node, data }: Target): Promise<MemberData> {
+  const directory = join(data, DATA);
+  const { data: found, problem } = await readMemberData(directory);
+  if (found !== undefined) return found;
+  const hint = (await exists(join(directory, 'snap/db')))
+    ? `, or the database without its WAL: etcd-upkeep restore ${node.toHostPath(directory)}/snap/db`
+    : '';
+  throw new Failure(
+    'backup',
+    `the data in ${node.toHostPath(directory)} cannot be recovered: ${problem}. Use another member, or a backup${hint}`,
+  );
+}
+
+/** The space that a recovery needs: for a snapshot, for the new data, and for a copy if the WAL has to be applied. */
+export async function measureRecovery(directory: string, own: MemberData): Promise<number> {
+  const { size } = await stat(join(directory, 'snap/db'));
+  return size + newDataBytes(size) + (countPendingEntries(own) > 0 ? await measureCopy(directory) : 0);
+}
+
+async function measureCopy(directory: string): Promise<number> {
+  let bytes = (await stat(join(directory, 'snap/db'))).size;
+  for (const name of await listDirectory(join(directory, 'wal')))
+    bytes += (await stat(join(directory, 'wal', name))).size;
+  return bytes;
+}
+
+/**
+ * If the WAL of the stopped member holds requests that its database lacks, builds a copy on which etcd applies them alone.
+ * Only the node's own etcd can apply them. The original stays as it is.
+ */
+export async function prepareReplay(target: Target): Promise<void> {
+  const { data, work, note } = target;
+  const own = await readOwnData(target);
+  const [copy, built] = [join(work, 'copy/member'), join(work, NEW)];
+  for (const path of [copy, built]) await rm(dirname(path), { recursive: true, force: true });
+  if (countPendingEntries(own) === 0) return;
+  note(`copying the data, to apply what is only in the WAL (entries: ${own.wal.pendingEntries})`);
+  await checkFree(work, await measureCopy(join(data, DATA)));
+  // etcd preallocates its next WAL segment as a .tmp file.
+  await cp(join(data, DATA), copy, {
+    recursive: true,
+    dereference: true,
+    filter: (path) => !path.endsWith('.tmp'),
+  });
+  const others = new Set([...own.members.map(({ id }) => id), ...own.wal.changedMembers]);
+  others.delete(own.memberId);
+  await commitAlone(copy, own.wal, [...others]);
+  await copyOwnership(target, dirname(copy));
+  await move(dirname(copy), dirname(built));
+}

@@ -1,0 +1,166 @@
+import { mkdir, open, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { crc32c } from '@node-rs/crc32';
+import { toRawId } from '../../etcd/admin.ts';
+import { encodeMessage, Message } from '../../etcd/look/message.ts';
+import { listDirectory } from '../host/files.ts';
+
+// Reads and writes etcd's write-ahead log (server/storage/wal), whose format is the same in 3.4 to 3.7. An etcd that finds
+// a WAL ignores all --initial-cluster flags. So a restore never has to edit a manifest, a unit or a configuration file.
+
+const RECORD = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5 } as const;
+const CONF_CHANGE_ENTRY = 1;
+const REMOVE_NODE = 1;
+const FIRST_SEGMENT = '0000000000000000-0000000000000000.wal';
+const LENGTH_BYTES = 8;
+
+/** The IDs in a WAL's metadata, in hexadecimal. */
+export interface WalIdentity {
+  clusterId: string;
+  memberId: string;
+}
+
+export interface Wal extends WalIdentity {
+  /** The number of requests after the index that was given to `readWal`. */
+  pendingEntries: number;
+  /** The members that these requests add or change. */
+  changedMembers: string[];
+  term: number;
+  lastIndex: number;
+  /** Where the next record goes. */
+  end: { segment: string; offset: number; crc: number };
+}
+
+interface WalRecord {
+  type: number;
+  data: Buffer;
+}
+
+/**
+ * Reads the segments that hold the entries after `appliedIndex`. The default reads only the last segment.
+ * @throws Error if there is no WAL, or if it is damaged. A last record that was not completely written is no damage.
+ */
+export async function readWal(member: string, appliedIndex = Infinity): Promise<Wal> {
+  const names = (await listDirectory(join(member, 'wal'))).filter((name) => name.endsWith('.wal')).toSorted();
+  const first = names.findLastIndex((name) => Number.parseInt(name.slice(17), 16) <= appliedIndex + 1);
+  if (first < 0) throw new Error(names.length === 0 ? 'there is no WAL' : 'a WAL segment is missing');
+  const end = { segment: '', offset: 0, crc: 0 };
+  const wal = { clusterId: '', memberId: '', term: 0, lastIndex: 0, end };
+  const pending: { index: number; member?: string }[] = [];
+  for (const segment of names.slice(first)) {
+    end.segment = segment;
+    const bytes = await readFile(join(member, 'wal', segment));
+    for (const { type, data } of readRecords(bytes, end, segment === names.at(-1))) {
+      const message = new Message(data);
+      if (type === RECORD.metadata) [wal.memberId, wal.clusterId] = [message.id(1), message.id(2)];
+      if (type === RECORD.state) wal.term = Math.max(wal.term, Number(message.unsigned(1)));
+      if (type !== RECORD.entry) continue;
+      const index = Number(message.unsigned(3));
+      wal.term = Math.max(wal.term, Number(message.unsigned(2)));
+      wal.lastIndex = index;
+      // A new leader overwrites entries that were never committed.
+      while ((pending.at(-1)?.index ?? 0) >= index) pending.pop();
+      if (index <= appliedIndex || message.buffer(4).length === 0) continue;
+      const changed = message.isTrue(1) ? new Message(message.buffer(4)).id(3) : undefined;
+      pending.push({ index, ...(changed && { member: changed }) });
+    }
+  }
+  if (wal.clusterId === '') throw new Error('the WAL has no metadata');
+  return {
+    ...wal,
+    pendingEntries: pending.length,
+    changedMembers: pending.flatMap((one) => one.member ?? []),
+  };
+}
+
+/** Yields the intact records of a segment, and moves `end` behind each of them. */
+function* readRecords(bytes: Buffer, end: Wal['end'], isLast: boolean): Generator<WalRecord> {
+  for (end.offset = 0; end.offset + LENGTH_BYTES <= bytes.length; ) {
+    const start = end.offset + LENGTH_BYTES;
+    const length = bytes.readUIntLE(end.offset, 6);
+    if (length === 0) return; // preallocated space
+    const next = start + length + countPadding(length);
+    const record =
+      next <= bytes.length ? parseRecord(bytes.subarray(start, start + length), end.crc) : undefined;
+    if (record === undefined) {
+      if (isLast && (next > bytes.length || hasEmptySector(bytes, start, next))) return;
+      throw new Error(`the WAL segment ${end.segment} is damaged at byte ${end.offset}`);
+    }
+    [end.offset, end.crc] = [next, record.crc];
+    yield record;
+  }
+}
+
+/** Each record's CRC covers the data of all records before it. @returns undefined if the record is damaged */
+function parseRecord(bytes: Buffer, previousCrc: number): (WalRecord & { crc: number }) | undefined {
+  try {
+    const message = new Message(bytes);
+    const [type, crc, data] = [Number(message.unsigned(1)), Number(message.unsigned(2)), message.buffer(3)];
+    return type === RECORD.crc || (type > 0 && crc32c(data, previousCrc) === crc)
+      ? { type, crc, data }
+      : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+const SECTOR_BYTES = 512;
+
+/** etcd's own test for a write that a power failure interrupted (`isTornEntry`). */
+function hasEmptySector(bytes: Buffer, start: number, end: number): boolean {
+  for (let from = start; from < end; ) {
+    const to = Math.min(end, from - (from % SECTOR_BYTES) + SECTOR_BYTES);
+    if (bytes.subarray(from, to).every((byte) => byte === 0)) return true;
+    from = to;
+  }
+  return false;
+}
+
+const countPadding = (length: number): number => (8 - (length % 8)) % 8;
+
+function encodeRecords(records: readonly WalRecord[], previousCrc: number): Buffer {
+  let crc = previousCrc;
+  return Buffer.concat(
+    records.flatMap(({ type, data }) => {
+      crc = crc32c(data, crc);
+      const record = encodeMessage({ 1: type, 2: crc, 3: data });
+      const padding = countPadding(record.length);
+      const length = Buffer.alloc(LENGTH_BYTES);
+      length.writeUInt32LE(record.length);
+      length.writeUInt8(padding && 0x80 | padding, 7);
+      return [length, record, Buffer.alloc(padding)];
+    }),
+  );
+}
+
+/**
+ * Writes the WAL that a new member has right after its first start with --initial-cluster-state=existing: its IDs, and no
+ * entry. The leader then sends it all data.
+ */
+export async function createEmptyWal(member: string, { clusterId, memberId }: WalIdentity): Promise<void> {
+  const records = [
+    { type: RECORD.crc, data: Buffer.alloc(0) },
+    { type: RECORD.metadata, data: encodeMessage({ 1: toRawId(memberId), 2: toRawId(clusterId) }) },
+    { type: RECORD.snapshot, data: encodeMessage({ 1: 0, 2: 0 }) },
+  ];
+  for (const name of ['snap', 'wal']) await mkdir(join(member, name), { recursive: true, mode: 0o700 });
+  await writeFile(join(member, 'wal', FIRST_SEGMENT), encodeRecords(records, 0), { mode: 0o600 });
+}
+
+/**
+ * Removes the other members and commits every entry, so that etcd applies all of them without a quorum. Use it only on a
+ * copy. etcd's --force-new-cluster does the same, but first discards the entries that this member does not know to be
+ * committed. The last acknowledged writes can be among them.
+ */
+export async function commitAlone(member: string, wal: Wal, otherMembers: readonly string[]): Promise<void> {
+  const { term, lastIndex, end } = wal;
+  const removals = otherMembers.map((id, index) => {
+    const change = encodeMessage({ 1: 0, 2: REMOVE_NODE, 3: toRawId(id) });
+    const data = encodeMessage({ 1: CONF_CHANGE_ENTRY, 2: term, 3: lastIndex + 1 + index, 4: change });
+    return { type: RECORD.entry, data };
+  });
+  const state = encodeMessage({ 1: term, 2: toRawId(wal.memberId), 3: lastIndex + removals.length });
+  await using file = await open(join(member, 'wal', end.segment), 'a');
+  await file.truncate(end.offset);
+  await file.appendFile(encodeRecords([...removals, { type: RECORD.state, data: state }], end.crc));
+}

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { jsonOf } from '../../support/run-command.ts';
+import { until } from '../../support/until.ts';
+import { startFakeCluster } from './fake-node.ts';
+import {
+  assertOneCluster,
+  backUp,
+  KEY,
+  loseDisk,
+  nodeStore,
+  readStatus,
+  restoreOn,
+  restorePaused,
+  resumeWhenStopped,
+  typeOn,
+} from './operator.ts';
+import { failDuringWrites } from './quorum-loss.ts';
+
+test('after a quorum loss, the last member is recovered without losing an acknowledged write', async (t) => {
+  await using cluster = await startFakeCluster(3);
+  await cluster.node(0).etcdctl('put', KEY, 'then');
+  for (const node of cluster.nodes) await backUp(node);
+  await cluster.node(0).etcdctl('put', KEY, 'now');
+  const old = await readStatus(cluster.node(0));
+  const { survivor, others, pendingEntries, assertNothingLost } = await failDuringWrites(cluster.nodes);
+  t.diagnostic(`${pendingEntries} entries only in the WAL`);
+  for (const node of others) await loseDisk(node);
+
+  await using terminal = await typeOn(survivor);
+  await terminal.answer(/no healthy quorum[^]*Proposed: --from-member[^]*Type yes:/, 'yes');
+  await resumeWhenStopped(survivor);
+  assert.match(await terminal.expectExit(0), /stored it as the backup[^]*verified: [^]*restore --join/);
+  await assertNothingLost(survivor);
+  const { backups } = await jsonOf(['list'], nodeStore(survivor));
+  assert.equal(backups.length, 2);
+  await jsonOf(['verify', 'all'], nodeStore(survivor));
+
+  await restoreOn(survivor, 0, '--accept');
+  await Promise.all(others.map((node) => restorePaused(node, '--join', '--yes')));
+  await assertOneCluster(cluster.nodes, 'now');
+  assert.notEqual((await readStatus(survivor)).clusterId, old.clusterId);
+});
+
+test('a node with older data names the most up-to-date member, also one that restarted without a quorum', async () => {
+  await using cluster = await startFakeCluster(3);
+  const [stale, survivor] = [cluster.node(0), cluster.node(1)];
+  await stale.pause();
+  await survivor.untilHealthy();
+  for (const value of ['1', '2', '3', '4', 'now']) await survivor.etcdctl('put', KEY, value);
+  for (const node of cluster.nodes) await node.pause();
+  survivor.resume();
+  await until('its peer port is open', () => fetch(`${survivor.peerUrl}/version`).then(Boolean, () => false));
+  assert.match(await restoreOn(stale, 5, '--from-member', '--yes'), /cp-2 \(\S+\) has newer data/);
+  await using terminal = await typeOn(stale);
+  await terminal.answer(
+    /most up-to-date member that responds is cp-2[^]*--from-member there[^]*Type yes:/,
+    'yes',
+  );
+  await terminal.expect(/waiting: no restored etcd runs on cp-2/);
+  stale.resume();
+  await restoreOn(survivor, 0, '--from-member', '--yes');
+  await terminal.expectExit(0);
+  await restoreOn(stale, 0, '--accept');
+  await assertOneCluster([stale, survivor], 'now');
+});

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { REPOSITORY } from '../../support/repository.ts';
+import { assertCommandEnded } from '../../support/run-command.ts';
+import { runJob } from '../../support/run-job.ts';
+import { runProgram } from '../../support/run-program.ts';
+import { scratchFolder } from '../../support/scratch-folder.ts';
+import { type FakeNode, startFakeCluster } from './fake-node.ts';
+import { assertOneCluster, KEY, restoreOn, saveSnapshot } from './operator.ts';
+import { binFolder } from './run-restore.ts';
+
+/** A restore of three nodes that the release 5b24b2d began is finished or undone. The tests build on each other. */
+
+const stack = new AsyncDisposableStack();
+let cluster: Awaited<ReturnType<typeof startFakeCluster>>;
+let script: string;
+let file: string;
+
+before(async () => {
+  const { path } = stack.use(await scratchFolder('release'));
+  await runProgram('git', ['archive', `--output=${path}/release.tar`, '5b24b2d', 'src', 'package.json'], {
+    cwd: REPOSITORY,
+  });
+  await runProgram('tar', ['-xf', 'release.tar'], { cwd: path });
+  await symlink(join(REPOSITORY, 'node_modules'), join(path, 'node_modules'));
+  script = join(path, 'src/main.ts');
+  cluster = stack.use(await startFakeCluster(3));
+  await cluster.node(0).etcdctl('put', KEY, 'then');
+  file = await saveSnapshot(cluster.node(0));
+  await cluster.node(0).etcdctl('put', KEY, 'now');
+});
+
+after(() => stack.disposeAsync());
+
+async function runReleased(node: FakeNode, code: number, ...args: string[]): Promise<string> {
+  const env = { PATH: `${await binFolder(node.root)}:${process.env.PATH}` };
+  const result = await runJob(env, { script, args: ['restore', ...args, '--root', node.root] });
+  return assertCommandEnded(result, code).stdout;
+}
+
+const findTicket = (output: string): string => /--ticket (\S+)/.exec(output)?.[1] ?? assert.fail(output);
+const begin = async (node = cluster.node(0)) =>
+  findTicket(await runReleased(node, 0, file, '--replace-healthy', '--yes'));
+const runEverywhere = (code: number, ...args: string[]) =>
+  Promise.all(cluster.nodes.map((node) => restoreOn(node, code, ...args)));
+
+test('all nodes were prepared by the release: they start, and go back', async () => {
+  const ticket = await begin();
+  for (const node of cluster.nodes.slice(1)) await runReleased(node, 0, file, '--ticket', ticket, '--yes');
+  await runEverywhere(0, '--start', '--yes');
+  await assertOneCluster(cluster.nodes, 'then');
+  await runEverywhere(0, '--undo', '--yes');
+  await assertOneCluster(cluster.nodes, 'now');
+});
+
+test('each node was restored on its own by the release: --start names the cause, and --undo goes back', async () => {
+  for (const node of cluster.nodes) await begin(node);
+  for (const output of await runEverywhere(5, '--start')) assert.match(output, /restored separately/);
+  await runEverywhere(0, '--undo', '--yes');
+  await assertOneCluster(cluster.nodes, 'now');
+});
+
+test('only the first node was prepared by the release: the others use its ticket, or --join', async () => {
+  const ticket = await begin();
+  await restoreOn(cluster.node(1), 0, file, '--ticket', ticket, '--yes');
+  await Promise.all([
+    restoreOn(cluster.node(0), 0, '--start', '--yes'),
+    restoreOn(cluster.node(1), 0, '--start', '--yes'),
+    restoreOn(cluster.node(2), 0, '--join', '--yes', '--replace-healthy'),
+  ]);
+  await assertOneCluster(cluster.nodes, 'then');
+});
+
+test('the release refuses a ticket of this version, from which it would build a second cluster', async () => {
+  const ticket = findTicket(await restoreOn(cluster.node(0), 0, file, '--replace-healthy', '--yes'));
+  await runReleased(cluster.node(1), 2, file, '--ticket', ticket, '--yes');
+});

@@ -1,0 +1,31 @@
+import { test } from 'node:test';
+import { startFakeCluster } from './fake-node.ts';
+import { assertOneCluster, KEY, loseDisk, restorePaused } from './operator.ts';
+import { failDuringWrites } from './quorum-loss.ts';
+
+/** `--from-member` and `--join` write WAL records, which each version of etcd has to accept. */
+
+for (const [version, host] of [
+  ['3.4', '127.0.0.1'],
+  ['3.5.4', '127.0.0.1'],
+  ['3.5', '127.0.0.1'],
+  ['3.7', '[::1]'],
+] as const)
+  test(`etcd ${version} on ${host} recovers from one member, and the others join`, async (t) => {
+    await using cluster = await startFakeCluster(3, { version, host });
+    await cluster.node(0).etcdctl('put', KEY, 'now');
+    // The log of this cluster is not compacted, so the learner replays it from the first entry.
+    await loseDisk(cluster.node(2));
+    await cluster.node(0).untilHealthy();
+    await restorePaused(cluster.node(2), '--join', '--yes');
+    await assertOneCluster(cluster.nodes, 'now');
+
+    const { survivor, others, pendingEntries, assertNothingLost } = await failDuringWrites(cluster.nodes);
+    t.diagnostic(`${pendingEntries} entries only in the WAL`);
+    await Promise.all([
+      restorePaused(survivor, '--from-member', '--yes'),
+      ...others.map((node) => restorePaused(node, '--join', '--yes')),
+    ]);
+    await assertOneCluster(cluster.nodes, 'now');
+    for (const node of cluster.nodes) await assertNothingLost(node);
+  });
