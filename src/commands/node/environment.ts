@@ -27,7 +27,7 @@ const KUBEADM_TLS = {
 };
 
 /** Directories that the node script does not mount at their own path, because the image needs its own. */
-const IMAGE_DIRECTORY = /^(file:\/\/|--[\w-]+=)?(?=\/(?:app|bin|lib|lib64|run|sbin|usr)(?:\/|$))/;
+const IMAGE_DIRECTORY = /^(file:\/\/|--[\w-]+=)?(?=\/(?:app|bin|dev\/shm|lib|lib64|run|sbin|usr)(?:\/|$))/;
 /** kubelet removes these volumes when their pod ends: Secrets, ConfigMaps, tokens and PVCs. */
 const POD_VOLUME = /\/pods\/[^/]+\/volume(s|-subpaths)\//;
 /** Not inherited: they describe one pod or one manual Job. */

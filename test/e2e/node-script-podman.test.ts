@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { cp, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { startNetwork } from '../support/kubernetes/network.ts';
+import { privateSite } from '../support/kubernetes/private.ts';
+import { RELEASED_STORE, ZSTD } from '../support/released-store.ts';
+import { scratchFolder } from '../support/scratch-folder.ts';
+import { IMAGE } from './images.ts';
+
+/** A machine with podman and no containerd. A container of podman with CRI-O's annotations stands for a past run. */
+
+const RENAMED = 'localhost/renamed:1';
+const ENGINE = `[containers]
+default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
+[engine]
+runtime = "runc"
+cgroup_manager = "cgroupfs"
+events_logger = "none"
+lock_type = "file"
+`;
+
+test('the node script works with podman', async () => {
+  await using network = await startNetwork();
+  await using scratch = await scratchFolder('podman');
+  const folder = scratch.path;
+  const folders = {
+    '/var/lib/containers': join(folder, 'containers'),
+    '/var/restore': join(folder, 'restore'),
+  };
+  await using host = await network.addHost({ name: 'cp-1', address: '10.0.0.1', folder, folders });
+  await cp(RELEASED_STORE, join(folder, 'store'), { recursive: true });
+  await writeFile(join(folder, 'containers.conf'), ENGINE);
+  const env = [`PATH=/usr/local/sbin:${process.env.PATH}`, `CONTAINERS_CONF=${folder}/containers.conf`];
+  const run = (script: string): Promise<string> =>
+    host.inside('env', ...env, 'sh', '-ec', `exec 2>&1; cd /var/restore\n${script}`);
+  const archive = privateSite().archives.find((path) => path.includes('/etcd-upkeep-'));
+  await run(
+    `podman load --quiet --input ${archive}; podman tag ${IMAGE} ${RENAMED}; podman untag ${RENAMED} ${IMAGE}`,
+  );
+  await run(
+    `podman run --rm --network none --pull never ${RENAMED} node-script >script; sh script --install`,
+  );
+
+  assert.match(
+    await run(`BACKUP_STORE=${folder}/store etcd-upkeep list`),
+    /settings from no release[^]*\.db\.zst/,
+  );
+
+  const annotations = Object.entries({
+    'container.name': 'etcd-upkeep',
+    'pod.namespace': 'kube-system',
+    'cri-o.ImageName': RENAMED,
+  }).map(([name, value]) => `--annotation io.kubernetes.${name}=${value}`);
+  const store = `--env BACKUP_STORE=file:///backups --volume ${folder}/store:/backups`;
+  await run(`podman run --network none ${annotations.join(' ')} ${store} ${RENAMED} --version`);
+  assert.match(await run(`etcd-upkeep fetch ${ZSTD} a.db; test -s a.db`), /renamed:1, settings from the run/);
+  assert.match(await run('etcd-upkeep verify missing || echo "code $?"'), /code [24]\n$/);
+  const typed = `(sleep 8; echo yes) | script --quiet --return --command 'etcd-upkeep delete ${ZSTD}' /dev/null`;
+  assert.match(await run(typed), /Type yes[^]* deleted/);
+  assert.doesNotMatch(await run('podman ps --all; ls /run/etcd-upkeep'), /etcd-upkeep-node/);
+});
