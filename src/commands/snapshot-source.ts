@@ -77,6 +77,8 @@ async function openBackup(which: string, env: Environment, context: CommandConte
     isLocal: false,
     backup: { cluster: cluster.name, takenAt: startedAt, etcdVersion, location: repository.store.location },
     unchecked,
+    readFiles: async () =>
+      (await import('../backup/files.ts')).readArchive(repository.store, manifest, settings.identities),
     async fetch(target, _signal, options) {
       await checkFree(dirname(target), bytes);
       try {

@@ -3,7 +3,7 @@ import { dirname, join, resolve } from 'node:path';
 import { Failure } from '../errors.ts';
 import type { EtcdAccess } from '../etcd/admin.ts';
 import { ignoring } from '../storage/file/system.ts';
-import { findControlPlane } from './host/find-control-plane.ts';
+import { assumeNewMachine, findControlPlane } from './host/find-control-plane.ts';
 import type { ControlPlane } from './host/member.ts';
 import type { Node } from './host/paths.ts';
 import { type Journal, readJournal, WORK, writeJournal } from './journal.ts';
@@ -32,7 +32,7 @@ export async function openTarget(
   node: Node,
   caller: Pick<Target, 'signal' | 'note' | 'access' | 'isInteractive'>,
 ): Promise<Target> {
-  const controlPlane = await findControlPlane(node);
+  const controlPlane = await findControlPlane(node).catch((error: unknown) => assumeNewMachine(node, error));
   const data = await resolved(node, controlPlane.member.dataDir);
   await mkdir(data, { recursive: true, mode: 0o700 });
   await checkOneDisk(node, data);

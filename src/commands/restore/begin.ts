@@ -18,6 +18,7 @@ import { measureRecovery } from '../../restore/data/replay.ts';
 import { chooseRevision } from '../../restore/data/revision.ts';
 import type { Snapshot } from '../../restore/data/snapshot.ts';
 import { DATA, nameOldData } from '../../restore/data/swap.ts';
+import { unpackFiles } from '../../restore/data/pki.ts';
 import { checkFree } from '../../restore/host/files.ts';
 import { type Journal, removeRemains, removeWork } from '../../restore/journal.ts';
 import { checkCertificates } from '../../restore/preflight/certificates.ts';
@@ -29,6 +30,7 @@ import {
   readPeerRevisions,
   refuseHealthy,
 } from '../../restore/preflight/diagnose.ts';
+import { planFiles } from '../../restore/preflight/files.ts';
 import { checkTicket, waitForRestoreToBegin } from '../../restore/preflight/join.ts';
 import { planRestore } from '../../restore/preflight/plan.ts';
 import {
@@ -85,7 +87,13 @@ async function planBackup(
   const now = new Date();
   const asked = await selectBackup(given, context);
   const snapshot = await findSnapshotOnNode(target.node, asked, context);
+  const files = target.member.isFuture
+    ? await planFiles(target.node, target.member, snapshot, given.initialCluster)
+    : undefined;
+  if (files !== undefined) target.member = files.member;
   const plan = await planRestore(target, snapshot, given, now);
+  // The backup's own key will verify its tokens.
+  if (files?.files.some(({ path }) => path.endsWith('/sa.pub'))) plan.foreignTokens = [];
   // The backup can name members that this node has forgotten.
   const all = mergePeers([toPeer(target.member)], plan.members, plan.backupMembers, first.peers);
   const diagnosis = all.length > first.peers.length + 1 ? await diagnose(target, all) : first;
@@ -102,9 +110,11 @@ async function planBackup(
   const revision = chooseRevision(Math.max(...known.map((one) => one ?? 0)), now);
   context.print(
     describeBackupPlan(plan, target, diagnosis, now) +
+      (files?.text ?? '') +
       (asked === 'latest' ? warnOfAge(target, snapshot, now) : ''),
   );
   if (!given.yes) await confirm(context, target);
+  await unpackFiles(target.node.root, files?.files ?? []);
   const member = createMemberSettings(target, diagnosis, plan.knownIds, now);
   const ticket: Ticket = {
     format: 2,

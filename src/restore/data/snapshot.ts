@@ -1,4 +1,5 @@
 import { open } from 'node:fs/promises';
+import type { ArchivedFile } from '../../backup/files.ts';
 
 /** What is restored: a backup in a store, or a file. */
 export interface Snapshot {
@@ -18,6 +19,8 @@ export interface Snapshot {
    * @throws Failure `backup` if the source is unreadable or damaged, or if there is not enough space
    */
   fetch(target: string, signal: AbortSignal, options?: FetchOptions): Promise<string>;
+  /** Reads and verifies the BACKUP_FILES of a backup. */
+  readFiles?(): Promise<ArchivedFile[]>;
 }
 
 export interface FetchOptions {

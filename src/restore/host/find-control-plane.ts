@@ -4,7 +4,7 @@ import { Failure } from '../../errors.ts';
 import { exists } from './files.ts';
 import { type ControlPlane, type LocalMember, readMember } from './member.ts';
 import { findMovedManifests, hasUsedData } from './moved-manifests.ts';
-import { futureMember } from './new-machine.ts';
+import { createFutureMember, detectIdentity, futureMember } from './new-machine.ts';
 import type { Node } from './paths.ts';
 import { findOtherDatabase } from './processes.ts';
 import { findStaticPods, type StaticPod } from './static-pods.ts';
@@ -45,6 +45,16 @@ export async function findControlPlane(node: Node): Promise<ControlPlane> {
       `${member.dataDir}. Nothing was changed. If the settings are right, stop that etcd (after systemctl daemon-reload, ` +
       'if it is a unit). Otherwise correct them. Then run the same command again',
   );
+}
+
+/** A machine without etcd can get its certificates from the backup. @throws `error` if this is not such a machine */
+export async function assumeNewMachine(node: Node, error: unknown): Promise<ControlPlane> {
+  if (!(error instanceof NoEtcdError) || error.hasPods) throw error;
+  // A worker, a node with data, or the image itself without the node's files.
+  for (const path of ['/etc/kubernetes/kubelet.conf', '/app/lib/main.js'])
+    if (await exists(node.toLocalPath(path))) throw error;
+  if (await hasUsedData(node.toLocalPath(KUBEADM_DATA))) throw error;
+  return { member: createFutureMember(await detectIdentity()), pods: new Map() };
 }
 
 async function readPodMember(node: Node, { file, image, command, locate }: StaticPod): Promise<LocalMember> {

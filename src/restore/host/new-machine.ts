@@ -1,25 +1,37 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { hostname, networkInterfaces } from 'node:os';
+import { Failure } from '../../errors.ts';
 import { ignoring } from '../../storage/file/system.ts';
+import { exists } from './files.ts';
 import type { LocalMember } from './member.ts';
 import type { Node } from './paths.ts';
 
-const CERTIFICATE = '/etc/kubernetes/pki/etcd/peer.crt';
+// A new machine has no etcd yet. The restore writes the data, and `kubeadm init` sets up the control plane on it.
+
+export const PKI = '/etc/kubernetes/pki';
+export const PEER_CERTIFICATE = `${PKI}/etcd/peer.crt`;
+export const ETCD_CA_KEY = `${PKI}/etcd/ca.key`;
 const DATA = '/var/lib/etcd';
 
-/**
- * The etcd that kubeadm will set up on a machine that has only its certificates yet: they say its name and its address.
- * Undefined if there are none.
- */
+/** The name and the address that kubeadm gives a node. */
+export interface NodeIdentity {
+  name: string;
+  address: string;
+}
+
+/** The member that kubeadm will set up with the node's certificates. Undefined if the node has neither etcd's CA nor a peer certificate. */
 export async function futureMember(node: Node): Promise<LocalMember | undefined> {
-  const text = await ignoring(['ENOENT'], () => readFile(node.toLocalPath(CERTIFICATE)));
-  if (text === undefined) return undefined;
-  const { subject, subjectAltName = '' } = new X509Certificate(text);
-  const [, name] = /^CN=(.+)$/m.exec(subject) ?? [];
-  const addresses = [...subjectAltName.matchAll(/IP Address:([^,\s]+)/g)].map(([, address = '']) => address);
-  const address = addresses.find((one) => !/^(127\.|0:0:0:0:0:0:0:1$)/.test(one));
-  if (name === undefined || address === undefined) return undefined;
-  const host = address.includes(':') ? `[${address}]` : address;
+  const certificate = await ignoring(['ENOENT'], () => readFile(node.toLocalPath(PEER_CERTIFICATE)));
+  const identity = certificate && parseIdentity(certificate);
+  if (identity) return createFutureMember(identity);
+  return (await exists(node.toLocalPath(ETCD_CA_KEY)))
+    ? createFutureMember(await detectIdentity())
+    : undefined;
+}
+
+export function createFutureMember({ name, address }: NodeIdentity): LocalMember {
+  const host = address.includes(':') ? new URL(`https://[${address}]`).host : address;
   const peerUrls = `https://${host}:2380`;
   return {
     isFuture: true,
@@ -34,7 +46,47 @@ export async function futureMember(node: Node): Promise<LocalMember | undefined>
   };
 }
 
-/** kubeadm refuses a folder with data unless it is told that they are wanted. */
-export const SET_UP =
-  'Set up the control plane on these data, with the flags or the --config of the original installation: kubeadm init ' +
-  '--ignore-preflight-errors=DirAvailable--var-lib-etcd';
+/** Reads the identity from etcd's peer certificate. Undefined if it has none, or is not a certificate. */
+export function parseIdentity(certificate: Uint8Array): NodeIdentity | undefined {
+  const { subject = '', subjectAltName = '' } = parseCertificate(certificate) ?? {};
+  const [, name] = /^CN=(.+)$/m.exec(subject) ?? [];
+  const addresses = [...subjectAltName.matchAll(/IP Address:([^,\s]+)/g)].map(([, address = '']) => address);
+  const address = addresses.find((one) => !/^(127\.|0:0:0:0:0:0:0:1$)/.test(one));
+  if (name === undefined || address === undefined) return undefined;
+  return { name, address: address.includes(':') ? extractAddress(`https://[${address}]`) : address };
+}
+
+export function parseCertificate(content: Uint8Array): X509Certificate | undefined {
+  try {
+    return new X509Certificate(content);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the host of a URL, without the brackets of an IPv6 address. */
+export const extractAddress = (url: string): string => new URL(url).hostname.replace(/^\[(.*)\]$/, '$1');
+
+export const isLocalAddress = (address: string): boolean =>
+  Object.values(networkInterfaces()).some((addresses) => addresses?.some((one) => one.address === address));
+
+/** Returns kubeadm's defaults: the host name, and an address of the interface with the default route. */
+export async function detectIdentity(): Promise<NodeIdentity> {
+  const [, device = ''] = /^(\S+)\t0{8}\t/m.exec(await readFile('/proc/net/route', 'utf8')) ?? [];
+  const interfaces = networkInterfaces();
+  const found = [interfaces[device], ...Object.values(interfaces)]
+    .flatMap((addresses) => addresses ?? [])
+    .find(({ internal, address }) => !internal && !/^(fe80:|169\.254\.)/.test(address));
+  if (found === undefined)
+    throw new Failure(
+      'configuration',
+      'this machine has no IP address for etcd. Configure its network first',
+    );
+  return { name: hostname().toLowerCase(), address: found.address };
+}
+
+/** kubeadm refuses a directory with data unless it is told to ignore that. */
+export const describeSetUp = ({ name, peerUrls }: LocalMember): string =>
+  'Set up the control plane on this data. Add the flags of the original installation, or put these settings into its --config: ' +
+  `kubeadm init --ignore-preflight-errors=DirAvailable--var-lib-etcd --node-name=${name} ` +
+  `--apiserver-advertise-address=${extractAddress(peerUrls)}`;

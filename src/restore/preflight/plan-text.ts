@@ -4,7 +4,7 @@ import { formatJoinCommand } from '../cluster/old-cluster.ts';
 import { neededBytes } from '../data/build.ts';
 import { countPendingEntries, type MemberData } from '../data/member-data.ts';
 import { formatInitialCluster, formatMembers, type Peer } from '../data/members.ts';
-import { SET_UP } from '../host/new-machine.ts';
+import { describeSetUp } from '../host/new-machine.ts';
 import type { Target } from '../target.ts';
 import type { Difference } from './compare.ts';
 import type { Diagnosis } from './diagnose.ts';
@@ -161,7 +161,7 @@ export function listNextSteps({ member }: Target, plan?: RestorePlan): string[] 
   const [lostVolumes, oldVolumes] = [list('persistentvolumes', 'gone'), list('persistentvolumes', 'back')];
   const [newNodes, oldNodes] = [list('nodes', 'gone'), list('nodes', 'back')];
   return [
-    ...(member.isFuture ? [SET_UP] : []),
+    ...(member.isFuture ? [describeSetUp(member)] : []),
     ...(member.isFuture && plan?.hasAlarms
       ? [
           'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm',
