@@ -34,7 +34,11 @@ before(async () => {
   path = `/usr/local/sbin:${programs}`;
   const key = await runProgram(await age('age-keygen'), []);
   await writeFile(join(host.folder, 'restore/backup-key.txt'), key);
-  const backup = { hostPath: '/var/backups/elsewhere', ageRecipients: key.match(/age1\w+/) };
+  const backup = {
+    hostPath: '/var/backups/elsewhere',
+    ageRecipients: key.match(/age1\w+/),
+    files: ['/etc/kubernetes/pki', '/etc/kubernetes/missing'],
+  };
   const nodeScript = { enabled: true };
   await install(plane, { values: { suspend: true, lockTtl: '5s', clusterName: 'shop', backup, nodeScript } });
   await createJob(plane, 'run');
@@ -90,6 +94,13 @@ test('it uses the store, the cluster name and the certificates of the last run',
   assert.equal(await listLeftovers(), '');
 });
 
+test("the pod stores the node's PKI, although another listed path does not exist", async () => {
+  assert.match(await run('etcd-upkeep verify'), /lacks these BACKUP_FILES: \/etc\/kubernetes\/missing/);
+  const extract =
+    'age -d -i /var/restore/backup-key.txt /var/backups/elsewhere/shop/*.tar.age | tar -x -C /run';
+  await run(`${extract}; diff -r /etc/kubernetes/pki /run/etc/kubernetes/pki`);
+});
+
 test('relative and absolute paths are those of the node', async () => {
   await run('cd /var/restore; etcd-upkeep fetch latest a.db; etcd-upkeep restore ./a.db --into out');
   await run('cd /run; etcd-upkeep fetch latest b.db; etcd-upkeep fetch latest /run/c.db');
@@ -105,7 +116,7 @@ test('/var/restore/env overrides the release, exported variables override both, 
 test('it starts a run for a full database', async () => {
   const operations = await readRunbook(path, { page: 'docs/operations.md' });
   assert.match(await operations.follow(host, 'A full database'), /"outcome":"(ok|nothing-needed)"/);
-  assert.match(await run('ls /var/backups/elsewhere/shop/*.age | wc -l'), /^2$/m);
+  assert.match(await run('ls /var/backups/elsewhere/shop/*.files.tar.age | wc -l'), /^2$/m);
 });
 
 test('Ctrl+C at a prompt exits with 130', async () => {

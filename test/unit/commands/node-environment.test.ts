@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import { loadNodeEnvironment } from '../../../src/commands/node/environment.ts';
+import { scratchFolder } from '../../support/scratch-folder.ts';
+
+const SECRET_VOLUME = '/var/lib/kubelet/pods/1234/volumes/kubernetes.io~secret/store-ca';
+
+/** The part of `ctr containers info` that is read. */
+const describeContainer = (
+  day: number,
+  env: string[],
+  mounts: Record<string, string> = {},
+  args = ['node'],
+): string =>
+  JSON.stringify({
+    CreatedAt: `2026-01-0${day}T00:00:00Z`,
+    Spec: {
+      process: { args, env },
+      mounts: Object.entries(mounts).map(([destination, source]) => ({ destination, source })),
+    },
+  });
+
+async function load(files: Record<string, string>, exported: string[] = []) {
+  await using root = await scratchFolder('node');
+  const state = { 'state/environ': exported.join('\0'), 'state/cwd': '/root\n', 'state/image': 'image\n' };
+  for (const [path, text] of Object.entries({ ...state, ...files })) {
+    await mkdir(dirname(join(root.path, path)), { recursive: true });
+    await writeFile(join(root.path, path), text);
+  }
+  const { env, notes } = loadNodeEnvironment(join(root.path, 'state'), [], root.path);
+  return { env, notes: notes.join('\n') };
+}
+
+test("the newest run counts, without the settings of one manual Job, and with the node's paths for both stores", async () => {
+  const variables = [
+    'BACKUP_STORE=file:///backups',
+    'BACKUP_COPY_STORE=file:///nfs/a%20b',
+    'BACKUP_HOLD=x',
+    'BACKUP_ENABLED=false',
+  ];
+  const { env } = await load({
+    'state/run-a.json': describeContainer(1, ['LOG_LEVEL=debug']),
+    'state/run-b.json': describeContainer(2, variables, { '/backups': '/srv/backups', '/nfs': '/mnt/nfs' }),
+    'state/run-c.json': describeContainer(3, ['LOG_LEVEL=warn'], {}, ['node', 'guard']),
+    'state/run-d.json': '',
+  });
+  assert.deepEqual(env, { BACKUP_STORE: '/srv/backups', BACKUP_COPY_STORE: '/mnt/nfs/a b' });
+});
+
+test("a file of a deleted volume comes from the static pod's directory, or is reported", async () => {
+  const run = describeContainer(2, ['AWS_CA_BUNDLE=/store-ca/ca.crt'], { '/store-ca': SECRET_VOLUME });
+  const alone = await load({ 'state/run-a.json': run });
+  assert.equal(alone.env['AWS_CA_BUNDLE'], undefined);
+  assert.match(alone.notes, /AWS_CA_BUNDLE is ignored/);
+  const guard = describeContainer(1, [], { '/store-ca': '/etc/guard/store-ca' }, ['node', 'guard']);
+  const { env } = await load({ 'state/run-a.json': run, 'state/run-b.json': guard });
+  assert.equal(env['AWS_CA_BUNDLE'], '/etc/guard/store-ca/ca.crt');
+});
+
+test("the static pod's secrets are read, but not mixed with the user's credentials", async () => {
+  const files = {
+    'state/run-a.json': describeContainer(1, ['AWS_REGION=r'], {}, [
+      'node',
+      '--env-file=/etc/guard/env',
+      'guard',
+    ]),
+    'etc/guard/env': "AWS_ACCESS_KEY_ID='old'\nAWS_SESSION_TOKEN='old token'\n",
+  };
+  assert.equal((await load(files)).env['AWS_SESSION_TOKEN'], 'old token');
+  const { env } = await load(files, ['AWS_ACCESS_KEY_ID=new', 'LD_PRELOAD=other']);
+  assert.deepEqual(env, {
+    BACKUP_STORE: '/var/backups/etcd-upkeep',
+    AWS_REGION: 'r',
+    AWS_ACCESS_KEY_ID: 'new',
+  });
+});
+
+test('with releases of two clusters, CLUSTER_NAME chooses, and none is guessed', async () => {
+  const files = {
+    'state/run-a.json': describeContainer(1, ['CLUSTER_NAME=a', 'ETCDCTL_ENDPOINTS=http://a:2379']),
+    'state/run-b.json': describeContainer(2, ['CLUSTER_NAME=b', 'ETCDCTL_ENDPOINTS=http://b:2379']),
+  };
+  const { env, notes } = await load(files);
+  assert.equal(env['ETCDCTL_ENDPOINTS'], undefined);
+  assert.match(notes, /Set CLUSTER_NAME to one of \["b","a"\]/);
+  assert.equal((await load(files, ['CLUSTER_NAME=a'])).env['ETCDCTL_ENDPOINTS'], 'http://a:2379');
+});
