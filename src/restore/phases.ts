@@ -29,6 +29,10 @@ import {
 } from './journal.ts';
 import type { Target } from './target.ts';
 
+/** A journal of format 1 restores all members at once. */
+const NEEDS_PEERS =
+  'it needs a majority of its members. Run etcd-upkeep restore --join on the other nodes, also if they were restored separately';
+
 export interface PhaseOptions {
   /** The PATH that has `etcdutl`. */
   path: string | undefined;
@@ -157,9 +161,9 @@ async function startFirstMember(target: Target, journal: RestoreJournal): Promis
   await refuseRivals();
   await startEtcd(target, async () => {
     const health = await checkServing(target);
-    // With format 1, etcd waits for the other members, which may have been restored separately.
-    if (health.isHealthy || journal.format === 1) await refuseRivals();
-    return health;
+    const needsPeers = !health.isHealthy && journal.format === 1 && journal.ticket !== undefined;
+    if (health.isHealthy || needsPeers) await refuseRivals();
+    return needsPeers ? { ...health, answer: NEEDS_PEERS } : health;
   });
 }
 

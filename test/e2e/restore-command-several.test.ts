@@ -1,33 +1,29 @@
 import assert from 'node:assert/strict';
-import { copyFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, before, type TestContext, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
-import { scratchFolder } from '../support/scratch-folder.ts';
 import { createJob, install, jobEnd } from './release.ts';
 import {
   assertControllersWork,
   configMaps,
   createConfigMap,
+  damageEtcd,
   installNodeScript,
   KUBEADM_ETCD,
   revisions,
   TAGS,
-  writePrograms,
+  typeRestore,
+  until,
 } from './restore-site.ts';
 
-/** Three control-plane nodes, restored by the one command and its ticket. Only the first one has the backup. */
+/** Three control-plane nodes, restored in a terminal as the manual says. Only the first one has the backup. */
 
 const stack = new AsyncDisposableStack();
 let plane: ControlPlane;
-let programs: string;
 
 before(async () => {
   const network = stack.use(await startNetwork());
   plane = stack.use(await startControlPlane(network, { size: 3, image: KUBEADM_ETCD, tags: TAGS }));
-  programs = stack.use(await scratchFolder('programs')).path;
-  await writePrograms(programs);
   const nodeSelector = { 'kubernetes.io/hostname': 'cp-1' };
   await install(plane, { values: { suspend: true, lockTtl: '5s', nodeSelector } });
   await createConfigMap(plane, 'kept');
@@ -42,36 +38,83 @@ before(async () => {
 
 after(() => stack.disposeAsync());
 
-const restore = (host: Host, ...args: string[]): Promise<string> =>
-  host.inside(
-    'env',
-    `PATH=${programs}:${process.env.PATH}`,
-    '/usr/local/sbin/etcd-upkeep',
-    'restore',
-    ...args,
+const YES = /Type yes:/;
+const getHost = (index: number): Host => plane.hosts[index] ?? assert.fail();
+
+/** Types a command, and confirms its plan. */
+async function restoreOn(index: number, ...args: string[]): Promise<string> {
+  await using terminal = typeRestore(getHost(index), ...args);
+  await terminal.answer(YES, 'yes');
+  return await terminal.expectExit(0);
+}
+
+async function acceptEverywhere(): Promise<void> {
+  await Promise.all(
+    plane.hosts.map((host) => host.inside('/usr/local/sbin/etcd-upkeep', 'restore', '--accept')),
   );
+}
 
-/** What is /var/restore/snapshot.db on the machine. */
-const fileOf = ({ folder }: Host): string => join(folder, 'restore/snapshot.db');
+function startClock(t: TestContext): (event: string) => void {
+  const began = performance.now();
+  return (event) => t.diagnostic(`${((performance.now() - began) / 1000).toFixed(1)} s: ${event}`);
+}
 
-test('three nodes go back together, and their members hold the same', async () => {
-  const [first, ...others] = plane.hosts;
-  assert.ok(first);
-  const said = await restore(first, 'latest', '--replace-healthy', '--yes');
-  const [, ticket = ''] = /--ticket (\S+)/.exec(said) ?? [];
-  const [, snapshot = ''] = /copy (\/\S+) of this node/.exec(said) ?? [];
-  await first.inside('cp', snapshot, '/var/restore/snapshot.db');
-  for (const host of others) {
-    await copyFile(fileOf(first), fileOf(host));
-    await restore(host, '/var/restore/snapshot.db', '--ticket', ticket, '--yes');
-  }
-  await Promise.all(plane.hosts.map((host) => restore(host, '--start')));
-  assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
-  await Promise.all(plane.hosts.map((host) => restore(host, '--accept')));
-  await assertControllersWork(plane, 'new');
+async function assertThreeEqualMembers(): Promise<void> {
   const { etcd: revision } = await revisions(plane);
+  assert.equal((await plane.etcdctl('member', 'list')).match(/started, .*, false/g)?.length, 3);
   const answer = await plane.etcdctl('endpoint', 'hashkv', `--rev=${revision}`, '--write-out=fields');
   const hashes = answer.match(/^"Hash" : \d+$/gm) ?? [];
   assert.equal(hashes.length, 3);
   assert.equal(new Set(hashes).size, 1, hashes.join(', '));
+}
+
+test('three healthy nodes go back with one command each, although the joins start first', async (t) => {
+  const report = startClock(t);
+  const joins = Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
+  t.diagnostic(await restoreOn(0, 'latest', '--replace-healthy'));
+  assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
+  report('the first kubectl get');
+  t.diagnostic((await joins).join('\n'));
+  report('all nodes have joined');
+  await acceptEverywhere();
+  await assertControllersWork(plane, 'new');
+  await assertThreeEqualMembers();
+});
+
+test('one broken member rejoins with one command', async (t) => {
+  await damageEtcd(getHost(0));
+  const report = startClock(t);
+  assert.match(await restoreOn(0, '--join'), /restored cp-1/);
+  assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
+  report('the first kubectl get on that node');
+  await assertThreeEqualMembers();
+});
+
+test('after a quorum loss under load, no acknowledged write is lost', async (t) => {
+  const acknowledged: string[] = [];
+  const writer = (async () => {
+    for (let index = 0; ; index += 1) {
+      await plane.kubectl('create', 'configmap', `write-${index}`, '--request-timeout=3s');
+      acknowledged.push(`write-${index}`);
+    }
+  })().catch(() => undefined);
+  await until('some writes', () => acknowledged.length > 20);
+  await Promise.all([damageEtcd(getHost(1)), damageEtcd(getHost(2))]);
+  await writer;
+  const report = startClock(t);
+  const joins = Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
+  const output = await restoreOn(0);
+  t.diagnostic(output);
+  assert.match(output, /Proposed: --from-member[^]*stored it as the backup/);
+  const found = await configMaps(plane);
+  report(`the first kubectl get, after ${acknowledged.length} acknowledged writes`);
+  assert.deepEqual(
+    acknowledged.filter((name) => !found.includes(name)),
+    [],
+  );
+  await joins;
+  report('all nodes have joined');
+  await acceptEverywhere();
+  await assertControllersWork(plane, 'newer');
+  await assertThreeEqualMembers();
 });

@@ -9,10 +9,12 @@ import {
   assertControllersWork,
   configMaps,
   createConfigMap,
+  damageEtcd,
   installNodeScript,
   KUBEADM_ETCD,
   revisions,
   TAGS,
+  typeRestore,
   writePrograms,
 } from './restore-site.ts';
 
@@ -111,7 +113,19 @@ test('--undo brings back what was there', async () => {
   await assert.rejects(plane.kubectl('get', 'namespace', 'shop'), /not found/);
 });
 
-test('an empty disk is filled again, and looked at first', async () => {
+test('a node with a damaged database is restored with one command', async (t) => {
+  await damageEtcd(host);
+  const began = performance.now();
+  await using terminal = typeRestore(host);
+  await terminal.answer(/The data of this member cannot be used[^]*Type its number/, '1');
+  await terminal.answer(/Type yes:/, 'yes');
+  await terminal.expectExit(0);
+  await plane.kubectl('--namespace=shop', 'get', 'secret', 'till');
+  t.diagnostic(`${((performance.now() - began) / 1000).toFixed(1)} s to the first kubectl get`);
+  await restore('--accept');
+});
+
+test('an empty disk is filled again', async () => {
   await host.inside(
     'sh',
     '-c',

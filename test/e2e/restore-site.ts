@@ -4,7 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import packageJson from '../../package.json' with { type: 'json' };
 import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
 import type { Host } from '../support/kubernetes/network.ts';
+import { plainEnv } from '../support/run-program.ts';
 import { filesBelow } from '../support/stored-backup.ts';
+import { openTerminal } from '../support/terminal.ts';
 import { age, etcdutl, kubernetes } from '../support/tools.ts';
 import { ETCD, IMAGE } from './images.ts';
 import { readRunbook } from './runbook.ts';
@@ -19,7 +21,7 @@ export const TAGS = {
   [`ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`]: IMAGE,
 };
 /** Headings of docs/restore.md. */
-export const AFTER = '6. After the restore';
+export const AFTER = 'After the restore';
 export const UNPACK = 'Unpack the backup';
 export const BUILD = 'Build the new data';
 export const STOP = 'Stop Kubernetes';
@@ -40,6 +42,16 @@ export async function writePrograms(folder: string): Promise<void> {
 export async function installNodeScript(host: Host): Promise<void> {
   const runbook = await readRunbook('/usr/local/sbin', { page: 'docs/node-script.md' });
   await runbook.follow(host, 'Install the script');
+}
+
+/** Types `etcd-upkeep restore` into a terminal of the machine. */
+export const typeRestore = ({ machine }: Host, ...args: string[]) =>
+  openTerminal(machine.inside(['/usr/local/sbin/etcd-upkeep', 'restore', ...args]), plainEnv());
+
+/** Kills etcd, and overwrites the beginning of its database, so that it cannot start again. */
+export async function damageEtcd(host: Host): Promise<void> {
+  const damage = 'dd if=/dev/urandom of=/var/lib/etcd/member/snap/db bs=16k count=1 conv=notrunc';
+  await host.inside('sh', '-c', `pkill -STOP -x etcd; ${damage} && pkill -KILL -x etcd`);
 }
 
 /** The path of the newest backup on a machine, as the machine sees it. */

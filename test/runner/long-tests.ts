@@ -13,7 +13,7 @@ export const LONG_TESTS = [
   'test/chart/{drift,nulls,upgrades,names,installers,first-job,claim,bounds,schedule,apiserver,move,dead-node}.test.ts',
   'test/chart/commands/drill-*.test.ts',
   'test/chart/support/**',
-  'test/e2e/{restore,restore-external,restore-keys,restore-several,restore-command-several,replace-member}.test.ts',
+  'test/e2e/{restore,restore-external,restore-keys,restore-several,restore-command-several}.test.ts',
   'test/e2e/{guard,guard-writes,disruption,overlap,browse,compose,drill-kubernetes,drill-secrets}.test.ts',
   'test/e2e/{external,first-job,lifecycle,mistakes,node,object-counts,recover-one-object}.test.ts',
 ];

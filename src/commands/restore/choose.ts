@@ -1,5 +1,6 @@
 import { Failure } from '../../errors.ts';
 import type { RestoreArguments } from '../../restore/arguments.ts';
+import { hasQuorum } from '../../restore/cluster/peers.ts';
 import { formatMembers } from '../../restore/data/members.ts';
 import {
   type Diagnosis,
@@ -33,11 +34,7 @@ export async function chooseRemedy(
   const { isHealthy, healthyCluster, clusters, peers } = diagnosis;
   if (replaceHealthy && (isHealthy || healthyCluster))
     return { which: await pickFromList(target, await listRestorableBackups(context), context) };
-  const reason =
-    (await findReasonToLeave(target, diagnosis)) ??
-    (!isHealthy &&
-      healthyCluster?.id &&
-      `the cluster on ${formatMembers(healthyCluster.running)} has a quorum, and only this member is broken`);
+  const reason = (await findReasonToLeave(target, diagnosis)) ?? findReasonToRejoin(diagnosis);
   if (reason) {
     print(`Proposed: --join, because ${reason}.\n\n`);
     return { join: true };
@@ -78,6 +75,23 @@ export async function chooseRemedy(
       `Proposed: run etcd-upkeep restore --from-member there, and --join here.\n${instead}`,
   );
   return { join: true };
+}
+
+/** @throws Failure `refused` if the cluster has a quorum, and another member is the broken one */
+function findReasonToRejoin({ isHealthy, healthyCluster, clusters, own }: Diagnosis): string | undefined {
+  if (!isHealthy && healthyCluster?.id)
+    return `the cluster on ${formatMembers(healthyCluster.running)} has a quorum, and only this member is broken`;
+  // A CORRUPT alarm makes every member unhealthy.
+  const corrupt = own.members.filter(({ id }) =>
+    own.data?.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === id),
+  );
+  if (corrupt.length === 0 || !clusters.some(hasQuorum)) return undefined;
+  if (corrupt.some(({ id }) => id === own.data?.memberId)) return 'the CORRUPT alarm names this member';
+  throw new Failure(
+    'refused',
+    `the cluster has a quorum, and its CORRUPT alarm names ${formatMembers(corrupt)}. Nothing was changed. Run ` +
+      'etcd-upkeep restore --join there. To restore a backup instead, give its name',
+  );
 }
 
 async function pickFromList(

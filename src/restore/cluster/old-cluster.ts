@@ -36,7 +36,8 @@ export function describeRivals(rivals: readonly RunningCluster[], command: strin
   const facts = rivals.map(({ members, running, problem }) => {
     const where = formatMembers(running);
     if (problem !== undefined) return `etcd may still run on ${where}: its peer port is open (${problem})`;
-    return members.length === 1
+    // Members that etcdutl has listed have a name, but no client URL until they have had a quorum.
+    return members.length === 1 || members.every(({ clientUrls }) => clientUrls.length === 0)
       ? `etcd on ${where} runs a cluster of its own: it was restored separately, or it lost its data`
       : `etcd still runs on the old data of ${where}`;
   });

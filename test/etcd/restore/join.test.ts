@@ -3,6 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
+import { askGateway } from '../../support/etcd-gateway.ts';
 import { ALL, startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
@@ -49,6 +50,19 @@ test('a first node that lost its disk finds the members that its settings do not
   await loseDisk(lost);
   await forgetPeers(lost);
   await restorePaused(lost, '--join', '--yes');
+  await assertOneCluster(cluster.nodes, 'now');
+});
+
+test('a member that the CORRUPT alarm names is replaced, and its alarm is cleared', async () => {
+  const corrupt = cluster.node(1);
+  const { header } = await askGateway(corrupt.clientUrl, {}, 'maintenance/status');
+  const body = { action: 'ACTIVATE', alarm: 'CORRUPT', memberID: Object(header).member_id };
+  await askGateway(corrupt.clientUrl, {}, 'maintenance/alarm', { body });
+  await using other = await typeOn(cluster.node(0));
+  assert.match(await other.expectExit(5), /CORRUPT alarm names cp-2/);
+  await using terminal = await typeOn(corrupt);
+  await terminal.answer(/Proposed: --join, because the CORRUPT alarm[^]*Type yes:/, 'yes');
+  await terminal.expectExit(0);
   await assertOneCluster(cluster.nodes, 'now');
 });
 

@@ -8,7 +8,7 @@ import { runJob } from '../../support/run-job.ts';
 import { runProgram } from '../../support/run-program.ts';
 import { scratchFolder } from '../../support/scratch-folder.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
-import { assertOneCluster, KEY, restoreOn, saveSnapshot } from './operator.ts';
+import { assertOneCluster, KEY, restoreOn, saveSnapshot, typeOn } from './operator.ts';
 import { binFolder } from './run-restore.ts';
 
 /** A restore of three nodes that the release 5b24b2d began is finished or undone. The tests build on each other. */
@@ -57,7 +57,11 @@ test('all nodes were prepared by the release: they start, and go back', async ()
 
 test('each node was restored on its own by the release: --start names the cause, and --undo goes back', async () => {
   for (const node of cluster.nodes) await begin(node);
-  for (const output of await runEverywhere(5, '--start')) assert.match(output, /restored separately/);
+  {
+    await using first = await typeOn(cluster.node(0), '--start');
+    await first.expect(/waiting for etcd: it needs a majority .* restored separately/);
+    assert.match(await restoreOn(cluster.node(1), 5, '--start'), /cp-1 \(\S+\).* restored separately/);
+  }
   await runEverywhere(0, '--undo', '--yes');
   await assertOneCluster(cluster.nodes, 'now');
 });
