@@ -56,9 +56,11 @@ export async function beginRestore(
 ): Promise<Journal> {
   const ticket = given.ticket === undefined ? undefined : decodeTicket(given.ticket);
   const named = given.host === undefined ? undefined : [parseHost(given.host, target.member)];
-  const diagnosis = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
+  const found = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
   const isBare = !hasSource(given) && !given.yes && canAsk(context);
-  const chosen = { ...given, ...(isBare && (await chooseRemedy(target, diagnosis, given, context))) };
+  const { lostData, ...remedy } = isBare ? await chooseRemedy(target, found, given, context) : {};
+  const chosen = { ...given, ...remedy };
+  const diagnosis = { ...found, isHealthy: found.isHealthy && !lostData };
   if (chosen.join || ticket) return target.record(await planJoin(target, diagnosis, chosen, context, ticket));
   if (!given.replaceHealthy) refuseHealthy(diagnosis);
   await findEtcdutl(context.env['PATH'], target.signal);
@@ -96,7 +98,10 @@ async function planBackup(
   if (files?.files.some(({ path }) => path.endsWith('/sa.pub'))) plan.foreignTokens = [];
   // The backup can name members that this node has forgotten.
   const all = mergePeers([toPeer(target.member)], plan.members, plan.backupMembers, first.peers);
-  const diagnosis = all.length > first.peers.length + 1 ? await diagnose(target, all) : first;
+  const diagnosis =
+    all.length > first.peers.length + 1
+      ? { ...(await diagnose(target, all)), isHealthy: first.isHealthy }
+      : first;
   if (!given.replaceHealthy) refuseHealthy(diagnosis);
   refuseForceNewCluster(target, diagnosis.peers.length > 0);
   const [peer] = await readPeerRevisions(target, diagnosis.clusters, true);

@@ -1,6 +1,6 @@
 import { Failure } from '../../errors.ts';
 import type { RestoreArguments } from '../../restore/arguments.ts';
-import { hasQuorum } from '../../restore/cluster/peers.ts';
+import { hasQuorum, type RunningCluster } from '../../restore/cluster/peers.ts';
 import { formatMembers } from '../../restore/data/members.ts';
 import {
   type Diagnosis,
@@ -19,7 +19,10 @@ import { askUser } from './prompt.ts';
 type Backup = Awaited<ReturnType<typeof listRestorableBackups>>[number];
 
 /** The arguments that carry out a remedy. */
-type Remedy = Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>>;
+interface Remedy extends Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>> {
+  /** etcd on this node is healthy only because it has started a new, empty cluster. */
+  lostData?: true;
+}
 
 const MAX_LISTED = 20;
 
@@ -31,15 +34,22 @@ export async function chooseRemedy(
   context: CommandContext,
 ): Promise<Remedy> {
   const { print } = context;
-  const { isHealthy, healthyCluster, clusters, peers } = diagnosis;
-  if (replaceHealthy && (isHealthy || healthyCluster))
+  const { isHealthy, clusters, peers } = diagnosis;
+  if (replaceHealthy && (isHealthy || findOwnCluster(diagnosis)))
     return { which: await pickFromList(target, await listRestorableBackups(context), context) };
   const reason = (await findReasonToLeave(target, diagnosis)) ?? findReasonToRejoin(diagnosis);
   if (reason) {
     print(`Proposed: --join, because ${reason}.\n\n`);
     return { join: true };
   }
-  refuseHealthy(diagnosis);
+  const missed = await listBackupsIfDataIsLost(diagnosis, context);
+  if (missed !== undefined) {
+    print(
+      'etcd on this node is healthy, but its revision is lower than that of every backup: it has lost its data.\n',
+    );
+    return { which: await pickFromList(target, missed, context), lostData: true };
+  }
+  if (!replaceHealthy) refuseHealthy(diagnosis);
 
   const own = await findRecoverableData(target, diagnosis);
   const [best] = await readPeerRevisions(target, clusters);
@@ -55,11 +65,13 @@ export async function chooseRemedy(
     return [];
   });
   const [newest] = backups;
-  // Revisions of different clusters, as before and after an undone restore, say nothing about their age.
+  // After an undone restore, the newest backup can have a higher revision, and still be older than the member's data.
+  const ownNewest =
+    typeof own === 'string' ? undefined : backups.find(({ clusterId }) => clusterId === own.clusterId);
   const isNewer =
-    newest === undefined || typeof own === 'string' || own.clusterId === newest.clusterId
+    newest === undefined || ownNewest === undefined || ownNewest === newest || typeof own === 'string'
       ? revision > (newest?.revision ?? 1)
-      : own.modifiedAt > new Date(newest.takenAt);
+      : revision > ownNewest.revision && own.modifiedAt > new Date(newest.takenAt);
   if (!isNewer) return { which: await pickFromList(target, backups, context) };
   const comparison =
     newest === undefined ? 'no backup was found' : `the newest backup has revision ${newest.revision}`;
@@ -77,10 +89,33 @@ export async function chooseRemedy(
   return { join: true };
 }
 
+/** The healthy cluster on the peers, unless this member's data is known to belong to another one. */
+const findOwnCluster = ({ healthyCluster, own }: Diagnosis): RunningCluster | undefined =>
+  healthyCluster?.id !== undefined && healthyCluster.id === (own.data?.clusterId ?? healthyCluster.id)
+    ? healthyCluster
+    : undefined;
+
+/** An etcd that finds no data starts a new cluster, which is healthy if it has one member. */
+async function listBackupsIfDataIsLost(
+  { isHealthy, healthyCluster, own }: Diagnosis,
+  context: CommandContext,
+): Promise<Backup[] | undefined> {
+  if (!isHealthy || healthyCluster !== undefined || own.data === undefined || own.members.length !== 1)
+    return undefined;
+  const backups = await listRestorableBackups(context).catch((error: unknown) => {
+    if (error instanceof Failure && !context.signal.aborted) return [];
+    throw error;
+  });
+  const revision = estimateRevision(own.data);
+  return backups.length > 0 && backups.every((backup) => backup.revision > revision) ? backups : undefined;
+}
+
 /** @throws Failure `refused` if the cluster has a quorum, and another member is the broken one */
-function findReasonToRejoin({ isHealthy, healthyCluster, clusters, own }: Diagnosis): string | undefined {
-  if (!isHealthy && healthyCluster?.id)
-    return `the cluster on ${formatMembers(healthyCluster.running)} has a quorum, and only this member is broken`;
+function findReasonToRejoin(diagnosis: Diagnosis): string | undefined {
+  const { isHealthy, clusters, own } = diagnosis;
+  const cluster = findOwnCluster(diagnosis);
+  if (!isHealthy && cluster !== undefined)
+    return `the cluster on ${formatMembers(cluster.running)} has a quorum, and only this member is broken`;
   // A CORRUPT alarm makes every member unhealthy.
   const corrupt = own.members.filter(({ id }) =>
     own.data?.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === id),

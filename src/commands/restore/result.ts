@@ -23,7 +23,9 @@ export async function describeResult(target: Target, journal: Journal): Promise<
   const missing =
     journal.method === 'join' || target.member.isFuture ? [] : await listMissingPeers(target, journal);
   const joinStep =
-    missing.length > 0 ? [`On ${formatNames(missing)}, run: ${formatJoinCommand(target.member)}`] : [];
+    missing.length > 0
+      ? [`On ${formatNames(missing)}, run: ${formatJoinCommand(toPeer(target.member))}`]
+      : [];
   if (journal.phase === 'look')
     return `etcd${target.pods.has('kube-apiserver') ? ' and the API server run' : ' runs'} on the restored data. The controllers of this node are still stopped. Check the data:
 
@@ -58,6 +60,7 @@ async function listMissingPeers(target: Target, journal: Journal): Promise<Peer[
   );
 }
 
+/** Scripts search this text for the ticket, for `its new data are ready`, and for the path between `copy` and `of this node`. */
 async function describePause(target: Target, journal: Journal): Promise<string> {
   const stopped = `etcd on ${target.member.name} is now stopped, and its new data are ready.`;
   const start =

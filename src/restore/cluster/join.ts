@@ -30,19 +30,21 @@ const findSelf = ({ member }: Target, members: readonly ClusterMember[]): Cluste
  * @throws Failure `unreachable` if no cluster accepts it in time
  */
 export async function addMember(target: Target, from: JoinJournal): Promise<JoinJournal> {
-  const oldClusterId = (await readMemberData(join(target.data, DATA))).data?.clusterId;
+  const own = (await readMemberData(join(target.data, DATA))).data;
   let journal = from;
   const missing = await waitForPeers(target, from.ticket ? TICKET_WAIT_MS : SCRIPT_WAIT_MS, async () => {
     const { clusters } = await surveyPeers(target, listPeers(journal));
     return explainRefusal(async () => {
-      const found = findReservedPlace(target, clusters) ?? (await chooseCluster(target, journal, clusters));
+      const found =
+        findReservedPlace(target, clusters) ??
+        (await chooseCluster(target, journal, clusters, own?.revision ?? 0));
       if (typeof found === 'string') return found;
       const { cluster, state } = found;
       await checkVersion(target, cluster);
       const old = findSelf(target, state.members);
       const wasVoter = old !== undefined && !old.isLearner && old.clientUrls.length > 0;
       const isRejoin =
-        !from.ticket && (journal.isRejoin === true || state.clusterId === oldClusterId || wasVoter);
+        !from.ticket && (journal.isRejoin === true || state.clusterId === own?.clusterId || wasVoter);
       // Recorded first, so that --undo finds a learner whose response was lost.
       journal = await target.record({
         ...journal,
@@ -84,35 +86,41 @@ async function chooseCluster(
   target: Target,
   journal: JoinJournal,
   clusters: readonly RunningCluster[],
+  ownRevision: number,
 ): Promise<Destination | string> {
   const { isHostGiven, ticket, oldClusterId } = journal;
   const candidates: Destination[] = [];
+  let skipped: string | undefined;
   for (const cluster of clusters.filter(
     (one) => one.id !== undefined && one.id !== oldClusterId && hasQuorum(one),
   )) {
     const urls = listClientUrls(cluster);
     if (await hasNotice(target, urls, cluster.running)) continue;
     const state = await withClient(target, urls, (client) => client.readState());
-    // A member that lost its data can have started an empty cluster by itself.
-    const isWanted =
-      state.members.length > 1 ||
-      state.revision > RESTORED_REVISION ||
-      (isHostGiven && clusters.length === 1);
-    if (isWanted && state.revision >= (ticket?.bumpRevision ?? 0)) candidates.push({ cluster, state });
+    // Members that lost their data can have started an empty cluster by themselves.
+    const isPlausible =
+      state.revision >= ownRevision && (state.members.length > 1 || state.revision > RESTORED_REVISION);
+    const isWanted = ticket
+      ? state.revision >= ticket.bumpRevision
+      : isPlausible || (isHostGiven && clusters.length === 1);
+    if (isWanted) candidates.push({ cluster, state });
+    else skipped = `the cluster on ${formatMembers(cluster.running)} has only revision ${state.revision}`;
   }
   const [best] = candidates.toSorted((a, b) => b.state.revision - a.state.revision);
   if (best === undefined) {
-    const problem = clusters.find((one) => one.problem !== undefined)?.problem;
+    const problem = skipped ?? clusters.find((one) => one.problem !== undefined)?.problem;
     return (
       `no restored etcd runs on ${formatMembers(listPeers(journal))} yet${problem ? ` (${problem})` : ''}. ` +
       `Run etcd-upkeep restore${ticket ? ' --start' : ''} on one node`
     );
   }
-  // The first node clears inherited alarms after it has freed the space. An earlier learner would copy the full database.
+  // The first node clears inherited alarms after it has freed the space: an earlier learner would copy the full database.
+  // If CORRUPT names another member, this one has the good data.
   const { members, alarms } = best.state;
   const others = members.filter((member) => member !== findSelf(target, members));
   const alarm = alarms.find(
-    ({ memberId }) => members.length === 1 || others.some(({ id }) => id === memberId),
+    ({ type, memberId }) =>
+      members.length === 1 || (type === 'CORRUPT' && others.some(({ id }) => id === memberId)),
   );
   return alarm ? `the cluster of ${formatMembers(best.cluster.running)} has the alarm ${alarm.type}` : best;
 }

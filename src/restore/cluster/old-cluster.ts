@@ -3,7 +3,6 @@ import { Failure } from '../../errors.ts';
 import { formatMembers, type Peer, parseInitialCluster, toPeer } from '../data/members.ts';
 import { DATA, NEW } from '../data/swap.ts';
 import { readWal } from '../data/wal.ts';
-import type { LocalMember } from '../host/member.ts';
 import type { Journal, RestoreJournal } from '../journal.ts';
 import type { Target } from '../target.ts';
 import { writeNotice } from './notice.ts';
@@ -15,9 +14,9 @@ import { waitForPeers } from './wait.ts';
 export const listPeers = ({ peers, ticket }: Journal): Peer[] =>
   peers ?? (ticket === undefined ? [] : parseInitialCluster(ticket.initialCluster));
 
-/** The command that makes another node join this one. */
-export function formatJoinCommand(member: LocalMember): string {
-  const { hostname, host, port } = new URL(toPeer(member).peerUrls[0] ?? '');
+/** The command that makes a node join the cluster of this member. */
+export function formatJoinCommand({ peerUrls }: Peer): string {
+  const { hostname, host, port } = new URL(peerUrls[0] ?? '');
   return `etcd-upkeep restore --join ${port === '2380' ? hostname.replaceAll(/[[\]]/g, '') : host}`;
 }
 
@@ -53,7 +52,7 @@ export const createRivalsError = (description: string): Failure =>
 /** Tells the members of other clusters that they may stop for this restore. @returns the command to run on them */
 export async function announceRestore(target: Target, rivals: readonly RunningCluster[]): Promise<string> {
   const written = await Promise.all(rivals.map((cluster) => writeNotice(target, cluster)));
-  return `${formatJoinCommand(target.member)}${written.includes(false) ? ' --replace-healthy' : ''}`;
+  return `${formatJoinCommand(toPeer(target.member))}${written.includes(false) ? ' --replace-healthy' : ''}`;
 }
 
 /** @throws Failure `refused` if another cluster still has a quorum after `limitMs` without a terminal */

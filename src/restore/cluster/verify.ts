@@ -31,14 +31,19 @@ export async function verifyMember(target: Target, journal: Journal): Promise<vo
   const verify = async (client: AdminClient): Promise<void> => {
     const state = await client.readState();
     compareState(target, journal, expected, state);
-    await (journal.method === 'join'
-      ? disarmRemoved(client, state)
-      : clearInheritedAlarms(target, client, state));
-    const { alarms, revision } = await client.readState();
-    compareAlarms(alarms);
-    note(
-      `verified: revision ${revision}, members ${state.members.map(({ name }) => name || 'joining').join(', ')}, no alarm, one write`,
-    );
+    const members = state.members.map(({ name }) => name || 'joining').join(', ');
+    const verified = `verified: revision ${state.revision}, members ${members}`;
+    if (journal.method === 'join') {
+      const [remaining] = await disarmRemoved(client, state);
+      // A full cluster cannot be defragmented until all its members are back.
+      if (journal.isRejoin && remaining?.type === 'NOSPACE' && remaining.memberId !== state.memberId)
+        return note(
+          `${verified}. The cluster still has NOSPACE, and refuses writes. To free it: etcd-upkeep run`,
+        );
+      if (remaining === undefined) await testWrite(client);
+    } else await clearInheritedAlarms(target, client, state);
+    compareAlarms((await client.readState()).alarms);
+    note(`${verified}, no alarm, one write`);
   };
   for (let attempt = 1; ; attempt += 1) {
     try {
@@ -101,13 +106,16 @@ function compareAlarms([alarm]: MemberState['alarms']): void {
     );
 }
 
-/** An alarm outlives its member. The member that this node replaced may have raised one. */
-async function disarmRemoved(client: AdminClient, { alarms, members }: MemberState): Promise<void> {
+/** An alarm outlives its member, and the member that this node replaced may have raised one. @returns the other alarms */
+async function disarmRemoved(
+  client: AdminClient,
+  { alarms, members }: MemberState,
+): Promise<MemberState['alarms']> {
   const stale = alarms.filter(
     ({ memberId }) => memberId !== '0' && !members.some(({ id }) => id === memberId),
   );
   for (const alarm of stale) await client.disarm(alarm);
-  if (stale.length === alarms.length) await testWrite(client);
+  return alarms.filter((alarm) => !stale.includes(alarm));
 }
 
 /**

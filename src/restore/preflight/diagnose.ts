@@ -3,6 +3,7 @@ import { openDatabase } from '../../bolt/database.ts';
 import { Failure, messageOf } from '../../errors.ts';
 import { isHealthyCluster } from '../cluster/client.ts';
 import { discoverPeers } from '../cluster/discover.ts';
+import { formatJoinCommand } from '../cluster/old-cluster.ts';
 import {
   mergePeers,
   type PeerSurvey,
@@ -65,8 +66,8 @@ export function refuseHealthy({ isHealthy, healthyCluster }: Diagnosis): void {
   throw new Failure(
     'refused',
     `the cluster on ${formatMembers(running)} ${problem ? `may be healthy (${problem})` : 'is healthy'}, and only this ` +
-      'member is not. Nothing was changed. To repair this member without losing data, run etcd-upkeep restore --join. To ' +
-      'replace the data of the whole cluster, add --replace-healthy',
+      `member is not. Nothing was changed. To repair this member without losing data, run ${running.map(formatJoinCommand)[0]}. ` +
+      'To replace the data of the whole cluster, add --replace-healthy',
   );
 }
 

@@ -3,7 +3,7 @@ import { alignedLines, formatBytes, formatCount, formatDuration, formatWhen } fr
 import { formatJoinCommand } from '../cluster/old-cluster.ts';
 import { neededBytes } from '../data/build.ts';
 import { countPendingEntries, type MemberData } from '../data/member-data.ts';
-import { formatInitialCluster, formatMembers, type Peer } from '../data/members.ts';
+import { formatInitialCluster, formatMembers, type Peer, toPeer } from '../data/members.ts';
 import { describeSetUp } from '../host/new-machine.ts';
 import type { Target } from '../target.ts';
 import type { Difference } from './compare.ts';
@@ -99,7 +99,7 @@ export const describeJoinPlan = (target: Target, diagnosis: Diagnosis): string =
 function describeConsequences({ member, pods }: Target, { peers, silent }: Diagnosis): (string | false)[] {
   return [
     peers.length > 0 &&
-      `This node starts alone, once the other members have no quorum. On ${formatNames(peers)}, run: ${formatJoinCommand(member)}`,
+      `This node starts alone, once the other members have no quorum. On ${formatNames(peers)}, run: ${formatJoinCommand(toPeer(member))}`,
     silent.length > 0 &&
       `No response from ${formatMembers(silent)}. If a majority of the old members starts again, it forms a second cluster. ` +
         'Keep those machines away from clients until they have joined.',

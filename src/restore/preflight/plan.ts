@@ -43,7 +43,7 @@ export interface RestorePlan {
   validUntil?: Date;
   /** The members of the restored cluster, once all have joined. */
   members: Peer[];
-  /** The backup's members, if this node is one of them. */
+  /** The backup's members, unless they belong to a cluster that this node does not replace. */
   backupMembers: Peer[];
   /** Every member that the backup or the current data lists, also as removed. */
   knownIds: { id: string }[];
@@ -113,7 +113,8 @@ export async function planRestore(
     ...(validUntil !== undefined && { validUntil }),
     foreignTokens: await findForeignTokens(node, target, compared.tokens),
     members: chooseMembers(member, known, given.initialCluster),
-    backupMembers: isInBackup ? inBackup : [],
+    backupMembers:
+      isInBackup || (inBackup.length > 1 && !given.anotherCluster && !member.isFuture) ? inBackup : [],
     knownIds,
     lostData,
   };

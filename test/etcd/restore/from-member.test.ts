@@ -64,3 +64,28 @@ test('a node with older data names the most up-to-date member, also one that res
   await restoreOn(stale, 0, '--accept');
   await assertOneCluster([stale, survivor], 'now');
 });
+
+test('the last member with data does not join an empty cluster that the others have started', async () => {
+  await using cluster = await startFakeCluster(3);
+  const [survivor, ...others] = cluster.nodes;
+  assert.ok(survivor);
+  await survivor.etcdctl('put', KEY, 'now');
+  await survivor.pause();
+  for (const node of others) {
+    await loseDisk(node);
+    await node.editManifest((text) =>
+      text.replace(/^( *)- --name=.*/m, '$&\n$1- --initial-cluster-token=other'),
+    );
+  }
+  for (const node of cluster.nodes) node.resume();
+  for (const node of others) await node.untilHealthy();
+  {
+    await using mistake = await typeOn(survivor, '--join', '--yes');
+    await mistake.expect(/waiting: no restored etcd .* has only revision 1\)/);
+  }
+  await Promise.all([
+    restoreOn(survivor, 0, '--from-member', '--yes', '--replace-healthy', '--start'),
+    ...others.map((node) => restoreOn(node, 0, '--join', '--yes')),
+  ]);
+  await assertOneCluster(cluster.nodes, 'now');
+});

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
 import { askGateway } from '../../support/etcd-gateway.ts';
-import { ALL, startFakeCluster } from './fake-node.ts';
+import { ALL, type FakeNode, startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
   backUp,
@@ -33,6 +33,12 @@ before(async () => {
 
 after(() => cluster[Symbol.asyncDispose]());
 
+async function raiseAlarm({ clientUrl }: FakeNode, alarm: string): Promise<void> {
+  const { header } = await askGateway(clientUrl, {}, 'maintenance/status');
+  const body = { action: 'ACTIVATE', alarm, memberID: Object(header).member_id };
+  await askGateway(clientUrl, {}, 'maintenance/alarm', { body });
+}
+
 test('on the one broken node, restore refuses a backup, and proposes to rejoin', async () => {
   const broken = cluster.node(0);
   await broken.pause('SIGKILL');
@@ -53,11 +59,19 @@ test('a first node that lost its disk finds the members that its settings do not
   await assertOneCluster(cluster.nodes, 'now');
 });
 
+test('a broken member rejoins a full cluster, which cannot be defragmented without it', async () => {
+  const [full, broken] = [cluster.node(0), cluster.node(2)];
+  await raiseAlarm(full, 'NOSPACE');
+  await loseDisk(broken);
+  await full.etcdctl('get', KEY); // waits for a leader
+  assert.match(await restorePaused(broken, '--join', '--yes'), /still has NOSPACE/);
+  await broken.etcdctl('alarm', 'disarm');
+  await assertOneCluster(cluster.nodes, 'now');
+});
+
 test('a member that the CORRUPT alarm names is replaced, and its alarm is cleared', async () => {
   const corrupt = cluster.node(1);
-  const { header } = await askGateway(corrupt.clientUrl, {}, 'maintenance/status');
-  const body = { action: 'ACTIVATE', alarm: 'CORRUPT', memberID: Object(header).member_id };
-  await askGateway(corrupt.clientUrl, {}, 'maintenance/alarm', { body });
+  await raiseAlarm(corrupt, 'CORRUPT');
   await using other = await typeOn(cluster.node(0));
   assert.match(await other.expectExit(5), /CORRUPT alarm names cp-2/);
   await using terminal = await typeOn(corrupt);

@@ -11,6 +11,7 @@ import {
   assertOneCluster,
   backUp,
   KEY,
+  loseDisk,
   readKey,
   readStatus,
   restoreOn,
@@ -139,6 +140,23 @@ test('the same command takes over from one that waits at a prompt, and --before 
   assert.match(await restoreOn(node, 0, ...args, '--yes'), new RegExp(`^restored ${older}`, 'm'));
   assert.match(await dropped.expectExit(6), /has taken over/);
   await assertOneCluster([node], 'then');
+});
+
+test('a single member that lost its data and started empty is restored without --replace-healthy', async () => {
+  await using node = await startFakeNode();
+  await node.etcdctl('put', KEY, 'first');
+  await node.etcdctl('put', KEY, 'then');
+  await backUp(node);
+  await using refused = await typeOn(node);
+  assert.match(await refused.expectExit(5), /is healthy/);
+  await loseDisk(node);
+  node.resume();
+  await node.untilHealthy();
+  await using terminal = await typeOn(node);
+  await terminal.answer(/it has lost its data[^]*Type its number/, '');
+  await terminal.answer(YES, 'yes');
+  await terminal.expectExit(0);
+  assert.equal(await readKey(node), 'then');
 });
 
 test('on a node of k3s, --undo fetches nothing', async () => {
