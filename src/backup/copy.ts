@@ -68,14 +68,18 @@ export async function copyBackup(
       if (!(error instanceof StoreError) || !(await isWhole(to, manifest).catch(() => false))) throw error;
     });
   }
-  const warning = await copyArchive(stores, manifest);
+  const warning = await copyArchive(stores, manifest, there);
   await writeOnce(to, manifestName(name), text, formatSummary(manifest));
   await copyRelease(stores, entry);
   return warning;
 }
 
 /** An unreadable archive must not prevent the copy of the snapshot. @returns a warning in that case */
-export async function copyArchive(stores: Stores, { name, files }: Manifest): Promise<string | undefined> {
+export async function copyArchive(
+  stores: Stores,
+  { name, files }: Manifest,
+  there: CatalogEntry | undefined,
+): Promise<string | undefined> {
   if (files === undefined) return undefined;
   const archive = { name: toArchiveName(name), stored: files };
   const isCopied = (): Promise<boolean | undefined> =>
@@ -84,7 +88,8 @@ export async function copyArchive(stores: Stores, { name, files }: Manifest): Pr
       if (isStoreError(error, 'archived')) return false;
       throw error;
     });
-  const found = await isCopied();
+  // S3 can deny a request for a missing object instead of reporting that it is missing.
+  const found = there?.hasArchive && (await isCopied());
   if (found) return undefined;
   if (found === false) await stores.to.remove(archive.name);
   try {
@@ -92,7 +97,7 @@ export async function copyArchive(stores: Stores, { name, files }: Manifest): Pr
   } catch (error) {
     if (error instanceof UnreadableSource) return `${name} was copied without its files: ${error.message}`;
     // Another copy may have been faster.
-    if (!(error instanceof StoreError) || !(await isCopied())) throw error;
+    if (!(error instanceof StoreError) || !(await isCopied().catch(() => false))) throw error;
   }
   return undefined;
 }

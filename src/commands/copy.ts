@@ -168,7 +168,7 @@ async function copyOne(
     if (copied.manifest.stored.sha256 !== examined.manifest.stored.sha256)
       return badCopy(stores, 'its manifest has another SHA-256');
     // An earlier version copies a backup without its archive.
-    return there.hasArchive ? undefined : copyArchive(stores, examined.manifest);
+    return there.hasArchive ? undefined : copyArchive(stores, examined.manifest, there);
   }
   const printProgress = progress(examined.manifest.stored.size, ({ percent, megabytesPerSecond }) =>
     note(`${name}: ${percent} % copied, ${megabytesPerSecond} MB/s`),

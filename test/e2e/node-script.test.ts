@@ -143,6 +143,18 @@ test('the next start removes the container of a killed script, but not that of a
   assert.equal(await listLeftovers(), '');
 });
 
+test('SIGTERM is passed on, but a command in progress survives SIGHUP and the next start', async () => {
+  const start = `etcd-upkeep guard --every 1s >/run/log 2>&1 & script=$!
+until grep -qs '"msg"' /run/log; do sleep 0.2; done; command=$(cat /run/etcd-upkeep/$script/pid)`;
+  assert.match(
+    await run(`${start}; kill $script; wait $script || echo "code $?"; rm /run/log`),
+    /^code 143$/m,
+  );
+  const hangUp = 'kill -HUP $script; sleep 2; etcd-upkeep --version; kill $command';
+  assert.match(await run(`${start}; ${hangUp}; wait $script || echo "code $?"`), /^code 129$/m);
+  assert.equal(await listLeftovers(), '');
+});
+
 test('the image can be piped to another node', async () => {
   const [line = ''] = /^ctr .* images export .*/m.exec(read('docs/node-script.md')) ?? [];
   await run(

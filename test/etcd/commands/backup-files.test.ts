@@ -8,6 +8,7 @@ import { assertRunEnded } from '../../support/run-assertions.ts';
 import { assertCommandEnded, runCommand } from '../../support/run-command.ts';
 import { runJob } from '../../support/run-job.ts';
 import { runProgram } from '../../support/run-program.ts';
+import { startS3 } from '../../support/s3-server.ts';
 import { scratchFolder } from '../../support/scratch-folder.ts';
 import { flipMiddleBit } from '../../support/three-backups.ts';
 import { age } from '../../support/tools.ts';
@@ -126,4 +127,19 @@ test('a damaged archive does not prevent the copy of its snapshot', async () => 
   await flipMiddleBit(join(site.root, 'damaged', toArchiveName(name)));
   assert.match((await run(4, ['copy'], env)).stderr, /was copied without its files/);
   await run(0, ['fetch', name, join(scratch, 'copied.db'), '--store', 'copy'], env);
+});
+
+test('the archive is written to, copied within and pruned from a bucket', async () => {
+  await using s3 = await startS3();
+  const [BACKUP_STORE = '', BACKUP_COPY_STORE = ''] = ['first', 'second'].map(
+    (prefix) => `s3://${s3.bucket}/${prefix}?forcePathStyle=true`,
+  );
+  const env = { ...s3.env(), BACKUP_STORE, BACKUP_COPY_STORE, CLUSTER_NAME: 'c', BACKUP_KEEP_LAST: '1' };
+  await backUp(env);
+  const { name } = await backUp(env);
+  assert.deepEqual(
+    await s3.keys(),
+    ['first', 'second'].flatMap((prefix) => expectFiles(name).map((file) => `${prefix}/c/${file}`)),
+  );
+  await run(0, ['verify', '--store', 'copy'], env);
 });
