@@ -11,8 +11,18 @@ import { plainEnv, runProgram } from '../support/run-program.ts';
 import { scratchFolder } from '../support/scratch-folder.ts';
 import { age } from '../support/tools.ts';
 import { IMAGE } from './images.ts';
-import { createJob, install, jobEnd } from './release.ts';
-import { installNodeScript, KUBEADM_ETCD, TAGS, until, writePrograms } from './restore-site.ts';
+import { createJob, install, jobEnd, upgrade } from './release.ts';
+import {
+  configMaps,
+  createConfigMap,
+  installNodeScript,
+  KUBEADM_ETCD,
+  TAGS,
+  typeRestore,
+  until,
+  untilApiServerIsReady,
+  writePrograms,
+} from './restore-site.ts';
 import { readRunbook } from './runbook.ts';
 
 /** The node script on a control-plane node with containerd. The tests build on each other. */
@@ -23,6 +33,7 @@ const stack = new AsyncDisposableStack();
 let plane: ControlPlane;
 let host: Host;
 let path: string;
+let values: object;
 
 before(async () => {
   const network = stack.use(await startNetwork());
@@ -40,7 +51,8 @@ before(async () => {
     files: ['/etc/kubernetes/pki', '/etc/kubernetes/missing'],
   };
   const nodeScript = { enabled: true };
-  await install(plane, { values: { suspend: true, lockTtl: '5s', clusterName: 'shop', backup, nodeScript } });
+  values = { suspend: true, lockTtl: '5s', clusterName: 'shop', backup, nodeScript };
+  await install(plane, { values });
   await createJob(plane, 'run');
   const { type, message } = await jobEnd(plane, 'run');
   assert.equal(type, 'Complete', message);
@@ -115,7 +127,14 @@ test('/var/restore/env overrides the release, exported variables override both, 
 
 test('it starts a run for a full database', async () => {
   const operations = await readRunbook(path, { page: 'docs/operations.md' });
-  assert.match(await operations.follow(host, 'A full database'), /"outcome":"(ok|nothing-needed)"/);
+  const pki = '/etc/kubernetes/pki/etcd';
+  const curl = `curl -sf --noproxy '*' --cacert ${pki}/ca.crt --cert ${pki}/peer.crt --key ${pki}/peer.key`;
+  await run(
+    `${curl} https://127.0.0.1:2379/v3/maintenance/alarm -d '{"action":"ACTIVATE","alarm":"NOSPACE"}'`,
+  );
+  assert.match(await plane.etcdctl('alarm', 'list'), /NOSPACE/);
+  assert.match(await operations.follow(host, 'A full database'), /"outcome":"ok"/);
+  assert.equal(await plane.etcdctl('alarm', 'list'), '');
   assert.match(await run('ls /var/backups/elsewhere/shop/*.files.tar.age | wc -l'), /^2$/m);
 });
 
@@ -161,6 +180,42 @@ test('the image can be piped to another node', async () => {
     line.replace('IMAGE-NAME', RELEASED_IMAGE).replace('ssh root@cp-2 ctr -n k8s.io', 'ctr -n another'),
   );
   assert.ok((await run('ctr -n another images ls --quiet')).includes(RELEASED_IMAGE));
+});
+
+test('it finds an image that is pinned by digest', async () => {
+  const [, digest = ''] = / (sha256:\w+) /.exec(await run(`ctr -n k8s.io images ls name==${IMAGE}`)) ?? [];
+  const pinned = `localhost/mirror/upkeep@${digest}`;
+  await run(`ctr -n k8s.io images tag ${IMAGE} ${pinned}`);
+  await upgrade(plane, { values: { ...values, image: { repository: 'localhost/mirror/upkeep', digest } } });
+  await createJob(plane, 'pinned');
+  assert.equal((await jobEnd(plane, 'pinned')).type, 'Complete');
+  await upgrade(plane, { values });
+  await run(`ctr -n k8s.io images rm ${IMAGE} ${RELEASED_IMAGE}`);
+  const listed = await run('etcd-upkeep list');
+  await run(
+    `ctr -n k8s.io images tag ${pinned} ${IMAGE} ${RELEASED_IMAGE}; ctr -n k8s.io images rm ${pinned}`,
+  );
+  assert.match(listed, /image \S*sha256:\w+, settings from the run/);
+  assert.match(listed, BACKUP);
+  await plane.kubectl('-n', 'kube-system', 'delete', 'job', 'pinned', '--cascade=foreground');
+});
+
+test('after the loss of the PKI and the data, the store and the age key are enough', async (t) => {
+  await createConfigMap(plane, 'kept');
+  await run('etcd-upkeep run');
+  await run(`cp -a /etc/kubernetes /var/lost; rm /etc/kubernetes/manifests/*
+    while pgrep -x 'etcd|kube-apiserver'; do sleep 1; done
+    find /etc/kubernetes /var/lib/etcd -mindepth 1 ! -name manifests -delete`);
+  const began = performance.now();
+  await using terminal = typeRestore(host);
+  await terminal.answer(/Type its number/, '');
+  await terminal.answer(/0600 +\/etc\/kubernetes\/pki\/etcd\/ca\.key[^]*Type yes:/, 'yes');
+  assert.match(await terminal.expectExit(0), /kubeadm init/);
+  // What kubeadm init writes. The machine has none of its images.
+  await run('cd /var/lost; cp *.conf /etc/kubernetes/; cp manifests/* /etc/kubernetes/manifests/');
+  await untilApiServerIsReady(plane);
+  assert.deepEqual(await configMaps(plane), ['kept']);
+  t.diagnostic(`${((performance.now() - began) / 1000).toFixed(1)} s to the first kubectl get`);
 });
 
 test('without past containers it finds a renamed image, and the settings that place.sh wrote', async () => {

@@ -63,6 +63,7 @@ export async function runFiles(selection: Selection, signal: AbortSignal): Promi
   const isFile = ({ nesting, name }: Event): boolean => nesting === 0 && selection.files.includes(name);
 
   for await (const { type, data } of start(selection, known, signal)) {
+    if (type === 'test:diagnostic' && process.env['TEST_DIAGNOSTICS']) print(data.message);
     if (type === 'test:stderr' || type === 'test:stdout') print(data.message.trimEnd());
     if (type === 'test:dequeue' && isFile(data)) remaining.begin(data.name);
     if (type === 'test:enqueue' && !isFile(data)) {

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { readArguments } from '../../../src/commands/arguments.ts';
+import { parseHost } from '../../../src/restore/cluster/discover.ts';
+import { createFutureMember } from '../../../src/restore/host/new-machine.ts';
+
+const read = (...args: string[]) => Object(readArguments(['restore', ...args]));
+
+test('--before takes the times that list and the names of backups show', () => {
+  for (const time of [
+    '2026-12-22T14:30',
+    '2026-12-22 14:30:00 UTC',
+    '20261222T143000Z',
+    '2026-12-22T15:30+01:00',
+  ])
+    assert.equal(read('--before', time).before.toISOString(), '2026-12-22T14:30:00.000Z', time);
+  assert.equal(read('--before=2026-12-22').before.toISOString(), '2026-12-22T00:00:00.000Z');
+  for (const time of ['', 'yesterday', '1', '22.12.2026', '2026-02-30', '2026-13-01', '2026-12-22T25:00'])
+    assert.throws(() => read(`--before=${time}`), /should be a time/, time);
+});
+
+test('the host of --join is optional, and is no backup', () => {
+  for (const args of [['--join', 'cp-1'], ['--join=cp-1'], ['--join', '--yes', 'cp-1']])
+    assert.partialDeepStrictEqual(read(...args), { join: true, host: 'cp-1', which: undefined });
+  assert.equal(read('--join').host, undefined);
+});
+
+test('two sources of the data are refused', () => {
+  for (const args of [
+    ['latest', '--from-member'],
+    ['latest', '--before=2026-12-22'],
+    ['--join', '--from-member'],
+    ['--join', '--undo'],
+    ['--from-member', '--into=out'],
+  ])
+    assert.throws(() => read(...args), /not both/, args.join(' '));
+});
+
+test("a host gets the scheme and the port of this member's peer URL", () => {
+  const member = createFutureMember({ name: 'cp-2', address: '10.0.0.2' });
+  for (const [host, url] of Object.entries({
+    'cp-1': 'https://cp-1:2380',
+    '10.0.0.1:12380': 'https://10.0.0.1:12380',
+    'fd00::1': 'https://[fd00::1]:2380',
+    'http://[fd00::1]:2380/': 'http://[fd00::1]:2380',
+  }))
+    assert.deepEqual(parseHost(host, member).peerUrls, [url]);
+  for (const host of ['', 'root@cp-1', '/var/restore/snapshot.db', 'cp 1', '10.0.0.2'])
+    assert.throws(() => parseHost(host, member), /--join/, host);
+});
