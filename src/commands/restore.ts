@@ -189,7 +189,9 @@ async function fetchForDistribution(
   const path = await snapshotPath(node, distribution, compactTime(new Date().toISOString()));
   await checkFree(dirname(node.toLocalPath(path)), snapshot.bytes);
   try {
-    const file = node.toHostPath(await snapshot.fetch(node.toLocalPath(path), context.signal));
+    const file = node.toHostPath(
+      await snapshot.fetch(node.toLocalPath(path), context.signal, { reportAlarms: true }),
+    );
     context.print(
       `etcd on this node belongs to ${distribution.name}, which restores it by itself. Nothing was changed.\n` +
         `The verified snapshot is ${file}\n\n${distribution.describe(file)}`,

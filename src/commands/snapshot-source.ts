@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { type CatalogEntry, isComplete, newestFirst, parseBackupName } from '../backup/catalog.ts';
 import { examineInOrder } from '../backup/examine.ts';
 import { parseManifest } from '../backup/manifest.ts';
-import { STRUCTURE_NOT_CHECKED, TRAILER_BYTES } from '../backup/proof.ts';
+import { TRAILER_BYTES } from '../backup/proof.ts';
 import { writeChunks } from '../backup/write.ts';
 import type { Environment } from '../config/environment.ts';
 import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../config/settings.ts';
@@ -62,21 +62,14 @@ async function openBackup(which: string, env: Environment, context: CommandConte
   const { name, cluster, startedAt, etcdVersion, raw, problems } = manifest;
   for (const problem of problems) note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
   const bytes = raw.size + TRAILER_BYTES;
-  const unchecked: string[] = [];
   const write = async (append: (chunk: Uint8Array) => Promise<void>): Promise<void> => {
-    if (
-      !(await verifyBackup(manifest, { repository, settings, context }, (chunks) =>
-        writeChunks(chunks, append),
-      ))
-    )
-      unchecked.push(settings.checkStructure ? STRUCTURE_NOT_CHECKED : CHECK_DISABLED);
+    await verifyBackup(manifest, { repository, settings, context }, (chunks) => writeChunks(chunks, append));
   };
   return {
     name,
     bytes,
     isLocal: false,
     backup: { cluster: cluster.name, takenAt: startedAt, etcdVersion, location: repository.store.location },
-    unchecked,
     readFiles: async () =>
       (await import('../backup/files.ts')).readArchive(repository.store, manifest, settings.identities),
     async fetch(target, _signal, options) {
@@ -91,9 +84,6 @@ async function openBackup(which: string, env: Environment, context: CommandConte
     },
   };
 }
-
-const CHECK_DISABLED =
-  'the structure of the database was not checked, because BACKUP_CHECK_STRUCTURE is false';
 
 /** Returns the second store if the named backup is complete only there. */
 async function findOnlyCopy(

@@ -16,6 +16,7 @@ import type { MemberData } from './data/member-data.ts';
 import { prepareReplay, readOwnData } from './data/replay.ts';
 import { chooseRevision } from './data/revision.ts';
 import { copyOwnership, DATA, NEW, swapIn } from './data/swap.ts';
+import { REPLAY_CLUSTER_ID, readWal } from './data/wal.ts';
 import { startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
 import { exists } from './host/files.ts';
 import { checkEtcdHealth, type Health } from './host/health.ts';
@@ -142,7 +143,9 @@ async function prepareFirstMember(
   }
   const own = await readOwnData(target);
   await rm(snapshot, { force: true });
-  await options.saveMember({ database: join(data, DATA, 'snap/db'), snapshot, data: own });
+  const { clusterId } =
+    own.clusterId === REPLAY_CLUSTER_ID ? await readWal(join(data, journal.oldData)) : own;
+  await options.saveMember({ database: join(data, DATA, 'snap/db'), snapshot, data: { ...own, clusterId } });
   const revision = Math.max(journal.revision ?? 0, chooseRevision(own.revision, new Date()));
   return { ...journal, revision, bumpRevision: revision - own.revision };
 }

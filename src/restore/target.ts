@@ -1,5 +1,5 @@
-import { lstat, mkdir, readlink } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { lstat, mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import { Failure } from '../errors.ts';
 import type { EtcdAccess } from '../etcd/admin.ts';
 import { ignoring } from '../storage/file/system.ts';
@@ -33,7 +33,7 @@ export async function openTarget(
   caller: Pick<Target, 'signal' | 'note' | 'access' | 'isInteractive'>,
 ): Promise<Target> {
   const controlPlane = await findControlPlane(node).catch((error: unknown) => assumeNewMachine(node, error));
-  const data = await resolved(node, controlPlane.member.dataDir);
+  const data = node.toLocalPath(controlPlane.member.dataDir);
   await mkdir(data, { recursive: true, mode: 0o700 });
   await checkOneDisk(node, data);
   const lock = await lockDataDirectory(data, node.toHostPath(data), caller.signal);
@@ -52,19 +52,6 @@ export async function openTarget(
       return next;
     },
   };
-}
-
-const MAX_LINKS = 16;
-
-/** Follows links on the node: from within a container they would lead into that. */
-async function resolved(node: Node, path: string): Promise<string> {
-  let found = path;
-  for (let links = 0; links < MAX_LINKS; links += 1) {
-    const target = await ignoring(['ENOENT', 'EINVAL'], () => readlink(node.toLocalPath(found)));
-    if (target === undefined) break;
-    found = resolve(dirname(found), target);
-  }
-  return node.toLocalPath(found);
 }
 
 /** A rename can swap the data only if `member` is on the same file system as its parent. */

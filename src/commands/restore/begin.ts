@@ -14,7 +14,7 @@ import {
   parseInitialCluster,
   toPeer,
 } from '../../restore/data/members.ts';
-import { measureRecovery } from '../../restore/data/replay.ts';
+import { createUnrecoverableError, measureRecovery } from '../../restore/data/replay.ts';
 import { chooseRevision } from '../../restore/data/revision.ts';
 import type { Snapshot } from '../../restore/data/snapshot.ts';
 import { DATA, nameOldData } from '../../restore/data/swap.ts';
@@ -152,12 +152,7 @@ async function planRecovery(
   const { node, data, work } = target;
   const now = new Date();
   const own = await findRecoverableData(target, diagnosis);
-  if (typeof own === 'string')
-    throw new Failure(
-      'backup',
-      `the data in ${node.toHostPath(join(data, DATA))} cannot be recovered: ${own}. Nothing was changed. Use another member ` +
-        'or a backup. If only the WAL is damaged, give snap/db in that directory as the file to restore',
-    );
+  if (typeof own === 'string') throw createUnrecoverableError(target, own);
   const [best] = await readPeerRevisions(target, diagnosis.clusters);
   if (best !== undefined && best.revision > estimateRevision(own) && !given.replaceHealthy)
     throw new Failure(

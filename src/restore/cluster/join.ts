@@ -7,7 +7,7 @@ import { isAtLeast } from '../data/etcdutl.ts';
 import { readMemberData } from '../data/member-data.ts';
 import { formatMembers, isSameMember, toPeer } from '../data/members.ts';
 import { copyOwnership, DATA, NEW } from '../data/swap.ts';
-import { createEmptyWal } from '../data/wal.ts';
+import { createEmptyWal, REPLAY_CLUSTER_ID } from '../data/wal.ts';
 import type { Health } from '../host/health.ts';
 import type { JoinJournal } from '../journal.ts';
 import type { Target } from '../target.ts';
@@ -92,7 +92,7 @@ async function chooseCluster(
   const candidates: Destination[] = [];
   let skipped: string | undefined;
   for (const cluster of clusters.filter(
-    (one) => one.id !== undefined && one.id !== oldClusterId && hasQuorum(one),
+    (one) => ![undefined, oldClusterId, REPLAY_CLUSTER_ID].includes(one.id) && hasQuorum(one),
   )) {
     const urls = listClientUrls(cluster);
     if (await hasNotice(target, urls, cluster.running)) continue;

@@ -45,7 +45,7 @@ export async function readMemberData(member: string): Promise<DataResult> {
       clusterVersion: (await database.bucket('cluster')).get('clusterVersion')?.toString() ?? 'unknown',
       removedMembers: await readRemovedMembers(database),
       wal,
-      modifiedAt: (await stat(join(member, 'wal', wal.end.segment))).mtime,
+      modifiedAt: (await stat(wal.lastSegment)).mtime,
     };
     return { data, members };
   } catch (error) {

@@ -1,25 +1,27 @@
 import { cp, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { Failure } from '../../errors.ts';
-import { checkFree, exists, listDirectory, move } from '../host/files.ts';
+import { Failure, messageOf } from '../../errors.ts';
+import { checkFree, listDirectory, move } from '../host/files.ts';
 import type { Target } from '../target.ts';
 import { newDataBytes } from './build.ts';
 import { countPendingEntries, type MemberData, readMemberData } from './member-data.ts';
 import { copyOwnership, DATA, NEW } from './swap.ts';
-import { commitAlone } from './wal.ts';
+import { copyWalForReplay } from './wal.ts';
+
+export function createUnrecoverableError({ node, data }: Target, problem: string): Failure {
+  const directory = node.toHostPath(join(data, DATA));
+  return new Failure(
+    'backup',
+    `the data in ${directory} cannot be recovered: ${problem}. Use another member, or a backup. If only the WAL is damaged, ` +
+      `restore the file ${directory}/snap/db`,
+  );
+}
 
 /** @throws Failure `backup` if the data of this node's member cannot be read */
-export async function readOwnData({ node, data }: Target): Promise<MemberData> {
-  const directory = join(data, DATA);
-  const { data: found, problem } = await readMemberData(directory);
-  if (found !== undefined) return found;
-  const hint = (await exists(join(directory, 'snap/db')))
-    ? `, or the database without its WAL: etcd-upkeep restore ${node.toHostPath(directory)}/snap/db`
-    : '';
-  throw new Failure(
-    'backup',
-    `the data in ${node.toHostPath(directory)} cannot be recovered: ${problem}. Use another member, or a backup${hint}`,
-  );
+export async function readOwnData(target: Target): Promise<MemberData> {
+  const { data, problem } = await readMemberData(join(target.data, DATA));
+  if (data === undefined) throw createUnrecoverableError(target, problem);
+  return data;
 }
 
 /** The space that a recovery needs: for a snapshot, for the new data, and for a copy if the WAL has to be applied. */
@@ -47,15 +49,13 @@ export async function prepareReplay(target: Target): Promise<void> {
   if (countPendingEntries(own) === 0) return;
   note(`copying the data, to apply what is only in the WAL (entries: ${own.wal.pendingEntries})`);
   await checkFree(work, await measureCopy(join(data, DATA)));
-  // etcd preallocates its next WAL segment as a .tmp file.
-  await cp(join(data, DATA), copy, {
-    recursive: true,
-    dereference: true,
-    filter: (path) => !path.endsWith('.tmp'),
-  });
+  await cp(join(data, DATA, 'snap'), join(copy, 'snap'), { recursive: true, dereference: true });
   const others = new Set([...own.members.map(({ id }) => id), ...own.wal.changedMembers]);
   others.delete(own.memberId);
-  await commitAlone(copy, own.wal, [...others]);
+  await copyWalForReplay(join(data, DATA), copy, own.wal, [...others]).catch((error: unknown) => {
+    if (error instanceof Error && 'syscall' in error) throw error;
+    throw createUnrecoverableError(target, messageOf(error));
+  });
   await copyOwnership(target, dirname(copy));
   await move(dirname(copy), dirname(built));
 }

@@ -73,7 +73,6 @@ export async function openSnapshotFile(
     name: path,
     bytes,
     isLocal,
-    unchecked,
     async fetch(target, signal, options) {
       if (!isLocal) await checkFree(dirname(target), bytes);
       try {

@@ -11,8 +11,6 @@ export interface Snapshot {
   isLocal: boolean;
   /** From the manifest. Undefined for a file without one. */
   backup?: { cluster: string; takenAt: string; etcdVersion: string; location: string };
-  /** The checks that were impossible, each as a clause. The list is complete after `fetch`. */
-  unchecked: string[];
   /**
    * Provides a verified file in the format of `etcdctl snapshot save`. It never changes the source.
    * @returns `target`, or the path of the source if `isLocal` is set

@@ -1,4 +1,4 @@
-import { mkdir, open, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { toRawId } from '../../etcd/admin.ts';
@@ -13,6 +13,8 @@ const CONF_CHANGE_ENTRY = 1;
 const REMOVE_NODE = 1;
 const FIRST_SEGMENT = '0000000000000000-0000000000000000.wal';
 const LENGTH_BYTES = 8;
+/** The cluster ID of a copy that only applies its WAL. Old members cannot reach it, and --join does not take it. */
+export const REPLAY_CLUSTER_ID = '1';
 
 /** The IDs in a WAL's metadata, in hexadecimal. */
 export interface WalIdentity {
@@ -27,8 +29,8 @@ export interface Wal extends WalIdentity {
   changedMembers: string[];
   term: number;
   lastIndex: number;
-  /** Where the next record goes. */
-  end: { segment: string; offset: number; crc: number };
+  /** The path of the last segment. */
+  lastSegment: string;
 }
 
 interface WalRecord {
@@ -41,16 +43,14 @@ interface WalRecord {
  * @throws Error if there is no WAL, or if it is damaged. A last record that was not completely written is no damage.
  */
 export async function readWal(member: string, appliedIndex = Infinity): Promise<Wal> {
-  const names = (await listDirectory(join(member, 'wal'))).filter((name) => name.endsWith('.wal')).toSorted();
+  const names = await listSegments(member);
   const first = names.findLastIndex((name) => Number.parseInt(name.slice(17), 16) <= appliedIndex + 1);
   if (first < 0) throw new Error(names.length === 0 ? 'there is no WAL' : 'a WAL segment is missing');
-  const end = { segment: '', offset: 0, crc: 0 };
-  const wal = { clusterId: '', memberId: '', term: 0, lastIndex: 0, end };
+  const wal = { clusterId: '', memberId: '', term: 0, lastIndex: 0, lastSegment: '' };
   const pending: { index: number; member?: string }[] = [];
   for (const segment of names.slice(first)) {
-    end.segment = segment;
-    const bytes = await readFile(join(member, 'wal', segment));
-    for (const { type, data } of readRecords(bytes, end, segment === names.at(-1))) {
+    wal.lastSegment = join(member, 'wal', segment);
+    for (const { type, data } of await readSegment(member, segment, segment === names.at(-1))) {
       const message = new Message(data);
       if (type === RECORD.metadata) [wal.memberId, wal.clusterId] = [message.id(1), message.id(2)];
       if (type === RECORD.state) wal.term = Math.max(wal.term, Number(message.unsigned(1)));
@@ -73,22 +73,25 @@ export async function readWal(member: string, appliedIndex = Infinity): Promise<
   };
 }
 
-/** Yields the intact records of a segment, and moves `end` behind each of them. */
-function* readRecords(bytes: Buffer, end: Wal['end'], isLast: boolean): Generator<WalRecord> {
-  for (end.offset = 0; end.offset + LENGTH_BYTES <= bytes.length; ) {
-    const start = end.offset + LENGTH_BYTES;
-    const length = bytes.readUIntLE(end.offset, 6);
-    if (length === 0) return; // preallocated space
+const listSegments = async (member: string): Promise<string[]> =>
+  (await listDirectory(join(member, 'wal'))).filter((name) => name.endsWith('.wal')).toSorted();
+
+async function readSegment(member: string, segment: string, isLast: boolean): Promise<WalRecord[]> {
+  const bytes = await readFile(join(member, 'wal', segment));
+  const records: (WalRecord & { crc: number })[] = [];
+  for (let offset = 0; offset + LENGTH_BYTES <= bytes.length; ) {
+    const start = offset + LENGTH_BYTES;
+    const length = bytes.readUIntLE(offset, 6);
+    if (length === 0) break; // preallocated space
     const next = start + length + countPadding(length);
-    const record =
-      next <= bytes.length ? parseRecord(bytes.subarray(start, start + length), end.crc) : undefined;
-    if (record === undefined) {
-      if (isLast && (next > bytes.length || hasEmptySector(bytes, start, next))) return;
-      throw new Error(`the WAL segment ${end.segment} is damaged at byte ${end.offset}`);
-    }
-    [end.offset, end.crc] = [next, record.crc];
-    yield record;
+    const isComplete = next <= bytes.length;
+    const record = isComplete && parseRecord(bytes.subarray(start, start + length), records.at(-1)?.crc ?? 0);
+    if (!record && isLast && (!isComplete || hasEmptySector(bytes, start, next))) break;
+    if (!record) throw new Error(`the WAL segment ${segment} is damaged at byte ${offset}`);
+    records.push(record);
+    offset = next;
   }
+  return records;
 }
 
 /** Each record's CRC covers the data of all records before it. @returns undefined if the record is damaged */
@@ -118,49 +121,72 @@ function hasEmptySector(bytes: Buffer, start: number, end: number): boolean {
 
 const countPadding = (length: number): number => (8 - (length % 8)) % 8;
 
-function encodeRecords(records: readonly WalRecord[], previousCrc: number): Buffer {
-  let crc = previousCrc;
-  return Buffer.concat(
-    records.flatMap(({ type, data }) => {
-      crc = crc32c(data, crc);
-      const record = encodeMessage({ 1: type, 2: crc, 3: data });
-      const padding = countPadding(record.length);
-      const length = Buffer.alloc(LENGTH_BYTES);
-      length.writeUInt32LE(record.length);
-      length.writeUInt8(padding && 0x80 | padding, 7);
-      return [length, record, Buffer.alloc(padding)];
-    }),
-  );
+/** @returns the CRC with which the next segment begins */
+async function writeSegment(
+  member: string,
+  segment: string,
+  records: readonly WalRecord[],
+  firstCrc = 0,
+): Promise<number> {
+  let crc = firstCrc;
+  const parts = records.flatMap(({ type, data }) => {
+    crc = crc32c(data, crc);
+    const record = encodeMessage({ 1: type, 2: crc, 3: data });
+    const padding = countPadding(record.length);
+    const length = Buffer.alloc(LENGTH_BYTES);
+    length.writeUInt32LE(record.length);
+    length.writeUInt8(padding && 0x80 | padding, 7);
+    return [length, record, Buffer.alloc(padding)];
+  });
+  await mkdir(join(member, 'wal'), { recursive: true, mode: 0o700 });
+  await writeFile(join(member, 'wal', segment), Buffer.concat(parts), { mode: 0o600 });
+  return crc;
 }
+
+const createMetadata = ({ clusterId, memberId }: WalIdentity): WalRecord => ({
+  type: RECORD.metadata,
+  data: encodeMessage({ 1: toRawId(memberId), 2: toRawId(clusterId) }),
+});
 
 /**
  * Writes the WAL that a new member has right after its first start with --initial-cluster-state=existing: its IDs, and no
  * entry. The leader then sends it all data.
  */
-export async function createEmptyWal(member: string, { clusterId, memberId }: WalIdentity): Promise<void> {
-  const records = [
+export async function createEmptyWal(member: string, identity: WalIdentity): Promise<void> {
+  await writeSegment(member, FIRST_SEGMENT, [
     { type: RECORD.crc, data: Buffer.alloc(0) },
-    { type: RECORD.metadata, data: encodeMessage({ 1: toRawId(memberId), 2: toRawId(clusterId) }) },
+    createMetadata(identity),
     { type: RECORD.snapshot, data: encodeMessage({ 1: 0, 2: 0 }) },
-  ];
-  for (const name of ['snap', 'wal']) await mkdir(join(member, name), { recursive: true, mode: 0o700 });
-  await writeFile(join(member, 'wal', FIRST_SEGMENT), encodeRecords(records, 0), { mode: 0o600 });
+  ]);
 }
 
 /**
- * Removes the other members and commits every entry, so that etcd applies all of them without a quorum. Use it only on a
- * copy. etcd's --force-new-cluster does the same, but first discards the entries that this member does not know to be
+ * Copies a WAL so that etcd applies all its entries without a quorum: the copy removes the other members, and commits
+ * everything. etcd's --force-new-cluster is similar, but it discards the entries that this member does not know to be
  * committed. The last acknowledged writes can be among them.
  */
-export async function commitAlone(member: string, wal: Wal, otherMembers: readonly string[]): Promise<void> {
-  const { term, lastIndex, end } = wal;
+export async function copyWalForReplay(
+  from: string,
+  to: string,
+  wal: Wal,
+  otherMembers: readonly string[],
+): Promise<void> {
+  const { term, lastIndex, memberId } = wal;
   const removals = otherMembers.map((id, index) => {
     const change = encodeMessage({ 1: 0, 2: REMOVE_NODE, 3: toRawId(id) });
     const data = encodeMessage({ 1: CONF_CHANGE_ENTRY, 2: term, 3: lastIndex + 1 + index, 4: change });
     return { type: RECORD.entry, data };
   });
-  const state = encodeMessage({ 1: term, 2: toRawId(wal.memberId), 3: lastIndex + removals.length });
-  await using file = await open(join(member, 'wal', end.segment), 'a');
-  await file.truncate(end.offset);
-  await file.appendFile(encodeRecords([...removals, { type: RECORD.state, data: state }], end.crc));
+  const state = encodeMessage({ 1: term, 2: toRawId(memberId), 3: lastIndex + removals.length });
+  const metadata = createMetadata({ clusterId: REPLAY_CLUSTER_ID, memberId });
+  const segments = await listSegments(from);
+  let crc = 0;
+  for (const segment of segments) {
+    const isLast = segment === segments.at(-1);
+    const records = (await readSegment(from, segment, isLast)).map((one) =>
+      one.type === RECORD.metadata ? metadata : one,
+    );
+    if (isLast) records.push(...removals, { type: RECORD.state, data: state });
+    crc = await writeSegment(to, segment, records, crc);
+  }
 }

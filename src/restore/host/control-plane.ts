@@ -109,7 +109,7 @@ export async function startApiServer(target: Target, advice = GO_ON): Promise<vo
   const server = pods.get('kube-apiserver');
   if (server === undefined) return;
   await putBack(node, server.file);
-  await waitFor(target, 'kube-apiserver', advice, () => checkApiServerHealth(node, server, signal));
+  await waitFor(target, 'kube-apiserver', advice, () => checkApiServerHealth(server, signal));
 }
 
 /** Starts the static pods of the control plane that are still stopped, and does not wait for them. */

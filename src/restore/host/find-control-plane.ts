@@ -35,7 +35,7 @@ export async function findControlPlane(node: Node): Promise<ControlPlane> {
   if (pods.size > 0) await checkOneFileSystem(node);
   const other = await findOtherDatabase(
     node,
-    member.sockets ?? [],
+    member.sockets,
     node.toLocalPath(join(member.dataDir, 'member/snap/db')),
   );
   if (other === undefined) return { member, pods };

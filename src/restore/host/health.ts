@@ -85,11 +85,7 @@ export function apiServerUrl(pod: StaticPod): string {
 }
 
 /** Checks whether this node's API server is ready. One that refuses anonymous requests counts as ready. */
-export async function checkApiServerHealth(
-  _node: Node,
-  pod: StaticPod,
-  signal: AbortSignal,
-): Promise<Health> {
+export async function checkApiServerHealth(pod: StaticPod, signal: AbortSignal): Promise<Health> {
   // As kubelet's probe, this does not verify the certificate: kubeadm does not issue it for the loopback address.
   const { status, text } = await ask(`${apiServerUrl(pod)}/readyz`, { rejectUnauthorized: false }, signal);
   return { isHealthy: [200, 401, 403].includes(status), answer: text };

@@ -19,8 +19,6 @@ export interface LocalMember {
   name: string;
   /** The advertised peer URLs, separated by commas. */
   peerUrls: string;
-  /** The TCP URLs of --listen-peer-urls, as configured. The host can be a wildcard address. */
-  listenPeerUrls: string[];
   dataDir: string;
   /** The URLs at which this node reaches the member's client API. */
   clientUrls: string[];
@@ -36,10 +34,8 @@ export interface LocalMember {
   token?: string;
   /** Set if etcd starts with --force-new-cluster. */
   forcesNewCluster?: true;
-  /** The TCP ports that etcd listens on. */
-  ports: number[];
-  /** The same ports with their bind addresses. Undefined on a new machine. */
-  sockets?: SocketAddress[];
+  /** The TCP addresses that etcd listens on. */
+  sockets: SocketAddress[];
 }
 
 /** The components on this node that a restore stops. */
@@ -73,7 +69,7 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
     (read(flag) ?? byDefault).split(',').flatMap((item) => {
       const url = item.trim();
       const [, scheme, host, port] = TCP_URL.exec(url) ?? [];
-      if (scheme !== undefined && host !== undefined) return [{ url, scheme, host, port: Number(port) }];
+      if (scheme !== undefined && host !== undefined) return [{ scheme, host, port: Number(port) }];
       if (url === '' || /^unixs?:/.test(url)) return [];
       throw uncertainError(source, `--${flag} has an invalid URL`);
     });
@@ -100,7 +96,6 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
   return {
     name,
     peerUrls,
-    listenPeerUrls: peers.map(({ url }) => url),
     dataDir,
     clientUrls: clients.map(toConnectUrl),
     metricsUrls: metrics.map(toConnectUrl),
@@ -114,13 +109,11 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
         .join(','),
     ...(token && { token }),
     ...(TRUE.test(read('force-new-cluster') ?? '') && { forcesNewCluster: true }),
-    ports: [...new Set(sockets.map(({ port }) => port))],
     sockets,
   };
 }
 
 interface ListenUrl extends SocketAddress {
-  url: string;
   scheme: string;
 }
 

@@ -37,12 +37,11 @@ export function createFutureMember({ name, address }: NodeIdentity): LocalMember
     isFuture: true,
     name,
     peerUrls,
-    listenPeerUrls: [peerUrls],
     dataDir: DATA,
     clientUrls: [`https://${host}:2379`],
     metricsUrls: [],
     initialCluster: `${name}=${peerUrls}`,
-    ports: [],
+    sockets: [],
   };
 }
 

@@ -82,6 +82,7 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
   };
   for (const pod of ALL) {
     const own = {
+      'bind-address': '127.0.0.1',
       'secure-port': await freePort(),
       'client-ca-file': `${PKI}/ca.crt`,
       'tls-cert-file': `${PKI}/apiserver.crt`,

@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { readJournal } from '../../../src/restore/journal.ts';
+import { askGateway } from '../../support/etcd-gateway.ts';
 import { jsonOf } from '../../support/run-command.ts';
+import { MIB } from '../../support/units.ts';
 import { until } from '../../support/until.ts';
 import { startFakeCluster } from './fake-node.ts';
 import {
@@ -16,6 +22,7 @@ import {
   typeOn,
 } from './operator.ts';
 import { failDuringWrites } from './quorum-loss.ts';
+import { startRestore } from './run-restore.ts';
 
 test('after a quorum loss, the last member is recovered without losing an acknowledged write', async (t) => {
   await using cluster = await startFakeCluster(3);
@@ -88,4 +95,37 @@ test('the last member with data does not join an empty cluster that the others h
     ...others.map((node) => restoreOn(node, 0, '--join', '--yes')),
   ]);
   await assertOneCluster(cluster.nodes, 'now');
+});
+
+test('--join does not take the copy on which the WAL is applied, also if that WAL has several segments', async () => {
+  await using cluster = await startFakeCluster(3);
+  await cluster.node(0).etcdctl('put', KEY, 'now');
+  const body = { key: btoa('large'), value: Buffer.alloc(MIB).toString('base64') };
+  for (let count = 0; count < 70; count += 1)
+    await askGateway(cluster.node(0).clientUrl, {}, 'kv/put', { body });
+  const { survivor, others, assertNothingLost } = await failDuringWrites(cluster.nodes);
+  const [joiner = assert.fail()] = others;
+  assert.ok(
+    (await readdir(join(survivor.data, 'member/wal'))).filter((name) => name.endsWith('.wal')).length > 1,
+  );
+  {
+    await using _killed = await startRestore(
+      survivor.root,
+      ['--from-member', '--yes', '--root', survivor.root],
+      {},
+    );
+    const isReplaying = async () =>
+      (await readJournal(survivor.data))?.phase === 'replay' &&
+      existsSync(join(survivor.manifests, 'etcd.yaml'));
+    await until('the copy is in place', isReplaying);
+  }
+  survivor.resume();
+  await survivor.untilHealthy();
+  await using terminal = await typeOn(joiner, '--join', survivor.peerUrl, '--yes');
+  await terminal.expect(/waiting: no restored etcd runs/);
+  joiner.resume();
+  await restoreOn(survivor, 0, '--from-member', '--yes');
+  await terminal.expectExit(0);
+  await assertOneCluster([survivor, joiner], 'now');
+  await assertNothingLost(joiner);
 });

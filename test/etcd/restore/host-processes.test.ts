@@ -131,9 +131,7 @@ test('etcd and the API server are probed over IPv6, and an etcd on other data th
     '::1',
     createHttpsServer(tls, (_, response) => response.end('ok')),
   );
-  assert.ok(
-    (await checkApiServerHealth(node, pods.get('kube-apiserver') ?? assert.fail(), signal)).isHealthy,
-  );
+  assert.ok((await checkApiServerHealth(pods.get('kube-apiserver') ?? assert.fail(), signal)).isHealthy);
 
   await findControlPlane(node);
   await writeHostFiles(node.root, { '/etc/etcd/config': formatConfig(() => '/elsewhere') });

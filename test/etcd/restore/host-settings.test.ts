@@ -197,8 +197,12 @@ const CASES: Record<string, [HostFiles, Expected | RegExp]> = {
     ),
     {
       clientUrls: ['https://[::1]:1', 'http://127.0.0.1:80', 'https://[fd00::1]:2'],
-      listenPeerUrls: ['https://[::]:3'],
-      ports: [1, 80, 2, 3],
+      sockets: [
+        { host: '[::]', port: 1 },
+        { host: '0.0.0.0', port: 80 },
+        { host: '[FD00:0::1]', port: 2 },
+        { host: '[::]', port: 3 },
+      ],
     },
   ],
   '--force-new-cluster before another flag': [

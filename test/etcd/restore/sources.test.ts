@@ -67,12 +67,13 @@ async function zip(...args: string[]): Promise<string> {
 /** Fetches a file, and asserts that the result has the announced size and etcd's checksum, and that the input is unchanged. */
 async function fetchFile(path: string, env: Record<string, string> = {}) {
   const input = await readFile(path);
-  const snapshot = await findSnapshot(path, createContext(env));
+  const context = createContext(env);
+  const snapshot = await findSnapshot(path, context);
   const bytes = await readFile(await snapshot.fetch(newPath(), signal));
   assert.equal(bytes.length, snapshot.bytes);
   assert.deepEqual(createHash('sha256').update(bytes.subarray(0, -32)).digest(), bytes.subarray(-32));
   assert.ok(input.equals(await readFile(path)));
-  return { bytes, unchecked: snapshot.unchecked.join('\n') };
+  return { bytes, unchecked: context.notes.join('').trimEnd() };
 }
 
 const flipBit = (bytes: Buffer, at: number): Buffer =>
@@ -95,7 +96,7 @@ describe('restore FILE', () => {
     ]) {
       const { bytes, unchecked } = await fetchFile(path, { BACKUP_AGE_IDENTITY_FILE: key.file });
       assert.ok(bytes.equals(original), path);
-      assert.match(unchecked, /^there is no manifest.*$/);
+      assert.match(unchecked, /^not checked: there is no manifest.*$/);
     }
   });
 
