@@ -104,7 +104,7 @@ async function writeSnapshot(target: Target, task: Task): Promise<void> {
   try {
     await verifyBackup(manifest, task, (chunks) => writeChunks(chunks, target.write));
   } catch (error) {
-    if (!target.failure()) suggestCopy(task.repository, task.context.note);
+    if (!target.failure()) suggestCopy(task.repository, error, task.context.note);
     throw target.failure() ?? unusable(manifest.name, error, NOTHING_WRITTEN);
   }
 }

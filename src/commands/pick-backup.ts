@@ -88,8 +88,9 @@ async function locateNewerCopy(
 }
 
 /** Notes that a backup that cannot be read from the first store may have a copy. */
-export function suggestCopy({ findCopy }: ListedRepository, note: Note): void {
-  if (findCopy) note('the copy in the second store may be intact: try again with --store copy');
+export function suggestCopy({ findCopy }: ListedRepository, error: unknown, note: Note): void {
+  if (findCopy && !(error instanceof MissingKey))
+    note('the copy in the second store may be intact: try again with --store copy');
 }
 
 /** Adds the backup's name and the consequence to a Failure `backup` or a MissingKey. Any other error is returned as it is. */

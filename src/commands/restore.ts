@@ -15,6 +15,8 @@ import { type Node, openNode } from '../restore/host/paths.ts';
 import { checkEmpty, restoreInto, startCommand } from '../restore/into.ts';
 import type { Journal } from '../restore/journal.ts';
 import { runPhases } from '../restore/phases.ts';
+import { diagnose } from '../restore/preflight/diagnose.ts';
+import { findReasonToLeave } from '../restore/preflight/join.ts';
 import { openTarget, type Target } from '../restore/target.ts';
 import { decodeTicket } from '../restore/ticket.ts';
 import { findUndoable, undoRestore } from '../restore/undo.ts';
@@ -124,6 +126,9 @@ async function findUnfinished(
   const journal = target.journal();
   if (journal === undefined || journal.phase === 'done' || journal.phase === 'restart') return undefined;
   const { backup, startedAt, phase } = journal;
+  // Only --accept is missing, which is easy to forget. That must not be mistaken for the next restore.
+  if (phase === 'look' && (hasSource(given) || !(given.accept || given.start)) && (await isOutdated(target)))
+    return undefined;
   if (!(await isSameRestore(journal, given, context))) {
     // In these phases the data directory is complete, and the other command only takes another way from there.
     const mayReplace =
@@ -140,6 +145,12 @@ async function findUnfinished(
   refuseForceNewCluster(target, listPeers(journal).length > 0);
   context.note(`continuing the restore of ${backup} (started ${formatWhen(startedAt)})`);
   return journal;
+}
+
+/** Whether the member has failed again, or its cluster is being replaced. */
+async function isOutdated(target: Target): Promise<boolean> {
+  const diagnosis = await diagnose(target);
+  return !diagnosis.isHealthy || (await findReasonToLeave(target, diagnosis)) !== undefined;
 }
 
 async function isSameRestore(

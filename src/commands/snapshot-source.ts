@@ -77,7 +77,7 @@ async function openBackup(which: string, env: Environment, context: CommandConte
       try {
         await writeNewFile(target, write, options);
       } catch (error) {
-        suggestCopy(repository, note);
+        suggestCopy(repository, error, note);
         throw unusable(name, error, NOTHING_CHANGED);
       }
       return target;

@@ -10,6 +10,7 @@ import {
   waitForOldCluster,
 } from './cluster/old-cluster.ts';
 import { verifyMember } from './cluster/verify.ts';
+import { waitForPeers } from './cluster/wait.ts';
 import { buildData } from './data/build.ts';
 import { findEtcdutl } from './data/etcdutl.ts';
 import type { MemberData } from './data/member-data.ts';
@@ -33,6 +34,8 @@ import type { Target } from './target.ts';
 /** A journal of format 1 restores all members at once. */
 const NEEDS_PEERS =
   'it needs a majority of its members. Run etcd-upkeep restore --join on the other nodes, also if they were restored separately';
+
+const ELECTION_MS = 15_000;
 
 export interface PhaseOptions {
   /** The PATH that has `etcdutl`. */
@@ -94,6 +97,7 @@ async function runPhase(
       if (target.pods.has('kube-apiserver')) note('starting the API server');
       return startApiServer(target);
     case 'look':
+      if (!member.isFuture) await requireHealth(target);
       return startAll(target);
     case 'clean':
       return removeRemains(target.data);
@@ -175,6 +179,19 @@ async function startLearner(target: Target, journal: JoinJournal): Promise<void>
     const promoted = await promoteMember(target, journal);
     return promoted.isHealthy ? checkServing(target) : promoted;
   });
+}
+
+/** Days can pass between the verification and --accept. @throws Failure `step` if etcd is no longer healthy */
+async function requireHealth(target: Target): Promise<void> {
+  const problem = await waitForPeers({ ...target, isInteractive: false }, ELECTION_MS, async () => {
+    const { isHealthy, answer } = await checkEtcdHealth(target.node, target.member, target.signal);
+    return isHealthy ? undefined : `etcd on this node is not healthy (${answer})`;
+  });
+  if (problem !== undefined)
+    throw new Failure(
+      'step',
+      `${problem}, so the controllers were not started. To find the remedy, run etcd-upkeep restore`,
+    );
 }
 
 /** Whether etcd responds. An alarm is left to `verifyMember`, which clears it or reports it. */

@@ -82,6 +82,8 @@ export async function undoRestore(target: Target, from: Journal): Promise<UndoRe
   if ((await listOldData(data)).length === 0) await removeWork(data);
   if (!isRemoved) {
     const advice = 'If the old data is damaged, restore another backup: etcd-upkeep restore NAME';
+    if (listPeers(journal).length > 0)
+      note('etcd needs a majority of the old members: run --undo on the other nodes too');
     await startEtcd(target, undefined, advice);
     await startApiServer(target, advice);
   }

@@ -156,8 +156,7 @@ function warnOfDamage({ to, warn }: Task, { ignored }: Outdated, copied: readonl
   const [damaged, ...more] = ignored.filter(({ name }) => !repaired.has(name));
   if (damaged === undefined) return;
   const others = more.length === 0 ? '' : ` (and ${more.length} more)`;
-  const state = damaged.isArchived ? 'was ignored' : 'is not a whole backup of this cluster';
-  warn(`${damaged.name}${others} in ${to.store.location} ${state}: ${damaged.reason}`);
+  warn(`${damaged.name}${others} in ${to.store.location} was ignored: ${damaged.reason}`);
 }
 
 /** @throws UnreadableSource if it is not a whole backup of this cluster */

@@ -209,7 +209,7 @@ test('after the loss of the PKI and the data, the store and the age key are enou
   const began = performance.now();
   await using terminal = typeRestore(host);
   await terminal.answer(/Type its number/, '');
-  await terminal.answer(/0600 +\/etc\/kubernetes\/pki\/etcd\/ca\.key[^]*Type yes:/, 'yes');
+  await terminal.answer(/0600 +\/etc\/kubernetes\/pki\/sa\.key[^]*Type yes:/, 'yes');
   assert.match(await terminal.expectExit(0), /kubeadm init/);
   // What kubeadm init writes. The machine has none of its images.
   await run('cd /var/lost; cp *.conf /etc/kubernetes/; cp manifests/* /etc/kubernetes/manifests/');
@@ -227,7 +227,7 @@ test('without past containers it finds a renamed image, and the settings that pl
   );
   assert.match(await run('etcd-upkeep status'), /image sha256:\w+, settings from no release[^]*cp-1/);
   const [, place = ''] = /```console\n(kubectl [^]*?)```/.exec(read('docs/node-script.md')) ?? [];
-  const listed = await run(`cd /run; rm /usr/local/sbin/etcd-upkeep\n${place}`);
+  const listed = await run(`cd /run; rm /usr/local/sbin/etcd-upkeep\n${place}\netcd-upkeep list`);
   assert.match(listed, /settings from \/etc\/etcd-upkeep-node/);
   assert.match(listed, BACKUP);
 });

@@ -207,7 +207,7 @@ async function planJoin(
   const oldClusterId =
     isHealthy && own.members.length > 1 && given.replaceHealthy ? own.data?.clusterId : undefined;
   return {
-    ...createJournal(diagnosis, ticket?.backup ?? `the cluster of ${formatMembers(peers)}`, []),
+    ...createJournal(diagnosis, ticket?.backup ?? `${member.name} from its peers`, []),
     method: 'join',
     phase: 'stop',
     isHostGiven: given.host !== undefined,

@@ -157,6 +157,7 @@ async function pickFromList(
       throw new Failure('backup', 'nothing was changed: no backup was chosen');
     const chosen = backups.find(({ name }) => name === answer) ?? listed[Number(answer || 1) - 1];
     if (chosen !== undefined) return chosen.name;
+    context.note(`there is no backup ${JSON.stringify(answer)} in the list. Type no to stop`);
   }
 }
 

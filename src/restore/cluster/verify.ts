@@ -12,6 +12,7 @@ import type { Journal } from '../journal.ts';
 import type { Target } from '../target.ts';
 import { withClient } from './client.ts';
 import { RESTORE_KEY } from './notice.ts';
+import { listVoters } from './peers.ts';
 
 /** A member that has just joined or defragmented can cause an election. */
 const ATTEMPTS = 4;
@@ -31,8 +32,11 @@ export async function verifyMember(target: Target, journal: Journal): Promise<vo
   const verify = async (client: AdminClient): Promise<void> => {
     const state = await client.readState();
     compareState(target, journal, expected, state);
-    const members = state.members.map(({ name }) => name || 'joining').join(', ');
-    const verified = `verified: revision ${state.revision}, members ${members}`;
+    const members = listVoters(state.members)
+      .map(({ name }) => name)
+      .toSorted()
+      .join(', ');
+    const verified = `verified: revision ${state.revision}, voting members ${members}`;
     if (journal.method === 'join') {
       const [remaining] = await disarmRemoved(client, state);
       // A full cluster cannot be defragmented until all its members are back.

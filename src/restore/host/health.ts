@@ -42,7 +42,12 @@ export async function ask(url: string, tls: Tls, signal: AbortSignal): Promise<H
     return { status: response.statusCode ?? 0, text: text.trim(), headers: response.headers };
   } catch (error) {
     signal.throwIfAborted();
-    return { status: 0, text: messageOf(error), headers: {} };
+    const isLate = error instanceof Error && error.name === 'AbortError';
+    return {
+      status: 0,
+      text: isLate ? `no response within ${TIMEOUT_MS / 1000} s` : messageOf(error),
+      headers: {},
+    };
   } finally {
     agents.httpAgent.destroy();
     agents.httpsAgent.destroy();

@@ -133,3 +133,18 @@ test('with one node empty and two damaged, --undo leads to another restore', asy
   await restoreAll('--yes');
   for (const node of cluster.nodes) assert.equal(await readKey(node), 'then');
 });
+
+test('a node on which --accept was forgotten takes part in the next restore, and is not reported as restored', async () => {
+  const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+  const next = findTicket(await restoreOn(first, 0, file, '--replace-healthy', '--yes'));
+  for (const node of [second, third]) await restoreOn(node, 0, '--ticket', next, '--yes');
+  await startAll();
+  for (const node of [first, second]) await restoreOn(node, 0, '--accept');
+  await Promise.all([
+    restoreOn(second, 0, file, '--replace-healthy', '--yes', '--start'),
+    restoreOn(first, 0, '--join', '--yes'),
+  ]);
+  assert.match(await restoreOn(third, 5, '--accept'), /not healthy/);
+  await restoreOn(third, 0, '--join', '--yes');
+  await assertOneCluster(cluster.nodes, 'then');
+});
