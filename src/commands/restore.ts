@@ -20,6 +20,7 @@ import { findReasonToLeave } from '../restore/preflight/join.ts';
 import { openTarget, type Target } from '../restore/target.ts';
 import { decodeTicket } from '../restore/ticket.ts';
 import { findUndoable, undoRestore } from '../restore/undo.ts';
+import { StoreError } from '../storage/store.ts';
 import { formatSeconds, formatWhen } from '../util/text.ts';
 import { clockFrom } from '../util/waiting.ts';
 import type { CommandContext } from './output.ts';
@@ -27,7 +28,7 @@ import { beginRestore, hasSource, refuseForceNewCluster } from './restore/begin.
 import { selectBackup } from './restore/choose.ts';
 import { canAsk, confirm } from './restore/prompt.ts';
 import { describeResult, describeUndo } from './restore/result.ts';
-import { findSnapshotOnNode, saveMember, useNodeStore } from './restore/source.ts';
+import { explainMissingStore, findSnapshotOnNode, saveMember, useNodeStore } from './restore/source.ts';
 import { findSnapshot } from './snapshot-source.ts';
 
 /** How long --start waits for old members that are still stopping. */
@@ -89,7 +90,12 @@ async function restoreNode(given: RestoreArguments, called: CommandContext): Pro
   const unfinished = await findUnfinished(target, given, context);
   if (unfinished === undefined && (given.accept || given.start) && !hasSource(given))
     throw new Failure('configuration', 'no restore on this node waits for --start or --accept');
-  const journal = unfinished ?? (await beginRestore(target, given, context));
+  const journal =
+    unfinished ??
+    (await beginRestore(target, given, context).catch(async (error: unknown) => {
+      if (error instanceof StoreError) await explainMissingStore(node, context);
+      throw error;
+    }));
   const ended = await runPhases(target, journal, {
     path: env['PATH'],
     start: given.start || isInteractive || journal.ticket === undefined,

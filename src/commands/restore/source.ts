@@ -18,6 +18,18 @@ export const useNodeStore = (context: CommandContext, node: Node): CommandContex
   env: { BACKUP_STORE: pathToFileURL(node.toLocalPath(NODE_STORE)).href, ...context.env },
 });
 
+/** On a node on which no run took place, the store's own error only says that a directory is missing. */
+export async function explainMissingStore(node: Node, { env, note }: CommandContext): Promise<void> {
+  if (
+    env['BACKUP_STORE']?.endsWith(NODE_STORE) &&
+    !env['BACKUP_COPY_STORE'] &&
+    !(await exists(node.toLocalPath(NODE_STORE)))
+  )
+    note(
+      `this node has no backups in ${NODE_STORE}. Try another control-plane node, or set BACKUP_STORE in /var/restore/env`,
+    );
+}
+
 /** A file can be given by its path on the node, also from within a container. */
 export async function findSnapshotOnNode(
   node: Node,

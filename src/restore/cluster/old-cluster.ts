@@ -46,7 +46,7 @@ export function describeRivals(rivals: readonly RunningCluster[], command: strin
 export const createRivalsError = (description: string): Failure =>
   new Failure(
     'refused',
-    `etcd was not started here: ${description}. Then repeat --start here. To join the other cluster instead, run etcd-upkeep restore --join here`,
+    `etcd was not started here: ${description}. Then run the same command here, or repeat --start. To join the other cluster instead, run etcd-upkeep restore --join here`,
   );
 
 /** Tells the members of other clusters that they may stop for this restore. @returns the command to run on them */

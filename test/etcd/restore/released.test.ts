@@ -46,6 +46,12 @@ const begin = async (node = cluster.node(0)) =>
 const runEverywhere = (code: number, ...args: string[]) =>
   Promise.all(cluster.nodes.map((node) => restoreOn(node, code, ...args)));
 
+test('the release refuses a ticket of this version, from which it would build a second cluster', async () => {
+  const ticket = findTicket(await restoreOn(cluster.node(0), 0, file, '--replace-healthy', '--yes'));
+  await runReleased(cluster.node(1), 2, file, '--ticket', ticket, '--yes');
+  await restoreOn(cluster.node(0), 0, '--undo');
+});
+
 test('all nodes were prepared by the release: they start, and go back', async () => {
   const ticket = await begin();
   for (const node of cluster.nodes.slice(1)) await runReleased(node, 0, file, '--ticket', ticket, '--yes');
@@ -75,9 +81,4 @@ test('only the first node was prepared by the release: the others use its ticket
     restoreOn(cluster.node(2), 0, '--join', '--yes', '--replace-healthy'),
   ]);
   await assertOneCluster(cluster.nodes, 'then');
-});
-
-test('the release refuses a ticket of this version, from which it would build a second cluster', async () => {
-  const ticket = findTicket(await restoreOn(cluster.node(0), 0, file, '--replace-healthy', '--yes'));
-  await runReleased(cluster.node(1), 2, file, '--ticket', ticket, '--yes');
 });
