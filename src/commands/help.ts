@@ -216,7 +216,7 @@ without arguments, it asks the other members and proposes the remedy that loses
 least. Restore one node, and run restore --join on the others, in any order.
 It shows a plan and asks. The old data is kept. After an interruption, the same
 command continues. With --into it restores into an empty directory, anywhere.
-FILE is a snapshot that etcdctl snapshot save or fetch wrote.
+FILE is a snapshot or a copy of member/snap/db: plain, gzip, zip, zstd or age.
 ${STORE}
 ${EITHER}
 On a node the default is /var/backups/etcd-upkeep.

@@ -57,7 +57,9 @@ export async function listBackups(
   if (backups.length > MANIFESTS_READ) note(`checked only the newest ${MANIFESTS_READ}`);
   const encrypted = backups.filter((backup) => backup.encrypted).length;
   if (encrypted > 0 && !env.BACKUP_AGE_IDENTITY_FILE)
-    note(`${encrypted} are encrypted: to verify or fetch them, set BACKUP_AGE_IDENTITY_FILE`);
+    note(
+      `${encrypted} ${encrypted === 1 ? 'is' : 'are'} encrypted: to verify or fetch them, set BACKUP_AGE_IDENTITY_FILE`,
+    );
   const rescues = backups.filter(({ rescue }) => rescue).map(({ name }) => name);
   if (rescues.length > 0) note(`rescue backups, which count in no retention rule: ${rescues.join(', ')}`);
   const hasOneId = new Set(backups.flatMap(({ clusterId }) => clusterId ?? [])).size <= 1;

@@ -13,14 +13,13 @@ import { type Distribution, findDistribution, snapshotPath } from '../restore/ho
 import { checkFree } from '../restore/host/files.ts';
 import { type Node, openNode } from '../restore/host/paths.ts';
 import { checkEmpty, restoreInto, startCommand } from '../restore/into.ts';
-import type { Journal } from '../restore/journal.ts';
+import { type Journal, readJournal } from '../restore/journal.ts';
 import { runPhases } from '../restore/phases.ts';
 import { diagnose } from '../restore/preflight/diagnose.ts';
 import { findReasonToLeave } from '../restore/preflight/join.ts';
 import { openTarget, type Target } from '../restore/target.ts';
 import { decodeTicket } from '../restore/ticket.ts';
 import { findUndoable, undoRestore } from '../restore/undo.ts';
-import { StoreError } from '../storage/store.ts';
 import { formatSeconds, formatWhen } from '../util/text.ts';
 import { clockFrom } from '../util/waiting.ts';
 import type { CommandContext } from './output.ts';
@@ -28,7 +27,7 @@ import { beginRestore, hasSource, refuseForceNewCluster } from './restore/begin.
 import { selectBackup } from './restore/choose.ts';
 import { canAsk, confirm } from './restore/prompt.ts';
 import { describeResult, describeUndo } from './restore/result.ts';
-import { explainMissingStore, findSnapshotOnNode, saveMember, useNodeStore } from './restore/source.ts';
+import { adviseOnNode, findSnapshotOnNode, saveMember, useNodeStore } from './restore/source.ts';
 import { findSnapshot } from './snapshot-source.ts';
 
 /** How long --start waits for old members that are still stopping. */
@@ -93,7 +92,7 @@ async function restoreNode(given: RestoreArguments, called: CommandContext): Pro
   const journal =
     unfinished ??
     (await beginRestore(target, given, context).catch(async (error: unknown) => {
-      if (error instanceof StoreError) await explainMissingStore(node, context);
+      await adviseOnNode(error, node, context);
       throw error;
     }));
   const ended = await runPhases(target, journal, {
@@ -185,7 +184,12 @@ async function undo(target: Target, { yes }: RestoreArguments, context: CommandC
     );
     await confirm(context, target);
   }
-  context.print(describeUndo(target, await undoRestore(target, journal)));
+  const result = await undoRestore(target, journal).catch(async (error: unknown) => {
+    if (['undo', 'restart'].includes((await readJournal(target.data))?.phase ?? ''))
+      context.note('the undo is not finished. To continue, run the same command again');
+    throw error;
+  });
+  context.print(describeUndo(target, result));
 }
 
 /** Writes the snapshot where the distribution's own command reads it, and prints that command. */

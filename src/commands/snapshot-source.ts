@@ -8,7 +8,7 @@ import { TRAILER_BYTES } from '../backup/proof.ts';
 import { writeChunks } from '../backup/write.ts';
 import type { Environment } from '../config/environment.ts';
 import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../config/settings.ts';
-import { isFailure } from '../errors.ts';
+import { Failure, isFailure } from '../errors.ts';
 import { describeAlarms } from '../restore/data/alarms.ts';
 import { type Snapshot, writeNewFile } from '../restore/data/snapshot.ts';
 import { openSnapshotFile } from '../restore/data/snapshot-file.ts';
@@ -37,6 +37,11 @@ export async function findSnapshot(which: string, context: CommandContext): Prom
 async function openSource(which: string, context: CommandContext): Promise<Snapshot> {
   const { env, note } = context;
   const isFile = which !== 'latest' && (which.includes('/') || (await exists(which)));
+  if (!isFile && which !== 'latest' && parseBackupName(which) === undefined)
+    throw new Failure(
+      'configuration',
+      `${JSON.stringify(which)} is not the name of a backup, and there is no such file: use latest, a name that list shows, or a path`,
+    );
   if (!isFile) return openBackup(which, env, context);
   const path = resolve(which);
   if (!(await isInStore(path)))

@@ -76,6 +76,8 @@ export interface JoinJournal extends BaseJournal {
   method: 'join';
   /** Set if `peers` is the node that the operator named. */
   isHostGiven?: boolean;
+  /** Set if the operator wants to join that node even if this member has a higher revision. */
+  acceptsOlder?: boolean;
   /** The cluster that is being replaced. It is not joined, even while it has a quorum. */
   oldClusterId?: string;
   /** The cluster that has added this member. */

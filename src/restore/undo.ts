@@ -8,7 +8,7 @@ import { type MemberData, readMemberData } from './data/member-data.ts';
 import { formatMembers, isSameMember } from './data/members.ts';
 import { DATA, hasOldData, listOldData, nameUndoneData, swapBack } from './data/swap.ts';
 import { launchEtcd, startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
-import { exists } from './host/files.ts';
+import { exists, listDirectory } from './host/files.ts';
 import { type Journal, removeRemains, removeWork } from './journal.ts';
 import type { Target } from './target.ts';
 
@@ -48,7 +48,9 @@ export async function findUndoable(target: Target): Promise<Journal | undefined>
 /** Goes back to the old data, from any phase. */
 export async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
   const { data, note, record } = target;
-  if (from.phase === 'build' && from.method !== 'from-member') {
+  // Nothing is changed during the build of a backup, but the restore that this one replaced can have stopped pods.
+  const hasStopped = from.method === 'from-member' || (await listDirectory(target.node.stopped)).length > 0;
+  if (from.phase === 'build' && !hasStopped) {
     await removeWork(data);
     return { restored: undefined, state: (await exists(join(data, DATA))) ? 'running' : 'no-data' };
   }

@@ -211,6 +211,7 @@ async function planJoin(
     method: 'join',
     phase: 'stop',
     isHostGiven: given.host !== undefined,
+    acceptsOlder: given.host !== undefined && given.replaceHealthy,
     ...(ticket && { ticket }),
     ...(oldClusterId && { oldClusterId }),
   };

@@ -55,7 +55,7 @@ export async function chooseRemedy(
   const [best] = await readPeerRevisions(target, clusters);
   const state = typeof own === 'string' ? `cannot be used: ${own}` : `has revision ${own.revision}`;
   print(
-    `${peers.length > 0 ? 'The cluster has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.\n`,
+    `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.\n`,
   );
   const revision = Math.max(best?.revision ?? 0, typeof own === 'string' ? 0 : estimateRevision(own));
   const backups = await listRestorableBackups(context).catch((error: unknown) => {
@@ -89,11 +89,9 @@ export async function chooseRemedy(
   return { join: true };
 }
 
-/** The healthy cluster on the peers, unless this member's data is known to belong to another one. */
-const findOwnCluster = ({ healthyCluster, own }: Diagnosis): RunningCluster | undefined =>
-  healthyCluster?.id !== undefined && healthyCluster.id === (own.data?.clusterId ?? healthyCluster.id)
-    ? healthyCluster
-    : undefined;
+/** The healthy cluster on the peers, unless this member has newer data. */
+const findOwnCluster = ({ healthyCluster, olderRevision }: Diagnosis): RunningCluster | undefined =>
+  healthyCluster?.id !== undefined && olderRevision === undefined ? healthyCluster : undefined;
 
 /** An etcd that finds no data starts a new cluster, which is healthy if it has one member. */
 async function listBackupsIfDataIsLost(

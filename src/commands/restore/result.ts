@@ -24,7 +24,9 @@ export async function describeResult(target: Target, journal: Journal): Promise<
     journal.method === 'join' || target.member.isFuture ? [] : await listMissingPeers(target, journal);
   const joinStep =
     missing.length > 0
-      ? [`On ${formatNames(missing)}, run: ${formatJoinCommand(toPeer(target.member))}`]
+      ? [
+          `If you have not yet, run this on ${formatNames(missing)}: ${formatJoinCommand(toPeer(target.member))}`,
+        ]
       : [];
   if (journal.phase === 'look')
     return `etcd${target.pods.has('kube-apiserver') ? ' and the API server run' : ' runs'} on the restored data. The controllers of this node are still stopped. Check the data:

@@ -1,10 +1,12 @@
 import { pathToFileURL } from 'node:url';
+import { MissingKey } from '../../backup/codec.ts';
 import { Failure } from '../../errors.ts';
 import type { MemberData } from '../../restore/data/member-data.ts';
 import type { Snapshot } from '../../restore/data/snapshot.ts';
 import { exists } from '../../restore/host/files.ts';
 import type { Node } from '../../restore/host/paths.ts';
 import type { Target } from '../../restore/target.ts';
+import { StoreError } from '../../storage/store.ts';
 import type { CommandContext } from '../output.ts';
 import { findSnapshot } from '../snapshot-source.ts';
 import { storeSnapshot } from '../store-snapshot.ts';
@@ -18,16 +20,15 @@ export const useNodeStore = (context: CommandContext, node: Node): CommandContex
   env: { BACKUP_STORE: pathToFileURL(node.toLocalPath(NODE_STORE)).href, ...context.env },
 });
 
-/** On a node on which no run took place, the store's own error only says that a directory is missing. */
-export async function explainMissingStore(node: Node, { env, note }: CommandContext): Promise<void> {
-  if (
-    env['BACKUP_STORE']?.endsWith(NODE_STORE) &&
-    !env['BACKUP_COPY_STORE'] &&
-    !(await exists(node.toLocalPath(NODE_STORE)))
-  )
+/** Adds what the errors of a store and of a missing key cannot know: where these are on a node. */
+export async function adviseOnNode(error: unknown, node: Node, { env, note }: CommandContext): Promise<void> {
+  const usesNodeStore = env['BACKUP_STORE']?.endsWith(NODE_STORE) && !env['BACKUP_COPY_STORE'];
+  if (error instanceof StoreError && usesNodeStore && !(await exists(node.toLocalPath(NODE_STORE))))
     note(
       `this node has no backups in ${NODE_STORE}. Try another control-plane node, or set BACKUP_STORE in /var/restore/env`,
     );
+  if (error instanceof Error && error.cause instanceof MissingKey && env['ETCD_UPKEEP_NODE'] !== undefined)
+    note('the node script reads the age key from /var/restore/backup-key.txt');
 }
 
 /** A file can be given by its path on the node, also from within a container. */

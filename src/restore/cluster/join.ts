@@ -88,7 +88,7 @@ async function chooseCluster(
   clusters: readonly RunningCluster[],
   ownRevision: number,
 ): Promise<Destination | string> {
-  const { isHostGiven, ticket, oldClusterId } = journal;
+  const { isHostGiven, acceptsOlder, ticket, oldClusterId } = journal;
   const candidates: Destination[] = [];
   let skipped: string | undefined;
   for (const cluster of clusters.filter(
@@ -98,13 +98,13 @@ async function chooseCluster(
     if (await hasNotice(target, urls, cluster.running)) continue;
     const state = await withClient(target, urls, (client) => client.readState());
     // Members that lost their data can have started an empty cluster by themselves.
-    const isPlausible =
-      state.revision >= ownRevision && (state.members.length > 1 || state.revision > RESTORED_REVISION);
-    const isWanted = ticket
-      ? state.revision >= ticket.bumpRevision
-      : isPlausible || (isHostGiven && clusters.length === 1);
+    const isNamed = isHostGiven && clusters.length === 1;
+    const isPlausible = state.members.length > 1 || state.revision > RESTORED_REVISION || isNamed;
+    const isNewer = state.revision >= ownRevision || (isNamed && acceptsOlder);
+    const isWanted = ticket ? state.revision >= ticket.bumpRevision : isPlausible && isNewer;
     if (isWanted) candidates.push({ cluster, state });
-    else skipped = `the cluster on ${formatMembers(cluster.running)} has only revision ${state.revision}`;
+    else
+      skipped = `the cluster on ${formatMembers(cluster.running)} has only revision ${state.revision}; to join it anyway, use --join HOST --replace-healthy`;
   }
   const [best] = candidates.toSorted((a, b) => b.state.revision - a.state.revision);
   if (best === undefined) {

@@ -1,6 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDatabase } from '../../bolt/database.ts';
+import { NotADatabase } from '../../bolt/file/layout.ts';
 import { messageOf } from '../../errors.ts';
 import type { MemberState } from '../../etcd/admin.ts';
 import { exists } from '../host/files.ts';
@@ -49,7 +50,11 @@ export async function readMemberData(member: string): Promise<DataResult> {
     };
     return { data, members };
   } catch (error) {
-    return { problem: messageOf(error), members };
+    return {
+      problem:
+        error instanceof NotADatabase ? `its database is damaged (${error.message})` : messageOf(error),
+      members,
+    };
   }
 }
 

@@ -1,10 +1,11 @@
 import { join } from 'node:path';
 import { openDatabase } from '../../bolt/database.ts';
 import { Failure, messageOf } from '../../errors.ts';
-import { isHealthyCluster } from '../cluster/client.ts';
+import { isHealthyCluster, tryWithClient } from '../cluster/client.ts';
 import { discoverPeers } from '../cluster/discover.ts';
 import { formatJoinCommand } from '../cluster/old-cluster.ts';
 import {
+  listClientUrls,
   mergePeers,
   type PeerSurvey,
   type RunningCluster,
@@ -35,6 +36,8 @@ export interface Diagnosis extends PeerSurvey {
   peers: Peer[];
   /** A cluster that is healthy without this node. */
   healthyCluster: RunningCluster | undefined;
+  /** That cluster's revision, if it is lower than this member's. Members that lost their data can start such a cluster. */
+  olderRevision: number | undefined;
 }
 
 /** Reads this member's data, and asks its peers. It changes nothing. @param given Replaces the search for peers. */
@@ -49,11 +52,23 @@ export async function diagnose(target: Target, given?: readonly Peer[]): Promise
   ]);
   const healthy = await Promise.all(survey.clusters.map((cluster) => isHealthyCluster(target, cluster)));
   const healthyCluster = survey.clusters.find((_, index) => healthy[index]);
-  return { ...survey, hasData: await exists(join(data, DATA)), own, isHealthy, peers, healthyCluster };
+  const state =
+    healthyCluster &&
+    (await tryWithClient(target, listClientUrls(healthyCluster), (client) => client.readState()));
+  const olderRevision = state && state.revision < (own.data?.revision ?? 0) ? state.revision : undefined;
+  return {
+    ...survey,
+    hasData: await exists(join(data, DATA)),
+    own,
+    isHealthy,
+    peers,
+    healthyCluster,
+    olderRevision,
+  };
 }
 
 /** @throws Failure `refused` if this member or a cluster on its peers is healthy */
-export function refuseHealthy({ isHealthy, healthyCluster }: Diagnosis): void {
+export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, own }: Diagnosis): void {
   if (isHealthy)
     throw new Failure(
       'refused',
@@ -63,10 +78,18 @@ export function refuseHealthy({ isHealthy, healthyCluster }: Diagnosis): void {
     );
   if (healthyCluster === undefined) return;
   const { running, problem } = healthyCluster;
+  const [joinCommand] = running.map(formatJoinCommand);
+  if (olderRevision !== undefined)
+    throw new Failure(
+      'refused',
+      `the cluster on ${formatMembers(running)} is healthy, but it has only revision ${olderRevision}, and this member has ` +
+        `${own.data?.revision}. Nothing was changed. If those members have lost their data, run etcd-upkeep restore ` +
+        `--from-member --replace-healthy here. If their data is the right one, run ${joinCommand} --replace-healthy`,
+    );
   throw new Failure(
     'refused',
     `the cluster on ${formatMembers(running)} ${problem ? `may be healthy (${problem})` : 'is healthy'}, and only this ` +
-      `member is not. Nothing was changed. To repair this member without losing data, run ${running.map(formatJoinCommand)[0]}. ` +
+      `member is not. Nothing was changed. To repair this member without losing data, run ${joinCommand}. ` +
       'To replace the data of the whole cluster, add --replace-healthy',
   );
 }

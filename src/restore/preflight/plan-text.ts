@@ -52,7 +52,11 @@ export function describeBackupPlan(
   const table = formatRows(
     target,
     diagnosis,
-    [['BACKUP', snapshot.name], ...(snapshot.backup ? [['TAKEN', describeAge(snapshot.backup, now)]] : [])],
+    [
+      ['BACKUP', snapshot.name],
+      ...(snapshot.backup ? [['TAKEN', describeAge(snapshot.backup, now)]] : []),
+      ['REVISION', String(plan.revision)],
+    ],
     [
       ['MEMBERS', formatInitialCluster(members)],
       ['NEEDS', `${space}; about ${estimate(snapshot.bytes)} in all`],
@@ -90,9 +94,11 @@ export function describeRecoveryPlan(target: Target, diagnosis: Diagnosis, data:
 export const describeJoinPlan = (target: Target, diagnosis: Diagnosis): string =>
   formatParagraphs(
     formatRows(target, diagnosis, [
-      ['JOINS', `the cluster that runs on ${formatMembers(diagnosis.peers)}, once it is ready`],
+      ['JOINS', `the restored or healthy cluster that it finds among ${formatMembers(diagnosis.peers)}`],
     ]),
     'This member starts without data as a learner, copies the data, and is promoted. It replaces any member with its address.',
+    diagnosis.isHealthy &&
+      'etcd on this node is healthy now. It joins only a cluster that replaces the current one.',
   );
 
 /** What the start of a new cluster means for the other nodes. */

@@ -87,8 +87,13 @@ test('the last member with data does not join an empty cluster that the others h
   for (const node of cluster.nodes) node.resume();
   for (const node of others) await node.untilHealthy();
   {
-    await using mistake = await typeOn(survivor, '--join', '--yes');
-    await mistake.expect(/waiting: no restored etcd .* has only revision 1\)/);
+    await using refused = await typeOn(survivor);
+    assert.match(
+      await refused.expectExit(5),
+      /has only revision 1, and this member has 2.*--from-member --replace-healthy/,
+    );
+    await using mistake = await typeOn(survivor, '--join', cluster.node(1).peerUrl, '--yes');
+    await mistake.expect(/waiting: no restored etcd .* has only revision 1;/);
   }
   await Promise.all([
     restoreOn(survivor, 0, '--from-member', '--yes', '--replace-healthy', '--start'),
