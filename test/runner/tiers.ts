@@ -120,9 +120,7 @@ export const TIERS = {
     tools: [...CORE, ...STORES, ...API, ...NODE],
     parallel: 2,
     // Each starts three control planes. With six on two cores, the nodes do not become ready in time.
-    alone: ['replace-member', 'restore-command-several', 'restore-several'].map(
-      (name) => `test/e2e/${name}.test.ts`,
-    ),
+    alone: ['restore-command-several', 'restore-several'].map((name) => `test/e2e/${name}.test.ts`),
     prepare: prepareEndToEnd,
     imports: ['./test/e2e/in-namespaces.ts'],
   },
