@@ -51,7 +51,7 @@ describe('an encrypted backup without its key is not verified, and not called da
 
   test('by list, usage and history, which need no key', async () => {
     const { stderr } = assertCommandEnded(await runCommand(['list'], STORE), 0);
-    assert.match(stderr, /1 are encrypted: .*BACKUP_AGE_IDENTITY_FILE/);
+    assert.match(stderr, /1 is encrypted: .*BACKUP_AGE_IDENTITY_FILE/);
     assert.equal((await jsonOf(['usage', ENCRYPTED], STORE)).source, 'manifest');
     assert.equal((await jsonOf(['history'], STORE)).nights.length, 3);
   });
