@@ -70,7 +70,12 @@ test('only a run gets the variables of the copy in extraEnv, which the guard wou
   };
   for (const helm of HELM_VERSIONS) {
     const manifests = await render({ helm, values });
-    const having = manifests.filter((manifest) => JSON.stringify(manifest).includes(name));
+    // The last part of place.sh writes the settings of a run for the node script.
+    const having = manifests.filter((manifest) =>
+      JSON.stringify(manifest)
+        .replace(/# The command etcd-upkeep, and the settings.*--install/, '')
+        .includes(name),
+    );
     assert.deepEqual(having, [cronJobIn(manifests)]);
   }
 });
