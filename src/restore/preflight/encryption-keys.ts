@@ -29,7 +29,7 @@ const DECRYPTERS = new Map([
  * Whether this secret decrypts the value. Formats: k8s.io/apiserver, pkg/storage/value/encrypt.
  * @returns undefined for `kms`, whose keys are not on the node
  */
-export function canDecrypt(secret: Buffer, { path, value }: EncryptedValue): boolean | undefined {
+function canDecrypt(secret: Buffer, { path, value }: EncryptedValue): boolean | undefined {
   const sealed = sealedAs(value);
   const decrypt = DECRYPTERS.get(sealed?.provider ?? '');
   if (sealed === undefined || decrypt === undefined) return undefined;

@@ -17,6 +17,7 @@ import {
   parseIdentity,
 } from '../host/new-machine.ts';
 import type { Node } from '../host/paths.ts';
+import { formatParagraphs } from './plan-text.ts';
 
 /** What a restore does with the BACKUP_FILES on a new machine. */
 export interface FilePlan {
@@ -130,7 +131,7 @@ export async function planFiles(
           ? ` Or stop here, remove ${NODE_CERTIFICATES.map((name) => `${name}.*`).join(' ')}, and run the same command again.`
           : ''),
   ];
-  return { member, files, text: paragraphs.map((text) => (text ? `${text}\n\n` : '')).join('') };
+  return { member, files, text: formatParagraphs(...paragraphs) };
 }
 
 function parseOwnMember(initialCluster: string | undefined): LocalMember | undefined {

@@ -38,7 +38,7 @@ function formatRows(
 }
 
 /** Joins the paragraphs that apply. */
-const formatParagraphs = (...paragraphs: (string | false | undefined)[]): string =>
+export const formatParagraphs = (...paragraphs: (string | false | undefined)[]): string =>
   paragraphs.flatMap((text) => (text ? `${text.trimEnd()}\n\n` : [])).join('');
 
 export function describeBackupPlan(

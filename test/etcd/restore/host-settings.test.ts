@@ -287,10 +287,10 @@ test('a node whose manifests were moved away is not taken for a new machine', as
     ],
     [{ [`${MANIFESTS}/.etcd.yaml`]: ETCD }, /mv \S+\/\.etcd\.yaml /],
     [
-      { '/root/old/etcd.yaml': ETCD, '/tmp/kube-apiserver.bak': API_SERVER },
-      /mv \/root\/old\/etcd\.yaml \/tmp\/kube-apiserver\.bak /,
+      { '/home/old/etcd.yaml': ETCD, '/etc/kubernetes/kube-apiserver.bak': API_SERVER },
+      /mv \/etc\/kubernetes\/kube-apiserver\.bak \/home\/old\/etcd\.yaml /,
     ],
-    [{ [POD]: ETCD, '/root/kube-apiserver.yaml': API_SERVER }, /mv \/root\/kube-apiserver\.yaml /],
+    [{ [POD]: ETCD, '/home/kube-apiserver.yaml': API_SERVER }, /mv \/home\/kube-apiserver\.yaml /],
     [
       { [`${MANIFESTS}/kube-apiserver.yaml`]: API_SERVER },
       /although this node has kube-apiserver.*stopped-for-restore/,
@@ -311,7 +311,7 @@ test('a node whose manifests were moved away is not taken for a new machine', as
     assert.equal(await findDistribution(node), undefined);
     await assert.rejects(findControlPlane(node), { kind: 'configuration', message });
   }
-  await using node = await createHost({ ...pki, '/root/etcd.yaml': 'not: a pod' });
+  await using node = await createHost({ ...pki, '/home/etcd.yaml': 'not: a pod' });
   assert.equal((await findControlPlane(node)).member.isFuture, true);
 });
 
