@@ -1,31 +1,31 @@
-# Serves the Kubernetes API of a backup on a machine with Docker or Podman, without a cluster. How to use it is in
-# docs/recover-one-object.md of the project. Its settings, in the environment or in a file `.env` beside this one:
+# Serves the Kubernetes API of a backup on a machine with Docker or Podman, without a cluster. For the steps, see
+# docs/recover-one-object.md. Set these variables in the environment, or in a `.env` file next to this one:
 #
-#   variable             default             meaning
-#   KUBERNETES_VERSION   required            of the cluster when the backup was made, for example v1.36.3. Only the minor
-#                                            version matters. Not sure? Guess, and look at `kubectl get nodes`
-#   BACKUPS              .                   the folder that has a folder for each cluster
-#   RUN_AS               65532:65532         user and group of all containers, not root. It has to read the backups. With
+#   Variable             Default             Description
+#   KUBERNETES_VERSION   required            the cluster's version at the time of the backup, such as v1.36.3. Only the minor
+#                                            version matters. If you are unsure, guess, and check `kubectl get nodes`
+#   BACKUPS              .                   the directory with a subdirectory for each cluster
+#   RUN_AS               65532:65532         user and group of all containers, not root. It must be able to read the backups. With
 #                                            rootless Podman: 0:0 (untested)
-#   CLUSTER_NAME                             the cluster's folder, if there are several; required for a bucket
+#   CLUSTER_NAME                             the cluster's directory, if there are several; required for a bucket
 #   BACKUP               latest              the name of an older backup, as `list` shows it
 #   AGE_IDENTITY                             for encrypted backups: a file with the age identity
-#   ENCRYPTION_CONFIG                        for encrypted Secrets: the file that kube-apiserver has as
+#   ENCRYPTION_CONFIG                        for encrypted Secrets: the file of kube-apiserver's
 #                                            --encryption-provider-config
-#   ETCD_USER                                for an etcd with passwords: root:PASSWORD, as it was then
-#   TTL                  1h                  how long it runs. Then its data are removed
-#   LOCAL_PORT           16443               its port on 127.0.0.1. Give another one also to `etcd-upkeep kubeconfig --port`
+#   ETCD_USER                                for etcd authentication: root:PASSWORD at the time of the backup
+#   TTL                  1h                  how long it runs before its data is removed
+#   LOCAL_PORT           16443               its port on 127.0.0.1. If you change it, also set PORT in recover.sh
 #   BACKUP_STORE         file:///backups     s3://bucket/prefix, with the AWS_* variables of your environment;
 #                                            azblob://container/prefix, with AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY or
 #                                            AZURE_STORAGE_SAS_TOKEN; gs://bucket/prefix
 #   GOOGLE_CREDENTIALS                       for gs://: a file with the key of a service account
-#   SERVICE_CLUSTER_IP_RANGE  10.96.0.0/12   of the cluster
+#   SERVICE_CLUSTER_IP_RANGE  10.96.0.0/12   the cluster's Service CIDR
 #   ETCD_UPKEEP_IMAGE, ETCD_IMAGE, KUBE_APISERVER_IMAGE   images from another registry, or in another version
 #
 # If it does not start, `docker compose ps --all` shows which container failed, and `docker compose logs NAME` why.
-# Run `docker compose down --volumes` before each new try.
+# Run `docker compose down --volumes` before each new attempt.
 #
-#   container        what you see                  what to do
+#   Container        Symptom                       Fix
 #   fetch            is there already              docker compose down --volumes
 #   fetch            EACCES, permission denied     set RUN_AS to the files' owner. SELinux: chcon -R -t container_file_t backups
 #   fetch            it is encrypted               set AGE_IDENTITY
@@ -33,19 +33,19 @@
 #   restore          it fails                      set ETCD_IMAGE to the cluster's version or newer. 3.6 restores 3.4 to 3.6
 #   alarms, auth     user name is empty,           set ETCD_USER
 #                    authentication failed
-#   apiserver-files  exit code 2                   correct the EncryptionConfiguration as the message says
+#   apiserver-files  exit code 2                   fix the EncryptionConfiguration as the message says
 #   browse           exit code 4                   read the end of the message: it is the log of kube-apiserver
 #   browse           the port is in use            set LOCAL_PORT
 #                    Secrets cannot be listed      set ENCRYPTION_CONFIG to the right file
 #
-# - It needs three times the size of the database on the disk, and its size in memory.
-# - Anyone who may use Docker on the machine can read everything: do not use a shared host. The port is open on 127.0.0.1 only,
+# - It needs three times the size of the database on disk, and its size in memory.
+# - Anyone who can use Docker on the machine can read everything: do not use a shared host. The port is open on 127.0.0.1 only,
 #   with TLS and a token. Before Docker 28, the same network segment can reach it, but has no token.
-# - For a second one at the same time, use `docker compose --project-name other` and another port.
+# - To run a second instance at the same time, use `docker compose --project-name other` and another port.
 # - For a machine without a network, save the images when you upgrade the cluster, and `docker load --input images.tar` there:
 #   docker save --output images.tar $(docker compose config --images | sort -u)
 # - Tested with Docker 20.10 and Compose 2.40 and 5.0, and with Podman 4.3 and docker-compose. podman-compose does not work: it
-#   restarts containers that have ended. Before Podman 4.7, start podman.socket, and set DOCKER_HOST to it.
+#   restarts containers that have exited. Before Podman 4.7, start podman.socket, and set DOCKER_HOST to it.
 name: etcd-upkeep-browse
 
 x-restricted: &restricted
@@ -63,7 +63,7 @@ x-etcd: &etcd
   image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.6.16}
 
 # Like the containers of one pod. They share a private loopback, because etcd has no password. They share their processes, so
-# that the kernel ends all of them when `browse` ends. Otherwise they would keep serving data that were removed.
+# that the kernel ends all of them when `browse` ends. Otherwise they would keep serving data that was removed.
 x-with-browse: &with-browse
   network_mode: service:browse
   pid: service:browse
@@ -91,7 +91,7 @@ services:
       NO_PROXY:
     volumes:
       - drill:/drill
-      # A missing path is a typing error. Docker must not create it as an empty folder.
+      # A missing path is a typo. Docker must not create it as an empty directory.
       - {
           type: bind,
           source: "${BACKUPS:-.}",
@@ -149,7 +149,7 @@ services:
     environment:
       KUBECONFIG: /apiserver/kubeconfig
       TTL: ${TTL:-1h}
-    # The port of kube-apiserver, in this network. Without the address it would be open to the whole world.
+    # The port of kube-apiserver, in this network. Without the address it would be open on all interfaces.
     ports: ["127.0.0.1:${LOCAL_PORT:-16443}:6443"]
     volumes: [drill:/drill, apiserver:/apiserver]
     stop_grace_period: 30s # Podman would give none, and the data would stay
@@ -181,7 +181,7 @@ services:
     environment:
       ETCDCTL_USER: ${ETCD_USER:-}
 
-  # kube-apiserver has no etcd user. If authentication is off, this does nothing.
+  # kube-apiserver has no etcd user. If authentication is disabled, this does nothing.
   auth:
     <<: [*etcd, *with-browse]
     depends_on: { alarms: { condition: service_completed_successfully } }
@@ -211,7 +211,7 @@ services:
     depends_on:
       auth: { condition: service_completed_successfully }
       apiserver-files: { condition: service_completed_successfully }
-    # The program's file has this capability, and does not start without it. It only allows low ports.
+    # The binary has this capability, and does not start without it. It only allows low ports.
     cap_add: [NET_BIND_SERVICE]
     command:
       - /go-runner
@@ -220,7 +220,7 @@ services:
       - --redirect-stderr=true
       - /usr/local/bin/kube-apiserver
       - --etcd-servers=http://127.0.0.1:2379
-      # A published port cannot lead to a loopback. No other container is in this network.
+      # A published port cannot reach a loopback address. No other container is in this network.
       - --bind-address=0.0.0.0
       - --advertise-address=127.0.0.1
       - --secure-port=6443

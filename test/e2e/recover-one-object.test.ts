@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { readFile, symlink, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { freePort } from '../support/util/free-port.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
 import { helm, kubernetes } from '../support/tools/tools.ts';
 import { PAUSE } from './images.ts';
 import { namespaceOf, secret } from './objects.ts';
@@ -18,8 +19,9 @@ import { type Runbook, readRunbook } from './runbook.ts';
 
 const SHOP = 'shop';
 const CRD = 'carts.shop.example.com';
+const EXAMPLE = 'configmap prices';
 const START = '2. Start an API server on the backup';
-const END = 'When you are done';
+const END = 'Clean up';
 const BLOCK_TIMEOUT_MS = 180_000;
 const OWNED = 'made-by-an-owner';
 const TOKEN = 'token';
@@ -47,7 +49,7 @@ before(async () => {
   await createJob(node, 'run');
   const { type, message } = await jobEnd(node, 'run');
   assert.equal(type, 'Complete', message);
-  await follow('1. Settings');
+  await saveScript(home);
 });
 
 after(() => stack.disposeAsync());
@@ -67,17 +69,17 @@ test('another user can recover objects at the same time, and clean up first', as
   const env = { HOME: otherHome, KUBECONFIG: node.kubeconfig };
   const other = await readRunbook(programs, { page: 'docs/recover-one-object.md', env });
   const port = String(await freePort());
-  await other.follow(machine, '1. Settings', { edit: (script) => script.replace('16443', port) });
-  assert.match(await other.follow(machine, START), /^shop +Active/m);
+  await saveScript(otherHome, port);
+  assert.match(await followAs(other, START), /^shop +Active/m);
   assert.equal((await browsingJobs()).length, 2);
-  await other.follow(machine, END);
+  await followAs(other, END);
   assert.equal((await browsingJobs()).length, 1);
-  assert.match(await follow('An object that was changed'), /^no difference$/m);
+  assert.match(await follow('Changed objects'), /^no difference$/m);
 });
 
 test('a deleted ConfigMap is recovered, and no existing one is overwritten', async () => {
   await shop('delete', 'configmap', 'prices');
-  const heading = 'An object that was deleted';
+  const heading = 'Deleted objects';
   const said = await follow(heading);
   assert.match(said, /^configmap\/prices created$/m);
   assert.match(said, /^no difference$/m);
@@ -88,21 +90,19 @@ test('a deleted ConfigMap is recovered, and no existing one is overwritten', asy
 test('a changed Secret is reset to its backed-up state, without the keys that were added since', async () => {
   const changed = { data: { added: 'bmV3', password: 'bmV3' } };
   await shop('patch', 'secret', 'db-password', `--patch=${JSON.stringify(changed)}`);
-  const heading = 'An object that was changed';
-  await choose('secret db-pasword');
-  await assert.rejects(follow(heading), /"db-pasword" not found[^]*--- FAILED/);
-  await choose('secret db-password');
+  const heading = 'Changed objects';
+  await assert.rejects(follow(heading, 'secret db-pasword'), /"db-pasword" not found[^]*--- FAILED/);
   const difference = /^< +"password": "c2VjcmV0"\n---\n> +"added": "bmV3",\n> +"password": "bmV3"$/m;
-  assert.match(await follow(heading), difference);
+  assert.match(await follow(heading, 'secret db-password'), difference);
   const data = await shop('get', 'secret', 'db-password', '--output=jsonpath={.data}');
   assert.equal(data, '{"password":"c2VjcmV0"}');
-  assert.doesNotMatch(await follow(heading), /^[<>]/m);
+  assert.doesNotMatch(await follow(heading, 'secret db-password'), /^[<>]/m);
 });
 
 test('custom resources are recovered together with their deleted definition', async () => {
   await shop('patch', CRD, 'basket', '--type=merge', '--patch={"metadata":{"finalizers":null}}');
   await node.kubectl('delete', 'customresourcedefinition', CRD);
-  const said = await follow('A custom resource whose definition is gone');
+  const said = await follow('Deleted CRDs');
   assert.match(said, /^cart\.shop\.example\.com\/basket created$/m);
   assert.doesNotMatch(said, /^[<>]/m, 'the comparison');
   const { metadata, spec, status } = JSON.parse(await shop('get', CRD, 'basket', '--output=json'));
@@ -112,7 +112,7 @@ test('custom resources are recovered together with their deleted definition', as
   assert.equal(defined.metadata.annotations.odd, ODD);
 });
 
-const A_NAMESPACE = 'A namespace';
+const A_NAMESPACE = 'Deleted namespaces';
 
 test('a namespace is recovered, and its controllers recreate the objects that they own', async (t) => {
   const pods = await shop('get', 'pods', '--output=name');
@@ -136,7 +136,7 @@ test('a namespace is recovered, and its controllers recreate the objects that th
 test('owned objects and old service account tokens are not recovered, and the owned objects are listed', async () => {
   const names = await shop('get', 'secrets,jobs', '--output=name');
   assert.deepEqual(names.trim().split('\n'), ['secret/db-password']);
-  assert.match(await follow('What its owners make'), new RegExp(`^Secret ${OWNED}$`, 'm'));
+  assert.match(await follow('Generated Secrets'), new RegExp(`^Secret ${OWNED}$`, 'm'));
 });
 
 test('a repeated recovery resets changed objects; a Service whose IP is taken is reported, and recovered with another IP', async () => {
@@ -145,11 +145,10 @@ test('a repeated recovery resets changed objects; a Service whose IP is taken is
   await shop('scale', 'deployment', 'web', '--replicas=2');
   await assert.rejects(
     follow(A_NAMESPACE),
-    /already allocated[^]*not all came back of: services\n--- FAILED/,
+    /already allocated[^]*some objects were not recovered: services\n--- FAILED/,
   );
   assert.equal(await shop('get', 'deployment', 'web', '--output=jsonpath={.spec.replicas}'), '1');
-  await choose('service web');
-  await follow('A Service whose address was taken');
+  await follow('Service IP conflicts');
   const address = await shop('get', 'service', 'web', '--output=jsonpath={.spec.clusterIP}');
   assert.match(address, /^10\.96\.0\.(?!77$)\d+$/);
 });
@@ -163,20 +162,25 @@ test('the cleanup after an object recovery leaves nothing behind', async () => {
 });
 
 test('the tests have run every command of the object recovery page', () => {
-  assert.equal(runbook.headings().length, 9, runbook.headings().join(', '));
+  assert.equal(runbook.headings().length, 8, runbook.headings().join(', '));
 });
 
 const machine = {
   inside: (file: string, ...args: string[]) => runProgram(file, args, { timeoutMs: BLOCK_TIMEOUT_MS }),
 };
 
-const follow = (heading: string) => runbook.follow(machine, heading);
+/** Runs the blocks of a section in the user's home directory, optionally for another object than the page's example. */
+const followAs = (user: Runbook, heading: string, object = EXAMPLE) =>
+  user.follow(machine, heading, { edit: (block) => `cd\n${block.replace(EXAMPLE, object)}` });
 
-/** Writes an object into the settings, as the page says. */
-async function choose(object: string): Promise<void> {
-  const file = join(home, 'recover/settings');
-  const settings = await readFile(file, 'utf8');
-  await writeFile(file, settings.replace(/^OBJECT='[^']*'/m, `OBJECT='${object}'`));
+const follow = (heading: string, object?: string) => followAs(runbook, heading, object);
+
+/** Saves the script that the page downloads, and sets its port. */
+async function saveScript(directory: string, port = '16443'): Promise<void> {
+  const page = await readFile(join(REPOSITORY, 'docs/recover-one-object.md'), 'utf8');
+  const [, path = ''] = /^curl \S+ https:\S+\/main\/(\S+)$/m.exec(page) ?? [];
+  const script = await readFile(join(REPOSITORY, path), 'utf8');
+  await writeFile(join(directory, basename(path)), script.replace(/^PORT=\d+/m, `PORT=${port}`));
 }
 
 /** The names of the Jobs that serve a backup. */

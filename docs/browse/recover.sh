@@ -1,0 +1,192 @@
+#!/usr/bin/env bash
+# Starts a read-only API server on a backup, and copies objects from it into the cluster of your current kubectl context.
+# https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/recover-one-object.md
+
+# Settings. Do not change them between "start" and "stop".
+NODE=''              # the node that has the backup; empty for a bucket or a PVC
+KEY=''               # for encrypted backups: the absolute path of the age key file
+RELEASE=etcd-upkeep  # the Helm release: see helm list --all-namespaces
+UPKEEP=kube-system   # the namespace of the release
+PORT=16443           # a free port on this machine
+
+USAGE='Usage: bash recover.sh COMMAND
+
+  start [BACKUP]               start an API server on a backup (default: latest)
+  connect                      use the API server of compose.yaml instead
+  show NAMESPACE OBJECT        print an object of the backup
+  diff NAMESPACE OBJECT        compare it with the live object
+  create NAMESPACE OBJECT      create it in the cluster
+  replace NAMESPACE OBJECT     overwrite the live object with it
+  service NAMESPACE NAME       create a Service with a new cluster IP
+  crd NAME                     create a CRD and all its custom resources
+  namespace NAMESPACE          apply the objects of a namespace
+  diff-names NAMESPACE         compare the names of the most common objects
+  owned NAMESPACE              list Secrets and ConfigMaps that have an owner
+  stop                         remove the API server, its key and ~/recover
+
+OBJECT is as for kubectl get: "configmap one two", or "configmaps -l app=web".'
+
+set -euo pipefail
+# The name is unique to the user, so that several people can browse at the same time.
+JOB=read-backup-$(echo "$HOSTNAME:$HOME" | cksum | cut -d ' ' -f 1)
+
+# kubectl for the backup, and for the release's namespace in the live cluster.
+backup() { kubectl --kubeconfig ~/recover/kubeconfig "$@"; }
+upkeep() { kubectl --namespace "$UPKEEP" "$@"; }
+
+patch_json() { kubectl patch --local --filename - --output json --type merge --patch "$1"; }
+
+# Removes the fields that the cluster sets, and two more: with an owner's old UID, the garbage collector would delete
+# the object, and finalizers could block its deletion forever. A controller that needs a finalizer adds it again.
+# This uses JSON, because kubectl's YAML output changes some control characters.
+strip_fields() {
+  patch_json '{"status": null, "metadata": {
+    "uid": null, "resourceVersion": null, "generation": null, "managedFields": null, "creationTimestamp": null,
+    "deletionTimestamp": null, "deletionGracePeriodSeconds": null, "ownerReferences": null, "finalizers": null}}'
+}
+
+export_objects() { backup get "$@" --output json | strip_fields; }
+
+# Returns 1 if the objects differ, and 2 if one side is unreadable.
+compare() {
+  export_objects "$@" >backup.json || return 2
+  kubectl get "$@" --output json | strip_fields >live.json || return 2
+  diff --ignore-matching-lines last-applied-configuration backup.json live.json && echo "no difference"
+}
+
+stop_server() {
+  upkeep delete job "$JOB" --cascade=foreground --ignore-not-found
+  [ -z "$KEY" ] || upkeep delete secret "$JOB" --ignore-not-found
+  [ ! -e port-forward.pid ] || pkill -F port-forward.pid kubectl || true
+}
+
+print_chart() { helm get all "$RELEASE" --namespace "$UPKEEP" --template "{{with .Release.Chart}}$1{{end}}"; }
+
+# Prints the browse CronJob. Helm stores the chart with the release, so this needs neither a download nor an upgrade.
+render_cronjob() {
+  mkdir -p chart/templates
+  print_chart '{{with .Metadata}}{apiVersion: v2, name: {{.Name}}, version: {{.Version}}, appVersion: "{{.AppVersion}}"}
+    {{- end}}' >chart/Chart.yaml
+  print_chart '{{range .Templates}}{{if or (eq (slice .Name 10 11) "_") (eq .Name "templates/browse-cronjob.yaml")}}
+    {{- printf "%s\n" .Data}}{{end}}{{end}}' >chart/templates/browse.yaml
+  helm get values "$RELEASE" --namespace "$UPKEEP" --output yaml >values.yaml
+  helm template "$RELEASE" chart --namespace "$UPKEEP" --values values.yaml --set browse.enabled=true \
+    ${KEY:+--set drill.ageIdentity.existingSecret="$JOB"} \
+    --kube-version "$(kubectl version | sed -n 's/^Server Version: //p')"
+}
+
+# Usage: start_server BACKUP
+start_server() {
+  stop_server
+  # A release with browse.enabled already has the CronJob, but that one does not mount KEY.
+  if [ -n "$KEY" ] || ! upkeep get cronjobs --output jsonpath='{.items[0]}' \
+    --selector "app.kubernetes.io/component=browse,app.kubernetes.io/instance=$RELEASE" >browse.yaml 2>/dev/null; then
+    [ -z "$KEY" ] || upkeep create secret generic "$JOB" --from-file=identity.txt="$KEY"
+    render_cronjob >browse.yaml
+  fi
+  kubectl create --dry-run=client --filename browse.yaml --output jsonpath='{"{"}"apiVersion": "batch/v1", "kind": "Job",
+    "metadata": {.spec.jobTemplate.metadata}, "spec": {.spec.jobTemplate.spec}{"}"}' |
+    kubectl set env --local --filename - --output json BACKUP="$1" |
+    patch_json "{\"metadata\": {\"name\": \"$JOB\"}, \"spec\": {\"template\": {\"spec\": {\"nodeName\": \"$NODE\"}}}}" |
+    upkeep create --filename -
+  until upkeep logs "job/$JOB" --container browse 2>/dev/null | grep "is ready"; do
+    upkeep wait --for=condition=Failed --timeout=1s "job/$JOB" 2>/dev/null || continue
+    upkeep describe pods --selector "job-name=$JOB"
+    exit 1
+  done
+  upkeep exec "job/$JOB" --container browse -- etcd-upkeep kubeconfig --port "$PORT" >kubeconfig
+  # Not through a function, so that $! is the PID of kubectl itself.
+  kubectl --namespace "$UPKEEP" port-forward "job/$JOB" "$PORT:6443" >port-forward.log 2>&1 &
+  echo $! >port-forward.pid
+  until backup get --raw /readyz/ping >/dev/null 2>&1; do
+    kill -0 $! || { cat port-forward.log; exit 1; }
+    sleep 1
+  done
+  backup get namespaces
+}
+
+# Usage: recover_crd NAME
+recover_crd() {
+  export_objects customresourcedefinition "$1" | kubectl create --filename -
+  kubectl wait --for=condition=Established --timeout=60s "customresourcedefinition/$1"
+  until kubectl get "$1" --all-namespaces; do sleep 1; done
+  export_objects "$1" --all-namespaces | kubectl create --filename -
+  compare "$1" --all-namespaces
+}
+
+# Usage: recover_namespace NAMESPACE
+recover_namespace() {
+  export_objects namespace "$1" | kubectl apply --server-side --filename -
+  # Workloads need these to start. The manual explains why the others are skipped.
+  local first='configmaps secrets serviceaccounts'
+  local skipped='pods|jobs.batch|events|events.events.k8s.io|leases.coordination.k8s.io|endpoints|persistentvolumeclaims'
+  local failed='' resource selector names
+  for resource in $first $(backup api-resources --namespaced --verbs list,create --output name |
+    grep -vxE "$skipped|${first// /|}"); do
+    selector=''
+    [ "$resource" != secrets ] || selector='type!=kubernetes.io/service-account-token'
+    names=$(backup --namespace "$1" get "$resource" --field-selector "$selector" --output go-template='
+      {{- range .items}}{{if and (not .metadata.ownerReferences) (ne .metadata.name "kube-root-ca.crt")}}
+        {{- .metadata.name}} {{end}}{{end}}') || failed+=" $resource"
+    [ -n "$names" ] || continue
+    echo "--- $resource"
+    # shellcheck disable=SC2086 # Each name is a separate argument.
+    export_objects --namespace "$1" "$resource" $names |
+      kubectl apply --server-side --force-conflicts --filename - || failed+=" $resource"
+  done
+  [ -z "$failed" ] || { echo "some objects were not recovered:$failed"; exit 1; }
+}
+
+# Usage: compare_names NAMESPACE
+compare_names() {
+  local query=(--namespace "$1" get 'deployments,services,configmaps,secrets,serviceaccounts' --output name)
+  backup "${query[@]}" >backup.txt
+  kubectl "${query[@]}" >live.txt
+  diff backup.txt live.txt || [ $? = 1 ]
+}
+
+command=${1-}
+shift || true
+case $command:$# in
+  start:[01] | connect:0 | stop:0 | service:2 | crd:1 | namespace:1 | diff-names:1 | owned:1) ;;
+  show:* | diff:* | create:* | replace:*) [ $# -ge 2 ] || { echo "$USAGE" >&2; exit 2; } ;;
+  *) echo "$USAGE" >&2; exit 2 ;;
+esac
+
+trap '[ $? = 0 ] && echo "--- done" || echo "--- FAILED"' EXIT
+# Otherwise the trap above could see the status 0 after Ctrl+C.
+trap 'exit 130' INT
+# The working files contain the API server's token, and can contain Secrets.
+umask 077
+mkdir -p ~/recover
+cd ~/recover
+
+case $command in
+  start) start_server "${1:-latest}" ;;
+  connect)
+    (cd "$OLDPWD" && docker compose exec -T browse etcd-upkeep kubeconfig --port "$PORT") >kubeconfig
+    backup get namespaces
+    ;;
+  show) backup get --namespace "$@" --output yaml ;;
+  diff) compare --namespace "$@" || [ $? = 1 ] ;;
+  create)
+    export_objects --namespace "$@" | kubectl create --filename -
+    compare --namespace "$@"
+    ;;
+  replace) export_objects --namespace "$@" | kubectl replace --filename - ;;
+  service)
+    export_objects --namespace "$1" service "$2" | patch_json '{"spec": {"clusterIP": null, "clusterIPs": null}}' |
+      kubectl create --filename -
+    ;;
+  crd) recover_crd "$1" ;;
+  namespace) recover_namespace "$1" ;;
+  diff-names) compare_names "$1" ;;
+  owned)
+    backup --namespace "$1" get secrets,configmaps --output go-template='
+      {{- range .items}}{{if .metadata.ownerReferences}}{{.kind}} {{.metadata.name}}{{"\n"}}{{end}}{{end}}'
+    ;;
+  stop)
+    stop_server
+    rm -r ~/recover
+    ;;
+esac
