@@ -41,20 +41,20 @@ test("the krew manifest names the plugin's archive, its checksum and the current
 
 const MISTAKES: [string[], RegExp][] = [
   [[], /^Usage: /],
-  [['restore'], /there is no command "restore"/],
-  [['run', '--dryrun'], /run does not take "--dryrun"/],
-  [['run', '--dry-run=client'], /run does not take "--dry-run=client"/],
-  [['run', '--hold', '--dry-run'], /--hold needs a value/],
-  [['run', '--hold='], /--hold needs a value/],
-  [['list', '-n'], /-n needs a value/],
-  [['delete', 'NAME', '--yes', '--dry-run'], /only run has the options --dry-run and --hold/],
-  [['--store', 'copy', 'runs'], /runs does not take "--store"/],
-  [['delete', '--node=cp-1'], /delete needs the name of a backup/],
-  [['list', '--node', 'a","b'], /is not the name of a node/],
-  [['list', '--start-timeout=5m'], /should be a number of seconds/],
+  [['restore'], /unknown command "restore"/],
+  [['run', '--dryrun'], /run does not accept "--dryrun"/],
+  [['run', '--dry-run=client'], /run does not accept "--dry-run=client"/],
+  [['run', '--hold', '--dry-run'], /--hold requires a value/],
+  [['run', '--hold='], /--hold requires a value/],
+  [['list', '-n'], /-n requires a value/],
+  [['delete', 'NAME', '--yes', '--dry-run'], /only run accepts --dry-run and --hold/],
+  [['--store', 'copy', 'runs'], /runs does not accept "--store"/],
+  [['delete', '--node=cp-1'], /delete requires a backup name/],
+  [['list', '--node', 'a","b'], /is not a valid node name/],
+  [['list', '--start-timeout=5m'], /must be a number of seconds/],
   [
     ['verify', '--identity', 'AGE-SECRET-KEY-1X'],
-    /: --identity is not a readable file\. It takes the path of the age key\n$/,
+    /: --identity is not a readable file\. Pass the path of the age key file\n$/,
   ],
 ];
 

@@ -282,7 +282,7 @@ test('if the pod is deleted before it starts, it says so without waiting for the
 test('the run of a release with dryRun or without a history does not belong to the CronJob', async (t) => {
   await configure({ dryRun: true });
   const earlier = await readHistory(node);
-  assertExit(t, await plugin.call('run'), 0, /this run makes no backup/);
+  assertExit(t, await plugin.call('run'), 0, /this run takes no backup/);
   assert.deepEqual(await readHistory(node), earlier);
   await configure({ failedJobsHistoryLimit: 0, etcd: { endpoints: ['https://127.0.0.1:1'] } });
   assertExit(t, await plugin.call('run'), 3);
@@ -291,21 +291,21 @@ test('the run of a release with dryRun or without a history does not belong to t
 test('--node replaces the node selection of the release, and must name a node', async (t) => {
   await configure({ nodeSelector: { disk: 'none' } });
   assertExit(t, await plugin.call('list', `--node=${node.name}`), 0);
-  assertExit(t, await plugin.call('list', '--node=nowhere'), 2, /there is no node nowhere/);
+  assertExit(t, await plugin.call('list', '--node=nowhere'), 2, /node nowhere does not exist/);
   await configure({ resources: { requests: { cpu: '1000' } } });
   assertExit(t, await plugin.call('list', `--node=${node.name}`), 2, /failed to start: .*Pod was rejected/);
 });
 
 test('the documented permissions are enough, and missing ones are named before a Job starts', async (t) => {
   await configure();
-  assertExit(t, await plugin.call('list', '--as=operator'), 2, /Forbidden[^]*name it with -n/);
+  assertExit(t, await plugin.call('list', '--as=operator'), 2, /Forbidden[^]*specify the namespace with -n/);
   await grant('find', 'get,list', 'cronjobs');
   await grant('start', 'create,list,delete', 'jobs');
   assertExit(
     t,
     await plugin.call('run', '--as=operator'),
     2,
-    /lack .*\n {2}list pods\n {2}get pods\n {2}get pods --subresource=log\n$/,
+    /missing permissions .*\n {2}list pods\n {2}get pods\n {2}get pods --subresource=log\n$/,
   );
   await grant('follow', 'get,list,watch', 'pods');
   await grant('read', 'get', 'pods/log');
