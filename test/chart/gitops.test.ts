@@ -13,7 +13,7 @@ import {
   renderEnv,
   runHelm,
 } from '../support/kubernetes/chart.ts';
-import { read } from '../support/docs/pages.ts';
+import { linksOf, read } from '../support/docs/pages.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { type HelmVersion, helm } from '../support/tools/tools.ts';
@@ -60,20 +60,9 @@ interface Dependency {
   repository: string;
 }
 
-const PAGE = read('docs/gitops.md');
 const CHART_URL = 'oci://ghcr.io/etcd-upkeep/charts/etcd-upkeep';
 
-/** The blocks of code below a heading, up to the next one. */
-function readBlocks(heading: string, language = 'yaml'): string[] {
-  const [, section = ''] = PAGE.split(new RegExp(`^#+ ${heading}$`, 'm'));
-  const [own = ''] = section.split(/^##/m);
-  const found = Array.from(
-    own.matchAll(new RegExp(`^\`\`\`${language}\n([^]*?)^\`\`\`$`, 'gm')),
-    ([, text = '']) => text,
-  );
-  assert.ok(found.length > 0, heading);
-  return found;
-}
+const readExample = (name: string): string => read(`docs/examples/gitops/${name}`);
 
 const parsed = (text: string): Manifest[] =>
   parseAllDocuments(text, { version: '1.1' }).flatMap((document) => {
@@ -112,11 +101,15 @@ async function renderStable({ release, namespace, values, flags = [] }: Install)
 
 const getKinds = (manifests: Manifest[]): string[] => manifests.map(({ kind }) => kind).toSorted();
 
-test('docs/gitops.md has no null value, and names the current version', () => {
-  for (const [, block = ''] of PAGE.matchAll(/^```yaml\n([^]*?)^```$/gm)) {
-    assert.doesNotMatch(JSON.stringify(parsed(block)), /null/);
+test('the examples of docs/gitops.md have no null value, and use the current version', () => {
+  const names = linksOf(read('docs/gitops.md')).flatMap(
+    (link) => /^examples\/gitops\/(.+)/.exec(link)?.[1] ?? [],
+  );
+  for (const name of names.filter((one) => one.endsWith('.yaml'))) {
+    assert.doesNotMatch(JSON.stringify(parsed(readExample(name))), /null/, name);
   }
-  const versions = PAGE.match(/(?<=(targetRevision|tag|version): |version {4}= ")\d[\d.]*\b/g) ?? [];
+  const text = names.map(readExample).join('\n');
+  const versions = text.match(/(?<=(targetRevision|tag|version): |version {4}= ")\d[\d.]*\b/g) ?? [];
   assert.equal(versions.length, 7, versions.join(' '));
   // The parent chart has its own version.
   assert.deepEqual(new Set(versions), new Set([packageJson.version, '1.0.0']));
@@ -132,8 +125,7 @@ describe('Argo CD', () => {
   ];
 
   test('the Argo CD Application renders', async () => {
-    const [block = ''] = readBlocks('Argo CD');
-    const { metadata, spec }: Application = parse(block);
+    const { metadata, spec }: Application = parse(readExample('argocd-application.yaml'));
     assert.deepEqual([spec.source.repoURL, spec.source.targetRevision], [CHART_URL, packageJson.version]);
     const values = spec.source.helm?.valuesObject;
     assert.ok(values);
@@ -148,13 +140,12 @@ describe('Argo CD', () => {
   });
 
   test('Argo CD gives each of many clusters its own prefix and minute, and otherwise the same objects', async () => {
-    const [set = '', file = ''] = readBlocks('Many clusters');
-    const { spec }: ApplicationSet = parse(set);
+    const { spec }: ApplicationSet = parse(readExample('argocd-applicationset.yaml'));
     const { sources, destination } = spec.template.spec;
     const [{ repoURL, helm: settings }, values] = sources;
     assert.equal(repoURL, CHART_URL);
     assert.deepEqual(settings?.valueFiles, [`$${values.ref}/etcd-upkeep/values.yaml`]);
-    const shared: Values = parse(file);
+    const shared: Values = parse(readExample('argocd-shared-values.yaml'));
 
     const clusters = await Promise.all(
       ['a', 'b', 'c'].map(async (cluster) => {
@@ -182,8 +173,8 @@ describe('Argo CD', () => {
 });
 
 test('the Flux HelmRelease and its source render', async () => {
-  const [block = ''] = readBlocks('Flux');
-  const [source, release]: [Source, HelmRelease] = JSON.parse(JSON.stringify(parsed(block)));
+  const documents = parsed(readExample('flux.yaml'));
+  const [source, release]: [Source, HelmRelease] = JSON.parse(JSON.stringify(documents));
   assert.deepEqual([source.spec.url, source.spec.ref.tag], [CHART_URL, packageJson.version]);
   assert.deepEqual(release.spec.chartRef, { kind: 'OCIRepository', name: source.metadata.name });
   assert.equal(release.metadata.namespace, source.metadata.namespace);
@@ -197,11 +188,11 @@ test('the Flux HelmRelease and its source render', async () => {
 });
 
 test('the Terraform example renders with its values and set arguments', async () => {
-  const [block = ''] = readBlocks('Terraform', 'hcl');
-  const [, text = ''] = /<<-YAML\n([^]*?)^ *YAML$/m.exec(block) ?? [];
+  const hcl = readExample('terraform.tf');
+  const [, text = ''] = /<<-YAML\n([^]*?)^ *YAML$/m.exec(hcl) ?? [];
   const values: Values = parse(text);
   const settings = Array.from(
-    block.matchAll(/\{ name = "(.+?)", value = "(.*?)"(?:, type = "(\w+)")? \}/g),
+    hcl.matchAll(/\{ name = "(.+?)", value = "(.*?)"(?:, type = "(\w+)")? \}/g),
     ([, name, value, type]) => `--set${type === 'string' ? '-string' : ''}=${name}=${value}`,
   );
   assert.equal(settings.length, 2);
@@ -221,7 +212,8 @@ test('the Terraform example renders with its values and set arguments', async ()
 });
 
 describe('as a subchart', { concurrency: 2 }, () => {
-  const [chart = '', values = ''] = readBlocks('As a part of another chart');
+  const chart = readExample('platform/Chart.yaml');
+  const values = readExample('platform/values.yaml');
   const dependencies: Dependency[] = parse(chart).dependencies;
   const valuesOf: Record<string, Values> = parse(values);
 

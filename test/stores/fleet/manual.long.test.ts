@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { parse } from 'yaml';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { putCluster } from '../../support/fleet/clusters.ts';
-import { findExample } from '../../support/fleet/manual.ts';
+import { readExample } from '../../support/fleet/manual.ts';
 import { startApiServer } from '../../support/kubernetes/apiserver.ts';
 import { tell } from '../../support/process/in-process-command.ts';
 import { runProgram } from '../../support/process/run-program.ts';
@@ -26,7 +26,7 @@ test("the manual's CronJob is valid in a restricted namespace, and its arguments
   await using etcd = await startCluster();
   await using api = await startApiServer({ etcd });
   await api.kubectl('label', 'namespace', 'default', 'pod-security.kubernetes.io/warn=restricted');
-  const cronJob = findExample('apiVersion');
+  const cronJob = readExample('cronjob.yaml');
   const strictly = ['--dry-run=server', '--validate=strict', '--warnings-as-errors'];
   await api.kubectlWithInput(cronJob, 'apply', ...strictly, '--filename=-');
   await assertChecksFleet(parse(cronJob).spec.jobTemplate.spec.template.spec.containers[0].args, store.path);
@@ -35,10 +35,10 @@ test("the manual's CronJob is valid in a restricted namespace, and its arguments
 test("the manual's workflow is valid, passes on all its variables, and its arguments work", async () => {
   await using store = await scratchFolder('fleet');
   const [workflow, list] = [join(store.path, 'workflow.yaml'), join(store.path, 'clusters.txt')];
-  await writeFile(workflow, findExample('name'));
+  await writeFile(workflow, readExample('github-workflow.yaml'));
   await writeFile(list, 'prod\nedge\n');
   await runProgram(await actionlint(), ['-shellcheck=', '-pyflakes=', workflow]);
-  const { env, steps } = parse(findExample('name')).jobs.fleet;
+  const { env, steps } = parse(readExample('github-workflow.yaml')).jobs.fleet;
   const line: string = steps[1].run;
   assert.deepEqual(line.match(/(?<=-e )\w+/g), Object.keys(env));
   const args = line.slice(line.indexOf('fleet --')).replace('/clusters.txt', list);

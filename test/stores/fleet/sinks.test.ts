@@ -8,7 +8,7 @@ import { parse } from 'yaml';
 import { read } from '../../support/docs/pages.ts';
 import { putCluster } from '../../support/fleet/clusters.ts';
 import { MAX_AGE, runFleet } from '../../support/fleet/command.ts';
-import { findExample, MANUAL } from '../../support/fleet/manual.ts';
+import { MANUAL, readExample } from '../../support/fleet/manual.ts';
 import { tell } from '../../support/process/in-process-command.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
 import { startPrometheus } from '../../support/tools/prometheus.ts';
@@ -38,7 +38,7 @@ test("the metrics fill the dashboard's table and fire the manual's alerts, and n
 
   await using prometheus = await startPrometheus({
     jobs: { pushgateway: gateway.url },
-    rules: parse(findExample('groups')),
+    rules: parse(readExample('alerts.yaml')),
   });
   const waitForAlert = (expected: string) =>
     until(expected, async () => {

@@ -1,0 +1,13 @@
+#!/bin/sh
+# Runs etcd-upkeep in Docker on a kubeadm control-plane node, with backups in /var/backups/etcd-upkeep.
+# Usage: sh docker-run.sh IMAGE [--dry-run | COMMAND]
+#
+# It mounts three files instead of their directory, which also contains the CA's private key. They belong to root.
+pki=/etc/kubernetes/pki/etcd
+exec docker run --rm --network host --read-only --cap-drop ALL --user 0 \
+  -v "$pki/ca.crt:/pki/ca.crt:ro" \
+  -v "$pki/healthcheck-client.crt:/pki/client.crt:ro" \
+  -v "$pki/healthcheck-client.key:/pki/client.key:ro" \
+  -v /var/backups/etcd-upkeep:/backups \
+  -e ETCDCTL_CACERT=/pki/ca.crt -e ETCDCTL_CERT=/pki/client.crt -e ETCDCTL_KEY=/pki/client.key \
+  "$@"

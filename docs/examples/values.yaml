@@ -1,0 +1,37 @@
+# Chart values for kubeadm, with encrypted backups in S3. Copy this file, and replace the examples with your own values.
+# docs/install.md has the steps, and chart/README.md lists all values.
+
+# Also the prefix of this cluster's backups in the bucket. Choose it now, and do not change it later.
+clusterName: production
+# Keep this line: it overrides the `--set dryRun=true` of the first installation, which Helm remembers.
+dryRun: false
+
+image:
+  repository: localhost/etcd-upkeep # with a registry: registry.example.com/etcd-upkeep
+  tag: 0.2.0
+# If your registry requires a password, create this Secret and uncomment the last line:
+#   kubectl -n kube-system create secret docker-registry registry \
+#     --docker-server=HOST --docker-username=USER --docker-password=PASSWORD
+# imagePullSecrets: [registry]
+
+etcd:
+  endpoints:
+    - https://127.0.0.1:2379 # keep this line
+    - https://10.0.0.1:2379 # one line for each member
+    - https://10.0.0.2:2379
+    - https://10.0.0.3:2379
+  # etcd's data directory on the nodes. A run checks its free space before it defragments.
+  dataDir: /var/lib/etcd
+
+backup:
+  # Most S3 servers other than AWS need s3://my-bucket/etcd?forcePathStyle=true
+  store: s3://my-bucket/etcd
+  s3:
+    existingSecret: etcd-backups
+    region: eu-central-1
+    # endpoint: https://s3.example.com # for a server other than AWS
+  ageRecipients:
+    - age1... # the public key that age-keygen printed
+
+# By default, the daily run starts between 01:00 and 05:00 UTC. To choose the time:
+# schedule: "30 22 * * *"
