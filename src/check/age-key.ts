@@ -48,7 +48,7 @@ export async function checkAgeKey(
   const own = await Promise.all(identities.map((identity) => identityToRecipient(identity)));
   if (own.some((recipient) => recipients.includes(recipient)))
     return [newest.status === 'skipped' ? passed(ROW, `matches a recipient; ${newest.message}`) : newest];
-  const mismatch = `it will not open new backups: add its public key ${own[0]} to BACKUP_AGE_RECIPIENTS, or use another key`;
+  const mismatch = `it cannot decrypt new backups: add its public key ${own[0]} to BACKUP_AGE_RECIPIENTS, or use another key`;
   // During a key rotation, the old key still opens the newest backup.
   return newest.status === 'ok'
     ? [newest, warned(ROW, mismatch)]
@@ -73,5 +73,5 @@ async function openNewest(repository: Source, identities: readonly string[]): Pr
       throw error;
     throw new Failure(error instanceof MissingKey ? 'configuration' : 'backup', `${name}: ${error.message}`);
   }
-  return passed(ROW, `opens ${name}`);
+  return passed(ROW, `decrypts ${name}`);
 }

@@ -80,7 +80,7 @@ async function checkPermissions(
     .hashKV(Number.MAX_SAFE_INTEGER, settings.commandTimeoutMs)
     .then(() => undefined, toEtcdError);
   if (error === undefined || error.code === 'future-revision')
-    return [passed(row, 'may back up, compact and defragment')];
+    return [passed(row, 'allowed to back up, compact and defragment')];
   if (error.code !== 'access') return [warned(row, `could not be tested: ${error.message}`)];
   const { message } = accessDeniedError(connection.endpoint, error);
   const byCertificate = settings.credentials === undefined && settings.tls?.cert !== undefined;
@@ -131,7 +131,7 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
   const usage = fullest ? formatQuotaUsage(fullest) : 'no member reports a quota';
   // As in `status`, the alarm counts even if a run would disarm it.
   if (filterAlarms(cluster, 'NOSPACE').length > 0)
-    return [failed('quota', `NOSPACE is on: ${usage}. Start a run to free space`, EXIT.partial)];
+    return [failed('quota', `NOSPACE is active: ${usage}. Start a run to free space`, EXIT.partial)];
   if (fullest === undefined) return [skipped('quota', usage)];
   if (fullest.usage < config.defrag.quotaUsage) return [passed('quota', usage)];
   return [warned('quota', `${usage}. Start a run to free space, or raise --quota-backend-bytes`)];

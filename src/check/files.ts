@@ -28,7 +28,7 @@ export function checkFiles({ backup, sinks: { textfile } }: Config, signal: Abor
 async function readFiles(paths: readonly string[]): Promise<string> {
   const { collectFiles } = await import('../backup/files.ts');
   const { files, skipped } = await collectFiles(paths);
-  if (skipped.length > 0) throw new Error(`a backup would lack ${skipped.slice(0, MAX_NAMED).join(', ')}`);
+  if (skipped.length > 0) throw new Error(`a backup would omit ${skipped.slice(0, MAX_NAMED).join(', ')}`);
   return `read ${pluralize(files.filter(({ content }) => content).length, 'file')}`;
 }
 

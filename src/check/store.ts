@@ -185,9 +185,9 @@ async function readProbe(probe: Probe): Promise<Finding> {
 async function explainFailedRemoval(probe: Probe, error: Failure, isWritten: boolean): Promise<Finding> {
   const { label, keep, name } = probe;
   const row = `${label} delete`;
-  const stays = isWritten ? `. The probe ${name} stays` : '';
+  const stays = isWritten ? `. The probe ${name} remains` : '';
   if (error instanceof RetainedError)
-    return passed(row, `the store locks new files; a run deletes backups when their lock has ended${stays}`);
+    return passed(row, `the store locks new files; a run deletes backups after their lock expires${stays}`);
   if (!isStoreError(error, 'access')) return failed(row, `${error.message}${stays}`, EXIT.partial);
   if (keepsAll({ keep })) return passed(row, `not allowed, and not needed: all backups are kept${stays}`);
   // A bucket does not always show its lock. But a lock cannot apply to an object that does not exist.

@@ -66,7 +66,7 @@ export async function parseInvocation(
   const load = Object.hasOwn(table, name) ? table[name] : undefined;
   if (load === undefined)
     throw new UsageFailure(
-      `there is no command ${JSON.stringify(name)}`,
+      `unknown command ${JSON.stringify(name)}`,
       formatOverview(await loadCommands(table)),
     );
   const { command } = await load();
@@ -128,8 +128,7 @@ function checkPositionals(
   given: readonly string[],
 ): void {
   const extra = given[max];
-  if (extra !== undefined)
-    throw new ArgumentError(`${name}: ${JSON.stringify(extra)} is one argument too many`);
+  if (extra !== undefined) throw new ArgumentError(`${name}: unexpected argument ${JSON.stringify(extra)}`);
   if (given.length < min)
     throw new ArgumentError(`${name} needs ${min === 1 ? 'an argument' : `${min} arguments`}`);
 }
@@ -163,7 +162,7 @@ function createCommandLine(
       if (value === undefined) return undefined;
       const count = /^\d{1,9}$/.test(String(value)) ? Number(value) : 0;
       if (count >= 1 && count <= max) return count;
-      throw invalidValueError(option, `a whole number from 1 to ${max}`);
+      throw invalidValueError(option, `an integer from 1 to ${max}`);
     },
     readDuration(option) {
       const value = values[option];
@@ -174,7 +173,7 @@ function createCommandLine(
       } catch (error) {
         if (!(error instanceof Error)) throw error;
       }
-      throw invalidValueError(option, 'a duration above zero such as 90s, 10m or 1h30m');
+      throw invalidValueError(option, 'a positive duration such as 90s, 10m or 1h30m');
     },
   };
 }

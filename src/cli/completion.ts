@@ -31,7 +31,7 @@ export function formatCompletion(shell: Shell, commands: ReadonlyMap<string, Com
   const topics = [...commands.keys(), 'variables'];
   const all = [
     ...completions,
-    { name: 'help', summary: 'show the help of a command', words: topics, files: false, options: [] },
+    { name: 'help', summary: 'show help for a command', words: topics, files: false, options: [] },
   ];
   return { bash: formatBash, zsh: formatZsh, fish: formatFish }[shell](all);
 }
@@ -39,7 +39,7 @@ export function formatCompletion(shell: Shell, commands: ReadonlyMap<string, Com
 /** Reads a notation such as `NAME|latest|FILE`: lowercase words are literal. */
 const readCandidates = (notation: string): Candidates => ({
   words: [...new Set(notation.match(/\b[a-z]+\b/g))],
-  files: /\b(FILE|DIR|FOLDER|RECEIPT|URL)\b/.test(notation),
+  files: /\b(FILE|DIR|RECEIPT|URL)\b/.test(notation),
 });
 
 const describeOption = ([long, { type, short, help, choices, value = '' }]: [string, Option]) => ({

@@ -13,11 +13,11 @@ export const FLAGS = {
     type: 'string',
     value: 'URLS',
     variable: 'ETCDCTL_ENDPOINTS',
-    help: 'members, comma separated',
+    help: 'etcd endpoints, comma-separated',
   },
   cacert: { type: 'string', value: 'FILE', variable: 'ETCDCTL_CACERT', help: "etcd's CA certificate" },
   cert: { type: 'string', value: 'FILE', variable: 'ETCDCTL_CERT', help: 'the client certificate' },
-  key: { type: 'string', value: 'FILE', variable: 'ETCDCTL_KEY', help: 'its private key' },
+  key: { type: 'string', value: 'FILE', variable: 'ETCDCTL_KEY', help: "the client's private key" },
   store: { type: 'string', value: 'URL', variable: 'BACKUP_STORE', help: 'a directory or a bucket' },
   cluster: { type: 'string', value: 'NAME', variable: 'CLUSTER_NAME', help: "the cluster's name" },
   'dry-run': { type: 'boolean', variable: 'DRY_RUN', help: 'show the plan, and change nothing' },
@@ -122,7 +122,7 @@ export function applyFlags(
 /** Checks what the variable's parser cannot know. No message shows the value, which may hold a password. */
 function findProblem(flag: Flag, value: string, canChoose: boolean): string | undefined {
   // An empty variable means the default: with `--endpoints="$UNSET"`, another cluster.
-  if (/^["'\s]*$/.test(value)) return 'is empty. Give it a value, or leave it out';
+  if (/^["'\s]*$/.test(value)) return 'is empty. Specify a value, or omit the option';
   if (flag === 'dry-run' && !/^(true|false)$/i.test(value)) return 'takes no value, or true or false';
   if (flag !== 'store' || PATH.test(value) || value.includes(':')) return undefined;
   if (value === 'first' || (value === 'copy' && canChoose)) return undefined;

@@ -6,7 +6,7 @@ import { COMMAND_FLAGS, getOptions } from './flags.ts';
 
 /** The exit codes that every command has. */
 const COMMON_EXIT_CODES = {
-  [EXIT.configuration]: 'a variable or an argument is wrong',
+  [EXIT.configuration]: 'a variable or an argument is invalid',
   130: 'ended by SIGINT',
   143: 'ended by SIGTERM',
 };
@@ -22,7 +22,7 @@ export const RUN_EXIT_CODES = {
 
 export const STORE_HELP = `
 BACKUP_STORE is the store: a directory, s3://, gs:// or azblob:// (default
-file:///backups). CLUSTER_NAME chooses the cluster (default: the only one).
+file:///backups). CLUSTER_NAME selects the cluster (default: the only one).
 CLUSTER_ID is needed if two clusters have the same name.`;
 
 export const FALLBACK_HELP = `If the first store cannot be read or has no backup, the second one is used
@@ -31,7 +31,7 @@ export const FALLBACK_HELP = `If the first store cannot be read or has no backup
 export const ENCRYPTION_HELP = 'An encrypted backup needs BACKUP_AGE_IDENTITY_FILE.';
 
 export const UNREADABLE_DATABASE_HELP =
-  'the backup was not found, cannot be read, or is damaged, or is too large';
+  'the backup was not found, cannot be read, is damaged, or is too large';
 
 /** Formats the list of all commands, one line each. */
 export function formatOverview(commands: ReadonlyMap<string, CommandDefinition>): string {

@@ -6,13 +6,13 @@ import type { CommandLine, Option, Options } from './command.ts';
 export const MAX_BACKUP_NAMES = 1000;
 export const MAX_PORT = 65_535;
 
-export const HELP = { type: 'boolean', short: 'h', help: 'show this text' } satisfies Option;
+export const HELP = { type: 'boolean', short: 'h', help: 'show this help' } satisfies Option;
 
 export const OUTPUT = {
   type: 'string',
   short: 'o',
   choices: ['table', 'json'],
-  help: 'the format; json is one document for programs',
+  help: 'output format; json prints a single document',
 } satisfies Option;
 
 /** For a command that can use either store. */
@@ -22,19 +22,19 @@ export const STORE = {
   help: 'use only this store; copy is BACKUP_COPY_STORE',
 } satisfies Option;
 
-export const YES = { type: 'boolean', short: 'y', help: 'do not ask' } satisfies Option;
+export const YES = { type: 'boolean', short: 'y', help: 'do not prompt for confirmation' } satisfies Option;
 
 export const DEFAULT_TOP = 10;
 export const TOP = {
   type: 'string',
   value: 'N',
-  help: `N rows of each list (default ${DEFAULT_TOP})`,
+  help: `rows to show in each list (default ${DEFAULT_TOP})`,
 } satisfies Option;
 
 export const RECEIPT = {
   type: 'string',
   value: 'RECEIPT',
-  help: 'a file that fetch writes, and drill and browse read',
+  help: 'a file that fetch writes for drill and browse',
 } satisfies Option;
 
 export const PORT = {
@@ -44,8 +44,8 @@ export const PORT = {
 } satisfies Option;
 
 export const APISERVER_OPTIONS = {
-  'apiserver-log': { type: 'string', value: 'FILE', help: 'the log of that API server, for error messages' },
-  'apiserver-timeout': { type: 'string', value: 'TIME', help: 'how long to wait for it (default 2m)' },
+  'apiserver-log': { type: 'string', value: 'FILE', help: "the API server's log, for error messages" },
+  'apiserver-timeout': { type: 'string', value: 'TIME', help: 'API server timeout (default 2m)' },
 } satisfies Options;
 
 export const parseApiServerOptions = ({ values, readDuration }: CommandLine<typeof APISERVER_OPTIONS>) => ({

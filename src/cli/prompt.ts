@@ -35,7 +35,7 @@ export async function promptUser(
   if (readLine === undefined || !canPrompt(context))
     throw new Failure(
       'configuration',
-      `${consequence}: there is no terminal to ask on. Add --yes to ${action}`,
+      `${consequence}: confirmation requires a terminal. Add --yes to ${action}`,
     );
   note(question);
   const answer = await (lock?.whileIdle(readLine) ?? readLine());

@@ -13,12 +13,12 @@ const isOwn = (name: string): boolean => Object.hasOwn(OWN_VARIABLES, name);
 export function formatVariablesHelp(): string {
   const names = Object.keys(DESCRIPTIONS).filter(isKnown);
   return [
-    `Environment variables, with their defaults. An empty one counts as not set.
+    `Environment variables, with their defaults. An empty value counts as unset.
 Write durations as 90s, 1h30m or 7d, sizes as 100Mi, and ratios as 0.45 or 45%.
 A store is /dir, s3://bucket/prefix, gs://bucket/prefix or
 azblob://container/prefix.\n`,
     names.filter(isOwn).map(formatVariable).join(''),
-    `These work as in the tools of the clouds, and in curl. With the prefix
+    `These work as in the cloud providers' tools and in curl. With the prefix
 BACKUP_COPY_, a store's variable applies only to the second store.\n`,
     names
       .filter((name) => !isOwn(name))

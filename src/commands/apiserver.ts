@@ -9,14 +9,14 @@ import { SERVER_PORT, writeServerFiles } from '../kubernetes/files.ts';
 import { decodeText } from '../util/format.ts';
 
 export const command = defineCommand({
-  summary: 'write the files that an API server for a backup needs',
-  synopsis: 'FOLDER [OPTIONS]',
-  help: `The pods of drill and browse call this. Writes a key pair, a token that can only
-read, and a kubeconfig into FOLDER, and replaces earlier ones. Leaves out KMS
-providers, because their plugins run on the control plane.`,
+  summary: 'write the files for a temporary API server',
+  synopsis: 'DIR [OPTIONS]',
+  help: `Used by the drill and browse pods. Writes a key pair, a read-only token and a
+kubeconfig to DIR, and replaces existing ones. Omits KMS providers, because
+their plugins run on the control plane.`,
   positionals: [1, 1],
   options: {
-    'encryption-provider-config': { type: 'string', value: 'FILE', help: 'that of the original API server' },
+    'encryption-provider-config': { type: 'string', value: 'FILE', help: "the original API server's file" },
     port: PORT,
   },
   exitCodes: { [EXIT.ok]: 'written' },
@@ -45,14 +45,14 @@ async function writeApiServerFiles(
       : await withConfigurationError(
           () => parseEncryptionConfig(decodeText(readSmallFile(path, 'an EncryptionConfiguration'))),
           (why) =>
-            `the EncryptionConfiguration ${path} cannot be used: it ${why}; it should be what the cluster's API ` +
-            'server was given as --encryption-provider-config when the backup was made',
+            `the EncryptionConfiguration ${path} cannot be used: it ${why}; it should be the file that the ` +
+            "cluster's API server used as --encryption-provider-config when the backup was taken",
         );
   for (const name of encryption?.kms ?? [])
     note(`ignored the KMS provider ${name}: its plugin does not run here, so its objects cannot be read`);
   await withConfigurationError(
     () => writeServerFiles(directory, port, encryption),
-    (why) => `the files of the API server cannot be written to ${directory}: ${why}`,
+    (why) => `the API server's files cannot be written to ${directory}: ${why}`,
   );
   return EXIT.ok;
 }

@@ -7,14 +7,14 @@ import { runOnce } from '../run/execute.ts';
 export const command = defineCommand({
   summary: 'take a verified backup, prune and copy; change nothing in etcd',
   synopsis: '',
-  help: `Does what run does, but never compacts, defragments or disarms. Schedule it
-between runs to lose less data, and set BACKUP_KEEP_HOURLY to keep its backups.
+  help: `Works like run, but never compacts, defragments or disarms alarms. Schedule it
+between runs to limit data loss, and set BACKUP_KEEP_HOURLY to keep its backups.
 
 If another run holds the lock, it exits with 0 once that run has stored a
-backup. It gives up after a minute, or after LOCK_WAIT, plus a third of LOCK_TTL
-at most.
+backup. It times out after a minute, or after LOCK_WAIT, plus up to a third of
+LOCK_TTL.
 
-It reports apart from runs, so that neither hides a failure of the other: to
+It reports separately from runs, so that neither hides the other's failures: to
 BACKUP_HEARTBEAT_URL instead of HEARTBEAT_URL, with the metrics
 etcd_upkeep_backup_*, and to NAME.backup.prom if METRICS_TEXTFILE is NAME.prom.`,
   positionals: [0, 0],

@@ -16,18 +16,18 @@ import { HOUR_MS, pause } from '../util/async.ts';
 import { formatDuration, formatWhen } from '../util/format.ts';
 
 export const command = defineCommand({
-  summary: 'keep an API server for a backup, and show how to reach it',
+  summary: 'keep a temporary API server running, and show how to connect',
   synopsis: '--receipt RECEIPT [--ttl TIME]',
-  help: `The pod of browse calls this. KUBECONFIG is the file that apiserver wrote.
-POD_NAME and POD_NAMESPACE are those of the pod.`,
+  help: `Used by the browse pod. KUBECONFIG is the file that apiserver wrote.
+POD_NAME and POD_NAMESPACE identify the pod.`,
   positionals: [0, 0],
   options: {
     receipt: RECEIPT,
-    ttl: { type: 'string', value: 'TIME', help: 'how long it runs (default 1h)' },
+    ttl: { type: 'string', value: 'TIME', help: 'how long the API server runs (default 1h)' },
     ...APISERVER_OPTIONS,
   },
   exitCodes: {
-    [EXIT.ok]: 'its time (--ttl) is up',
+    [EXIT.ok]: '--ttl has expired',
     [EXIT.backupFailed]: 'the API server did not start, or stopped responding',
   },
   parse: (line) => {
@@ -55,7 +55,7 @@ async function browse(
     `${formatIntroduction(fetched, ttlMs)}${pod === undefined ? ACCESS_ELSEWHERE : formatAccessCommands(pod)}`,
   );
   await watchApiServer(api, server, ttlMs, signal);
-  print(formatLine('Time is up: this API server and its data are removed now.'));
+  print(formatLine('The TTL has expired: removing this API server and its data.'));
   return EXIT.ok;
 }
 
@@ -86,7 +86,7 @@ function formatAccessCommands({ name, namespace }: NonNullable<PodSettings['pod'
 }
 
 const ACCESS_ELSEWHERE = formatLine(
-  'To get a kubeconfig, run etcd-upkeep kubeconfig on the same machine. --port N sets the port in it.',
+  'To get a kubeconfig, run etcd-upkeep kubeconfig on the same machine. --port N sets its port.',
 );
 
 const POLL_MS = 2000;
@@ -109,7 +109,7 @@ async function watchApiServer(
     else if (performance.now() - respondedAt > server.timeoutMs)
       throw new Failure(
         'backup',
-        `the API server has not answered for ${formatDuration(server.timeoutMs / 1000)}${await readLastLogLines(server, signal)}`,
+        `the API server has not responded for ${formatDuration(server.timeoutMs / 1000)}${await readLastLogLines(server, signal)}`,
       );
   }
 }

@@ -11,10 +11,10 @@ export const command = defineCommand({
   synopsis: '[-o json]',
   help: `Reads the same variables as a run. Tests the members, the permissions, the
 certificates, the quota, the free space, and both stores. If
-BACKUP_AGE_IDENTITY_FILE is set, tests that it opens the newest backup.
+BACKUP_AGE_IDENTITY_FILE is set, tests that it decrypts the newest backup.
 
-Changes nothing in etcd. Writes a small probe to each store, and deletes it if
-the store allows that. Sends no heartbeat, metrics or notification.`,
+Changes nothing in etcd. Writes a small probe file to each store, and deletes it
+if the store allows that. Sends no heartbeat, metrics or notification.`,
   positionals: [0, 0],
   options: { output: OUTPUT },
   exitCodes: {
@@ -49,5 +49,5 @@ async function check(
 const COLUMNS: Columns<Finding> = {
   CHECK: ({ name }) => name,
   RESULT: ({ status }) => (status === 'failed' ? 'FAILED' : status),
-  DETAIL: ({ message }) => message,
+  DETAILS: ({ message }) => message,
 };

@@ -24,16 +24,16 @@ import { createProgressReporter, formatBytes } from '../util/format.ts';
 export const command = defineCommand({
   summary: 'copy backups to the second store',
   synopsis: '[NAME...] [-o json]',
-  help: `Copies the backups that are missing in BACKUP_COPY_STORE, the newest first, or
-only those with a NAME, and reads each one back. After an interruption, the same
-command continues. Encrypted backups need no key. Nothing is deleted.
-BACKUP_COPY_ before the name of a variable sets it for the second store alone,
-for example BACKUP_COPY_AWS_ACCESS_KEY_ID.
+  help: `Copies the backups that are missing from BACKUP_COPY_STORE, newest first, or
+only the named ones, and reads each one back. To resume after an interruption,
+repeat the command. Encrypted backups need no key. No backup is deleted.
+With the prefix BACKUP_COPY_, a variable applies only to the second store, for
+example BACKUP_COPY_AWS_ACCESS_KEY_ID.
 ${STORE_HELP}`,
   positionals: [0, MAX_BACKUP_NAMES],
   options: { output: OUTPUT },
   exitCodes: {
-    [EXIT.ok]: 'all of them are in the second store',
+    [EXIT.ok]: 'the backups are in the second store',
     [EXIT.backupFailed]: 'a backup was not copied',
   },
   parse: ({ positionals, json }) => ({ names: positionals, json }),
@@ -191,7 +191,7 @@ async function copyOne(
     if (!copied.ok && copied.archived) return fail(`its copy cannot be compared: ${copied.archived.message}`);
     if (!copied.ok) return fail(describeBadCopy(stores, copied.problem));
     if (copied.manifest.stored.sha256 !== validated.manifest.stored.sha256)
-      return fail(describeBadCopy(stores, 'its manifest has another SHA-256'));
+      return fail(describeBadCopy(stores, 'its manifest has a different SHA-256'));
     // An earlier version copies a backup without its archive.
     return existing.hasArchive
       ? undefined
@@ -212,7 +212,7 @@ async function copyOne(
 }
 
 const describeBadCopy = ({ to }: Stores, problem: string): string =>
-  `its copy in ${to.location} does not count: ${problem}. If this happens again, move the copy's files away, and copy it again`;
+  `its copy in ${to.location} is not valid: ${problem}. If this happens again, move the copy's files elsewhere, and copy it again`;
 
 const describeSizeMismatch = (original: CatalogEntry, existing: CatalogEntry): string =>
   `its copy has ${formatBytes(existing.storedSize ?? 0)} instead of ${formatBytes(original.storedSize ?? 0)}. Delete the copy ` +

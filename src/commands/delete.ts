@@ -17,7 +17,7 @@ import { formatAge, formatBytes } from '../util/format.ts';
 export const command = defineCommand({
   summary: 'delete backups',
   synopsis: 'NAME... [--yes]',
-  help: `Shows the backups, and asks. These cannot be deleted:
+  help: `Lists the backups and prompts for confirmation. These cannot be deleted:
 - the newest verified backup,
 - a held backup: release it first,
 - a backup whose manifest cannot be read,
@@ -90,9 +90,9 @@ function explainRefusal(
   now: number,
 ): string | undefined {
   const { name, at, hasManifest } = entry;
-  if (isUnknown) return `${problem}. If you do not need it, delete its files by hand`;
+  if (isUnknown) return `${problem}. If you do not need it, delete its files manually`;
   if (hold !== undefined) return `it is held (${hold}). Release it first: etcd-upkeep release ${name}`;
-  if (newest.includes(name)) return 'it is the newest verified backup. Make a new one first';
+  if (newest.includes(name)) return 'it is the newest verified backup. Take a new backup first';
   // No run takes longer than a day.
   if (!hasManifest && now - at.getTime() < DAY_MS)
     return 'it has no manifest yet, and a run may still be writing it. Try again when it is a day old';

@@ -24,7 +24,7 @@ export const command = defineCommand({
   synopsis: 'OLDER|FILE NEWER|latest|FILE [--all] [--top N] [-o json]',
   help: `Shows the keys that were created, changed and deleted, but no values. A key that
 was deleted and created again counts as changed. Leases and Events are only
-counted, because they change all the time. -o json has every key.
+counted, because they change all the time. -o json lists every key.
 OBJECT_PREFIX (default /registry/) is where Kubernetes keeps its objects.
 All other keys are grouped by their prefixes, such as /apisix/routes/.
 ${FILE_HELP}
@@ -33,13 +33,13 @@ ${ENCRYPTION_HELP}`,
   positionals: [2, 2],
   options: {
     output: OUTPUT,
-    all: { type: 'boolean', help: 'show Leases and Events, too' },
+    all: { type: 'boolean', help: 'also show Leases and Events' },
     top: TOP,
     store: STORE,
   },
   exitCodes: {
     [EXIT.ok]: 'shown',
-    [EXIT.configuration]: 'an argument is wrong, or the cluster was restored between the backups',
+    [EXIT.configuration]: 'an argument is invalid, or the cluster was restored between the backups',
     [EXIT.backupFailed]: UNREADABLE_DATABASE_HELP,
   },
   parse: ({ positionals: [older = '', newer = ''], values: { all = false }, readCount, json }) => {
@@ -60,7 +60,7 @@ async function diffBackups(
   const older = await findContents(args.older, context);
   const newer = await findContents(args.newer, context);
   if (older.name === newer.name && older.backup?.cluster === newer.backup?.cluster)
-    throw new Failure('configuration', `both are ${older.name}: give two different backups`);
+    throw new Failure('configuration', `both are ${older.name}: specify two different backups`);
   const refusal =
     older.backup && newer.backup && findIncomparableError(older.backup.manifest, newer.backup.manifest);
   if (refusal !== undefined) throw refusal;
@@ -138,8 +138,8 @@ function requireComparable(older: Database, newer: Database): void {
   if (before.length > 0 && after.length > 0 && !before.some((id) => after.includes(id)))
     throw new Failure(
       'configuration',
-      `${older.name} and ${newer.name} do not have the same history: they have no member in common, so they are of two ` +
-        'clusters, or the cluster was restored between them. Compare two snapshots of one cluster',
+      `${older.name} and ${newer.name} do not have the same history: they have no member in common, so they are from different ` +
+        'clusters, or the cluster was restored between them. Compare two snapshots of the same cluster',
     );
   if (newer.revision < older.revision) throw wrongOrderError(older, newer);
 }
@@ -147,7 +147,7 @@ function requireComparable(older: Database, newer: Database): void {
 const wrongOrderError = (older: Named, newer: Named): Failure =>
   new Failure(
     'configuration',
-    `${newer.name} is older than ${older.name}. Give the older one first: diff ${newer.name} ${older.name}`,
+    `${newer.name} is older than ${older.name}. Specify the older one first: diff ${newer.name} ${older.name}`,
   );
 
 /** Returns a database's compact revision. @throws Failure `backup` if that is after the backup's own revision */
@@ -182,14 +182,14 @@ export const restoredBetweenError = (older: Named, newer: Named, revision: numbe
   otherHistoryError(
     older,
     newer,
-    `at revision ${revision} one of them has a write that the other never had, so the cluster was restored between them, or they are of two clusters`,
+    `at revision ${revision} one of them has a write that the other never had, so the cluster was restored between them, or they are from different clusters`,
   );
 
 const otherHistoryError = (older: Named, newer: Named, why: string): Failure =>
   new Failure(
     'configuration',
-    `${older.name} and ${newer.name} do not have the same history: ${why}. Compare two backups from after that, or two from ` +
-      'before',
+    `${older.name} and ${newer.name} do not have the same history: ${why}. Compare two backups from after the restore, or ` +
+      'two from before it',
   );
 
 export const compactedTooFarError = (

@@ -16,10 +16,10 @@ import { locateBackup } from '../repository/pick.ts';
 export const command = defineCommand({
   summary: 'compare a restored test etcd with its backup',
   synopsis: '[NAME|latest] [--kubeconfig FILE] [-o json]\n--receipt RECEIPT [--kubeconfig FILE] [-o json]',
-  help: `ETCDCTL_ENDPOINTS leads to an etcd that was restored from the backup. Compares
+  help: `ETCDCTL_ENDPOINTS points to an etcd that was restored from the backup. Compares
 its revision, number of keys and hash with the manifest. Changes nothing.
-With --receipt no store is needed, and the time of the restore is shown.
-With --kubeconfig it also compares the objects that a kube-apiserver on this
+With --receipt, no store is needed, and the duration of the restore is shown.
+With --kubeconfig, it also compares the objects that a kube-apiserver on this
 etcd serves with the keys in etcd, and reads every Secret.
 The result goes to METRICS_PUSHGATEWAY_URL and NOTIFY_WEBHOOK_URL, if set.`,
   positionals: [0, 1],
@@ -39,7 +39,7 @@ The result goes to METRICS_PUSHGATEWAY_URL and NOTIFY_WEBHOOK_URL, if set.`,
     const { receipt, kubeconfig } = line.values;
     const [name] = line.positionals;
     if (receipt !== undefined && name !== undefined)
-      throw new ArgumentError('drill: give a name or --receipt, not both');
+      throw new ArgumentError('drill: specify a name or --receipt, not both');
     // A wrong duration is refused even without a kubeconfig.
     const options = parseApiServerOptions(line);
     const server = kubeconfig === undefined ? undefined : { kubeconfig, ...options };

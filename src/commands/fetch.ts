@@ -24,8 +24,8 @@ import { readFreeBytes } from '../util/fs.ts';
 export const command = defineCommand({
   summary: 'download a backup as a file for etcdutl snapshot restore',
   synopsis: 'NAME|latest FILE [--receipt RECEIPT] [-o json]',
-  help: `Decrypts, decompresses and verifies the backup. FILE appears when all of it is
-verified. No file is overwritten.
+  help: `Decrypts, decompresses and verifies the backup. FILE is created only after
+verification. Existing files are never overwritten.
 ${STORE_HELP}
 ${FALLBACK_HELP}
 ${ENCRYPTION_HELP}`,
@@ -94,7 +94,7 @@ function formatReceipt({ file, store, startedAt, finishedAt, manifest }: Receipt
       'TAKEN',
       `${formatWhen(manifest.startedAt)}, from ${manifest.member.name}, etcd ${manifest.etcdVersion}`,
     ],
-    ['TOOK', formatSeconds(seconds)],
+    ['DURATION', formatSeconds(seconds)],
   ]);
 }
 
@@ -156,16 +156,16 @@ async function checkTarget(file: string): Promise<void> {
   if (file === '-') {
     throw new Failure(
       'configuration',
-      'fetch cannot write to standard output, because the backup is verified only at its end: give the name of a file',
+      'fetch cannot write to standard output, because the backup is verified only at its end: specify a file name',
     );
   }
   const path = resolve(file);
   if ((await lstat(path).catch(treatAsMissing)) !== undefined) {
-    throw new Failure('configuration', `${path} exists, and no file is overwritten: give another name`);
+    throw new Failure('configuration', `${path} already exists: specify another name`);
   }
   const directory = await stat(dirname(path)).catch(treatAsMissing);
   if (directory?.isDirectory()) return;
-  throw new Failure('configuration', `${dirname(path)} is not a folder: create it, or give another one`);
+  throw new Failure('configuration', `${dirname(path)} is not a directory: create it, or use another one`);
 }
 
 /** Treats an unreadable path as missing. The cause is reported, with advice, when the file is opened. */
@@ -174,7 +174,7 @@ const treatAsMissing = (): undefined => undefined;
 /** Checks the free space. @throws Failure `backup` if the file system has less than `bytes` free */
 async function checkFreeSpace(file: string, bytes: number): Promise<void> {
   const directory = dirname(resolve(file));
-  const free = await runFileOperation('ask for the free space of', directory, () =>
+  const free = await runFileOperation('check the free space of', directory, () =>
     readFreeBytes(directory),
   ).catch((error: unknown) => {
     throw error instanceof StoreError ? writeError(directory, error) : error;
@@ -182,7 +182,7 @@ async function checkFreeSpace(file: string, bytes: number): Promise<void> {
   if (free === undefined || free >= bytes) return;
   throw new Failure(
     'backup',
-    `not enough space in ${directory}: ${formatBytes(free)} free, ${formatBytes(bytes)} needed. Make room there, or give another folder`,
+    `not enough space in ${directory}: ${formatBytes(free)} free, ${formatBytes(bytes)} needed. Free space there, or use another directory`,
   );
 }
 
@@ -220,17 +220,17 @@ async function openTarget(file: string, signal: AbortSignal) {
 }
 
 const ADVICE: Partial<Record<StoreErrorCode, string>> = {
-  taken: 'Another program created it meanwhile: give another name',
-  'no-space': 'Free space there, or give another folder',
-  access: 'Let this user write there, or give another folder',
-  'read-only': 'Give a folder that is not read-only',
+  taken: 'Another program has created it: specify another name',
+  'no-space': 'Free space there, or use another directory',
+  access: 'Grant this user write permission, or use another directory',
+  'read-only': 'Use a writable directory',
 };
 
 /** Replaces a store's advice, which names settings of the store. The system's own message stays. */
 function writeError(path: string, error: StoreError): Failure {
   const { code, cause } = error;
   if (cause === undefined) return error;
-  const advice = ADVICE[code] ?? 'Check that folder and its disk';
-  const message = `could not write ${path}: ${formatError(cause)}; nothing is left of it. ${advice}`;
+  const advice = ADVICE[code] ?? 'Check the directory and its disk';
+  const message = `could not write ${path}: ${formatError(cause)}; no partial file remains. ${advice}`;
   return new Failure('backup', message, { cause });
 }

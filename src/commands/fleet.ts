@@ -28,16 +28,16 @@ NOTIFY_WEBHOOK_URL, if they are set.
 Example: etcd-upkeep fleet --max-age 26h --expect prod,staging`,
   positionals: [0, 0],
   options: {
-    'max-age': { type: 'string', value: 'TIME', help: 'fail if a cluster has no backup this young' },
+    'max-age': { type: 'string', value: 'TIME', help: 'fail if a cluster has no backup within this time' },
     expect: { ...REPEATABLE, value: 'A,B', help: 'fail if one of these clusters has no backup' },
-    'expect-file': { ...REPEATABLE, value: 'FILE', help: 'the same, with one name per line' },
-    ignore: { ...REPEATABLE, value: 'C,D', help: 'leave out these clusters, such as retired ones' },
+    'expect-file': { ...REPEATABLE, value: 'FILE', help: 'like --expect, with one name per line' },
+    ignore: { ...REPEATABLE, value: 'C,D', help: 'skip these clusters, such as retired ones' },
     output: OUTPUT,
     store: STORE,
   },
   exitCodes: {
     [EXIT.ok]: 'shown, and no check failed',
-    [EXIT.backupFailed]: 'the store, or without --max-age one cluster, cannot be read',
+    [EXIT.backupFailed]: 'cannot read the store, or (without --max-age) a cluster',
     [EXIT.partial]: 'a cluster fails --max-age or --expect, or --max-age finds none',
   },
   parse: ({ values, readDuration, json }) => ({

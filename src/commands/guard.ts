@@ -18,9 +18,9 @@ export const command = defineCommand({
 - If that run cannot help, checks exit with 5 until the data has changed.`,
   positionals: [0, 0],
   options: {
-    every: { type: 'string', value: 'TIME', help: 'keep checking, with this pause between checks' },
+    every: { type: 'string', value: 'TIME', help: 'keep checking, and wait TIME between checks' },
   },
-  exitCodes: { [EXIT.ok]: 'no run was needed, or another one is at work', ...RUN_EXIT_CODES },
+  exitCodes: { [EXIT.ok]: 'no run was needed, or another run is in progress', ...RUN_EXIT_CODES },
   parse: ({ readDuration }) => ({ everyMs: readDuration('every') }),
   run: runGuard,
 });

@@ -21,7 +21,7 @@ Below the table, SIZE and IN USE are drawn with a bar for each backup:
 - a space means days without a backup,
 - | means that the cluster was restored, or that a clock was wrong,
 - a dot means that the value is unknown.
--o html makes a page with plots: history -o html > history.html
+-o html creates a page with charts: history -o html > history.html
 ${STORE_HELP}`,
   positionals: [0, 0],
   options: {

@@ -7,10 +7,10 @@ import { EXIT } from '../errors.ts';
 import { buildKubeconfig, FORWARDED_PORT, readConfigFile, readKubeconfig } from '../kubernetes/files.ts';
 
 export const command = defineCommand({
-  summary: 'print a kubeconfig for that API server',
+  summary: 'print a kubeconfig for the temporary API server',
   synopsis: '[--port N]',
-  help: `For kubectl exec in the pod of browse. The default port is 16443: forward it to
-the pod with kubectl port-forward. It has a token that reads every Secret.
+  help: `Run it with kubectl exec in the browse pod. The default port is 16443: forward
+it with kubectl port-forward. The kubeconfig's token can read every Secret.
 KUBECONFIG is the file that apiserver wrote.`,
   positionals: [0, 0],
   options: { port: PORT },

@@ -35,9 +35,9 @@ import { formatAge, formatBytes, formatMinute, formatTime, pluralize } from '../
 export const command = defineCommand({
   summary: 'list the backups in the store, newest first',
   synopsis: '[-o wide|json]',
-  help: `Only the newest 400 backups are checked. -o json has more about each of them.
+  help: `Only the newest 400 backups are checked. -o json shows more details.
 -o wide adds the columns REVISION, RAW, CLUSTER ID, ENCRYPTED and KEPT BY: the
-rules that keep the backup, by the BACKUP_KEEP_* variables of this command.
+rules that keep the backup, based on this command's BACKUP_KEEP_* variables.
 ${STORE_HELP}`,
   positionals: [0, 0],
   options: { output: { ...OUTPUT, choices: ['table', 'wide', 'json'] }, store: STORE },
@@ -96,7 +96,7 @@ async function listBackups(
       `${encrypted} ${encrypted === 1 ? 'is' : 'are'} encrypted: to verify or fetch them, set BACKUP_AGE_IDENTITY_FILE`,
     );
   const rescues = backups.filter(({ rescue }) => rescue).map(({ name }) => name);
-  if (rescues.length > 0) note(`rescue backups, which count in no retention rule: ${rescues.join(', ')}`);
+  if (rescues.length > 0) note(`rescue backups, which retention rules do not count: ${rescues.join(', ')}`);
   if (keep) note(`retention rules: ${formatRules(keep) || 'none, all backups are kept'}`);
   const hasOneId = new Set(backups.flatMap(({ clusterId }) => clusterId ?? [])).size <= 1;
   print(

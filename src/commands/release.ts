@@ -11,15 +11,15 @@ import { isStoreError } from '../storage/store.ts';
 import { stringifyJson } from '../util/format.ts';
 
 export const command = defineCommand({
-  summary: 'let retention delete a backup that BACKUP_HOLD keeps',
+  summary: 'release a held backup, so that retention can delete it',
   synopsis: 'NAME...',
-  help: `Writes a small file beside the backup (NAME.released.json). The backup does not
+  help: `Writes a small file next to the backup (NAME.released.json). The backup does not
 change. If one of several backups cannot be released, none is.
 ${STORE_HELP}`,
   positionals: [1, MAX_BACKUP_NAMES],
   options: { store: STORE },
   exitCodes: {
-    [EXIT.ok]: 'released, now or before',
+    [EXIT.ok]: 'released, or already released',
     [EXIT.backupFailed]: 'not found, or the store cannot be written',
   },
   parse: ({ positionals }) => ({ names: positionals }),
@@ -40,7 +40,7 @@ export async function releaseBackups(
   for (const { entry, hold } of backups) {
     const { name } = entry;
     if (hold === undefined) {
-      print(`${name} ${entry.isReleased ? 'was released before' : 'is not held'}\n`);
+      print(`${name} ${entry.isReleased ? 'was already released' : 'is not held'}\n`);
       continue;
     }
     const release = {

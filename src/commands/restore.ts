@@ -12,13 +12,13 @@ const OPTIONS = {
   into: { type: 'string', value: 'DIR', help: 'restore into this empty directory, not the node' },
   yes: YES,
   accept: { type: 'boolean', help: 'the restored data is correct: start the controllers' },
-  undo: { type: 'boolean', help: 'go back to the old data' },
+  undo: { type: 'boolean', help: 'roll back to the old data' },
   start: { type: 'boolean', help: 'in a script: start etcd when the others stop' },
   ticket: { type: 'string', value: 'TICKET', help: 'in a script: stop, and join after --start' },
   'replace-healthy': { type: 'boolean', help: 'continue even if the cluster is healthy' },
   'another-cluster': { type: 'boolean', help: 'restore the backup of another cluster' },
   'initial-cluster': { type: 'string', value: 'MEMBERS', help: "the members that will join (etcd's flag)" },
-  root: { type: 'string', value: 'DIR', help: "folder with the node's files (default /host or /)" },
+  root: { type: 'string', value: 'DIR', help: "the node's root directory (default /host or /)" },
   store: STORE,
 } satisfies Options;
 
@@ -27,11 +27,12 @@ export const command = defineCommand({
   synopsis:
     '[NAME|latest|FILE | --before TIME] [--into DIR]\n--from-member | --join [HOST]\n--accept | --undo',
   help: `Run it as root on a control-plane node, for example through node-script. In a
-terminal and without arguments, it asks the other members and proposes the
-remedy that loses least. Restore one node, and run restore --join on the others,
-in any order. Check the data, then run restore --accept on every node.
-It shows a plan and asks. The old data is kept. After an interruption, the same
-command continues. With --into it restores into an empty directory, anywhere.
+terminal and without arguments, it queries the other members and proposes the
+recovery that loses the least data. Restore one node, and run restore --join on
+the others, in any order. Check the data, then run restore --accept on every
+node. It shows a plan and prompts for confirmation. The old data is kept. To
+resume after an interruption, repeat the command.
+With --into, it restores into an empty directory on any machine.
 FILE is a snapshot or a copy of member/snap/db: plain, gzip, zip, zstd or age.
 ${STORE_HELP}
 ${FALLBACK_HELP}
@@ -68,7 +69,7 @@ function parseRestoreArguments({
   const isCompatible = first === 'a backup' || (first === '--before' && other === 'into');
   const conflict = second ?? (other && !isCompatible ? `--${other}` : undefined);
   if (first !== undefined && conflict !== undefined)
-    throw new ArgumentError(`restore: give ${first} or ${conflict}, not both`);
+    throw new ArgumentError(`restore: specify ${first} or ${conflict}, not both`);
   return {
     which: join ? undefined : argument,
     before: before === undefined ? undefined : parseTime(before),

@@ -144,21 +144,21 @@ function formatReport(report: StatusReport, width?: number): string {
   });
   const remarks = [
     ...report.warnings.map((warning) => ['warning', warning]),
-    ...report.alarms.map(({ type, member }) => ['ALARM', `${type} at ${member}`]),
+    ...report.alarms.map(({ type, member }) => ['ALARM', `${type} on ${member}`]),
     ...report.problems.map((problem) => ['PROBLEM', problem]),
   ];
   return [
     formatLine(`${cluster.name}: revision ${revision}, compacted to ${compactRevision}`) +
       formatLine(CONSISTENCY_TEXTS[consistency]),
     formatTable(MEMBER_COLUMNS, members, width),
-    formatRows([['STEP', 'A RUN WOULD', 'WHY'], ...stepRows], width),
+    formatRows([['STEP', 'PLAN', 'DETAILS'], ...stepRows], width),
     ...(remarks.length > 0 ? [formatRows(remarks, width)] : []),
   ].join('\n');
 }
 
 const CONSISTENCY_TEXTS: Record<StatusReport['consistency'], string> = {
-  agreed: 'the members that responded hold the same data',
-  mismatch: 'the members DO NOT hold the same data',
+  agreed: 'the members that responded have the same data',
+  mismatch: 'the members DO NOT have the same data',
   'not-comparable': 'data not compared',
   'not-checked': 'data not compared',
 };

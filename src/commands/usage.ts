@@ -35,14 +35,14 @@ import { formatBytes, formatCount, formatPercent, formatWhen } from '../util/for
 const MAX_TOP = 1000;
 
 export const command = defineCommand({
-  summary: 'show what fills the database',
+  summary: 'show what uses space in the database',
   synopsis: '[NAME|latest|FILE] [--top N] [-o json]',
   help: `LIVE is the size of the current values. HISTORY is the size of older values,
-until a compaction removes them. The database file is larger: it also has keys
-and free space. No value is shown.
+until a compaction removes them. The database file is larger: it also contains
+keys and free space. Values are never shown.
 OBJECT_PREFIX (default /registry/) is where Kubernetes keeps its objects.
 All other keys are grouped by their prefixes, such as /apisix/routes/.
-With --top above 50 (at most ${MAX_TOP}) the whole backup is read.
+With --top above 50 (at most ${MAX_TOP}), the entire backup is read.
 ${FILE_HELP}
 ${STORE_HELP}
 ${ENCRYPTION_HELP}`,
@@ -136,7 +136,7 @@ async function countUsage(contents: Contents, objectPrefix: string, length: numb
 const tooManyKeysError = (name: string): Failure =>
   new Failure(
     'backup',
-    `${name} has more keys than fit into ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory. Restore it into a scratch etcd, and ` +
+    `${name} has too many keys for ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory. Restore it into a scratch etcd, and ` +
       'count there: etcdctl get --prefix --count-only',
   );
 

@@ -25,7 +25,7 @@ import { isStoreError } from '../storage/store.ts';
 import { formatBytes, formatSeconds, pluralize } from '../util/format.ts';
 
 export const command = defineCommand({
-  summary: 'read backups back, and check that they are whole',
+  summary: 'read backups back, and check that they are intact',
   synopsis: '[NAME|latest|all|FILE] [-o json]',
   help: `Reads every byte, and compares it with the checksums in the manifest.
 Also checks that etcd can read every page, unless BACKUP_CHECK_STRUCTURE=false.
@@ -38,8 +38,8 @@ ${ENCRYPTION_HELP}`,
   positionals: [0, 1],
   options: { output: OUTPUT, store: STORE },
   exitCodes: {
-    [EXIT.ok]: 'all of them are whole',
-    [EXIT.backupFailed]: 'one was not found, cannot be read, or is damaged',
+    [EXIT.ok]: 'all backups are intact',
+    [EXIT.backupFailed]: 'a backup was not found, cannot be read, or is damaged',
   },
   parse: ({ positionals: [which = 'latest'], json }) => ({ which, json }),
   async run({ which, json }, context) {
@@ -132,13 +132,13 @@ async function verifyBackups(
   if (failed > 0)
     throw new Failure(
       'backup',
-      `${failed} of ${backups.length} backups cannot be used: the column WHOLE shows why. Make a new backup`,
+      `${failed} of ${backups.length} backups cannot be used: the INTACT column shows why. Take a new backup`,
     );
   const archived = backups.filter((backup) => backup.archived).length;
   if (archived > 0)
     throw new Failure(
       'backup',
-      `${archived} of ${backups.length} backups are archived and were not verified: the column WHOLE shows how to rehydrate them`,
+      `${archived} of ${backups.length} backups are archived and were not verified: the INTACT column shows how to rehydrate them`,
     );
   if (notVerified > 0)
     throw new Failure(
@@ -173,8 +173,8 @@ const COLUMNS: Columns<Verified> = {
   NAME: ({ name }) => name,
   STORED: ({ storedBytes }) => formatOrDash(storedBytes, formatBytes),
   SIZE: ({ rawBytes }) => formatOrDash(rawBytes, formatBytes),
-  TOOK: ({ seconds }) => formatSeconds(seconds),
-  WHOLE: ({ whole, notVerified, problem, checksumChecked }) => {
+  DURATION: ({ seconds }) => formatSeconds(seconds),
+  INTACT: ({ whole, notVerified, problem, checksumChecked }) => {
     if (!whole) return `${notVerified ? 'not verified' : 'no'}: ${problem}`;
     return checksumChecked === false ? 'structure only' : 'yes';
   },
@@ -230,5 +230,6 @@ async function verifyFiles(
     });
   });
   const { skipped } = manifest.files;
-  if (skipped.length > 0) context.note(`${manifest.name} lacks these BACKUP_FILES: ${skipped.join(', ')}`);
+  if (skipped.length > 0)
+    context.note(`${manifest.name} is missing these BACKUP_FILES: ${skipped.join(', ')}`);
 }

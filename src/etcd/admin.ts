@@ -107,7 +107,7 @@ export class AdminClient implements Disposable {
   /** Adds a learner. @returns its member ID */
   async addLearner(peerUrls: readonly string[]): Promise<string> {
     const [member] = (await this.call('Cluster/MemberAdd', { 1: peerUrls, 2: true })).getMessages(2);
-    if (member === undefined) throw new EtcdError('other', 'its response names no member');
+    if (member === undefined) throw new EtcdError('other', 'its response has no member ID');
     return member.getId(1);
   }
 

@@ -225,31 +225,31 @@ const EXPLANATIONS: readonly [RegExp, string][] = [
   ],
   [/certificate has expired/, 'its own certificate has expired'],
   [/certificate is not yet valid/, 'its own certificate is not valid yet: check the clocks'],
-  [/alert unknown ca/, 'it refuses ETCDCTL_CERT: no CA that it trusts signed that certificate'],
-  [/alert certificate required/, 'it wants a client certificate: set ETCDCTL_CERT and ETCDCTL_KEY'],
+  [/alert unknown ca/, 'it rejects ETCDCTL_CERT: no CA that it trusts signed that certificate'],
+  [/alert certificate required/, 'it requires a client certificate: set ETCDCTL_CERT and ETCDCTL_KEY'],
   [
     /alert certificate expired/,
-    'it refuses ETCDCTL_CERT: the certificate has expired, or is not valid yet by the clock of the member',
+    "it rejects ETCDCTL_CERT: the certificate has expired, or is not valid yet according to the member's clock",
   ],
   [
     /unsuitable certificate purpose/,
-    'its own certificate is not for servers: the extended key usage lacks serverAuth',
+    'its own certificate is not for servers: the extended key usage does not include serverAuth',
   ],
   // etcd built with an older version of Go sends this in all these cases.
   [
     /alert bad certificate/,
-    'it wants a client certificate, and ETCDCTL_CERT is missing, expired, revoked, of another CA, or not for clients ' +
-      '(its extended key usage lacks clientAuth)',
+    'it requires a client certificate, and ETCDCTL_CERT is missing, expired, revoked, from another CA, or not for clients ' +
+      '(its extended key usage does not include clientAuth)',
   ],
   [/disconnected before secure TLS|wrong version number/, 'it does not speak TLS: is it http?'],
   // gRPC's words for the HTTP/2 error ENHANCE_YOUR_CALM.
-  [/^Bandwidth exhausted or memory limit/, 'it, or a proxy before it, refused more requests'],
+  [/^Bandwidth exhausted or memory limit/, 'it, or a proxy in front of it, refused more requests'],
   [/^Protocol error$/, 'it does not speak gRPC: is it the client port of etcd?'],
   [/no space left on device/, 'its disk is full'],
   // The server gives no reason: a TLS server does this when it gets plain text, and etcd when the client certificate is
   // revoked (`--client-crl-file`).
   [
     /^Failed to connect$/,
-    "it closed the connection at once. With http://: is it https? With https://: is ETCDCTL_CERT revoked? See etcd's log",
+    "it closed the connection immediately. With http://: is it https? With https://: is ETCDCTL_CERT revoked? See etcd's log",
   ],
 ];

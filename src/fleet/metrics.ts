@@ -55,7 +55,7 @@ const METRICS: readonly Metric<FleetReport>[] = [
   },
   {
     name: 'fleet_etcd_info',
-    help: 'Always 1. The label has the etcd version of the newest backup.',
+    help: 'Always 1. The label contains the etcd version of the newest backup.',
     values: ({ clusters }) =>
       clusters.flatMap(({ cluster, etcdVersion: version }) =>
         version === undefined ? [] : [[1, { cluster, version }] as const],

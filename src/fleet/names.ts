@@ -63,8 +63,5 @@ function parseNames(list: string, source: string): string[] {
 
 function requireAny(names: string[], source: string): string[] {
   if (names.length > 0) return names;
-  throw new Failure(
-    'configuration',
-    `${source} names no cluster. List the clusters, or leave the option out`,
-  );
+  throw new Failure('configuration', `${source} lists no cluster. List the clusters, or omit the option`);
 }

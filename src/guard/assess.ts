@@ -39,7 +39,7 @@ export async function assessRescue(
   const { newest, lastRescue } = await tryReadLastRescue(config, client.id, now, log, signal);
   const connection = client.connections.get(fullest.member.id);
   if (connection === undefined)
-    throw new Failure('unreachable', `${formatMember(fullest.member)} does not respond any more`);
+    throw new Failure('unreachable', `${formatMember(fullest.member)} no longer responds`);
   const { objectPrefix } = config;
   const counts = await countAllKeys(connection, objectPrefix, newest);
   const { window } = computeWindow(await addTimeline(cluster, client, config, signal), config);

@@ -10,8 +10,8 @@ const CAUSES: readonly Cause[] = [
   {
     resource: /^events(\.|$)/,
     cause:
-      'a controller that fails and retries writes Events without end: look at the newest with kubectl get events -A, and ' +
-      "stop that controller. kube-apiserver's --event-ttl sets how long they stay",
+      'a controller that fails and retries keeps creating Events: check the newest with kubectl get events -A, and ' +
+      "stop that controller. kube-apiserver's --event-ttl sets how long they are kept",
   },
   {
     resource: /\.(reports\.)?kyverno\.io$|^(cluster)?policyreports\./,
@@ -21,12 +21,12 @@ const CAUSES: readonly Cause[] = [
   {
     resource: /^(certificaterequests|orders|challenges)\.(acme\.)?cert-manager\.io$/,
     cause:
-      'two Certificates write the same Secret, so cert-manager requests new ones without end: give each its own',
+      'two Certificates write the same Secret, so cert-manager keeps requesting new ones: give each its own Secret',
   },
   {
     resource: /^cilium(identities|endpoints)\./,
     cause:
-      'labels that change with every pod make a new Cilium identity each time: exclude them with the option labels of Cilium',
+      "labels that change with every pod create a new Cilium identity each time: exclude them with Cilium's labels option",
   },
   {
     resource: /^secrets$/,
@@ -37,7 +37,7 @@ const CAUSES: readonly Cause[] = [
   {
     resource: /^(pods|jobs|replicasets)$/,
     cause:
-      'finished Jobs or old ReplicaSets stay: set ttlSecondsAfterFinished and revisionHistoryLimit, and delete what is done',
+      'finished Jobs or old ReplicaSets accumulate: set ttlSecondsAfterFinished and revisionHistoryLimit, and delete the finished ones',
   },
 ];
 

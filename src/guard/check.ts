@@ -40,7 +40,7 @@ interface CheckOptions {
 }
 
 const MAKE_ROOM =
-  'See what fills etcd with etcd-upkeep usage. Delete what is not needed, or raise --quota-backend-bytes.';
+  'See what uses the space with etcd-upkeep usage. Delete what is not needed, or raise --quota-backend-bytes.';
 
 const QUIET: CheckResult = { kind: 'quiet', exitCode: EXIT.ok };
 /** The exit code is that of the run that could not help. */
@@ -82,7 +82,7 @@ async function checkExpendable(
   if (empty.length === 0) return undefined;
   const names = expendable.filter((resource) => empty.includes(toPrefix(resource)));
   return (
-    `GUARD_EXPENDABLE names ${names.join(', ')}, but etcd has no key below ${empty.join(', ')}. Use the name of the ` +
+    `GUARD_EXPENDABLE lists ${names.join(', ')}, but etcd has no keys under ${empty.join(', ')}. Use the name of the ` +
     'resource as etcd-upkeep usage shows it'
   );
 }

@@ -34,7 +34,7 @@ export function decideOnProbe(
   const full = filterAlarms(probe, 'NOSPACE');
   if (full.length > 0) {
     const members = full.map(({ memberId }) => formatMemberById(probe, memberId));
-    return { kind: 'full', reason: `etcd refuses writes: NOSPACE at ${members.join(', ')}` };
+    return { kind: 'full', reason: `etcd refuses writes: NOSPACE on ${members.join(', ')}` };
   }
   const fullest = findFullestMember(probe, policy);
   if (fullest === undefined) {
@@ -172,7 +172,7 @@ export function decideRescue(
   const defragmentation = decideDefragmentation(cluster, policy, problems);
   if (!defragmentation.do) return { kind: 'warn', reason: defragmentation.reason };
   if (isUnchanged)
-    return { kind: 'warn', reason: 'no client has written since the last run that guard started' };
+    return { kind: 'warn', reason: 'no client has written since the last run that the guard started' };
   const { bytes, includesHistory, basis } = estimate;
   const minBytes = policy.defrag.minReclaimBytes;
   const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis})`;
@@ -183,13 +183,13 @@ export function decideRescue(
   if (sinceRescueMs < minPauseMs) return toPauseDecision(sinceRescueMs);
   return {
     kind: 'run',
-    reason: `${formatQuotaUsage(fullest)}, and no backup says how much of that is history`,
+    reason: `${formatQuotaUsage(fullest)}, and no backup shows how much of that is history`,
   };
 }
 
 const toPauseDecision = (sinceRescueMs: number): RescueDecision => ({
   kind: 'pause',
-  reason: `the last run that guard started was ${formatDuration(sinceRescueMs / 1000)} ago (GUARD_MIN_PAUSE)`,
+  reason: `the last run that the guard started was ${formatDuration(sinceRescueMs / 1000)} ago (GUARD_MIN_PAUSE)`,
 });
 
 /** The configuration of a run that `guard` starts: it defragments from GUARD_QUOTA_USAGE on. */

@@ -20,27 +20,27 @@ const BATCH = { job: 'etcd-upkeep-guard', action: 'send the metrics', isClusterO
 const METRICS: readonly Metric<GuardFigures>[] = [
   {
     name: 'guard_warning_timestamp_seconds',
-    help: 'When guard last found a database nearly full that a run cannot make smaller.',
+    help: 'When the guard last found a nearly full database that a run cannot shrink.',
     values: (_, now) => [[now]],
   },
   {
     name: 'guard_quota_usage_ratio',
-    help: 'The part of its quota that the fullest member took then.',
+    help: 'Fraction of its quota that the fullest member used at that time.',
     values: ({ usage, member }) => [[usage, { member }]],
   },
   {
     name: 'guard_filling_objects',
-    help: 'Objects of the resource that took the most, and the namespace with most of them.',
+    help: 'Object count of the largest resource, labeled with the namespace that has the most.',
     values: ({ count, ...figures }) => [[count, toLabels(figures)]],
   },
   {
     name: 'guard_filling_objects_growth',
-    help: 'How many more there were than in the last backup.',
+    help: 'Increase in that object count since the last backup.',
     values: ({ growth, ...figures }) => [[growth, toLabels(figures)]],
   },
   {
     name: 'guard_quota_exhaustion_seconds',
-    help: 'Time until the quota is reached at the pace since the last backup; infinite if it does not rise.',
+    help: 'Time until the quota is reached at the growth rate since the last backup; +Inf if there is no growth.',
     values: ({ secondsUntilQuota = Number.POSITIVE_INFINITY }) => [[secondsUntilQuota]],
   },
 ];
@@ -50,12 +50,12 @@ const toLabels = ({ resource = '', namespace = '' }: Partial<GuardFigures>) => (
 const CHECK_METRICS: readonly Metric<boolean>[] = [
   {
     name: 'guard_check_ok',
-    help: '1 if the last check of guard could work; 0 if it could not reach etcd, or does not know the quota.',
+    help: "1 if the guard's last check succeeded; 0 if etcd was unreachable or the quota is unknown.",
     values: (isOk) => [[Number(isOk)]],
   },
   {
     name: 'guard_last_check_timestamp_seconds',
-    help: 'When guard last reported a check.',
+    help: 'When the guard last reported a check.',
     values: (_, now) => [[now]],
   },
 ];

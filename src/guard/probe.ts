@@ -161,8 +161,8 @@ async function probeFirstEndpoint(
   if (kine !== undefined) throw kineError(kine);
   throw new Failure(
     'unreachable',
-    `no endpoint of ETCDCTL_ENDPOINTS responded: ${reasons.join('; ')}. Check whether etcd runs and the ` +
-      'addresses are correct. With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY',
+    `no endpoint in ETCDCTL_ENDPOINTS responded: ${reasons.join('; ')}. Check that etcd is running and ` +
+      'the endpoints are correct. With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY',
   );
 }
 
@@ -197,7 +197,7 @@ function parseMembers(message: Message): ListedMember[] {
   }));
   // etcd's grpc-proxy lists proxies, without IDs.
   if (members.length === 0 || members.some(({ id }) => id === '0'))
-    throw new EtcdError('no-member', "it is not a member of etcd: give the members' own addresses");
+    throw new EtcdError('no-member', "it is not an etcd member: use the members' own endpoints");
   return members.map((member) => ({ ...member, id: parseResponseId(member.id, "a member's ID") }));
 }
 

@@ -93,7 +93,7 @@ export function formatDifference(
   const groups = [...objects, ...others];
   const counts = CHANGES.map((change) => `${formatCount(leftOut[change])} ${change}`);
   const hint = CHANGES.some((change) => leftOut[change] > 0)
-    ? formatParagraph(`Leases and Events are left out (${counts.join(', ')}): --all shows them`, width)
+    ? formatParagraph(`Leases and Events are omitted (${counts.join(', ')}): --all shows them`, width)
     : '';
   if (groups.length === 0) return `nothing was created, changed or deleted\n${hint}`;
   const rows = groups.map((group) => ({ ...group, namespace: group.namespace || '-' }));

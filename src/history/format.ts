@@ -60,7 +60,7 @@ function formatForecast({ forecast, quotaBytes }: History): string {
     case 'not-rising':
       return `the data will not reach ${quota} within a year (${basis})`;
     case 'days':
-      return `the data reach ${quota} in ${pluralize(forecast.days, 'day')}, at ${formatBytes(forecast.bytesPerDay)} a day (${basis})`;
+      return `the data will reach ${quota} in ${pluralize(forecast.days, 'day')}, at ${formatBytes(forecast.bytesPerDay)} a day (${basis})`;
     default:
       return forecast satisfies never;
   }

@@ -32,7 +32,7 @@ const createRunColumns = (now: Date): Columns<HistoryRun> => ({
   'IN USE': ({ inUseBytes }) => formatOrDash(inUseBytes, formatBytes),
   'OF QUOTA': (run) => formatQuotaShare(run) ?? '-',
   'REVISIONS/DAY': ({ revisionsPerDay }) => formatOrDash(revisionsPerDay, formatCount),
-  TOOK: ({ seconds }) => formatOrDash(seconds, formatDuration),
+  DURATION: ({ seconds }) => formatOrDash(seconds, formatDuration),
 });
 
 /** The notes have a table of their own, because they are long. */

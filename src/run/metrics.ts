@@ -33,12 +33,12 @@ export const RUN_METRICS: readonly Metric<Report>[] = [
   },
   {
     name: 'step_status',
-    help: 'How each step of the last run ended: 1 for its status, 0 for the others.',
+    help: 'Status of each step of the last run: 1 for its status, 0 for the others.',
     values: listStepStatuses,
   },
   {
     name: 'backup_raw_bytes',
-    help: 'Size of the last backup, decoded.',
+    help: 'Size of the last backup before compression and encryption.',
     values: ({ backup }) => [[backup?.rawBytes]],
   },
   {
@@ -78,12 +78,12 @@ export const RUN_METRICS: readonly Metric<Report>[] = [
   },
   {
     name: 'compact_revision',
-    help: 'Revision below which the history is gone.',
+    help: 'Revision below which the history is compacted.',
     values: ({ compaction }) => [[compaction?.to ?? compaction?.from]],
   },
   {
     name: 'compaction_window_revisions',
-    help: 'Revisions of history that a compaction keeps, and what decides it.',
+    help: 'Revisions of history that a compaction keeps, and the source of that number.',
     values: ({ compaction }) => (compaction ? [[compaction.window, { from: compaction.windowFrom }]] : []),
   },
   {
@@ -113,12 +113,12 @@ export const RUN_METRICS: readonly Metric<Report>[] = [
   },
   {
     name: 'objects',
-    help: 'Objects by resource; the smallest together as other.',
+    help: 'Objects by resource; the smallest are summed as other.',
     values: ({ objects }) => (objects ? listObjectCounts(objects) : []),
   },
   {
     name: 'usage_bytes',
-    help: 'Bytes of the values in the last backup by resource, live and history; the smallest together as other.',
+    help: 'Bytes of the values in the last backup by resource, live and history; the smallest are summed as other.',
     values: ({ usage }) => (usage ? listUsageBytes(usage) : []),
   },
   {
@@ -135,7 +135,7 @@ export const RUN_METRICS: readonly Metric<Report>[] = [
   },
   {
     name: 'build_info',
-    help: 'The version that ran.',
+    help: 'Version of etcd-upkeep that ran.',
     values: ({ version }) => [[1, { version }]],
   },
 ];

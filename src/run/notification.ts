@@ -15,7 +15,7 @@ const NEXT_STEPS: Readonly<Record<number, string>> = {
   [EXIT.partial]: 'Check the cluster with etcd-upkeep status, then start a run.',
   [EXIT.locked]: 'Check that the run that holds the lock finishes.',
 };
-const AFTER_SIGNAL = 'Find out what sent the signal, for example the deadline of the Job, then start a run.';
+const AFTER_SIGNAL = "Find out what sent the signal, for example the Job's deadline, then start a run.";
 
 const AT_NOSPACE = 'Start a run, which frees space and disarms NOSPACE.';
 

@@ -56,7 +56,7 @@ async function previewPrune(
       for (const backupName of names)
         log.info({ backupName, store: store.location }, 'old backup would be deleted');
       if (names.length === 0) return skip(`no backup to delete; ${planned.reason}`);
-      const more = names.length > MAX_NAMED ? ', and more that the log names' : '';
+      const more = names.length > MAX_NAMED ? ', and more (see the log)' : '';
       const later = left > 0 ? `; ${left} left to later runs` : '';
       return proceed(
         `deletes ${pluralize(names.length, 'backup')}: ${names.slice(0, MAX_NAMED).join(', ')}${more}${later}`,
@@ -96,7 +96,7 @@ export function withStoreLimit<T>(
   work: (store: Store) => Promise<T>,
 ): Promise<T> {
   const ms = Math.min(timeoutMs, MAX_STORE_WAIT_MS);
-  const advice = 'Check its address, its credentials and the network';
+  const advice = 'Check its URL, its credentials and the network';
   return withTimeout(
     ms,
     () => new StoreError('unreachable', `${store.location} did not respond within ${ms / 1000} s`, advice),

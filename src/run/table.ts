@@ -37,8 +37,7 @@ const MEMBER_COLUMNS: Record<string, (member: MemberReport, report: Report) => s
   'IN USE': ({ before }) => formatSize(before, 'dbSizeInUse'),
   'SIZE AFTER': ({ after }) => formatSize(after, 'dbSize'),
   'IN USE AFTER': ({ after }) => formatSize(after, 'dbSizeInUse'),
-  'NO ANSWER': ({ unavailableSeconds }) =>
-    unavailableSeconds === undefined ? '-' : `${unavailableSeconds} s`,
+  DOWNTIME: ({ unavailableSeconds }) => (unavailableSeconds === undefined ? '-' : `${unavailableSeconds} s`),
   DEFRAGMENTED: ({ defragmented, reason }, { outcome, steps }) => {
     if (defragmented) return 'yes';
     // The row of the step has shown that reason.
@@ -66,7 +65,7 @@ function listDetails(report: Report): string[] {
       ? [`${pluralize(objects.total, 'object')}: ${formatLargestResources(objects)}`, objects.note]
       : []),
     forecast?.kind === 'days'
-      ? `the data reach the quota in ${pluralize(forecast.days, 'day')} (based on ${forecast.runs} backups)`
+      ? `the data will reach the quota in ${pluralize(forecast.days, 'day')} (based on ${forecast.runs} backups)`
       : undefined,
   ];
   return lines.filter((line) => line !== undefined);

@@ -83,7 +83,7 @@ export class RunView {
   }
 
   #printHeader(): void {
-    if (!this.#hasHeader) this.#screen.print(this.#formatRow('STEP', 'STATUS', 'WHY', this.#width));
+    if (!this.#hasHeader) this.#screen.print(this.#formatRow('STEP', 'STATUS', 'DETAILS', this.#width));
     this.#hasHeader = true;
   }
 

@@ -120,8 +120,8 @@ function noResponseError(url: URL, error: unknown, { signal, proxies, hidesUrl }
 
 const explainAbort = ({ reason }: AbortSignal): string =>
   reason instanceof DOMException && reason.name === 'TimeoutError'
-    ? `did not answer within ${SINK_TIMEOUT_MS / 1000} s`
-    : 'did not answer before the run had to end';
+    ? `did not respond within ${SINK_TIMEOUT_MS / 1000} s`
+    : 'did not respond before the run had to end';
 
 async function readRefusalError(
   url: URL,
@@ -138,10 +138,10 @@ async function readRefusalError(
     // Slack explains a refusal with a code such as `channel_is_archived`.
     const isCode = /^: [a-z]+(?:_[a-z]+)+$/.test(said) && !url.href.includes(said.slice(2));
     const reason = hidesUrl && !isCode ? '' : said;
-    return new PostError(`${host} answered ${status}${reason}`, { isRetryable: status >= 500 });
+    return new PostError(`${host} returned ${status}${reason}`, { isRetryable: status >= 500 });
   }
-  const to = (hidesUrl ? undefined : URL.parse(headers.location ?? '', url.href)?.host) ?? 'another place';
-  const why = `${host} redirects to ${to} (${status}), which is not followed: give the right URL`;
+  const to = (hidesUrl ? undefined : URL.parse(headers.location ?? '', url.href)?.host) ?? 'another URL';
+  const why = `${host} redirects to ${to} (${status}), which is not followed: use the final URL`;
   return new PostError(why, { isRetryable: false });
 }
 

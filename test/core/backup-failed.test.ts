@@ -29,7 +29,7 @@ describe('a backup that fails leaves nothing in the store and changes nothing', 
     const { reason, result } = await assertBackupFails(proxied.cluster);
     assert.match(
       reason,
-      /the backup of m\d .* before the answer was complete.*\. The second attempt, from m\d/,
+      /the backup of m\d .* before the response was complete.*\. The second attempt, from m\d/,
     );
     assert.equal(result.lines.filter(isSecondTry).length, 1);
   });

@@ -23,7 +23,7 @@ describe('guard', { concurrency: 2 }, () => {
     assert.equal(result.lines[0]?.msg, 'no run is needed');
     assert.match(
       String(result.lines[0]?.reason),
-      /takes 0 % of its quota of 2048.0 MiB, below GUARD_QUOTA_USAGE/,
+      /uses 0 % of its quota of 2048.0 MiB, below GUARD_QUOTA_USAGE/,
     );
     assert.deepEqual(await tracesOf(cluster), before);
     assert.deepEqual(await filesBelow(store), []);
@@ -34,7 +34,7 @@ describe('guard', { concurrency: 2 }, () => {
     await using proxied = await startFullCluster();
     const { cluster, store } = proxied;
     const dry = await runJob(proxied.env({ ...BY_QUOTA, DRY_RUN: 'true' }), { args });
-    assertSteps(assertRunEnded(dry, 0, 'dry-run'), { disarm: ['skipped', /would be done: NOSPACE at m0/] });
+    assertSteps(assertRunEnded(dry, 0, 'dry-run'), { disarm: ['skipped', /would be done: NOSPACE on m0/] });
     const result = await runJob(proxied.env({ ...BY_QUOTA, BACKUP_COPY_STORE: 'nowhere://' }), { args });
     const report = assertRunEnded(result, 0, 'ok');
     assertSteps(report, { backup: 'done', compact: 'done', defragment: 'done', disarm: 'done' });

@@ -32,7 +32,7 @@ describe('the lock', { concurrency: 3 }, () => {
     const result = await runJob(proxied.env({ LOCK_TTL: '6s' }));
     const report = assertRunEnded(result, 6, 'busy');
     assertSteps(report, {
-      lock: ['refused', /another run holds the lock etcd-upkeep\/lock .*that run is alive/],
+      lock: ['refused', /another run holds the lock etcd-upkeep\/lock .*that run is still renewing/],
     });
     const missed = ['skipped', /not reached: the run ended at lock/] as const;
     assertSteps(report, {

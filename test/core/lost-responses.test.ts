@@ -53,7 +53,7 @@ describe('a lost response', () => {
     assertSteps(report, {
       defragment: [
         'failed',
-        /whether it was defragmented is not known: its response was lost \(context canceled\), and its file is no smaller than before/,
+        /the result of its defragmentation is unknown: its response was lost \(context canceled\), and its file is no smaller than before/,
       ],
     });
     assert.ok(report.members.every(({ defragmented }) => !defragmented));

@@ -17,7 +17,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     await assert.rejects(cluster.etcdctl('put', 'a', 'b'), /database space exceeded/);
     const result = await runJob(proxied.env(BY_QUOTA));
     const report = assertRunEnded(result, 0, 'ok');
-    assert.ok(report.warnings.some((text) => /NOSPACE alarm at m0 .*refuses all writes/.test(text)));
+    assert.ok(report.warnings.some((text) => /NOSPACE alarm on m0 .*refuses all writes/.test(text)));
     assertSteps(report, {
       lock: 'done',
       backup: 'done',
@@ -72,7 +72,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
       backup: 'done',
       disarm: [
         'refused',
-        /NOSPACE was not disarmed: .*m0 .* still takes \d+ of 16777216 bytes.*Delete what is not needed, or raise --quota-backend-bytes/,
+        /NOSPACE was not disarmed: .*m0 .* still uses \d+ of 16777216 bytes.*Delete what is not needed, or raise --quota-backend-bytes/,
       ],
     });
     assert.match(await cluster.etcdctl('alarm', 'list'), /alarm:NOSPACE/);

@@ -61,7 +61,7 @@ describe('a run that is terminated', () => {
     assertNotReached(report, 'defragment');
     const { defragmented, reason, before: sizes } = memberOf(report, name);
     assert.equal(defragmented, false);
-    assert.match(reason, /the run ended meanwhile, but the member continues/);
+    assert.match(reason, /the run has ended, but the member is still defragmenting/);
     assert.deepEqual(membersIn(job.lines, 'member defragmenting'), [name]);
     await assertUnlockedThrough(proxied, name);
     stream?.[Symbol.dispose]();

@@ -33,7 +33,7 @@ test('if a load balancer routes to the inspected member only once, no backup is 
   const report = assertRunEnded(await runJob(environment(balancer, store)), 4, 'failed');
   assert.match(
     report.error ?? '',
-    /led to other members .* behind a load balancer: give the members' own addresses/,
+    /did not reach the inspected member, .* behind a load balancer: use the members' own endpoints/,
   );
   assert.deepEqual(await filesBelow(store.path), []);
 });

@@ -60,7 +60,7 @@ test('a hanging endpoint and a dead one do not keep the run from using the one t
   for (const endpoint of [proxy.url, dead])
     assert.ok(
       report.warnings.some((warning) =>
-        warning.startsWith(`${endpoint} of ETCDCTL_ENDPOINTS did not answer`),
+        warning.startsWith(`${endpoint} in ETCDCTL_ENDPOINTS did not respond`),
       ),
       `nobody is told that ${endpoint} does not answer: ${report.warnings.join('; ')}`,
     );

@@ -43,11 +43,11 @@ describe("etcd's grpc-proxy is the only endpoint: exit 3, the error names it, an
       const report = assertRunEnded(result, 3, 'failed');
       assert.ok(
         report.error?.startsWith(
-          `no endpoint of ETCDCTL_ENDPOINTS leads to a voting member: ${proxy.url}: it is etcd's grpc-proxy`,
+          `no endpoint in ETCDCTL_ENDPOINTS points to a voting member: ${proxy.url}: it is etcd's grpc-proxy`,
         ),
         report.error,
       );
-      assert.match(report.error ?? '', /Give the members' own addresses/);
+      assert.match(report.error ?? '', /Use the members' own endpoints/);
       assert.doesNotMatch(result.stdout, /no leader|refuses writes/);
       await assertUntouched(cluster, before);
       assert.deepEqual(await filesBelow(store.path), []);
@@ -77,7 +77,7 @@ describe('a grpc-proxy and a member as endpoints', () => {
       assert.deepEqual(seen.map(({ name }) => name).toSorted(), ['m0', 'm1', 'm2']);
       assert.equal(warnings.length, 1);
       assert.ok(
-        warnings[0]?.startsWith(`${proxy.url} of ETCDCTL_ENDPOINTS is not used: it is etcd's grpc-proxy`),
+        warnings[0]?.startsWith(`${proxy.url} in ETCDCTL_ENDPOINTS is not used: it is etcd's grpc-proxy`),
       );
       await onlyBackup(store.path);
     });

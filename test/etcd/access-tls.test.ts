@@ -53,7 +53,7 @@ test('a client certificate from another CA: exit 3, and the error says that etcd
   const { cert, key } = await stranger.client({ name: 'alien' });
   await assertUnreachable(
     { ...env, ETCDCTL_CERT: cert, ETCDCTL_KEY: key },
-    /refuses ETCDCTL_CERT: no CA that it trusts/,
+    /rejects ETCDCTL_CERT: no CA that it trusts/,
   );
 });
 
@@ -61,7 +61,7 @@ test('a missing client certificate: exit 3, and the error says which variables t
   const { ETCDCTL_CACERT = '' } = cluster.env;
   await assertUnreachable(
     { ...settings, ETCDCTL_ENDPOINTS: cluster.endpoints, ETCDCTL_CACERT },
-    /wants a client certificate: set ETCDCTL_CERT and ETCDCTL_KEY/,
+    /requires a client certificate: set ETCDCTL_CERT and ETCDCTL_KEY/,
   );
 });
 
@@ -69,7 +69,7 @@ test('an expired client certificate: exit 3, and the error says so', async () =>
   const { cert, key } = await authority.client({ name: 'expired', validity: 'expired' });
   await assertUnreachable(
     { ...env, ETCDCTL_CERT: cert, ETCDCTL_KEY: key },
-    /refuses ETCDCTL_CERT: .*expired, or is not valid yet/,
+    /rejects ETCDCTL_CERT: .*expired, or is not valid yet/,
   );
 });
 
@@ -82,7 +82,7 @@ test('a client certificate without the clientAuth usage: exit 3, and the error n
   const { cert, key } = await authority.client({ name: 'server-only', usages: ['serverAuth'] });
   await assertUnreachable(
     { ...env, ETCDCTL_CERT: cert, ETCDCTL_KEY: key },
-    /ETCDCTL_CERT .* lacks clientAuth/,
+    /ETCDCTL_CERT .* does not include clientAuth/,
   );
 });
 

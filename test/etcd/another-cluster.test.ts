@@ -48,7 +48,7 @@ test('a member that was restarted as a new cluster with its old ID does not coun
     const report = assertRunEnded(result, 5, 'partial');
     assertSteps(report, { backup: 'done', compact: 'refused', defragment: 'refused' });
     const [problem, ...others] = report.problems;
-    const told = `^member ${lost.name} .*: a member of another cluster \\(${anew.clusterId}\\) answers there$`;
+    const told = `^member ${lost.name} .*: a member of another cluster \\(${anew.clusterId}\\) responds there$`;
     assert.match(problem ?? '', new RegExp(told));
     assert.deepEqual(others, []);
     const { manifest } = await onlyBackup(store.path);

@@ -57,8 +57,8 @@ describe('a backup that fails leaves nothing in the store and changes nothing', 
     },
     "a blob's length": { marker: version, offset: 7 + 9 + 5 + 1 + 4 + 1, reason: /in the snapshot stream/ },
     "a message's length": { marker: version, offset: 7 + 9 + 4, reason: /in the snapshot stream/ },
-    "a frame's length": { marker: version, offset: 7 + 2, reason: /connection broke|the snapshot stream/ },
-    "a frame's kind": { marker: version, offset: 7 + 3, reason: /connection broke|the snapshot stream/ },
+    "a frame's length": { marker: version, offset: 7 + 2, reason: /connection failed|the snapshot stream/ },
+    "a frame's kind": { marker: version, offset: 7 + 3, reason: /connection failed|the snapshot stream/ },
   };
   for (const [what, { marker, offset, reason }] of Object.entries(wire)) {
     test(`the backup fails if one bit of ${what} is flipped on the wire`, async () => {

@@ -101,14 +101,14 @@ describe('an interrupted backup is retried once on the next best member', () => 
         await waitForTemporaryFile(folder, MIB);
         await first.kill();
       },
-      /the connection (was cut|broke) before/,
+      /the connection (was closed|failed) before/,
     ));
 
   test('the backup is retried if the connection is cut just before the end', () =>
     assertSecondTry(
       {},
       async (_first, proxy) => proxy.cutAfter(Math.floor(site.dbSize * 0.99)),
-      /before the answer was complete/,
+      /before the response was complete/,
     ));
 
   test('the backup is retried if one bit is flipped on the wire', () =>
@@ -122,7 +122,7 @@ describe('an interrupted backup is retried once on the next best member', () => 
     assertSecondTry(
       { ETCDCTL_COMMAND_TIMEOUT: '1s', ETCDCTL_DIAL_TIMEOUT: '1s' },
       async (_first, proxy) => proxy.hang(),
-      /no answer|Deadline|no status|no connection/i,
+      /no response|Deadline|no status|no connection/i,
     ));
 });
 

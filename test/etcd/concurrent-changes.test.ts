@@ -126,7 +126,7 @@ describe('a change of the cluster ends the run before its next change', { concur
       change: (place) => raiseCorrupt(place.cluster),
     });
     await using _proxied = proxied;
-    assertSteps(report, { defragment: ['refused', /the cluster is unhealthy.*CORRUPT alarm at m0/] });
+    assertSteps(report, { defragment: ['refused', /the cluster is unhealthy.*CORRUPT alarm on m0/] });
     assert.equal(touched.length, 1);
   });
 
@@ -141,7 +141,7 @@ describe('a change of the cluster ends the run before its next change', { concur
     });
     await using _proxied = proxied;
     assertSteps(report, {
-      defragment: ['refused', /the cluster is unhealthy.*member m\d .*does not answer/],
+      defragment: ['refused', /the cluster is unhealthy.*member m\d .*does not respond/],
     });
     assert.equal(touched.length, 1);
     assert.equal(lines.filter(withMessage('cluster is not well yet, waiting for it')).length, 1);
@@ -243,7 +243,7 @@ describe('a downgrade of etcd 3.5, whose members do not report it', () => {
     const report = assertRunEnded(await runJob(proxied.env()), 5, 'partial');
     assertSteps(report, {
       compact: 'done',
-      defragment: ['refused', /^whether a downgrade is enabled could not be read \(m0 .*not made up here\)/],
+      defragment: ['refused', /^the downgrade status could not be read \(m0 .*not made up here\)/],
     });
   });
 });

@@ -85,7 +85,7 @@ describe('members with different data', { concurrency: 2 }, () => {
       assert.equal(report.problems.length, 1);
       assert.match(
         report.problems[0] ?? '',
-        new RegExp(`do not hold the same data: .*\\d+ at ${odd.name} \\(${odd.id}\\)(;|\\)$)`),
+        new RegExp(`do not have the same data: .*\\d+ at ${odd.name} \\(${odd.id}\\)(;|\\)$)`),
       );
       await using restored = await restoreBackup({ file }, { version });
       assert.equal((await readKeys(restored)).get('/registry/marker')?.value, VALUE);
@@ -111,7 +111,7 @@ describe('members with different data', { concurrency: 2 }, () => {
     await changeStoredValue(cluster.member(2), VALUE, WORSE);
     await cluster.waitHealthy();
     const { report } = await assertBackedUpBeside(started, { locked: true });
-    assert.match(report.steps.backup.reason, /no majority holds the same data/);
+    assert.match(report.steps.backup.reason, /no majority has the same data/);
   });
 
   test('CONSISTENCY_CHECK=false misses different data, and the report says that it was not checked', async () => {
@@ -133,7 +133,7 @@ describe('members with different data', { concurrency: 2 }, () => {
       await raiseCorrupt(cluster, accused);
       const { report, file } = await assertBackedUpBeside(started, { locked: false });
       assertSteps(report, { lock: 'skipped' });
-      assert.deepEqual(report.problems, [`CORRUPT alarm at ${accused.name} (${accused.id})`]);
+      assert.deepEqual(report.problems, [`CORRUPT alarm on ${accused.name} (${accused.id})`]);
       assert.ok(
         report.warnings.some((warning) => /continues without a lock: .*corrupt cluster/.test(warning)),
       );
@@ -153,7 +153,7 @@ describe('members with different data', { concurrency: 2 }, () => {
     const env = { ...cluster.env, ...settings, BACKUP_STORE: `file://${store.path}` };
     const report = assertRunEnded(await runJob(env), 5, 'partial');
     assertSteps(report, { lock: 'skipped', backup: 'done', compact: 'refused', defragment: 'refused' });
-    assert.match(report.steps.backup.reason, /a CORRUPT alarm names it/);
+    assert.match(report.steps.backup.reason, /it has a CORRUPT alarm/);
     await assertUntouched(cluster, before);
   });
 });

@@ -46,7 +46,7 @@ const LIES: [name: string, lie: Lie, told: RegExp][] = [
     ({ file }) => {
       for (let at = file.indexOf(VALUE); at >= 0; at = file.indexOf(VALUE, at)) file.write(ROTTEN, at);
     },
-    /has other data than the members reported \(the hash of all keys at revision \d+ is \d+ instead of \d+\)/,
+    /has different data than the members reported \(the hash of all keys at revision \d+ is \d+ instead of \d+\)/,
   ],
 ];
 

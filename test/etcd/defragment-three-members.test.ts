@@ -172,7 +172,7 @@ describe('defragmentation of three members', () => {
     assertSteps(report, {
       defragment: [
         'failed',
-        /whether it was defragmented is not known: its response was lost .*its file is no smaller.*No other member was defragmented/,
+        /the result of its defragmentation is unknown: its response was lost .*its file is no smaller.*No other member was defragmented/,
       ],
     });
     assert.deepEqual(membersIn(result.lines, 'member defragmenting'), [victim.name]);

@@ -94,11 +94,17 @@ describe('with ETCD_DATA_DIR', () => {
     await fillDisk(disk.path, 2 * dbSize);
     const here = { ...env, BACKUP_STORE: `file://${disk.path}/backups` };
     const report = assertRunEnded(await runJob(here), 4, 'failed');
-    assert.match(report.error ?? '', /too little space for .* it is on the disk of m0 .*stay free for etcd/);
+    assert.match(
+      report.error ?? '',
+      /does not have enough space for .* it is on the disk of m0 .*are reserved for etcd/,
+    );
     assert.deepEqual(await filesBelow(join(disk.path, 'backups')), []);
     const copying = { ...env, DEFRAG_ENABLED: 'false', BACKUP_COPY_STORE: here.BACKUP_STORE };
     const { copy } = assertRunEnded(await runJob(copying), 0, 'ok');
-    assert.match(copy?.reason ?? '', /too little space for .*stay free for etcd.*BACKUP_COPY_STORE/);
+    assert.match(
+      copy?.reason ?? '',
+      /does not have enough space for .*are reserved for etcd.*BACKUP_COPY_STORE/,
+    );
     assert.deepEqual(await filesBelow(join(disk.path, 'backups')), []);
     const withoutPath = { ...here, ETCD_DATA_DIR: '', DEFRAG_ENABLED: 'false' };
     assertSteps(assertRunEnded(await runJob(withoutPath), 0, 'ok'), { backup: 'done' });
@@ -107,7 +113,7 @@ describe('with ETCD_DATA_DIR', () => {
   test('a wrong ETCD_DATA_DIR: backed up with a warning, and not defragmented', async () => {
     await using proxied = await startProxiedCluster();
     const report = assertRunEnded(await runJob(proxied.env({ ETCD_DATA_DIR: '/nowhere' })), 5, 'partial');
-    assert.match(report.warnings.join(), /ETCD_DATA_DIR \(\/nowhere\) is not the data folder of a member/);
+    assert.match(report.warnings.join(), /ETCD_DATA_DIR \(\/nowhere\) is not the data directory of a member/);
     assertSteps(report, { backup: 'done', defragment: ['refused', /ETCD_DATA_DIR could not be checked/] });
   });
 
@@ -128,7 +134,7 @@ describe('with ETCD_DATA_DIR', () => {
         4,
         'failed',
       );
-      assert.match(failed.error ?? '', /too little space for .*stay free for etcd/);
+      assert.match(failed.error ?? '', /does not have enough space for .*are reserved for etcd/);
       await fillDisk(join(disk.path, 'b'));
       const report = assertRunEnded(await runJob(env), 5, 'partial');
       assertSteps(report, { backup: 'done', defragment: ['refused', refusal] });
@@ -148,7 +154,7 @@ test('a backup stops if other processes fill the disk that it shares with etcd',
   await pending.write(Buffer.alloc(8 * MIB));
   await writeFile(join(disk.path, 'other data'), Buffer.alloc(6 * MIB));
   await pending.write(Buffer.alloc(MIB));
-  await assert.rejects(pending.write(Buffer.alloc(2 * MIB)), failsWith(/16\.0 MiB stay free for etcd/));
+  await assert.rejects(pending.write(Buffer.alloc(2 * MIB)), failsWith(/16\.0 MiB are reserved for etcd/));
   await pending.discard();
 });
 

@@ -17,7 +17,7 @@ import { within } from '../support/util/timeout.ts';
 const SIZE = 3;
 const WAYS: readonly LostAnswer[] = ['cut', 'cancel', 'goaway'];
 /** The wording of the report for each way to lose a response. */
-const HOW_TOLD = { cut: /dropped|broke/, cancel: /cancelled/, goaway: /refused more requests/ };
+const HOW_TOLD = { cut: /dropped|connection failed/, cancel: /cancelled/, goaway: /refused more requests/ };
 
 describe('a lost response', () => {
   let proxied: ProxiedCluster;

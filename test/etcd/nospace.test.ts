@@ -36,7 +36,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     await using proxied = await startFullCluster();
     const { cluster } = proxied;
     const report = assertRunEnded(await runJob(proxied.env({ QUOTA_BYTES: '100Ki' })), 5, 'partial');
-    assertSteps(report, { defragment: 'done', disarm: ['refused', /still takes \d+ of 102400 bytes/] });
+    assertSteps(report, { defragment: 'done', disarm: ['refused', /still uses \d+ of 102400 bytes/] });
     assert.match(await cluster.etcdctl('alarm', 'list'), /alarm:NOSPACE/);
 
     const again = assertRunEnded(await runJob(proxied.env({ QUOTA_BYTES: '1Gi' })), 0, 'ok');
@@ -68,7 +68,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     const report = assertRunEnded(await runJob(proxied.env(BY_QUOTA)), 5, 'partial');
     assertSteps(report, {
       lock: 'done',
-      disarm: ['refused', /NOSPACE was not disarmed: .*still takes.*written during this run: run again/],
+      disarm: ['refused', /NOSPACE was not disarmed: .*still uses.*written during this run: run again/],
     });
     proxied.before('Maintenance/Snapshot', () => {});
     assertSteps(assertRunEnded(await runJob(proxied.env(BY_QUOTA)), 0, 'ok'), { disarm: 'done' });
@@ -126,7 +126,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
 
       const report = assertRunEnded(await runJob(defaults), 0, 'ok');
       assertSteps(report, { compact: ['done', /keeping 0 revisions/], defragment: 'done', disarm: 'done' });
-      assert.ok(report.warnings.some((text) => /so the compaction keeps 0. The backup has/.test(text)));
+      assert.ok(report.warnings.some((text) => /so the compaction keeps 0. The backup contains/.test(text)));
       // The file has the value that is left, and the copies of its page from writes of the lock. Each further write copies
       // a page with up to five values, so only a few are certain to fit.
       const { dbSize } = await cluster.member(0).status();

@@ -53,7 +53,7 @@ describe('a run reveals no secret', () => {
       HEARTBEAT_URL: `http://me:${user.value}@${sink.host}/ping/${path.value}?key=${query.value}`,
     });
     assert.equal(result.code, 3, result.stdout);
-    assert.match(result.stdout, /METRICS_PUSHGATEWAY_URL: 127\.0\.0\.1:\d+ answered 403/);
+    assert.match(result.stdout, /METRICS_PUSHGATEWAY_URL: 127\.0\.0\.1:\d+ returned 403/);
     assertNotTold(result, [password, path, query, user], sink.bodies);
   });
 

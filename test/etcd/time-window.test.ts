@@ -59,7 +59,7 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
     await write(cluster, 3);
     const first = await run();
     assertSteps(first, {
-      compact: ['skipped', /no backup shows .* \(60m\) yet. The first run after .* UTC compacts/],
+      compact: ['skipped', /no backup shows .* \(1h\) yet. The first run after .* UTC compacts/],
     });
     const waitMs = Date.parse(first.compaction?.nextAt ?? '') - Date.parse(first.startedAt);
     assert.ok(waitMs >= 3_600_000 && waitMs < 3_780_000, String(waitMs));
@@ -88,7 +88,7 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
 
     await cluster.etcdctl('compact', String(await revisionNow(cluster)));
     assertSteps(await run(), {
-      compact: ['skipped', /unless kube-apiserver or etcd's auto-compaction does first/],
+      compact: ['skipped', /unless kube-apiserver or etcd's auto-compaction does so first/],
     });
   });
 

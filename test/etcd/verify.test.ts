@@ -28,7 +28,7 @@ const nameAt = (index: number): string => backedUp.nameAt(index);
 test('verify prints a table by default', async () => {
   const { stdout, stderr } = assertCommandEnded(await runCommand(['verify', 'all'], backedUp.env), 0);
   const [head = '', ...rows] = stdout.trimEnd().split('\n');
-  assert.match(head, /^NAME +STORED +SIZE +TOOK +WHOLE$/);
+  assert.match(head, /^NAME +STORED +SIZE +DURATION +INTACT$/);
   assert.equal(rows.length, 3);
   for (const row of rows) assert.match(row, / yes$/);
   assert.equal(stderr, '');

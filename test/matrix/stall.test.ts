@@ -42,7 +42,7 @@ describe('a snapshot that stalls', { concurrency: 2 }, () => {
     assertSteps(report, { backup: 'failed', compact: 'skipped', defragment: 'skipped' });
     assert.match(
       report.steps.backup.reason,
-      /no byte of the snapshot came for 60 s\b.*\. Nothing was changed/,
+      /no snapshot data was received for 60 s\b.*\. Nothing was changed/,
     );
     assert.ok(report.steps.backup.durationMs < 70_000);
     assert.deepEqual(await filesBelow(store.path), []);
@@ -60,7 +60,7 @@ describe('a snapshot that stalls', { concurrency: 2 }, () => {
     const report = assertRunEnded(result, 4, 'failed');
     assert.match(
       report.steps.backup.reason,
-      /no byte of the snapshot came for 60 s\. The second attempt, .* 60 s\. Nothing/,
+      /no snapshot data was received for 60 s\. The second attempt, .* 60 s\. Nothing/,
     );
     assert.ok(report.steps.backup.durationMs < 140_000);
   });

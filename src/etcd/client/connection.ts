@@ -69,7 +69,7 @@ export class Connection {
    */
   constructor(endpoint: string, settings: EtcdSettings, signal: AbortSignal) {
     if (lowersProtection(endpoint, settings.endpoints))
-      throw new Error(`${endpoint} would lower the protection of the configured endpoints`);
+      throw new Error(`${endpoint} is less secure than the configured endpoints`);
     this.endpoint = endpoint;
     this.settings = settings;
     this.signal = signal;
@@ -226,7 +226,7 @@ const waitForReady = (client: Client): Promise<void> =>
   });
 
 const noResponseError = (timeoutMs: number): EtcdError =>
-  new EtcdError('timeout', `Deadline exceeded: no answer within ${(timeoutMs / 1000).toFixed(1)} s`);
+  new EtcdError('timeout', `Deadline exceeded: no response within ${(timeoutMs / 1000).toFixed(1)} s`);
 
 export const dialTimeoutError = (timeoutMs: number): EtcdError =>
   new EtcdError('timeout', `no connection within ${timeoutMs / 1000} s`);

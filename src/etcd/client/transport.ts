@@ -79,7 +79,7 @@ type UnaryCallback<T> = (error: ServiceError | null, response?: T) => void;
 export const callUnary = <T>(start: (callback: UnaryCallback<T>) => unknown): Promise<T> =>
   new Promise((resolve, reject) => {
     start((error, response) =>
-      response === undefined ? reject(error ?? new Error('no answer')) : resolve(response),
+      response === undefined ? reject(error ?? new Error('no response')) : resolve(response),
     );
   });
 

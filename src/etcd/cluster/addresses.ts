@@ -37,10 +37,9 @@ export function classifyAddresses(
     }
   }
   const more = clientUrls.length - MAX_ADDRESSES;
-  if (more > 0)
-    refused.add(`${more} more are not used: the limit is ${MAX_ADDRESSES} addresses for each member`);
+  if (more > 0) refused.add(`${more} more are not used: the limit is ${MAX_ADDRESSES} URLs per member`);
   return { endpoints: [...endpoints], plain: [...plain], refused: [...refused] };
 }
 
 /** Hides an address with an @, because it may contain a password. */
-const formatAddress = (text: string): string => (text.includes('@') ? 'an address with an @' : quote(text));
+const formatAddress = (text: string): string => (text.includes('@') ? 'a URL that contains @' : quote(text));

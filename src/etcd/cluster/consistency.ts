@@ -147,6 +147,6 @@ function compare(voters: readonly Member[], byMember: Hashes): HashAgreement {
     kind: 'mismatch',
     byMember,
     majority: majority.map((member) => member.id),
-    message: `the members do not hold the same data: their hashes at one revision differ (${differences})`,
+    message: `the members do not have the same data: their hashes at the same revision differ (${differences})`,
   };
 }

@@ -55,7 +55,7 @@ export class Dialer {
     if (known !== undefined) return known;
     this.advertised += 1;
     if (this.advertised > MAX_ADVERTISED)
-      return new EtcdError('other', `not used: the limit is ${MAX_ADVERTISED} advertised addresses`);
+      return new EtcdError('other', `not used: the limit is ${MAX_ADVERTISED} advertised URLs`);
     return this.dial(endpoint);
   }
 
@@ -127,11 +127,11 @@ function checkMember(members: readonly ListedMember[], memberId: string): void {
       'other',
       `its member list has ${members.length} members, and the limit is ${MAX_MEMBERS}`,
     );
-  if (ids.size < members.length) throw new EtcdError('other', 'its member list has a member twice');
+  if (ids.size < members.length) throw new EtcdError('other', 'its member list contains a member twice');
   if (!ids.has(memberId))
     throw new EtcdError(
       'no-member',
-      `it is not a member: its own member list does not have its ID, ${memberId}`,
+      `it is not a member: its own member list does not contain its ID, ${memberId}`,
     );
 }
 
@@ -164,7 +164,7 @@ function withAgreement(member: ListedMember, listers: readonly ListingResponder[
   if (missing.length === 0) return member;
   const [one, ...more] = missing.map(({ connection }) => connection.endpoint);
   const where = more.length === 0 ? one : `${one} and ${more.length} more`;
-  const problem = `the member lists contradict each other: it is not a ${learner ? 'learner' : 'voting member'} in that of ${where}`;
+  const problem = `the member lists contradict each other: it is not a ${learner ? 'learner' : 'voting member'} in the list from ${where}`;
   return { ...member, learner, problem };
 }
 
@@ -185,7 +185,7 @@ export async function noResponseError(
     return passwordUncheckedError(reasons);
   return new Failure(
     'unreachable',
-    `no endpoint of ETCDCTL_ENDPOINTS answered: ${reasons}. Check whether etcd runs and the addresses are correct. ` +
+    `no endpoint in ETCDCTL_ENDPOINTS responded: ${reasons}. Check that etcd is running and the endpoints are correct. ` +
       'With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY',
   );
 }
@@ -193,7 +193,7 @@ export async function noResponseError(
 const noMemberError = (reasons: string): Failure =>
   new Failure(
     'unreachable',
-    `no endpoint of ETCDCTL_ENDPOINTS leads to a voting member: ${reasons}. Give the members' own addresses`,
+    `no endpoint in ETCDCTL_ENDPOINTS points to a voting member: ${reasons}. Use the members' own endpoints`,
   );
 
 const passwordUncheckedError = (reasons: string): Failure =>

@@ -138,7 +138,7 @@ function selectCluster(responders: readonly Responder[]): { id: string; responde
     .join(', ');
   throw new Failure(
     'configuration',
-    `ETCDCTL_ENDPOINTS has members of different clusters (${seen}): give the endpoints of one cluster`,
+    `ETCDCTL_ENDPOINTS has members of different clusters (${seen}): use the endpoints of one cluster`,
   );
 }
 
@@ -168,8 +168,10 @@ function listUnusedEndpoints(
   return [...given].flatMap(([endpoint, responder]) => {
     if (isResponder(responder)) return [];
     if (responder.code === 'no-member' || responder.code === 'kine')
-      return [`${endpoint} of ETCDCTL_ENDPOINTS is not used: ${responder.message}`];
-    return own.has(endpoint) ? [] : [`${endpoint} of ETCDCTL_ENDPOINTS did not answer: ${responder.message}`];
+      return [`${endpoint} in ETCDCTL_ENDPOINTS is not used: ${responder.message}`];
+    return own.has(endpoint)
+      ? []
+      : [`${endpoint} in ETCDCTL_ENDPOINTS did not respond: ${responder.message}`];
   });
 }
 
@@ -202,7 +204,7 @@ async function findMember(member: ListedMember, search: SearchContext): Promise<
   const [asGiven] = given;
   if (!search.settings.discoverMembers)
     return {
-      found: asGiven ?? 'no endpoint of ETCDCTL_ENDPOINTS leads to it, and DISCOVER_MEMBERS is false',
+      found: asGiven ?? 'no endpoint in ETCDCTL_ENDPOINTS points to it, and DISCOVER_MEMBERS is false',
     };
   if (member.name === '' && member.clientUrls.length === 0 && asGiven === undefined)
     return { found: 'it was added and never started: it has no name and no client URLs' };
@@ -250,7 +252,7 @@ async function findAdvertised(
     const other = describeIdentityMismatch({ clusterId, memberId: id }, responder.status);
     if (other === undefined) return responder;
     const isLocal = responder.status.clusterId === clusterId && LOOPBACK.test(new URL(endpoint).hostname);
-    reasons.push(`${endpoint}: ${other} answers there${isLocal ? ONLY_LOOPBACK : ''}`);
+    reasons.push(`${endpoint}: ${other} responds there${isLocal ? ONLY_LOOPBACK : ''}`);
   }
   return reasons;
 }
@@ -258,8 +260,8 @@ async function findAdvertised(
 /** The problem with addresses in plain text, and what to do. */
 const explainPlainText = (plain: readonly string[]): string =>
   `it advertises plain text (${plain.join(', ')}), which is not used if ETCDCTL_ENDPOINTS is https. Set its ` +
-  '--advertise-client-urls to https, or add its https address to ETCDCTL_ENDPOINTS';
+  '--advertise-client-urls to https, or add its https URL to ETCDCTL_ENDPOINTS';
 
 /** The same as a warning, for a member that was found at a given endpoint. */
 const formatPlainTextWarning = (member: ListedMember, plain: readonly string[], endpoint: string): string =>
-  `member ${formatMember(member)} is reached through ${endpoint} of ETCDCTL_ENDPOINTS: ${explainPlainText(plain)}`;
+  `member ${formatMember(member)} is reached through ${endpoint} in ETCDCTL_ENDPOINTS: ${explainPlainText(plain)}`;

@@ -35,7 +35,7 @@ export async function findDisk(
     });
   } catch (error) {
     warnings.push(
-      `the free space of etcd's disk is not known: ETCD_DATA_DIR (${dataDir}) is not the data folder ` +
+      `the free space of etcd's disk is not known: ETCD_DATA_DIR (${dataDir}) is not the data directory ` +
         `of a member of this cluster, or cannot be read (${formatError(error)})`,
     );
     return undefined;
@@ -103,11 +103,11 @@ async function readWalIdentity(dataDir: string): Promise<Identity> {
   const directory = join(dataDir, 'member', 'wal');
   const logs = (await readdir(directory)).filter((name) => name.endsWith('.wal')).toSorted();
   const newest = logs.at(-1);
-  if (newest === undefined) throw new Error(`${directory} has no log of etcd`);
+  if (newest === undefined) throw new Error(`${directory} has no etcd write-ahead log`);
   await using log = await openRegular(join(directory, newest), constants.O_RDONLY);
   const { buffer, bytesRead } = await log.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
   const owner = parseWalIdentity(buffer.subarray(0, bytesRead));
-  if (owner === undefined) throw new Error(`${newest} does not name its member`);
+  if (owner === undefined) throw new Error(`${newest} does not identify its member`);
   return owner;
 }
 

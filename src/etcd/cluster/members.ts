@@ -86,9 +86,9 @@ async function readMember(member: Member, connection: Connection, expected: Iden
     const status = await readStatus(connection);
     const other = describeIdentityMismatch(expected, status);
     if (other === undefined) return { ...member, endpoint, status };
-    return { ...member, problem: `${other} now answers at ${endpoint}` };
+    return { ...member, problem: `${other} now responds at ${endpoint}` };
   } catch (error) {
-    return { ...member, problem: `it does not answer at ${endpoint}: ${toEtcdError(error).message}` };
+    return { ...member, problem: `it does not respond at ${endpoint}: ${toEtcdError(error).message}` };
   }
 }
 
@@ -169,7 +169,7 @@ export async function tryEachVoter<T>(
       if (!mayHaveBeenDone(last.code)) throw last;
     }
   }
-  throw last ?? new Error('no member to ask');
+  throw last ?? new Error('no member to query');
 }
 
 /** Names the endpoint: members keep their own tokens, so one may refuse what the others accept. */

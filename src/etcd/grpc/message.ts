@@ -37,7 +37,7 @@ export class Message {
 }
 
 function throwUnreadable(problem: string): never {
-  throw new EtcdError('other', `the member's answer cannot be read: ${problem}`);
+  throw new EtcdError('other', `the member's response cannot be read: ${problem}`);
 }
 
 type Value = bigint | number | boolean | string | Buffer;

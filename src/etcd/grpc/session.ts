@@ -96,7 +96,7 @@ export class GrpcSession implements Disposable {
     };
     return withTimeout(
       ms,
-      () => new EtcdError('timeout', `no answer within ${ms / 1000} s`),
+      () => new EtcdError('timeout', `no response within ${ms / 1000} s`),
       send,
       this.target.signal,
     );
@@ -182,20 +182,24 @@ function waitForStatus(stream: ClientHttp2Stream, toError: (error: Error) => Etc
   };
   stream.on('response', (headers) => {
     const status = headers[':status'];
-    if (status !== 200) reject(new EtcdError('other', `HTTP status ${status} instead of a gRPC answer`));
+    if (status !== 200) reject(new EtcdError('other', `HTTP status ${status} instead of a gRPC response`));
     settle(headers);
   });
   stream.on('trailers', settle);
   stream.on('error', (error) => reject(error instanceof EtcdError ? error : toError(error)));
   // This has no effect if the status has arrived.
   stream.on('close', () =>
-    reject(new EtcdError('unreachable', 'the connection was cut before the answer was complete')),
+    reject(new EtcdError('unreachable', 'the connection was closed before the response was complete')),
   );
   return promise;
 }
 
 /** Adds context to Node's message, which can be as short as "Protocol error". */
 const brokenConnectionError = (error: Error): EtcdError =>
-  new EtcdError('unreachable', `the connection broke before the answer was complete: ${formatError(error)}`, {
-    cause: error,
-  });
+  new EtcdError(
+    'unreachable',
+    `the connection failed before the response was complete: ${formatError(error)}`,
+    {
+      cause: error,
+    },
+  );

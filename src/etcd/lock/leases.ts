@@ -179,7 +179,10 @@ export class HeldKeyWatch {
 
   private async checkHolder({ value: holder, leaseId, revision }: HeldKey): Promise<void> {
     if (leaseId === undefined)
-      throw lockHeldError(holder, 'the key has no lease, so it never expires. If no run is alive, delete it');
+      throw lockHeldError(
+        holder,
+        'the key has no lease, so it never expires. If no run is in progress, delete it',
+      );
     const left = await this.options.request((connection) => readLeaseTtl(connection, leaseId));
     if (this.renewals.isRenewed(leaseId, left))
       return this.waitForTurn({ value: holder, id: leaseId, revision });
@@ -194,7 +197,7 @@ export class HeldKeyWatch {
     if (performance.now() >= this.waitDeadline) {
       const waited = waitMs === 0 ? '' : `. It did not end within LOCK_WAIT (${waitMs / 1000} s)`;
       throw new LockHeldError(
-        explainHeld(holder.value, `that run is alive, because it renews its lease${waited}`),
+        explainHeld(holder.value, `that run is still renewing its lease${waited}`),
         holder,
       );
     }
@@ -223,7 +226,7 @@ export class HeldKeyWatch {
 const explainLongLease = (seconds: number): string =>
   seconds > 0
     ? `its lease expires in ${seconds} s, which is longer than LOCK_TTL`
-    : 'its lease has expired, but etcd still has the key. If no run is alive, delete it';
+    : 'its lease has expired, but etcd still has the key. If no run is in progress, delete it';
 
 const explainHeld = (holder: string, why: string): string =>
   `another run holds the lock ${LOCK_KEY} (${holder}): ${why}`;

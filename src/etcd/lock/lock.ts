@@ -325,7 +325,7 @@ async function tryUnlessNoSpace(work: Promise<void>): Promise<boolean> {
 const notCreatedError = (attempts: number): EtcdError =>
   new EtcdError(
     'other',
-    `etcd did not create the key ${LOCK_KEY} (tries: ${attempts}), although it does not exist`,
+    `etcd did not create the key ${LOCK_KEY} (attempts: ${attempts}), although it does not exist`,
   );
 
 const refusedError = (what: string): Failure => new Failure('refused', `${what}, so this run stops here`);

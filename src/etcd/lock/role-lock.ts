@@ -76,10 +76,11 @@ export class RoleLock {
       this.hasWaited = true;
       const isAlive = others.some((role) => polls?.has(role) === false);
       if (isAlive && performance.now() >= deadline)
-        throw new LockHeldError(
-          `another run holds the lock ${holder}: that run is alive, because it renews it`,
-          { value: holder, id: parseId(holder), revision: 0 },
-        );
+        throw new LockHeldError(`another run holds the lock ${holder}: that run is still renewing it`, {
+          value: holder,
+          id: parseId(holder),
+          revision: 0,
+        });
       polls = new Map(others.map((role) => [role, (polls?.get(role) ?? 0) + 1]));
       for (const [role, count] of polls) {
         if (count * POLL_MS <= parseTtlMs(role) + POLL_MS) continue;

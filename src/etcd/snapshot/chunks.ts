@@ -26,7 +26,7 @@ export async function* readSnapshotChunks(session: GrpcSession): AsyncGenerator<
   const ring = new ChunkRing();
   const reader = new BlobReader();
   const stall = watchForStall(() =>
-    stream.destroy(new EtcdError('timeout', `no byte of the snapshot came for ${STALL_MS / 1000} s`)),
+    stream.destroy(new EtcdError('timeout', `no snapshot data was received for ${STALL_MS / 1000} s`)),
   );
   let wake: (() => void) | undefined;
   let end: { error?: unknown } | undefined;
@@ -175,7 +175,7 @@ export class BlobReader {
   /** Takes one byte of a header or a tag. */
   private take(byte: number): void {
     if (this.pendingBytes === this.pending.length)
-      throw damagedStreamError('no field in the snapshot stream ends');
+      throw damagedStreamError('a field in the snapshot stream is not terminated');
     this.pending[this.pendingBytes++] = byte;
     const complete = this.messageLeft === 0 ? this.readHeader() : this.readField();
     if (complete) this.pendingBytes = 0;
@@ -184,7 +184,7 @@ export class BlobReader {
   private readHeader(): boolean {
     if (this.pendingBytes < GRPC_HEADER_BYTES) return false;
     if (this.pending[0] !== 0)
-      throw damagedStreamError('the snapshot stream is compressed, which was not asked for');
+      throw damagedStreamError('the snapshot stream is compressed, which was not requested');
     this.messageLeft = this.pending.readUInt32BE(1);
     return true;
   }
@@ -222,7 +222,7 @@ export class BlobReader {
 }
 
 const damagedStreamError = (what: string): EtcdError =>
-  new EtcdError('other', `${what}: it was damaged on its way. Check the network`);
+  new EtcdError('other', `${what}: it was damaged in transit. Check the network`);
 
 /** Reads a protobuf varint. Above 2^53 the value is not exact. */
 function readVarint(bytes: Buffer, start: number, end: number): { value: number; next: number } | undefined {

@@ -79,8 +79,8 @@ async function startSnapshot(session: GrpcSession, expected: Identity): Promise<
 const otherMemberError = (endpoint: string): EtcdError =>
   new EtcdError(
     'other-member',
-    `${CONNECT_ATTEMPTS} connections to ${endpoint} led to other members than the one that was inspected, as ` +
-      "behind a load balancer: give the members' own addresses in ETCDCTL_ENDPOINTS",
+    `${CONNECT_ATTEMPTS} connections to ${endpoint} did not reach the inspected member, as happens behind a ` +
+      "load balancer: use the members' own endpoints in ETCDCTL_ENDPOINTS",
   );
 
 async function* prepend(
@@ -107,7 +107,7 @@ async function readSessionStatus(session: GrpcSession): Promise<MemberStatus> {
 const describeExcess = (): string => `its status has more than ${MAX_STATUS_BYTES} bytes`;
 
 function decodeStatus(response: Buffer): object {
-  if (response.length === 0) throw new EtcdError('other', 'the member gave no status');
+  if (response.length === 0) throw new EtcdError('other', 'the member sent no status');
   try {
     return toRawStatus(new Message(response));
   } catch (error) {

@@ -41,7 +41,7 @@ function renderDatabaseSizes(runs: readonly HistoryRun[]): Markup {
     : markup`<span class="key limit">quota</span>`;
   return renderFigure(
     {
-      title: 'Size of the database',
+      title: 'Database size',
       runs,
       scale: createByteScale(isFar ? maxSize : Math.max(maxSize, maxQuota)),
       lines,
@@ -63,7 +63,7 @@ function renderResourceSizes(runs: readonly HistoryRun[]): Markup[] {
   if (resources.length === 0) return [];
   const colours = resources.map(({ resource }, index) => (resource === OTHER ? 'others' : `fill${index}`));
   const plot = {
-    title: 'What fills the database',
+    title: 'Usage by resource',
     runs,
     // The totals in the manifests can differ from the sum of the resources.
     scale: createByteScale(findMax(runs.map((_, at) => sumRun(resources, at)))),
@@ -77,7 +77,7 @@ function renderResourceSizes(runs: readonly HistoryRun[]): Markup[] {
   const keys = resources.map(
     ({ resource }, index) => markup`<span class="key fill ${colours[index]}">${resource}</span>`,
   );
-  return [renderFigure(plot, markup`${keys}<span class="key fill past">paler: history</span>`)];
+  return [renderFigure(plot, markup`${keys}<span class="key fill past">lighter: history</span>`)];
 }
 
 const sumRun = (resources: readonly ResourceSizes[], at: number): number =>
@@ -108,15 +108,15 @@ interface Measure {
 
 const MEASURES: readonly Measure[] = [
   {
-    title: 'Revisions a day',
+    title: 'Revisions per day',
     getValue: ({ revisionsPerDay }) => revisionsPerDay,
     createScale: createCountScale,
-    format: (count) => `${formatCount(count)} revisions a day`,
+    format: (count) => `${formatCount(count)} revisions per day`,
     shape: 'bars',
-    legend: 'between two backups; paler over a gap',
+    legend: 'between two backups; lighter over a gap',
   },
   {
-    title: 'How long the backup took',
+    title: 'Backup duration',
     getValue: ({ seconds }) => seconds,
     createScale: createDurationScale,
     format: formatDuration,
@@ -124,7 +124,7 @@ const MEASURES: readonly Measure[] = [
     legend: 'until the backup was verified',
   },
   {
-    title: 'Throughput of the backup',
+    title: 'Backup throughput',
     getValue: ({ bytesPerSecond }) => bytesPerSecond,
     createScale: createSpeedScale,
     format: formatByteRate,

@@ -18,7 +18,7 @@ export function renderPage(history: History, now: Date): string {
   const { cluster, store, runs, leftOut } = history;
   const dated = runs.filter(({ future }) => !future);
   return renderDocument(
-    `${cluster}: backups of etcd`,
+    `${cluster}: etcd backups`,
     markup`<h1>${cluster}</h1>
 <p class="soft">${formatShown(history)} in ${store}, ${formatMinute(now)} UTC</p>
 ${dated.length > 0 ? renderTiles(dated) : undefined}
@@ -36,7 +36,7 @@ ${leftOut.map(({ name, problem }) => markup`<p class="soft">ignored ${name}: ${p
 
 /** Renders the page for a store with nothing to show. */
 export const renderEmptyPage = (why: string): string =>
-  renderDocument('backups of etcd', markup`<h1>No backups</h1><p>${toSentence(why)}</p>`);
+  renderDocument('etcd backups', markup`<h1>No backups</h1><p>${toSentence(why)}</p>`);
 
 const toSentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 
@@ -96,11 +96,11 @@ function createSizeTiles(run: HistoryRun): Tile[] {
 function createRevisionsTile({ revisionsPerDay }: HistoryRun, runs: readonly HistoryRun[]): Tile {
   const lastKnown = runs.findLast((run) => run.revisionsPerDay !== undefined)?.revisionsPerDay;
   const remark = revisionsPerDay === undefined ? 'when last known' : 'since the previous backup';
-  return ['Revisions a day', formatKnown(lastKnown, formatCount), remark];
+  return ['Revisions per day', formatKnown(lastKnown, formatCount), remark];
 }
 
 const createDurationTile = ({ seconds, bytesPerSecond }: HistoryRun): Tile => [
-  'The backup took',
+  'Backup duration',
   formatKnown(seconds, formatDuration),
   formatKnown(bytesPerSecond, formatByteRate),
 ];
@@ -122,7 +122,7 @@ function formatLegend(runs: readonly HistoryRun[]): string {
 function renderRestarts(runs: readonly HistoryRun[]): Markup {
   const restarts = runs.filter(({ restart }) => restart !== undefined);
   if (restarts.length === 0) return markup``;
-  return markup`<h2 class="table">Restores and wrong clocks</h2>
+  return markup`<h2 class="table">Restores and clock errors</h2>
 <ol>${restarts.map(({ time, restart }) => markup`<li>before ${formatTime(new Date(time))}: ${restart}</li>`)}</ol>`;
 }
 
@@ -135,7 +135,7 @@ const RUN_COLUMNS: Columns<HistoryRun> = {
   'In use': ({ inUseBytes }) => formatOrDash(inUseBytes, formatBytes),
   'Of quota': (run) => formatQuotaShare(run) ?? '-',
   Stored: ({ storedBytes }) => formatBytes(storedBytes),
-  Took: ({ seconds }) => formatOrDash(seconds, formatDuration),
+  Duration: ({ seconds }) => formatOrDash(seconds, formatDuration),
   Speed: ({ bytesPerSecond }) => formatOrDash(bytesPerSecond, formatByteRate),
   Notes: (run) => listNotes(run).join('; '),
 };

@@ -8,7 +8,7 @@ export function decideBackup(cluster: ClusterStatus, { backup }: Pick<Policy, 'b
   const [source] = rankBackupSources(cluster);
   if (source === undefined) {
     const silent = getVoters(cluster).map(
-      (member) => `${formatMember(member)}: ${member.problem ?? 'it did not answer'}`,
+      (member) => `${formatMember(member)}: ${member.problem ?? 'it did not respond'}`,
     );
     return refuse(`no voting member can serve a snapshot (${silent.join('; ')})`);
   }
@@ -73,12 +73,12 @@ const isOutvoted = ({ id }: Member, { hashes }: ClusterStatus): boolean =>
 function listSourceDoubts(member: Member, cluster: ClusterStatus): string[] {
   const { hashes } = cluster;
   return [
-    ...(isAccused(member, cluster) ? ['a CORRUPT alarm names it, and no other voting member responds'] : []),
+    ...(isAccused(member, cluster) ? ['it has a CORRUPT alarm, and no other voting member responds'] : []),
     ...(isOutvoted(member, cluster)
-      ? ['the majority holds other data, but no member of it can be used']
+      ? ['the majority has different data, but none of its members is usable']
       : []),
     ...(hashes.kind === 'mismatch' && hashes.majority.length === 0
-      ? ['no majority holds the same data, so this copy may be the wrong one']
+      ? ['no majority has the same data, so this copy may be the wrong one']
       : []),
     ...(member.problem === undefined ? [] : [`it is unhealthy: ${member.problem}`]),
   ];

@@ -1,5 +1,5 @@
 import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
-import { formatAge } from '../../util/format.ts';
+import { formatAge, pluralize } from '../../util/format.ts';
 import { filterAlarms } from './health.ts';
 import { isTooFullToDisarm, getQuota } from './quota.ts';
 import { type Decision, proceed, type Policy, refuse, refuseUnhealthy, skip } from './decision.ts';
@@ -7,6 +7,7 @@ import {
   computeDueAt,
   explainNothingExpired,
   findExpiredMark,
+  formatRetention,
   getKeptSeconds,
   listTimelineWarnings,
 } from './time-window.ts';
@@ -55,13 +56,13 @@ export function explainNothingToCompact(
 ): string {
   return typeof retention !== 'number' && windowFrom === 'COMPACTION_RETENTION'
     ? explainNothingExpired(timeline, retention.ms)
-    : `nothing to do: revision ${revision} is within the ${window} revisions to keep (${windowFrom})`;
+    : `nothing to do: revision ${revision} is within the ${pluralize(window, 'revision')} to keep (${windowFrom})`;
 }
 
 /** Describes a history that starts at `start`: its revisions, and its time if that is known. */
 export function describeKept({ timeline }: ClusterStatus, { window }: Window, start: number): string {
   const seconds = getKeptSeconds(timeline, start);
-  return `${window} revisions${seconds > 0 ? ` of the last ${formatAge(seconds)}` : ''}`;
+  return `${pluralize(window, 'revision')}${seconds > 0 ? ` of the last ${formatAge(seconds)}` : ''}`;
 }
 
 /**
@@ -95,7 +96,7 @@ export const decideCompactionNow = (
 
 const explainUnknownKey = (why: string): string =>
   `kube-apiserver's compact_rev_key could not be read (${why}), so it is unknown how much history its clients need. ` +
-  'Look at the key: etcdctl get compact_rev_key';
+  'Check the key: etcdctl get compact_rev_key';
 
 /** The most revisions that are kept if a database has reached DEFRAG_QUOTA_USAGE. */
 const NEARLY_FULL_WINDOW = 1_000;
@@ -152,8 +153,8 @@ export const hasRoom = (cluster: ClusterStatus, policy: Policy): boolean =>
   });
 
 export const explainShrunkWindow = (planned: number, window: number): string =>
-  `with ${planned} revisions more than half of the quota stayed in use (NOSPACE), so the compaction keeps ${window}. ` +
-  'The backup has the history';
+  `with ${pluralize(planned, 'revision')}, more than half of the quota remained in use (NOSPACE), so the compaction keeps ${window}. ` +
+  'The backup contains the history';
 
 /** How full the fullest voting member is, as far as that shortens the window. */
 type Fullness = 'full' | 'nearly-full' | 'has-room';
@@ -197,15 +198,15 @@ export function listCompactionWarnings(cluster: ClusterStatus, policy: Policy): 
   if (kept <= own)
     return isDuration ? listTimelineWarnings(cluster.timeline, retention.ms, policy.backup.keep) : [];
   return [
-    `COMPACTION_RETENTION (${own}${isDuration ? ' revisions now' : ''}) is less than the ${kept} revisions that kube-apiserver keeps for its clients: ` +
+    `COMPACTION_RETENTION (${isDuration ? `${pluralize(own, 'revision')} now` : own}) is less than the ${pluralize(kept, 'revision')} that kube-apiserver keeps for its clients: ` +
       `the compaction keeps ${kept}`,
   ];
 }
 
 const explainShortenedDuration = (window: number, retentionMs: number): string =>
-  `a database has reached DEFRAG_QUOTA_USAGE, so the compaction keeps ${window} revisions, which may be less than ` +
-  `COMPACTION_RETENTION (${formatAge(retentionMs / 1000)}). The backup has the history`;
+  `a database has reached DEFRAG_QUOTA_USAGE, so the compaction keeps ${pluralize(window, 'revision')}, which may be less than ` +
+  `COMPACTION_RETENTION (${formatRetention(retentionMs)}). The backup contains the history`;
 
 const explainRelist = (window: number): string =>
-  `a database is full (NOSPACE), so the compaction keeps only ${window} revisions. Clients that watch from an older ` +
-  'revision list everything again';
+  `a database is full (NOSPACE), so the compaction keeps only ${pluralize(window, 'revision')}. Clients that watch from an older ` +
+  'revision must list everything again';

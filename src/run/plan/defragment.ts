@@ -43,7 +43,7 @@ export function decideDefragmentation(
       `${bad.join('; ')}. Upgrade etcd, or accept the risk with DEFRAG_ALLOW_KNOWN_BAD_VERSIONS=true`,
     );
   }
-  const outage = alone ? '. The only voting member does not respond meanwhile' : '';
+  const outage = alone ? '. The only voting member is unavailable during defragmentation' : '';
   return proceed(`members that reach a threshold after the compaction, one at a time${outage}`);
 }
 
@@ -54,8 +54,7 @@ function explainDowngrade({ members, downgrade }: ClusterStatus): string | undef
   if (downgrading?.status)
     return `a downgrade to ${downgrading.status.downgradeTo} is enabled at ${formatMember(downgrading)}: ${end}`;
   if (downgrade.kind === 'enabled') return `a downgrade is enabled: ${end}`;
-  if (downgrade.kind === 'unknown')
-    return `whether a downgrade is enabled could not be read (${downgrade.message})`;
+  if (downgrade.kind === 'unknown') return `the downgrade status could not be read (${downgrade.message})`;
   return undefined;
 }
 
@@ -92,7 +91,7 @@ export function decideMember(
   policy: Pick<Policy, 'defrag' | 'quotaBytes'>,
 ): Decision {
   if (member.learner) return skip('it is a learner: etcd refuses to defragment it');
-  if (member.status === undefined) return refuse(member.problem ?? 'it did not answer');
+  if (member.status === undefined) return refuse(member.problem ?? 'it did not respond');
   const { dbSize, dbSizeInUse } = member.status;
   const reclaimable = Math.max(0, dbSize - dbSizeInUse);
   const quota = getQuota(member, cluster, policy);
@@ -146,10 +145,12 @@ function applyNoSpaceRule(
   { alarms = [] }: Sizing,
 ): Rule[] {
   if (quota.kind === 'none' || !alarms.some(({ type }) => type === 'NOSPACE')) return [];
-  if (quota.kind === 'assumed') return [{ reached: true, text: 'NOSPACE is on' }];
+  if (quota.kind === 'assumed') return [{ reached: true, text: 'NOSPACE is active' }];
   // A large write can raise NOSPACE well below the quota, and would do so again.
   if (!isTooFullToDisarm(dbSize, quota) && reclaimable < quota.bytes / 4) return [];
-  return [{ reached: true, text: `NOSPACE is on, ${formatPercent(dbSize / quota.bytes)} of the quota used` }];
+  return [
+    { reached: true, text: `NOSPACE is active, ${formatPercent(dbSize / quota.bytes)} of the quota used` },
+  ];
 }
 
 const getUnusedBytes = ({ dbSize, dbSizeInUse }: MemberStatus): number => dbSize - dbSizeInUse;

@@ -15,7 +15,7 @@ export function listHealthWarnings(cluster: ClusterStatus): string[] {
   const full = filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => formatMemberById(cluster, memberId));
   return [
     ...(full.length > 0
-      ? [`NOSPACE alarm at ${full.join(', ')}: the cluster refuses all writes except deletions`]
+      ? [`NOSPACE alarm on ${full.join(', ')}: the cluster refuses all writes except deletions`]
       : []),
     ...cluster.members.flatMap((member) => (member.learner ? (describeMemberProblem(member) ?? []) : [])),
   ];
@@ -31,7 +31,7 @@ export function listBackupDoubts(cluster: ClusterStatus): string[] {
 }
 
 function describeMemberProblem(member: Member): string | undefined {
-  const why = member.problem ?? (member.status === undefined ? 'it did not answer' : undefined);
+  const why = member.problem ?? (member.status === undefined ? 'it did not respond' : undefined);
   if (why === undefined) return undefined;
   return `${member.learner ? 'learner' : 'member'} ${formatMember(member)}: ${why}`;
 }
@@ -40,8 +40,8 @@ function describeMemberProblem(member: Member): string | undefined {
 const NO_MEMBER = '0';
 
 function describeCorruptAlarm(cluster: ClusterStatus, { memberId }: Alarm): string {
-  if (memberId !== NO_MEMBER) return `CORRUPT alarm at ${formatMemberById(cluster, memberId)}`;
-  return 'CORRUPT alarm: the members do not hold the same data, and etcd does not report which one is wrong';
+  if (memberId !== NO_MEMBER) return `CORRUPT alarm on ${formatMemberById(cluster, memberId)}`;
+  return 'CORRUPT alarm: the members do not have the same data, and etcd does not report which one is wrong';
 }
 
 export const filterAlarms = (cluster: Pick<ClusterStatus, 'alarms'>, type: Alarm['type']): Alarm[] =>

@@ -29,9 +29,9 @@ export function decideDisarm(
       `the cluster refuses writes, because learner ${formatQuotaUsage(learner)}. ${adviseOnLearner(learner.member)}`,
     );
   const assumed = listMembersWithAssumedQuota(cluster, policy).map(formatMember);
-  const except = assumed.length === 0 ? '' : ` (unknown at ${assumed.join(', ')}: set QUOTA_BYTES)`;
+  const except = assumed.length === 0 ? '' : ` (unknown for ${assumed.join(', ')}: set QUOTA_BYTES)`;
   return proceed(
-    `NOSPACE at ${full.join(', ')}, when every voting member is below 90 % of its quota${except}`,
+    `NOSPACE on ${full.join(', ')}, when every voting member is below 90 % of its quota${except}`,
   );
 }
 

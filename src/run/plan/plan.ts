@@ -33,7 +33,7 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
   const problems = findProblems(cluster);
   const steps = mapPlannedSteps((_step, decide, changesCluster) =>
     changesCluster && policy.isBackupOnly
-      ? skip('the command backup changes nothing in etcd')
+      ? skip('the backup command changes nothing in etcd')
       : decide(cluster, policy, problems),
   );
   const window = computeWindow(cluster, policy);
@@ -71,8 +71,8 @@ function listDeadlineWarnings(
   const longest = Math.ceil((lock.waitMs + backupMs + members.length * memberMs + overrunMs) / 1000);
   if (deadlineSeconds >= longest) return [];
   return [
-    `Kubernetes ends this run after ${deadlineSeconds} s, but the run's time limits add up to ${longest} s: raise ` +
-      'activeDeadlineSeconds, or lower the time limits',
+    `Kubernetes ends this run after ${deadlineSeconds} s, but the run's timeouts add up to ${longest} s: raise ` +
+      'activeDeadlineSeconds, or lower the timeouts',
   ];
 }
 
@@ -99,7 +99,7 @@ export function recheckStep(
   const changes = listClusterChanges(planned, now, step);
   if (changes.length > 0)
     return toFinalRefusal(
-      `the cluster changed during this run: ${changes.join('; ')}. The next run makes a new plan`,
+      `the cluster changed during this run: ${changes.join('; ')}. The next run creates a new plan`,
     );
   const problems = findProblems(now);
   if (problems.length > 0) {

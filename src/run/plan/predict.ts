@@ -43,7 +43,7 @@ function predictCompaction(cluster: ClusterStatus, plan: Plan, policy: Policy): 
   const isCompacted = plan.compactTarget !== undefined && plan.compactTarget <= compactRevision;
   if (compact.do && !isCompacted) return compact;
   if (mayShrinkWindow(cluster, policy) && !hasRoom(cluster, policy) && revision > compactRevision)
-    return proceed('NOSPACE is on, so it keeps fewer revisions until half of the quota is free');
+    return proceed('NOSPACE is active, so it keeps fewer revisions until half of the quota is free');
   return isCompacted ? skip(`nothing new: revision ${plan.compactTarget} was already compacted`) : compact;
 }
 
@@ -86,7 +86,8 @@ const formatNames = (members: readonly Member[]): string => members.map(({ name 
 /** What clients notice when these members are defragmented. */
 function describeImpact(cluster: ClusterStatus, picked: readonly Member[], { defrag }: Policy): string[] {
   if (picked.length === 0) return [];
-  if (getVoters(cluster).length === 1) return ['the only voting member does not respond meanwhile'];
+  if (getVoters(cluster).length === 1)
+    return ['the only voting member is unavailable during defragmentation'];
   if (defrag.moveLeader === false || !picked.some(({ id }) => id === cluster.leaderId)) return [];
   return [`the leadership moves${defrag.moveLeader === 'auto' ? ' unless the followers are fast' : ''}`];
 }

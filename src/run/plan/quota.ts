@@ -83,7 +83,7 @@ export interface FullestMember {
 }
 
 export const formatQuotaUsage = ({ member, usage, quotaBytes }: FullestMember): string =>
-  `${formatMember(member)} takes ${formatPercent(usage)} of its quota of ${formatMebibytes(quotaBytes)}`;
+  `${formatMember(member)} uses ${formatPercent(usage)} of its quota of ${formatMebibytes(quotaBytes)}`;
 
 /** The voting member that is nearest to its quota. */
 export function findFullestMember(

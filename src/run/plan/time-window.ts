@@ -52,13 +52,20 @@ export function computeDueAt({ at, marks }: Timeline, retentionMs: number): Date
   return new Date(Math.ceil((at + retentionMs - ageMs) / MINUTE_MS) * MINUTE_MS);
 }
 
+/** Formats a retention without rounding: `90m`, `1h`, `24h`, `7d`. */
+export function formatRetention(ms: number): string {
+  if (ms > DAY_MS && ms % DAY_MS === 0) return `${ms / DAY_MS}d`;
+  if (ms % HOUR_MS === 0) return `${ms / HOUR_MS}h`;
+  return ms % MINUTE_MS === 0 ? `${ms / MINUTE_MS}m` : `${ms / 1000}s`;
+}
+
 export function explainNothingExpired(timeline: Timeline | undefined, retentionMs: number): string {
-  const retention = `COMPACTION_RETENTION (${formatAge(retentionMs / 1000)})`;
+  const retention = `COMPACTION_RETENTION (${formatRetention(retentionMs)})`;
   if (timeline === undefined || timeline.problem !== undefined)
     return `nothing to do: no revision is known to be older than ${retention}`;
   const dueAt = formatMinute(computeDueAt(timeline, retentionMs));
   const unless = timeline.isOvertaken
-    ? ", unless kube-apiserver or etcd's auto-compaction does first: the history starts after the last backup"
+    ? ", unless kube-apiserver or etcd's auto-compaction does so first: the history starts after the last backup"
     : '';
   return `nothing to do: no backup shows a revision that is older than ${retention} yet. The first run after ${dueAt} UTC compacts${unless}`;
 }
@@ -75,7 +82,7 @@ export function listTimelineWarnings(
   if (reachMs >= retentionMs) return [];
   return [
     `at this rate backups are deleted after about ${formatAge(reachMs / 1000)}, but COMPACTION_RETENTION needs one that is ` +
-      `${formatAge(retentionMs / 1000)} old. Nothing is compacted until the database is nearly full. Raise BACKUP_KEEP_DAILY or ` +
+      `${formatRetention(retentionMs)} old. Nothing is compacted until the database is nearly full. Raise BACKUP_KEEP_DAILY or ` +
       'BACKUP_KEEP_WEEKLY',
   ];
 }

@@ -130,5 +130,5 @@ function warnOfSecondAttempt({ log, recorder }: Run, { member, next, why }: Fail
     { member: formatMember(member), reason: why, next: formatMember(next) },
     'backup broke off, begun once more',
   );
-  recorder.warn(`the backup of ${formatMember(member)} broke off (${why}) and was repeated ${again}`);
+  recorder.warn(`the backup of ${formatMember(member)} was interrupted (${why}) and was retried ${again}`);
 }

@@ -113,7 +113,7 @@ function buildCopyReport(
   failure: string | undefined,
   durationMs: number,
 ): CopyReport {
-  const older = copied > 1 ? `, and ${copied - 1} that were missing` : '';
+  const older = copied > 1 ? `, and ${copied - 1} that ${copied === 2 ? 'was' : 'were'} missing` : '';
   const reason = isOwnCopied ? `copied and read back${older}` : (failure ?? '');
   const status = isOwnCopied ? 'done' : 'failed';
   return { status, reason, store: to.store.location, copied, missing, backups, durationMs };

@@ -160,7 +160,7 @@ async function moveLeadership(
   if (successor === undefined) {
     throw new Failure(
       'refused',
-      'the leader was not defragmented: there is no healthy follower to lead meanwhile',
+      'the leader was not defragmented: there is no healthy follower to take over',
     );
   }
   const error = await moveLeader(permit, connection, successor.id).then(() => undefined, toEtcdError);
@@ -182,7 +182,7 @@ async function moveLeadership(
 
 /** The reason in the report unless a later one replaces it. */
 const ENDED_MEANWHILE =
-  'the run ended meanwhile, but the member continues. It responds again when it is done';
+  'the run has ended, but the member is still defragmenting. It responds again when it is done';
 
 /** @returns how many milliseconds it took */
 async function defragmentNow(
@@ -238,7 +238,11 @@ function evaluateResult(
     return toFailedOutcome(false, explainUnchangedSize(error, after), error);
   if (ms > timeoutMs) {
     const took = `took ${toSeconds(ms)} s, longer than DEFRAG_TIMEOUT (${timeoutMs / 1000} s)`;
-    return toFailedOutcome(true, `it was defragmented, but ${took}. Raise that, and check its disk`, error);
+    return toFailedOutcome(
+      true,
+      `it was defragmented, but ${took}. Raise DEFRAG_TIMEOUT, and check the member's disk`,
+      error,
+    );
   }
   const sizes = `its file went from ${formatMebibytes(before.dbSize)} to ${formatMebibytes(after.dbSize)}`;
   return {
@@ -254,7 +258,7 @@ const toFailedOutcome = (defragmented: boolean, reason: string, cause: EtcdError
 });
 
 const explainLostAccess = (lost: EtcdError, { message }: EtcdError): string =>
-  `whether it was defragmented is not known: its response was lost (${lost.message}), and now etcd refuses this run: ` +
+  `the result of its defragmentation is unknown: its response was lost (${lost.message}), and now etcd refuses this run: ` +
   `${message}. Do not defragment another member before it responds`;
 
 function explainNoResponse({ error, ms }: DefragmentationResult): string {
@@ -268,11 +272,11 @@ function explainNoResponse({ error, ms }: DefragmentationResult): string {
 /** etcd writes the new database beside the old one and leaves it there if the disk is full (etcd#18810). */
 const SECOND_COPY =
   'A second copy (db.tmp.*) may fill the disk, in member/snap of its data directory. Remove it when no ' +
-  'defragmentation is running, and make as much room as the database has in use';
+  'defragmentation is running, and free as much space as the database has in use';
 
 /** etcd reports a defragmentation that failed as `other`. Any other code here means a lost response. */
 function explainUnchangedSize({ code, message }: EtcdError, after: MemberStatus): string {
   const file = `its file is no smaller than before (${formatMebibytes(after.dbSize)})`;
   if (code === 'other') return `its defragmentation failed: ${message}, and ${file}. ${SECOND_COPY}`;
-  return `whether it was defragmented is not known: its response was lost (${message}), and ${file}. ${SECOND_COPY}`;
+  return `the result of its defragmentation is unknown: its response was lost (${message}), and ${file}. ${SECOND_COPY}`;
 }

@@ -54,7 +54,7 @@ export async function deleteExpendable(
   }
   for (const [resource, count] of deleted)
     recorder.warn(
-      `${count} ${resource} were deleted to make room (GUARD_EXPENDABLE); ${guarantee.manifest.name} has them`,
+      `${count} ${resource} were deleted to free space (GUARD_EXPENDABLE); ${guarantee.manifest.name} contains them`,
     );
 }
 
@@ -108,7 +108,7 @@ async function deleteOldest(
 async function deletePage(connection: Connection, gate: Gate, page: readonly AgedKey[]): Promise<void> {
   const permit = await gate.requestPermit();
   if (filterAlarms(permit.cluster, 'NOSPACE').length === 0)
-    throw new Failure('refused', 'NOSPACE was disarmed meanwhile, so no more objects were deleted');
+    throw new Failure('refused', 'NOSPACE has been disarmed, so no more objects were deleted');
   for (let at = 0; at < page.length; at += KEYS_PER_TRANSACTION) {
     const keys = page.slice(at, at + KEYS_PER_TRANSACTION).map(({ key }) => key);
     await deleteKeys(permit, connection, keys);

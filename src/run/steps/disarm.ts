@@ -69,10 +69,10 @@ function refuseWhileFull(now: ClusterStatus, { cluster, config }: Run, guarantee
     let advice = adviseOnSpace(config, guarantee);
     if (before !== undefined && status.dbSize > 2 * before.dbSize) advice = WRITTEN_MEANWHILE;
     if (!isTooFullToDisarm(status.dbSizeInUse, quota))
-      advice = `A defragmentation frees ${formatMebibytes(free)}: see why the step defragment did not`;
+      advice = `A defragmentation frees ${formatMebibytes(free)}: see why the defragment step did not`;
     throw new Failure(
       'refused',
-      `NOSPACE was not disarmed: the database of ${formatMember(member)} still takes ${status.dbSize} of ${quota.bytes} bytes. The ` +
+      `NOSPACE was not disarmed: the database of ${formatMember(member)} still uses ${status.dbSize} of ${quota.bytes} bytes. The ` +
         `cluster refuses writes. ${advice}. The file has to shrink by ${formatMebibytes(status.dbSize - MAX_USAGE_TO_DISARM * quota.bytes)}, to below 90 % of the quota`,
     );
   }
@@ -119,7 +119,7 @@ async function disarmMembers(
       learner === undefined
         ? `${adviseOnSpace(config, guarantee)}${adviseOnQuotas(listMembersWithAssumedQuota(permit.cluster, config))}`
         : `Learner ${formatMember(learner)} is full. ${adviseOnLearner(learner)}`;
-    throw new Failure('step', `NOSPACE came back at once, so the cluster refuses writes. ${advice}`);
+    throw new Failure('step', `NOSPACE came back immediately, so the cluster refuses writes. ${advice}`);
   } catch (error) {
     throw new Failure(
       'step',

@@ -33,7 +33,7 @@ export async function prune(run: Run, guarantee: BackupGuarantee): Promise<StepR
 }
 
 function pruneTimeoutError(leftMs: number, store: Store, cause: unknown): Failure {
-  const left = `${Math.ceil(leftMs / 1000)} s that were left of BACKUP_TIMEOUT`;
+  const left = `${Math.ceil(leftMs / 1000)} s that remained of BACKUP_TIMEOUT`;
   return new Failure(
     'step',
     `old backups were not all deleted within the ${left}, so the store will fill. Check ${store.location}`,
@@ -74,7 +74,7 @@ async function deleteOutdated(
   if (first !== undefined) {
     throw new Failure(
       'step',
-      `${failures.length - retained.length} old backups could not be deleted, so the store will fill: ${first.name}: ${first.error.message}`,
+      `${pluralize(failures.length - retained.length, 'old backup')} could not be deleted, so the store will fill: ${first.name}: ${first.error.message}`,
       { cause: first.error },
     );
   }
@@ -154,8 +154,8 @@ function warnOfRepeatedHold({ held }: Outdated, { manifest }: VerifiedBackup, re
   const earlier = held.filter((one) => one.reason === hold && one.name !== name).length;
   if (earlier < REPEATED_HOLDS) return;
   recorder.warn(
-    `BACKUP_HOLD (${hold}) holds this backup and ${earlier} earlier ones, so they are never deleted. Set it only for a run ` +
-      'by hand, and release the others: etcd-upkeep release NAME...',
+    `BACKUP_HOLD (${hold}) holds this backup and ${pluralize(earlier, 'earlier one')}, so they are never deleted. Set it only for a ` +
+      'manual run, and release the others: etcd-upkeep release NAME...',
   );
 }
 

@@ -36,7 +36,7 @@ export async function collectStatistics(run: Input): Promise<void> {
     recorder.record({ objects: counts && buildObjectsReport(counts) });
     if (counts?.total === 0) warnOfOtherPrefix(run);
   });
-  await tryOrWarn(run, 'earlier backups were not looked at, so there is no forecast', async (signal) => {
+  await tryOrWarn(run, 'earlier backups were not read, so there is no forecast', async (signal) => {
     const manifests = await readOwnManifests(run, signal);
     const quotas = getVoters(cluster).flatMap(({ id }) => recorder.state.quotas.get(id) ?? []);
     // The days until an assumed quota would be a guess.
@@ -71,9 +71,9 @@ function warnOfOtherPrefix({ config, recorder }: Input): void {
   const found = (recorder.state.usage?.kubernetesPrefixes ?? []).filter((one) => one !== OPENSHIFT_PREFIX);
   if (found.length !== 1) return;
   const prefix =
-    found[0] === OPENSHIFT_KUBERNETES_PREFIX ? found[0] : 'another prefix, which the command usage shows';
+    found[0] === OPENSHIFT_KUBERNETES_PREFIX ? found[0] : 'another prefix, which the usage command shows';
   recorder.warn(
-    `there are no objects below OBJECT_PREFIX (${config.objectPrefix}), but Kubernetes objects below ${prefix}: set OBJECT_PREFIX to it`,
+    `there are no objects under OBJECT_PREFIX (${config.objectPrefix}), but Kubernetes objects under ${prefix}: set OBJECT_PREFIX to it`,
   );
 }
 
@@ -115,4 +115,4 @@ async function readOwnManifests(
 
 const describeOtherCluster = (id: string, newest: string, { location }: Store): string =>
   `ignored backups of another cluster in ${location} (ID ${id}, for example ${newest}). If that cluster still exists, give ` +
-  'each of the two its own CLUSTER_NAME. If this one was recreated, move them away';
+  'each cluster its own CLUSTER_NAME. If this one was recreated, move those backups elsewhere';

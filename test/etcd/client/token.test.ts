@@ -211,7 +211,7 @@ describe('a new token', () => {
       'KV/Compact': () => ({ header: HEADER }),
     };
     await using late = await connectFake({ unary: slow }, credentials);
-    await assert.rejects(compactPhysically(ANY_PERMIT, late.connection, 1, 200), /no answer within/);
+    await assert.rejects(compactPhysically(ANY_PERMIT, late.connection, 1, 200), /no response within/);
     const ended = new AbortController();
     await using over = await connectFake({ unary: slow }, credentials, ended.signal);
     const compacting = compactPhysically(ANY_PERMIT, over.connection, 1, 5_000);

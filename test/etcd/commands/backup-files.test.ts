@@ -90,7 +90,7 @@ test('BACKUP_FILES paths that cannot be stored cause a warning, and the backup a
     some.warnings,
     /missing \(no such file.*fifo \(not a regular.*large \(more than.*loop \(a link/,
   );
-  assert.match((await run(0, ['verify'], env)).stderr, /lacks these BACKUP_FILES: .*missing/);
+  assert.match((await run(0, ['verify'], env)).stderr, /is missing these BACKUP_FILES: .*missing/);
   const none = await backUp({ ...env, BACKUP_FILES: `${scratch}/missing` });
   assert.deepEqual(await listFiles(site.root, 'odd'), [
     ...expectFiles(some.name),

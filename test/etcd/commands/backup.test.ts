@@ -44,7 +44,7 @@ describe('the backup command', { concurrency: 3 }, () => {
     });
     await backUpEarlier(env);
     const report = assertRunEnded(await runJob(env, BACKUP), 0, 'ok');
-    const unchanged = ['skipped', /backup changes nothing in etcd/] as const;
+    const unchanged = ['skipped', /backup command changes nothing in etcd/] as const;
     assertSteps(report, {
       backup: 'done',
       prune: 'done',

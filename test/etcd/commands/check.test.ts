@@ -70,7 +70,7 @@ test('all problems are reported at once, and the exit code is that of the first 
   await writeFile(path('file'), '');
   const broken = { ...env, BACKUP_STORE: `file://${path('file')}/store` };
   const store = /^failed store list: .*is a file, not a folder/;
-  const etcd = /^failed etcd: no endpoint of ETCDCTL_ENDPOINTS answered.*ECONNREFUSED/;
+  const etcd = /^failed etcd: no endpoint in ETCDCTL_ENDPOINTS responded.*ECONNREFUSED/;
   await assertCheck(broken, 4, store);
   await assertCheck({ ...broken, ...NOWHERE }, 3, etcd, store);
   await assertCheck({ ...broken, ...NOWHERE, QUOTA_BYTES: 'much' }, 2, /QUOTA_BYTES is/, etcd, store);
@@ -156,14 +156,14 @@ test('the age key must open the newest backup, or match a recipient if there is 
   const withKey = (file: string) => ({ ...encrypted, BACKUP_AGE_IDENTITY_FILE: file });
   assert.match(await assertCheck(encrypted, 0), /^skipped age key/m);
   assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: matches a recipient/m);
-  await assertCheck(withKey(other.file), 2, /^failed age key: it will not open new backups/);
+  await assertCheck(withKey(other.file), 2, /^failed age key: it cannot decrypt new backups/);
   await assertCheck(withKey(path('no-key')), 2, /^failed age key: BACKUP_AGE_IDENTITY_FILE /);
 
   assert.equal((await runJob(encrypted)).code, 0);
   assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: opens \d+T.*\.age$/m);
   await assertCheck(withKey(other.file), 2, /^failed age key: .*the given identity does not open it/);
   const rotated = { ...withKey(key.file), BACKUP_AGE_RECIPIENTS: other.recipient };
-  await assertCheck(rotated, 0, /^warning age key: it will not open new backups/);
+  await assertCheck(rotated, 0, /^warning age key: it cannot decrypt new backups/);
 
   await truncate((await onlyBackup(path('age'))).file, 10);
   await assertCheck(withKey(key.file), 0, /^warning store retention: .*cut short/);
@@ -189,7 +189,7 @@ test('paths that a run would only warn about are warnings', async () => {
       METRICS_TEXTFILE: path('no-directory/etcd.prom'),
     },
     0,
-    /^warning BACKUP_FILES: a backup would lack .*no-file/,
+    /^warning BACKUP_FILES: a backup would omit .*no-file/,
     /^warning METRICS_TEXTFILE: .*no-directory/,
   );
 });
@@ -199,7 +199,7 @@ test('a wrong ETCD_DATA_DIR exits with 5 if a member would be defragmented', asy
   await assertCheck(
     { ...eager, ETCD_DATA_DIR: scratch.path },
     5,
-    /^warning cluster: .*is not the data folder/,
+    /^warning cluster: .*is not the data directory/,
     /^failed defragment: .*ETCD_DATA_DIR could not be checked/,
   );
   const text = await assertCheck({ ...eager, ETCD_DATA_DIR: cluster.member(0).dataDir }, 0);

@@ -162,13 +162,13 @@ test('diff prints a table of counts and then the keys, the deleted ones first', 
   assert.match(stdout, /^created {2}\/registry\/minions\/cp-1$/m);
   assert.match(
     stdout,
-    /\nLeases and Events are left out \(1 created, 1 changed, 1 deleted\): --all shows them\n$/,
+    /\nLeases and Events are omitted \(1 created, 1 changed, 1 deleted\): --all shows them\n$/,
   );
 
   const short = (await tableOf('--top', '1', '--all')).stdout;
   assert.match(short, /^\.\.\. +5 more of configmaps in shop: --top shows more$/m);
   assert.match(short, /^events +shop +1 +0 +1$/m);
-  assert.doesNotMatch(short, /lost|left out/);
+  assert.doesNotMatch(short, /lost|omitted/);
 });
 
 test('diff accepts latest as the newer backup, and needs a different, named older one', async () => {

@@ -165,6 +165,6 @@ test('drill needs a valid receipt and an etcd that responds', async () => {
     ['drill', '--receipt', receipt],
     nowhere,
     3,
-    /no endpoint of ETCDCTL_ENDPOINTS answered/,
+    /no endpoint in ETCDCTL_ENDPOINTS responded/,
   );
 });

@@ -119,18 +119,13 @@ describe('fetch writes nothing', () => {
     const folder = await newFolder('taken');
     const file = join(folder, 'taken.db');
     await writeFile(file, 'precious');
-    await assertCommandRefused(
-      ['fetch', name, file],
-      backedUp.env,
-      2,
-      /taken\.db exists, and no file is overwritten/,
-    );
+    await assertCommandRefused(['fetch', name, file], backedUp.env, 2, /taken\.db already exists/);
     await assertCommandRefused(['fetch', name, folder], backedUp.env, 2, /exists/);
     await assertCommandRefused(
       ['fetch', name, join(folder, 'no/x.db')],
       backedUp.env,
       2,
-      /no is not a folder/,
+      /no is not a directory/,
     );
     await assertCommandRefused(['fetch', name, '-'], backedUp.env, 2, /cannot write to standard output/);
     const args = ['fetch', name, join(folder, 'new.db'), '--receipt', file];
@@ -154,7 +149,8 @@ describe('fetch writes nothing', () => {
   test('fetch removes what it wrote if the file cannot be published', WITH_FUSE, async () => {
     const [folder, share] = [await newFolder('unnamed'), join(out.path, 'share')];
     await using _ = await mountRefusing(folder, share, { link: 'ENOSPC', rename: 'ENOSPC' });
-    const words = /could not write .*share\/snapshot\.db: ENOSPC.*; nothing is left of it\. Free space there/;
+    const words =
+      /could not write .*share\/snapshot\.db: ENOSPC.*; no partial file remains\. Free space there/;
     await assertCommandRefused(['fetch', name, join(share, 'snapshot.db')], backedUp.env, 4, words);
     assert.deepEqual(await readdir(folder), []);
   });

@@ -137,7 +137,7 @@ test('diff compares files and backups, and names the deleted keys of all groups 
   assert.deepEqual(groups, [{ resource: '(other keys)', namespace: '', created: 1, changed: 0, deleted: 1 }]);
   assert.deepEqual(prefixes[0], { prefix: '/apisix/routes/', created: 1, changed: 0, deleted: 0 });
   assert.match((await run(['diff', at('old.db'), join(backedUp.folder, backup)])).stdout, /^nothing was/);
-  assert.match((await run(['diff', at('new.db'), at('old.db')], 2)).stderr, /Give the older one first/);
+  assert.match((await run(['diff', at('new.db'), at('old.db')], 2)).stderr, /Specify the older one first/);
 });
 
 for (const version of ['3.4', '3.5', '3.7'] as const)

@@ -137,7 +137,7 @@ describe('the page of the history in a browser', () => {
   test('the history page shows a single run, also on a phone', async () => {
     const one = [inventedManifest({ at: now - DAY, database: { inUse: 100 * MIB, quota: 2048 * MIB } })];
     const seen = await look(await pageOf('one', one), 'light', 390);
-    assert.equal(seen.svgs.length, 3, 'no plot of revisions a day, which takes two backups');
+    assert.equal(seen.svgs.length, 3, 'no plot of revisions per day, which takes two backups');
     assert.deepEqual([seen.bars, seen.rows, seen.invalid, seen.overflows], [0, 1, 0, false]);
     assert.deepEqual(seen.outside, []);
   });

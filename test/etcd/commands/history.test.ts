@@ -58,7 +58,7 @@ describe('history of real runs', () => {
     const env = { ...backedUp.env, ETCDCTL_CACERT: '/no/such/file', QUOTA_BYTES: 'much' };
     const { stdout, stderr } = assertCommandEnded(await runCommand(['history'], env), 0);
     const [head = '', ...lines] = stdout.split('\n');
-    assert.match(head, /^TIME \(UTC\) +AGE +SIZE +IN USE +OF QUOTA +REVISIONS\/DAY +TOOK$/);
+    assert.match(head, /^TIME \(UTC\) +AGE +SIZE +IN USE +OF QUOTA +REVISIONS\/DAY +DURATION$/);
     assert.equal(
       lines.slice(0, 3).filter((line) => /^\d{4}-\d\d-\d\d \d\d:\d\d +\d+s .* s$/.test(line)).length,
       3,
@@ -81,9 +81,9 @@ describe('history of real runs', () => {
   test('history -o html prints one page that names the cluster', async () => {
     const { stdout } = assertCommandEnded(await runCommand(['history', '-o', 'html'], backedUp.env), 0);
     assert.match(stdout, /^<!doctype html>\n[^]*<h1>prod<\/h1>[^]*<\/html>\n$/);
-    for (const title of ['Size of the database', 'How long', 'Throughput'])
+    for (const title of ['Database size', 'Backup duration', 'Backup throughput'])
       assert.match(stdout, new RegExp(`<svg [^>]*aria-label="${title}`));
-    assert.match(stdout, /<h2>Revisions a day<\/h2><span class="soft">unknown/, 'no plot without a value');
+    assert.match(stdout, /<h2>Revisions per day<\/h2><span class="soft">unknown/, 'no plot without a value');
   });
 });
 

@@ -29,7 +29,7 @@ test('on a small database, no defragmentation and no pause is announced', async 
   const status = await tell(['status'], env);
   const dry = await runJob({ ...env, DRY_RUN: 'true' });
   assert.match(status.stdout, /^defragment +skip +no member reaches a threshold$/m);
-  assert.doesNotMatch(status.stdout + dry.stdout, /does not respond/);
+  assert.doesNotMatch(status.stdout + dry.stdout, /is unavailable/);
   const [predicted, real] = [reportOf(dry), reportOf(await runJob(env))];
   for (const step of ['compact', 'defragment', 'disarm'] as const)
     assert.deepEqual({ ...predicted.steps[step], durationMs: 0 }, { ...real.steps[step], durationMs: 0 });

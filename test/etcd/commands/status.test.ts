@@ -77,11 +77,11 @@ describe('status', () => {
     assert.match(stderr, /^warning: COMPACTION_RETENTION=2 means 2 revisions[^\n]*\n$/);
     assert.match(
       stdout,
-      /^prod: revision \d+, compacted to 0\nthe members that responded hold the same data$/m,
+      /^prod: revision \d+, compacted to 0\nthe members that responded have the same data$/m,
     );
     assert.match(stdout, /^MEMBER +ROLE +VERSION +SIZE +IN USE +FRAGMENTED +QUOTA +OF QUOTA$/m);
     assert.match(stdout, /^m\d +leader +3\.6\.\d+ +\d+\.\d MiB +\d+\.\d MiB +[\d.]+ % +2\.0 GiB +[\d.]+ %$/m);
-    assert.match(stdout, /^STEP +A RUN WOULD +WHY$/m);
+    assert.match(stdout, /^STEP +PLAN +DETAILS$/m);
     for (const step of STEP_NAMES) assert.match(stdout, new RegExp(`^${step} +(do|skip) +\\w`, 'm'));
     assert.match(stdout, /^compact +do +keeps 2 revisions \(COMPACTION_RETENTION\)$/m);
     assert.match(stdout, /^ {2}m\d now +do +.* can be reclaimed/m);
@@ -142,7 +142,7 @@ test('status exits with 5 for an alarm, even if a run would disarm it', async ()
   );
   assert.equal(status.steps.disarm.would, 'do');
   const { stdout } = assertCommandEnded(await runCommand(['status'], { ...cluster.env, ...POLICY }), 5);
-  assert.match(stdout, /^ALARM +NOSPACE at m0 /m);
+  assert.match(stdout, /^ALARM +NOSPACE on m0 /m);
 });
 
 test('status reports an unreachable etcd or a wrong configuration only on standard error', async () => {
@@ -151,7 +151,7 @@ test('status reports an unreachable etcd or a wrong configuration only on standa
     ['status'],
     nowhere,
     3,
-    /^etcd-upkeep: no endpoint of ETCDCTL_ENDPOINTS answered/,
+    /^etcd-upkeep: no endpoint in ETCDCTL_ENDPOINTS responded/,
   );
   await assertCommandRefused(
     ['status'],

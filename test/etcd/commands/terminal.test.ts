@@ -71,7 +71,7 @@ test('a run shows a row for each step, its members, its warnings and its summary
   const shown = dropProgress((await runOnTerminal(['run'], given, '', 80)).shown);
   const steps = Array.from(shown.matchAll(/^(\w+) +(?:done|skipped) /gm), ([, name]) => name);
   assert.deepEqual(steps, STEP_NAMES, shown);
-  assert.match(shown, /^STEP [^]*^MEMBER +ROLE +SIZE +SIZE AFTER +NO ANSWER[^]*^warning: [^]*^Succeeded: /m);
+  assert.match(shown, /^STEP [^]*^MEMBER +ROLE +SIZE +SIZE AFTER +DOWNTIME[^]*^warning: [^]*^Succeeded: /m);
   assert.doesNotMatch(shown, /INFO|WARN|"level"/);
   assert.deepEqual(
     shown.split('\n').filter((line) => line.length > 80 && !line.includes('/')),

@@ -26,6 +26,6 @@ describe('a guard check', { concurrency: 2 }, () => {
     await cluster.member(0).stop();
     const silent = await runJob(cluster.env, { args });
     assert.equal(silent.code, 3, silent.stderr);
-    assert.match(silent.stderr, /no endpoint of ETCDCTL_ENDPOINTS responded: https:.*ECONNREFUSED/);
+    assert.match(silent.stderr, /no endpoint in ETCDCTL_ENDPOINTS responded: https:.*ECONNREFUSED/);
   });
 });

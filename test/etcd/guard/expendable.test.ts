@@ -57,7 +57,9 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
       `${left.length} of ${events.length}`,
     );
     assert.ok(!left.some((key) => key.startsWith(`${EVENTS}0-`)), 'the first Events are gone');
-    assert.ok(report.warnings.some((text) => /events were deleted to make room .* has them/.test(text)));
+    assert.ok(
+      report.warnings.some((text) => /events were deleted to free space .* contains them/.test(text)),
+    );
     assert.deepEqual(await keysBelow(proxied, SECRETS), secrets);
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
   });

@@ -34,7 +34,7 @@ describe('LOCK_WAIT', { concurrency: 3 }, () => {
     await using ended = await startJob(proxied.env({ LOCK_TTL, LOCK_WAIT: '1h' }));
     const late = await runJob(proxied.env({ LOCK_TTL, LOCK_WAIT: '1s' }));
     const report = assertRunEnded(late, 6, 'busy');
-    assertSteps(report, { lock: ['refused', /that run is alive, .*LOCK_WAIT \(1 s\)/] });
+    assertSteps(report, { lock: ['refused', /that run is still renewing its lease.*LOCK_WAIT \(1 s\)/] });
     await ended.waitForLine(waiting);
     ended.kill('SIGTERM');
     assertRunEnded(await ended.finished, 143, 'aborted');

@@ -50,7 +50,7 @@ describe('notifications', { concurrency: 3 }, () => {
     hook.behaviour.status = 403;
     const refused = await runJob({ ...env, NOTIFY_ON: 'always' });
     assert.equal(refused.code, 0);
-    assert.match(reportOf(refused).warnings.join(), /NOTIFY_WEBHOOK_URL: the server answered 403/);
+    assert.match(reportOf(refused).warnings.join(), /NOTIFY_WEBHOOK_URL: the server returned 403/);
     assert.ok(!`${refused.stdout}${refused.terminationMessage}`.includes(WEBHOOK_TOKEN));
   });
 

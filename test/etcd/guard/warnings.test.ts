@@ -43,6 +43,6 @@ test('a guard that cannot do its work warns, and a metric shows it', async (t) =
   await t.test('the guard warns if a name in GUARD_EXPENDABLE matches no resource', async () => {
     await cluster.etcdctl('put', '/registry/events/default/a', 'x');
     const { warnings } = await check({ QUOTA_BYTES: '2Gi', GUARD_EXPENDABLE: 'event,events' });
-    assert.match(warnings, /^GUARD_EXPENDABLE names event, but etcd has no key below \/registry\/event\/\./);
+    assert.match(warnings, /^GUARD_EXPENDABLE lists event, but etcd has no keys under \/registry\/event\/\./);
   });
 });

@@ -90,7 +90,7 @@ export const mismatch = (...majority: string[]): Extract<HashAgreement, { kind: 
   kind: 'mismatch',
   byMember: {},
   majority: majority.map(idOf),
-  message: 'the members do not hold the same data',
+  message: 'the members do not have the same data',
 });
 
 /** The default policy of a run, with these variables applied. */

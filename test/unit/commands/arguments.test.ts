@@ -45,10 +45,10 @@ describe('the arguments', () => {
 
   const wrong: [string[], RegExp][] = [
     [['runn'], /no command "runn"[^]*status[^]*fetch/],
-    [[''], /no command ""/],
+    [[''], /unknown command ""/],
     [['-o', 'json'], /no command "-o"/],
     [['toString'], /no command "toString"/],
-    [['run', 'now'], /run: "now" is one argument too many/],
+    [['run', 'now'], /run: unexpected argument "now"/],
     [['run', '-o', 'json'], /run has no option --output/],
     [['list', '--none'], /list: Unknown option '--none'/],
     [['list', '-x'], /list: Unknown option '-x'/],
@@ -57,21 +57,21 @@ describe('the arguments', () => {
     [['list', '-o', 'html'], /--output "html" should be table, wide or json/],
     [['list', '--last', '3'], /list has no option --last/],
     [['history', '-o', 'yaml'], /--output "yaml" should be table, json or html/],
-    [['history', '--last', '0'], /--last "0" should be a whole number from 1 to 400/],
+    [['history', '--last', '0'], /--last "0" should be an integer from 1 to 400/],
     [['history', '--last', '401'], /--last "401" should be/],
     [['history', '--last', '3x'], /--last "3x" should be/],
-    [['usage', '--top', '0'], /usage: --top "0" should be a whole number from 1 to 1000/],
+    [['usage', '--top', '0'], /usage: --top "0" should be an integer from 1 to 1000/],
     [['list', '--top', '3'], /list has no option --top/],
     [['list', '--receipt', 'x'], /list has no option --receipt/],
-    [['verify', 'a', 'b'], /verify: "b" is one argument too many/],
+    [['verify', 'a', 'b'], /verify: unexpected argument "b"/],
     [['delete'], /delete needs an argument/],
     [['fetch', 'latest'], /fetch needs 2 arguments[^]*NAME\|latest FILE/],
-    [['fetch', 'latest', 'a', 'b'], /"b" is one argument too many/],
+    [['fetch', 'latest', 'a', 'b'], /unexpected argument "b"/],
     [['diff', 'latest'], /diff needs 2 arguments[^]*OLDER\|FILE NEWER\|latest/],
     [['diff', 'latest', 'a'], /latest can only be the second/],
-    [['diff', 'a', 'b', '--top', '0'], /diff: --top "0" should be a whole number from 1 to 1000000/],
+    [['diff', 'a', 'b', '--top', '0'], /diff: --top "0" should be an integer from 1 to 1000000/],
     [['verify', '--all'], /verify has no option --all/],
-    [['drill', 'latest', '--receipt', 'r'], /drill: give a name or --receipt, not both/],
+    [['drill', 'latest', '--receipt', 'r'], /drill: specify a name or --receipt, not both/],
   ];
   for (const [args, words] of wrong) {
     test(`the arguments "${args.join(' ')}" are refused with the usage`, async () => {
@@ -162,5 +162,5 @@ for (const argument of ['--version', 'version']) {
 test('an unknown command exits with 2, and prints the overview only on standard error', async () => {
   const { stdout, stderr } = await runExpecting(2, ['snapshot']);
   assert.equal(stdout, '');
-  assert.match(stderr, /^etcd-upkeep: there is no command "snapshot"\n\nUsage: [^]*\n  verify /);
+  assert.match(stderr, /^etcd-upkeep: unknown command "snapshot"\n\nUsage: [^]*\n  verify /);
 });

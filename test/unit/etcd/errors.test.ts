@@ -104,7 +104,7 @@ describe('errors from etcd', () => {
   test('no response before the deadline has the code timeout', async () => {
     const error = toEtcdError(await thrown(`http://127.0.0.1:${server.port}`, SILENCE));
     assert.equal(error.code, 'timeout');
-    assert.match(error.message, /^Deadline exceeded: no answer within/);
+    assert.match(error.message, /^Deadline exceeded: no response within/);
   });
 });
 
@@ -198,7 +198,7 @@ describe('connection errors', () => {
     const error = toEtcdError(
       await thrown(`https://127.0.0.1:${server.port}`, 'any', await trusting(authority)),
     );
-    assertUnreachable([error], /^it wants a client certificate: set ETCDCTL_CERT and ETCDCTL_KEY \(/);
+    assertUnreachable([error], /^it requires a client certificate: set ETCDCTL_CERT and ETCDCTL_KEY \(/);
   });
 
   test('no TLS server name is sent to an IP address, because Node 26 refuses to send one', async () => {

@@ -167,8 +167,8 @@ test('--expect-file accepts what editors save, and refuses a list that is empty 
   await writeFile(file, 'prod\n../etc\n');
   await assertRefused(['--expect-file', file], /line 2: "..\/etc" is not a cluster name/);
   await writeFile(file, '# nothing\n');
-  await assertRefused(['--expect-file', file], /names no cluster/);
-  await assertRefused(['--expect', ''], /names no cluster/);
+  await assertRefused(['--expect-file', file], /lists no cluster/);
+  await assertRefused(['--expect', ''], /lists no cluster/);
   await assertRefused(['--expect-file', `${file}.typo`], /cannot be read/);
   await assertRefused(['--max-age', '26'], /should be a duration/);
 });

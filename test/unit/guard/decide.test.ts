@@ -39,13 +39,13 @@ describe('a guard check', () => {
       'busy',
       /holds the lock: .*x/,
     ],
-    ['sees NOSPACE', filled(0.5, nospace), {}, 'full', /NOSPACE at b/],
+    ['sees NOSPACE', filled(0.5, nospace), {}, 'full', /NOSPACE on b/],
     [
       'does nothing below the threshold',
       filled(0.799),
       {},
       'quiet',
-      /b .* takes 79.9 % of its quota .*below GUARD_QUOTA_USAGE \(80 %\)/,
+      /b .* uses 79.9 % of its quota .*below GUARD_QUOTA_USAGE \(80 %\)/,
     ],
     ['assesses a rescue from the threshold on', filled(0.8), {}, 'assess', /^$/],
     ['has a threshold of its own', filled(0.7), { GUARD_QUOTA_USAGE: '0.7' }, 'assess', /^$/],
@@ -145,7 +145,7 @@ describe('the guard above the threshold', () => {
       unknown,
       undefined,
       'run',
-      /no backup says/,
+      /no backup shows/,
     ],
     [
       'a run with an unknown gain is not repeated during the pause',
@@ -180,7 +180,7 @@ describe('the guard above the threshold', () => {
     const facts = { fullest: fullestIn(view), estimate: whole(500), isUnchanged: true };
     assert.deepEqual(decideRescue(view, policyOf(), [], facts), {
       kind: 'warn',
-      reason: 'no client has written since the last run that guard started',
+      reason: 'no client has written since the last run that the guard started',
     });
   });
 

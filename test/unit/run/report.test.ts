@@ -276,7 +276,7 @@ describe('the table', () => {
     const a = lines.find((line) => line.startsWith('a ')) ?? '';
     assert.equal(a.slice(head.indexOf('SIZE'), head.indexOf('IN USE')).trim(), '500.0 MiB');
     assert.equal(a.slice(head.indexOf('SIZE AFTER'), head.indexOf('IN USE AFTER')).trim(), '100.0 MiB');
-    assert.equal(a.slice(head.indexOf('NO ANSWER'), head.indexOf('DEFRAGMENTED')).trim(), '1.2 s');
+    assert.equal(a.slice(head.indexOf('DOWNTIME'), head.indexOf('DEFRAGMENTED')).trim(), '1.2 s');
     assert.match(a, /yes$/);
     assert.match(text, /c .*no: not reached/);
     assert.match(text, /ok \(exit code 0\) after 12\.5 s, 400\.0 MiB reclaimed/);
@@ -304,7 +304,7 @@ describe('the table', () => {
     );
     assert.match(text, /^154 objects: 90 events, 30 pods, 20 secrets, 10 leases, 3 nodes, \.\.\.$/m);
     assert.match(text, /^58 % of all objects are Events$/m);
-    assert.match(text, /^the data reach the quota in 45\.5 days \(based on 12 backups\)$/m);
+    assert.match(text, /^the data will reach the quota in 45\.5 days \(based on 12 backups\)$/m);
   });
 
   test('the report table of a run that saw no member has only the outcome', () => {

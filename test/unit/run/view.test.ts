@@ -22,7 +22,7 @@ test('in a terminal, progress overwrites one line that fits, and the result repl
   }
   mock.timers.tick(60_000);
   const [header, status = '', result, ...more] = output.join('').split('\r\u001B[K');
-  assert.equal(header, 'STEP        STATUS   WHY\n');
+  assert.equal(header, 'STEP        STATUS   DETAILS\n');
   assert.match(status, /^defragment {2}running .* s, member defragmenting: \*\*\*<U\+000A>m+$/);
   assert.equal(status.length, 79);
   assert.deepEqual([result, more], ['defragment  done     all members (2.5 s)\n', []]);

@@ -82,8 +82,8 @@ test('the warning about a refusal, a redirect or a dead server has no part of th
   assert.deepEqual(
     warnings.map((warning) => warning.replace('could not send a notification to NOTIFY_WEBHOOK_URL: ', '')),
     [
-      'the server answered 404',
-      'the server redirects to another place (307), which is not followed: give the right URL',
+      'the server returned 404',
+      'the server redirects to another URL (307), which is not followed: use the final URL',
       'the server could not be reached: ECONNREFUSED',
     ],
   );
@@ -94,7 +94,7 @@ test('a webhook that hangs is only a warning', async () => {
   await using server = await startHostileServer(async () => shutdown.abort());
   assert.match(
     (await send({ NOTIFY_WEBHOOK_URL: server.url }, {}, shutdown.signal)).join(),
-    /did not answer/,
+    /did not respond/,
   );
 });
 

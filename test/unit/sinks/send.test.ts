@@ -53,7 +53,7 @@ describe('a sink', () => {
   for (const head of ['HTTP/1.1 400 No', 'HTTP/1.1 302 Elsewhere\r\nlocation: http://other.example/']) {
     test(`an endless ${head.slice(9, 12)} response from a sink is not read to its end`, async () => {
       const sent = await postTo(endless(head));
-      assert.match(sent.error ?? '', /answered 400: xxx|redirects to other\.example/);
+      assert.match(sent.error ?? '', /returned 400: xxx|redirects to other\.example/);
       assert.ok(sent.seconds < 2, `${sent.seconds} s`);
       assertBounded(sent);
     });
@@ -84,7 +84,7 @@ describe('a sink', () => {
       await write('HTTP/1.1 400 No\r\n\r\n');
       await again('x', 100)(write);
     }, AbortSignal.timeout(1_000));
-    assert.match(sent.error ?? '', /answered 400/);
+    assert.match(sent.error ?? '', /returned 400/);
     assert.ok(sent.seconds < 2, `${sent.seconds} s`);
   });
 
@@ -107,7 +107,7 @@ describe('a sink', () => {
     const ending = new AbortController();
     setTimeout(() => ending.abort(new Error('SIGTERM')), 200);
     const sent = await postTo(() => Promise.resolve(), ending.signal);
-    assert.match(sent.error ?? '', /did not answer before the run had to end/);
+    assert.match(sent.error ?? '', /did not respond before the run had to end/);
     assert.ok(sent.seconds < 2, `${sent.seconds} s`);
   });
 });

@@ -59,7 +59,7 @@ const REPLACE_MEMBER =
 const damagedDatabaseError = (member: Member, damage: string): WrongSnapshot =>
   new WrongSnapshot(
     `the database of ${formatMember(member)} is damaged (${damage})`,
-    `its checksum is right, so the member has it like that. The member can lose data, or fail to start. ${REPLACE_MEMBER}`,
+    `its checksum is valid, so the damage is on the member. The member can lose data, or fail to start. ${REPLACE_MEMBER}`,
   );
 
 const staleSnapshotError = (member: Member, structure: Structure, { revision }: Origin): WrongSnapshot =>
@@ -70,9 +70,9 @@ const staleSnapshotError = (member: Member, structure: Structure, { revision }: 
 type KeyFacts = Pick<Manifest, 'usage' | 'hashKV'>;
 
 const NOT_COUNTED =
-  'what fills the database was not counted: it has too many keys, or too large values, for the memory limit';
+  'database usage was not computed: there are too many keys, or the values are too large, for the memory limit';
 const NOT_COMPUTED =
-  "the backup's own hash was not computed: it has too many revisions, or too large values, for the memory limit";
+  "the backup's own hash was not computed: it has too many revisions, or the values are too large, for the memory limit";
 
 /** Counts and hashes the keys of a backup while it is read back. */
 export function createKeysChecker(source: Source, { revision }: Origin, structure: Structure) {
@@ -100,7 +100,7 @@ export function createKeysChecker(source: Source, { revision }: Origin, structur
     finish(): KeyFacts {
       const coverage = leaves.end();
       // The checksums prove that the bytes are the same as when the structure was read.
-      if (coverage === 'changed') throw new Error('the leaves of the database are not where they were');
+      if (coverage === 'changed') throw new Error('the leaf pages of the database have moved');
       const computed = coverage === 'all' ? hash?.getHash() : hash && TOO_LARGE;
       if (computed?.kind === 'not-computed' && computed.why === 'too-large') recorder.warn(NOT_COMPUTED);
       const hashKV = toManifestHash(computed);
@@ -153,7 +153,7 @@ export function chooseHashRevisions(
 /** Whether a backup has the same keys as the members, by etcd's hash of all keys at one revision. */
 type HashComparison = { kind: 'same' } | { kind: 'differs' | 'not-comparable'; message: string };
 
-const OTHER_DATA_ADVICE = `its checksum is right, so its disk or its memory is probably damaged. ${REPLACE_MEMBER}`;
+const OTHER_DATA_ADVICE = `its checksum is valid, so its disk or its memory is probably damaged. ${REPLACE_MEMBER}`;
 
 /** @param computed the hash of the backup; undefined if it was not computed */
 export function compareHashes(
@@ -171,7 +171,7 @@ export function compareHashes(
   return {
     kind: 'differs',
     message:
-      `the snapshot of ${formatMember(source)} has other data than ${cluster.hashes.kind === 'mismatch' ? 'the majority of ' : ''}` +
+      `the snapshot of ${formatMember(source)} has different data than ${cluster.hashes.kind === 'mismatch' ? 'the majority of ' : ''}` +
       `the members reported (the hash of all keys at revision ${revision} is ${computed.hash} instead of ${hash})`,
   };
 }
@@ -188,15 +188,13 @@ function findExpectedHash(
   if (hashes.kind === 'not-checked' || hashes.kind === 'not-comparable')
     return toNotComparable(hashes.message);
   if (hashes.kind === 'mismatch' && hashes.majority.length === 0)
-    return toNotComparable('no majority of the members holds the same data');
+    return toNotComparable('no majority of the members has the same data');
   const [memberId = ''] = hashes.kind === 'mismatch' ? hashes.majority : Object.keys(hashes.byMember);
   const hash = hashes.byMember[memberId];
   if (hash === undefined) return toNotComparable('no member returned its hash');
   // There is no better member. The report mentions that.
   if (hashes.kind === 'mismatch' && !hashes.majority.includes(source.id))
-    return toNotComparable(
-      `${formatMember(source)} does not belong to the majority that holds the same data`,
-    );
+    return toNotComparable(`${formatMember(source)} does not belong to the majority that has the same data`);
   // For the revision of a compaction, etcd returns the hash that it computed before that compaction.
   if (file.compactRevision > hash.compactRevision && file.compactRevision === file.revision)
     return toNotComparable(`nothing was written since the compaction to revision ${file.compactRevision}`);

@@ -28,7 +28,7 @@ export async function storeFiles(
     if (skipped.length > MAX_NAMED) named.push(`${skipped.length - MAX_NAMED} more`);
     if (named.length > 0)
       recorder.warn(
-        `the backup lacks these BACKUP_FILES: ${named.join(', ')}. Check the paths, and that this user can read them`,
+        `the backup is missing these BACKUP_FILES: ${named.join(', ')}. Check the paths, and that this user can read them`,
       );
     if (files.length === 0) return undefined;
     pending = await store.create(toArchiveName(backup));
@@ -38,7 +38,7 @@ export async function storeFiles(
   } catch (error) {
     await Promise.allSettled([pending?.discard()]);
     signal.throwIfAborted();
-    recorder.warn(`the backup lacks all BACKUP_FILES: ${formatError(error)}`);
+    recorder.warn(`the backup is missing all BACKUP_FILES: ${formatError(error)}`);
     return undefined;
   }
 }

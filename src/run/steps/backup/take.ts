@@ -124,7 +124,7 @@ async function readOrigin({ client, connection, member }: BackupTask): Promise<O
   const status = await readStatus(connection);
   const other = describeIdentityMismatch(toIdentity(client, member), status);
   if (other !== undefined)
-    throw new EtcdError('other-member', `${other} now answers at ${connection.endpoint}`);
+    throw new EtcdError('other-member', `${other} now responds at ${connection.endpoint}`);
   return { startedAt, clock, status, ...(await countKeys(connection, COUNT_TIMEOUT_MS)) };
 }
 

@@ -69,5 +69,5 @@ test('only eight of a hundred advertised addresses are used, and the rest are re
   const { endpoints, refused } = of(TLS, ...many);
   assert.equal(endpoints.length, 8);
   assert.equal(refused.length, 1);
-  assert.match(refused[0] ?? '', /^92 more .* 8 addresses/);
+  assert.match(refused[0] ?? '', /^92 more .* 8 URLs/);
 });

@@ -92,20 +92,20 @@ test('discovery of four hundred members at dead addresses takes a bounded time, 
   using _closed = client;
   assert.deepEqual([...client.connections.keys()], ['1']);
   assert.equal(client.unreachable.size, 399);
-  assert.match([...client.unreachable.values()].join('\n'), /the limit is 64 advertised addresses/);
+  assert.match([...client.unreachable.values()].join('\n'), /the limit is 64 advertised URLs/);
   assert.ok(seconds < 20, `took ${seconds} s`);
 });
 
 describe('an invalid member list', () => {
   for (const [what, members, pattern] of [
     ['ten thousand members', [listed(1), ...others(9_999)], /has 10000 members, and the limit is 500/],
-    ['a member twice', [listed(1), listed(2), listed(2)], /has a member twice/],
+    ['a member twice', [listed(1), listed(2), listed(2)], /contains a member twice/],
     ['no member at all', [], /it is not a member: .* its ID, 1|the member list is empty/],
     ['everybody but itself', [listed(2)], /it is not a member: .* its ID, 1/],
     [
       'members without IDs',
       [listed(0), listed(0)],
-      /grpc-proxy, not a member.*Give the members' own addresses/,
+      /grpc-proxy, not a member.*Use the members' own endpoints/,
     ],
   ] as const) {
     test(`an invalid member list (${what}): exit 3, and the error says so`, async () => {
@@ -122,7 +122,7 @@ describe('an invalid member list', () => {
       client.members.map(({ id }) => id),
       ['1', '2'],
     );
-    assert.match(client.warnings.join(), /did not answer: its member list has 10000 members/);
+    assert.match(client.warnings.join(), /did not respond: its member list has 10000 members/);
   });
 });
 
@@ -147,7 +147,7 @@ test('if member lists disagree, every member counts, and one that is missing fro
     client.members.map(({ problem }) => problem !== undefined),
     [false, false, true],
   );
-  assert.ok(client.members[2]?.problem?.includes(`not a voting member in that of ${one.url}`));
+  assert.ok(client.members[2]?.problem?.includes(`not a voting member in the list from ${one.url}`));
 });
 
 test("a member that only another member's list names is discovered too, and nothing is changed", async () => {
@@ -157,7 +157,7 @@ test("a member that only another member's list names is discovered too, and noth
   await using one = await startFakeMember({ members: [listed(1), listed(2, two.url)] });
   using client = await find(one.url);
   assert.deepEqual([...client.connections.keys()], ['1', '2', '3']);
-  assert.ok(client.members[2]?.problem?.includes(`not a voting member in that of ${one.url}`));
+  assert.ok(client.members[2]?.problem?.includes(`not a voting member in the list from ${one.url}`));
 });
 
 test('a voting member that one list has as a learner counts as voting, and is unhealthy', async () => {
@@ -169,7 +169,7 @@ test('a voting member that one list has as a learner counts as voting, and is un
     client.members.map(({ learner }) => learner),
     [false, false],
   );
-  assert.match(client.members[1]?.problem ?? '', /it is not a voting member in that of/);
+  assert.match(client.members[1]?.problem ?? '', /it is not a voting member in the list from/);
 });
 
 test('an overlong member name is truncated', async () => {

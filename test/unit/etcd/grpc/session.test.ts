@@ -107,7 +107,7 @@ describe('GrpcSession', () => {
     });
     const error = await catchStreaming(server.port);
     assert.ok(error instanceof EtcdError);
-    assert.deepEqual([error.code, error.message], ['other', 'HTTP status 404 instead of a gRPC answer']);
+    assert.deepEqual([error.code, error.message], ['other', 'HTTP status 404 instead of a gRPC response']);
   });
 
   test('a gRPC call whose connection is cut fails as unreachable', async () => {
@@ -115,7 +115,7 @@ describe('GrpcSession', () => {
     const error = await catchStreaming(server.port);
     assert.ok(error instanceof EtcdError);
     assert.equal(error.code, 'unreachable');
-    assert.match(error.message, /^the connection (?:broke|was cut) before the answer was complete/);
+    assert.match(error.message, /^the connection (?:failed|was closed) before the response was complete/);
   });
 });
 

@@ -44,7 +44,7 @@ test('a lock key that can neither be created nor found is not retried forever', 
   const tries = member.server.calls.filter((call) => call === 'KV/Txn').length;
   assert.equal(tries, 5);
   assert.ok(performance.now() - began >= 4_000, 'there is a pause between the tries');
-  assert.match(lock.missing ?? '', /did not create the key etcd-upkeep\/lock \(tries: 5\)/);
+  assert.match(lock.missing ?? '', /did not create the key etcd-upkeep\/lock \(attempts: 5\)/);
   await assert.rejects(lock.ensure(), (error) => error instanceof Failure && error.kind === 'step');
   await lock.release();
   const leases = (method: string) => member.server.calls.filter((call) => call === method).length;

@@ -173,7 +173,7 @@ describe('BlobReader refuses an invalid stream', () => {
   const cutShort = frame(message);
   cutShort.writeUInt32BE(2, 1);
   const rows: [name: string, stream: Buffer, why: RegExp][] = [
-    ['a compressed message', frame(message, 1), /is compressed, which was not asked for/],
+    ['a compressed message', frame(message, 1), /is compressed, which was not requested/],
     ['a 64-bit field', frame(Buffer.from([0x09, 1, 2, 3, 4, 5, 6, 7, 8])), /unexpected wire type 1/],
     ['a 32-bit field', frame(Buffer.from([0x0d, 1, 2, 3, 4])), /unexpected wire type 5/],
     ['a group', frame(Buffer.from([0x0b, 0x00, 0x0c])), /unexpected wire type 3/],
@@ -193,13 +193,17 @@ describe('BlobReader refuses an invalid stream', () => {
       Buffer.concat([frame(Buffer.from([0x90])), frames({})]),
       /longer than its/,
     ],
-    ['a number that never ends', frame(Buffer.alloc(60, 0xff)), /no field in the snapshot stream ends/],
+    [
+      'a number that never ends',
+      frame(Buffer.alloc(60, 0xff)),
+      /a field in the snapshot stream is not terminated/,
+    ],
     ...['9007199254740992', '18446744073709551615'].map((remaining): (typeof rows)[number] => [
       `an announcement of ${remaining} bytes`,
       frames({ remaining_bytes: remaining, blob: Buffer.alloc(9) }),
       /bytes are announced in the snapshot stream/,
     ]),
-    ['text', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), /is compressed, which was not asked for/],
+    ['text', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), /is compressed, which was not requested/],
   ];
   for (const [name, stream, why] of rows) {
     test(name, () => {

@@ -145,13 +145,13 @@ describe('the reason for the backup source', () => {
 
   test('the backup reason says that a CORRUPT alarm names the only member left', () => {
     const { reason } = planned(threeMembers([down('a'), down('c')], { alarms: corrupt('b') }));
-    assert.match(reason, /^from b .*; a CORRUPT alarm names it/);
+    assert.match(reason, /^from b .*; it has a CORRUPT alarm/);
   });
 
   test('the backup reason says that the correct copy is unknown', () => {
     assert.match(
       planned(threeMembers([], { hashes: mismatch() })).reason,
-      /^from b .*; no majority holds the same data/,
+      /^from b .*; no majority has the same data/,
     );
     assert.doesNotMatch(planned(threeMembers([], { hashes: mismatch('a', 'c') })).reason, /majority/);
   });
@@ -159,7 +159,7 @@ describe('the reason for the backup source', () => {
   test('the backup reason says that the majority cannot be used', () => {
     const view = threeMembers([], { hashes: mismatch('a', 'c'), alarms: corrupt('a', 'c') });
     assert.equal(source(view), 'b');
-    assert.match(planned(view).reason, /the majority holds other data/);
+    assert.match(planned(view).reason, /the majority has different data/);
   });
 });
 

@@ -116,7 +116,7 @@ describe('a cluster with one voting member', () => {
   test('a single voting member is defragmented, and the reason says that it will not respond meanwhile', () => {
     const { defragment } = createPlan(clusterOf([member('a')]), policyOf()).steps;
     assert.equal(defragment.do, true);
-    assert.match(defragment.reason, /the only voting member does not respond meanwhile$/i);
+    assert.match(defragment.reason, /the only voting member is unavailable during defragmentation$/i);
   });
 
   test('a single voting member is not defragmented with DEFRAG_SINGLE_MEMBER=false', () => {

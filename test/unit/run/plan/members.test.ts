@@ -137,7 +137,7 @@ describe('a member that is full, with NOSPACE on', () => {
   test('at NOSPACE a member at 90 % of its quota is defragmented, whatever size in use it reports', () => {
     const decision = full(900, quota);
     assert.equal(decision.do, true);
-    assert.match(decision.reason, /^NOSPACE is on, 90 % of the quota/);
+    assert.match(decision.reason, /^NOSPACE is active, 90 % of the quota/);
   });
 
   test('at NOSPACE a member below 90 % of its quota is not defragmented: there is room to disarm', () => {
@@ -147,7 +147,7 @@ describe('a member that is full, with NOSPACE on', () => {
   test('at NOSPACE a member with an assumed quota is defragmented: its room is unknown', () => {
     const decision = full(500, ASSUMED);
     assert.equal(decision.do, true);
-    assert.match(decision.reason, /^NOSPACE is on/);
+    assert.match(decision.reason, /^NOSPACE is active/);
   });
 
   test('at NOSPACE a member without a quota is not defragmented', () =>
@@ -203,7 +203,7 @@ const refused = (problem?: string) =>
 
 test('the defragmentation of a member that did not respond is refused, with the reason if there is one', () => {
   assert.deepEqual(refused('it is gone'), { do: false, status: 'refused', reason: 'it is gone' });
-  assert.deepEqual(refused(), { do: false, status: 'refused', reason: 'it did not answer' });
+  assert.deepEqual(refused(), { do: false, status: 'refused', reason: 'it did not respond' });
 });
 
 test("the quota is QUOTA_BYTES, else the one that the member reports, else etcd's default", () => {

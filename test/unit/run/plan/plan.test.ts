@@ -108,17 +108,17 @@ describe('an unhealthy cluster is backed up and otherwise left alone', () => {
     [
       'a member is accused of corruption',
       threeMembers([], { alarms: CORRUPT_AT_C }),
-      /^CORRUPT alarm at c \(63\)$/,
+      /^CORRUPT alarm on c \(63\)$/,
     ],
     [
       'the hashes differ',
       threeMembers([], { hashes: mismatch('a', 'b') }),
-      /^the members do not hold the same data$/,
+      /^the members do not have the same data$/,
     ],
     [
       'the hashes differ, with no majority',
       threeMembers([], { hashes: mismatch() }),
-      /do not hold the same data/,
+      /do not have the same data/,
     ],
     ['the only member lags', clusterOf([member('a', { problem: 'it lags' })]), /^member a \(61\): it lags$/],
   ];
@@ -146,8 +146,8 @@ describe('an unhealthy cluster is backed up and otherwise left alone', () => {
     const { compact } = steps;
     assert.deepEqual(problems, [
       'the cluster has no leader',
-      'CORRUPT alarm at c (63)',
-      'the members do not hold the same data',
+      'CORRUPT alarm on c (63)',
+      'the members do not have the same data',
       'member b (62): it does not answer',
       'member c (63): it lags',
       'member f00d: it was added and never started: it has no name and no client URLs',
@@ -211,7 +211,7 @@ describe('CORRUPT', () => {
       threeMembers([], { alarms: [{ memberId: 'dead', type: 'CORRUPT' }] }),
       policyOf(),
     );
-    assert.deepEqual(plan.problems, ['CORRUPT alarm at dead (not in the member list)']);
+    assert.deepEqual(plan.problems, ['CORRUPT alarm on dead (not in the member list)']);
   });
 
   test('a CORRUPT alarm is never disarmed', () => {
@@ -237,14 +237,14 @@ describe('NOSPACE', () => {
         plan.steps.disarm,
       ].every(({ do: it }) => it),
     );
-    assert.match(plan.steps.disarm.reason, /^NOSPACE at b \(62\), .*90 % of its quota$/);
+    assert.match(plan.steps.disarm.reason, /^NOSPACE on b \(62\), .*90 % of its quota$/);
   });
 
   test('the plan warns of NOSPACE, whether or not it disarms the alarm', () => {
     for (const env of [{}, { ALARM_DISARM: 'false' }]) {
       const { warnings } = createPlan(full, policyOf(env));
       assert.equal(warnings.length, 1);
-      assert.match(warnings[0] ?? '', /^NOSPACE alarm at b \(62\)/);
+      assert.match(warnings[0] ?? '', /^NOSPACE alarm on b \(62\)/);
     }
   });
 
@@ -288,6 +288,6 @@ describe('a quota that no member reports', () => {
   test('an unreported quota does not block disarming NOSPACE, and the plan names the member', () => {
     const { steps } = createPlan({ ...withUntoldQuota(), alarms: NOSPACE_AT_B }, policyOf());
     assert.equal(steps.disarm.do, true);
-    assert.match(steps.disarm.reason, /\(unknown at b \(\w+\): set QUOTA_BYTES\)$/);
+    assert.match(steps.disarm.reason, /\(unknown for b \(\w+\): set QUOTA_BYTES\)$/);
   });
 });

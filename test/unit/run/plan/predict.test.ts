@@ -26,7 +26,7 @@ test('a leader transfer or a pause is announced only if that member is defragmen
   assert.equal(reasonOf(threeMembers([fragmented('b')])), 'b');
   assert.equal(reasonOf(threeMembers([fragmented('a')])), 'a; the leadership moves');
   assert.equal(reasonOf(threeMembers([fragmented('a')]), { DEFRAG_MOVE_LEADER: 'false' }), 'a');
-  assert.match(reasonOf(clusterOf([fragmented('a')])), /does not respond meanwhile$/);
+  assert.match(reasonOf(clusterOf([fragmented('a')])), /is unavailable during defragmentation$/);
 });
 
 test('a defragmentation is conditional after a compaction, or while the sizes may be stale', () => {

@@ -46,7 +46,7 @@ for (const step of CHANGING) {
 
     test(`the recheck before ${step} refuses at a CORRUPT alarm, which only an operator disarms`, () => {
       const corrupt = threeMembers([], { alarms: [{ memberId: idOf('b'), type: 'CORRUPT' }] });
-      assert.match(refusal(step, corrupt), /^the cluster is unhealthy: CORRUPT alarm at b/);
+      assert.match(refusal(step, corrupt), /^the cluster is unhealthy: CORRUPT alarm on b/);
     });
 
     test(`the recheck before ${step} treats an unhealthy cluster as temporary, as during an election`, () => {

@@ -58,7 +58,7 @@ describe('the hash of a backup', () => {
         assert.ok(error instanceof WrongSnapshot);
         assert.match(
           error.message,
-          /is \d+ instead of 5\): its checksum is right, .*remove it from the cluster/,
+          /is \d+ instead of 5\): its checksum is valid, .*remove it from the cluster/,
         );
         return true;
       },
@@ -85,7 +85,7 @@ test('a hash and a usage count that exceed the memory limit are skipped with a w
   );
   assert.equal(warnings.length, 2);
   assert.match(warnings[0] ?? '', /^the backup's own hash was not computed: .* memory limit/);
-  assert.match(warnings[1] ?? '', /^what fills the database was not counted: .* memory limit/);
+  assert.match(warnings[1] ?? '', /^database usage was not computed: .* memory limit/);
 });
 
 test("usage is counted at the backup's revision, or at that of a later compaction during the backup", () => {

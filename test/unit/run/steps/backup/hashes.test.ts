@@ -42,7 +42,7 @@ describe("a backup's hash and those of the members", () => {
   test("a backup's hash that differs is reported with the member and both hashes", () => {
     const found = compare(agreed, OTHER);
     assert.ok(found.kind === 'differs');
-    assert.match(found.message, /^the snapshot of a \(.*\) has other data than the members reported/);
+    assert.match(found.message, /^the snapshot of a \(.*\) has different data than the members reported/);
     assert.match(found.message, /at revision 100 is 8 instead of 7/);
     const outvoted = compare(differing, OTHER);
     assert.ok(outvoted.kind === 'differs');
