@@ -141,7 +141,7 @@ test('an unused Compose stack exits on its own', async () => {
   await ended();
   const states = await compose('ps', '--all', '--format={{.Service}} {{.ExitCode}}');
   assert.match(states, /^browse 0$/m);
-  assert.match(await compose('logs', 'browse'), /Time is up/);
+  assert.match(await compose('logs', 'browse'), /The TTL has expired/);
   assert.equal(await leftOver(), '');
 });
 

@@ -107,7 +107,7 @@ test('the node script uses the store, the cluster name and the certificates of t
 });
 
 test("the pod stores the node's PKI, although another listed path does not exist", async () => {
-  assert.match(await run('etcd-upkeep verify'), /lacks these BACKUP_FILES: \/etc\/kubernetes\/missing/);
+  assert.match(await run('etcd-upkeep verify'), /is missing these BACKUP_FILES: \/etc\/kubernetes\/missing/);
   const extract =
     'age -d -i /var/restore/backup-key.txt /var/backups/elsewhere/shop/*.tar.age | tar -x -C /run';
   await run(`${extract}; diff -r /etc/kubernetes/pki /run/etc/kubernetes/pki`);

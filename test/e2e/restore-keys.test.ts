@@ -91,7 +91,7 @@ for (const provider of ['aescbc', 'aesgcm', 'secretbox']) {
     await api.kubectl('create', 'secret', 'generic', provider, '--from-literal=key=value');
     const file = await snapshot(`${provider}.db`);
     await api.kubectl('delete', 'secret', provider);
-    assert.match((await plan(file, 2)).stderr, /no terminal to ask on/);
+    assert.match((await plan(file, 2)).stderr, /confirmation requires a terminal/);
     await onNode('keys', config(randomBytes(32)));
     assert.match((await plan(file, 5)).stderr, new RegExp(`the key ${provider}:key1, .*another secret`));
   });
