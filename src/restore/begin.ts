@@ -193,7 +193,7 @@ async function planJoin(
   if (peers.length === 0)
     throw new Failure(
       'configuration',
-      'this node knows of no other member. Name a node of the cluster: etcd-upkeep restore --join HOST',
+      'this node has no record of another member. Specify a node of the cluster: etcd-upkeep restore --join HOST',
     );
   refuseForceNewCluster(target, true);
   if (ticket !== undefined) await checkTicket(target, diagnosis, ticket);
@@ -258,7 +258,7 @@ function describeOldBackup({ node }: Target, { backup }: Snapshot, now: Date): s
   const age = now.getTime() - Date.parse(backup?.takenAt ?? '');
   if (!(age > 2 * DAY_MS) || !backup?.location.startsWith(node.toLocalPath(NODE_STORE))) return '';
   return (
-    `The newest backup in ${NODE_STORE} of this node is ${formatAge(age / 1000)} old. Newer ones may be on another ` +
+    `The newest backup in ${NODE_STORE} on this node is ${formatAge(age / 1000)} old. Newer ones may be on another ` +
     'control-plane node, or in a bucket (BACKUP_STORE).\n\n'
   );
 }

@@ -119,11 +119,12 @@ function findReasonToRejoin(diagnosis: Diagnosis): string | undefined {
     own.data?.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === id),
   );
   if (corrupt.length === 0 || !clusters.some(hasQuorum)) return undefined;
-  if (corrupt.some(({ id }) => id === own.data?.memberId)) return 'the CORRUPT alarm names this member';
+  if (corrupt.some(({ id }) => id === own.data?.memberId))
+    return 'the CORRUPT alarm is raised for this member';
   throw new Failure(
     'refused',
-    `the cluster has a quorum, and its CORRUPT alarm names ${formatMembers(corrupt)}. Nothing was changed. Run ` +
-      'etcd-upkeep restore --join there. To restore a backup instead, give its name',
+    `the cluster has a quorum, and its CORRUPT alarm is raised for ${formatMembers(corrupt)}. Nothing was changed. Run ` +
+      'etcd-upkeep restore --join there. To restore a backup instead, specify its name',
   );
 }
 

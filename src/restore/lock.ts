@@ -45,7 +45,10 @@ export async function lockDataDirectory(
     );
   for (const began = performance.now(); !(await listen()); await pause(POLL_MS, ending)) {
     if (performance.now() - began > TAKEOVER_MS)
-      throw new Failure('locked', `another restore works on ${shown}: wait until it ends, or stop it`);
+      throw new Failure(
+        'locked',
+        `another restore is in progress in ${shown}: wait until it finishes, or stop it`,
+      );
     connect(name).on('error', () => undefined); // The holder may have ended in the meantime.
   }
   return {

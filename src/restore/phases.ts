@@ -32,7 +32,7 @@ import type { Target } from './target.ts';
 
 /** A journal of format 1 restores all members at once. */
 const NEEDS_PEERS =
-  'it needs a majority of its members. Run etcd-upkeep restore --join on the other nodes, also if they were restored separately';
+  'it needs a majority of its members. Run etcd-upkeep restore --join on the other nodes, even if they were restored separately';
 
 const ELECTION_MS = 15_000;
 
@@ -118,7 +118,7 @@ async function runPhase(
     case 'restart':
       throw new Failure(
         'refused',
-        'this restore is being undone: run etcd-upkeep restore --undo again to finish that',
+        'this restore is being undone: run etcd-upkeep restore --undo again to finish the undo',
       );
     case 'done':
       return;
@@ -201,7 +201,7 @@ async function requireHealth(target: Target): Promise<void> {
   if (problem !== undefined)
     throw new Failure(
       'step',
-      `${problem}, so the controllers were not started. To find the remedy, run etcd-upkeep restore`,
+      `${problem}, so the controllers were not started. For a diagnosis, run etcd-upkeep restore`,
     );
 }
 

@@ -89,7 +89,7 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
   if (given.undo) return undo(target, given, context);
   const unfinished = await findUnfinished(target, given, context);
   if (unfinished === undefined && (given.accept || given.start) && !hasSource(given))
-    throw new Failure('configuration', 'no restore on this node waits for --start or --accept');
+    throw new Failure('configuration', 'no restore on this node is waiting for --start or --accept');
   const journal =
     unfinished ??
     (await beginRestore(target, given, context).catch(async (error: unknown) => {
@@ -205,7 +205,7 @@ async function fetchForDistribution(
     throw new Failure(
       'configuration',
       `etcd on this node belongs to ${distribution.name}, so etcd-upkeep restore can only fetch a backup for it. Nothing was ` +
-        `changed. Use the manual of ${distribution.name} for the other steps`,
+        `changed. See the ${distribution.name} documentation for the other steps`,
     );
   const snapshot = await findSnapshotOnNode(node, await selectBackup(given, context), context);
   const path = await createSnapshotPath(node, distribution, formatCompactTime(new Date().toISOString()));
@@ -215,7 +215,7 @@ async function fetchForDistribution(
       await snapshot.fetch(node.toLocalPath(path), context.signal, { reportAlarms: true }),
     );
     context.print(
-      `etcd on this node belongs to ${distribution.name}, which restores it by itself. Nothing was changed.\n` +
+      `etcd on this node belongs to ${distribution.name}, which has its own restore procedure. Nothing was changed.\n` +
         `The verified snapshot is ${file}\n\n${distribution.describe(file)}`,
     );
   } catch (error) {

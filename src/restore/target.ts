@@ -62,7 +62,7 @@ async function checkOneDisk(node: Node, data: string): Promise<void> {
   if (found.isDirectory() && found.dev === (await lstat(data)).dev) return;
   throw new Failure(
     'configuration',
-    `${node.toHostPath(member)} is a link or a disk of its own, so it cannot be swapped by renaming. Restore into a folder on ` +
-      'that disk with --into DIR, and move its files by hand',
+    `${node.toHostPath(member)} is a symlink or a mount point, so it cannot be swapped by renaming. Restore into a directory ` +
+      'on that disk with --into DIR, and move its files manually',
   );
 }

@@ -73,6 +73,6 @@ export function parseHost(host: string, member: LocalMember): Peer {
     );
   const peer = { name: '', peerUrls: [`${url.protocol}//${url.hostname}:${url.port || own.port}`] };
   if (isSameMember(peer, toPeer(member)))
-    throw new Failure('configuration', `--join ${host} is this node: name a node whose etcd is running`);
+    throw new Failure('configuration', `--join ${host} is this node: specify a node whose etcd is running`);
   return peer;
 }

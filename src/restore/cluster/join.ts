@@ -157,7 +157,7 @@ export async function checkVersion(target: Target, { running: [peer] }: RunningC
     return;
   throw new Failure(
     'refused',
-    `etcd on this node is ${version}, and the cluster runs ${major}.${minor}: an older etcd cannot join it. Give the manifest of etcd an image of ${major}.${minor}`,
+    `etcd on this node is ${version}, and the cluster runs ${major}.${minor}: an older etcd cannot join it. Use a ${major}.${minor} image in the etcd manifest`,
   );
 }
 
@@ -185,7 +185,7 @@ export async function promoteMember(target: Target, journal: JoinJournal): Promi
   const cluster = await findJoinedCluster(target, journal);
   const self = cluster && findSelf(target, cluster.members);
   if (cluster === undefined || self === undefined)
-    return { isHealthy: false, detail: 'no running member of the cluster lists this one' };
+    return { isHealthy: false, detail: 'no running member of the cluster lists this member' };
   if (!self.isLearner) return { isHealthy: true, detail: '' };
   try {
     await withClient(target, listClientUrls(cluster), (client) => client.promoteMember(self.id));

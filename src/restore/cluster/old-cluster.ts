@@ -36,7 +36,7 @@ export function describeRivals(rivals: readonly RunningCluster[], command: strin
     if (problem !== undefined) return `etcd may still run on ${where}: its peer port is open (${problem})`;
     // Members that etcdutl has listed have a name, but no client URL until they have had a quorum.
     return members.length === 1 || members.every(({ clientUrls }) => clientUrls.length === 0)
-      ? `etcd on ${where} runs a cluster of its own: it was restored separately, or it lost its data`
+      ? `etcd on ${where} runs its own cluster: it was restored separately, or it lost its data`
       : `etcd still runs on the old data of ${where}`;
   });
   return `${facts.join('; ')}. Two clusters would accept writes. Only one node is restored: on the others, run ${command}`;

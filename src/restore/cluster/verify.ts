@@ -43,7 +43,7 @@ export async function verifyMember(target: Target, journal: Journal): Promise<vo
       // A full cluster cannot be defragmented until all its members are back.
       if (journal.isRejoin && remaining?.type === 'NOSPACE' && remaining.memberId !== state.memberId)
         return note(
-          `${verified}. The cluster still has NOSPACE, and refuses writes. To free it: etcd-upkeep run`,
+          `${verified}. The cluster still has NOSPACE, and refuses writes. To reclaim space: etcd-upkeep run`,
         );
       if (remaining === undefined) await testWrite(client);
     } else await clearInheritedAlarms(target, client, state);

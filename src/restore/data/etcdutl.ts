@@ -31,7 +31,7 @@ export interface RestoreOptions {
 }
 
 const INSTALL_ADVICE =
-  "use the image of etcd-upkeep, which has it, or put etcdutl 3.6 of etcd's release on the PATH";
+  'use the etcd-upkeep image, which includes it, or put etcdutl 3.6 from an etcd release on the PATH';
 
 /** @throws Failure `configuration` if there is no `etcdutl` on the PATH, or one that is too old */
 export async function findEtcdutl(path: string | undefined, signal: AbortSignal): Promise<Etcdutl> {
@@ -39,7 +39,7 @@ export async function findEtcdutl(path: string | undefined, signal: AbortSignal)
   if (result === undefined)
     throw new Failure(
       'configuration',
-      `there is no etcdutl on the PATH, which makes etcd's files: ${INSTALL_ADVICE}`,
+      `there is no etcdutl on the PATH, and it is needed to build etcd's data: ${INSTALL_ADVICE}`,
     );
   const [, version = ''] = /etcdutl version: (\S+)/.exec(result.output) ?? [];
   // From a snapshot of a newer etcd, older versions can build data that etcd does not start on.

@@ -79,6 +79,6 @@ export async function describeAlarms(snapshot: string): Promise<string | undefin
     : '';
   return (
     `warning: the snapshot has the alarm ${[...names].join(' and ')}, so the restored etcd refuses writes. ` +
-    `After its start, run: etcdctl alarm disarm${quota}`
+    `After it starts, run: etcdctl alarm disarm${quota}`
   );
 }

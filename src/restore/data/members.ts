@@ -54,8 +54,8 @@ export function parseInitialCluster(text: string): Peer[] {
     if (name === undefined || url === undefined)
       throw new Failure(
         'configuration',
-        `--initial-cluster has the part ${JSON.stringify(part)}: it should be NAME=https://ADDRESS:2380 for each member, ` +
-          'with commas between them',
+        `--initial-cluster has the invalid entry ${JSON.stringify(part)}: it should be NAME=https://ADDRESS:2380 for each member, ` +
+          'separated by commas',
       );
     urls.set(name, [...(urls.get(name) ?? []), url]);
   }

@@ -53,7 +53,7 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
     if (now - began > STOP_TIMEOUT_MS)
       throw new Failure(
         'step',
-        `${running.join(', ')} did not stop within ${STOP_TIMEOUT_MS / 60_000} minutes, so the data were not touched. Restart ` +
+        `${running.join(', ')} did not stop within ${STOP_TIMEOUT_MS / 60_000} minutes, so the data was not changed. Restart ` +
           'kubelet (systemctl restart kubelet), and run the same command again',
       );
     await pause(POLL_MS, signal);
@@ -126,7 +126,7 @@ function watchEtcd({ node, data, pods }: Target): () => Promise<string | undefin
     process = holder;
     since = performance.now();
     if (!hadProcess) return undefined;
-    const ended = `etcd ended after ${seconds} s, before it was ready`;
+    const ended = `etcd exited after ${seconds} s, before it was ready`;
     const probe = pod?.probe;
     // The measured time can be up to one probe period shorter than the limit.
     if (pod === undefined || probe === undefined || seconds < probe.seconds - probe.period)
@@ -186,7 +186,7 @@ async function waitFor(
     if (now - began > START_TIMEOUT_MS)
       throw new Failure(
         'unreachable',
-        `${what} did not become ready within ${START_TIMEOUT_MS / 60_000} minutes: ${detail}. Its log says why (crictl ps --all, ` +
+        `${what} did not become ready within ${START_TIMEOUT_MS / 60_000} minutes: ${detail}. Check its log (crictl ps --all, ` +
           `crictl logs ID). ${advice}`,
       );
     await whileIdle(() => pause(POLL_MS, signal));

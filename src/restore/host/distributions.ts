@@ -102,12 +102,12 @@ const describeStatefulSet =
 
   kubectl --namespace ${namespace} scale statefulset ${name} --replicas=0
 
-Then, for each of its volumes, in a pod that mounts it and has this file, restore into an empty folder of it:
+Then, for each of its volumes, in a pod that mounts it and has this file, restore into an empty directory on the volume:
 
   etcd-upkeep restore ${basename(file)} --into DIR
 
 With several members, etcdutl snapshot restore needs the --name, the --initial-advertise-peer-urls and the --initial-cluster
-of each. Put the new folder member in the place of the old one, and scale up again.
+of each. Replace the old member directory with the new one, and scale up again.
 `;
 
 /** Returns a new host path for the snapshot, and creates its directory. */

@@ -26,7 +26,7 @@ export const uncertainError = (source: string, why: string): Failure =>
   new Failure(
     'configuration',
     `etcd's settings cannot be determined from ${source}: ${why}. Nothing was changed. Restore into a directory with ` +
-      '--into DIR, and swap the data by hand',
+      '--into DIR, and swap the data manually',
   );
 
 /** @throws Failure `configuration` if the settings are uncertain. The returned function throws it for a single setting. */
@@ -52,7 +52,7 @@ export async function readEtcdSettings(node: Node, launch: Launch): Promise<Read
   if (configFile === undefined) return read;
   const path = locate(configFile);
   if (path === undefined)
-    throw uncertainError(source, `its --config-file ${configFile} is not a file of the node`);
+    throw uncertainError(source, `its --config-file ${configFile} is not a file on the node`);
   return readConfigFile(node, path);
 }
 

@@ -26,6 +26,6 @@ export async function checkFree(directory: string, bytes: number): Promise<void>
   throw new Failure(
     'backup',
     `not enough space: ${directory} has ${formatBytes(free)} free, and the restore needs ${formatBytes(bytes)}. ` +
-      'Nothing was changed. Make room there, and run the same command again',
+      'Nothing was changed. Free up space there, and run the same command again',
   );
 }

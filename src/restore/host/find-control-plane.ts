@@ -41,8 +41,8 @@ export async function findControlPlane(node: Node): Promise<ControlPlane> {
   if (other === undefined) return { member, pods };
   throw new Failure(
     'configuration',
-    `the running etcd (process ${other.pid}) uses ${other.path}, but its settings name the data directory ` +
-      `${member.dataDir}. Nothing was changed. If the settings are right, stop that etcd (after systemctl daemon-reload, ` +
+    `the running etcd (process ${other.pid}) uses ${other.path}, but its settings specify the data directory ` +
+      `${member.dataDir}. Nothing was changed. If the settings are correct, stop that etcd (after systemctl daemon-reload, ` +
       'if it is a unit). Otherwise correct them. Then run the same command again',
   );
 }
@@ -76,7 +76,7 @@ async function findWithoutPod(node: Node, pods: ControlPlane['pods']): Promise<L
   if (member !== undefined && !isUnitInDoubt) return member;
   const moved = await findMovedManifests(node, pods);
   if (moved.has('etcd')) throw movedError(node, moved);
-  const missing = `there is no manifest of etcd in ${node.toHostPath(node.manifests)}`;
+  const missing = `there is no etcd manifest in ${node.toHostPath(node.manifests)}`;
   const putBack = `If you moved manifests away, move all of them to ${node.toHostPath(node.stopped)}, and run the same command again`;
   if (hasData && (future !== undefined || pods.size > 0))
     throw new Failure(
@@ -106,7 +106,7 @@ function movedError(node: Node, moved: ReadonlyMap<string, string>): Failure {
   );
   return new Failure(
     'configuration',
-    `${node.toHostPath(node.manifests)} has no manifest of ${[...moved.keys()].join(', ')}, so the restore could not start ` +
+    `${node.toHostPath(node.manifests)} has no manifest for ${[...moved.keys()].join(', ')}, so the restore could not start ` +
       'the control plane. Nothing was changed. If these are the current manifests, move them, and run the same command ' +
       `again: mkdir -p ${stopped} && mv ${paths.join(' ')} ${stopped}/`,
   );
@@ -120,6 +120,6 @@ async function checkOneFileSystem({ manifests, stopped, toHostPath }: Node): Pro
   throw new Failure(
     'configuration',
     `${toHostPath(manifests)} and ${toHostPath(stopped)} are on different file systems, so the manifests cannot be moved ` +
-      `atomically. Nothing was changed. Make ${toHostPath(stopped)} a symlink to a new directory beside the manifests`,
+      `atomically. Nothing was changed. Make ${toHostPath(stopped)} a symlink to a new directory next to the manifests`,
   );
 }

@@ -58,12 +58,12 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
   const given = read('data-dir') ?? `${name}.etcd`;
   const dataDir = locate(given);
   if (dataDir === undefined)
-    throw uncertainError(source, `its data directory ${given} is not a known path of the node`);
+    throw uncertainError(source, `its data directory ${given} is not a known path on the node`);
   if (read('wal-dir'))
     throw new Failure(
       'configuration',
       `${source} has --wal-dir, so etcd's data is in two places, which cannot be swapped atomically. Restore into a ` +
-        'directory with --into DIR, and move the files by hand',
+        'directory with --into DIR, and move the files manually',
     );
   const listUrls = (flag: string, byDefault = ''): ListenUrl[] =>
     (read(flag) ?? byDefault).split(',').flatMap((item) => {

@@ -44,7 +44,7 @@ export async function openNode(given: string | undefined, path: string | undefin
   const root = await realpath(mounted).catch(() => {
     throw new Failure(
       'configuration',
-      `${mounted} does not exist: --root is the folder that has the node's files`,
+      `${mounted} does not exist: --root must be the directory that contains the node's files`,
     );
   });
   const toLocalPath = (hostPath: string): string => resolveInRoot(root, hostPath);
@@ -87,7 +87,7 @@ function resolveInRoot(root: string, path: string): string {
     const target = readLink(join(root, next));
     if (target === undefined) resolved = next;
     else if (links === MAX_LINKS)
-      throw new Failure('configuration', `${path} has a loop of symlinks. Correct them`);
+      throw new Failure('configuration', `${path} has a symlink loop. Correct the links`);
     else {
       links += 1;
       resolved = target.startsWith('/') ? '/' : dirname(next);

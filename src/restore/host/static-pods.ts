@@ -54,7 +54,7 @@ export async function findStaticPods(node: Node): Promise<Map<Component, StaticP
       if (other !== undefined && other.file !== file)
         throw new Failure(
           'configuration',
-          `${node.toHostPath(node.manifests)} has two manifests of ${pod.component}: ${other.file} and ${file}. kubelet starts ` +
+          `${node.toHostPath(node.manifests)} has two manifests for ${pod.component}: ${other.file} and ${file}. kubelet starts ` +
             'every file there, so after a restore both would run. Move the unused one to another directory',
         );
       pods.set(pod.component, pod);

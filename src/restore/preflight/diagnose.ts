@@ -73,7 +73,7 @@ export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, own }:
     throw new Failure(
       'refused',
       'etcd on this node is healthy: a restore would discard everything that was written since the backup. Nothing was ' +
-        'changed. If its data is wrong or lost, add --replace-healthy. To get back a few objects, see "Recover one object" ' +
+        'changed. If its data is wrong or lost, add --replace-healthy. To recover a few objects, see "Recover one object" ' +
         'in the manual',
     );
   if (healthyCluster === undefined) return;
@@ -84,13 +84,13 @@ export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, own }:
       'refused',
       `the cluster on ${formatMembers(running)} is healthy, but it has only revision ${olderRevision}, and this member has ` +
         `${own.data?.revision}. Nothing was changed. If those members have lost their data, run etcd-upkeep restore ` +
-        `--from-member --replace-healthy here. If their data is the right one, run ${joinCommand} --replace-healthy`,
+        `--from-member --replace-healthy here. If their data is correct, run ${joinCommand} --replace-healthy`,
     );
   throw new Failure(
     'refused',
     `the cluster on ${formatMembers(running)} ${problem ? `may be healthy (${problem})` : 'is healthy'}, and only this ` +
       `member is not. Nothing was changed. To repair this member without losing data, run ${joinCommand}. ` +
-      'To replace the data of the whole cluster, add --replace-healthy',
+      'To replace the data of the entire cluster, add --replace-healthy',
   );
 }
 

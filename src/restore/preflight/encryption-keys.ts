@@ -89,8 +89,8 @@ export async function checkEncryption(
   throw new Failure(
     'refused',
     `the backup has Secrets that are encrypted with the key ${missing.join(', ')}, which ` +
-      `${path ?? 'the API server, without --encryption-provider-config,'} does not have, or has with another secret: no Secret ` +
-      'could be read. Nothing was changed. Add the key that was in use then to the file, and run the same command again',
+      `${path ?? 'the API server, without --encryption-provider-config,'} does not have, or has with a different secret: no Secret ` +
+      'could be read. Nothing was changed. Add the key from the time of the backup to the file, and run the same command again',
   );
 }
 

@@ -106,11 +106,11 @@ export async function planFiles(
   const paragraphs = [
     ...problems,
     formatList(
-      'These files of the backup will be created. Check the paths, because backups are not signed:',
+      'These files from the backup will be created. Check the paths, because backups are not signed:',
       files.map(formatFile),
     ),
     formatList(
-      'These files differ from the backup, and stay as they are. To use those of the backup, move them away first:',
+      'These files differ from the backup, and stay as they are. To use the files from the backup, move them away first:',
       different,
     ),
     formatList(

@@ -55,7 +55,7 @@ export async function checkTicket(target: Target, diagnosis: Diagnosis, ticket: 
   if (minor !== ticket.etcd)
     throw new Failure(
       'refused',
-      `etcd on this node is ${minor}, and ${ticket.etcd} on the first one. Nothing was changed. Give both manifests the same image`,
+      `etcd on this node is ${minor}, and ${ticket.etcd} on the first node. Nothing was changed. Use the same image in both manifests`,
     );
   const { isHealthy, own } = diagnosis;
   if (!isHealthy) return;

@@ -32,7 +32,7 @@ function formatRows(
     ...more,
     ...(files === '' ? [] : [['STOPS', `${files} in ${node.toHostPath(node.manifests)}`]]),
     ...(member.unit === undefined ? [] : [['STOPS', `the systemd unit ${member.unit}`]]),
-    ['OLD DATA', hasData ? `kept, beside ${join(node.toHostPath(data), 'member')}` : 'none'],
+    ['OLD DATA', hasData ? `kept, next to ${join(node.toHostPath(data), 'member')}` : 'none'],
   ];
   return `${alignColumns(rows).join('\n')}\n`;
 }
@@ -59,7 +59,7 @@ export function describeBackupPlan(
     ],
     [
       ['MEMBERS', formatInitialCluster(members)],
-      ['NEEDS', `${space}; about ${estimateDuration(snapshot.bytes)} in all`],
+      ['NEEDS', `${space}; about ${estimateDuration(snapshot.bytes)} in total`],
       ...(validUntil ? [['CERTIFICATES', `valid until ${validUntil.toISOString().slice(0, 10)}`]] : []),
     ],
   );
@@ -69,9 +69,9 @@ export function describeBackupPlan(
       ? `The backup could not be compared with the current data: ${notCompared ?? 'there is none'}`
       : describeDifference(compared.difference),
     compared.requiredWebhooks.length > 0 &&
-      `Nothing can be created until these webhooks of the backup respond: ${shorten(compared.requiredWebhooks)}`,
+      `Nothing can be created until these webhooks from the backup respond: ${shorten(compared.requiredWebhooks)}`,
     foreignTokens.length > 0 &&
-      `Secrets with tokens that the API server will refuse, because it has another service account key (sa.pub): ${shorten(foreignTokens)}`,
+      `Secrets with tokens that the API server will refuse, because it has a different service account key (sa.pub): ${shorten(foreignTokens)}`,
     plan.lostData && 'etcd on this node lost its data, and started a new cluster.',
     ...describeConsequences(target, diagnosis),
   );
@@ -132,10 +132,10 @@ const describeEtcd = ({ member }: Target): string =>
 const estimateDuration = (bytes: number): string =>
   formatDuration(RESTART_SECONDS + (3 * bytes) / BYTES_PER_SECOND);
 
-const HEAD = ['RESOURCE', 'GONE', 'BACK', 'OLDER'];
+const HEAD = ['RESOURCE', 'REMOVED', 'RESTORED', 'REVERTED'];
 
 function describeDifference({ resources, named }: ContentDifference): string {
-  if (resources.length === 0) return 'The backup holds the same objects as the current data.\n';
+  if (resources.length === 0) return 'The backup contains the same objects as the current data.\n';
   const rows = resources.map(({ resource, gone, back, older }) => [
     resource,
     ...[gone, back, older].map(formatCount),

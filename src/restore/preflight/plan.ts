@@ -95,7 +95,7 @@ export async function planRestore(
   if (compared.isSameCluster === false && !lostData && !given.anotherCluster)
     throw new Failure(
       'refused',
-      `${snapshot.name} is a backup of another cluster: its namespace kube-system has another UID than the one in ` +
+      `${snapshot.name} is a backup of another cluster: its kube-system namespace has a different UID from the one in ` +
         `${node.toHostPath(data)}. ${NOTHING}. If this node should run that cluster, add --another-cluster`,
     );
   await checkEncryption(node, target, compared.encryptedSecrets);
@@ -126,7 +126,7 @@ function refuseOldEtcd(name: string, version: string | undefined, local: string 
   throw new Failure(
     'refused',
     `etcd on this node is ${local}, and ${name} was taken from ${version}: an older etcd does not start on newer ` +
-      `data. ${NOTHING}. Give the manifest of etcd an image of ${major}.${minor}, and run the same command again`,
+      `data. ${NOTHING}. Use a ${major}.${minor} image in the etcd manifest, and run the same command again`,
   );
 }
 
@@ -144,6 +144,6 @@ function chooseMembers(member: LocalMember, known: Peer[], given: string | undef
   throw new Failure(
     'configuration',
     `this node is ${member.name} at ${member.peerUrls}, which is not one of the members ${formatInitialCluster(members)}. ` +
-      `${NOTHING}. Add it to --initial-cluster, or leave out that flag`,
+      `${NOTHING}. Add it to --initial-cluster, or omit that flag`,
   );
 }

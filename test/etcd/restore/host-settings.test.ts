@@ -227,7 +227,7 @@ const CASES: Record<string, [HostFiles, Expected | RegExp]> = {
     pod(['etcd', '--data-dir=/data'], { env: [{ name: 'ETCD_NAME', valueFrom: { fieldRef: {} } }] }),
     /--name is only known at run time/,
   ],
-  'data outside a hostPath volume': [pod(['etcd', '--data-dir=/database']), /not a known path of the node/],
+  'data outside a hostPath volume': [pod(['etcd', '--data-dir=/database']), /not a known path on the node/],
   'a chroot': [unit('', 'RootDirectory=/jail'), /it has RootDirectory=/],
   'a masked unit': [{ ...DEBIAN, [UNIT]: '-> /dev/null' }, /systemctl unmask etcd/],
   'a missing EnvironmentFile': [unit('', 'EnvironmentFile=/etc/etcd.env'), /etcd\.env, which is missing/],
@@ -237,7 +237,7 @@ const CASES: Record<string, [HostFiles, Expected | RegExp]> = {
   ],
   'a missing configuration file': [unit('--config-file=/etc/etcd/c'), /the file is missing/],
   'only unix sockets': [unit('--listen-client-urls=unix://s:0'), /only unix sockets/],
-  'a loop of symlinks': [{ ...unit('--data-dir=/loop/etcd'), '/loop': '-> /loop' }, /loop of symlinks/],
+  'a loop of symlinks': [{ ...unit('--data-dir=/loop/etcd'), '/loop': '-> /loop' }, /symlink loop/],
 };
 
 describe("etcd's settings", () => {

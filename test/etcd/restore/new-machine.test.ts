@@ -137,7 +137,7 @@ test('nothing is written outside of the listed paths, or through a symlink', asy
   for (const path of [`${PKI}/../../cron.d/job`, '/etc/kubernetes/pki-other/file']) {
     await storeFiles([...pki, createFile(path, 'text')]);
     const root = await createMachine();
-    assert.match(await restore(root, 4, '--yes'), /outside of the listed paths/);
+    assert.match(await restore(root, 4, '--yes'), /outside the listed paths/);
     assert.ok(!existsSync(join(root, 'etc')));
   }
   await storeFiles(pki);

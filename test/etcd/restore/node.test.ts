@@ -65,7 +65,7 @@ test('what cannot or should not be restored is refused before anything changes',
   await assertRefused(5, /healthy.*--replace-healthy/, file, '--yes');
   await assertRefused(2, /no terminal to ask on\. Add --yes/, file, '--replace-healthy');
   await assertRefused(4, /cannot be read/, join(out.path, 'nowhere.db'), '--replace-healthy', '--yes');
-  await assertRefused(2, /no restore .* waits for /, '--accept');
+  await assertRefused(2, /no restore .* is waiting for /, '--accept');
   await assertRefused(2, /no restore .* to undo/, '--undo');
   const members = ['--initial-cluster', 'other=http://127.0.0.1:2380'];
   await assertRefused(2, /not one of the members other=/, file, '--replace-healthy', '--yes', ...members);
@@ -103,7 +103,7 @@ test('a second manifest of etcd, which kubelet would start too, is refused by it
   const copy = join(node.manifests, 'etcd.yaml.bak');
   await writeFile(copy, await readFile(join(node.manifests, 'etcd.yaml')));
   const { stderr } = assertCommandEnded(await run(file, '--yes'), 2);
-  assert.match(stderr, /two manifests of etcd: etcd\.yaml and etcd\.yaml\.bak/);
+  assert.match(stderr, /two manifests for etcd: etcd\.yaml and etcd\.yaml\.bak/);
   await rename(copy, join(node.manifests, '.etcd.yaml.bak'));
 });
 
@@ -132,7 +132,7 @@ test('the plan says that the newest backup of this node is old', async () => {
   });
   assertRunEnded(job, 0, 'nothing-needed');
   const { stdout } = assertCommandEnded(await run('latest', '--replace-healthy'), 2);
-  assert.match(stdout, /newest backup in \S+ of this node is 30d old/);
+  assert.match(stdout, /newest backup in \S+ on this node is 30d old/);
 });
 
 test('a node is restored with the owner and mode of the old data, and accepted at once', async (t) => {

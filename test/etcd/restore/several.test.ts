@@ -86,7 +86,7 @@ test('of nodes that were each restored on their own, at most one starts, and the
   assert.ok(first);
   await restoreOn(first, 0, '--start', '--yes');
   for (const output of await Promise.all(others.map((node) => restoreOn(node, 5, '--start'))))
-    assert.match(output, /cp-1 \(\S+\) runs a cluster of its own: it was restored separately.*--join here/);
+    assert.match(output, /cp-1 \(\S+\) runs its own cluster: it was restored separately.*--join here/);
   await Promise.all(others.map((node) => restoreOn(node, 0, '--join', '--yes')));
   await assertOneCluster(cluster.nodes, 'then');
 });
