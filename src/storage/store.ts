@@ -168,7 +168,7 @@ export function toClusterDirectory(cluster: string): string {
   if (isPlainName(cluster)) return cluster;
   throw new Failure(
     'configuration',
-    `CLUSTER_NAME ${JSON.stringify(cluster)} cannot be the name of a folder: use a name without "/", other than "." and ".."`,
+    `CLUSTER_NAME ${JSON.stringify(cluster)} is not a valid directory name: use a name without "/", other than "." and ".."`,
   );
 }
 

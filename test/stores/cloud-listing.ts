@@ -65,12 +65,12 @@ export function listing(kind: string, { type, write, open }: Dialect): void {
       'has no end': [(index) => ({ next: String(index) }), /pages in a row/],
       'lacks a size': [() => ({ names: [`${FOLDER}a`], size: undefined }), /the size of "a"/],
       'has a name twice': [() => ({ names: [`${FOLDER}a`, `${FOLDER}a`] }), /has "a" twice/],
-      'has what lies elsewhere': [() => ({ names: ['etcd/other/a'] }), /from another folder/],
+      'has what lies elsewhere': [() => ({ names: ['etcd/other/a'] }), /from another prefix/],
     };
     for (const [what, [pageOf, why]] of Object.entries(incomplete)) {
       test(`a listing that ${what} does not count as complete`, async () => {
         pages(pageOf);
-        await assert.rejects(store.list(), refusedAs('incomplete', /as a whole/, why));
+        await assert.rejects(store.list(), refusedAs('incomplete', /could not list \S+ completely/, why));
       });
     }
 

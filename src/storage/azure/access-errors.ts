@@ -14,8 +14,8 @@ const ACCESS_ERRORS: AccessErrorPatterns = [
   [/^AccountIsDisabled/, 'the storage account is disabled', 'Check its subscription'],
   [
     /^KeyBasedAuthenticationNotPermitted/,
-    'the storage account does not allow keys',
-    'Use Workload Identity on AKS, or the identity of the machine',
+    'the storage account does not allow Shared Key authorization',
+    'Use Workload Identity on AKS, or a managed identity',
   ],
   [
     /^InsufficientAccountPermissions/,
@@ -42,7 +42,7 @@ const ACCESS_ERRORS: AccessErrorPatterns = [
   ],
   [
     /Issuer validation failed/,
-    'the identity belongs to another tenant than the storage account',
+    'the identity belongs to a different tenant from the storage account',
     'Set AZURE_TENANT_ID to the tenant of the storage account, and use an identity of that tenant',
   ],
   [/date header too old|date header is .*future/i, "this node's clock is wrong", 'Correct it (NTP)'],
@@ -103,5 +103,5 @@ function adviseOnCredentials({ kind }: AzureCredentials): string {
     return 'Check that the SAS token is complete and is for this container, and that its key was not rotated';
   if (kind === 'key')
     return "Check AZURE_STORAGE_KEY or AZURE_STORAGE_CONNECTION_STRING against the account's current keys, and the clock of this node";
-  return 'Check that the identity and the storage account belong to one tenant (AZURE_TENANT_ID)';
+  return 'Check that the identity and the storage account belong to the same tenant (AZURE_TENANT_ID)';
 }

@@ -23,7 +23,7 @@ async function readProperties(
   );
   if (response === undefined) return undefined;
   if (response.headers['x-ms-blob-type'] !== undefined) return response.headers;
-  throw unexpectedResponseError(blob.client.explainer, request, 'its response is not about a blob');
+  throw unexpectedResponseError(blob.client.explainer, request, 'its response does not describe a blob');
 }
 
 export async function statBlob(blob: AzureBlob, signal: AbortSignal): Promise<StoredObject | undefined> {
@@ -53,7 +53,7 @@ export async function checkStoredBlob(blob: AzureBlob, size: number, signal: Abo
   throw new StoreError(
     'damaged',
     `could not write ${formatObjectUrl(blob)}: the service stored ${found?.['content-length'] ?? 'none'} of ${size} bytes`,
-    'Check the proxies in between',
+    'Check any proxies in between',
   );
 }
 

@@ -181,7 +181,7 @@ const describeTokenServer = (
   parseError,
   transientCodes: TRANSIENT_ENTRA_CODES,
   unreachableAdvice:
-    'Outside of Azure, set AZURE_STORAGE_CONNECTION_STRING, or AZURE_CLIENT_SECRET with AZURE_CLIENT_ID and AZURE_TENANT_ID',
+    'Outside Azure, set AZURE_STORAGE_CONNECTION_STRING, or AZURE_CLIENT_SECRET with AZURE_CLIENT_ID and AZURE_TENANT_ID',
   explain: (refused) => explainAzureTokenError(kind, refused),
   parseToken,
 });

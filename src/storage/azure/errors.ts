@@ -32,16 +32,20 @@ export function createAzureExplainer(
 }
 
 const NOT_FOUND: Explanation = ['not-found', 'it does not exist', 'Check what is in the container'];
-const CHANGED: Explanation = ['taken', 'it changed meanwhile, or the name is taken', NAME_TAKEN_ADVICE];
+const CHANGED: Explanation = [
+  'taken',
+  'it was modified concurrently, or the name is taken',
+  NAME_TAKEN_ADVICE,
+];
 /** Azure drops the blocks of an upload when another one to the same name is completed. */
 const BLOCKS_GONE: Explanation = [
   'taken',
-  'another program wrote a blob with this name meanwhile',
+  'another program wrote a blob with this name concurrently',
   NAME_TAKEN_ADVICE,
 ];
 const WRONG_ADDRESS: Explanation = [
   'no-store',
-  'the service does not know this address',
+  'the service does not recognize this URL',
   'Check the container in BACKUP_STORE. The endpoint must be that of the Blob service, without a container',
 ];
 const TOO_LARGE: Explanation = [
@@ -52,7 +56,7 @@ const TOO_LARGE: Explanation = [
 const UNSUPPORTED: Explanation = [
   'not-implemented',
   'the server or this kind of storage account does not support the request',
-  'Use a general-purpose v2 account or a block blob account, and check the proxies in between',
+  'Use a general-purpose v2 account or a block blob account, and check any proxies in between',
 ];
 export const AZURE_REHYDRATE_ADVICE =
   'Rehydrate the backup and its manifest (.json), which can take 15 hours: ' +
@@ -115,7 +119,7 @@ export const AZURE_ERROR_CODES: Readonly<Record<string, Explanation>> = {
   TargetConditionNotMet: CHANGED,
   Md5Mismatch: [
     'damaged',
-    'the data were damaged on their way',
+    'the data was corrupted in transit',
     'Check the network between this node and the service',
   ],
   RequestBodyTooLarge: TOO_LARGE,

@@ -71,7 +71,7 @@ async function readPage(
     throw unexpectedResponseError(
       directory.client.explainer,
       request,
-      'its list does not say whether there is more',
+      'its listing does not indicate whether there are more pages',
     );
   const next = findXmlText(xml, 'NextMarker') ?? '';
   return {

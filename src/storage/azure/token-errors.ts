@@ -6,7 +6,7 @@ import { type AccessErrorPatterns, type Explanation, findAccessError } from '../
 const ENTRA: AccessErrorPatterns = [
   [
     /AADSTS(90002|900021|900023)\b/,
-    'Microsoft Entra ID does not know the tenant',
+    'Microsoft Entra ID cannot find the tenant',
     'Check AZURE_TENANT_ID. For a national cloud, also set AZURE_AUTHORITY_HOST',
   ],
   [/AADSTS700016\b/, 'the tenant has no such application', 'Check AZURE_CLIENT_ID and AZURE_TENANT_ID'],
@@ -18,7 +18,7 @@ const ENTRA: AccessErrorPatterns = [
   [
     /AADSTS7000222\b/,
     'Azure does not accept the secret or the token',
-    'Create a new client secret, and put it into AZURE_CLIENT_SECRET',
+    'Create a new client secret, and set it in AZURE_CLIENT_SECRET',
   ],
   [
     /AADSTS700027\b/,
@@ -75,7 +75,7 @@ export function explainAzureTokenError(
       findAccessError(METADATA, `${server.name} ${server.message}`) ?? [
         'access',
         'the metadata server has no token for this machine',
-        'Assign an identity to it. Outside of Azure, set AZURE_STORAGE_CONNECTION_STRING or AZURE_CLIENT_SECRET',
+        'Assign an identity to it. Outside Azure, set AZURE_STORAGE_CONNECTION_STRING or AZURE_CLIENT_SECRET',
       ]
     );
   }

@@ -102,7 +102,7 @@ class TemporaryFile implements PendingFile {
       this.#published = true;
     });
     await this.#run('remove', temporary, () => removeIfExists(temporary));
-    await this.#run('sync the folder', directory, () => syncDirectory(directory));
+    await this.#run('sync the directory', directory, () => syncDirectory(directory));
   }
 
   async discard(): Promise<void> {

@@ -5,35 +5,35 @@ import { type Explanation, StoreError } from '../store.ts';
 
 // Explains the errors of the operating system, and creates the store's directories.
 
-const MOVE_AWAY = 'Move that file away, or set BACKUP_STORE to another folder';
+const MOVE_AWAY = 'Move that file away, or set BACKUP_STORE to another directory';
 
 /** What the error codes of the operating system mean for a store. */
 const EXPLANATIONS: Record<string, Explanation> = {
-  ENOENT: ['not-found', 'it does not exist', 'Create it, or mount the volume that BACKUP_STORE names'],
-  ENOTDIR: ['not-a-folder', 'a part of this path is a file, not a folder', MOVE_AWAY],
-  EISDIR: ['not-a-file', 'it is a folder, not a file', 'Move that folder away'],
+  ENOENT: ['not-found', 'it does not exist', 'Create it, or mount the volume for BACKUP_STORE'],
+  ENOTDIR: ['not-a-folder', 'part of this path is a file, not a directory', MOVE_AWAY],
+  EISDIR: ['not-a-file', 'it is a directory, not a file', 'Move that directory away'],
   EEXIST: ['taken', 'the name is taken', 'Check which program created it. Nothing is ever overwritten'],
   ELOOP: ['not-a-file', 'it is a symbolic link', 'Remove the link: links in the store are not followed'],
   EACCES: [
     'access',
     'permission denied',
-    'Let the user of the job read and write there: check owner, mode and SELinux label. In the chart: podSecurityContext.fsGroup or runAsUser',
+    "Give the job's user read and write permission: check owner, mode and SELinux label. In the chart: podSecurityContext.fsGroup or runAsUser",
   ],
   EPERM: [
     'access',
     'the operation is not permitted',
-    'Let the user of the job read and write there: check owner, mode and file attributes. In the chart: podSecurityContext.fsGroup or runAsUser',
+    "Give the job's user read and write permission: check owner, mode and file attributes. In the chart: podSecurityContext.fsGroup or runAsUser",
   ],
   EROFS: ['read-only', 'the file system is read-only', 'Mount the volume of the store read-write'],
   ENOSPC: [
     'no-space',
     'no space or no inodes left',
-    'Free space, enlarge the volume, or keep fewer backups (BACKUP_KEEP_*)',
+    'Free up space, enlarge the volume, or keep fewer backups (BACKUP_KEEP_*)',
   ],
   EDQUOT: [
     'no-space',
-    'the disk quota is used up',
-    'Free space, raise the quota, or keep fewer backups (BACKUP_KEEP_*)',
+    'the disk quota is exceeded',
+    'Free up space, raise the quota, or keep fewer backups (BACKUP_KEEP_*)',
   ],
   EFBIG: ['too-large', 'the file is too large for this file system', 'Use another file system'],
   EIO: [
@@ -41,7 +41,7 @@ const EXPLANATIONS: Record<string, Explanation> = {
     'the disk or the network share reports an input/output error',
     "Check the node's kernel log before you use it for backups again",
   ],
-  ESTALE: ['unreachable', 'the network share is no longer there', 'Mount it again'],
+  ESTALE: ['unreachable', 'the network share is no longer available', 'Mount it again'],
   ENAMETOOLONG: ['invalid-name', 'the name is too long', 'Shorten CLUSTER_NAME or the path in BACKUP_STORE'],
 };
 
@@ -69,11 +69,11 @@ export function toFileError(action: string, path: string, error: unknown): unkno
  * one. An existing directory keeps its mode: on a Kubernetes volume fsGroup may have set it, and the files are 0600 anyway.
  */
 export async function createDirectories(root: string, directory: string): Promise<void> {
-  await runFileOperation('create the folder', root, () => createRoot(root));
+  await runFileOperation('create the directory', root, () => createRoot(root));
   if (await hasDirectory(directory)) return;
-  await runFileOperation('create the folder', directory, () => createDirectory(directory));
+  await runFileOperation('create the directory', directory, () => createDirectory(directory));
   await hasDirectory(directory); // another process may have created something else in the meantime
-  await runFileOperation('sync the folder', root, () => syncDirectory(root));
+  await runFileOperation('sync the directory', root, () => syncDirectory(root));
 }
 
 /**
@@ -109,8 +109,8 @@ export async function hasDirectory(directory: string): Promise<boolean> {
   if (found.isSymbolicLink()) {
     throw new StoreError(
       'not-a-folder',
-      `${directory} is a symbolic link, and the folder of a cluster must be a real one`,
-      'Remove the link, or set BACKUP_STORE to the folder that it leads to',
+      `${directory} is a symbolic link, and the directory of a cluster must not be a link`,
+      'Remove the link, or set BACKUP_STORE to its target',
     );
   }
   if (!found.isDirectory()) throw notADirectoryError(directory);
@@ -118,7 +118,7 @@ export async function hasDirectory(directory: string): Promise<boolean> {
 }
 
 const notADirectoryError = (path: string): StoreError =>
-  new StoreError('not-a-folder', `${path} is a file, not a folder`, MOVE_AWAY);
+  new StoreError('not-a-folder', `${path} is a file, not a directory`, MOVE_AWAY);
 
 /**
  * Sets the mode independently of the umask, if the file system has modes. Those without refuse it with many different

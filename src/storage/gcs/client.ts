@@ -114,11 +114,11 @@ export function checkStoredObject(
 ): void {
   const { size, crc32c } = parseGcsResource(directory, request, response, 'storage#object');
   if (Number(size) === sent.size && crc32c === encodeCrc(sent.crc)) return;
-  throw damagedObjectError(request, 'the service stored other data than were sent');
+  throw damagedObjectError(request, 'the service stored different data from what was sent');
 }
 
 export const damagedObjectError = (request: StoreRequest, why: string): StoreError =>
-  requestFailedError(request, ['damaged', why, 'Check the proxies in between']);
+  requestFailedError(request, ['damaged', why, 'Check any proxies in between']);
 
 /** Encodes a CRC32C as Google does: big-endian, in base64. https://cloud.google.com/storage/docs/hashes-etags */
 export function encodeCrc(crc: number): string {

@@ -53,7 +53,7 @@ const describeTokenServer = (name: string, agents: Agents, proxies: GcsAccess['p
   proxies,
   variables: 'GOOGLE_APPLICATION_CREDENTIALS and GCE_METADATA_HOST',
   parseError: parseGoogleError,
-  unreachableAdvice: 'Outside of Google Cloud, set GOOGLE_APPLICATION_CREDENTIALS',
+  unreachableAdvice: 'Outside Google Cloud, set GOOGLE_APPLICATION_CREDENTIALS',
   explain: explainGoogleTokenError,
   parseToken,
 });

@@ -75,7 +75,7 @@ function explainStatus(
   if (status === 400 && /crc32c/i.test(server.message))
     return [
       'damaged',
-      'the data were damaged on their way',
+      'the data was corrupted in transit',
       'Check the network between this node and the service',
     ];
   if (status === 410) return SESSION_GONE;
@@ -92,7 +92,7 @@ const NO_BUCKET: Explanation = [
   'Create it, or correct BACKUP_STORE',
 ];
 const SESSION_GONE: Explanation = ['not-found', 'the unfinished upload no longer exists', 'Try again'];
-const TAKEN: Explanation = ['taken', 'it changed meanwhile, or the name is taken', NAME_TAKEN_ADVICE];
+const TAKEN: Explanation = ['taken', 'it was modified concurrently, or the name is taken', NAME_TAKEN_ADVICE];
 
 const HELD: Explanation = ['retained', 'it has a hold', 'It stays until the hold is released'];
 
@@ -113,7 +113,7 @@ const REASONS: Readonly<Record<string, Explanation>> = {
   objectUnderActiveHold: HELD,
   quotaExceeded: [
     'no-space',
-    'a quota of the project is used up',
+    'a quota of the project is exceeded',
     'Raise it, or keep fewer backups (BACKUP_KEEP_*)',
   ],
 };

@@ -121,7 +121,7 @@ export async function* readGcsObject(
     yield chunk;
   }
   if (stored !== undefined && stored !== encodeCrc(crc))
-    throw damagedObjectError(request, 'the data do not match the checksum of the service');
+    throw damagedObjectError(request, "the data does not match the service's checksum");
 }
 
 const MAX_REDIRECTS = 5;

@@ -39,8 +39,8 @@ export const SERVICE: ObjectService<GcsStoreConfig, GcsClient> = {
     if (expectedBytes <= MAX_OBJECT_BYTES) return createGcsWriter(object);
     throw new StoreError(
       'too-large',
-      `could not write ${formatObjectUrl(object)}: the limit of an object is 5 TiB`,
-      'Use a store in a folder (BACKUP_STORE=file:///...)',
+      `could not write ${formatObjectUrl(object)}: the maximum object size is 5 TiB`,
+      'Use a directory store (BACKUP_STORE=file:///...)',
     );
   },
   read: readGcsObject,
@@ -75,7 +75,11 @@ async function readPage(
   const fields = parseGcsResource(directory, request, response, 'storage#objects');
   const { items = [], prefixes = [], nextPageToken: next = '' } = fields;
   if (!Array.isArray(items) || !isStringArray(prefixes) || typeof next !== 'string')
-    throw unexpectedResponseError(directory.client.explainer, request, 'its list has another format');
+    throw unexpectedResponseError(
+      directory.client.explainer,
+      request,
+      'its listing has an unexpected format',
+    );
   return {
     objects: items.map((item: unknown) => {
       const { name, size } = Object(item);

@@ -8,7 +8,7 @@ const ACCESS_ERRORS: AccessErrorPatterns = [
   [
     /^invalid_target|Invalid value for "audience"/,
     'the workload identity pool or its provider does not exist, or is disabled',
-    'Check the field audience in GOOGLE_APPLICATION_CREDENTIALS: it has the project number, not the project ID',
+    'Check the field audience in GOOGLE_APPLICATION_CREDENTIALS: it must contain the project number, not the project ID',
   ],
   [
     /attribute condition/,

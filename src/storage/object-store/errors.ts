@@ -20,7 +20,7 @@ export const SERVER_OVERLOADED: Explanation = [
 export const PROXY_NEEDS_LOGIN: Explanation = [
   'access',
   `the proxy ${WANTS_PASSWORD}`,
-  'Put them into the URL in HTTP_PROXY or HTTPS_PROXY, or add the server to NO_PROXY',
+  'Add them to the URL in HTTP_PROXY or HTTPS_PROXY, or add the server to NO_PROXY',
 ];
 
 export const PROXY_ADVICE = 'Check the proxy, or add the server to NO_PROXY';

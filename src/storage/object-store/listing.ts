@@ -92,7 +92,7 @@ function checkCount(directory: Located, count: number): void {
 /** Returns the name below the prefix. @throws StoreError if the server listed something else */
 function stripPrefix(directory: Located, path: string): string {
   if (path.startsWith(directory.prefix)) return path.slice(directory.prefix.length);
-  throw incompleteListError(directory.url, 'the server listed a name from another folder, or an empty one');
+  throw incompleteListError(directory.url, 'the server listed a name from another prefix, or an empty one');
 }
 
 /** The limit for one listing: ten million entries. */
@@ -128,9 +128,9 @@ export async function* readAllPages<Start, AnyPage extends { readonly next: Star
     if (isDuplicate(start)) throw incompleteListError(url, 'the server refers back to an earlier page');
     const ids = listIds(page);
     idle = ids.length === 0 || isDuplicate(ids) ? idle + 1 : 0;
-    if (idle > MAX_IDLE_PAGES) throw incompleteListError(url, `${idle} pages in a row had nothing new`);
+    if (idle > MAX_IDLE_PAGES) throw incompleteListError(url, `${idle} pages in a row had no new entries`);
   }
-  throw incompleteListError(url, `there is no end after ${formatCount(MAX_PAGES)} pages`);
+  throw incompleteListError(url, `the listing does not end after ${formatCount(MAX_PAGES)} pages`);
 }
 
 /** Returns a function that reports whether it saw a value before. It keeps hashes, because tokens and pages may be large. */
@@ -145,6 +145,6 @@ function createDuplicateCheck(): (value: unknown) => boolean {
 export const incompleteListError = (url: string, why: string): StoreError =>
   new StoreError(
     'incomplete',
-    `could not list ${url} as a whole: ${why}`,
-    'Check the server and the proxies in between',
+    `could not list ${url} completely: ${why}`,
+    'Check the server and any proxies in between',
   );

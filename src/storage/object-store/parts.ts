@@ -41,7 +41,7 @@ export function choosePartSize(
     throw new StoreError(
       'too-large',
       `could not write ${url}: the snapshot has ${formatBytes(expectedBytes)}, and the limit of ${label} is ${limit}`,
-      'Use a store in a folder (BACKUP_STORE=file:///...)',
+      'Use a directory store (BACKUP_STORE=file:///...)',
     );
   }
   const partBytes = Math.max(minPartBytes, needed);

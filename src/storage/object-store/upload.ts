@@ -107,7 +107,7 @@ export class ObjectUpload implements PendingFile {
       new StoreError(
         'damaged',
         `${this.#writer.url} is longer than what was written`,
-        'This store cannot be trusted: check the server and the proxies in between',
+        'This store cannot be trusted: check the server and any proxies in between',
       );
     return limitBytes(this.#writer.read(this.#signal), this.#written, tooLongError);
   }

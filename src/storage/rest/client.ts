@@ -107,7 +107,7 @@ async function openRange(object: RestObject, progress: DownloadProgress): Promis
   response.destroy();
   throw new StoreError(
     'other',
-    `could not read ${target} from byte ${offset} on: the response has other bytes than requested, or no length`,
+    `could not read ${target} from byte ${offset} on: the response has a different range than requested, or no length`,
     'Check the proxies between this node and the server',
   );
 }

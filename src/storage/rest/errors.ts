@@ -51,7 +51,7 @@ function explainWrongServer({ service, addressVariables }: ErrorExplainer, why: 
   return [
     'not-a-store',
     `the server is not ${service}: ${why}`,
-    `Check ${addressVariables}, and the proxies in between`,
+    `Check ${addressVariables}, and any proxies in between`,
   ];
 }
 
@@ -68,17 +68,17 @@ function explainStatus(explainer: ErrorExplainer, status: number): Explanation {
   if (status === 413)
     return [
       'too-large',
-      'the server, or a proxy before it, does not accept a request of this size',
+      'the server, or a proxy in front of it, does not accept a request of this size',
       'Allow requests of 10 MiB there',
     ];
   if (status === 408 || status === 429 || status >= 500) return SERVER_OVERLOADED;
-  return explainWrongServer(explainer, 'its error has another format');
+  return explainWrongServer(explainer, 'its error has an unexpected format');
 }
 
 /** Explains Node's code for a failed connection. */
 function explainNetwork({ addressVariables }: ErrorExplainer, code: string): Explanation {
   if (/^(ENOTFOUND|EAI_)/.test(code))
-    return ['unreachable', "DNS does not know the server's name", `Check ${addressVariables} and DNS`];
+    return ['unreachable', "the server's host name cannot be resolved", `Check ${addressVariables} and DNS`];
   if (/^CERT_(HAS_EXPIRED|NOT_YET_VALID)$/.test(code))
     return [
       'unreachable',
@@ -86,7 +86,11 @@ function explainNetwork({ addressVariables }: ErrorExplainer, code: string): Exp
       "Renew it, or correct this node's clock",
     ];
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return ['unreachable', "the server's certificate is for another name", `Check ${addressVariables}`];
+    return [
+      'unreachable',
+      "the server's certificate is for a different host name",
+      `Check ${addressVariables}`,
+    ];
   if (/^(EPROTO|ERR_SSL)/.test(code))
     return [
       'unreachable',

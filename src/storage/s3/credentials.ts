@@ -140,7 +140,7 @@ const PROBLEM = 'could not get credentials for the bucket';
 
 /** The SDK does not report which provider it used. */
 const CHECK_PROVIDER =
-  'Check whether the server for credentials can be reached: STS, an agent in the pod, or the metadata service of this machine';
+  'Check that the credentials server is reachable: STS, an agent in the pod, or the metadata service of this machine';
 
 /**
  * Turns an error of the SDK's credential providers into a `Failure`: of the configuration if no server was involved, of the
@@ -157,7 +157,7 @@ function toCredentialsError(error: unknown, access: Access): unknown {
   const name = getErrorName(error);
   if (name === 'CredentialsProviderError') return noCredentialsError(error, access);
   if ('syscall' in error && error.syscall === 'open') {
-    const why = 'a file that AWS_WEB_IDENTITY_TOKEN_FILE or the AWS configuration names cannot be read';
+    const why = 'a file specified in AWS_WEB_IDENTITY_TOKEN_FILE or the AWS configuration cannot be read';
     const message = `${PROBLEM}: ${why}${formatS3Details(error)}. Check whether it is mounted`;
     return new Failure('configuration', message, { cause: error });
   }

@@ -7,7 +7,7 @@ const CREDENTIALS =
 /** The explanation for servers that support less than AWS. Mostly the checksums that the SDK adds are the cause. */
 export const UNSUPPORTED_CHECKSUMS: Explanation = [
   'not-implemented',
-  'the server does not support a part of the request, probably the checksums of the AWS SDK',
+  'the server does not support part of the request, probably the checksums of the AWS SDK',
   'Set AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED, which Cloudflare R2, Backblaze B2 and others need. If it is set, check what else the server does not support',
 ];
 
@@ -15,7 +15,7 @@ export const S3_REHYDRATE_ADVICE =
   'Rehydrate the backup and its manifest (.json), which can take 48 hours: ' +
   'aws s3api restore-object --restore-request Days=7 --bucket BUCKET --key KEY (in Intelligent-Tiering: {} instead of Days=7)';
 
-const UNKNOWN_KEY: Explanation = ['access', 'the server does not know the access key', CREDENTIALS];
+const UNKNOWN_KEY: Explanation = ['access', 'the server does not recognize the access key', CREDENTIALS];
 const DISABLED: Explanation = [
   'access',
   'the account or the bucket is disabled',
@@ -49,17 +49,21 @@ const NAMES: Record<string, Explanation> = {
     'the request arrived too slowly',
     'Check the network between this node and the server',
   ],
-  ConditionalRequestConflict: ['taken', 'another program writes this name', NAME_TAKEN_ADVICE],
+  ConditionalRequestConflict: [
+    'taken',
+    'another program is writing an object with this name',
+    NAME_TAKEN_ADVICE,
+  ],
   InvalidRange: CHANGED_WHILE_READ,
   EndpointError: [
     'other',
-    'the address of the server is not a URL, or conflicts with other settings',
+    'the endpoint is not a URL, or conflicts with other settings',
     'Check AWS_ENDPOINT_URL_S3 or endpoint_url in the AWS configuration (http:// or https://), AWS_REGION, AWS_USE_FIPS_ENDPOINT, AWS_USE_DUALSTACK_ENDPOINT and the bucket in BACKUP_STORE',
   ],
   ERR_INVALID_URL: [
     'other',
-    'the address of the server is not a URL',
-    'Check AWS_ENDPOINT_URL_S3, and endpoint_url in the AWS configuration: they start with http:// or https://',
+    'the endpoint is not a URL',
+    'Check AWS_ENDPOINT_URL_S3, and endpoint_url in the AWS configuration: they must start with http:// or https://',
   ],
   ERR_INVALID_CHAR: [
     'other',
@@ -86,7 +90,7 @@ const NAMES: Record<string, Explanation> = {
   ],
   BadDigest: [
     'damaged',
-    'the data were damaged on their way',
+    'the data was corrupted in transit',
     'Check the network between this node and the server',
   ],
   CERT_HAS_EXPIRED: [
@@ -106,12 +110,12 @@ const NAMES: Record<string, Explanation> = {
   ],
   ERR_TLS_CERT_ALTNAME_INVALID: [
     'unreachable',
-    "the server's certificate is for another name",
+    "the server's certificate is for a different host name",
     "Check the host name in AWS_ENDPOINT_URL_S3. If the error shows the bucket's name before it, add forcePathStyle=true to BACKUP_STORE",
   ],
   ENOTFOUND: [
     'unreachable',
-    "DNS does not know the server's name",
+    "the server's host name cannot be resolved",
     "Check AWS_ENDPOINT_URL_S3, AWS_REGION and DNS. If the error shows the bucket's name before the server's, add forcePathStyle=true to BACKUP_STORE",
   ],
   EAI_AGAIN: ['unreachable', 'DNS did not return the address of the server', "Check the node's DNS"],
@@ -123,7 +127,7 @@ const PATTERNS: readonly (readonly [pattern: RegExp, ...Explanation])[] = [
     /^(QuotaExceeded|XMinioStorageFull|NoSpaceLeftOnDevice|InsufficientCapacity|ServiceQuotaExceeded)/,
     'no-space',
     'the server has no space left',
-    'Free space there, or keep fewer backups (BACKUP_KEEP_*)',
+    'Free up space there, or keep fewer backups (BACKUP_KEEP_*)',
   ],
   [
     /^(KMS\.|KMSInvalid|KMSNotFound)/,

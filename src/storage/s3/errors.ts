@@ -67,7 +67,7 @@ export class ProxyFault extends Error {
 const NOT_S3: Explanation = [
   'not-a-store',
   'this server does not speak S3',
-  'Check AWS_ENDPOINT_URL_S3, which needs the port of S3, not that of a console, and the proxies in between',
+  'Check AWS_ENDPOINT_URL_S3, which needs the port of S3, not that of a console, and any proxies in between',
 ];
 
 /** Errors that the SDK and Node throw before they send anything: the settings are wrong. */
@@ -80,7 +80,7 @@ function explain(request: S3Request, error: Error): Explanation {
     // A new object must not exist yet; an object whose download is resumed must not have changed.
     return isWrite
       ? ['taken', 'the name is taken', NAME_TAKEN_ADVICE]
-      : ['changed', 'it changed meanwhile', 'Check which program writes there'];
+      : ['changed', 'it was modified concurrently', 'Check which program writes there'];
   }
   return (
     explainErrorName(name) ??
@@ -94,8 +94,8 @@ function explain(request: S3Request, error: Error): Explanation {
 
 const UNKNOWN_REQUEST: Explanation = [
   'not-implemented',
-  'the server, or a proxy before it, does not support this request',
-  'Check whether this server supports it, and the address in AWS_ENDPOINT_URL_S3',
+  'the server, or a proxy in front of it, does not support this request',
+  'Check whether this server supports it, and the URL in AWS_ENDPOINT_URL_S3',
 ];
 
 const REFUSED: Explanation = ['other', 'the server or the AWS SDK refused it', 'Look up this error'];
@@ -138,7 +138,7 @@ function explainStatus(request: S3Request, error: Error): Explanation | undefine
   if (isRedirect(error)) {
     // The host alone: the rest of the URL may contain a signature.
     const host = URL.parse(getHeader(error, 'location') ?? '')?.host ?? 'another place';
-    const advice = 'Correct AWS_ENDPOINT_URL_S3, or check the proxies in between';
+    const advice = 'Correct AWS_ENDPOINT_URL_S3, or check any proxies in between';
     return ['other', `the server redirects to ${host}, and redirects are not followed`, advice];
   }
   if (status === 401 || status === 403)
@@ -163,11 +163,12 @@ const DENIALS: AccessErrorPatterns = [
 
 function explainAccessDenied({ permission, resource }: S3Request, error: Error): Explanation {
   const advice = [`Allow ${permission} on ${resource} for the credentials of this job`];
-  if (isUnreadable(error)) advice.push('. A proxy or an ingress before the server can also be the cause');
+  if (isUnreadable(error))
+    advice.push('. A proxy or an ingress in front of the server can also be the cause');
   // Servers report a locked object as "access denied", too, unless the job may read the lock.
   if (permission === 's3:DeleteObject')
     advice.push(
-      '. An object lock can also be the cause: this message names it if s3:GetObjectRetention and s3:GetObjectLegalHold are allowed',
+      '. An object lock can also be the cause: this message reports it if s3:GetObjectRetention and s3:GetObjectLegalHold are allowed',
     );
   return ['access', 'access denied', advice.join('')];
 }
@@ -177,7 +178,7 @@ const STATUSES: Record<number, Explanation> = {
   411: UNSUPPORTED_CHECKSUMS,
   413: [
     'too-large',
-    'the server, or a proxy before it, does not accept a request of this size',
+    'the server, or a proxy in front of it, does not accept a request of this size',
     'Allow requests of 6 MiB there (nginx: client_max_body_size), or more for a database above 48 GiB',
   ],
 };

@@ -41,7 +41,7 @@ export function readS3Object(object: S3Object, signal: AbortSignal): AsyncGenera
     throw new StoreError(
       'other',
       `${request.target} could not be read from byte ${offset} on: ${problem ?? 'the response is empty'}`,
-      'Check the server and the proxies in between',
+      'Check the server and any proxies in between',
     );
   };
   return downloadObject(
@@ -87,9 +87,9 @@ function updateProgress(
   const size = progress.size ?? range.total;
   const end = ContentLength === undefined ? undefined : offset + ContentLength;
   if ([range.total, end].some((total) => total !== undefined && total !== size))
-    return 'the response has another length than announced';
+    return 'the response has a different length than announced';
   if (etag !== undefined && ETag !== undefined && ETag !== etag)
-    return 'the response is about another object';
+    return 'the response is for a different object';
   progress.size = size;
   progress.version = etag ?? (ETag === '' ? undefined : ETag);
   return undefined;

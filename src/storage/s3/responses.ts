@@ -109,7 +109,7 @@ function checkTags(body: Uint8Array): Uint8Array {
 /** Only S3's own 404 means that something does not exist: any web server responds with one. HEAD has no body to check. */
 function checkErrorResponse({ statusCode }: Response, body: Uint8Array, expected: Success): void {
   if (statusCode !== 404 || ('object' in expected && expected.object === 'head' && body.length === 0)) return;
-  if (findRootElement(body) !== 'Error') throw new NotS3Response('its 404 has another format');
+  if (findRootElement(body) !== 'Error') throw new NotS3Response('its 404 has an unexpected format');
 }
 
 /** No backup is a web page. What an object contains is verified later. */
@@ -120,7 +120,8 @@ function checkObject({ headers, body }: Response): void {
 }
 
 function checkStored({ headers }: Response, body: Uint8Array, stored: boolean): void {
-  if (body.some((byte) => !SPACES.includes(byte))) throw new NotS3Response('it responded with other content');
+  if (body.some((byte) => !SPACES.includes(byte)))
+    throw new NotS3Response('it responded with unexpected content');
   if (stored && (headers['etag'] ?? '') === '') throw new NotS3Response('its response has no ETag');
 }
 
@@ -137,7 +138,7 @@ const IS_TRUNCATED = /<(?:[\w.-]{1,40}:)?IsTruncated>(?:true|false)<\//i;
 /** The SDK takes everything except `true`, for example ` true `, for the end of the list. */
 function checkEndOfList(body: Uint8Array): void {
   if (!IS_TRUNCATED.test(Buffer.from(body).toString('latin1')))
-    throw new NotS3Response('its list does not say whether there is more');
+    throw new NotS3Response('its listing does not indicate whether there are more pages');
 }
 
 const SPACES = Buffer.from(' \t\r\n');

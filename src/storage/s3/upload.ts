@@ -127,7 +127,7 @@ export async function beginMultipart(
   throw new StoreError(
     'not-a-store',
     `could not write ${formatObjectUrl(object)}: the server started an upload without an ID`,
-    'Check the server and the proxies in between',
+    'Check the server and any proxies in between',
   );
 }
 

@@ -106,7 +106,7 @@ describe('the credentials for Azure Blob Storage', () => {
       AZURE_CLIENT_CERTIFICATE_PATH: path,
       AZURE_CLIENT_SEND_CERTIFICATE_CHAIN: 'true',
     };
-    assert.throws(() => loadStoreSettings(env), /needs the right AZURE_CLIENT_CERTIFICATE_PASSWORD/);
+    assert.throws(() => loadStoreSettings(env), /needs the correct AZURE_CLIENT_CERTIFICATE_PASSWORD/);
     const { store } = loadStoreSettings({ ...env, AZURE_CLIENT_CERTIFICATE_PASSWORD: 'a-password' });
     assert.ok(store.kind === 'azure' && store.access);
     await open(store.access.credentials).list();

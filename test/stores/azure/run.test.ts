@@ -51,7 +51,7 @@ cloudRuns<AzureRequest>('Azure Blob Storage', {
     },
     'reads back differently': {
       rule: at('read', { kind: 'flip', at: 2_000_000 }),
-      says: /reads back differently|do not match the checksum/,
+      says: /reads back differently|does not match the service's checksum/,
     },
     'a server in trouble': {
       rule: at('list', refusal(503, 'ServerBusy')),

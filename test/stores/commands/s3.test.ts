@@ -91,7 +91,8 @@ test('a foreign server or a partial listing does not count as an empty bucket', 
   proxy.fail(() => ({ kind: 'page' }));
   for (const command of commands) await assertCommandRefused(command, env, 4, /does not speak S3/);
   proxy.fail(({ operation }) => (operation === 'ListObjectsV2' ? { kind: 'change', body: cut } : undefined));
-  for (const command of commands) await assertCommandRefused(command, env, 4, /as a whole/);
+  for (const command of commands)
+    await assertCommandRefused(command, env, 4, /could not list \S+ completely/);
   proxy.reset();
 });
 

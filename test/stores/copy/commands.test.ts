@@ -182,7 +182,7 @@ describe('with two directories', () => {
   test('copy refuses a second store that is the first one under another name', async () => {
     const link = join(second.path, 'link');
     await symlink(first.path, link);
-    await assertCommandRefused(['copy'], { ...env, BACKUP_COPY_STORE: link }, 4, /is the same place as/);
+    await assertCommandRefused(['copy'], { ...env, BACKUP_COPY_STORE: link }, 4, /is the same location as/);
     assert.deepEqual(await filesBelow(first.path), await filesBelow(RELEASED_STORE));
   });
 
@@ -320,7 +320,12 @@ describe('a second store that is wrong', () => {
     await assertCommandRefused(['list', '--store', 'copy'], ENV, 2, /BACKUP_COPY_STORE is not set/);
     await assertCommandRefused(['list', '--store', 'second'], ENV, 2, /--store should be first, copy, a URL/);
     const same = { ...ENV, BACKUP_COPY_STORE: `${RELEASED_STORE}/` };
-    await assertCommandRefused(['copy'], same, 2, /BACKUP_COPY_STORE is the same place as the first store/);
+    await assertCommandRefused(
+      ['copy'],
+      same,
+      2,
+      /BACKUP_COPY_STORE is the same location as the first store/,
+    );
   });
 
   test('a second store is reached with a profile of its own', async () => {

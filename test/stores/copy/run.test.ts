@@ -190,7 +190,7 @@ describe('a run with a second store', () => {
     await symlink(store.path, alias);
     await run(NO_COPY);
     const report = await run({ BACKUP_COPY_STORE: `file://${alias}`, BACKUP_COPY_KEEP_LAST: '1' });
-    assert.match(report.copy?.reason ?? '', /is the same place as .* Set BACKUP_COPY_STORE/);
+    assert.match(report.copy?.reason ?? '', /is the same location as .* Set BACKUP_COPY_STORE/);
     assert.equal((await filesBelow(store.path)).length, 4);
   });
 });

@@ -27,7 +27,7 @@ test('an unreadable directory is named, and counts as a cluster only if there is
   assert.equal((await find()).kind, 'nothing');
   assert.match(
     notes.splice(0).join('\n'),
-    /^ignored the folder lost\+found: could not list .*: permission denied/,
+    /^ignored the directory lost\+found: could not list .*: permission denied/,
   );
 
   await mkdir(folder('closed'), { mode: 0o700 });

@@ -26,7 +26,7 @@ describe('a full disk', () => {
     'no-space',
     /no space or no inodes left/,
     /ENOSPC/,
-    /Free space, enlarge the volume/,
+    /Free up space, enlarge the volume/,
   );
 
   test('a full disk is detected before anything is read from etcd', async () => {
@@ -45,7 +45,7 @@ describe('a full disk', () => {
     await fillInodes(disk);
     await assert.rejects(
       place.store.prepare(),
-      failsWith(/could not create the folder .*\/disk\/prod: no space/),
+      failsWith(/could not create the directory .*\/disk\/prod: no space/),
     );
     await assert.rejects(place.store.prepare(), full);
   });

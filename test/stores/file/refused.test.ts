@@ -40,7 +40,7 @@ describe('a store that cannot be written', () => {
     const store = fileStore({ directory: join(disk.path, 'backups', 'etcd'), cluster: 'prod' });
     await assert.rejects(
       store.prepare(),
-      failsWith(/could not create the folder .*\/backups\/etcd: .* read-only/),
+      failsWith(/could not create the directory .*\/backups\/etcd: .* read-only/),
     );
   });
 
@@ -52,7 +52,7 @@ describe('a store that cannot be written', () => {
         'access',
         /permission denied/,
         /EACCES/,
-        /Let the user of the job read and write/,
+        /Give the job's user read and write permission/,
       );
       await assert.rejects(place.store.prepare(), denied);
       await assert.rejects(place.store.create(NAME), denied);
@@ -76,19 +76,19 @@ describe('a store that cannot be written', () => {
     await using place = await newStore();
     await writeFile(join(place.directory, 'file'), '');
     const root = fileStore({ directory: join(place.directory, 'file'), cluster: 'prod' });
-    await assert.rejects(root.prepare(), refusedAs('not-a-folder', /\/file is a file, not a folder/));
-    await assert.rejects(root.list(), refusedAs('not-a-folder', /a part of this path is a file/));
+    await assert.rejects(root.prepare(), refusedAs('not-a-folder', /\/file is a file, not a directory/));
+    await assert.rejects(root.list(), refusedAs('not-a-folder', /part of this path is a file/));
     const below = fileStore({ directory: join(place.directory, 'file', 'root'), cluster: 'prod' });
     await assert.rejects(
       below.prepare(),
-      refusedAs('not-a-folder', /a part of this path is a file/, /Move that file away/),
+      refusedAs('not-a-folder', /part of this path is a file/, /Move that file away/),
     );
   });
 
   test("a file in place of the cluster's directory is refused", async () => {
     await using place = await newStore();
     await writeFile(place.folder, 'of another');
-    const blocked = refusedAs('not-a-folder', /\/prod is a file, not a folder/, /Move that file away/);
+    const blocked = refusedAs('not-a-folder', /\/prod is a file, not a directory/, /Move that file away/);
     await assert.rejects(place.store.prepare(), blocked);
     await assert.rejects(place.store.create(NAME), blocked);
     await assert.rejects(place.store.list(), blocked);
@@ -159,8 +159,8 @@ test("another user's directory that the job's group may write is used unchanged"
 describe('errors of the operating system', () => {
   const ANSWERS: Record<string, [StoreErrorCode, RegExp]> = {
     EIO: ['other', /input\/output error .*Check the node's kernel log/],
-    EDQUOT: ['no-space', /quota is used up .*raise the quota/],
-    ESTALE: ['unreachable', /the network share is no longer there .*Mount it again/],
+    EDQUOT: ['no-space', /quota is exceeded .*raise the quota/],
+    ESTALE: ['unreachable', /the network share is no longer available .*Mount it again/],
     EFBIG: ['too-large', /too large for this file system/],
     EBUSY: ['other', /the operating system refused it/],
   };

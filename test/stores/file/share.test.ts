@@ -58,7 +58,7 @@ test('a share that cannot publish files is detected before the snapshot', WITH_F
   await using share = await startShare({ link: 'EACCES', rename: 'EACCES' });
   await assert.rejects(
     share.store.prepare(),
-    refusedAs('access', /could not publish .*: permission denied .*rename/, /Let the user of the job/),
+    refusedAs('access', /could not publish .*: permission denied .*rename/, /Give the job's user/),
   );
   assert.deepEqual(await readdir(share.folder), []);
 });

@@ -94,7 +94,7 @@ describe('what Google Cloud Storage refuses', () => {
     server.proxy.fail(({ operation }) => {
       return operation === 'put' ? { kind: 'change', body: withOtherChecksum } : undefined;
     });
-    await assert.rejects(store.writeText(NAME, 'text'), refusedAs('damaged', /stored other data/));
+    await assert.rejects(store.writeText(NAME, 'text'), refusedAs('damaged', /stored different data/));
     assert.deepEqual(await server.names(), []);
   });
 });

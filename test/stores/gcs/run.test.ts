@@ -31,7 +31,7 @@ cloudRuns<GcsRequest>('Google Cloud Storage', {
     },
     'full in the middle': {
       rule: at('part', refusal(403, 'quotaExceeded'), 1),
-      says: /a quota of the project is used up/,
+      says: /a quota of the project is exceeded/,
     },
     'too slow': {
       rule: at('part', { kind: 'hang' }, 1),
@@ -40,7 +40,7 @@ cloudRuns<GcsRequest>('Google Cloud Storage', {
     },
     'reads back differently': {
       rule: at('read', { kind: 'flip', at: 2_000_000 }),
-      says: /reads back differently|do not match the checksum/,
+      says: /reads back differently|does not match the service's checksum/,
     },
     'a server in trouble': {
       rule: at('list', refusal(503, 'backendError')),

@@ -328,7 +328,7 @@ describe('behind a proxy', () => {
     assertRunEnded(await runJob(envOf(wrong)), 0, 'nothing-needed');
     const result = await runJob(envOf({ ...wrong, ...SINK }));
     assertRunEnded(result, 2, 'failed');
-    assert.match(result.stdout, /"HTTPS_PROXY".*should be a proxy that speaks http or https/);
+    assert.match(result.stdout, /"HTTPS_PROXY".*should be an http or https proxy/);
     assertNotShown(result, [encodeURIComponent(PROXY_PASSWORD)]);
   });
 });

@@ -36,7 +36,7 @@ const clusters = async () => {
 };
 
 const incomplete = (why: RegExp) =>
-  refusedAs('incomplete', /could not list s3:\/\/backups\/etcd\/prod\/ as a whole/, why, /Check the server/);
+  refusedAs('incomplete', /could not list s3:\/\/backups\/etcd\/prod\/ completely/, why, /Check the server/);
 
 describe('an S3 listing is complete or fails', () => {
   let place: S3Place;
@@ -88,7 +88,7 @@ describe('an S3 listing is complete or fails', () => {
       place.proxy.fail(pages((text) => text.replace(/<IsTruncated>\w+<\/IsTruncated>/, said)));
       await assert.rejects(
         place.store.list(),
-        refusedAs('not-a-store', /its list does not say whether there is more/),
+        refusedAs('not-a-store', /its listing does not indicate whether there are more pages/),
       );
     }
   });
@@ -128,7 +128,7 @@ describe('an S3 listing is complete or fails', () => {
 
   test('an S3 listing fails if it has keys of another prefix', async () => {
     place.proxy.fail(pages((text) => text.replaceAll('<Key>etcd/prod/', '<Key>etcd/other/')));
-    await refuses(/from another folder/);
+    await refuses(/from another prefix/);
   });
 
   test('an S3 listing fails if a size is missing or not a number', async () => {
@@ -148,7 +148,7 @@ describe('an S3 listing is complete or fails', () => {
     place.proxy.fail(pages((text) => truncated(withoutToken(text))));
     await assert.rejects(clusters(), refusedAs('incomplete'));
     place.proxy.fail(pages((text) => text.replaceAll('<Prefix>etcd/', '<Prefix>elsewhere/')));
-    await assert.rejects(clusters(), refusedAs('incomplete', /from another folder/));
+    await assert.rejects(clusters(), refusedAs('incomplete', /from another prefix/));
   });
 
   test("the list of unfinished S3 uploads follows the server's markers, and is complete or fails", async () => {

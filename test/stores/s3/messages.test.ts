@@ -58,7 +58,7 @@ describe('a response that is not in the format of S3', () => {
       '403 in JSON',
       page(403, '{"message":"no"}', { 'content-type': 'application/json' }),
       'access',
-      /access denied \(HTTP 403, application\/json.*an ingress before the server/,
+      /access denied \(HTTP 403, application\/json.*an ingress in front of the server/,
     ],
     [
       '407 of a proxy',
@@ -82,7 +82,7 @@ describe('a response that is not in the format of S3', () => {
       '404 of an ingress',
       page(404, '<html>no such page'),
       'not-a-store',
-      /does not speak S3 \(its 404 has another format\).*AWS_ENDPOINT_URL_S3/,
+      /does not speak S3 \(its 404 has an unexpected format\).*AWS_ENDPOINT_URL_S3/,
     ],
     [
       '200 of a console',
@@ -133,8 +133,7 @@ describe('a response that is not in the format of S3', () => {
           }
         : undefined,
     );
-    const helps =
-      /does not support a part.*NotImplemented.*AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED.*R2/;
+    const helps = /does not support part.*NotImplemented.*AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED.*R2/;
     await assert.rejects(open().prepare(), refusedAs('not-implemented', helps));
     await assert.rejects(open().writeText('text', 'x'), refusedAs('not-implemented', helps));
     using _ = withEnv({ AWS_REQUEST_CHECKSUM_CALCULATION: 'WHEN_REQUIRED' });
@@ -179,7 +178,7 @@ describe('a certificate of the server that is of its CA', () => {
     [
       'and has other names',
       { hosts: ['s3.test'] },
-      /is for another name.*AWS_ENDPOINT_URL_S3.*forcePathStyle/,
+      /is for a different host name.*AWS_ENDPOINT_URL_S3.*forcePathStyle/,
     ],
   ];
   for (const [what, options, words] of wrong) {

@@ -95,7 +95,10 @@ describe('a store behind a proxy', () => {
     const env = { HTTP_PROXY: `http://127.0.0.1:${await freePort()}` };
     await withStore(awsEnv(plain.url, env), writes);
     await withStore(awsEnv('http://s3.invalid', { ...env, NO_PROXY: 'invalid' }), (store) =>
-      assert.rejects(store.prepare(), refusedAs('unreachable', /DNS does not know|DNS did not return/)),
+      assert.rejects(
+        store.prepare(),
+        refusedAs('unreachable', /host name cannot be resolved|DNS did not return/),
+      ),
     );
   });
 
@@ -156,7 +159,7 @@ describe('a store behind a proxy', () => {
       AWS_ENDPOINT_URL_STS: `http://sts.test:${await freePort()}`,
     };
     await withStore(awsEnv(named(plain), role), (store) =>
-      assert.rejects(store.prepare(), refusedAs('unreachable', /server for credentials.*STS/)),
+      assert.rejects(store.prepare(), refusedAs('unreachable', /credentials server.*STS/)),
     );
     assert.match(proxy.asked[0] ?? '', /^POST http:\/\/sts\.test:/);
     const before = proxy.asked.length;

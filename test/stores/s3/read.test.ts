@@ -61,7 +61,10 @@ describe('reading', () => {
       setTimeout(() => void server.client.send(new PutObjectCommand({ ...key, Body: 'other' })), 50);
       return { kind: 'cut', at: MIB };
     });
-    await assert.rejects(collect(store.read('changing')), refusedAs('changed', /it changed meanwhile/));
+    await assert.rejects(
+      collect(store.read('changing')),
+      refusedAs('changed', /it was modified concurrently/),
+    );
     await store.remove('changing');
   });
 
@@ -92,7 +95,7 @@ describe('reading', () => {
   });
 
   for (const [what, headers, words] of [
-    ['is a part, though all was asked for', { 'content-range': 'bytes 0-9/10' }, /another length/],
+    ['is a part, though all was asked for', { 'content-range': 'bytes 0-9/10' }, /a different length/],
     [
       'begins elsewhere',
       { 'content-range': `bytes 7-${content.length}/${content.length + 1}` },
@@ -107,8 +110,8 @@ describe('reading', () => {
   }
 
   for (const [what, headers, words] of [
-    ['of another length', { 'content-range': 'bytes 1500000-6291458/7000000' }, /another length/],
-    ['of another object', { etag: '"another"' }, /about another object/],
+    ['of another length', { 'content-range': 'bytes 1500000-6291458/7000000' }, /a different length/],
+    ['of another object', { etag: '"another"' }, /for a different object/],
     ['of the beginning', { 'content-range': undefined }, /does not support ranges/],
   ] as const) {
     test(`an S3 download does not resume with a response ${what}`, async () => {

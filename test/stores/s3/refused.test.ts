@@ -52,7 +52,7 @@ describe('a server that refuses', () => {
       says('access', /the secret key does not belong/, /AWS_SECRET_ACCESS_KEY/),
     );
     using __ = withEnv({ AWS_ACCESS_KEY_ID: 'AKIAWRONGWRONGWRONG1' });
-    await assert.rejects(open().prepare(), says('access', /does not know the access key/));
+    await assert.rejects(open().prepare(), says('access', /does not recognize the access key/));
   });
 
   for (const [operation, needs] of [
@@ -147,7 +147,7 @@ describe('an endpoint', () => {
     using _ = withEnv(awsEnv('http://no-such-host.invalid'));
     await assert.rejects(
       open('s3://backups/etcd').prepare(),
-      says('unreachable', /DNS does not know|DNS did not return/, /DNS/),
+      says('unreachable', /host name cannot be resolved|DNS did not return/, /DNS/),
     );
   });
 

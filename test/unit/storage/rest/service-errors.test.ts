@@ -137,7 +137,7 @@ describe('errors of Azure', () => {
     [
       [
         azure(401, 'InvalidAuthenticationInfo', 'Issuer validation failed. Issuer did not match.'),
-        /another tenant/,
+        /a different tenant/,
       ],
       [azure(403, 'AuthorizationPermissionMismatch'), /Storage Blob Data Contributor/],
     ],
@@ -147,9 +147,9 @@ describe('errors of Azure', () => {
   testErrors('from Microsoft Entra ID', application, [
     [
       oauth('invalid_request', "AADSTS90002: Tenant 't' not found."),
-      /does not know the tenant .*AZURE_TENANT_ID/,
+      /cannot find the tenant .*AZURE_TENANT_ID/,
     ],
-    [oauth('invalid_request', 'AADSTS900023: Specified tenant identifier'), /does not know the tenant/],
+    [oauth('invalid_request', 'AADSTS900023: Specified tenant identifier'), /cannot find the tenant/],
     [oauth('unauthorized_client', 'AADSTS700016: Application not found'), /no such application/],
     [oauth('invalid_client', 'AADSTS7000215: Invalid client secret provided.'), /value, not to its ID/],
     [oauth('invalid_client', 'AADSTS700027: Client assertion'), /Upload the certificate/],

@@ -107,7 +107,7 @@ describe('limits on S3 responses', () => {
       Readable.from(pieces(early, 1, early)).pipe(socket);
     };
     await withServer(respond, async (store, connections) => {
-      await assert.rejects(store.list(), refusedAs('other', /interim responses \(1xx\) without an end/));
+      await assert.rejects(store.list(), refusedAs('other', /interim responses \(1xx\) endlessly/));
       while (connections() > 0) await sleep(5);
     });
   });

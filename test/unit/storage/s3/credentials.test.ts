@@ -247,7 +247,7 @@ describe('credentials', () => {
       openS3Store({ config: store, cluster: 'prod', signal: never() }).prepare(),
       (error: unknown) => {
         assert.equal(toExitCode(error), 2, String(error));
-        assert.match(String(error), /address of the server is not a URL.*endpoint_url/);
+        assert.match(String(error), /endpoint is not a URL.*endpoint_url/);
         return true;
       },
     );
