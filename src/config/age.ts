@@ -10,33 +10,35 @@ export function readIdentities(path: string): string[] {
     throw new Error('is encrypted; it should be a plain identity file (age -d -o PLAIN FILE)');
   }
   if (/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text)) {
-    throw new Error('holds a private key of another kind; it should be a file that age-keygen wrote');
+    throw new Error('contains a different type of private key; it should be a file that age-keygen wrote');
   }
   const lines = text.split('\n').map((line) => line.trim());
   const identities = lines.flatMap((line, index) => {
     if (line === '' || line.startsWith('#')) return [];
     const problem = findIdentityProblem(line);
     if (problem !== undefined)
-      throw new Error(`${problem} in line ${index + 1}; it should hold AGE-SECRET-KEY-1...`);
+      throw new Error(`${problem} in line ${index + 1}; it should contain AGE-SECRET-KEY-1...`);
     return [line];
   });
   if (identities.length > 0) return [...new Set(identities)];
-  throw new Error('holds no identity; it should hold AGE-SECRET-KEY-1... (age-keygen -o FILE makes one)');
+  throw new Error(
+    'contains no identity; it should contain AGE-SECRET-KEY-1... (age-keygen -o FILE creates one)',
+  );
 }
 
 function findIdentityProblem(line: string): string | undefined {
   const isUpperCase = line === line.toUpperCase();
   if (isUpperCase && isKey(line.toLowerCase(), 'age-secret-key-')) return undefined;
-  if (/^age1/i.test(line)) return 'holds a public key';
-  if (/^AGE-PLUGIN-/i.test(line)) return 'holds the identity of a plugin, which is not supported,';
-  if (/^AGE-SECRET-KEY-PQ-1/i.test(line)) return 'holds an identity of a kind that is not supported';
-  if (/^AGE-SECRET-KEY-1/i.test(line)) return 'holds an identity that was cut short or mistyped';
-  return 'holds something that is not an identity';
+  if (/^age1/i.test(line)) return 'contains a public key';
+  if (/^AGE-PLUGIN-/i.test(line)) return 'contains a plugin identity, which is not supported,';
+  if (/^AGE-SECRET-KEY-PQ-1/i.test(line)) return 'contains an unsupported type of identity';
+  if (/^AGE-SECRET-KEY-1/i.test(line)) return 'contains an identity that is truncated or mistyped';
+  return 'contains something that is not an identity';
 }
 
 /** Returns what is wrong with a public key (`age1...`, X25519) that backups are encrypted for. Undefined if it is valid. */
 export function findRecipientProblem(recipient: string): string | undefined {
-  if (recipient === '') return 'is empty; there should be a public key between every two commas';
+  if (recipient === '') return 'is empty; remove the extra comma';
   if (isKey(recipient, 'age')) return undefined;
   const [, reason = describeUnknown(recipient)] =
     OTHER_KINDS.find(([pattern]) => pattern.test(recipient)) ?? [];
@@ -46,8 +48,8 @@ export function findRecipientProblem(recipient: string): string | undefined {
 /** Keys that are not supported. The first pattern that matches counts. */
 const OTHER_KINDS: readonly [pattern: RegExp, reason: string][] = [
   [/secret-key/i, 'is a secret key, which a run must never have'],
-  [/^age1(pq|tag|tagpq)1/i, 'is a kind of recipient that is not supported'],
-  [/^age1[a-z0-9-]+1/i, 'is a recipient of a plugin, which is not supported'],
+  [/^age1(pq|tag|tagpq)1/i, 'is an unsupported type of recipient'],
+  [/^age1[a-z0-9-]+1/i, 'is a plugin recipient, which is not supported'],
   [/^ssh-/i, 'is an SSH key, which is not supported'],
 ];
 

@@ -224,7 +224,7 @@ function checkCombinations(
   if (compaction.enabled && !backup.enabled && typeof compaction.retention !== 'number') {
     report(
       'COMPACTION_RETENTION',
-      'is a duration, but BACKUP_ENABLED is false: only backups show how old a revision is. Set a number of revisions, or turn backups on',
+      'is a duration, but BACKUP_ENABLED is false: only backups show how old a revision is. Set a number of revisions, or enable backups',
     );
   }
   if (!backup.enabled && !backup.skipConfirmed && (compaction.enabled || defrag.enabled)) {

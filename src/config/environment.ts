@@ -25,7 +25,7 @@ export function createEnvironmentReader(env: Environment, formatName: NameFormat
   function report(variable: string, message: string): void {
     const isInQuotes = !isSecret(variable) && /^["']|["']$/.test(values[variable] ?? '');
     const fullMessage = isInQuotes
-      ? `${message} (the quotes are a part of the value; write it without them)`
+      ? `${message} (the quotes are part of the value; write it without them)`
       : message;
     const name = formatName(variable);
     // The store and the sinks both read the proxies.

@@ -52,7 +52,10 @@ function readEndpoints(env: EnvironmentReader, hasTlsFiles: boolean): string[] {
   const items = env.read(ENDPOINTS);
   // It is not shown, because a password may precede the @.
   if (items.some((item) => item.includes('@'))) {
-    env.report(ENDPOINTS, 'holds an @; a user and a password belong in ETCDCTL_USER and ETCDCTL_PASSWORD');
+    env.report(
+      ENDPOINTS,
+      'contains an @; a user name and a password belong in ETCDCTL_USER and ETCDCTL_PASSWORD',
+    );
     return [];
   }
   const defaultScheme = hasTlsFiles ? 'https' : 'http';
@@ -84,7 +87,7 @@ const ETCD_PORT = '2379';
  * @param defaultPort without one, an address that names no port is refused
  */
 export function parseEndpoint(item: string, defaultScheme: 'http' | 'https', defaultPort?: string): string {
-  if (item === '') throw new Error('there should be an endpoint between every two commas');
+  if (item === '') throw new Error('it is empty, so remove the extra comma');
   if (/^unixs?:/i.test(item)) {
     // The socket of k3s and k0s without etcd.
     const kine = item.includes('kine.sock') ? 'this is kine, not etcd, and ' : '';
@@ -106,7 +109,7 @@ export function parseEndpoint(item: string, defaultScheme: 'http' | 'https', def
   // A single word may be a password that was set in the wrong variable. As an address it would be shown.
   const isAddress = /:\/\/|[.:]|^localhost\/?$/i.test(item);
   const port = explicitPort ?? (isAddress ? defaultPort : undefined);
-  if (port === undefined) throw new Error("it should name its port; etcd's is usually 2379");
+  if (port === undefined) throw new Error("it should include a port; etcd's is usually 2379");
   if (!/^[1-9]\d{0,4}$/.test(port) || Number(port) > 65_535) {
     throw new Error('its port should be from 1 to 65535');
   }
@@ -210,7 +213,7 @@ type ClientFile = 'ETCDCTL_CERT' | 'ETCDCTL_KEY';
 
 function checkPair(env: EnvironmentReader, one: ClientFile, other: ClientFile): void {
   if (env.getRaw(one) === undefined || env.getRaw(other) !== undefined) return;
-  env.report(other, `is not set, but ${one} is; a certificate and its key go together`);
+  env.report(other, `is not set, but ${one} is; set both the certificate and its key`);
 }
 
 function checkKeyMatches(env: EnvironmentReader, cert: CertificateFile, key: KeyFile): void {
@@ -224,7 +227,7 @@ function checkKeyMatches(env: EnvironmentReader, cert: CertificateFile, key: Key
     // For example, the key is too short. The connection would fail with the same message.
     env.report(
       'ETCDCTL_CERT',
-      `and ETCDCTL_KEY cannot be used for TLS (${formatError(error)}); make new ones`,
+      `and ETCDCTL_KEY cannot be used for TLS (${formatError(error)}); create new ones`,
     );
   }
 }

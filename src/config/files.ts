@@ -15,7 +15,7 @@ export function readSmallFile(path: string, kind: string): Buffer {
   const descriptor = withFileErrors(path, () => openSync(path, constants.O_RDONLY | constants.O_NONBLOCK));
   try {
     const stats = fstatSync(descriptor);
-    if (stats.isDirectory()) throw new Error('should be a file, but is a folder');
+    if (stats.isDirectory()) throw new Error('should be a file, but is a directory');
     // Reading a pipe or a device may never end.
     if (!stats.isFile()) throw new Error(NOT_REGULAR);
     const bytes = withFileErrors(path, () => readUpTo(descriptor, MAX_BYTES + 1));
@@ -55,14 +55,14 @@ function withFileErrors<T>(path: string, read: () => T): T {
 
 function explainFileError(path: string, error: unknown): string {
   const code = getErrorCode(error);
-  if (code === 'ENOENT') return 'should be a file, but there is none with this path';
-  if (code === 'ENOTDIR') return 'should be a file, but a part of its path is not a folder';
+  if (code === 'ENOENT') return 'should be a file, but does not exist';
+  if (code === 'ENOTDIR') return 'should be a file, but part of its path is not a directory';
   // A socket cannot be opened.
   if (code === 'ENXIO') return NOT_REGULAR;
   if (code !== 'EACCES') return `cannot be read (${code ?? formatError(error)})`;
   const stats = tryStat(path);
   if (stats !== undefined) return `cannot be read: permission denied, the file ${explainDenial(stats, READ)}`;
-  const denied = 'cannot be reached: permission denied on a folder of its path';
+  const denied = 'cannot be reached: permission denied on a directory in its path';
   const parent = findVisibleParent(resolve(path));
   // Behind a symbolic link, the directory that denies the access is another one.
   if (parent === undefined || canEnter(parent.path))
@@ -134,12 +134,14 @@ export function readCertificates(path: string): CertificateFile {
   const text = readPem(path);
   const blocks = text.match(CERTIFICATE_BLOCK) ?? [];
   if (blocks.length !== text.split('-----BEGIN CERTIFICATE-----').length - 1) {
-    throw new Error('holds a PEM certificate that is cut short, or whose BEGIN or END line has other text');
+    throw new Error(
+      'contains a PEM certificate that is truncated, or whose BEGIN or END line has other text',
+    );
   }
   const [first, ...rest] = blocks.map((block, index) => parseCertificate(block, index + 1, blocks.length));
   if (first === undefined) {
     throw new Error(
-      `should hold PEM certificates (-----BEGIN CERTIFICATE-----), but holds ${describePemBlocks(text)}`,
+      `should contain PEM certificates (-----BEGIN CERTIFICATE-----), but contains ${describePemBlocks(text)}`,
     );
   }
   return { pem: Buffer.from(text), certificates: [first, ...rest] };
@@ -153,7 +155,7 @@ function parseCertificate(block: string, number: number, count: number): X509Cer
     return new X509Certificate(block);
   } catch (error) {
     const which = count === 1 ? 'a certificate' : `${count} certificates, of which number ${number}`;
-    throw new Error(`holds ${which} that does not parse (${formatError(error)})`, { cause: error });
+    throw new Error(`contains ${which} that cannot be parsed (${formatError(error)})`, { cause: error });
   }
 }
 
@@ -162,18 +164,18 @@ export function readPrivateKey(path: string): KeyFile {
   const text = readPem(path);
   if (!/-----BEGIN ([A-Z0-9]+ )*PRIVATE KEY-----/.test(text)) {
     throw new Error(
-      `should hold a PEM private key (-----BEGIN PRIVATE KEY-----), but holds ${describePemBlocks(text)}`,
+      `should contain a PEM private key (-----BEGIN PRIVATE KEY-----), but contains ${describePemBlocks(text)}`,
     );
   }
   if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|^Proc-Type: 4,ENCRYPTED/m.test(text)) {
     throw new Error(
-      'holds an encrypted private key; it should hold a plain one (openssl pkey -in encrypted.key -out plain.key)',
+      'contains an encrypted private key; it should contain an unencrypted one (openssl pkey -in encrypted.key -out plain.key)',
     );
   }
   try {
     return { pem: Buffer.from(text), key: createPrivateKey(text) };
   } catch (error) {
-    throw new Error(`holds a private key that does not parse (${formatError(error)})`, { cause: error });
+    throw new Error(`contains a private key that cannot be parsed (${formatError(error)})`, { cause: error });
   }
 }
 
@@ -181,7 +183,7 @@ export function readPrivateKey(path: string): KeyFile {
 function describePemBlocks(text: string): string {
   const labels = [...text.matchAll(/-----BEGIN ([A-Z0-9 ]{1,40})-----/g)].map(([, label]) => label);
   if (labels.length > 0) return [...new Set(labels)].join(', ');
-  return text.trim() === '' ? 'nothing' : 'no PEM at all';
+  return text.trim() === '' ? 'nothing' : 'no PEM data';
 }
 
 /** Reads a file with a token, and returns its path: the AWS SDK reads it again when the token expires. */
@@ -189,7 +191,7 @@ export function checkTokenFile(path: string): string {
   const text = readSmallFile(path, 'a file with a token').toString('latin1').trim();
   if (text === '') throw new Error('should be a file with a token, but is empty');
   if (!/^[\x20-\x7e]+$/.test(text)) {
-    throw new Error('should hold one token in plain ASCII, but has other characters or a byte-order mark');
+    throw new Error('should contain one token in plain ASCII, but has other characters or a byte-order mark');
   }
   return path;
 }
@@ -199,6 +201,6 @@ export function readProfiles(path: string): string {
   if (path === '/dev/null') return '';
   const text = readSmallFile(path, 'a file with profiles').toString('utf8');
   // The AWS SDK reads the file again by itself, and would find no profile in it.
-  if (text.includes('\0')) throw new Error('should be a text in UTF-8, but is in UTF-16; save it as UTF-8');
+  if (text.includes('\0')) throw new Error('should be UTF-8 text, but is UTF-16; save it as UTF-8');
   return text;
 }

@@ -53,7 +53,7 @@ export function parseAbsolutePaths(input: string): string[] {
 export function parseResourceNames(input: string): string[] {
   const names = parseList(input);
   if (names.some((name) => !/^[a-z][a-z0-9]*(\.[a-z0-9][a-z0-9-]*)*$/.test(name)))
-    throw new Error('should be names of resources, such as events or policyreports.wgpolicyk8s.io');
+    throw new Error('should be resource names, such as events or policyreports.wgpolicyk8s.io');
   return [...new Set(names)];
 }
 
@@ -76,7 +76,7 @@ export const createEnumParser =
   };
 
 export function parseNaturalNumber(input: string): number {
-  const message = 'should be a whole number, 0 or more, in plain digits';
+  const message = 'should be an integer, 0 or more, in plain digits';
   // Despite its name, asIntPositive accepts 0.
   const number = parseWith(asIntPositive, input, message);
   if (!Number.isSafeInteger(number)) throw new Error(message);
@@ -268,14 +268,14 @@ export function parseTextfilePath(input: string): string {
   if (!isAbsolute(input)) throw new Error('should be an absolute path');
   if (!input.endsWith('.prom')) throw new Error('should end in .prom, or node_exporter does not read it');
   // The error of the file system would not name the variable.
-  if (input.includes('\0')) throw new Error('should have no zero byte');
+  if (input.includes('\0')) throw new Error('should have no NUL byte');
   return input;
 }
 
 /** Parses the name of an AWS region. */
 export function parseAwsRegion(input: string): string {
   if (/^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/i.test(input)) return input;
-  throw new Error('should be the name of a region, like eu-central-1; most other servers take us-east-1');
+  throw new Error('should be the name of a region, like eu-central-1; most other servers accept us-east-1');
 }
 
 /** Parses the ARN of an AWS role. */

@@ -54,7 +54,7 @@ const STORE = /^(?:(?:file|s3|gs|azblob|https?|ftp):)?[^:?#]*(?=[?#]|$)/i;
 /** Formats the part of an address that cannot hold a secret. What precedes an @ may be a password. */
 function formatSafePart(address: string, part: RegExp): string {
   const found = address.includes('@') ? undefined : part.exec(address)?.[0];
-  if (found === undefined) return '(not shown: it may hold a password)';
+  if (found === undefined) return '(not shown: it may contain a password)';
   return quote(found === address ? found : `${found}...`);
 }
 

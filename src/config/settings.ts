@@ -61,7 +61,7 @@ export type PodSettings = ReturnType<typeof readPodSettings>;
 function readPodSettings({ read, report }: EnvironmentReader) {
   const kubeconfig = read('KUBECONFIG') ?? '';
   if (kubeconfig === '')
-    report('KUBECONFIG', 'is not set; it should be the kubeconfig that the command apiserver wrote');
+    report('KUBECONFIG', 'is not set; it should be the kubeconfig that the apiserver command wrote');
   const name = read('POD_NAME');
   const namespace = read('POD_NAMESPACE');
   return {
@@ -152,7 +152,10 @@ export function readCopyStore(env: EnvironmentReader, first: StoreConfig): CopyS
     );
     const isSameServer = getServer(config) === getServer(first);
     if (areValid && isSameServer && formatLocation(config, '') === formatLocation(first, ''))
-      copy.report('BACKUP_STORE', 'is the same place as the first store; the copy should be in another one');
+      copy.report(
+        'BACKUP_STORE',
+        'is the same location as the first store; the copy should be in a different one',
+      );
     const warnings = findCopyWarnings(first, config, variables);
     return { config, withCopyNames: variables.withCopyNames, warnings };
   });

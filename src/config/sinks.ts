@@ -95,7 +95,7 @@ function readProxy(
   if (url !== null && /^https?:$/.test(url.protocol) && url.hostname !== '' && isPlain(url)) {
     return { variable, url: url.href };
   }
-  report(variable, 'is (not shown); it should be a proxy that speaks http or https, like http://proxy:3128');
+  report(variable, 'is (not shown); it should be an http or https proxy, like http://proxy:3128');
   return undefined;
 }
 

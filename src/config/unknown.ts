@@ -12,11 +12,11 @@ export const REFUSED_VARIABLES: Readonly<Record<string, string>> = {
     'is not supported; list the members in ETCDCTL_ENDPOINTS (one that responds is enough)',
   ETCDCTL_DISCOVERY_SRV_NAME: 'is not supported; list the members in ETCDCTL_ENDPOINTS',
   ETCDCTL_INSECURE_DISCOVERY: 'is not supported; list the members in ETCDCTL_ENDPOINTS',
-  ETCDCTL_KEEPALIVE_TIME: 'is not supported; unset it (connections are watched without it)',
-  ETCDCTL_KEEPALIVE_TIMEOUT: 'is not supported; unset it (connections are watched without it)',
+  ETCDCTL_KEEPALIVE_TIME: 'is not supported; unset it (connections are monitored without it)',
+  ETCDCTL_KEEPALIVE_TIMEOUT: 'is not supported; unset it (connections are monitored without it)',
   ETCDCTL_MAX_REQUEST_BYTES: 'is not supported; unset it (no request here is large)',
   ETCDCTL_MAX_RECV_BYTES:
-    'is not supported; unset it (every response here is small: a snapshot arrives in pieces)',
+    'is not supported; unset it (every response here is small: a snapshot arrives in chunks)',
   ETCDCTL_AUTH_JWT_TOKEN: 'is not supported; use ETCDCTL_USER and ETCDCTL_PASSWORD, or a client certificate',
   ETCDCTL_ENDPOINT: 'belongs to the v2 API; use ETCDCTL_ENDPOINTS',
   ETCDCTL_PEERS: 'belongs to the v2 API; use ETCDCTL_ENDPOINTS',
@@ -55,19 +55,19 @@ export function checkUnknownVariables({ environment, names, report, warn }: Envi
     if (variable.startsWith('ETCDCTL_')) {
       report(
         variable,
-        REFUSED_VARIABLES[variable] ?? 'is not a variable that etcdctl knows; correct its name or unset it',
+        REFUSED_VARIABLES[variable] ?? 'is not an etcdctl variable; correct its name or unset it',
       );
     } else if (nearMiss !== undefined) {
       const { intended, isHarmless } = nearMiss;
       if (isHarmless || names.includes(intended))
-        warn(`${variable} is not known and has no effect; the variable is called "${intended}"`);
+        warn(`${variable} is unknown and has no effect; the variable is called "${intended}"`);
       else
         report(
           variable,
-          `is not known, and the run would ignore it. Did you mean ${intended}? Set that, or unset this one`,
+          `is unknown, and the run would ignore it. Did you mean ${intended}? Set that, or unset this one`,
         );
     } else if (/^(BACKUP|COMPACTION|DEFRAG|METRICS|HEARTBEAT|OBJECT)_/.test(variable)) {
-      warn(`${variable} is not known and has no effect; is it misspelt?`);
+      warn(`${variable} is unknown and has no effect; check its spelling`);
     }
   }
 }

@@ -53,7 +53,7 @@ interface Variable {
 
 export const COMPRESSIONS = ['none', 'zstd'] as const;
 
-/** A run that takes more than a day is stuck, and Node's timers fire at once above 24.8 days. */
+/** A run that takes more than a day is stuck, and Node's timers fire immediately above 24.8 days. */
 const parseTimeout = createDurationParser('1ms', '24h');
 
 /**
@@ -61,90 +61,90 @@ const parseTimeout = createDurationParser('1ms', '24h');
  * the value is used.
  */
 export const OWN_VARIABLES = {
-  /** The members of the cluster, comma separated. Without a scheme: https if a TLS file is given, otherwise http. */
+  /** Comma-separated etcd endpoints. The default scheme is https if a TLS file is set, otherwise http. */
   ETCDCTL_ENDPOINTS: { parse: parseList, default: 'https://127.0.0.1:2379', secrecy: 'address' },
-  /** The CA of etcd's certificates. By default the system's CAs are trusted. */
+  /** The CA certificate that verifies etcd. By default, the system CAs are trusted. */
   ETCDCTL_CACERT: { parse: readCertificates, secrecy: 'file' },
   /** The client certificate. */
   ETCDCTL_CERT: { parse: readCertificates, secrecy: 'file' },
   /** The private key of the client certificate. */
   ETCDCTL_KEY: { parse: readPrivateKey, secrecy: 'file' },
-  /** The user's name, or `name:password` if ETCDCTL_PASSWORD is not set. */
+  /** The user name, or `name:password` if ETCDCTL_PASSWORD is not set. */
   ETCDCTL_USER: { parse: parseString, secrecy: 'user' },
   /** The user's password. */
   ETCDCTL_PASSWORD: { parse: parseString, secrecy: 'secret' },
-  /** The timeout for a connection. */
+  /** The connection timeout. */
   ETCDCTL_DIAL_TIMEOUT: { parse: parseTimeout, default: '5s', secrecy: 'public' },
-  /** The timeout for a call that has no other one. */
+  /** The timeout for requests that have no timeout of their own. */
   ETCDCTL_COMMAND_TIMEOUT: { parse: parseTimeout, default: '10s', secrecy: 'public' },
   /** Connect to all members that the endpoints report, not only to the endpoints. */
   DISCOVER_MEMBERS: { parse: parseBoolean, default: 'true', secrecy: 'public' },
-  /** The data directory of the member on this machine, to know the free space of its disk. */
+  /** The data directory of the member on this machine, used to check free disk space. */
   ETCD_DATA_DIR: { parse: parseString, secrecy: 'public' },
-  /** The quota of the members' databases. By default each member reports its own, otherwise 2Gi is assumed. */
+  /** The backend quota of the members. By default, the quota that each member reports, otherwise 2Gi. */
   QUOTA_BYTES: { parse: parsePositiveSize, secrecy: 'public' },
   /** Use QUOTA_BYTES only for members that do not report their quota. */
   QUOTA_PREFER_REPORTED: { parse: parseBoolean, default: 'false', secrecy: 'public' },
 
-  /** The cluster's name in reports and metrics, and its directory in the store. By default the cluster's ID in hex. */
+  /** The cluster name in reports and metrics, and its directory in the store. By default, the cluster ID in hex. */
   CLUSTER_NAME: { parse: parseClusterName, secrecy: 'public' },
   /** The cluster whose backups a command reads, if the directory has backups of several. */
   CLUSTER_ID: { parse: parseClusterId, secrecy: 'public' },
   /** Inspect, decide and report, but write nothing. */
   DRY_RUN: { parse: parseBoolean, default: 'false', secrecy: 'public' },
-  /** The lease of the lock. etcd counts in full seconds; after a crash the next run waits until the lease ends. */
+  /** The TTL of the lock's lease, in whole seconds. After a crash, the lock is held until the lease expires. */
   LOCK_TTL: { parse: createDurationParser('1s', '1h', '1s'), default: '60s', secrecy: 'public' },
-  /** How long to wait for another run to end. */
+  /** How long to wait for another run to finish. */
   LOCK_WAIT: { parse: createDurationParser('0s', '24h'), default: '0s', secrecy: 'public' },
   /** Compare the members' data before the cluster is changed. */
   CONSISTENCY_CHECK: { parse: parseBoolean, default: 'true', secrecy: 'public' },
-  /** Disarm the NOSPACE alarm when there is space again. */
+  /** Disarm the NOSPACE alarm once there is enough space. */
   ALARM_DISARM: { parse: parseBoolean, default: 'true', secrecy: 'public' },
-  /** After how many seconds Kubernetes ends the run. */
+  /** The number of seconds after which Kubernetes terminates the run. */
   ACTIVE_DEADLINE_SECONDS: { parse: parseNaturalNumber, secrecy: 'public' },
-  /** The Kubernetes node that the job runs on, for the manifest. */
+  /** The Kubernetes node that the job runs on. It is recorded in the manifest. */
   NODE_NAME: { parse: parseString, secrecy: 'public' },
 
   /** Take a backup before the cluster is changed. */
   BACKUP_ENABLED: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** Allow changes to the cluster without a backup. */
   BACKUP_SKIP_CONFIRMED: { parse: parseBoolean, default: 'false', secrecy: 'public' },
-  /** Where the backups are: a directory or a bucket. */
+  /** Where backups are stored: the URL of a directory or a bucket. */
   BACKUP_STORE: { parse: parseStore, default: 'file:///backups', secrecy: 'store' },
   /** How the snapshot is compressed. */
   BACKUP_COMPRESSION: { parse: createEnumParser(COMPRESSIONS), default: 'zstd', secrecy: 'public' },
   /** Check the structure of the database in a backup, not only its checksums. */
   BACKUP_CHECK_STRUCTURE: { parse: parseBoolean, default: 'true', secrecy: 'public' },
-  /** The public keys of age that backups are encrypted for, comma separated. By default they are not encrypted. */
+  /** Comma-separated age public keys to encrypt backups for. By default, backups are not encrypted. */
   BACKUP_AGE_RECIPIENTS: { parse: parseList, secrecy: 'public' },
-  /** The file with the secret keys of age that decrypt backups. */
+  /** The file with the age secret keys that decrypt backups. */
   BACKUP_AGE_IDENTITY_FILE: { parse: readIdentities, secrecy: 'file' },
-  /** Files and directories that are stored with each backup, comma separated. Needs BACKUP_AGE_RECIPIENTS. */
+  /** Comma-separated files and directories to store with each backup. Requires BACKUP_AGE_RECIPIENTS. */
   BACKUP_FILES: { parse: parseAbsolutePaths, secrecy: 'public' },
   /** How many of the latest backups to keep. If all rules are 0, every backup is kept. */
   BACKUP_KEEP_LAST: { parse: parseNaturalNumber, default: '7', secrecy: 'public' },
-  /** For how many hours to keep one backup an hour. */
+  /** How many hourly backups to keep. */
   BACKUP_KEEP_HOURLY: { parse: parseNaturalNumber, default: '0', secrecy: 'public' },
-  /** For how many days to keep one backup a day. If BACKUP_KEEP_LAST or BACKUP_KEEP_WEEKLY is set, the default is 0. */
+  /** How many daily backups to keep. If BACKUP_KEEP_LAST or BACKUP_KEEP_WEEKLY is set, the default is 0. */
   BACKUP_KEEP_DAILY: { parse: parseNaturalNumber, default: '7', secrecy: 'public' },
-  /** For how many weeks to keep one backup a week. If BACKUP_KEEP_LAST or BACKUP_KEEP_DAILY is set, the default is 0. */
+  /** How many weekly backups to keep. If BACKUP_KEEP_LAST or BACKUP_KEEP_DAILY is set, the default is 0. */
   BACKUP_KEEP_WEEKLY: { parse: parseNaturalNumber, default: '4', secrecy: 'public' },
-  /** For how many months to keep one backup a month. */
+  /** How many monthly backups to keep. */
   BACKUP_KEEP_MONTHLY: { parse: parseNaturalNumber, default: '0', secrecy: 'public' },
-  /** Why the backup of this run is kept until it is released. By default it is not held. */
+  /** A reason to hold this run's backup until it is released. By default, the backup is not held. */
   BACKUP_HOLD: { parse: parseHoldReason, secrecy: 'public' },
   /** The timeout for the backup and its verification. */
   BACKUP_TIMEOUT: { parse: parseTimeout, default: '30m', secrecy: 'public' },
 
-  /** The second store, to which each verified backup is copied at the end of a run. By default there is none. */
+  /** The second store, to which each verified backup is copied at the end of a run. By default, there is none. */
   BACKUP_COPY_STORE: { parse: parseStore, secrecy: 'store' },
-  // What the copy keeps. If none of these is set, the rules of the first store count for the copy, too.
+  // Retention in the second store. If none of these is set, the rules of the first store apply.
   BACKUP_COPY_KEEP_LAST: { parse: parseNaturalNumber, secrecy: 'public' },
   BACKUP_COPY_KEEP_HOURLY: { parse: parseNaturalNumber, secrecy: 'public' },
   BACKUP_COPY_KEEP_DAILY: { parse: parseNaturalNumber, secrecy: 'public' },
   BACKUP_COPY_KEEP_WEEKLY: { parse: parseNaturalNumber, secrecy: 'public' },
   BACKUP_COPY_KEEP_MONTHLY: { parse: parseNaturalNumber, secrecy: 'public' },
-  /** The timeout for all that a run copies. By default that of BACKUP_TIMEOUT. */
+  /** The timeout for all copies of one run. By default, BACKUP_TIMEOUT. */
   BACKUP_COPY_TIMEOUT: { parse: parseTimeout, secrecy: 'public' },
 
   /** Compact the history. */
@@ -158,64 +158,64 @@ export const OWN_VARIABLES = {
 
   /** Defragment the members that need it. */
   DEFRAG_ENABLED: { parse: parseBoolean, default: 'true', secrecy: 'public' },
-  /** Defragment a member if this part of its database is free and the database has DEFRAG_MIN_DB_SIZE. */
+  /** Defragment a member if this fraction of its database is unused and its size is at least DEFRAG_MIN_DB_SIZE. */
   DEFRAG_MIN_FRAGMENTATION: { parse: parseRatio, default: '0.45', secrecy: 'public' },
   /** The smallest database that is defragmented because of DEFRAG_MIN_FRAGMENTATION. */
   DEFRAG_MIN_DB_SIZE: { parse: parseSize, default: '100Mi', secrecy: 'public' },
-  /** Defragment a member if its database fills this part of the quota and DEFRAG_MIN_RECLAIM is free. */
+  /** Defragment a member if its database fills this fraction of the quota and at least DEFRAG_MIN_RECLAIM is unused. */
   DEFRAG_QUOTA_USAGE: { parse: parseRatio, default: '0.8', secrecy: 'public' },
-  /** The least free space for which a member is defragmented because of DEFRAG_QUOTA_USAGE. */
+  /** The minimum reclaimable space for which a member is defragmented because of DEFRAG_QUOTA_USAGE. */
   DEFRAG_MIN_RECLAIM: { parse: parseSize, default: '32Mi', secrecy: 'public' },
-  /** Move the leadership to another member before the leader is defragmented. */
+  /** Transfer leadership to another member before the leader is defragmented. */
   DEFRAG_MOVE_LEADER: { parse: parseBooleanOrAuto, default: 'true', secrecy: 'public' },
-  /** Defragment the only member of a cluster, too. */
+  /** Also defragment a single-member cluster. */
   DEFRAG_SINGLE_MEMBER: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** How long the cluster must be healthy before the next member is defragmented. */
   DEFRAG_WAIT: { parse: createDurationParser('0s', '24h'), default: '10s', secrecy: 'public' },
   /** How long the defragmentation of one member should take at most. */
   DEFRAG_TIMEOUT: { parse: parseTimeout, default: '10m', secrecy: 'public' },
-  /** Defragment versions of etcd that can lose data by it. */
+  /** Also defragment etcd versions with known data-loss bugs in defragmentation. */
   DEFRAG_ALLOW_KNOWN_BAD_VERSIONS: { parse: parseBoolean, default: 'false', secrecy: 'public' },
 
-  /** The part of the quota at which `guard` acts. By default DEFRAG_QUOTA_USAGE. */
+  /** The fraction of the quota at which `guard` acts. By default, DEFRAG_QUOTA_USAGE. */
   GUARD_QUOTA_USAGE: { parse: parseRatio, secrecy: 'public' },
-  /** How long `guard` waits after a run of its own before it starts the next one. */
+  /** The minimum time between two runs that `guard` starts. */
   GUARD_MIN_PAUSE: { parse: createDurationParser('0s', '24h'), default: '30m', secrecy: 'public' },
-  /** The resources whose oldest objects `guard` may delete if live data fills the quota, comma separated. */
+  /** Comma-separated resources whose oldest objects `guard` may delete if live data fills the quota. */
   GUARD_EXPENDABLE: { parse: parseResourceNames, secrecy: 'public' },
 
-  /** The least severe messages that are logged. */
+  /** The minimum level of logged messages. */
   LOG_LEVEL: {
     parse: createEnumParser(['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent']),
     default: 'info',
     secrecy: 'public',
   },
-  /** `json` for log stores, `text` for people. By default `text` in a terminal, otherwise `json`. */
+  /** `json` for log collectors, `text` for people. By default, `text` in a terminal, otherwise `json`. */
   LOG_FORMAT: { parse: createEnumParser(['json', 'text']), secrecy: 'public' },
   /** The file in which Kubernetes expects the outcome of the run. */
   TERMINATION_LOG: { parse: parseString, default: '/dev/termination-log', secrecy: 'public' },
-  /** Count the objects of Kubernetes by resource. */
+  /** Count Kubernetes objects by resource. */
   OBJECT_COUNTS: { parse: parseBoolean, default: 'true', secrecy: 'public' },
-  /** The beginning of the keys under which Kubernetes stores its objects (`--etcd-prefix` of kube-apiserver). */
+  /** The key prefix under which Kubernetes stores its objects (`--etcd-prefix` of kube-apiserver). */
   OBJECT_PREFIX: { parse: parseKeyPrefix, default: '/registry/', secrecy: 'public' },
-  /** The Pushgateway that gets the metrics. */
+  /** The URL of the Pushgateway to push metrics to. */
   METRICS_PUSHGATEWAY_URL: { parse: parseHttpUrl, secrecy: 'address' },
   /** The file from which node_exporter reads the metrics. */
   METRICS_TEXTFILE: { parse: parseTextfilePath, secrecy: 'public' },
-  /** The address that gets the report of each run. */
+  /** The URL that receives the report of each run. */
   HEARTBEAT_URL: { parse: parseHttpUrl, secrecy: 'webhook' },
-  /** The address that gets the report of each `backup`, which never reports to HEARTBEAT_URL. */
+  /** The URL that receives the report of each `backup`, which never reports to HEARTBEAT_URL. */
   BACKUP_HEARTBEAT_URL: { parse: parseHttpUrl, secrecy: 'webhook' },
   /** The incoming webhook of a chat service. */
   NOTIFY_WEBHOOK_URL: { parse: parseHttpUrl, secrecy: 'webhook' },
-  /** Which results the webhook gets. */
+  /** Which results are sent to the webhook. */
   NOTIFY_ON: { parse: createEnumParser(['problem', 'always']), default: 'problem', secrecy: 'public' },
 
-  /** The kubeconfig that the command `apiserver` wrote. */
+  /** The kubeconfig that the `apiserver` command wrote. */
   KUBECONFIG: { parse: parseString, secrecy: 'file' },
   /** The pod that `browse` runs in. */
   POD_NAME: { parse: parseString, secrecy: 'public' },
-  /** The namespace of that pod. */
+  /** The namespace of the pod that `browse` runs in. */
   POD_NAMESPACE: { parse: parseString, default: 'default', secrecy: 'public' },
 } satisfies Record<string, Variable>;
 
@@ -241,7 +241,7 @@ const SHARED_VARIABLES = {
   AWS_ENDPOINT_URL_S3: { parse: parseString, secrecy: 'address' },
   AWS_ENDPOINT_URL_STS: { parse: parseString, secrecy: 'address' },
   AWS_PROFILE: { parse: parseString, secrecy: 'public' },
-  /** By default AWS_DEFAULT_REGION, otherwise the region of the profile. */
+  /** By default, AWS_DEFAULT_REGION, otherwise the region of the profile. */
   AWS_REGION: { parse: parseAwsRegion, secrecy: 'public' },
   AWS_REQUEST_CHECKSUM_CALCULATION: { parse: parseAwsChecksumMode, secrecy: 'public' },
   AWS_RESPONSE_CHECKSUM_VALIDATION: { parse: parseAwsChecksumMode, secrecy: 'public' },
@@ -250,7 +250,7 @@ const SHARED_VARIABLES = {
   AWS_SESSION_TOKEN: { parse: parseString, secrecy: 'secret' },
   AWS_SHARED_CREDENTIALS_FILE: { parse: readProfiles, secrecy: 'file' },
   AWS_WEB_IDENTITY_TOKEN_FILE: { parse: checkTokenFile, secrecy: 'file' },
-  /** Issues tokens for identities in Azure. Each national cloud has its own. */
+  /** The Microsoft Entra ID host that issues tokens. Each national cloud has its own. */
   AZURE_AUTHORITY_HOST: {
     parse: parseServerUrl,
     default: 'https://login.microsoftonline.com',
@@ -262,7 +262,7 @@ const SHARED_VARIABLES = {
   AZURE_CLIENT_SECRET: { parse: parseSecret, secrecy: 'secret' },
   AZURE_CLIENT_SEND_CERTIFICATE_CHAIN: { parse: parseString, secrecy: 'public' },
   AZURE_FEDERATED_TOKEN_FILE: { parse: checkTokenFile, secrecy: 'file' },
-  /** The metadata server of the machine, which knows its identity in Azure. */
+  /** The metadata server that issues tokens for the machine's managed identity. */
   AZURE_POD_IDENTITY_AUTHORITY_HOST: {
     parse: parseServerUrl,
     default: 'http://169.254.169.254',
@@ -272,19 +272,19 @@ const SHARED_VARIABLES = {
   AZURE_STORAGE_CONNECTION_STRING: { parse: parseConnectionString, secrecy: 'secret' },
   AZURE_STORAGE_KEY: { parse: parseAccountKey, secrecy: 'secret' },
   AZURE_STORAGE_SAS_TOKEN: { parse: parseSasToken, secrecy: 'secret' },
-  /** By default that of the account in the public cloud. */
+  /** The Blob service endpoint. By default, the account's endpoint in the public cloud. */
   AZURE_STORAGE_SERVICE_ENDPOINT: { parse: parseServerUrl, secrecy: 'address' },
   AZURE_TENANT_ID: { parse: parseId, secrecy: 'public' },
-  /** The directory of gcloud's files. By default `.config/gcloud` in HOME. */
+  /** The gcloud configuration directory. By default, `.config/gcloud` in HOME. */
   CLOUDSDK_CONFIG: { parse: parseString, secrecy: 'file' },
-  /** The metadata server of the pod or of the machine, which knows its identity in Google Cloud. */
+  /** The metadata server that issues Google Cloud tokens for the pod or the machine. */
   GCE_METADATA_HOST: { parse: parseHostAndPort, default: 'metadata.google.internal', secrecy: 'public' },
   GOOGLE_APPLICATION_CREDENTIALS: { parse: readGoogleKey, secrecy: 'file' },
   /** An emulator of Google Cloud Storage, which is used without credentials. */
   STORAGE_EMULATOR_HOST: { parse: parseEmulatorAddress, secrecy: 'address' },
   /** The directory with `.aws/config` and `.aws/credentials`. */
   HOME: { parse: parseString, secrecy: 'file' },
-  /** Not used; it is here because its value may hold a password. */
+  /** Not used; it is here because its value may contain a password. */
   ALL_PROXY: { parse: parseString, secrecy: 'address' },
   HTTPS_PROXY: { parse: parseString, secrecy: 'address' },
   HTTP_PROXY: { parse: parseString, secrecy: 'address' },

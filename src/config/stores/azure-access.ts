@@ -84,7 +84,7 @@ function readClientCertificate(env: EnvironmentReader): ClientCertificate | unde
   if (key === undefined || own === undefined) {
     env.report(
       variable,
-      `should hold a certificate and its RSA private key; an encrypted key needs the right ${formatName('AZURE_CLIENT_CERTIFICATE_PASSWORD')}`,
+      `should contain a certificate and its RSA private key; an encrypted key needs the correct ${formatName('AZURE_CLIENT_CERTIFICATE_PASSWORD')}`,
     );
     return undefined;
   }

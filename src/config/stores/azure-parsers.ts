@@ -59,12 +59,12 @@ export function parseAccountKey(input: string): Buffer {
 export function parseSasToken(input: string): string {
   const query = parseSecret(input).replace(/^\?/, '');
   if (/^[\x21-\x7e]+$/.test(query) && new URLSearchParams(query).has('sig')) return query;
-  throw new Error('should be a shared access signature, like sv=...&sig=...');
+  throw new Error('should be a SAS token, like sv=...&sig=...');
 }
 
 export function parseAccountName(input: string): string {
   if (/^[a-z0-9]{3,24}$/.test(input)) return input;
-  throw new Error('should be the name of a storage account: 3 to 24 lower-case letters and digits');
+  throw new Error('should be the name of a storage account: 3 to 24 lowercase letters and digits');
 }
 
 /** Reads the address of a server, without a slash at its end. */
@@ -72,7 +72,7 @@ export function parseServerUrl(input: string): string {
   const url = /^https?:\/\/[^/]/i.test(input) ? URL.parse(input) : null;
   if (url !== null && url.search === '' && url.hash === '' && url.username === '' && url.password === '')
     return url.href.replace(/\/+$/, '');
-  throw new Error('should be an address that begins with http:// or https://, without a query');
+  throw new Error('should be a URL that begins with http:// or https://, without a query');
 }
 
 /** The first byte of a file in DER. */

@@ -66,7 +66,7 @@ export function parseAzureStore(text: string, formatName = keepName): AzureStore
   });
   if (!CONTAINER.test(bucket)) {
     throw new Error(
-      `${ALLOWED}; the name of a container has lower-case letters, digits and single hyphens, and ${formatName('AZURE_STORAGE_ACCOUNT')} names the account`,
+      `${ALLOWED}; a container name consists of lowercase letters, digits and single hyphens, and ${formatName('AZURE_STORAGE_ACCOUNT')} specifies the account`,
     );
   }
   return { kind: 'azure', bucket, prefix };

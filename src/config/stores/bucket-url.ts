@@ -27,13 +27,13 @@ export function parseBucketPrefix(url: string, allowed: string): string {
   const path = /^[a-z0-9]+:\/\/[^/?#]*([^?#]*)/i.exec(url)?.[1] ?? '';
   const decoded = tryDecodeUri(path);
   if (decoded === undefined)
-    throw new Error(`${allowed}, with % only where a character's code follows (write % itself as %25)`);
+    throw new Error(`${allowed}, with % only in percent-encoding (write % itself as %25)`);
   const prefix = decoded.replace(/^\/|\/$/g, '');
   const parts = prefix === '' ? [] : prefix.split('/');
   // Some servers keep objects as files, where such parts lead to other directories.
   if (parts.some((part) => part === '' || part === '.' || part === '..') || /\p{Cc}/u.test(prefix)) {
     throw new Error(
-      `${allowed}, with a prefix that has no empty parts, no "." and "..", and no control characters`,
+      `${allowed}, with a prefix that has no empty segments, no "." and "..", and no control characters`,
     );
   }
   return prefix;

@@ -10,7 +10,7 @@ export function findCopyWarnings(first: StoreConfig, copy: StoreConfig, { hasOwn
   const shared = findSharedServer(first, copy);
   if (shared !== undefined) {
     warnings.push(
-      `both stores are ${shared}, so one outage can take the backups and their copies. Put BACKUP_COPY_STORE elsewhere`,
+      `both stores are ${shared}, so one outage can affect both the backups and their copies. Put BACKUP_COPY_STORE elsewhere`,
     );
   }
   if (first.kind === 's3' && copy.kind === 's3' && copy.access?.own?.credentials === undefined) {

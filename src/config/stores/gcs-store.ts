@@ -40,6 +40,6 @@ export function parseGcsStore(text: string, formatName = keepName): GcsStoreConf
     allowed: ALLOWED,
     credentials: formatName('GOOGLE_APPLICATION_CREDENTIALS'),
   });
-  if (!BUCKET.test(bucket)) throw new Error(`${ALLOWED}; the name of a bucket is in lower case`);
+  if (!BUCKET.test(bucket)) throw new Error(`${ALLOWED}; a bucket name must be lowercase`);
   return { kind: 'gcs', bucket, prefix };
 }

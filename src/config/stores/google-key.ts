@@ -131,7 +131,7 @@ const toFields = (value: unknown): Fields => Object(value);
 function requireString(fields: Fields, name: string): string {
   const value = fields[name];
   if (typeof value === 'string' && value !== '') return value;
-  throw new Error(`should be a whole file with credentials, but lacks the field ${name}`);
+  throw new Error(`should be a complete credentials file, but is missing the field ${name}`);
 }
 
 function requireUrl(fields: Fields, name: string): string {
@@ -144,6 +144,6 @@ function parsePrivateKey(pem: string): KeyObject {
   try {
     return createPrivateKey(pem);
   } catch {
-    throw new Error('should hold a private key in the field private_key, but that does not parse');
+    throw new Error('should contain a private key in the field private_key, but the key cannot be parsed');
   }
 }

@@ -96,7 +96,7 @@ function checkKeys({ getRaw, report, formatName }: EnvironmentReader): void {
     if (value === undefined || /^[\x21-\x7e]+$/.test(value)) continue;
     report(
       variable,
-      `${NOT_SHOWN} should be one word, but has a line break, a space or a character that no key has (a Secret made ` +
+      `${NOT_SHOWN} should be one word, but has a line break, a space or another invalid character (a Secret made ` +
         'with echo ends in a line break: use printf, or kubectl create secret --from-literal)',
     );
   }
@@ -124,7 +124,7 @@ function checkUrl({ getRaw, report, formatName }: EnvironmentReader, variable: (
   if (url.username !== '' || url.password !== '') {
     report(
       variable,
-      `${NOT_SHOWN} should hold no user and no password: credentials belong in ${formatName('AWS_ACCESS_KEY_ID')} and ${formatName('AWS_SECRET_ACCESS_KEY')}`,
+      `${NOT_SHOWN} should not contain a user name or a password: credentials belong in ${formatName('AWS_ACCESS_KEY_ID')} and ${formatName('AWS_SECRET_ACCESS_KEY')}`,
     );
   }
 }
@@ -146,7 +146,7 @@ function checkProfile(env: EnvironmentReader): void {
   if (contents.some((text) => listProfileNames(text).includes(profile))) return;
   env.report(
     'AWS_PROFILE',
-    `is ${formatValue('public', profile)}; it should be a profile in the file of ${formatName('AWS_CONFIG_FILE')} or ${formatName('AWS_SHARED_CREDENTIALS_FILE')}, and there is none of that name`,
+    `is ${formatValue('public', profile)}; it should be a profile in the file of ${formatName('AWS_CONFIG_FILE')} or ${formatName('AWS_SHARED_CREDENTIALS_FILE')}, but no such profile exists`,
   );
 }
 
@@ -160,7 +160,7 @@ const listProfileNames = (text: string): string[] =>
 function checkTokenFiles({ report }: EnvironmentReader, variable: ProfileVariable, text: string): void {
   for (const [, path = ''] of text.matchAll(/^[^\S\n]*web_identity_token_file[^\S\n]*=[^\S\n]*(.*\S)/gm)) {
     if (!isOtherThanFile(path)) continue;
-    report(variable, `names the web_identity_token_file ${path}; it should be a regular file`);
+    report(variable, `specifies the web_identity_token_file ${path}; it should be a regular file`);
   }
 }
 

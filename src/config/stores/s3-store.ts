@@ -89,7 +89,7 @@ function parseBucket({ hostname, port }: URL, formatName: NameFormatter): string
   // Old buckets, and those of other servers, may have capitals and underscores.
   if (port !== '' || !/^[a-z0-9][a-z0-9._-]{1,253}[a-z0-9]$/i.test(hostname)) {
     throw new Error(
-      `${ALLOWED}, with the name of the bucket alone (3 characters or more); for another server than AWS, set ${formatName('AWS_ENDPOINT_URL_S3')}`,
+      `${ALLOWED}, with the name of the bucket alone (3 characters or more); for a server other than AWS, set ${formatName('AWS_ENDPOINT_URL_S3')}`,
     );
   }
   return hostname;
@@ -143,7 +143,7 @@ function parseChoice<T extends string>(
   if (input === undefined) return undefined;
   const found = findIgnoringCase(allowed, input);
   if (found === undefined)
-    throw new Error(`has a wrong ${name}, which should be one of ${allowed.join(', ')}`);
+    throw new Error(`has an invalid ${name}, which should be one of ${allowed.join(', ')}`);
   return found;
 }
 
@@ -202,7 +202,7 @@ function parseEncryption(
   // It is sent in an HTTP header.
   if (kmsKeyId !== undefined && !/^[\x21-\x7e]+$/.test(kmsKeyId)) {
     throw new Error(
-      'has a wrong kmsKeyId, which should be the ID, the ARN or the alias of a key, in one word',
+      'has an invalid kmsKeyId, which should be the ID, the ARN or the alias of a key, in one word',
     );
   }
   return {
@@ -226,7 +226,7 @@ function parseObjectLock(parameters: Parameters): Pick<S3ObjectSettings, 'object
 function parseLockDays(text: string): number {
   const days = /^[1-9]\d{0,5}$/.test(text) ? Number(text) : 0;
   if (days < 1 || days > MAX_LOCK_DAYS) {
-    throw new Error(`has a wrong objectLockDays, which should be a whole number from 1 to ${MAX_LOCK_DAYS}`);
+    throw new Error(`has an invalid objectLockDays, which should be an integer from 1 to ${MAX_LOCK_DAYS}`);
   }
   return days;
 }
@@ -234,7 +234,7 @@ function parseLockDays(text: string): number {
 function parseLockTime(text: string): Date {
   const time = new Date(text);
   if (!/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/.test(text) || Number.isNaN(time.getTime())) {
-    throw new Error('has a wrong objectLockUntil, which should be a time like 2030-01-31T00:00:00Z');
+    throw new Error('has an invalid objectLockUntil, which should be a time like 2030-01-31T00:00:00Z');
   }
   return time;
 }

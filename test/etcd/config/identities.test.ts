@@ -54,9 +54,9 @@ describe('an age identity file', () => {
   test('an identity file is refused if it is missing or not a regular file', () => {
     assert.throws(
       () => readIdentities(join(scratch.path, 'none')),
-      /^Error: should be a file, but there is none/,
+      /^Error: should be a file, but does not exist/,
     );
-    assert.throws(() => readIdentities(scratch.path), /should be a file, but is a folder/);
+    assert.throws(() => readIdentities(scratch.path), /should be a file, but is a directory/);
     assert.throws(
       () => readIdentities(secret),
       /should be the path of a file of age identities, not its content/,
@@ -70,25 +70,25 @@ describe('an age identity file', () => {
   });
 
   test('an identity file is refused if it has no identity', async () => {
-    await refuses('', /holds no identity; it should hold AGE-SECRET-KEY-1/);
-    await refuses('# public key: age1...\n\n', /holds no identity/);
+    await refuses('', /contains no identity; it should contain AGE-SECRET-KEY-1/);
+    await refuses('# public key: age1...\n\n', /contains no identity/);
   });
 
   test('an invalid line of an identity file is reported with its number and without its content', async () => {
-    await refuses(`# mine\n${secret}\n${key.recipient}`, /^holds a public key in line 3; /);
+    await refuses(`# mine\n${secret}\n${key.recipient}`, /^contains a public key in line 3; /);
     await refuses(
       `${secret}\n${secret.slice(0, -1)}`,
-      /^holds an identity that was cut short or mistyped in line 2/,
+      /^contains an identity that is truncated or mistyped in line 2/,
     );
     await refuses(
       `${secret.slice(0, 30)}${secret.slice(31, 32)}${secret.slice(30, 31)}${secret.slice(32)}`,
-      /cut short or mistyped in line 1/,
+      /truncated or mistyped in line 1/,
     );
     await refuses(secret.toLowerCase(), /mistyped in line 1/);
     await refuses(`${secret} # mine`, /mistyped in line 1/);
-    await refuses('AGE-PLUGIN-YUBIKEY-1QQPQ', /the identity of a plugin, which is not supported, in line 1/);
-    await refuses('AGE-SECRET-KEY-PQ-1QQPQ', /of a kind that is not supported in line 1/);
-    await refuses('-----BEGIN OPENSSH PRIVATE KEY-----\nb3Bl', /a private key of another kind/);
+    await refuses('AGE-PLUGIN-YUBIKEY-1QQPQ', /a plugin identity, which is not supported, in line 1/);
+    await refuses('AGE-SECRET-KEY-PQ-1QQPQ', /an unsupported type of identity in line 1/);
+    await refuses('-----BEGIN OPENSSH PRIVATE KEY-----\nb3Bl', /a different type of private key/);
     await refuses(Buffer.from([0xff, 0xfe, 0x41]), /something that is not an identity in line 1/);
   });
 });

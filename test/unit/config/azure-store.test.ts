@@ -40,7 +40,7 @@ describe('a store in Azure Blob Storage', () => {
   for (const [url, why] of [
     ['azblob://', /should be azblob:\/\/container\/prefix/],
     ['azblob://a--b', /single hyphens.*AZURE_STORAGE_ACCOUNT/],
-    ['azblob://acme.blob.core.windows.net/backups', /AZURE_STORAGE_ACCOUNT names the account/],
+    ['azblob://acme.blob.core.windows.net/backups', /AZURE_STORAGE_ACCOUNT specifies the account/],
     ['azblob://backups?sig=secret', /no query/],
     ['azblob://me:secret@backups/a', /without credentials: they belong in AZURE_STORAGE_CONNECTION_STRING/],
   ] as const) {

@@ -257,7 +257,7 @@ describe('what is refused', () => {
       'BACKUP_COMPRESSION is "gzip"; it should be one of [none, zstd]',
     ]);
     assert.deepEqual(said({ ETCDCTL_CACERT: '/none/ca.crt' }), [
-      'ETCDCTL_CACERT is "/none/ca.crt"; it should be a file, but there is none with this path',
+      'ETCDCTL_CACERT is "/none/ca.crt"; it should be a file, but does not exist',
     ]);
     assert.deepEqual(said({ BACKUP_STORE: 'ftp://bucket' }), [
       'BACKUP_STORE is "ftp://bucket"; it should be file:///dir or s3://bucket/prefix or gs://bucket/prefix or ' +

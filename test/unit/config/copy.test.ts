@@ -127,7 +127,7 @@ describe('a second store is refused', () => {
     'that is the first one': [
       { BACKUP_STORE: 'file:///backups', BACKUP_COPY_STORE: '/backups/' },
       'BACKUP_COPY_STORE',
-      /^is the same place as the first store/,
+      /^is the same location as the first store/,
     ],
     'that has rules and no address': [
       { BACKUP_COPY_KEEP_LAST: '3' },

@@ -27,8 +27,8 @@ describe('endpoints', () => {
   });
 
   const bad: readonly (readonly [string, RegExp])[] = [
-    ['a', /name its port/],
-    [',a:2379', /has the item ""; there should be an endpoint/],
+    ['a', /include a port/],
+    [',a:2379', /has the item ""; it is empty/],
     [',', /has the item ""/],
     ['a:2379,,b:2379', /has the item ""/],
     ['ftp://a:2379', /scheme should be https or http/],
@@ -45,7 +45,7 @@ describe('endpoints', () => {
     ['[fe80::1%eth0]:2379', /host should be/],
     ['10.0.0.256:2379', /host should be/],
     ['10.0.1:2379', /host should be/],
-    ['a b:2379', /name its port/],
+    ['a b:2379', /include a port/],
     ['a:2379 b', /port should be/],
     ['-a:2379', /host should be/],
     ['a..b:2379', /host should be/],

@@ -53,9 +53,9 @@ describe('a store in Google Cloud Storage', () => {
   for (const [url, why] of [
     ['gs://', /should be gs:\/\/bucket\/prefix/],
     ['gs:bucket', /should be gs:\/\/bucket\/prefix/],
-    ['gs://Bucket', /in lower case/],
-    ['gs://bucket:443/a', /in lower case/],
-    ['gs://bucket/a//b', /no empty parts/],
+    ['gs://Bucket', /must be lowercase/],
+    ['gs://bucket:443/a', /must be lowercase/],
+    ['gs://bucket/a//b', /no empty segments/],
     ['gs://bucket/../b', /no "\." and "\.\."/],
     ['gs://bucket/%zz', /write % itself as %25/],
     ['gs://bucket?storageClass=NEARLINE', /no query/],
@@ -124,8 +124,12 @@ describe('the credentials for Google Cloud Storage', () => {
       /whose "type" is service_account.*; external_account_authorized_user is not supported/,
     ],
     ['another universe', { ...SERVICE_ACCOUNT, universe_domain: 'other.test' }, /another universe_domain/],
-    ['a missing field', { ...SERVICE_ACCOUNT, client_email: undefined }, /lacks the field client_email/],
-    ['a broken key', { ...SERVICE_ACCOUNT, private_key: SECRET }, /private_key, but that does not parse/],
+    ['a missing field', { ...SERVICE_ACCOUNT, client_email: undefined }, /is missing the field client_email/],
+    [
+      'a broken key',
+      { ...SERVICE_ACCOUNT, private_key: SECRET },
+      /private_key, but the key cannot be parsed/,
+    ],
     [
       'another source of tokens',
       { ...FEDERATION, credential_source: { url: 'http://127.0.0.1/' } },

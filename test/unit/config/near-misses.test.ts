@@ -39,7 +39,7 @@ for (const [intended, value, names] of NEAR_MISSES) {
       assert.ok(problems[0]?.message.includes(`Did you mean ${intended}?`), name);
       const { warnings } = loadConfig({ [name]: value, [intended]: value, BACKUP_COPY_STORE: '/copy' });
       assert.ok(
-        warnings.some((one) => one.startsWith(`${name} is not known`)),
+        warnings.some((one) => one.startsWith(`${name} is unknown`)),
         name,
       );
     }

@@ -48,8 +48,8 @@ describe('BACKUP_AGE_RECIPIENTS', () => {
       [mistyped, /^has an item, number 2, that was mistyped \("age154qjz39c\.\.\.", its checksum is wrong\)/],
       ['alice', /number 2, that is not an age key \("alice"\); it should be a public key, age1/],
       [ONE.toUpperCase(), /is not an age key/],
-      ['age1pq1abcdef', /kind of recipient that is not supported/],
-      ['age1yubikey1qwt50d05nh5vutpdzmlg5wn80xq5negm4uj9ghv0snvdd3yysf5yw3rhl3t', /of a plugin/],
+      ['age1pq1abcdef', /unsupported type of recipient/],
+      ['age1yubikey1qwt50d05nh5vutpdzmlg5wn80xq5negm4uj9ghv0snvdd3yysf5yw3rhl3t', /a plugin recipient/],
       ['ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ', /is an SSH key, which is not supported/],
       [SECRET, /is a secret key, .*it should be a public key/],
     ];

@@ -85,13 +85,13 @@ describe('the variables of the AWS SDK', () => {
       'an endpoint with a password',
       { AWS_ENDPOINT_URL_S3: 'http://me:pa/ss+word@minio:9000' },
       'AWS_ENDPOINT_URL_S3',
-      /begins with http:|no user/,
+      /begins with http:|not contain a user name/,
     ],
     [
       'an endpoint with a user',
       { AWS_ENDPOINT_URL_S3: 'http://me@minio:9000' },
       'AWS_ENDPOINT_URL_S3',
-      /no user and no password/,
+      /not contain a user name or a password/,
     ],
     [
       'an endpoint of STS without a scheme',
@@ -115,13 +115,13 @@ describe('the variables of the AWS SDK', () => {
       'a configuration file that is not there',
       { AWS_CONFIG_FILE: '/nowhere/config' },
       'AWS_CONFIG_FILE',
-      /there is none with this path/,
+      /does not exist/,
     ],
     [
       'a folder for the shared file',
       { AWS_SHARED_CREDENTIALS_FILE: folder.path },
       'AWS_SHARED_CREDENTIALS_FILE',
-      /is a folder/,
+      /is a directory/,
     ],
     [
       'a profile that is in no file',
@@ -133,7 +133,7 @@ describe('the variables of the AWS SDK', () => {
       'a token file that is not there',
       { ...ROLE, AWS_WEB_IDENTITY_TOKEN_FILE: '/nowhere/token' },
       'AWS_WEB_IDENTITY_TOKEN_FILE',
-      /there is none/,
+      /does not exist/,
     ],
     [
       'an empty token file',
@@ -162,8 +162,8 @@ describe('the variables of the AWS SDK', () => {
       ],
     ),
     ['a role that is no ARN', { ...ROLE, AWS_ROLE_ARN: 'etcd-upkeep' }, 'AWS_ROLE_ARN', /like arn:aws:iam/],
-    ['a CA that is not there', { AWS_CA_BUNDLE: '/nowhere/ca.pem' }, 'AWS_CA_BUNDLE', /there is none/],
-    ['a CA that is none', { AWS_CA_BUNDLE: token }, 'AWS_CA_BUNDLE', /should hold PEM certificates/],
+    ['a CA that is not there', { AWS_CA_BUNDLE: '/nowhere/ca.pem' }, 'AWS_CA_BUNDLE', /does not exist/],
+    ['a CA that is none', { AWS_CA_BUNDLE: token }, 'AWS_CA_BUNDLE', /should contain PEM certificates/],
     [
       'checksums that there are not',
       { AWS_REQUEST_CHECKSUM_CALCULATION: 'never' },
@@ -174,7 +174,7 @@ describe('the variables of the AWS SDK', () => {
       'a proxy of another kind',
       { HTTPS_PROXY: 'socks5://me:pa/ss+word@proxy' },
       'HTTPS_PROXY',
-      /speaks http or https/,
+      /an http or https proxy/,
     ],
     [
       'a mode of defaults that there is not',
@@ -186,7 +186,7 @@ describe('the variables of the AWS SDK', () => {
       'a proxy that is no URL',
       { http_proxy: 'http://me:pa/ss+word@proxy' },
       'http_proxy',
-      /speaks http or https/,
+      /an http or https proxy/,
     ],
   ];
   for (const [name, env, variable, words] of wrong) {

@@ -123,7 +123,7 @@ test('a secret key in two lines is not shown as a wrong public key', () => {
 test('quotes that may have a meaning are named in the refusal', () => {
   assert.match(
     listProblems({ ETCDCTL_ENDPOINTS: '"https://a:2379","https://b:2379"' })[0]?.message ?? '',
-    /the quotes are a part of the value/,
+    /the quotes are part of the value/,
   );
 });
 

@@ -143,7 +143,7 @@ describe('TLS files that do not fit', () => {
     const env = { ETCDCTL_CACERT: '/nowhere/ca', ETCDCTL_CERT: scratch.path, ETCDCTL_KEY: file('') };
     expectProblems(
       { ...env, ETCDCTL_ENDPOINTS: 'etcd:2379' },
-      { ETCDCTL_CACERT: /there is none with this path/, ETCDCTL_CERT: /is a folder/, ETCDCTL_KEY: /nothing/ },
+      { ETCDCTL_CACERT: /does not exist/, ETCDCTL_CERT: /is a directory/, ETCDCTL_KEY: /nothing/ },
     );
   });
 });
@@ -151,27 +151,28 @@ describe('TLS files that do not fit', () => {
 describe('TLS files that cannot be used', () => {
   test('the error for an unusable TLS file names the file', () =>
     refusesCa('/nowhere/ca.crt', /is "\/nowhere\/ca.crt"/));
-  test('a missing TLS file is refused', () => refusesCa('/nowhere/ca.crt', /there is none with this path/));
+  test('a missing TLS file is refused', () => refusesCa('/nowhere/ca.crt', /does not exist/));
   test('a TLS path below a file is refused', () =>
-    refusesCa(join(ca, 'x'), /part of its path is not a folder/));
-  test('a directory is refused as a TLS file', () => refusesKey(scratch.path, /is a folder/));
+    refusesCa(join(ca, 'x'), /part of its path is not a directory/));
+  test('a directory is refused as a TLS file', () => refusesKey(scratch.path, /is a directory/));
   test('a device is refused as a TLS file', () => refusesKey('/dev/zero', /regular file/));
   test('a TLS file that reports the size 0 is read and checked', () =>
     refusesKey('/proc/self/environ', /PEM private key/));
   test('a huge TLS file is refused', () => refusesCa(file(Buffer.alloc(5_000_000)), /has 5000000 bytes/));
   test('a TLS path that is too long is refused', () =>
     refusesCa(`/${'x'.repeat(300)}`, /cannot be read \(ENAMETOOLONG\)/));
-  test('an empty TLS file is refused', () => refusesCa(file('\n'), /holds nothing/));
-  test('a TLS file without PEM is refused', () => refusesCa(file('hello'), /holds no PEM at all/));
-  test('the TLS configuration refuses a key as a CA', () => refusesCa(client.key, /but holds PRIVATE KEY/));
+  test('an empty TLS file is refused', () => refusesCa(file('\n'), /contains nothing/));
+  test('a TLS file without PEM is refused', () => refusesCa(file('hello'), /contains no PEM data/));
+  test('the TLS configuration refuses a key as a CA', () =>
+    refusesCa(client.key, /but contains PRIVATE KEY/));
   test('the TLS configuration refuses a certificate as a key', () =>
-    refusesKey(client.cert, /but holds CERTIFICATE/));
+    refusesKey(client.cert, /but contains CERTIFICATE/));
   test('the TLS configuration refuses a public key as a key', () => {
     const { publicKey } = generateKeyPairSync('ed25519');
-    refusesKey(file(publicKey.export({ type: 'spki', format: 'pem' })), /but holds PUBLIC KEY/);
+    refusesKey(file(publicKey.export({ type: 'spki', format: 'pem' })), /but contains PUBLIC KEY/);
   });
   test('the TLS configuration refuses a certificate cut short', () =>
-    refusesCa(file(pem(ca), pem(ca).slice(0, 200)), /cut short/));
+    refusesCa(file(pem(ca), pem(ca).slice(0, 200)), /truncated/));
   test('the TLS configuration refuses certificates with no line break between them', () => {
     refusesCa(file(pem(ca).trim(), pem(ca)), /has other text/);
     refusesCa(file('CA: ', pem(ca)), /has other text/);
@@ -182,11 +183,11 @@ describe('TLS files that cannot be used', () => {
   });
   test('the TLS configuration refuses one bad certificate of three', () => {
     const broken = '-----BEGIN CERTIFICATE-----\nMIIBAAAA\n-----END CERTIFICATE-----\n';
-    refusesCa(file(pem(ca), broken, pem(ca)), /3 certificates, of which number 2 .*does not parse/);
-    refusesCa(file(broken), /holds a certificate that does not parse/);
+    refusesCa(file(pem(ca), broken, pem(ca)), /3 certificates, of which number 2 .*cannot be parsed/);
+    refusesCa(file(broken), /contains a certificate that cannot be parsed/);
   });
   test('the TLS configuration refuses a key cut short', () =>
-    refusesKey(file(pem(client.key).slice(0, 100)), /does not parse/));
+    refusesKey(file(pem(client.key).slice(0, 100)), /cannot be parsed/));
   test('the TLS configuration refuses an encrypted key, in both forms', () => {
     const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey;
     const lock = { format: 'pem', cipher: 'aes-128-cbc', passphrase: 'x' } as const;
@@ -229,7 +230,7 @@ describe('TLS files that may not be read', () => {
     asNobody(() =>
       expectProblems(
         { ETCDCTL_CACERT: join(folder, 'ca.crt') },
-        { ETCDCTL_CACERT: /a folder of its path: \S+\/locked has mode 0000 and belongs to uid \d+/ },
+        { ETCDCTL_CACERT: /a directory in its path: \S+\/locked has mode 0000 and belongs to uid \d+/ },
       ),
     );
     chmodSync(folder, 0o700);

@@ -15,10 +15,10 @@ describe('variables that are not ours', () => {
     ['ETCDCTL_MAX_REQUEST_BYTES', /unset it/],
     ['ETCDCTL_MAX_RECV_BYTES', /unset it \(every response here is small/],
     ['ETCDCTL_AUTH_JWT_TOKEN', /ETCDCTL_USER/],
-    ['ETCDCTL_CACERTS', /not a variable that etcdctl knows/],
+    ['ETCDCTL_CACERTS', /not an etcdctl variable/],
     ['ETCDCTL_ENDPOINT', /use ETCDCTL_ENDPOINTS/],
     ['ETCDCTL_CA_FILE', /use ETCDCTL_CACERT/],
-    ['ETCDCTL_', /not a variable/],
+    ['ETCDCTL_', /not an etcdctl variable/],
   ];
   for (const [variable, message] of refused) {
     test(`the check for unknown variables refuses ${variable}`, () => {
@@ -56,7 +56,7 @@ describe('variables that are not ours', () => {
     test(`the check for unknown variables warns of ${variable}`, () => {
       const { warnings } = loadConfig({ [variable]: 'secret-value' });
       assert.equal(warnings.length, 1);
-      assert.match(warnings[0] ?? '', new RegExp(`^${variable} is not known`));
+      assert.match(warnings[0] ?? '', new RegExp(`^${variable} is unknown`));
       assert.doesNotMatch(warnings[0] ?? '', /secret-value/);
     });
   }
