@@ -40,7 +40,7 @@ export async function createEncryption(
 ): Promise<{ encrypt: Layer; decrypt: Layer }> {
   const extractable = false;
   const pair = await crypto.subtle.generateKey('X25519', extractable, ['deriveBits']);
-  if (!('privateKey' in pair)) throw new Error('a key pair was asked for');
+  if (!('privateKey' in pair)) throw new Error('a key pair was requested');
   const { header, fileKey } = await createHeader([...recipients, await identityToRecipient(pair.privateKey)]);
 
   async function* encrypt(plain: Chunks): AsyncGenerator<BorrowedChunk, void> {
@@ -53,7 +53,7 @@ export async function createEncryption(
   return {
     encrypt,
     decrypt: createDecryption([pair.privateKey], () =>
-      cannotDecryptError('the key of this run does not open it, so its header was damaged'),
+      cannotDecryptError('the key of this run does not decrypt it, so its header was damaged'),
     ),
   };
 }
@@ -71,8 +71,8 @@ export const decryptWith = (identities: readonly string[], recipients: readonly 
       return cannotDecryptError('its age header was damaged in the store');
     const which =
       own.length === 1
-        ? 'the given identity does not open it'
-        : `none of the ${own.length} given identities opens it`;
+        ? 'the given identity does not decrypt it'
+        : `none of the ${own.length} given identities decrypts it`;
     return new MissingKey(recipients, `, and ${which}`);
   });
 
@@ -140,7 +140,7 @@ async function splitHeader(chunks: AsyncIterator<BorrowedChunk>) {
     if (next === undefined || next.done) {
       throw new Failure(
         'backup',
-        'the stored file cannot be decrypted: it does not begin with an age header, so it was cut short or damaged in the store',
+        'the stored file cannot be decrypted: it does not begin with an age header, so it was truncated or damaged in the store',
       );
     }
     bytes = Buffer.concat([bytes, viewBytes(next.value)]);
@@ -225,7 +225,7 @@ async function* decryptPayload(
 }
 
 function decryptChunk(encrypted: Buffer, key: KeyObject, nonce: Buffer, number: number): Buffer {
-  if (encrypted.length < TAG_BYTES) throw damagedChunkError(number, 'is cut short');
+  if (encrypted.length < TAG_BYTES) throw damagedChunkError(number, 'is truncated');
   const decipher = createDecipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
   decipher.setAuthTag(encrypted.subarray(-TAG_BYTES));
   const plain = decipher.update(encrypted.subarray(0, -TAG_BYTES));
@@ -240,7 +240,7 @@ function decryptChunk(encrypted: Buffer, key: KeyObject, nonce: Buffer, number: 
 function damagedChunkError(number: number, problem: string, cause?: unknown): Failure {
   return new Failure(
     'backup',
-    `the stored file cannot be decrypted: piece ${number + 1} (64 KiB each) ${problem}, so the file was cut short or damaged in the store`,
+    `the stored file cannot be decrypted: chunk ${number + 1} (64 KiB each) ${problem}, so the file was truncated or damaged in the store`,
     { cause },
   );
 }

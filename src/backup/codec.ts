@@ -143,7 +143,7 @@ function toDecodeError(error: unknown): unknown {
   if (!(error instanceof Error) || !/^Z(?:STD)?_/.test(getErrorCode(error) ?? '')) return error;
   return new Failure(
     'backup',
-    `the stored bytes cannot be decompressed (${error.message}): the file was cut short or damaged in the store`,
+    `the stored bytes cannot be decompressed (${error.message}): the file was truncated or damaged in the store`,
     { cause: error },
   );
 }
@@ -154,7 +154,7 @@ export class MissingKey extends Failure {
   constructor(recipients: readonly string[], why = '') {
     super(
       'configuration',
-      `it is encrypted (for ${recipients.join(', ')})${why}: set BACKUP_AGE_IDENTITY_FILE to a file with an identity that opens it`,
+      `it is encrypted (for ${recipients.join(', ')})${why}: set BACKUP_AGE_IDENTITY_FILE to a file with an identity that decrypts it`,
     );
   }
 }

@@ -59,7 +59,9 @@ export async function copyBackup(
   const { name } = entry;
   const text = await readSource(() => from.readText(toManifestName(name)));
   if (text === undefined)
-    throw new UnreadableSource(`${name} was deleted from ${from.location} meanwhile`, { namesBackup: true });
+    throw new UnreadableSource(`${name} was deleted from ${from.location} during the copy`, {
+      namesBackup: true,
+    });
   // An interrupted copy can leave a data file that was archived since. It cannot be verified, so it is replaced.
   const replaceIfArchived = (error: unknown): false => {
     if (existing?.hasManifest === false && isStoreError(error, 'archived')) return false;
@@ -208,7 +210,7 @@ const damagedCopyError =
   (name: string, difference: string): Failure =>
     new Failure(
       'backup',
-      `${name} reads back differently from ${location} (${difference}). Look for a failing disk or share`,
+      `${name} reads back differently from ${location} (${difference}). Check for a failing disk or share`,
     );
 
 /** Whether a stored file has the SHA-256 in the manifest. */
@@ -256,7 +258,7 @@ export async function requireDistinctStores({ from, to }: Stores): Promise<void>
   }
   throw new Failure(
     'backup',
-    `${to.location} is the same place as ${from.location}. Set BACKUP_COPY_STORE to another one`,
+    `${to.location} is the same location as ${from.location}. Set BACKUP_COPY_STORE to another one`,
   );
 }
 

@@ -59,20 +59,20 @@ export class FieldReader {
   /** Reads a string of at most `maxLength` characters. */
   readString(name: string, maxLength = MAX_STRING_LENGTH): string {
     const found = this.#values.get(name);
-    if (typeof found !== 'string') throw this.#fieldError(name, 'a text');
-    if (found.length > maxLength) throw this.#fieldError(name, `a text of at most ${maxLength} characters`);
+    if (typeof found !== 'string') throw this.#fieldError(name, 'a string');
+    if (found.length > maxLength) throw this.#fieldError(name, `a string of at most ${maxLength} characters`);
     return found;
   }
 
   /** Reads an array of at most `maxLength` strings, each of at most `MAX_STRING_LENGTH` characters. */
   readStrings(name: string, maxLength: number): string[] {
     const found = this.#values.get(name);
-    if (!Array.isArray(found)) throw this.#fieldError(name, 'a list of texts');
-    if (found.length > maxLength) throw this.#fieldError(name, `a list of at most ${maxLength} texts`);
+    if (!Array.isArray(found)) throw this.#fieldError(name, 'a list of strings');
+    if (found.length > maxLength) throw this.#fieldError(name, `a list of at most ${maxLength} strings`);
     return found.map((item: unknown) => {
-      if (typeof item !== 'string') throw this.#fieldError(name, 'a list of texts');
+      if (typeof item !== 'string') throw this.#fieldError(name, 'a list of strings');
       if (item.length > MAX_STRING_LENGTH)
-        throw this.#fieldError(name, `a list of texts of at most ${MAX_STRING_LENGTH} characters`);
+        throw this.#fieldError(name, `a list of strings of at most ${MAX_STRING_LENGTH} characters`);
       return item;
     });
   }
@@ -87,7 +87,7 @@ export class FieldReader {
   readInteger(name: string, min = 0): number {
     const found = this.#values.get(name);
     if (typeof found !== 'number' || !Number.isSafeInteger(found) || found < min) {
-      throw this.#fieldError(name, `a whole number of at least ${min}`);
+      throw this.#fieldError(name, `an integer of at least ${min}`);
     }
     return found;
   }
@@ -106,14 +106,14 @@ export class FieldReader {
 
   /** Reads exactly `digits` lowercase hex digits. */
   readHex(name: string, digits: number): string {
-    const found = this.#readMatching(name, HEX, 'lower-case hex');
-    if (found.length !== digits) throw this.#fieldError(name, `${digits} digits of hex`);
+    const found = this.#readMatching(name, HEX, 'lowercase hex');
+    if (found.length !== digits) throw this.#fieldError(name, `${digits} hex digits`);
     return found;
   }
 
   /** Reads the ID of a member or a cluster, in lowercase hex. */
   readId(name: string): string {
-    return this.#readMatching(name, ID, 'an ID of etcd in hex');
+    return this.#readMatching(name, ID, 'an etcd ID in hex');
   }
 
   #readMatching(name: string, pattern: RegExp, expected: string): string {

@@ -125,7 +125,7 @@ export async function readArchive(
     const path = `/${entry.replace(/\/$/, '')}`;
     const isListed = archive.paths.some((listed) => `${path}/`.startsWith(`${listed}/`));
     if (path === '/' || path !== normalize(path) || !isListed)
-      throw createError(`has an entry outside of the listed paths: ${entry}`);
+      throw createError(`has an entry outside the listed paths: ${entry}`);
     if (type !== 'file' && type !== 'directory') throw createError(`has a ${type} entry: ${entry}`);
     return { path, mode: mode & PERMISSIONS, ...(type === 'file' && { content: data ?? new Uint8Array() }) };
   });

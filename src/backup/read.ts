@@ -98,6 +98,6 @@ const manifestMismatchError = (what: string, difference: string): Failure =>
 const damagedDatabaseError = (damage: string): Failure =>
   new Failure(
     'backup',
-    `the database in it is damaged, although its checksums are right (${damage}): the member sent it like this, or the ` +
+    `the database in it is damaged, although its checksums match (${damage}): the member sent it like this, or the ` +
       'backup and its manifest were replaced',
   );

@@ -15,7 +15,7 @@ import { readAt, UnpackError } from './zip.ts';
 
 const NO_MANIFEST = 'there is no manifest, so the cluster and the time of the snapshot are not verified';
 const NO_CHECKSUM = 'the database has no checksum from etcd, so a damaged value cannot be detected';
-const NO_WAL = "a copy of a database lacks the writes that were only in the member's WAL";
+const NO_WAL = "a copy of a database does not include the writes that were only in the member's WAL";
 const NO_STRUCTURE = 'the database is too large for a check of its structure';
 const ONE_META = 'one of the two meta pages is damaged, so the last transaction may be missing';
 
@@ -138,7 +138,7 @@ async function withFile<T>(
   work: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
   await using file = await openRegular(path, constants.O_RDONLY).catch((error: unknown) => {
-    const advice = 'Nothing was changed. Give a snapshot file, or member/snap/db of a data directory';
+    const advice = 'Nothing was changed. Specify a snapshot file, or member/snap/db of a data directory';
     throw new Failure('backup', `${path} cannot be read: ${formatError(error)}. ${advice}`, { cause: error });
   });
   try {
@@ -149,8 +149,8 @@ async function withFile<T>(
     if (error instanceof NotADatabase)
       throw refusalError(
         'backup',
-        `it is not an etcd database (${error.message}). Give a snapshot or a copy of member/snap/db, plain or packed ` +
-          'with gzip, zip, zstd or age',
+        `it is not an etcd database (${error.message}). Specify a snapshot or a copy of member/snap/db, plain, ` +
+          'compressed (gzip, zip, zstd) or encrypted (age)',
       );
     if (error instanceof UnpackError) throw refusalError('backup', error.message);
     throw error instanceof Failure && error.kind !== 'interrupted'

@@ -78,7 +78,7 @@ function removeLayers(source: Chunks, loadIdentities: LoadIdentities, depth: num
     throw new UnpackError(
       format === 'armor'
         ? "it is encrypted in age's ASCII format. Decrypt it with age --decrypt"
-        : `it holds a ${format} archive. Extract the snapshot or member/snap/db from it`,
+        : `it contains a ${format} archive. Extract the snapshot or member/snap/db from it`,
     );
   });
 }
@@ -121,7 +121,7 @@ async function* decompress(source: Chunks, decoder: Transform): Chunks {
 const missingKeyError = (why: string): Failure =>
   new Failure(
     'configuration',
-    `it is encrypted with age, and ${why}. Set BACKUP_AGE_IDENTITY_FILE to a file with an identity that opens it`,
+    `it is encrypted with age, and ${why}. Set BACKUP_AGE_IDENTITY_FILE to a file with an identity that decrypts it`,
   );
 
 async function* decrypt(source: Chunks, identities: readonly string[]): Chunks {
@@ -130,6 +130,6 @@ async function* decrypt(source: Chunks, identities: readonly string[]): Chunks {
   try {
     yield* decryptWith(identities, [])(source);
   } catch (error) {
-    throw error instanceof MissingKey ? missingKeyError('none of the given identities opens it') : error;
+    throw error instanceof MissingKey ? missingKeyError('none of the given identities decrypts it') : error;
   }
 }

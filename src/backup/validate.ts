@@ -137,7 +137,7 @@ function findNameProblem(
   manifest: Manifest,
   { name, at, revision, compression, encrypted }: CatalogEntry,
 ): string | undefined {
-  if (manifest.name !== name) return `its manifest is that of ${manifest.name}`;
+  if (manifest.name !== name) return `its manifest belongs to ${manifest.name}`;
   const isEncrypted = manifest.encryption.recipients.length > 0;
   const comparisons: [what: string, byName: string, byManifest: string][] = [
     ['time', formatToSecond(at), formatToSecond(new Date(manifest.startedAt))],
@@ -165,7 +165,7 @@ function describeOtherCluster({ cluster }: Manifest, { cluster: name, clusterId 
 
 function findSizeProblem({ stored }: Manifest, { storedSize }: CatalogEntry): string | undefined {
   if (storedSize === undefined || storedSize === stored.size) return undefined;
-  return `it has ${storedSize} bytes, but its manifest says ${stored.size}: it was cut short or replaced`;
+  return `it has ${storedSize} bytes, but its manifest says ${stored.size}: it was truncated or replaced`;
 }
 
 /** How far this machine's clock may be behind that of the one that made a backup. */

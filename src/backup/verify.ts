@@ -197,12 +197,12 @@ export function createSnapshotVerifier(
 
   function findProblemAtEnd(): string | undefined {
     if (size <= TRAILER_BYTES || (size - TRAILER_BYTES) % SECTOR_BYTES !== 0)
-      return `the snapshot is not whole (a database with its checksum cannot have ${size} bytes)`;
+      return `the snapshot is incomplete (a database with its checksum cannot have ${size} bytes)`;
     if (!hash.copy().digest().equals(tail)) return "the snapshot does not match etcd's own checksum";
     const expected = metas.getDatabaseBytes();
     if (size - TRAILER_BYTES === expected) return undefined;
     const own = expected === undefined ? 'ends within its first two pages' : `says ${expected}`;
-    return `the snapshot is not whole (it has ${size - TRAILER_BYTES} bytes, and its database ${own})`;
+    return `the snapshot is incomplete (it has ${size - TRAILER_BYTES} bytes, and its database ${own})`;
   }
 
   return {
@@ -224,7 +224,7 @@ export function createSnapshotVerifier(
 }
 
 /** A note for people if a backup was verified without its structure. */
-export const STRUCTURE_NOT_CHECKED = `the structure of the database was not checked, because that needs more than ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory; its checksums are right`;
+export const STRUCTURE_NOT_CHECKED = `the structure of the database was not checked, because that needs more than ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory; its checksums match`;
 
 /**
  * Checks the structure of a database while it streams.

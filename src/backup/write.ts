@@ -17,7 +17,7 @@ export async function checkSpace(store: Store, announcedBytes: number): Promise<
   if (free === undefined || free >= needed) return;
   throw new Failure(
     'backup',
-    `not enough space in ${store.location}: ${formatBytes(free)} free, ${formatBytes(needed)} needed (the snapshot and 15 %). Make room there, or keep fewer backups (BACKUP_KEEP_*)`,
+    `not enough space in ${store.location}: ${formatBytes(free)} free, ${formatBytes(needed)} needed (the snapshot and 15 %). Free up space there, or keep fewer backups (BACKUP_KEEP_*)`,
   );
 }
 

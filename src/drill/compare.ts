@@ -69,13 +69,13 @@ export async function conductDrill(
 const differentDataError = (backup: string): Failure =>
   new Failure(
     'backup',
-    `the database restored from ${backup} differs from its manifest. Make a new backup, and find out what changed this one`,
+    `the database restored from ${backup} differs from its manifest. Take a new backup, and find out what changed this one`,
   );
 
 const unusableObjectsError = (backup: string, report: KubernetesReport): Failure =>
   new Failure(
     'backup',
-    `${backup} is whole, but Kubernetes cannot use all of it: ${describeDifferences(report)}. If the objects are encrypted, use the ` +
+    `${backup} is intact, but Kubernetes cannot use all of it: ${describeDifferences(report)}. If the objects are encrypted, use the ` +
       'EncryptionConfiguration from the time of the backup (drill.kubernetes.encryptionConfig). Otherwise use the version ' +
       'of the API server that wrote them (drill.kubernetes.image)',
   );

@@ -84,7 +84,7 @@ export async function openReadyApi(server: ApiServer, signal: AbortSignal, backu
     api[Symbol.dispose]();
     if (!(error instanceof NeverReady)) throw error;
     const message =
-      `no API server came up for ${backup} within ${formatDuration(server.timeoutMs / 1000)}: ${error.message}` +
+      `no API server became ready for ${backup} within ${formatDuration(server.timeoutMs / 1000)}: ${error.message}` +
       (await readLastLogLines(server, signal));
     throw new Failure('backup', message, { cause: error });
   }

@@ -74,7 +74,7 @@ export function openApi({ server, caFile, token }: ApiAccess, signal: AbortSigna
   };
 }
 
-const timeoutError = (): Error => new Error(`no answer within ${TIMEOUT_MS / 1000} s`);
+const timeoutError = (): Error => new Error(`no response within ${TIMEOUT_MS / 1000} s`);
 
 /** The server has too many requests, or its cache is not filled yet. */
 class Busy extends Error {
@@ -138,7 +138,7 @@ export async function waitForApi(api: Api, timeoutMs: number, signal: AbortSigna
 }
 
 async function waitForCheck(api: Api, path: string, timeoutMs: number, signal: AbortSignal): Promise<void> {
-  let last = 'it does not answer';
+  let last = 'it does not respond';
   const poll = async (limited: AbortSignal): Promise<void> => {
     for (;;) {
       const refusal = await probeCheck(api, path);

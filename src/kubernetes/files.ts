@@ -99,7 +99,7 @@ export async function readKubeconfig(path: string, signal: AbortSignal): Promise
   } catch (error) {
     signal.throwIfAborted();
     if (isBug(error)) throw error;
-    const message = `the kubeconfig ${path} cannot be used: ${formatError(error)}; it should be what the command apiserver wrote`;
+    const message = `the kubeconfig ${path} cannot be used: ${formatError(error)}; it should be the file that the apiserver command wrote`;
     throw new Failure('configuration', message, { cause: error });
   }
 }
@@ -112,8 +112,8 @@ function parseAccess(config: unknown, directory: string): ApiAccess {
   const server = getString(config, 'clusters', 0, 'cluster', 'server');
   const caFile = getString(config, 'clusters', 0, 'cluster', 'certificate-authority');
   const token = getString(config, 'users', 0, 'user', 'token');
-  if (!/^https:\/\/[^/]+$/.test(server)) throw new Error('it names no server that begins with https://');
-  if (caFile === '') throw new Error('it names no certificate-authority');
+  if (!/^https:\/\/[^/]+$/.test(server)) throw new Error('it specifies no server that begins with https://');
+  if (caFile === '') throw new Error('it specifies no certificate-authority');
   if (token === '') throw new Error('it has no token');
   return { server, caFile: resolve(directory, caFile), token };
 }

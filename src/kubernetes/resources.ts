@@ -115,7 +115,7 @@ function findProblem({ status, body, message }: ApiResponse, kind: string): stri
 /** The server refused a request that every API server serves. */
 class Refused extends Error {
   constructor(path: string, message: string) {
-    super(`it answers ${path} with: ${message}`);
+    super(`it responds to ${path} with: ${message}`);
   }
 }
 

@@ -190,9 +190,9 @@ async function findClusters(
 ): Promise<ClusterDirectories> {
   const clusters = await listClusters(config, isBackupFile, signal);
   for (const { name, problem } of clusters.unreadable.slice(0, MAX_NOTED_DIRECTORIES))
-    note(`ignored the folder ${name}: ${problem}`);
+    note(`ignored the directory ${name}: ${problem}`);
   const more = clusters.unreadable.length - MAX_NOTED_DIRECTORIES;
-  if (more > 0) note(`ignored ${more} more folders that cannot be read`);
+  if (more > 0) note(`ignored ${more} more directories that cannot be read`);
   return clusters;
 }
 

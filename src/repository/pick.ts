@@ -223,5 +223,5 @@ function explainNoLatest({ store, clusterId, entries }: ListedRepository, unread
   const found = `there is no complete backup${whose} in ${store.location}`;
   return unread === 0
     ? `${found}: list shows why`
-    : `${found} among the newest ${entries.length - unread}. To use an older one, give its name`;
+    : `${found} among the newest ${entries.length - unread}. To use an older one, specify its name`;
 }

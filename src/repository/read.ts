@@ -96,5 +96,5 @@ export const tooLargeError = ({ name, raw }: Pick<Manifest, 'name' | 'raw'>): Fa
   new Failure(
     'backup',
     `${name} has ${formatBytes(raw.size)}, which is too large to examine in ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory. ` +
-      'Restore it into a scratch etcd, and look there',
+      'Restore it into a scratch etcd, and inspect it there',
   );

@@ -8,8 +8,9 @@ import { Failure, getErrorCode } from '../errors.ts';
 
 // Decides whether an argument means a backup in a store or a snapshot file.
 
-export const FILE_HELP = `FILE is a snapshot of etcdctl or a copy of member/snap/db, plain or packed with
-gzip, zip, zstd or age. It needs no store and no etcd, and is only read.`;
+export const FILE_HELP = `FILE is an etcdctl snapshot or a copy of member/snap/db: plain, compressed
+(gzip, zip, zstd) or encrypted (age). It needs no store and no etcd, and is
+not modified.`;
 
 export type Source =
   | { kind: 'file'; path: string }

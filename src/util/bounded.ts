@@ -10,7 +10,7 @@ export class TooManyBytes extends Error {
   readonly maxBytes: number;
 
   constructor(maxBytes: number) {
-    super(`more than ${maxBytes} bytes came`);
+    super(`more than ${maxBytes} bytes were received`);
     this.maxBytes = maxBytes;
   }
 }
@@ -82,7 +82,7 @@ export async function openRegular(path: string, flags: number, mode?: number): P
 }
 
 function describeFileType(stats: Stats): string {
-  if (stats.isDirectory()) return 'a folder';
+  if (stats.isDirectory()) return 'a directory';
   if (stats.isFIFO()) return 'a pipe';
   if (stats.isSocket()) return 'a socket';
   return 'a device';

@@ -92,7 +92,7 @@ export function limitInterimResponses(request: ClientRequest): void {
   request.on('information', () => {
     count += 1;
     if (count > MAX_INTERIM_RESPONSES)
-      request.destroy(new Error('it sends interim responses (1xx) without an end'));
+      request.destroy(new Error('it sends interim responses (1xx) endlessly'));
   });
 }
 
@@ -172,7 +172,9 @@ export function describeProxyFault(error: unknown, proxies: Proxies | undefined)
 
 function describeTunnelStatus(error: Error): string {
   if (!('statusCode' in error) || typeof error.statusCode !== 'number') return '';
-  return error.statusCode === 407 ? `: it ${WANTS_PASSWORD} (407)` : `: it answered ${error.statusCode}`;
+  return error.statusCode === 407
+    ? `: it ${WANTS_PASSWORD} (407)`
+    : `: it responded with ${error.statusCode}`;
 }
 
 /** Whether Node could not connect to the address of this URL, or not look up its name. */

@@ -98,5 +98,5 @@ test('with the wrong age identity, fetch exits with 2 and says that it cannot de
   assert.equal(type, 'Failed');
   const { exitCode, message = '' } = pods[0]?.containers.fetch ?? {};
   assert.equal(exitCode, 2, message);
-  assert.match(message, /the given identity does not open it/);
+  assert.match(message, /the given identity does not decrypt it/);
 });

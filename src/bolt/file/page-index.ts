@@ -148,7 +148,7 @@ const DAMAGES = {
   'element-kind': 'an element has a wrong kind',
   'key-size': 'a key has an impossible length',
   'key-order': 'its keys are not in order',
-  'out-of-place': 'its keys do not fit between those of the neighbouring pages',
+  'out-of-place': 'its keys do not fit between those of the adjacent pages',
   'no-revision': 'a key is not a revision',
   'no-key-value': 'a value is not a KeyValue',
   'no-lease': 'a value is not a lease',

@@ -105,7 +105,7 @@ const NOT_OURS: {
   {
     what: 'a manifest that was copied from another backup',
     make: ({ store }) => putBackup(store, SECOND, { name: FIRST }),
-    reason: /^its manifest is that of 20260301T021500Z-100\.db\.zst$/,
+    reason: /^its manifest belongs to 20260301T021500Z-100\.db\.zst$/,
   },
   {
     what: 'a cluster of the same name with another ID',
@@ -123,7 +123,7 @@ const NOT_OURS: {
       await putBackup(store, SECOND);
       await truncate(join(folder, SECOND), 4);
     },
-    reason: /^it has 4 bytes, but its manifest says 5: it was cut short or replaced$/,
+    reason: /^it has 4 bytes, but its manifest says 5: it was truncated or replaced$/,
   },
 ];
 

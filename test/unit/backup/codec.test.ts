@@ -132,7 +132,7 @@ describe('a damaged zstd file', () => {
       const cut = stored.subarray(0, length);
       await assert.rejects(
         through(decode, ZSTD, cut),
-        failsWith(/cannot be decompressed/, /cut short or damaged/),
+        failsWith(/cannot be decompressed/, /truncated or damaged/),
       );
       await assert.rejects(through(decode, ZSTD, ...inParts(cut, 50)), failsWith(/cannot be decompressed/));
     }

@@ -90,12 +90,12 @@ for (const [form, encoding] of FORMS.filter(([name]) => name !== 'none and age')
       [
         'something follows it',
         (file) => Buffer.concat([file, Buffer.from([0])]),
-        /not whole|reads back differently|cannot be decrypted/,
+        /is incomplete|reads back differently|cannot be decrypted/,
       ],
       [
         'something follows it that is whole too',
         (file) => Buffer.concat([file, file]),
-        /not whole|reads back diff|cannot be decrypted/,
+        /is incomplete|reads back diff|cannot be decrypted/,
       ],
       [
         'it is another snapshot, as whole as this one',

@@ -15,12 +15,12 @@ import {
 } from '../../support/util/chunks.ts';
 import { failsWith, MIB } from '../../support/stores/file-store.ts';
 
-const NOT_INTACT = failsWith(/the snapshot is not whole \(.* \d+ bytes\)/);
+const NOT_INTACT = failsWith(/the snapshot is incomplete \(.* \d+ bytes\)/);
 const NO_DATABASE = failsWith(/the snapshot is not an etcd database: /);
 const DAMAGED = failsWith(/the snapshot does not match etcd's own checksum/);
 
 const SHORTER = failsWith(
-  /the snapshot is not whole \(it has \d+ bytes, and its database (?:says|ends within)/,
+  /the snapshot is incomplete \(it has \d+ bytes, and its database (?:says|ends within)/,
 );
 
 /** The first pages of a database that says it has more, with the checksum of what is there. */

@@ -93,5 +93,5 @@ for (const [what, responses] of Object.entries({
   },
 }))
   test(`discovery refuses a server that responds with ${what}`, async () => {
-    await assert.rejects(discoverResources(createServer(responses)), /^Error: it answers \/\S+ with: /);
+    await assert.rejects(discoverResources(createServer(responses)), /^Error: it responds to \/\S+ with: /);
   });
