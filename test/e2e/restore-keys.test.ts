@@ -93,6 +93,6 @@ for (const provider of ['aescbc', 'aesgcm', 'secretbox']) {
     await api.kubectl('delete', 'secret', provider);
     assert.match((await plan(file, 2)).stderr, /confirmation requires a terminal/);
     await onNode('keys', config(randomBytes(32)));
-    assert.match((await plan(file, 5)).stderr, new RegExp(`the key ${provider}:key1, .*another secret`));
+    assert.match((await plan(file, 5)).stderr, new RegExp(`the key ${provider}:key1, .*a different secret`));
   });
 }
