@@ -14,7 +14,8 @@ import { type Server, startServer } from './server.ts';
 const PAGES = ['docs/install.md', 'chart/README.md'];
 /** The files that the reader has. Their content is not read. */
 const FILES = ['ca.crt', 'tls.crt', 'tls.key', 'backup-key.txt'];
-/** A well-formed public key of age, for the placeholder in a page. */
+const EXAMPLE_VALUES = 'docs/examples/values.yaml';
+/** A well-formed age public key, for the placeholder in the example values. */
 const RECIPIENT = `age1${'q'.repeat(58)}`;
 
 for (const version of HELM_VERSIONS) {
@@ -24,8 +25,8 @@ for (const version of HELM_VERSIONS) {
         await using server = await startServer();
         await using reader = await createReader(server, version);
         const text = await readFile(join(REPOSITORY, page), 'utf8');
-        for (const [, name = '', content = ''] of text.matchAll(/^```yaml\n# (\S+\.yaml)\n(.*?)^```$/gms))
-          await reader.saves(name, content.replace('age1...', RECIPIENT));
+        const values = await readFile(join(REPOSITORY, EXAMPLE_VALUES), 'utf8');
+        await reader.saves(EXAMPLE_VALUES, values.replace('age1...', RECIPIENT));
         for (const block of extractCommands(text)) await reader.types(block);
         const listed = await server.helm(version, 'default', 'list', '--all-namespaces', '--short');
         assert.equal(listed, 'etcd-upkeep\netcd-upkeep\n', 'one on kubeadm, one for any other etcd');
@@ -77,6 +78,7 @@ interface Reader extends AsyncDisposable {
 async function createReader({ api }: Server, version: HelmVersion): Promise<Reader> {
   const { path, ...folder } = await scratchFolder('reader');
   await symlink(CHART, join(path, 'chart'));
+  await mkdir(join(path, 'docs/examples'), { recursive: true });
   for (const file of FILES) await writeFile(join(path, file), file);
   const programs = join(path, 'bin');
   await mkdir(programs);
