@@ -172,8 +172,7 @@ test('extraRules are rendered unchanged in a group of the release', async () => 
 });
 
 test('the documented example of alert values renders rules that Prometheus accepts', async () => {
-  const page = await readFile(join(REPOSITORY, 'docs/monitoring.md'), 'utf8');
-  const [, example = assert.fail()] = /^```yaml\n(prometheusRule:.*?)^```/ms.exec(page) ?? [];
+  const example = await readFile(join(REPOSITORY, 'docs/examples/alert-values.yaml'), 'utf8');
   const rules = await renderRules({ values: parse(example) });
   assert.deepEqual(named(rules, 'EtcdUpkeepRunSlow'), []);
   assert.deepEqual(
