@@ -72,8 +72,9 @@ function preparing(given: Given): void {
 
 function faults(given: Given): void {
   for (const code of ['access', 'no-space'] as const) {
-    test(`a store that cannot be written has the code ${code}, and keeps nothing of what was tried`, async () => {
+    test(`a store that cannot be written has the code ${code}, and keeps nothing of what was tried`, async (context) => {
       const { root, store } = given();
+      if (root.faults === undefined) return context.skip('a real bucket has no fault injection');
       await root.faults[code](async () => {
         await assert.rejects(store.writeText('text', 'x'.repeat(10_000)), refusedAs(code));
       });

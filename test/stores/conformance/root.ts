@@ -15,8 +15,8 @@ export interface Root extends AsyncDisposable {
   leave?(name: string): Promise<void>;
   /** Takes everything away. */
   clear(): Promise<void>;
-  /** Does `work` while nothing can be written for that reason. */
-  readonly faults: Record<'access' | 'no-space', (work: () => Promise<void>) => Promise<void>>;
+  /** Runs `work` while writes fail for that reason. Undefined for a real bucket, which has no fault injection. */
+  readonly faults?: Record<'access' | 'no-space', (work: () => Promise<void>) => Promise<void>>;
 }
 
 /** What the test at hand has: a root that holds nothing, and a store in it that is prepared. */

@@ -51,11 +51,8 @@ export interface S3Server extends AsyncDisposable {
   kill(): Promise<void>;
 }
 
-/** An S3 server of another kind, which is running already (`http://127.0.0.1:8333`), and its key (`ID:SECRET`). */
-const { S3_TEST_SERVER, S3_TEST_KEY } = process.env;
-
-export const [ACCESS_KEY = 'AKIATESTTESTTESTTEST', SECRET_KEY = 'secret/of+the+tests'] =
-  S3_TEST_KEY?.split(':') ?? [];
+export const ACCESS_KEY = 'AKIATESTTESTTESTTEST';
+export const SECRET_KEY = 'secret/of+the+tests';
 export const BUCKET = 'backups';
 const START_TIMEOUT_MS = 20_000;
 const POLL_MS = 20;
@@ -75,7 +72,7 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
   const [root, metadata, versions] = [folder('root'), folder('metadata'), folder('versions')];
   for (const path of [root, metadata, versions]) await mkdir(path);
   const port = await freePort();
-  const url = S3_TEST_SERVER ?? `${tls ? 'https' : 'http'}://${host}:${port}`;
+  const url = `${tls ? 'https' : 'http'}://${host}:${port}`;
   const logFile = join(scratch.path, 'log');
   const args = ['--port', `${host}:${port}`, '--quiet', '--keep-alive'];
   if (tls) args.push('--cert', tls.cert, '--key', tls.key);
@@ -91,7 +88,6 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
   let child: ChildProcess | undefined;
 
   async function start(): Promise<void> {
-    if (S3_TEST_SERVER !== undefined) return;
     const log = openSync(logFile, 'a');
     child = spawn(binary, args, {
       stdio: ['ignore', log, log],
@@ -135,11 +131,7 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
   try {
     await start();
     if (!tls)
-      await client
-        .send(new CreateBucketCommand({ Bucket: BUCKET, ObjectLockEnabledForBucket: objectLock }))
-        .catch((error: unknown) => {
-          if (S3_TEST_SERVER === undefined) throw error;
-        });
+      await client.send(new CreateBucketCommand({ Bucket: BUCKET, ObjectLockEnabledForBucket: objectLock }));
     else await mkdir(join(root, BUCKET));
   } catch (error) {
     await remove();

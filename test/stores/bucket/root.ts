@@ -1,0 +1,71 @@
+import { basename, dirname, join } from 'node:path/posix';
+import { CreateMultipartUploadCommand, ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
+import type { StoreConfig } from '../../../src/config/stores/store.ts';
+import { openAzureStore } from '../../../src/storage/azure/store.ts';
+import { openGcsStore } from '../../../src/storage/gcs/store.ts';
+import type { ObjectStoreOptions } from '../../../src/storage/object-store/store.ts';
+import { createS3Client } from '../../../src/storage/s3/client.ts';
+import { openS3Store } from '../../../src/storage/s3/store.ts';
+import type { Store } from '../../../src/storage/store.ts';
+import { never } from '../../support/stores/file-store.ts';
+import { anyName, HOUR_MS, namesIn, type Root } from '../conformance/root.ts';
+
+type Bucket = Exclude<StoreConfig, { kind: 'file' }>;
+
+function openBucket({ config, ...options }: ObjectStoreOptions<Bucket>): Store {
+  if (config.kind === 's3') return openS3Store({ config, ...options });
+  if (config.kind === 'gcs') return openGcsStore({ config, ...options });
+  return openAzureStore({ config, ...options });
+}
+
+/** A root for the conformance suite in an existing bucket. It reads, writes and deletes only below `config.prefix`. */
+export function openRoot(config: Bucket): Root {
+  const sdk = config.kind === 's3' ? createS3Client(config).sdk : undefined;
+  const usedDirectories = new Set<string>();
+  // Each test gets new names, because Google allows only one write per second to a name.
+  let testNumber = 0;
+  const toKey = (path: string) => join(config.prefix, String(testNumber), path);
+
+  const openDirectory = (key: string) =>
+    openBucket({ config: { ...config, prefix: dirname(key) }, cluster: basename(key), signal: never() });
+
+  async function listUploads(): Promise<string[]> {
+    const Prefix = toKey('prod/');
+    const response = await sdk?.send(new ListMultipartUploadsCommand({ Bucket: config.bucket, Prefix }));
+    return (response?.Uploads ?? []).map(({ Key = '' }) => Key.slice(Prefix.length));
+  }
+
+  async function clear(): Promise<void> {
+    for (const key of usedDirectories) {
+      const store = openDirectory(key);
+      for (const name of await namesIn(store)) await store.purge?.(name);
+      await store.removeLeftovers(-HOUR_MS, anyName);
+      usedDirectories.delete(key);
+    }
+    testNumber += 1;
+  }
+
+  return {
+    open({ cluster = 'prod', signal = never(), ...clock } = {}) {
+      const store = openBucket({ config: { ...config, prefix: toKey('') }, cluster, signal, ...clock });
+      usedDirectories.add(toKey(cluster));
+      return store;
+    },
+    remains: async () =>
+      [...(await namesIn(openDirectory(toKey('prod')))), ...(await listUploads())].toSorted(),
+    async put(path, content) {
+      const directory = dirname(toKey(path));
+      usedDirectories.add(directory);
+      await openDirectory(directory).writeText(basename(path), content);
+    },
+    ...(sdk && {
+      async leave(name: string) {
+        await sdk.send(
+          new CreateMultipartUploadCommand({ Bucket: config.bucket, Key: toKey(`prod/${name}`) }),
+        );
+      },
+    }),
+    clear,
+    [Symbol.asyncDispose]: () => clear().finally(() => sdk?.destroy()),
+  };
+}
