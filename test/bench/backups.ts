@@ -27,7 +27,7 @@ export async function runBackupTrials(
     const spent = await theirs();
     await runTimedCommand('sync', []); // otherwise the disk still writes the baseline's files while the job is measured
     printProgress(
-      `the others, ${what}: ${spent.seconds.toFixed(2)} s, ${spent.processorSeconds.toFixed(2)} s of the processors`,
+      `baseline, ${what}: ${spent.seconds.toFixed(2)} s, ${spent.processorSeconds.toFixed(2)} s CPU`,
     );
     return spent;
   });
@@ -37,7 +37,7 @@ export async function runBackupTrials(
   return [
     { what: `backup ${what}, against ${against}`, ours: listSeconds(total), theirs: seconds, bytes },
     {
-      what: `backup ${what}: processor time`,
+      what: `backup ${what}: CPU time`,
       ours: listCpuSeconds(total),
       theirs: listCpuSeconds(pairs.theirs),
       bytes,

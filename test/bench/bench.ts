@@ -115,9 +115,7 @@ async function runTimed<T>(name: string, work: () => Promise<T>): Promise<T> {
   const began = performance.now();
   const result = await work();
   const minutes = (performance.now() - began) / 60_000;
-  printProgress(
-    `${name} took ${minutes.toFixed(1)} min, in which others had ${steal()} of the processors' time`,
-  );
+  printProgress(`${name} took ${minutes.toFixed(1)} min, with ${steal()} CPU steal`);
   return result;
 }
 
@@ -135,8 +133,10 @@ for (const [name, compare] of Object.entries(COMPARISONS)) {
 
 const rows = measured.map(toRow);
 await useSha(parseShaModes('both')[0] ?? 'off', folder.path); // the CPU's own setting
-for (const [name, run] of Object.entries(OTHERS))
-  if (names.includes(name)) rows.push(...(await runTimed(name, () => run(bench))));
+for (const name of names) {
+  const run = OTHERS[name];
+  if (run !== undefined) rows.push(...(await runTimed(name, () => run(bench))));
+}
 
 if (measured.some(({ goal }) => goal)) console.log(`\n${formatGoalTable(measured)}`);
 console.log(`\n${formatTable(rows)}`);

@@ -40,8 +40,8 @@ export async function benchFleet(bench: Bench): Promise<Row[]> {
     const what = `\`fleet\`, ${count} clusters with ${BACKUPS} backups on MinIO`;
     rows.push(
       comparisonRow(`${what}, against a script with the SDK`, listSeconds(ours), listSeconds(theirs)),
-      comparisonRow('the same: CPU time', listCpuSeconds(ours), listCpuSeconds(theirs)),
-      figureRow('the same: peak memory', formatMebibytes(getMedianPeak(ours))),
+      comparisonRow('the same, CPU time', listCpuSeconds(ours), listCpuSeconds(theirs)),
+      figureRow('the same, peak memory', formatMebibytes(getMedianPeak(ours))),
     );
     medians.push(median(listSeconds(ours)));
   }

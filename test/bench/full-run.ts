@@ -34,11 +34,11 @@ export async function benchFullRun(bench: Bench, data: Data): Promise<Trial[]> {
         measureRun(cluster, store, { DEFRAG_WAIT: '0s' }),
       );
     },
-    () => measureOnThreeMembers(bench, data, 'by hand', (cluster) => runByHand(bench, cluster)),
+    () => measureOnThreeMembers(bench, data, 'baseline', (cluster) => runByHand(bench, cluster)),
   );
   const { ours, theirs } = pairs;
   const writes = (what: string, of: (during: number[], pair: number) => number): Trial => ({
-    what: `writes during a whole run: ${what}`,
+    what: `writes during a full run: ${what}`,
     ours: ours.map(({ during }, pair) => of(during, pair)),
     theirs: theirs.map(({ during }, pair) => of(during, pair)),
   });
@@ -48,12 +48,12 @@ export async function benchFullRun(bench: Bench, data: Data): Promise<Trial[]> {
   const byHand = `save, ${ZSTD}, \`sync\`, compact and \`etcdctl defrag\` of each`;
   return [
     {
-      what: `whole run on three members, against ${byHand}`,
+      what: `full run on three members, against ${byHand}`,
       goal: 'run',
       ours: listSeconds(ours),
       theirs: listSeconds(theirs),
     },
-    { what: 'whole run: processor time', ours: listCpuSeconds(ours), theirs: listCpuSeconds(theirs) },
+    { what: 'full run: CPU time', ours: listCpuSeconds(ours), theirs: listCpuSeconds(theirs) },
     { ...writes('slowest 1 %', (during, pair) => nthSlowest(during, rank(pair))), goal: 'writes' },
     writes('median', median),
     writes('longest', (during) => nthSlowest(during, 1)),
@@ -68,7 +68,7 @@ function idleTrials(idle: number[]): Trial[] {
     longest: nthSlowest(idle, 1),
   };
   return Object.entries(found).map(([what, seconds]) => ({
-    what: `writes before a whole run: ${what}`,
+    what: `writes before a full run: ${what}`,
     ours: [seconds],
     theirs: [],
   }));

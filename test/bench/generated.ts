@@ -32,9 +32,7 @@ export async function benchGenerated(bench: Bench): Promise<Row[]> {
     for (const depth of DEPTHS.slice(1)) {
       const seconds = getMedian(depth, getCpuSeconds) - READS[depth] * getMedian('nothing', getCpuSeconds);
       const peaks = DEPTHS.map((one) => formatMebibytes(getMedian(one, ({ peakRssBytes }) => peakRssBytes)));
-      rows.push(
-        figureRow(`${depth} of a generated ${size}: processor time of reading`, formatSeconds(seconds)),
-      );
+      rows.push(figureRow(`${depth} of a generated ${size}: CPU time of reading`, formatSeconds(seconds)));
       rows.push(
         figureRow(
           `${depth} of a generated ${size}: peak memory, and of a process that only makes the file`,
@@ -63,7 +61,7 @@ async function read(size: string, depth: Depth): Promise<Cost> {
   assert.equal(result.code, 0, result.stderr);
   const { seconds, processorSeconds, peakRssBytes } = result;
   printProgress(
-    `${depth} of ${size}: ${seconds.toFixed(2)} s, ${processorSeconds?.toFixed(2)} s of the processors, peak ${formatMebibytes(peakRssBytes)}`,
+    `${depth} of ${size}: ${seconds.toFixed(2)} s, ${processorSeconds?.toFixed(2)} s CPU, peak ${formatMebibytes(peakRssBytes)}`,
   );
   return result;
 }

@@ -6,9 +6,9 @@ import type { Sha } from './sha.ts';
 /** The highest acceptable ratio to the baseline, with and without SHA instructions. */
 const GOALS = {
   backup: { what: 'backup with its verification: time', on: 1, off: 1.1 },
-  backupProcessor: { what: 'the same: processor time', on: 1.25, off: 1.25 },
-  run: { what: 'whole run: time', on: 1.25, off: 1.25 },
-  writes: { what: 'slowest 1 % of writes during a whole run', on: 0.3, off: 0.3 },
+  backupProcessor: { what: 'the same, CPU time', on: 1.25, off: 1.25 },
+  run: { what: 'full run: time', on: 1.25, off: 1.25 },
+  writes: { what: 'slowest 1 % of writes during a full run', on: 0.3, off: 0.3 },
   verify: { what: '`verify`: time', on: 1.2, off: 1.2 },
   fetch: { what: '`fetch`: time', on: 1.2, off: 1.2 },
 } as const;
@@ -29,7 +29,7 @@ export type Measured = Trial & { data: Data; sha: Sha };
 export function formatGoalTable(measured: readonly Measured[]): string {
   const columns = new Map(measured.map(({ data, sha }) => [formatColumn(data, sha), { data, sha }]));
   const lines = [
-    ['ratio to the others', 'goal (without SHA instructions)', ...columns.keys()],
+    ['ratio to the baseline', 'goal (without SHA instructions)', ...columns.keys()],
     ['---', '---', ...[...columns].map(() => '---')],
   ];
   for (const [name, goal] of Object.entries(GOALS)) {

@@ -63,7 +63,7 @@ export async function benchHourly(bench: Bench): Promise<Row[]> {
   return [
     totalRow(`${day}: CPU time`, listCpuSeconds(ours), listCpuSeconds(theirs), formatSeconds),
     totalRow(
-      'the same: bytes stored',
+      'the same, bytes stored',
       stored,
       theirs.map(({ bytes }) => bytes),
       formatBytes,

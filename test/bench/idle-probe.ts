@@ -33,15 +33,15 @@ export async function benchIdleCheck(): Promise<Row[]> {
   const cpuSeconds = median(spent.map(({ processorSeconds }) => processorSeconds));
   const requests = await countRequests(script);
   return [
-    figureRow('a quiet look, in all', formatSeconds(median(spent.map(({ seconds }) => seconds)))),
-    figureRow('a quiet look, processor', formatSeconds(cpuSeconds)),
-    figureRow('a quiet look, peak memory', formatMebibytes(peakRssBytes)),
-    figureRow('a quiet look, requests to three members', String(requests)),
+    figureRow('an idle guard check, in all', formatSeconds(median(spent.map(({ seconds }) => seconds)))),
+    figureRow('an idle guard check, CPU time', formatSeconds(cpuSeconds)),
+    figureRow('an idle guard check, peak memory', formatMebibytes(peakRssBytes)),
+    figureRow('an idle guard check, requests to three members', String(requests)),
     figureRow(
-      `a day of ${CHECKS_PER_DAY} quiet looks, processor`,
+      `a day of ${CHECKS_PER_DAY} idle guard checks, CPU time`,
       formatSeconds(cpuSeconds * CHECKS_PER_DAY),
     ),
-    figureRow(`a day of ${CHECKS_PER_DAY} quiet looks, requests`, String(requests * CHECKS_PER_DAY)),
+    figureRow(`a day of ${CHECKS_PER_DAY} idle guard checks, requests`, String(requests * CHECKS_PER_DAY)),
   ];
 }
 

@@ -98,7 +98,7 @@ export async function backUp(
   const { peakRssBytes, processorSeconds = Number.NaN } = total;
   printProgress(
     `${store.name}, ${way}: ${streamSeconds.toFixed(2)} s, read back in ${readBackSeconds.toFixed(2)} s, ` +
-      `${total.seconds.toFixed(2)} s in all, ${processorSeconds.toFixed(2)} s of the processors, peak ${formatMebibytes(peakRssBytes)}`,
+      `${total.seconds.toFixed(2)} s in total, ${processorSeconds.toFixed(2)} s CPU, peak ${formatMebibytes(peakRssBytes)}`,
   );
   return { seconds: streamSeconds, readBackSeconds, rawBytes, name, peakRssBytes, total };
 }

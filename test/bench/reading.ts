@@ -67,7 +67,7 @@ async function createBackup(bench: Bench, data: Data): Promise<string> {
 async function runTrials(bench: Bench, { name, against, ours, theirs }: ReadCase): Promise<Trial[]> {
   const pairs = await measurePairs(bench.runs, ours, theirs);
   const texts = [pairs.ours, pairs.theirs].map((costs) => listSeconds(costs).map(formatSeconds).join(', '));
-  printProgress(`${name}: ${texts[0]}; the others: ${texts[1]}`);
+  printProgress(`${name}: ${texts[0]}; baseline: ${texts[1]}`);
   return [
     {
       what: `\`${name}\`, against ${against}`,
@@ -76,7 +76,7 @@ async function runTrials(bench: Bench, { name, against, ours, theirs }: ReadCase
       theirs: listSeconds(pairs.theirs),
     },
     {
-      what: `\`${name}\`: processor time`,
+      what: `\`${name}\`: CPU time`,
       ours: listCpuSeconds(pairs.ours),
       theirs: listCpuSeconds(pairs.theirs),
     },

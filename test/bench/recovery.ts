@@ -41,7 +41,7 @@ export async function benchRecovery(bench: Bench): Promise<Row[]> {
   }
   return sources.map(({ store, way, took }) =>
     comparisonRow(
-      `the way back of ${bench.large}: \`fetch\` (${store.name}, ${way}), \`etcdutl snapshot restore\`, first answer; against the latter two alone`,
+      `recovery of ${bench.large}: \`fetch\` (${store.name}, ${way}), \`etcdutl snapshot restore\`, first response; against the latter two alone`,
       took,
       alone,
     ),

@@ -77,9 +77,9 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
     formatMebibytes(Math.max(...ours.map((one) => one[key] ?? Number.NaN)));
   return [
     compareBy(`\`restore --into\` of ${formatMebibytes(rawBytes)}: time (goal: 1.30)`, 'seconds'),
-    compareBy('the same: CPU time', 'processorSeconds'),
-    figureRow('the same: peak memory (goal: 200 MiB)', findPeak('peakRssBytes')),
-    figureRow('the same: peak memory of etcdutl, which maps the database', findPeak('etcdutlBytes')),
+    compareBy('the same, CPU time', 'processorSeconds'),
+    figureRow('the same, peak memory (goal: 200 MiB)', findPeak('peakRssBytes')),
+    figureRow('the same, peak memory of etcdutl, which maps the database', findPeak('etcdutlBytes')),
     figureRow(
       'the same without the manifest, once',
       `${bare.seconds.toFixed(2)} s, ${formatMebibytes(bare.peakRssBytes)}`,

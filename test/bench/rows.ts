@@ -44,7 +44,7 @@ export function comparisonRow(
 
 export const formatTable = (rows: readonly Row[]): string =>
   [
-    '| what | etcd-upkeep | the others | ratio (lowest to highest) | a GiB |',
+    '| what | etcd-upkeep | baseline | ratio (lowest to highest) | per GiB |',
     '|---|---|---|---|---|',
     ...rows.map((row) => `| ${row.join(' | ')} |`),
   ].join('\n');

@@ -62,7 +62,7 @@ async function measureWithAndWithout(
     const { seconds, processorSeconds = Number.NaN, peakRssBytes } = cost;
     printProgress(
       `${what}, ${on ? 'with' : 'without'} the structure: ${seconds.toFixed(2)} s, ` +
-        `${processorSeconds.toFixed(2)} s of the processors, peak ${formatMebibytes(peakRssBytes)}`,
+        `${processorSeconds.toFixed(2)} s CPU, peak ${formatMebibytes(peakRssBytes)}`,
     );
     return cost;
   };
@@ -77,7 +77,7 @@ async function measureWithAndWithout(
 function toRows(what: string, { on, off }: Pair): Row[] {
   const [more, less] = [getMedianPeak(on), getMedianPeak(off)];
   return [
-    comparisonRow(`${what}: time of the processors`, listCpuSeconds(on), listCpuSeconds(off)),
+    comparisonRow(`${what}: CPU time`, listCpuSeconds(on), listCpuSeconds(off)),
     comparisonRow(`${what}: time`, listSeconds(on), listSeconds(off)),
     [
       `${what}: peak memory`,
