@@ -113,7 +113,7 @@ describe('an encrypted backup', () => {
     await proxy.reset();
     const report = assertRunEnded(result, 4, 'failed');
     assertSteps(report, {
-      backup: ['failed', /the stored file cannot be decrypted: piece \d+ .*damaged in the store/],
+      backup: ['failed', /the stored file cannot be decrypted: chunk \d+ .*damaged in the store/],
     });
     assert.deepEqual(await filesBelow(store.path), []);
     await assertUntouched(cluster, traces, { locked: true });

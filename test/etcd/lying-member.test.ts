@@ -108,7 +108,7 @@ describe('a member that sends invalid responses', () => {
     [
       'a part of the database that fits its checksum',
       answering(blob(database.subarray(0, 15 * 4096)), trailer(database.subarray(0, 15 * 4096))),
-      /not whole \(it has 61440 bytes, and its database says 65536\)/,
+      /incomplete \(it has 61440 bytes, and its database says 65536\)/,
     ],
     [
       'more announced than the member ever had',

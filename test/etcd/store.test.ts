@@ -103,7 +103,7 @@ describe('the store', () => {
         await waitForTemporaryFile(mount.path, MIB);
         await fillDisk(filler);
       });
-      assert.match(reason, /could not write .*no space .*left.*Free space, enlarge the volume/);
+      assert.match(reason, /could not write .*no space .*left.*Free up space, enlarge the volume/);
       const { blocks, bfree, bsize } = await statfs(mount.path);
       assert.equal(
         (blocks - bfree) * bsize,
@@ -127,10 +127,10 @@ describe('the store', () => {
   test('a store is refused if a file is in the place of its directory', async () => {
     await using scratch = await scratchFolder('store');
     await writeFile(join(scratch.path, 'prod'), 'a note');
-    assert.match(await refused(scratch.path), /prod is a file, not a folder.*Move that file away/);
+    assert.match(await refused(scratch.path), /prod is a file, not a directory.*Move that file away/);
     assert.equal(await readFile(join(scratch.path, 'prod'), 'utf8'), 'a note');
     const below = pathToFileURL(join(scratch.path, 'prod')).href;
-    assert.match(await refused(scratch.path, { BACKUP_STORE: below }), /is a file, not a folder/);
+    assert.match(await refused(scratch.path, { BACKUP_STORE: below }), /is a file, not a directory/);
   });
 
   test('a cluster directory that is a symlink out of the store is refused, and nothing is written there', async () => {

@@ -133,7 +133,7 @@ const DAMAGE: Damage[] = [
   {
     what: "another backup's manifest",
     spoil: (file, folder) => copyFile(join(folder, `${nameAt(0)}.json`), `${file}.json`),
-    problem: /its manifest is that of /,
+    problem: /its manifest belongs to /,
   },
   {
     what: "another cluster's manifest",

@@ -69,7 +69,7 @@ test('a good setup passes in 80 columns, changes nothing, and reports to no sink
 test('all problems are reported at once, and the exit code is that of the first one in a run', async () => {
   await writeFile(path('file'), '');
   const broken = { ...env, BACKUP_STORE: `file://${path('file')}/store` };
-  const store = /^failed store list: .*is a file, not a folder/;
+  const store = /^failed store list: .*is a file, not a directory/;
   const etcd = /^failed etcd: no endpoint in ETCDCTL_ENDPOINTS responded.*ECONNREFUSED/;
   await assertCheck(broken, 4, store);
   await assertCheck({ ...broken, ...NOWHERE }, 3, etcd, store);
@@ -161,12 +161,12 @@ test('the age key must open the newest backup, or match a recipient if there is 
 
   assert.equal((await runJob(encrypted)).code, 0);
   assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: opens \d+T.*\.age$/m);
-  await assertCheck(withKey(other.file), 2, /^failed age key: .*the given identity does not open it/);
+  await assertCheck(withKey(other.file), 2, /^failed age key: .*the given identity does not decrypt it/);
   const rotated = { ...withKey(key.file), BACKUP_AGE_RECIPIENTS: other.recipient };
   await assertCheck(rotated, 0, /^warning age key: it cannot decrypt new backups/);
 
   await truncate((await onlyBackup(path('age'))).file, 10);
-  await assertCheck(withKey(key.file), 0, /^warning store retention: .*cut short/);
+  await assertCheck(withKey(key.file), 0, /^warning store retention: .*truncated/);
 });
 
 test('backups of another cluster under the same name are a warning', async () => {

@@ -65,7 +65,7 @@ test('a missing or wrong age identity is reported, and nothing is written', asyn
   const fetch = ['fetch', 'latest', join(folder.path, 'snapshot.db')];
   const cases: [Record<string, string>, RegExp][] = [
     [backedUp.env, new RegExp(`it is encrypted \\(for ${key.recipient}\\).*BACKUP_AGE_IDENTITY_FILE`)],
-    [withKey(other), /the given identity does not open it/],
+    [withKey(other), /the given identity does not decrypt it/],
   ];
   for (const [env, problem] of cases) {
     const { backups } = await jsonOf(['verify'], env, 2);
@@ -78,12 +78,7 @@ test('a missing or wrong age identity is reported, and nothing is written', asyn
 
 test('an unusable identity file is a configuration error, and no secret is printed', async () => {
   const missing = { ...backedUp.env, BACKUP_AGE_IDENTITY_FILE: join(out.path, 'missing') };
-  await assertCommandRefused(
-    ['verify'],
-    missing,
-    2,
-    /BACKUP_AGE_IDENTITY_FILE is .*there is none with this path/,
-  );
+  await assertCommandRefused(['verify'], missing, 2, /BACKUP_AGE_IDENTITY_FILE is .*does not exist/);
   await jsonOf(['list'], missing);
   const identity = await ageIdentity(key);
   const cut = join(out.path, 'cut');

@@ -100,7 +100,7 @@ test('list reports incomplete backups with the reason', async () => {
     String(told['20260101T000000Z-4.db.gz.age']),
     /its manifest cannot be used: "format" is not 1|"format" is missing/,
   );
-  assert.match(String(told['20260101T000000Z-3.db.zst']), new RegExp(`its manifest is that of ${first}`));
+  assert.match(String(told['20260101T000000Z-3.db.zst']), new RegExp(`its manifest belongs to ${first}`));
   assert.equal(told['20260101T000000Z-2.db'], 'its data file is missing');
   assert.match(String(told['20260101T000000Z-1.db.zst']), /it has no manifest/);
 });

@@ -16,7 +16,12 @@ test('apiserver says why an EncryptionConfiguration is unusable, without quoting
   await using scratch = await scratchFolder('apiserver');
   const file = join(scratch.path, 'enc.yaml');
   const args = ['apiserver', scratch.path, '--encryption-provider-config', file];
-  await assertCommandRefused(args, {}, 2, /enc\.yaml cannot be used: it should be a file, but there is none/);
+  await assertCommandRefused(
+    args,
+    {},
+    2,
+    /enc\.yaml cannot be used: it should be a file, but does not exist/,
+  );
   await writeFile(file, 'kind: Secret');
   await assertCommandRefused(args, {}, 2, /it is not an EncryptionConfiguration with resources/);
 });

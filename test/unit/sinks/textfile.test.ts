@@ -24,7 +24,7 @@ describe('an unexpected file at the path of the metrics textfile', { timeout: 20
       ['pipe.prom', /is a pipe, not a regular file/],
       ['link-to-pipe.prom', /is a pipe/],
       ['device.prom', /is a device/],
-      ['folder.prom', /is a folder/],
+      ['folder.prom', /is a directory/],
     ] as const) {
       assert.match((await write(at(name))) ?? 'it was written', reason, name);
     }

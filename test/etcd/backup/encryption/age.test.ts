@@ -77,7 +77,7 @@ describe('age encryption', () => {
     const [one, two] = [await through(encrypt, Buffer.alloc(99)), await through(encrypt, Buffer.alloc(99))];
     assert.notDeepEqual(one.subarray(readPayload(one) + 16), two.subarray(readPayload(two) + 16));
     const other = await createEncryption([key.recipient]);
-    await assert.rejects(through(other.decrypt, one), failsWith(/the key of this run does not open it/));
+    await assert.rejects(through(other.decrypt, one), failsWith(/the key of this run does not decrypt it/));
   });
 });
 
@@ -174,7 +174,7 @@ describe('a damaged encrypted file', () => {
     for (const end of [...ends, ...between, file.length - 1]) {
       await assert.rejects(
         through(decrypt, file.subarray(0, end)),
-        failsWith(/^the stored file cannot be decrypted: .*cut short or damaged/),
+        failsWith(/^the stored file cannot be decrypted: .*truncated or damaged/),
         `${end} bytes`,
       );
     }
@@ -197,7 +197,7 @@ describe('a damaged encrypted file', () => {
       [head, one, two, last, Buffer.from([0])],
     ];
     for (const parts of others)
-      await assert.rejects(through(decrypt, ...parts), failsWith(/piece \d .*was changed/));
+      await assert.rejects(through(decrypt, ...parts), failsWith(/chunk \d .*was changed/));
     assert.ok((await through(decrypt, head, one, two, last)).equals(bytes));
   });
 
@@ -223,7 +223,7 @@ describe('a damaged encrypted file', () => {
     });
     await assert.rejects(
       through(decryptWith([one, two], [recipient]), file),
-      /none of the 2 given identities opens it: set BACKUP_AGE_IDENTITY_FILE/,
+      /none of the 2 given identities decrypts it: set BACKUP_AGE_IDENTITY_FILE/,
     );
     // Its key should fit, so the header is not what was written.
     await assert.rejects(

@@ -48,7 +48,7 @@ describe('a database with too many pages to check', () => {
     assert.deepEqual(found, {});
     assert.match(
       warnings.join(),
-      /^the structure of the database was not checked, .*128 MiB.*checksums are right$/,
+      /^the structure of the database was not checked, .*128 MiB.*checksums match$/,
     );
   });
 
