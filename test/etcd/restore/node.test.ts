@@ -63,7 +63,7 @@ async function assertRefused(code: number, words: RegExp, ...args: string[]): Pr
 
 test('what cannot or should not be restored is refused before anything changes', async () => {
   await assertRefused(5, /healthy.*--replace-healthy/, file, '--yes');
-  await assertRefused(2, /no terminal to ask on\. Add --yes/, file, '--replace-healthy');
+  await assertRefused(2, /confirmation requires a terminal\. Add --yes/, file, '--replace-healthy');
   await assertRefused(4, /cannot be read/, join(out.path, 'nowhere.db'), '--replace-healthy', '--yes');
   await assertRefused(2, /no restore .* is waiting for /, '--accept');
   await assertRefused(2, /no restore .* to undo/, '--undo');

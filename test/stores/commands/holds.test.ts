@@ -93,7 +93,7 @@ for (const [kind, open] of [['a folder', folder] as const, ['a bucket', () => bu
     assert.equal(released.stdout, `${HELD} released, was held: ${HOLD}\n${OLDER} is not held\n`);
     assert.deepEqual(await heldIn(), []);
     const again = assertCommandEnded(await runCommand(['release', HELD], env), 0);
-    assert.equal(again.stdout, `${HELD} was released before\n`);
+    assert.equal(again.stdout, `${HELD} was already released\n`);
     assert.ok((await place.files()).includes(toReleaseName(HELD)));
 
     const deleted = assertCommandEnded(await runCommand(['delete', HELD, OLDEST, HELD, '--yes'], env), 0);
@@ -139,7 +139,7 @@ describe('delete', () => {
       place.env,
       2,
       new RegExp(`^${OLDER} `, 'm'),
-      /no terminal .*Add --yes/,
+      /requires a terminal\. Add --yes/,
     );
     assert.equal((await place.files()).length, 10);
   });

@@ -176,7 +176,7 @@ describe('with two directories', () => {
     const manifest = JSON.parse(await readFile(inSecond(`${ZSTD}.json`), 'utf8'));
     manifest.stored.sha256 = '0'.repeat(64);
     await writeFile(inSecond(`${ZSTD}.json`), JSON.stringify(manifest));
-    assert.match(await lastLine(4), /could not copy 2 of 3 backups: .* does not count: .*: 1, of which 0/);
+    assert.match(await lastLine(4), /could not copy 2 of 3 backups: .* is not valid: .*: 1, of which 0/);
   });
 
   test('copy refuses a second store that is the first one under another name', async () => {

@@ -23,7 +23,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
       assertSteps(report, { backup: 'done', prune: 'failed' });
       assert.match(
         report.steps.prune.reason,
-        /not all deleted within the \d s that were left of BACKUP_TIMEOUT.*s3:\/\/backups/,
+        /not all deleted within the \d s that remained of BACKUP_TIMEOUT.*s3:\/\/backups/,
       );
     }
     const hung = both.proxy.requests.length;

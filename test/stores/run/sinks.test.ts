@@ -189,7 +189,7 @@ describe('a heartbeat', () => {
     const HEARTBEAT_URL = server.url.replace('://', '://me:p%40ss@') + '/ping/secret-id';
     const result = await runJob(envOf({ HEARTBEAT_URL }));
     const { warnings } = assertRunEnded(result, 0, 'nothing-needed');
-    assert.match(warnings.join(), /HEARTBEAT_URL: 127\.0\.0\.1:\d+ answered 403: no entry/);
+    assert.match(warnings.join(), /HEARTBEAT_URL: 127\.0\.0\.1:\d+ returned 403: no entry/);
     assert.equal(
       server.requests[0]?.headers.authorization,
       `Basic ${Buffer.from('me:p@ss').toString('base64')}`,
@@ -231,7 +231,7 @@ describe('a sink that fails changes nothing but the warnings', () => {
   test('a sink that responds with 500 causes a warning after three attempts', async () => {
     await using server = await startServer((_, response) => response.writeHead(500).end('<html>'));
     const { warnings } = await warned(server.url);
-    assert.match(warnings.join(), /answered 500(?!:)/);
+    assert.match(warnings.join(), /returned 500(?!:)/);
     assert.equal(server.requests.length, 6);
   });
 
@@ -247,7 +247,7 @@ describe('a sink that fails changes nothing but the warnings', () => {
   test('a sink that hangs delays the run by ten seconds at most', async () => {
     await using server = await startServer(() => undefined);
     const { seconds, warnings } = await warned(server.url);
-    assert.match(warnings.join(), /did not answer within 10 s/);
+    assert.match(warnings.join(), /did not respond within 10 s/);
     assert.ok(seconds < 30, `${seconds} s`);
   });
 
