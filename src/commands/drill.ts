@@ -17,7 +17,8 @@ export const command = defineCommand({
   summary: 'compare a restored test etcd with its backup',
   synopsis: '[NAME|latest] [--kubeconfig FILE] [-o json]\n--receipt RECEIPT [--kubeconfig FILE] [-o json]',
   help: `ETCDCTL_ENDPOINTS points to an etcd that was restored from the backup. Compares
-its revision, number of keys and hash with the manifest. Changes nothing.
+its revision, number of keys and hash with the manifest. Changes nothing, and
+refuses to run against the original cluster.
 With --receipt, no store is needed, and the duration of the restore is shown.
 With --kubeconfig, it also compares the objects that a kube-apiserver on this
 etcd serves with the keys in etcd, and reads every Secret.

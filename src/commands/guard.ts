@@ -13,7 +13,8 @@ export const command = defineCommand({
   synopsis: '[--every TIME]',
   help: `Reads the same variables as a run.
 - Below GUARD_QUOTA_USAGE (default: DEFRAG_QUOTA_USAGE) it writes one log line.
-- Above it, a run starts if it can free space.
+- Above it, a run starts if it can free space. That is estimated from the number
+  of objects and their mean size in the last backup. Without these, it starts.
 - At NOSPACE a run starts, and keeps as little history as possible.
 - If that run cannot help, checks exit with 5 until the data has changed.`,
   positionals: [0, 0],

@@ -26,7 +26,9 @@ import { formatBytes, formatPercent } from '../util/format.ts';
 export const command = defineCommand({
   summary: 'show the members, and what a run would do',
   synopsis: '[-o json]',
-  help: 'Reads the same variables as a run. Changes neither etcd nor the store.',
+  help: `Reads the same variables as a run. Changes neither etcd nor the store.
+A step shows maybe ("conditional": true in JSON) if it depends on how much space
+the compaction frees.`,
   positionals: [0, 0],
   options: { output: OUTPUT },
   exitCodes: {
