@@ -38,7 +38,7 @@ export async function buildDefaultsTemplate(): Promise<string> {
 /** The values that the generated README does not describe. helm-docs drops a comment with a space before `--`. */
 export function findUndescribedValues(readme: string): string[] {
   const [, values = ''] = readme.split('\n## Values\n');
-  return Array.from(values.matchAll(/^\| ([\w.]+) \|.*\| *\|$/gm), ([, name = '']) => name);
+  return Array.from(values.matchAll(/^\|([\w.]+)\|.*\|\|$/gm), ([, name = '']) => name);
 }
 
 /** The changelog's entries for a version, in the format of Artifact Hub. */

@@ -15,7 +15,7 @@ export const SCHEMA_FILE = join(ROOT, 'chart/values.schema.json');
 export const SCHEMA = {
   $schema: 'http://json-schema.org/draft-07/schema#',
   $comment:
-    "The rules under allOf compare values with each other. If a const does not match, Helm shows: value must be '...'. So each const says what to do.",
+    "The rules under allOf compare values with each other. If a const does not match, Helm shows: value must be '...'. Each const therefore describes the fix.",
   title: 'Values of the etcd-upkeep chart',
   type: 'object',
   additionalProperties: false,
@@ -25,7 +25,7 @@ export const SCHEMA = {
 };
 
 if (import.meta.main) {
-  // Without indentation, Biome keeps short objects on one line. The file is a part of each release's Secret.
+  // Without indentation, Biome keeps short objects on one line. The file is part of each release's Secret.
   writeFileSync(SCHEMA_FILE, JSON.stringify(SCHEMA));
   execFileSync(join(ROOT, 'node_modules/.bin/biome'), ['format', '--write', SCHEMA_FILE], { cwd: ROOT });
 }

@@ -2,10 +2,10 @@ apiVersion: v2
 name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
-# The chart and the image are released together, under one number.
+# The chart and the image are released together, with the same version.
 version: 0.2.0
 appVersion: 0.2.0
-# 1.20.0 is no cluster: a Helm 3 that was built without its release's flags takes it for the version in `helm template`.
+# 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
 icon: https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/main/docs/icon.svg

@@ -1,258 +1,266 @@
-# The defaults are for a kubeadm control plane, in kube-system. docs/configuration.md explains the variables behind these
-# values.
+# The defaults are for a kubeadm control plane, in kube-system. docs/configuration.md explains the environment variables
+# that these values set. README.md shows a short form of each description.
 
-# A parent chart can set these for all its charts.
+# A parent chart can set these for all its subcharts.
 global:
-  # -- Replaces the registry of all images. With `mirror/hub`, `quay.io/coreos/etcd` becomes `mirror/hub/coreos/etcd`
+  # -- Registry for all images. With `mirror/hub`, `quay.io/coreos/etcd` becomes `mirror/hub/coreos/etcd`.
   imageRegistry: ""
-  # -- Added to `imagePullSecrets`
+  # -- Additional pull Secrets
   imagePullSecrets: []
 
-# -- Replaces the chart's name in the names of all objects
+# -- Chart name in object names
 nameOverride: ""
-# -- The name of all objects
+# -- Base name of all objects
 fullnameOverride: ""
 
 image:
-  # -- The image, without tag and digest
+  # -- Image without tag or digest
   repository: ghcr.io/etcd-upkeep/etcd-upkeep
-  # -- Empty: the chart's `appVersion`
+  # -- Image tag. Defaults to the chart's `appVersion`.
   tag: ""
-  # -- `sha256:...`, instead of the tag
+  # -- Overrides the tag. Format: `sha256:...`.
   digest: ""
-  # -- `Always`, `IfNotPresent` or `Never`
+  # -- Pull policy. One of `Always`, `IfNotPresent` and `Never`.
   pullPolicy: IfNotPresent
-# -- Names of Secrets for the registry: `[registry]`
+# -- Pull Secret names. Example: `[registry]`.
 imagePullSecrets: []
 
-# -- Labels of all objects, Jobs and pods
+# -- Labels for all objects. They also apply to Jobs and pods.
 commonLabels: {}
-# -- Annotations of all objects, Jobs and pods
+# -- Annotations for all objects. They also apply to Jobs and pods.
 commonAnnotations: {}
-# -- Labels of the CronJobs
+# -- CronJob labels
 cronJobLabels: {}
-# -- Annotations of the CronJobs
+# -- CronJob annotations
 cronJobAnnotations: {}
-# -- Labels of the Jobs, for example `kueue.x-k8s.io/queue-name`
+# -- Job labels. Example: `kueue.x-k8s.io/queue-name`.
 jobLabels: {}
-# -- Annotations of the Jobs
+# -- Job annotations
 jobAnnotations: {}
 
-# -- When to run, in cron syntax. Empty: once a day, at a fixed minute between 01:00 and 04:59
+# If the schedule of the run, the drill or the guard is empty, the chart picks minutes that the other schedules do not use. It never
+# changes a schedule that you set, but Helm's install notes warn if two start at the same time.
+# If a node dies, its Job stays active. The guard's next check starts anyway (`concurrencyPolicy: Allow`). The next run, backup or
+# drill does not start until you delete that Job (`Forbid`). The alerts report this.
+# -- Cron schedule of the runs. If empty, once a day at a fixed time between 01:00 and 04:59.
 schedule: ""
-# -- Time zone of all schedules, for example `Europe/Berlin`. Summer time skips or repeats an hour
+# -- Time zone of all schedules. Example: `Europe/Berlin`. Daylight saving time skips or repeats an hour.
 timeZone: Etc/UTC
-# -- Turn off all schedules, also of backups, guard and drill. Runs by hand still work
+# -- Suspend all CronJobs. You can still start Jobs manually.
 suspend: false
-# -- Start a first run right after the installation. It also binds a volume claim
+# -- Start a run on installation. That run also binds the PVC. The next upgrade deletes its Job.
 runOnInstall: false
-# -- How late a run may start, in seconds
+# -- How late a run may start
 startingDeadlineSeconds: 7200
-# -- After how many seconds Kubernetes ends a run, with all its retries. Empty: the sum of their time limits
+# -- Deadline of a run's Job. It includes all retries. If empty, the chart adds up the timeouts.
 activeDeadlineSeconds:
-# -- How often a failed run is retried. After exit codes 2, 5 and 6 there is no retry. Evictions do not count
+# -- Retries of a failed run. Exit codes 2, 5 and 6 are not retried. Evictions do not count.
 backoffLimit: 3
-# -- How many successful Jobs Kubernetes keeps
+# -- Successful Jobs to keep
 successfulJobsHistoryLimit: 3
-# -- How many failed Jobs Kubernetes keeps
+# -- Failed Jobs to keep
 failedJobsHistoryLimit: 3
-# -- How long a run may take to stop, in seconds
+# -- Time for a run to stop
 terminationGracePeriodSeconds: 60
 
-# -- Name of the cluster, and of its folder in the store. Required for a bucket. Empty: the cluster ID, which two kubeadm
-# clusters can share
+# -- Cluster name in the store. Required with a bucket. Defaults to the cluster ID, which two kubeadm clusters can share.
 clusterName: ""
-# -- Only show what a run would do. There are no backups then
+# -- Only show what a run would do. No backups are taken.
 dryRun: false
-# -- `trace`, `debug`, `info`, `warn`, `error`, `fatal` or `silent`
+# -- Log level. One of `trace`, `debug`, `info`, `warn`, `error`, `fatal` and `silent`.
 logLevel: info
-# -- `json` or `text`. Empty: `json`
+# -- `json` (if empty) or `text`
 logFormat: ""
-# -- How long the lock stays after a killed run
+# -- TTL of the lock. If a run is killed, its lock expires after this time.
 lockTtl: 60s
-# -- How long a run waits for another one. `0s`: it exits with 6
+# -- Time to wait for another run. After that, the run exits with 6.
 lockWait: 30m
-# -- Compare the members' data before anything is changed
+# -- Compare the members' data first. The check runs before anything is changed.
 consistencyCheck: true
-# -- Disarm NOSPACE when there is space again
+# -- Disarm NOSPACE after freeing space
 alarmDisarm: true
-# -- Count the objects by resource
+# -- Count objects by resource
 objectCounts: true
-# -- Prefix of Kubernetes' objects in etcd: kube-apiserver's `--etcd-prefix`
+# -- kube-apiserver's `--etcd-prefix`
 objectPrefix: /registry/
 
 etcd:
-  # -- Addresses of members. With several control-plane nodes, name them all
+  # -- Client URLs of the members. With several control-plane nodes, list them all.
   endpoints:
     - https://127.0.0.1:2379
-  # -- Also use the addresses that members advertise
+  # -- Also use advertised URLs
   discoverMembers: true
-  # -- Time limit to connect
+  # -- Connection timeout
   dialTimeout: 5s
-  # -- Time limit of a short request
+  # -- Timeout of short requests
   commandTimeout: 10s
-  # -- etcd's quota, for example `8Gi`. Empty: what the members report
+  # -- Overrides the reported quota. Example: `8Gi`. If empty, a run uses the quota that each member reports.
   quotaBytes: ""
-  # -- Use `quotaBytes` only for members that do not report their quota
+  # -- Make `quotaBytes` a fallback. It then applies only to members that do not report their quota.
   preferReportedQuota: false
-  # -- Highest number of members, to calculate `activeDeadlineSeconds`
+  # -- Maximum member count. The chart uses it to calculate `activeDeadlineSeconds`.
   members: 5
-  # -- etcd's data folder on the node, on kubeadm `/var/lib/etcd`. A run then checks its free space. Only root can read it, and it has every Secret
+  # -- etcd's data directory on the node. If set, runs check its free space. On kubeadm, it is `/var/lib/etcd`. The mount is
+  # read-only, but the directory contains every Secret of the cluster. Only root can read it.
   dataDir: ""
   tls:
-    # -- `false`: connect without certificates
+    # -- Use TLS certificates
     enabled: true
-    # Files of the node. The chart mounts only these, not their folder, because that also has the CA's key.
+    # Files on the node. The chart mounts only these files, because their directory also contains the CA's private key.
     hostPath:
-      # -- CA on the node
+      # -- CA file on the node
       cacert: /etc/kubernetes/pki/etcd/ca.crt
-      # -- Client certificate on the node. Empty, with `key`: none
+      # -- Client certificate. To connect without one, set `cert` and `key` to `""`.
       cert: /etc/kubernetes/pki/etcd/healthcheck-client.crt
-      # -- Its key
+      # -- Client key
       key: /etc/kubernetes/pki/etcd/healthcheck-client.key
-    # -- A Secret with the certificates, instead of the node's files
+    # -- Secret with the TLS files. It replaces the files on the node.
     existingSecret: ""
+    # -- Keys in that Secret. To connect without a client certificate, set `cert` and `key` to `""`.
     secretKeys:
-      # -- Key of the CA in that Secret
       cacert: ca.crt
-      # -- Key of the client certificate. Empty, with `key`: none
       cert: tls.crt
-      # -- Key of the certificate's key
       key: tls.key
     ca:
-      # -- Another Secret with etcd's CA
+      # -- Separate Secret with the CA. If you have only a CA, also set `cert` and `key` in `hostPath` to `""`.
       existingSecret: ""
-      # -- Or a ConfigMap
+      # -- ConfigMap with the CA
       existingConfigMap: ""
-      # -- Key of the CA in it
+      # -- Key of the CA
       key: ca.crt
   auth:
-    # -- A Secret with the password of an etcd user with the role root
+    # -- Secret with etcd credentials. The user needs the root role.
     existingSecret: ""
-    # -- The user's name, if the Secret does not have it
+    # -- Username, if not in the Secret
     username: ""
+    # -- Keys in that Secret
     secretKeys:
-      # -- Key of the user's name
       username: username
-      # -- Key of the password
       password: password
 
 backup:
-  # -- `false` also needs `skipConfirmed: true`, unless compaction and defragmentation are off
+  # -- Take backups. `false` also requires `skipConfirmed: true`, unless compaction and defragmentation are disabled.
   enabled: true
-  # -- Allow compaction and defragmentation without a backup
+  # -- Allow maintenance without a backup. Maintenance means compaction and defragmentation.
   skipConfirmed: false
-  # -- When to make more backups, without maintenance, for example `@hourly`. By default the store then needs space for 24 more.
-  # Empty: only runs make backups
+  # -- Cron schedule of extra backups. Example: `@hourly`. These Jobs do not compact or defragment. With the default retention,
+  # the store needs space for 24 more backups. If empty, only runs take backups.
   schedule: ""
   heartbeat:
-    # -- A Secret with the URL of a heartbeat monitor for these backups. It must differ from that of `heartbeat`
+    # -- Secret with a heartbeat URL for extra backups. The URL must differ from the one in `heartbeat`.
     existingSecret: ""
-    # -- Key of the URL in that Secret
+    # -- Key of the URL
     secretKey: url
-  # -- `file:///folder`, `s3://bucket/prefix`, `gs://bucket/prefix` or `azblob://container/prefix`: docs/stores.md
+  # -- URL of the store. One of `file:///directory`, `s3://bucket/prefix`, `gs://bucket/prefix` and `azblob://container/prefix`.
+  # See docs/stores.md.
   store: file:///backups
-  # -- Folder on the node for `file://`. Empty: mount another volume with `extraVolumeMounts`
+  # -- Node directory for `file://`. Each node has only the backups of its own runs. To use another volume, such as NFS, set
+  # this to `""` and mount the volume at `/backups` with `extraVolumes` and `extraVolumeMounts`. The pod needs write access to
+  # it.
   hostPath: /var/backups/etcd-upkeep
   persistence:
-    # -- Use a volume claim instead of `hostPath`
+    # -- Use a PVC instead of `hostPath`. Runs can then start only in the volume's zone. The PVC survives `helm uninstall`, and
+    # a new release with the same name reuses it.
     enabled: false
-    # -- Name of your own claim. Empty: the chart creates one
+    # -- Existing PVC to use. If empty, the chart creates one.
     existingClaim: ""
-    # -- Empty: the cluster's default. `-`: none
+    # -- Storage class. If empty, the cluster's default class is used. `-` means no class.
     storageClass: ""
-    # -- Access modes of the claim
+    # -- PVC access modes
     accessModes:
       - ReadWriteOnce
-    # -- Size of the claim. It cannot shrink
+    # -- PVC size. A PVC cannot shrink.
     size: 20Gi
-    # -- Annotations of the claim
+    # -- PVC annotations
     annotations: {}
   s3:
-    # -- A Secret with the credentials. Empty: the identity of the pod or the machine
+    # -- Secret with the access key. If empty, the identity of the pod or the node is used.
     existingSecret: ""
+    # -- Keys in that Secret
     secretKeys:
-      # -- Key of the access key ID in that Secret
       accessKeyId: AWS_ACCESS_KEY_ID
-      # -- Key of the secret access key
       secretAccessKey: AWS_SECRET_ACCESS_KEY
-    # -- `AWS_REGION`
+    # -- AWS region. Sets `AWS_REGION`.
     region: ""
-    # -- `AWS_ENDPOINT_URL_S3`, for a server other than AWS
+    # -- URL of a server other than AWS. Sets `AWS_ENDPOINT_URL_S3`.
     endpoint: ""
     ca:
-      # -- A Secret with the CA of the server's certificate
+      # -- Secret with the server's CA
       existingSecret: ""
-      # -- Or a ConfigMap
+      # -- ConfigMap with that CA
       existingConfigMap: ""
-      # -- Key of the CA in it
+      # -- Key of the CA
       key: ca.crt
   gcs:
-    # -- A Secret with a file of credentials. Empty: the identity of the pod or the machine
+    # -- Secret with a credentials file. If empty, the identity of the pod or the node is used.
     existingSecret: ""
-    # -- Key of that file in the Secret
+    # -- Key of the file
     secretKey: credentials.json
   azure:
-    # -- The storage account. Not needed with a connection string
+    # -- Storage account. Not needed with a connection string.
     account: ""
-    # -- `AZURE_STORAGE_SERVICE_ENDPOINT`, if it is not `https://ACCOUNT.blob.core.windows.net`
+    # -- Custom service URL. Sets `AZURE_STORAGE_SERVICE_ENDPOINT`. Defaults to `https://ACCOUNT.blob.core.windows.net`.
     endpoint: ""
-    # -- `AZURE_CLIENT_ID`, for a client secret or one of several identities of the machine
+    # -- Client ID. Sets `AZURE_CLIENT_ID`, for a client secret or to select one of the node's managed identities.
     clientId: ""
-    # -- `AZURE_TENANT_ID` of that application
+    # -- Tenant ID. Sets `AZURE_TENANT_ID`.
     tenantId: ""
-    # -- A Secret with a credential. Empty: the identity of the pod (Workload Identity) or of the machine
+    # -- Secret with a credential. If empty, the identity of the pod (Workload Identity) or the node is used.
     existingSecret: ""
-    # -- What it is: `AZURE_STORAGE_KEY`, `AZURE_STORAGE_SAS_TOKEN`, `AZURE_STORAGE_CONNECTION_STRING` or `AZURE_CLIENT_SECRET`
+    # -- Type of the credential. One of `AZURE_STORAGE_KEY`, `AZURE_STORAGE_SAS_TOKEN`, `AZURE_STORAGE_CONNECTION_STRING` and
+    # `AZURE_CLIENT_SECRET`.
     variable: AZURE_STORAGE_KEY
-    # -- Its key in the Secret. Empty: the same as `variable`
+    # -- Key of the credential. Defaults to the value of `variable`.
     secretKey: ""
   # -- `zstd` or `none`
   compression: zstd
-  # -- Also check the structure of the database, and count what fills it
+  # -- Check the database structure. The check also measures what uses the space.
   checkStructure: true
-  # -- Public keys of age (`age1...`). Backups are encrypted for them
+  # -- age public keys for encryption. Format: `age1...`.
   ageRecipients: []
-  # -- Files and directories of the node to store with each backup. Needs `ageRecipients`. For kubeadm: `[/etc/kubernetes/pki]`, and the directory of the encryption configuration
+  # -- Node paths to store with each backup. Requires `ageRecipients`. On kubeadm, list `/etc/kubernetes/pki` and the directory of
+  # the encryption configuration.
   files: []
-  # A backup stays if any of these rules keeps it: docs/backups.md. 0 turns a rule off. The notes of the release show the result.
+  # A backup is kept if any rule selects it (docs/backups.md). 0 disables a rule. Helm's install notes show the result.
   #   nothing set       7 last, 7 daily, 4 weekly
   #   keepHourly: 24    7 last, 24 hourly, 7 daily, 4 weekly
   #   keepMonthly: 12   7 last, 7 daily, 4 weekly, 12 monthly
   #   keepLast: 14      14 last
   #   keepDaily: 30     7 last, 30 daily
   #   keepLast: 0       every backup, because no rule is left
-  # With `schedule`, the last backups span only hours, so set `keepDaily` too if you set `keepLast` or `keepWeekly`.
-  # -- Keep this many of the latest backups. Empty: 7, but 0 if `keepHourly` is set together with `keepDaily` or `keepWeekly`
+  # With `backup.schedule`, the latest backups span only hours. If you set `keepLast` or `keepWeekly`, also set `keepDaily`.
+  # -- Latest backups to keep. If empty, 7, or 0 if `keepHourly` is set together with `keepDaily` or `keepWeekly`.
   keepLast: ""
-  # -- Keep one backup an hour, for so many hours. Empty: 0, but with `backup.schedule` 24, on top of the other rules
+  # -- Hourly backups to keep. If empty, 0, or 24 with `backup.schedule`, in addition to the other rules.
   keepHourly: ""
-  # -- Keep one backup a day, for so many days. Empty: 7, but 0 if `keepLast` or `keepWeekly` is set
+  # -- Daily backups to keep. If empty, 7, or 0 if `keepLast` or `keepWeekly` is set.
   keepDaily: ""
-  # -- Keep one backup a week, for so many weeks. Empty: 4, but 0 if `keepLast` or `keepDaily` is set
+  # -- Weekly backups to keep. If empty, 4, or 0 if `keepLast` or `keepDaily` is set.
   keepWeekly: ""
-  # -- Keep one backup a month, for so many months. Empty: 0
+  # -- Monthly backups to keep. If empty, 0.
   keepMonthly: ""
-  # -- Time limit of a backup and its verification
+  # -- Backup timeout. It includes the verification.
   timeout: 30m
-  # A second store. Each run copies its verified backup there at the end.
+  # The second copy. At its end, each run copies its verified backup to this store.
   copy:
-    # -- As `backup.store`. A folder has to be one of `extraVolumeMounts`. Empty: none
+    # -- URL of a second store. The format is that of `backup.store`. Mount a directory with `extraVolumeMounts`.
     store: ""
-    # -- Rules for the second store, as `backup.keepLast`. All five empty: the rules of the first store. Otherwise none of those applies
+    # -- Latest copies to keep. If all five rules are empty, the first store's rules apply. If you set one, none of the first
+    # store's rules apply.
     keepLast: ""
-    # -- As `backup.keepHourly`
+    # -- Hourly copies to keep
     keepHourly: ""
-    # -- As `backup.keepDaily`
+    # -- Daily copies to keep
     keepDaily: ""
-    # -- As `backup.keepWeekly`
+    # -- Weekly copies to keep
     keepWeekly: ""
-    # -- As `backup.keepMonthly`
+    # -- Monthly copies to keep
     keepMonthly: ""
-    # -- Time limit for all copies of a run. Empty: `backup.timeout`
+    # -- Timeout of a run's copies. Defaults to `backup.timeout`.
     timeout: ""
-    # -- As `backup.s3`. An empty key takes its value from there. If only the first store is not AWS, set `endpoint` to that of AWS
-    # @default -- as `backup.s3`
+    # -- S3 settings. Empty keys inherit from `backup.s3`. If the first store is not on AWS but this one is, set `endpoint` to
+    # the AWS endpoint.
+    # @default -- like `backup.s3`
     s3:
       existingSecret: ""
       secretKeys:
@@ -264,13 +272,14 @@ backup:
         existingSecret: ""
         existingConfigMap: ""
         key: ca.crt
-    # -- As `backup.gcs`. An empty key takes its value from there
-    # @default -- as `backup.gcs`
+    # -- Google Cloud settings. Empty keys inherit from `backup.gcs`.
+    # @default -- like `backup.gcs`
     gcs:
       existingSecret: ""
       secretKey: credentials.json
-    # -- As `backup.azure`. All empty: the same account and credentials. Otherwise set every key that you need
-    # @default -- as `backup.azure`
+    # -- Azure settings. If all keys are empty, the account and credentials of `backup.azure` are used. Otherwise, set every key
+    # that you need.
+    # @default -- like `backup.azure`
     azure:
       account: ""
       endpoint: ""
@@ -283,82 +292,89 @@ backup:
 compaction:
   # -- Remove old revisions
   enabled: true
-  # -- How much history to keep: a number of revisions, or a duration such as `72h`. Never less than kube-apiserver keeps
+  # -- Revisions or duration to keep. Example: `72h`. A run keeps at least as much as kube-apiserver does, unless NOSPACE is
+  # active (see `shortenWhenFull`).
   retention: 10000
-  # -- Keep fewer if a database is nearly full
+  # -- Keep less if etcd is nearly full. See docs/configuration.md.
   shortenWhenFull: true
-  # -- Time limit for one member
+  # -- Timeout per member
   timeout: 10m
 
 defrag:
-  # -- Give free space back to the disk, one member after another
+  # -- Defragment members in turn. This returns unused space to the disk.
   enabled: true
-  # -- Defragment if this part of the file is unused (0 to 1), and `minDbSize` is reached
+  # -- Fragmentation threshold. A number from 0 to 1. The file must also reach `minDbSize`.
   minFragmentation: 0.45
-  # -- Smallest file for that
+  # -- Minimum file size for that rule
   minDbSize: 100Mi
-  # -- Also defragment if the file takes this part of the quota (0 to 1), and `minReclaim` is unused
+  # -- Quota usage threshold. A number from 0 to 1. At least `minReclaim` must also be unused.
   quotaUsage: 0.8
-  # -- Smallest unused space for that
+  # -- Minimum reclaimable space for that rule
   minReclaim: 32Mi
-  # -- Move the leadership away before the leader is defragmented. `auto`: only if another member took more than 3 seconds.
-  # Empty: `true` for scheduled runs, `auto` for those of the guard
+  # -- Transfer leadership first. With `auto`, leadership is transferred unless the other members were just defragmented in at most
+  # 3 seconds each. If empty, `true` for scheduled runs and `auto` for the guard's runs.
   moveLeader: ""
-  # -- Also defragment a single member, which does not respond meanwhile
+  # -- Include single-member clusters. Such a cluster is unavailable during defragmentation.
   singleMember: true
-  # -- How long the cluster has to be healthy before the next member
+  # -- Pause between members. The cluster must be healthy for this long.
   wait: 10s
-  # -- How long one member should take. A slower one ends the run
+  # -- Timeout per member. A slower member ends the run.
   timeout: 10m
-  # -- Also defragment etcd below 3.4.4, and 3.5.0 to 3.5.5, which can lose data
+  # -- Allow versions that can lose data. Those are etcd before 3.4.4, and 3.5.0 to 3.5.5.
   allowKnownBadVersions: false
 
 guard:
-  # -- Check every ten minutes how full etcd is, and start a run if space is needed. Needs `compaction` or `defrag`
+  # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Requires `compaction` or `defrag`.
   enabled: true
-  # -- When to check, in cron syntax. Empty: every ten minutes, in other minutes than runs and drills
+  # -- Cron schedule of the checks. If empty, every ten minutes. Kubernetes writes about 110 kB to etcd for each check, and
+  # compaction removes nearly all of it. Each check mounts the PVC, if there is one. If that is slow or costs money, check less
+  # often.
   schedule: ""
-  # -- Act when a file takes this part of the quota, 0 to 1. Empty: `defrag.quotaUsage`
+  # -- Quota usage that starts a run. A number from 0 to 1. Defaults to `defrag.quotaUsage`.
   quotaUsage: ""
-  # -- Pause between two runs that it starts
+  # -- Minimum time between its runs
   minPause: 30m
-  # -- Resources whose oldest objects it may delete if etcd is full, for example `[events]`
+  # -- Resources that the guard may delete. If etcd is full, the guard deletes their oldest objects. Example: `[events]`.
   expendable: []
-  # -- How many successful checks Kubernetes keeps. Each one takes space in etcd
+  # -- Successful checks to keep. Each one takes up space in etcd.
   successfulJobsHistoryLimit: 1
-  # -- How many failed checks Kubernetes keeps
+  # -- Failed checks to keep
   failedJobsHistoryLimit: 1
-  # -- After how many seconds Kubernetes deletes a finished check. Alerts on a failed one end then
+  # -- TTL of finished checks. An alert on a failed check resolves when its Job is deleted.
   ttlSecondsAfterFinished: 1800
   staticPod:
-    # -- Create a ConfigMap with a static pod, which can free a full etcd: docs/operations.md
+    # -- Provide the guard as a static pod. The chart creates a ConfigMap with the manifest. A static pod can free space even if
+    # etcd is full. See docs/operations.md.
     enabled: false
-    # -- Pause between its checks
+    # -- Interval of its checks
     every: 30s
 
 nodeScript:
-  # -- Create a ConfigMap whose `place.sh` installs the command `etcd-upkeep` on a node: docs/node-script.md. The static pod includes it
+  # -- Provide the node script. The chart creates a ConfigMap whose `place.sh` installs the `etcd-upkeep` command on a node.
+  # `guard.staticPod.enabled` includes this. See docs/node-script.md.
   enabled: false
 
 drill:
-  # -- Restore the latest backup into a temporary etcd every week, and compare them: docs/backups.md#restore-drill
+  # -- Run restore drills. A drill restores the latest backup into a temporary etcd, and compares the result with the backup.
+  # See docs/backups.md.
   enabled: false
-  # -- When to start, in cron syntax. Empty: once a week, between 05:00 and 08:59
+  # -- Cron schedule of the drills. If empty, once a week between 05:00 and 08:59.
   schedule: ""
-  # -- Image with `etcd`, `etcdctl` and `etcdutl`, in your etcd's version or newer. `registry.k8s.io/etcd` has no `etcdutl`
+  # -- etcd image. It needs `etcd`, `etcdctl` and `etcdutl` in your etcd's version or newer. `registry.k8s.io/etcd` has no
+  # `etcdutl`.
   image: quay.io/coreos/etcd:v3.6.16
-  # -- Space on the node's disk. Set it to three times the size of the database. A drill that needs more is evicted
+  # -- Disk space limit. Set it to three times the database size. A drill that needs more is evicted.
   sizeLimit: 20Gi
-  # -- Time limit of one attempt, in seconds
+  # -- Deadline per attempt
   activeDeadlineSeconds: 3600
-  # -- The ID that `list` shows, if two clusters share a folder. Use `--set-string`
+  # -- ID of the cluster to restore. Needed if two clusters share a name. `list` shows the IDs. Use `--set-string`.
   clusterId: ""
   ageIdentity:
-    # -- A Secret with the key of encrypted backups. Use a key of its own
+    # -- Secret with an age identity. It decrypts the backups. Use a separate key pair for drills.
     existingSecret: ""
-    # -- Key of the file in that Secret
+    # -- Key of the file
     secretKey: identity.txt
-  # -- Resources of each container, except `kube-apiserver`
+  # -- Container resources. They apply to each container except `kube-apiserver`.
   resources:
     requests:
       cpu: 100m
@@ -366,22 +382,23 @@ drill:
     limits:
       memory: 4Gi
   kubernetes:
-    # -- Also start a kube-apiserver, and read every object through it
+    # -- Also test with a kube-apiserver. The drill reads every object through it.
     enabled: false
-    # -- Empty: the official image in this cluster's version. Set it if etcd belongs to another cluster
+    # -- kube-apiserver image. Defaults to the official image in this cluster's version. Set it if etcd belongs to another
+    # cluster.
     image: ""
     encryptionConfig:
-      # -- A Secret with the cluster's EncryptionConfiguration. KMS providers are left out
+      # -- Secret with the EncryptionConfiguration. KMS providers are skipped.
       existingSecret: ""
-      # -- Key of the file in that Secret
+      # -- Key of the file
       secretKey: encryption-provider-config.yaml
-    # -- The cluster's `--service-cluster-ip-range`. On k3s and RKE2 `10.43.0.0/16`
+    # -- Service CIDR. The cluster's `--service-cluster-ip-range`. On k3s and RKE2, it is `10.43.0.0/16`.
     serviceClusterIPRange: 10.96.0.0/12
-    # -- How long the kube-apiserver can take to start
+    # -- Startup timeout
     startupTimeout: 2m
-    # -- More flags, for example `[--runtime-config=api/all=true]`
+    # -- Additional flags. Example: `[--runtime-config=api/all=true]`.
     extraArgs: []
-    # -- Resources of the kube-apiserver. A larger database needs more memory
+    # -- kube-apiserver resources. A larger database needs more memory.
     resources:
       requests:
         cpu: 100m
@@ -390,99 +407,98 @@ drill:
         memory: 4Gi
 
 browse:
-  # -- Let `kubectl` read a backup: docs/recover-one-object.md. Such a pod has every Secret of the backup. It uses the values of
-  # `drill`
+  # -- Let kubectl read a backup. The pod has access to every Secret in the backup, and uses the `drill` values. See
+  # docs/recover-one-object.md.
   enabled: false
-  # -- How long a backup can be read, at most 24h
+  # -- Session length. The maximum is 24h.
   ttl: 1h
 
-# Also set `clusterName`. Otherwise a run that does not reach etcd cannot send its metrics.
+# Also set `clusterName`. Otherwise a run that cannot reach etcd cannot send its metrics.
 metrics:
-  # -- For example `http://pushgateway.monitoring:9091`. With `hostNetwork` it needs `dnsPolicy:
-  # ClusterFirstWithHostNet`
+  # -- Pushgateway URL. Example: `http://pushgateway.monitoring:9091`. With `hostNetwork`, a Service name requires
+  # `dnsPolicy: ClusterFirstWithHostNet`.
   pushgatewayUrl: ""
   textfile:
-    # -- Write metrics for node_exporter on the node of the run
+    # -- Write metrics for node_exporter. The file is on the node of the run.
     enabled: false
-    # -- node_exporter's `--collector.textfile.directory`. Empty: mount your own volume at `/textfile`
+    # -- Textfile directory. node_exporter's `--collector.textfile.directory`. If empty, mount your own volume at `/textfile`.
     hostPath: /var/lib/node_exporter/textfile_collector
 heartbeat:
-  # -- A Secret with the URL of a heartbeat monitor
+  # -- Secret with a heartbeat URL
   existingSecret: ""
-  # -- Key of the URL in that Secret
+  # -- Key of the URL
   secretKey: url
 notify:
-  # -- A Secret with the URL of a chat webhook, for runs, backups, the guard and the drill: docs/monitoring.md
+  # -- Secret with a chat webhook URL. Runs, backups, the guard and drills post to it. See docs/monitoring.md.
   existingSecret: ""
-  # -- Key of the URL in that Secret
+  # -- Key of the URL
   secretKey: url
-  # -- `NOTIFY_ON`: `problem`, or `always` to report successes too
+  # -- `problem` or `always`. Sets `NOTIFY_ON`. `always` also reports successes.
   when: problem
 
 prometheusRule:
-  # -- Create alerts for the Prometheus operator: docs/monitoring.md
+  # -- Create a PrometheusRule. It requires the Prometheus Operator. See docs/monitoring.md.
   enabled: false
-  # -- Labels that your Prometheus requires, for example `release: kube-prometheus-stack`. It ignores rules without them
+  # -- Labels for the rule selector. Prometheus ignores a PrometheusRule that does not match. Example:
+  # `release: kube-prometheus-stack`.
   labels: {}
-  # -- Annotations of the PrometheusRule
+  # -- Its annotations
   annotations: {}
-  # -- Existing namespace for the rules. Empty: the release's
+  # -- Its namespace. The namespace must exist. Defaults to the release's namespace.
   namespace: ""
   # -- Labels for all alerts
   additionalRuleLabels: {}
-  # -- The page that the alerts link to
+  # -- Runbook that alerts link to
   runbookUrl: https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/monitoring.md
   runs:
-    # -- Alerts on the metrics of the runs. Without `metrics`, set this to `false`
+    # -- Alerts on run metrics. If you do not configure `metrics`, set this to `false`.
     enabled: true
-    # -- Alert for every cluster in Prometheus, not only for `clusterName`
+    # -- Cover all clusters. By default, the alerts cover only `clusterName`, if it is set.
     allClusters: false
-    # -- Alert after so many hours without a successful run
+    # -- Time without a successful run
     noSuccessHours: 26
-    # -- Alert if a backup has less than this part of the data of the day before (0 to 1)
+    # -- Minimum backup size ratio. The alert fires if a backup has less than this fraction (0 to 1) of the previous day's data.
     shrunkTo: 0.5
-    # -- Alert this many days before the client certificate expires
+    # -- Warning period for certificate expiry. The alert fires this many days before the client certificate expires.
     certificateDays: 14
+    # -- Thresholds for a slow run. The alert fires if a run takes `factor` times as long as usual, and at least `seconds`
+    # longer.
     slow:
-      # -- Alert if a run takes this many times as long as usual, and at least `seconds` longer
       factor: 3
-      # -- Smallest difference for that
       seconds: 300
   etcd:
-    # -- Alerts on etcd's own metrics
+    # -- Alerts on etcd's metrics
     enabled: true
-    # -- Jobs of Prometheus that scrape etcd, as a regular expression
+    # -- Regex for the `job` label. It selects the Prometheus jobs that scrape etcd.
     job: .*etcd.*
-    # Parts of the quota, 0 to 1.
+    # -- Quota usage by severity. Each is a fraction from 0 to 1.
     quota:
-      # -- Severity `info`
       info: 0.65
-      # -- Severity `warning`
       warning: 0.75
-      # -- Severity `critical`
       critical: 0.85
+    # -- Fragmentation thresholds. The alert fires if more than `ratio` (0 to 1) of the file is unused, and the file is larger
+    # than `minBytes`.
     fragmentation:
-      # -- Alert if this part of the file is unused (0 to 1), and `minBytes` is reached
       ratio: 0.6
-      # -- Smallest file for that, in bytes
       minBytes: 524288000
+    # -- Compaction thresholds. The alert fires after `hours` without a compaction, if there are more than `minRevisions` old
+    # revisions.
     compaction:
-      # -- Alert after so many hours without a compaction, if `minRevisions` is reached
       hours: 26
-      # -- Smallest number of revisions to remove for that
       minRevisions: 100000
-    # -- Alert if a defragmentation takes this many minutes
+    # -- Longest defragmentation. The alert fires if one takes longer.
     defragMinutes: 10
   jobs:
-    # -- Alerts on the Jobs. They need kube-state-metrics
+    # -- Alerts on Jobs. They require kube-state-metrics.
     enabled: true
   guard:
-    # -- Alert after so many minutes without a check. Empty: 50, or more with your own `guard.schedule`: docs/monitoring.md
+    # -- Time without a check. If empty, 50, or a value derived from your `guard.schedule`. See docs/monitoring.md.
     noCheckMinutes: ""
   backup:
-    # -- Alert after so many minutes without a backup of `backup.schedule`. Empty: follows from its longest gap, 135 for hourly backups
+    # -- Time without an extra backup. If empty, it is derived from the longest gap in `backup.schedule`: 135 for hourly
+    # backups.
     noSuccessMinutes: ""
-  # -- `enabled`, `severity`, `for`, `labels` and `annotations` of each alert, by its name: docs/monitoring.md
+  # -- Settings per alert. Each alert has `enabled`, `severity`, `for`, `labels` and `annotations`. See docs/monitoring.md.
   # @default -- see `values.yaml`
   alerts:
     EtcdUpkeepNoSuccess:
@@ -644,135 +660,132 @@ prometheusRule:
       severity: warning
       labels: {}
       annotations: {}
-  # -- Your own rules, in Prometheus' format
+  # -- Additional Prometheus rules
   extraRules: []
 
 dashboard:
-  # -- Create a dashboard for the sidecar of Grafana's chart
+  # -- Create a Grafana dashboard. It is a ConfigMap for the sidecar of Grafana's chart.
   enabled: false
-  # -- Labels that the sidecar requires
+  # -- Labels for the sidecar
   labels:
     grafana_dashboard: "1"
-  # -- Annotations of the ConfigMap, for example `grafana_folder: etcd`
+  # -- ConfigMap annotations. Example: `grafana_folder: etcd`.
   annotations: {}
-  # -- An existing namespace that the sidecar reads. Empty: the release's
+  # -- ConfigMap namespace. It must exist, and the sidecar must watch it. Defaults to the release's namespace.
   namespace: ""
 
-# -- More variables: `[{name: ..., value: ...}]`. They replace those of the chart
+# -- Additional environment variables. Format: `[{name: ..., value: ...}]`. They override the chart's variables.
 extraEnv: []
-# -- More volumes
+# -- Additional volumes
 extraVolumes: []
-# -- Where to mount `extraVolumes`
+# -- Additional volume mounts
 extraVolumeMounts: []
 
-# -- Use the node's network. kubeadm's etcd needs it, because it listens on 127.0.0.1
+# -- Use the host network. kubeadm's etcd requires it, because the default endpoint is 127.0.0.1.
 hostNetwork: true
-# -- DNS policy of the pods. Empty: Kubernetes' default
+# -- Pod DNS policy. If empty, Kubernetes' default applies.
 dnsPolicy: ""
-# -- DNS settings, as in a pod
+# -- Pod DNS settings
 dnsConfig: {}
-# -- More lines of `/etc/hosts`: `[{ip: ..., hostnames: [...]}]`
+# -- `/etc/hosts` entries. Format: `[{ip: ..., hostnames: [...]}]`.
 hostAliases: []
-# -- Other fields of a pod, for example `runtimeClassName`
+# -- Additional pod spec fields. Example: `runtimeClassName`.
 extraPodSpec: {}
-# -- Labels of the nodes that can run the pods
+# -- Node selector
 nodeSelector: {}
-# -- Tolerations of the pods. With `hostNetwork`, the chart adds the control plane's taint, unless you set this and also choose nodes
+# -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless you set this value and
+# also select nodes.
 tolerations: []
-# -- Affinity of the pods. With `hostNetwork`, they run on control-plane nodes, unless you choose nodes here or in
-# `nodeSelector`. With a PVC, they prefer the node where one of them already runs, unless you set `podAffinity`
+# -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
+# With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`.
 affinity: {}
-# -- Priority class of the pods. With the default, a full node makes room for a run. Empty: none. Drills never have one
+# -- Pod priority class. With the default, a run can preempt other pods on a full node. If empty, no class is set. Drill and
+# browse pods never have one.
 priorityClassName: system-cluster-critical
-# -- Security context of the pods. The user is root if they use the node's files, otherwise 65532 (OpenShift chooses its own)
+# -- Pod security context. Pods run as root if they use files on the node, and otherwise as user 65532. OpenShift assigns its
+# own user.
 podSecurityContext:
-  # Otherwise kubelet gives the group write access to every backup at each start.
+  # Without this, kubelet makes every backup group-writable each time a pod starts.
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile:
     type: RuntimeDefault
-# -- Security context of the containers
+# -- Container security context
 securityContext:
   readOnlyRootFilesystem: true
   allowPrivilegeEscalation: false
   capabilities:
     drop:
       - ALL
-# -- Resources of a run. A database of many GiB needs up to 128 MiB more memory. A CPU limit only makes it slower
+# -- Resources of a run. A database of many GiB needs up to 128 MiB more memory. A CPU limit only slows the run down.
 resources:
   requests:
     cpu: 100m
     memory: 192Mi
   limits:
     memory: 384Mi
-# -- Annotations of the pods
+# -- Pod annotations
 podAnnotations: {}
-# -- Labels of the pods
+# -- Pod labels
 podLabels: {}
 
 serviceAccount:
-  # -- Create a service account. It has no rights and no token
+  # -- Create a service account. It has no permissions, and its token is not mounted.
   create: true
-  # -- Its name. Empty: the release's
+  # -- Its name. Defaults to the name of the CronJob, or to `default` if `create` is false.
   name: ""
-  # -- Its annotations, for example for a cloud's identity
+  # -- Its annotations. Use them for a cloud provider's workload identity.
   annotations: {}
 
-# The chart opens the ports in the other values and in `extraEnv`. Add ports that are only in a Secret, or of discovered members.
+# The chart opens the ports of the URLs in the other values and in `extraEnv`. Use `ports` for additional ports, such as those
+# of URLs in Secrets. Use `to` to restrict the destination, for example `[{ipBlock: {cidr: ...}}]`. An empty `to` allows any.
 networkPolicy:
-  # -- Let the pods only reach what they need. Not possible with `hostNetwork`
+  # -- Restrict the pods' traffic. Not supported with `hostNetwork`.
   enabled: false
+  # -- Egress to etcd. Add the ports of discovered members.
   etcd:
-    # -- More ports of etcd, for members that are discovered
     ports:
       - 2379
-    # -- Where etcd is, for example `[{ipBlock: {cidr: ...}}]`. Empty: anywhere
     to: []
+  # -- Egress to the store. The default port is that of its endpoint, or 443.
   store:
-    # -- More ports of the store. Empty: the port of its address, or 443
     ports: []
-    # -- Where it is. Empty: anywhere
     to: []
+  # -- Egress to the second store. The default port is that of its endpoint, or 443.
   copy:
-    # -- More ports of the second store. Empty: the port of its endpoint, or 443
     ports: []
-    # -- Where it is. Empty: anywhere
     to: []
+  # -- Egress for cloud credentials. Defaults to port 443, or to the addresses and ports of the cloud's metadata server. EC2
+  # needs port 80.
   credentials:
-    # -- Ports of the server that gives the store's credentials. Empty: 443, or the cloud's port. EC2 needs 80
     ports: []
-    # -- Where it is. Empty: anywhere, or the cloud's own addresses
     to: []
+  # -- Egress to proxies. The default ports are those of their URLs, or 3128.
   proxy:
-    # -- More ports of proxies. Empty: the ports of their URLs, or 3128
     ports: []
-    # -- Where they are. Empty: anywhere
     to: []
+  # -- Egress to the Pushgateway
   pushgateway:
-    # -- More ports of the Pushgateway
     ports:
       - 9091
-    # -- Where it is. Empty: anywhere
     to: []
+  # -- Egress to heartbeat monitors
   heartbeat:
-    # -- Ports of the heartbeat monitors
     ports:
       - 443
-    # -- Where it is. Empty: anywhere
     to: []
+  # -- Egress to the chat webhook
   notify:
-    # -- Ports of the chat webhook
     ports:
       - 443
-    # -- Where it is. Empty: anywhere
     to: []
+  # -- Egress to DNS. OpenShift needs port 5353.
   dns:
-    # -- Ports of DNS. On OpenShift 5353
     ports:
       - 53
-    # -- Where it is. Empty: anywhere
     to: []
-  # -- More rules: `[{ports: [{port: 8443}], to: [...]}]`
+  # -- Additional egress rules. Format: `[{ports: [{port: 8443}], to: [...]}]`.
   extraEgress: []
 
-# -- More objects, as YAML or as text. Both can contain templates
+# -- Additional objects. Each is a map or a string, and can contain templates. Use a string if a template generates more than
+# one value. chart/ci/shared-values.yaml in the repository has an example of each.
 extraObjects: []

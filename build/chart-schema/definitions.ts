@@ -43,7 +43,7 @@ export const keyword = (words: string[], ...aliases: string[]): Schema =>
 
 export const flag = define(
   'flag',
-  'true or false, also as text',
+  'true or false, also as a string',
   nullable(['boolean', 'string'], { pattern: padded('(?i:true|false)') }),
 );
 export const on = define(
@@ -58,7 +58,7 @@ export const off = define(
 );
 export const boolean = define(
   'boolean',
-  'A boolean for Kubernetes, which does not accept text',
+  'A boolean for Kubernetes, which does not accept a string',
   nullable('boolean'),
 );
 
@@ -70,22 +70,22 @@ export const integer = (minimum: number, maximum: number, schema: Schema): Schem
 
 export const count = define(
   'count',
-  'A whole number that a run accepts',
+  'An integer that a run accepts',
   integer(0, MAX_COUNT, { pattern: padded('0*[0-9]{1,15}') }),
 );
 export const optionalCount = define(
   'optionalCount',
-  "A whole number. Empty: the program's default",
+  "An integer. Empty: the program's default",
   emptyOr(count),
 );
 export const int32 = define(
   'int32',
-  'A whole number of 32 bits. Kubernetes accepts more seconds, but its controllers cannot add them to a time',
-  integer(0, MAX_INT32, acceptOnly({ pattern: padded(`0*${INT32}`) }, 'a whole number from 0 to 2147483647')),
+  'A 32-bit integer. Kubernetes accepts more seconds, but its controllers cannot add them to a time',
+  integer(0, MAX_INT32, acceptOnly({ pattern: padded(`0*${INT32}`) }, 'an integer from 0 to 2147483647')),
 );
 export const userId = define(
   'userId',
-  'The ID of a user or a group, also as text',
+  'The ID of a user or a group, also as a string',
   integer(0, MAX_INT32, { pattern: '^[0-9]{1,10}$' }),
 );
 
@@ -97,11 +97,7 @@ const atLeast = (minimum: number, below: string, message: string): Schema =>
     int32,
   );
 
-export const positive = define(
-  'positive',
-  'A whole number above 0',
-  atLeast(1, '0+', 'a whole number above 0'),
-);
+export const positive = define('positive', 'An integer above 0', atLeast(1, '0+', 'an integer above 0'));
 export const tenSeconds = define(
   'tenSeconds',
   'Ten seconds or more',
@@ -124,7 +120,7 @@ export const ratio = define(
 
 // Sizes
 
-export const zero = define('zero', 'Zero as text: 0, 0.0, 0Gi', matchString(re`^\s*[0.]+([^0-9.]|$)`));
+export const zero = define('zero', 'Zero as a string: 0, 0.0, 0Gi', matchString(re`^\s*[0.]+([^0-9.]|$)`));
 export const size = define(
   'size',
   "A size that a run accepts: 100Mi, 2Gi, or a number of bytes. Empty: the program's default",
@@ -133,29 +129,29 @@ export const size = define(
     maximum: MAX_COUNT,
     ...acceptOnly(
       { pattern: padded(`${SIZE}?`) },
-      'a size in whole bytes, for example 104857600, 100Mi or 1.5Gi',
+      'a size without fractional bytes, for example 104857600, 100Mi or 1.5Gi',
     ),
   }),
 );
 const quantity = define(
   'quantity',
-  'A quantity of Kubernetes, 0 or more: 100m, 0.5, 2Gi, 1e9',
+  'A Kubernetes quantity, 0 or more: 100m, 0.5, 2Gi, 1e9',
   nullable(['string', 'number'], {
     minimum: 0,
     ...acceptOnly(
       { pattern: re`^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]{1,2})?$` },
-      'a quantity as Kubernetes writes it, for example 100m, 0.5 or 2Gi',
+      'a quantity in Kubernetes format, for example 100m, 0.5 or 2Gi',
     ),
   }),
 );
 export const volumeSize = define(
   'volumeSize',
-  'Space on a disk, as a quantity of Kubernetes: 20Gi',
+  'Disk space, as a Kubernetes quantity: 20Gi',
   nullable(
     ['string', 'number'],
     refuse(
       { anyOf: [{ type: 'number', maximum: 0 }, zero, matchString('[num]$')] },
-      'a size above 0 as Kubernetes writes it, for example 20Gi',
+      'a size above 0 in Kubernetes format, for example 20Gi',
       unless(matchString(padded(re`[0-9]+(\.[0-9]+)?\s*([kMGTPE]|(?i:[kmgtpe]i?b|[kmgtpe]i))`)), quantity),
     ),
   ),
@@ -184,7 +180,7 @@ export const wait = define(
     maximum: 0,
     ...acceptOnly(
       { anyOf: [{ const: '0' }, duration] },
-      'a duration with its units, up to 24h, for example 90s or 10m; or 0',
+      'a duration with units, up to 24h, for example 90s or 10m; or 0',
     ),
   }),
 );
@@ -195,7 +191,7 @@ export const timeout = define(
     'string',
     acceptOnly(
       { allOf: [duration, { pattern: '[1-9]' }] },
-      'a duration with its units, above 0 and up to 24h, for example 90s, 10m or 1h30m',
+      'a duration with units, above 0 and up to 24h, for example 90s, 10m or 1h30m',
     ),
   ),
 );
@@ -218,7 +214,7 @@ const cronMacro = acceptOnly(
       re`(@(yearly|annually|monthly|weekly|daily|midnight|hourly|every (([0-9]{1,6}(\.[0-9]+)?|\.[0-9]+)(ns|us|µs|ms|s|m|h))+))?`,
     ),
   },
-  'one of @hourly, @daily, @weekly, @monthly, @yearly in small letters, or @every with a duration, for example @every 24h',
+  'one of @hourly, @daily, @weekly, @monthly, @yearly in lowercase, or @every with a duration, for example @every 24h',
 );
 const cronFields = Object.entries({
   'minute, the first field, is 0 to 59': '[0-5]?[0-9]',
@@ -238,12 +234,12 @@ const cronExpression = when(
   { pattern: padded(re`[^\s"]+(\s+[^\s"]+){4}`) },
   { allOf: cronFields },
   mustBe(
-    'five fields and no quotes: minute, hour, day of the month, month, day of the week; the time zone is in timeZone',
+    'five fields and no quotes: minute, hour, day of the month, month, day of the week. Set the time zone in timeZone',
   ),
 );
 export const schedule = define(
   'schedule',
-  'A schedule that kube-apiserver accepts, also with spaces around it. Empty: the chart chooses one',
+  'A schedule that kube-apiserver accepts, with optional surrounding spaces. Empty: the chart chooses one',
   nullable('string', when({ pattern: re`^\s*(@|$)` }, cronMacro, cronExpression)),
 );
 
@@ -277,7 +273,7 @@ const metadata = (prefix: string, value: Schema): Schema =>
   nullable('object', {
     patternProperties: { [`^(${prefix}/)?${LABEL_NAME}$`]: value },
     additionalProperties: mustBe(
-      'under another key: up to 63 letters, digits, dashes, dots and underscores. A domain and a slash can come before them',
+      'under a valid key: up to 63 letters, digits, dashes, dots and underscores, optionally prefixed with a domain and a slash',
     ),
   });
 export const labelValue = define('labelValue', 'The value of a label', string(`^(${LABEL_NAME})?$`));
@@ -311,7 +307,7 @@ export const image = define(
     minLength: 1,
     ...acceptOnly(
       { anyOf: [{ const: '' }, { pattern: IMAGE }] },
-      'an image: its path in small letters, without https:// and spaces',
+      'an image reference with a lowercase path, without https:// or spaces',
     ),
   }),
 );
@@ -345,7 +341,7 @@ export const endpoint = define(
           portInAddress,
           { pattern: padded(re`(https?://)?(${IPV6_HOST}|${HOST_LABEL}(\.${HOST_LABEL})*\.?)(:[0-9]+)?/?`) },
           { pattern: re`://|[.:]|^\s*localhost/?\s*$` },
-          // A host that ends in a number has to be an IPv4 address.
+          // A host that ends in a number must be an IPv4 address.
           {
             anyOf: [
               { pattern: padded(`(https?://)?${IPV4}(:[0-9]+)?/?`) },
@@ -368,7 +364,7 @@ export const ca = define('ca', 'A CA from a Secret or from a ConfigMap', {
   ...object({ existingSecret: objectName, existingConfigMap: objectName, key: secretKey }),
   ...when(matchKeys({ existingSecret: NON_EMPTY, existingConfigMap: NON_EMPTY }), {
     properties: {
-      existingConfigMap: mustBe('empty if existingSecret is set: the CA comes from one of the two'),
+      existingConfigMap: mustBe('empty if existingSecret is set: the CA can have only one source'),
     },
   }),
 });

@@ -1,4 +1,4 @@
-/** The values that say what the job does, and when. */
+/** The values that control what the job does, and when. */
 
 import * as is from './definitions.ts';
 import {
@@ -54,10 +54,7 @@ const etcd = object({
     existingSecret: is.objectName,
     username: nullable(
       'string',
-      refuse(
-        { pattern: re`[:\r\n]` },
-        'only the name of the user, in one line; the password is in existingSecret',
-      ),
+      refuse({ pattern: re`[:\r\n]` }, 'only the username, on one line; put the password in existingSecret'),
     ),
     secretKeys: object({ username: is.secretKey, password: is.secretKey }),
   }),
@@ -65,16 +62,16 @@ const etcd = object({
 
 const storeUrl = define(
   'storeUrl',
-  'file:///folder, /folder, s3://bucket/prefix, gs://bucket/prefix or azblob://container/prefix',
+  'file:///directory, /directory, s3://bucket/prefix, gs://bucket/prefix or azblob://container/prefix',
   explainedString(
     padded(STORE_URL),
-    'a folder, for example file:///backups, or s3://bucket/prefix, gs://bucket/prefix or azblob://container/prefix',
+    'a directory, for example file:///backups, or s3://bucket/prefix, gs://bucket/prefix or azblob://container/prefix',
   ),
 );
 const serverAddress = define(
   'serverAddress',
-  "The address of a server. Empty: the cloud's own",
-  is.httpUrl(re`[^@\s]*`, 'http://host:port or https://host:port, without a user and a password'),
+  "The URL of a server. Empty: the cloud provider's endpoint",
+  is.httpUrl(re`[^@\s]*`, 'http://host:port or https://host:port, without a user or a password'),
 );
 
 /** The keys that `backup` and `backup.copy` share: the settings of each kind of bucket, and the retention. */
@@ -138,14 +135,14 @@ const backup = object({
         ),
       },
     ),
-    size: describe('Space on a disk. It can be empty only with existingClaim', emptyOr(is.volumeSize)),
+    size: describe('Disk space. It can be empty only with existingClaim', emptyOr(is.volumeSize)),
     annotations: is.annotations,
   }),
   ...storeSettings,
   compression: is.keyword(['zstd', 'none']),
   checkStructure: is.flag,
   timeout: is.timeout,
-  ageRecipients: list(describe('A public key of age (X25519)', matchString('^age1[a-z0-9]{58}$'))),
+  ageRecipients: list(describe('An age public key (X25519)', matchString('^age1[a-z0-9]{58}$'))),
   files: list(
     describe('An absolute path on the node, without a comma', matchString('^(/[.]?[^/,.][^/,]*)+/?$')),
     { maxItems: 100, uniqueItems: true },
@@ -164,7 +161,7 @@ const defrag = object({
   quotaUsage: is.ratio,
   minReclaim: is.size,
   moveLeader: describe(
-    'true, false or auto. Empty: true for scheduled runs, auto for those of the guard',
+    'true, false or auto. Empty: true for scheduled runs, auto for runs that the guard starts',
     nullable(['boolean', 'string'], { pattern: re`^(\s*(?i:true|false|auto)\s*)?$` }),
   ),
   singleMember: is.flag,
@@ -192,14 +189,14 @@ const guard = object({
 
 const apiserverFlag = define(
   'apiserverFlag',
-  'A flag of kube-apiserver with its value. An underscore is the same as a dash',
+  'A kube-apiserver flag with its value. An underscore is the same as a dash',
   {
     type: 'string',
     ...when(
       { pattern: '^--[a-z][-_a-z0-9]*(=.*)?$' },
       refuse(
         { pattern: `^--${RESERVED_FLAGS}(=|$)` },
-        'another flag: this one keeps kube-apiserver inside its pod and read-only, or has a value of its own (objectPrefix, drill.kubernetes)',
+        'another flag: this one keeps kube-apiserver isolated and read-only, or is set by a chart value (objectPrefix, drill.kubernetes)',
       ),
       mustBe('a flag with its value, for example --runtime-config=api/all=true'),
     ),
@@ -212,7 +209,7 @@ const drill = object({
   image: is.image,
   sizeLimit: is.volumeSize,
   activeDeadlineSeconds: is.minute,
-  clusterId: describe('At most 16 hex digits, as text', string('^[0-9a-fA-F]{0,16}$')),
+  clusterId: describe('At most 16 hex digits, as a string', string('^[0-9a-fA-F]{0,16}$')),
   ageIdentity: is.secret,
   resources: is.resources,
   kubernetes: object({
@@ -220,10 +217,10 @@ const drill = object({
     image: describe("Empty: the image in the cluster's version", emptyOr(is.image)),
     encryptionConfig: is.secret,
     serviceClusterIPRange: describe(
-      'One range of addresses, or two with a comma between them',
+      'One CIDR range, or two separated by a comma',
       explainedString(
         `^${CIDR}(,${CIDR})?$`,
-        'a range of addresses, for example 10.96.0.0/12, or two with a comma between them',
+        'a CIDR range, for example 10.96.0.0/12, or two separated by a comma',
       ),
     ),
     startupTimeout: is.timeout,
@@ -235,7 +232,7 @@ const drill = object({
 export const JOB_VALUES: Properties = {
   schedule: is.schedule,
   timeZone: describe(
-    "A name of the IANA database, with its capital letters. Empty: the controller manager's time zone. Only kube-apiserver knows which names exist",
+    "An IANA time zone name, which is case-sensitive. Empty: the controller manager's time zone. Only kube-apiserver can check that the name exists",
     nullable(
       'string',
       acceptOnly(
@@ -245,14 +242,14 @@ export const JOB_VALUES: Properties = {
             { not: matchString('^(?i:local)$') },
           ],
         },
-        'a name of the IANA database, for example Europe/Berlin; empty: the time zone of the controller manager',
+        'an IANA time zone name, for example Europe/Berlin; empty: the time zone of the controller manager',
       ),
     ),
   ),
   suspend: is.flag,
   runOnInstall: is.flag,
   startingDeadlineSeconds: is.tenSeconds,
-  activeDeadlineSeconds: describe('Empty: the sum of the time limits', emptyOr(is.positive)),
+  activeDeadlineSeconds: describe('Empty: the sum of the timeouts', emptyOr(is.positive)),
   backoffLimit: is.int32,
   successfulJobsHistoryLimit: is.int32,
   failedJobsHistoryLimit: is.int32,

@@ -10,7 +10,7 @@ export interface Schema {
   type?: Type | Type[];
   const?: Scalar;
   enum?: Scalar[];
-  /** A regular expression of Go. Like the other keywords of one type, it ignores values of other types. */
+  /** A regular expression in Go syntax. Like the other keywords of one type, it ignores values of other types. */
   pattern?: string;
   minLength?: number;
   maxLength?: number;
@@ -60,7 +60,7 @@ export const string = (pattern: string, schema: Schema = {}): Schema =>
 /** A list of these items, or null. */
 export const list = (items: Schema, schema: Schema = {}): Schema => nullable('array', { ...schema, items });
 
-/** An object without other keys than these, or null. */
+/** An object with only these keys, or null. */
 export const object = (properties: Properties): Schema =>
   nullable('object', { additionalProperties: false, properties });
 
@@ -94,7 +94,7 @@ export function matchPaths(conditions: Properties): Schema {
   return root;
 }
 
-/** Refuses every value. Helm prints "value must be '<message>'", so the message has to continue these words. */
+/** Refuses every value. Helm prints "value must be '<message>'", so the message must complete that sentence. */
 export const mustBe = (message: string): Schema => ({ const: message });
 
 export function when(condition: Schema, consequence: Schema, otherwise?: Schema): Schema {

@@ -20,10 +20,10 @@ import { DNS_LABEL, DNS_NAME, IMAGE_DIGEST, IMAGE_TAG, IPV4, PORT, re } from './
 
 const namePart = define(
   'namePart',
-  'A part of a Kubernetes name: small letters, digits, dashes and dots. It starts and ends with a letter or digit. Empty: none',
+  'Part of a Kubernetes name: lowercase letters, digits, dashes and dots. It starts and ends with a letter or digit. Empty: none',
   string(`^(${DNS_NAME})?$`),
 );
-const volumeName = define('volumeName', 'Small letters, digits and dashes, at most 63', {
+const volumeName = define('volumeName', 'Lowercase letters, digits and dashes, at most 63', {
   ...matchString(`^${DNS_LABEL}$`),
   maxLength: 63,
 });
@@ -47,10 +47,10 @@ const pullSecrets = define(
 
 const image = object({
   repository: describe(
-    'An image without tag and digest',
+    'An image without tag or digest',
     refuse(
       matchString('(:[^/]*|@.*)$'),
-      'the image alone: its tag is image.tag, its digest image.digest',
+      'the repository only: set the tag in image.tag, and the digest in image.digest',
       is.image,
     ),
   ),
@@ -69,7 +69,7 @@ const envVariable: Schema = {
   },
   ...when(
     { required: ['value', 'valueFrom'], properties: { value: { minLength: 1 } } },
-    { properties: { value: mustBe('left out if valueFrom is set') } },
+    { properties: { value: mustBe('omitted if valueFrom is set') } },
   ),
 };
 
@@ -90,7 +90,7 @@ const toleration = define('toleration', 'As in a pod', {
     ),
     when(
       { required: ['operator', 'value'], properties: { operator: { const: 'Exists' } } },
-      { properties: { value: refuse(is.NON_EMPTY, 'left out if the operator is Exists') } },
+      { properties: { value: refuse(is.NON_EMPTY, 'omitted if the operator is Exists') } },
     ),
     when(
       { required: ['tolerationSeconds'], properties: { effect: { not: { const: 'NoExecute' } } } },
@@ -105,7 +105,7 @@ const SEARCH_LABEL = '_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?';
 const dnsConfig = object({
   nameservers: list(address, { maxItems: 3 }),
   searches: list(
-    describe('A domain in small letters, with or without a dot at the end', {
+    describe('A lowercase domain, with or without a trailing dot', {
       ...matchString(re`^${SEARCH_LABEL}(\.${SEARCH_LABEL})*\.?$`),
       maxLength: 254,
     }),
@@ -126,13 +126,13 @@ const RESERVED_POD_FIELDS = {
   ephemeralContainers: 'kubectl debug adds them to a running pod',
   volumes: 'set it with extraVolumes',
   restartPolicy: 'set the number of retries with backoffLimit',
-  activeDeadlineSeconds: 'set it with activeDeadlineSeconds, for the drill drill.activeDeadlineSeconds',
+  activeDeadlineSeconds: 'set it with activeDeadlineSeconds or drill.activeDeadlineSeconds',
   terminationGracePeriodSeconds: 'set it with terminationGracePeriodSeconds',
   serviceAccountName: 'set it with serviceAccount.name',
   serviceAccount: 'set it with serviceAccount.name',
   automountServiceAccountToken: 'the pods do not use the Kubernetes API, so no token is mounted',
   enableServiceLinks: 'a Service named etcdctl would set variables that a run reads',
-  hostNetwork: "set it with hostNetwork; a drill is never on the node's network",
+  hostNetwork: 'set it with hostNetwork; a drill never uses the host network',
   dnsPolicy: 'set it with dnsPolicy',
   dnsConfig: 'set it with dnsConfig',
   hostAliases: 'set it with hostAliases',
@@ -232,14 +232,14 @@ export const KUBERNETES_VALUES: Properties = {
   resources: is.resources,
   extraPodSpec: nullable('object', {
     properties: Object.fromEntries(
-      Object.entries(RESERVED_POD_FIELDS).map(([field, reason]) => [field, mustBe(`left out: ${reason}`)]),
+      Object.entries(RESERVED_POD_FIELDS).map(([field, reason]) => [field, mustBe(`omitted: ${reason}`)]),
     ),
   }),
   serviceAccount: object({ create: is.flag, name: is.objectName, annotations: is.annotations }),
   networkPolicy,
   extraObjects: list(
     describe(
-      'An object, or a text with one or more objects. Both can have templates',
+      'An object, or a string with one or more objects. Both can contain templates',
       nullable(['object', 'string'], { required: ['apiVersion', 'kind'] }),
     ),
   ),

@@ -29,10 +29,10 @@ const lookback = define(
   'A number of hours or minutes that Prometheus can look back',
   is.integer(1, 99_999, { pattern: '^0*[1-9][0-9]{0,4}$' }),
 );
-const severity = define('severity', 'A value for the label severity', nullable('string', { minLength: 1 }));
+const severity = define('severity', 'A value for the severity label', nullable('string', { minLength: 1 }));
 const alertDuration = define(
   'alertDuration',
-  'A duration of Prometheus: 15m, 1h30m, 1d. Empty or 0: none',
+  'A Prometheus duration: 15m, 1h30m, 1d. Empty or 0: none',
   nullable(['string', 'integer'], { minimum: 0, maximum: 0, pattern: PROMETHEUS_DURATION }),
 );
 const alertLabels = define(
@@ -54,7 +54,7 @@ const alertAfterThreshold = define(
 const quotaAlert = object({
   ...alertSettings,
   severities: describe(
-    'The severity of each of the three alerts. Empty: leave that alert out',
+    'The severity of each of the three alerts. Empty: omit that alert',
     object({ info: nullable('string'), warning: nullable('string'), critical: nullable('string') }),
   ),
   for: alertDuration,
@@ -91,14 +91,14 @@ const alerts = object({
 
 const notRecorded = define(
   'notRecorded',
-  mustBe('left out if record is set: a rule either records or alerts'),
+  mustBe('omitted if record is set: a rule either records or alerts'),
 );
-const ruleDuration = define('ruleDuration', 'A duration of Prometheus: 15m, 1h30m, 1d', {
+const ruleDuration = define('ruleDuration', 'A Prometheus duration: 15m, 1h30m, 1d', {
   ...is.NON_EMPTY,
   pattern: PROMETHEUS_DURATION,
 });
 const stringMap = define('ruleTexts', { type: 'object', additionalProperties: { type: 'string' } });
-const rule = define('rule', 'A rule of Prometheus', {
+const rule = define('rule', 'A Prometheus rule', {
   type: 'object',
   additionalProperties: false,
   required: ['expr'],
@@ -137,7 +137,7 @@ const prometheusRule = object({
   ...objectSettings,
   additionalRuleLabels: alertLabels,
   runbookUrl: describe(
-    "A page. The link to the alert's section is added as #...",
+    'The URL of a page. Each alert appends its own #anchor',
     string(re`^https?://[^#\s]+$`),
   ),
   runs: object({
@@ -153,12 +153,12 @@ const prometheusRule = object({
   }),
   etcd: object({
     enabled: is.flag,
-    job: describe('A regular expression for the label job', string('^[^"\'`\\\\\\s]+$')),
+    job: describe('A regular expression for the job label', string('^[^"\'`\\\\\\s]+$')),
     quota: object({ info: threshold, warning: threshold, critical: threshold }),
     fragmentation: object({
       ratio: threshold,
       minBytes: describe(
-        'A number of bytes, because Prometheus does not know units',
+        'A number of bytes, because Prometheus does not support units',
         is.integer(0, is.MAX_COUNT, { pattern: '^0*[0-9]{1,15}$' }),
       ),
     }),
@@ -166,9 +166,9 @@ const prometheusRule = object({
     defragMinutes: lookback,
   }),
   jobs: object({ enabled: is.flag }),
-  guard: object({ noCheckMinutes: describe('Empty: follows from guard.schedule', emptyOr(is.positive)) }),
-  backup: object({ noSuccessMinutes: describe('Empty: follows from backup.schedule', emptyOr(lookback)) }),
-  alerts: describe('Changes to single alerts, by their names', alerts),
+  guard: object({ noCheckMinutes: describe('Empty: derived from guard.schedule', emptyOr(is.positive)) }),
+  backup: object({ noSuccessMinutes: describe('Empty: derived from backup.schedule', emptyOr(lookback)) }),
+  alerts: describe('Settings of individual alerts, by name', alerts),
   extraRules: list(rule),
 });
 
@@ -176,7 +176,7 @@ export const MONITORING_VALUES: Properties = {
   metrics: object({
     pushgatewayUrl: describe(
       'http://host:port or https://host:port, with or without a path. No password',
-      is.httpUrl(re`[^?#\s]*`, 'http://host:port or https://host:port, without a user, a password, ? and #'),
+      is.httpUrl(re`[^?#\s]*`, 'http://host:port or https://host:port, without a user, a password, ? or #'),
     ),
     textfile: object({ enabled: is.flag, hostPath: is.optionalHostFile }),
   }),

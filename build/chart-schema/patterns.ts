@@ -3,7 +3,7 @@
 /** Keeps the backslashes of a pattern. */
 export const re = String.raw;
 
-/** Matches a complete string, also with spaces around it. */
+/** Matches a complete string, with optional surrounding spaces. */
 export const padded = (pattern: string): string => re`^\s*${pattern}\s*$`;
 
 const oneOf = (...patterns: string[]): string => `(${patterns.join('|')})`;

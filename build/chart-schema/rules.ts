@@ -32,13 +32,13 @@ const backupRules = [
   rule(
     { 'backup.enabled': off, 'backup.skipConfirmed?': offOrNull },
     'backup.skipConfirmed',
-    'true, or backup.enabled true: without a backup, nothing brings back what a compaction removes or a defragmentation damages',
+    'true if backup.enabled is false: without a backup, you cannot recover what a compaction removes or a defragmentation damages',
     { anyOf: [matchPaths({ 'compaction.enabled?': notOff }), matchPaths({ 'defrag.enabled?': notOff })] },
   ),
   rule(
     { 'backup.enabled': off, 'backup.schedule': matchString(re`\S`) },
     'backup.schedule',
-    'empty if no backups are made (backup.enabled)',
+    'empty if backup.enabled is false',
   ),
   rule(
     {
@@ -47,7 +47,7 @@ const backupRules = [
       'compaction.retention': matchString(re`[a-zA-Z]`),
     },
     'compaction.retention',
-    'a number of revisions if no backups are made (backup.enabled): only backups show how old a revision is',
+    'a number of revisions if backup.enabled is false: only backups show how old a revision is',
   ),
   ...['backup.store', 'backup.copy.store'].map((store) =>
     rule(
@@ -71,7 +71,7 @@ const backupRules = [
       'extraEnv?': noItems,
     },
     'backup.azure.account',
-    'the storage account that has the container; or a Secret with AZURE_STORAGE_CONNECTION_STRING',
+    'the storage account that contains the container; or use a Secret with AZURE_STORAGE_CONNECTION_STRING',
   ),
   rule(
     {
@@ -83,12 +83,12 @@ const backupRules = [
       'extraVolumeMounts?': noItems,
     },
     'backup.hostPath',
-    'a folder on the node; or set backup.persistence.enabled, or mount one of extraVolumes at the path of the store',
+    'a directory on the node; or set backup.persistence.enabled, or mount one of extraVolumes at the path of the store',
   ),
   rule(
     { 'backup.persistence.enabled?': offOrNull, 'backup.persistence.existingClaim': NON_EMPTY },
     'backup.persistence.enabled',
-    'true if existingClaim is set: otherwise the claim is not used',
+    'true if existingClaim is set: otherwise the PVC is not used',
   ),
   rule(
     {
@@ -97,11 +97,11 @@ const backupRules = [
       'backup.persistence.size': empty,
     },
     'backup.persistence.size',
-    'the size of the new claim, for example 20Gi; or set existingClaim',
+    'the size of the new PVC, for example 20Gi; or set existingClaim',
   ),
 ];
 
-/** Refuses a mix of schemes. `mixedWith` matches endpoints of which some, but not all, name the given scheme. */
+/** Refuses a mix of schemes. `mixedWith` matches endpoints of which some, but not all, have the given scheme. */
 function refuseMixedSchemes(endpoints: Schema, mixedWith: (scheme: string) => Schema): Schema {
   const tlsOff = matchKeys({ tls: matchPaths({ enabled: off }) });
   const etcd = when(
@@ -120,7 +120,7 @@ const refuseTlsWith = (httpEndpoints: Schema): Schema =>
   rule(
     { 'etcd.tls.enabled?': notOff, 'etcd.endpoints': httpEndpoints },
     'etcd.tls.enabled',
-    'false for http:// endpoints; or write them as https://',
+    'false for http:// endpoints; or change them to https://',
   );
 
 const hasScheme = (scheme: string): Schema => ({ pattern: re`^\s*${scheme}:` });
@@ -183,14 +183,14 @@ const credentialRules = [
       },
     },
     'etcd.tls.enabled',
-    'true if tls.ca names a CA: otherwise the CA is not used',
+    'true if tls.ca is set: otherwise the CA is not used',
   ),
 ];
 
 const networkPolicyRule = rule(
   { 'networkPolicy.enabled': on, 'hostNetwork?': notOff },
   'networkPolicy.enabled',
-  "false with hostNetwork: policies do not apply to pods on the node's network",
+  'false with hostNetwork: policies do not apply to pods on the host network',
 );
 
 const dnsRule = when(
@@ -212,7 +212,7 @@ const readerRules = [
     rule(
       { [`${reader}.enabled`]: on, 'backup.enabled': off },
       `${reader}.enabled`,
-      'false if no backups are made (backup.enabled)',
+      'false if backup.enabled is false',
     ),
   ),
   rule(
@@ -232,7 +232,7 @@ const monitoringRules = [
   rule(
     { 'metrics.textfile.enabled': on, 'metrics.textfile.hostPath': empty, 'extraVolumeMounts?': noItems },
     'metrics.textfile.hostPath',
-    'the folder of node_exporter on the node; or mount one of extraVolumes at /textfile',
+    'the textfile directory of node_exporter on the node; or mount one of extraVolumes at /textfile',
   ),
   rule(
     {

@@ -1,4 +1,4 @@
-# Azure Blob Storage by Workload Identity on AKS, for an etcd that runs in the cluster.
+# Azure Blob Storage with Workload Identity on AKS, for an etcd that runs in the cluster.
 clusterName: tenants
 hostNetwork: false
 etcd:

@@ -1,4 +1,4 @@
-# A drill with an API server, and browse, for a cluster that encrypts its Secrets. Not root, backups in a bucket, with a
+# A drill with an API server, and browse, for a cluster that encrypts its Secrets. Non-root, backups in a bucket, with a
 # Pushgateway and a network policy.
 clusterName: production
 etcd:

@@ -1,4 +1,4 @@
-# Backups on a claim, with a copy of each at another provider. The Secret has the key under AZURE_STORAGE_KEY.
+# Backups on a PVC, with a second copy at another provider. The Secret has the key under AZURE_STORAGE_KEY.
 clusterName: production
 backup:
   persistence:

@@ -1,4 +1,4 @@
-# A drill of encrypted backups on a claim, of an etcd with passwords; not root, and behind a network policy.
+# A drill of encrypted backups on a PVC, for an etcd with password authentication. Non-root, with a network policy.
 clusterName: production
 etcd:
   endpoints:

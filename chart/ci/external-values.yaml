@@ -1,4 +1,4 @@
-# An etcd outside of the cluster: certificates from a Secret, backups on a claim, not root, no host network.
+# An etcd outside the cluster: certificates from a Secret, backups on a PVC, non-root, no host network.
 clusterName: production
 etcd:
   endpoints:

@@ -1,4 +1,4 @@
-# A first run at once, with a claim that waits for its first pod.
+# A first run on installation, with a PVC that waits for its first pod.
 runOnInstall: true
 clusterName: production
 etcd:

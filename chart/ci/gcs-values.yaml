@@ -1,4 +1,4 @@
-# Google Cloud Storage by Workload Identity Federation, from a cluster outside of Google: no key is stored. The Secret has the
+# Google Cloud Storage with Workload Identity Federation, from a cluster outside Google: no key is stored. The Secret has the
 # file that `gcloud iam workload-identity-pools create-cred-config` writes with --credential-source-file=/google-token/token.
 clusterName: production
 backup:

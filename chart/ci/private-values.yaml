@@ -1,4 +1,4 @@
-# A private network: its own CAs, a Secret with only a password, and names that DNS does not know.
+# A private network: its own CAs, a Secret with only a password, and hostnames that are not in DNS.
 clusterName: production
 etcd:
   endpoints:

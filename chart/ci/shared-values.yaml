@@ -1,5 +1,5 @@
-# Settings that a platform has for all its charts: a mirror with its pull secrets, labels, annotations, a queue for Jobs, and
-# more objects.
+# Settings that a platform applies to all its charts: a mirror with its pull secrets, labels, annotations, a queue for Jobs, and
+# extra objects.
 global:
   imageRegistry: registry.example.com:5000/mirror
   imagePullSecrets:

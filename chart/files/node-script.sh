@@ -30,7 +30,7 @@ install_script() {
     (umask 022 && mkdir -p "$bin" && cp "$0" "$target.new" && chmod 755 "$target.new" && mv "$target.new" "$target") 2>/dev/null ||
       continue
     echo "installed $target"
-    [ "$(command -v etcd-upkeep)" = "$target" ] || say "PATH does not find this file first. Run: PATH=$bin:\$PATH"
+    [ "$(command -v etcd-upkeep)" = "$target" ] || say "this file is not the first etcd-upkeep in PATH. Run: PATH=$bin:\$PATH"
     return
   done
   fail "cannot write to $bin. Run this as root, or set ETCD_UPKEEP_BIN_DIR to a writable directory."
@@ -47,11 +47,11 @@ find_runtime() {
     export CONTAINERD_NAMESPACE="${CONTAINERD_NAMESPACE:-k8s.io}"
     runtime=ctr
     has ctr || runtime='k3s ctr'
-    $runtime version >/dev/null || fail "containerd does not respond. Start it: systemctl start containerd"
+    $runtime version >/dev/null || fail "containerd is not responding. Start it: systemctl start containerd"
   elif has podman; then
     runtime=podman
   else
-    fail "found neither a running containerd with ctr, nor podman. Start containerd, or install podman for CRI-O."
+    fail "no container runtime found: the script needs a running containerd with ctr, or podman. Start containerd, or install podman for CRI-O."
   fi
 }
 
@@ -80,7 +80,7 @@ collect_runs() {
   fi | sort -r | cut -d ' ' -f 2
 }
 
-# Prints the local images of etcd-upkeep, highest version first. Their label survives a mirror and a new name.
+# Prints the local images of etcd-upkeep, highest version first. Their label survives mirroring and retagging.
 list_images() {
   title=org.opencontainers.image.title
   version=org.opencontainers.image.version
@@ -130,7 +130,7 @@ remove_orphans() {
   ); do
     if [ "$owner" != $$ ] && [ -d "$STATE/$owner" ]; then
       [ ! -d "/proc/$owner" ] || continue
-      # SIGHUP ends a command at a prompt, and no other.
+      # SIGHUP ends a command only if it is waiting at a prompt.
       if signal_command "$owner" HUP && sleep 1 && signal_command "$owner" 0; then continue; fi
     fi
     remove_container "$owner"
@@ -142,7 +142,7 @@ remove_orphans() {
 start_container() {
   image=$1
   set -- --privileged --env "ETCD_UPKEEP_NODE=/host$state"
-  # The node's directories keep their paths, except those that the image needs. src/commands/node/environment.ts maps these.
+  # The node's directories keep their paths, except those that the image needs. src/node/environment.ts maps these.
   for source in / /*; do
     case $source in /app | /bin | /dev | /host | /lib | /lib64 | /proc | /run | /sbin | /sys | /usr | *[,:\"]*) continue ;; esac
     [ -d "$source" ] || continue
@@ -186,7 +186,7 @@ find_and_start() {
   [ -n "$configured" ] && pull_image "$configured" && start_container "$configured" && return
   say "this node has no usable image of etcd-upkeep."
   cat "$state/errors" >&2 2>/dev/null
-  fail "Copy the image from another node (docs/node-script.md), or set ETCD_UPKEEP_IMAGE to the name to pull."
+  fail "Copy the image from another node (docs/node-script.md), or set ETCD_UPKEEP_IMAGE to an image to pull."
 }
 
 # shellcheck disable=SC2317,SC2329 # Called by a trap.
@@ -239,7 +239,7 @@ main() {
     exit
   fi
   [ "$(id -u)" = 0 ] || fail "only root can start a container on the node. Use sudo."
-  # The image's default is a run, which someone who only types the name does not expect.
+  # Without arguments, the image starts a run, which a user who types only the command name would not expect.
   [ $# -gt 0 ] || set -- --help
   find_runtime
   namespace=${ETCD_UPKEEP_NAMESPACE:-$(cat $PLACED/namespace 2>/dev/null || echo kube-system)}

@@ -1,6 +1,6 @@
-# An etcd outside of the cluster. The Secret holds ca.crt, tls.crt and tls.key:
+# An etcd outside the cluster. The Secret contains ca.crt, tls.crt and tls.key:
 #   kubectl create secret generic etcd-client --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
-# Tested with three members of etcd 3.6, in a namespace that enforces the Pod Security level "restricted".
+# Tested with a three-member etcd 3.6 cluster, in a namespace that enforces the Pod Security level "restricted".
 clusterName: my-etcd
 etcd:
   endpoints:

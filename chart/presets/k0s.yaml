@@ -1,14 +1,14 @@
 # k0s with etcd, on controllers that run pods (--enable-worker). Tested with k0s' certificates and addresses on etcd 3.6, not on
 # k0s itself. Start with dryRun: true.
 #
-# Each member listens only on 127.0.0.1, and its certificate has no other address. So a run reaches only its own node's member:
+# Each member listens only on 127.0.0.1, and its certificate has no other address, so a run reaches only the local member:
 # - one controller: everything works
 # - several controllers: a run stores a verified backup, neither compacts nor defragments, and exits with 5
-# - controllers without --enable-worker run no pods: run etcd-upkeep on the host, with the same files and limits
+# - controllers without --enable-worker run no pods: run etcd-upkeep on the host, with the same files and limitations
 # - --single and spec.storage.type: kine have no etcd
 etcd:
   tls:
-    hostPath: # below --data-dir, if you set it. The group root can read them
+    hostPath: # under --data-dir, if you set it. The root group can read them
       cacert: /var/lib/k0s/pki/etcd/ca.crt
       cert: /var/lib/k0s/pki/apiserver-etcd-client.crt
       key: /var/lib/k0s/pki/apiserver-etcd-client.key

@@ -3,17 +3,17 @@
 # Start with dryRun: true.
 etcd:
   tls:
-    hostPath: # below --data-dir, if you set it
+    hostPath: # under --data-dir, if you set it
       cacert: /var/lib/rancher/k3s/server/tls/etcd/server-ca.crt
       cert: /var/lib/rancher/k3s/server/tls/etcd/client.crt
       key: /var/lib/rancher/k3s/server/tls/etcd/client.key
-  # k3s serves no metrics on the client URL, so etcd below 3.6.6 does not report its quota. k3s leaves it at etcd's
+  # k3s serves no metrics on the client URL, so etcd before 3.6.6 does not report its quota. k3s leaves it at etcd's
   # default. Change this if you set --etcd-arg=quota-backend-bytes.
   quotaBytes: 2Gi
   preferReportedQuota: true
-# k3s takes snapshots of its own at 00:00 and 12:00 of the node's clock. Without metrics, a run cannot see them: choose other
-# hours.
-schedule: "" # 01:00 to 04:59 UTC. Set one if that is about noon or midnight on the nodes
+# k3s takes its own snapshots at 00:00 and 12:00 in the node's time zone. Without metrics, a run cannot detect them, so avoid
+# those hours.
+schedule: "" # 01:00 to 04:59 UTC. Set a schedule if that is around noon or midnight on the nodes
 drill:
   kubernetes:
     serviceClusterIPRange: 10.43.0.0/16 # --service-cidr

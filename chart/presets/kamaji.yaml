@@ -1,10 +1,10 @@
-# The etcd of a Kamaji DataStore, created by the chart kamaji-etcd: here the release "kamaji-etcd" in the namespace
-# "kamaji-system". Untested: it follows the templates of kamaji-etcd 0.17 and Kamaji's source. Start with dryRun: true. Turn
-# off everything else that defragments this etcd.
+# The etcd of a Kamaji DataStore, created by the kamaji-etcd chart. This example uses the release "kamaji-etcd" in the namespace
+# "kamaji-system". Untested: it follows the templates of kamaji-etcd 0.17 and Kamaji's source. Start with dryRun: true. Disable
+# everything else that defragments this etcd.
 #
-# Install it into that namespace. Two Secrets there have the CA and the certificate of etcd's root user. The first also has the
-# CA's key, but the chart mounts only the three files below. With certManager.enabled, kamaji-etcd-client-certs has all three
-# files: set tls.existingSecret to it, and leave out tls.ca. Anyone who can read them controls every tenant.
+# Install the chart in that namespace. Two Secrets there contain the CA and the certificate of etcd's root user. The first also
+# contains the CA's key, which the chart does not mount. With certManager.enabled, kamaji-etcd-client-certs contains all three
+# files: set tls.existingSecret to it, and omit tls.ca. Anyone who can read them controls every tenant.
 clusterName: my-kamaji
 etcd:
   endpoints: # one for each of that chart's replicas
@@ -20,10 +20,10 @@ etcd:
 # they need. With many tenants, 10000 revisions are a few seconds.
 compaction:
   enabled: false
-# Every tenant has a prefix of its own. To count one tenant, set this to true and objectPrefix to /SCHEMA/, with the tenant's
+# Every tenant has its own prefix. To count one tenant's objects, set this to true and objectPrefix to /SCHEMA/, with the tenant's
 # status.storage.setup.schema
 objectCounts: false
-# kubelet kills a member that does not respond for 45 seconds. If a defragmentation takes longer, raise its
+# kubelet kills a member that does not respond for 45 seconds. If a defragmentation takes longer, raise the member's
 # livenessProbe.failureThreshold. Drill and browse do not work, because etcd's root user has a certificate but no password.
 backup:
   persistence:

@@ -1,7 +1,7 @@
 # The main etcd of kOps. Tested with kOps' certificates and names on etcd 3.6, not on kOps itself. Start with dryRun: true.
 # kOps can only restore the backups of its own etcd-manager, so keep those.
 #
-# For the etcd of events, install a second release with another clusterName, the port 4002, and the names etcd-events-a and so on.
+# For the events etcd, install a second release with a different clusterName, port 4002, and the names etcd-events-a and so on.
 clusterName: my-kops
 etcd:
   endpoints:
@@ -11,8 +11,8 @@ etcd:
       cacert: /srv/kubernetes/kube-apiserver/etcd-ca.crt
       cert: /srv/kubernetes/kube-apiserver/etcd-client.crt
       key: /srv/kubernetes/kube-apiserver/etcd-client.key
-# The members' names resolve only in etcd-manager's pod, and their certificates lack the nodes' addresses. With several
-# control-plane nodes, copy the names and addresses from /etc/hosts in a pod etcd-manager-main-NODE. With one node, set this to [].
+# The members' names resolve only in etcd-manager's pod, and their certificates do not include the node IPs. With several
+# control-plane nodes, copy the names and IPs from /etc/hosts in an etcd-manager-main-NODE pod. With one node, set this to [].
 #
 # Update the addresses after each rolling update of the control plane. Until then, runs only back up, and exit with 5.
 hostAliases:

@@ -1,15 +1,15 @@
 # Kubespray with etcd on the control-plane hosts (etcd_deployment_type: host, the default). With the type kubeadm, use no preset.
 # Tested with Kubespray's certificates and addresses on etcd 3.6, not on Kubespray itself. Start with dryRun: true.
 etcd:
-  # If etcd has hosts of its own, list them instead: https://ADDRESS:2379
+  # If etcd runs on dedicated hosts, list them instead: https://ADDRESS:2379
   endpoints:
     - https://127.0.0.1:2379
   tls:
-    hostPath: # replace node1 with the inventory name of any control-plane node: each of them has the files of all
+    hostPath: # replace node1 with the inventory name of any control-plane node: each has the files of all nodes
       cacert: /etc/ssl/etcd/ssl/ca.pem
       cert: /etc/ssl/etcd/ssl/node-node1.pem
       key: /etc/ssl/etcd/ssl/node-node1-key.pem
-# Up to Kubespray 2.29 these files belong to the user etcd, with mode 0700, so root needs a capability to read them. They are
+# Up to Kubespray 2.29 these files are owned by the etcd user, with mode 0700, so root needs a capability to read them. They are
 # mounted read-only. DAC_READ_SEARCH is no safer: it also allows open_by_handle_at on the node's file system.
 securityContext:
   capabilities:

@@ -1,11 +1,11 @@
-# An etcd that runs as a StatefulSet in the cluster: here the release "etcd" of Bitnami's chart in the namespace "etcd", with
-# its password and without TLS. Untested: it follows that chart's templates. Start with dryRun: true. In that chart, turn off
-# defrag.enabled and disasterRecovery.enabled: its job defragments all members without a pause, also the leader.
+# An etcd that runs as a StatefulSet in the cluster. This example uses the release "etcd" of Bitnami's chart in the namespace
+# "etcd", with a password and without TLS. Untested: it follows that chart's templates. Start with dryRun: true. In that chart,
+# disable defrag.enabled and disasterRecovery.enabled. Its Job defragments all members, including the leader, without a pause.
 #
 # etcd-operator: http://NAME-0.NAME.NAMESPACE.svc.cluster.local:2379 for each member, no password.
 clusterName: my-statefulset
 etcd:
-  endpoints: # one for each of that chart's replicaCount
+  endpoints: # one per replica (replicaCount in that chart)
     - http://etcd-0.etcd-headless.etcd.svc.cluster.local:2379
     - http://etcd-1.etcd-headless.etcd.svc.cluster.local:2379
     - http://etcd-2.etcd-headless.etcd.svc.cluster.local:2379

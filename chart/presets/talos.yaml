@@ -1,14 +1,14 @@
-# Talos Linux. Its etcd is a service of the system, and pods should not reach its certificates, so they come from a Secret.
+# Talos Linux. Its etcd is a system service, and pods should not access its certificates, so they come from a Secret.
 # Tested with Talos' certificates and addresses on etcd 3.6, not on Talos itself. Start with dryRun: true.
 #
-# The Secret (kube-system, or any other namespace) holds ca.crt, tls.crt and tls.key, which talosctl shows in base64:
+# The Secret (kube-system, or any other namespace) contains ca.crt, tls.crt and tls.key, which talosctl shows in base64:
 #   talosctl -n CONTROL_PLANE get etcdrootsecret etcd -o yaml   # etcdCA.crt
 #   talosctl -n CONTROL_PLANE get etcdsecret etcd -o yaml       # etcdAdmin.crt, etcdAdmin.key
 # Anyone who can read this Secret controls the cluster. Talos' own commands do not need it: talosctl etcd snapshot, and
-# talosctl etcd defrag on one node after another.
+# talosctl etcd defrag on one node at a time.
 clusterName: my-talos
 etcd:
-  endpoints: # the control-plane nodes. Their firewall has to allow port 2379 from this pod's node
+  endpoints: # the control-plane nodes. Their firewall must allow port 2379 from this pod's node
     - https://10.0.0.1:2379
     - https://10.0.0.2:2379
     - https://10.0.0.3:2379
@@ -21,7 +21,7 @@ etcd:
 # - a PVC: set storageClass to a name from "kubectl get storageclass"
 # - a bucket: set persistence.enabled to false, and uncomment store and s3
 backup:
-  persistence: # on a node, only /var is kept, and a reset deletes it
+  persistence: # on a node, only /var is persistent, and a reset wipes it
     enabled: true
     storageClass: "" # required, unless you have installed a default storage class
   # store: s3://my-bucket/etcd

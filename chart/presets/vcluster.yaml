@@ -1,12 +1,12 @@
-# vcluster with an etcd of its own (controlPlane.backingStore.etcd.deploy.enabled): here the virtual cluster "my-vcluster" in
-# the namespace "my-namespace". Tested with vcluster's certificates and names on etcd 3.6, not on vcluster itself. Start with
-# dryRun: true. It does not work with vcluster's other stores, an embedded etcd or a database.
+# vcluster with a deployed etcd (controlPlane.backingStore.etcd.deploy.enabled). This example uses the virtual cluster
+# "my-vcluster" in the namespace "my-namespace". Tested with vcluster's certificates and names on etcd 3.6, not on vcluster
+# itself. Start with dryRun: true. vcluster's other backing stores (embedded etcd, databases) are not supported.
 #
-# Install it into the namespace of the virtual cluster, which has the Secret with the certificates. The Secret also has the
-# keys of the CAs, but the chart mounts only the three files below.
+# Install the chart in the virtual cluster's namespace, which has the Secret with the certificates. The Secret also contains
+# the CAs' private keys, but the chart mounts only the three files below.
 clusterName: my-vcluster
 etcd:
-  endpoints: # one for each of etcd.deploy.statefulSet.highAvailability.replicas, which is 1 by default
+  endpoints: # one per replica (etcd.deploy.statefulSet.highAvailability.replicas, 1 by default)
     - https://my-vcluster-etcd-0.my-vcluster-etcd-headless.my-namespace:2379
   members: 1
   tls:
@@ -15,7 +15,7 @@ etcd:
       cacert: etcd-ca.crt
       cert: etcd-healthcheck-client.crt
       key: etcd-healthcheck-client.key
-# A single member does not respond while it defragments, so the virtual cluster does not, either. After about two minutes,
+# A single member does not respond during defragmentation, so the virtual cluster is unavailable. After about two minutes,
 # kubelet kills the member. To prevent that, set defrag.singleMember: false.
 backup:
   persistence:

@@ -7,7 +7,7 @@
 {{- $success := printf "max_over_time(etcd_upkeep_backup_last_success_timestamp_seconds%s[%dm])" $selector (max 1440 (mul 2 $minutes)) }}
 {{- $cluster := "cluster {{ $labels.cluster }}" -}}
 - alert: EtcdUpkeepBackupNoSuccess
-  # Looking back keeps the alert on if the metrics are lost.
+  # The lookback keeps the alert firing if the metrics are lost.
   expr: |-
     time() - max by (cluster) ({{ $success }}) > {{ $minutes }} * 60
     or
@@ -16,8 +16,8 @@
     summary: >-
       No scheduled backup of {{ $cluster }} has succeeded in the last {{ $minutes }} minutes
     description: >-
-      A restore would lose more data than backup.schedule allows. Check whether the backup CronJob is suspended and
-      whether it creates Jobs, then what its last pod reported.
+      A restore would lose more data than backup.schedule allows. Check that the backup CronJob is not suspended and
+      creates Jobs, and read the last pod's termination message.
     {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepBackupNoSuccess") | nindent 4 }}
 - alert: EtcdUpkeepBackupNotSeen
   expr: absent({{ $timestamp }}{{ $selector }})
@@ -25,13 +25,13 @@
   for: {{ max $minutes (ternary (mul 60 .Values.prometheusRule.runs.noSuccessHours) 0 .Values.dryRun) }}m
   annotations:
     summary: >-
-      The scheduled backups of etcd-upkeep send no metrics
+      The scheduled backups of etcd-upkeep are not sending metrics
     description: >-
       Either there are no backups, or their metrics do not arrive. Check that the backup CronJob creates Jobs, and that
       the last report has no warning about a failed request.
     {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepBackupNotSeen") | nindent 4 }}
 - alert: EtcdUpkeepBackupFailed
-  # 6 means that another run held the lock. If that lasts, the backup gets too old.
+  # 6 means that another run held the lock. If that persists, EtcdUpkeepBackupNoSuccess fires.
   expr: |-
     max by (cluster) (
       {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_backup_last_run_exit_code%s" $selector) "selector" $selector "timestamp" $timestamp) | nindent 6 }}
@@ -41,7 +41,7 @@
       The last scheduled backup of {{ $cluster }} ended with exit code {{ "{{ $value }}" }}
     description: >-
       With exit code 5, the backup exists, but the cluster is unhealthy or a later step failed. Otherwise there is no
-      backup. The pod's termination message says what to fix.
+      backup. The pod's termination message gives the cause.
     {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepBackupFailed") | nindent 4 }}
 - alert: EtcdUpkeepBackupCopyFailed
   expr: |-
@@ -52,11 +52,11 @@
     summary: >-
       The last scheduled backup of {{ $cluster }} could not be copied to the second store
     description: >-
-      The backup is only in the first store. Its report says why. The next backup or run copies what is missing.
+      The backup is only in the first store. Its report gives the cause. The next backup or run copies the missing backups.
     {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepBackupCopyFailed") | nindent 4 }}
 {{- end }}
 
-{{/* The same from kube-state-metrics. */}}
+{{/* Alerts on the backup CronJob, from kube-state-metrics. */}}
 {{- define "etcd-upkeep.backupJobAlerts" -}}
 {{- $minutes := include "etcd-upkeep.noBackupMinutes" . }}
 {{- $name := include "etcd-upkeep.backupName" . }}
@@ -68,8 +68,8 @@
     summary: >-
       No Job of the CronJob {{ $name }} has succeeded for {{ $minutes }} minutes
     description: >-
-      A restore would lose more data than backup.schedule allows. Check whether the CronJob is suspended and whether
-      it creates Jobs, then what its last pod reported.
+      A restore would lose more data than backup.schedule allows. Check that the CronJob is not suspended and creates
+      Jobs, and read the last pod's termination message.
     {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepBackupJobNoSuccess") | nindent 4 }}
 - alert: EtcdUpkeepBackupJobFailed
   expr: |-
@@ -80,7 +80,8 @@
     summary: >-
       A Job of the CronJob {{ $name }} failed, and none has succeeded since
     description: >-
-      It made no backup, the cluster is unhealthy, or a later step failed. The pod's termination message and log say why.
+      The Job took no backup, the cluster is unhealthy, or a later step failed. The pod's termination message and log
+      give the cause.
     {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepBackupJobFailed") | nindent 4 }}
 {{- end }}
 

@@ -11,7 +11,7 @@ the values.
   rules:
     {{- range $level, $severity := .Values.prometheusRule.alerts.EtcdQuotaUsage.severities }}
     {{- if $severity }}
-    {{- /* One name for all three, so that Alertmanager can inhibit the lower severities by the name. */}}
+    {{- /* One name for all three, so that Alertmanager can inhibit the lower severities by name. */}}
     - alert: EtcdQuotaUsage
       # A quota below 0 means that there is none.
       expr: etcd_mvcc_db_total_size_in_bytes{{ $selector }} / (etcd_server_quota_backend_bytes{{ $selector }} > 0) > {{ include "etcd-upkeep.formatValue" (index $etcd.quota $level) }}
@@ -19,10 +19,10 @@ the values.
         severity: {{ $severity | quote }}
       annotations:
         summary: >-
-          The database file of {{ $member }} takes {{ "{{ $value | humanizePercentage }}" }} of its quota
+          The database file of {{ $member }} uses {{ "{{ $value | humanizePercentage }}" }} of its quota
         description: >-
-          At 100 % etcd refuses all writes. Run etcd-upkeep by hand: it compacts and defragments. If that frees
-          little, delete objects that you do not need, or raise --quota-backend-bytes.
+          At 100%, etcd rejects all writes. Start a run manually to compact and defragment. If that frees too little
+          space, delete objects that you do not need, or raise --quota-backend-bytes.
         {{- include "etcd-upkeep.runbook" (dict "root" $ "alert" "EtcdQuotaUsage") | nindent 8 }}
     {{- end }}
     {{- end }}
@@ -35,11 +35,11 @@ the values.
         summary: >-
           {{ "{{ $value | humanizePercentage }}" }} of the database file of {{ $member }} is unused
         description: >-
-          Unused space counts against the quota, too. The next run defragments the member if its settings ask for it.
-          Otherwise the report says why not.
+          Unused space counts against the quota. The next run defragments the member if it exceeds the defrag thresholds.
+          If the run skips the member, its report gives the reason.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdFragmentation") | nindent 8 }}
     - alert: EtcdAlarm
-      # etcd 3.6 and later add 1 for every refused write, and subtract 1 when the alarm is disarmed. So only growth means an alarm.
+      # etcd 3.6 and later add 1 for every rejected write, and subtract 1 when the alarm is disarmed. So only growth means an alarm.
       # The series is lost when a member restarts, and can be negative after that. /readyz, which kubelet requests, reports
       # CORRUPT. In every version, a file that has reached the quota means NOSPACE.
       expr: |-
@@ -66,10 +66,10 @@ the values.
         )
       annotations:
         summary: >-
-          etcd ({{ "{{ with $labels.job }}job {{ . }}{{ else }}cluster {{ $labels.cluster }}{{ end }}" }}) has the alarm {{ "{{ $labels.alarm_type }}" }}
+          etcd ({{ "{{ with $labels.job }}job {{ . }}{{ else }}cluster {{ $labels.cluster }}{{ end }}" }}) has an active {{ "{{ $labels.alarm_type }}" }} alarm
         description: >-
-          NOSPACE: etcd refuses all writes, and Kubernetes cannot create Jobs. Run etcd-upkeep on a control-plane
-          node: it makes space and disarms the alarm. CORRUPT: members have different data. Keep every backup, and
+          NOSPACE: etcd rejects all writes, and Kubernetes cannot create Jobs. Run etcd-upkeep on a control-plane
+          node: it frees space and disarms the alarm. CORRUPT: members have different data. Keep every backup, and
           replace the member that differs.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdAlarm") | nindent 8 }}
     - alert: EtcdNotCompacted
@@ -83,17 +83,17 @@ the values.
           {{ $member }} has not been compacted for {{ int64 $etcd.compaction.hours }} hours
         description: >-
           kube-apiserver should compact every five minutes, and etcd-upkeep in every run. Check that kube-apiserver
-          reaches etcd and that its --etcd-compaction-interval is above 0. The last run's report says why its step
-          compact did nothing.
+          can reach etcd and that its --etcd-compaction-interval is above 0. The last run's report explains why the
+          compact step did nothing.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdNotCompacted") | nindent 8 }}
     - alert: EtcdDefragmentationLong
       expr: etcd_disk_defrag_inflight{{ $selector }} > 0
       for: {{ int64 $etcd.defragMinutes }}m
       annotations:
         summary: >-
-          {{ $member }} has been defragmenting for {{ int64 $etcd.defragMinutes }} minutes, and does not respond
+          {{ $member }} has been defragmenting for {{ int64 $etcd.defragMinutes }} minutes and is not responding
         description: >-
-          Nothing can stop it. Do not touch the other members until it is done. Check that the liveness probe does not
-          make kubelet kill etcd, and look at the disk.
+          A defragmentation cannot be cancelled. Leave the other members alone until it finishes. Make sure that the
+          liveness probe does not restart etcd, and check the disk's performance.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdDefragmentationLong") | nindent 8 }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{/* The groups of alerts, and the alerts on runs, the guard and Jobs. Severities, and most of `for`, are in the values. */}}
 
 {{/*
-Gives each alert the severity, labels and annotations that the values have under its name, or leaves it out. Refuses a
+Gives each alert the severity, labels and annotations that the values have under its name, or omits it. Refuses a
 PrometheusRule without rules, because it would look like monitoring.
 */}}
 {{- define "etcd-upkeep.ruleGroups" -}}
@@ -16,7 +16,7 @@ PrometheusRule without rules, because it would look like monitoring.
 {{- range $rule := .rules }}
 {{- $alert := index $values.alerts .alert }}
 {{- if $alert.enabled }}
-{{- /* The values of one alert win over the labels for all alerts. */}}
+{{- /* Per-alert values override the labels for all alerts. */}}
 {{- $labels := deepCopy $values.additionalRuleLabels }}
 {{- range list ($rule.labels | default dict) (pick $alert "severity") $alert.labels }}
 {{- range $name, $value := . }}{{ $_ := set $labels $name $value }}{{ end }}
@@ -33,7 +33,7 @@ PrometheusRule without rules, because it would look like monitoring.
 {{- $groups = append $groups (dict "name" (printf "%s-extra" (include "etcd-upkeep.fullname" $)) "rules" .) }}
 {{- end }}
 {{- if not $groups }}
-{{- fail "\n\nprometheusRule.enabled is true, but no rule is left: every alert is turned off, by its name (prometheusRule.alerts) or with its group (prometheusRule.runs, .etcd, .jobs). Turn one on, add prometheusRule.extraRules, or set prometheusRule.enabled to false." }}
+{{- fail "\n\nprometheusRule.enabled is true, but no rule is left: every alert is disabled, by name (prometheusRule.alerts) or by group (prometheusRule.runs, .etcd, .jobs). Enable an alert, add prometheusRule.extraRules, or set prometheusRule.enabled to false." }}
 {{- end }}
 {{- toYaml $groups }}
 {{- end }}
@@ -49,7 +49,7 @@ PrometheusRule without rules, because it would look like monitoring.
 - name: etcd-upkeep
   rules:
     - alert: EtcdUpkeepNoSuccess
-      # Looking back keeps the alert on if the metrics are lost, for example when the Pushgateway restarts.
+      # The lookback keeps the alert firing if the metrics are lost, for example when the Pushgateway restarts.
       expr: |-
         time() - max by (cluster) (max_over_time(etcd_upkeep_last_success_timestamp_seconds{{ $selector }}[{{ mul 2 $hours }}h])) > {{ $hours }} * 3600
         or
@@ -59,8 +59,8 @@ PrometheusRule without rules, because it would look like monitoring.
         summary: >-
           No run of etcd-upkeep on {{ $cluster }} has succeeded in the last {{ $hours }} hours
         description: >-
-          There may be no backup of the last day. Check whether the CronJob is suspended and whether it creates Jobs,
-          then what the last run reported. Fix that, and run it by hand.
+          There may be no recent backup. Check that the CronJob is not suspended and creates Jobs, and read the last
+          run's report. Fix the cause, then start a run manually.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepNoSuccess") | nindent 8 }}
     - alert: EtcdUpkeepNotSeen
       expr: absent(etcd_upkeep_last_run_timestamp_seconds{{ $selector }})
@@ -82,7 +82,8 @@ PrometheusRule without rules, because it would look like monitoring.
         summary: >-
           The last run of etcd-upkeep on {{ $cluster }} failed with exit code {{ "{{ $value }}" }}
         description: >-
-          It made no backup, or was interrupted. The pod's termination message says what to fix. Then run it by hand.
+          The run took no backup, or was interrupted. The pod's termination message gives the cause. Fix it, then start
+          a run manually.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepRunFailed") | nindent 8 }}
     - alert: EtcdUpkeepRunPartial
       expr: |-
@@ -91,14 +92,14 @@ PrometheusRule without rules, because it would look like monitoring.
         ) == 5
       annotations:
         summary: >-
-          The last run of etcd-upkeep on {{ $cluster }} made a backup, but did not finish
+          The last run of etcd-upkeep on {{ $cluster }} took a backup, but did not finish
         description: >-
-          The cluster is unhealthy, or a later step was refused or failed. In the report, problems and steps say which
-          and why. Fix that, and run it by hand.
+          The cluster is unhealthy, or a later step was refused or failed. The report's problems and steps fields give
+          the cause. Fix it, then start a run manually.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepRunPartial") | nindent 8 }}
     - alert: EtcdUpkeepBackupShrank
-      # Compared with the smallest file of a member before and after the run of the day before, so that a defragmentation
-      # does not look like a loss. Events come and go.
+      # Compared with the smallest file of a member before and after the previous day's run, so that a defragmentation
+      # does not look like data loss. Events are excluded because their number fluctuates.
       expr: |-
         etcd_upkeep_backup_raw_bytes{{ $selector }}
           < {{ $shrunkTo }} * min without (member, when) (etcd_upkeep_member_db_size_bytes{{ $selector }} offset 1d)
@@ -107,10 +108,11 @@ PrometheusRule without rules, because it would look like monitoring.
           < {{ $shrunkTo }} * sum without (resource) (etcd_upkeep_objects{{ include "etcd-upkeep.addMatcher" (dict "selector" $selector "matcher" "resource!=\"events\"") }} offset 1d)
       annotations:
         summary: >-
-          The last backup of {{ $cluster }} has less than {{ include "etcd-upkeep.formatValue" (mulf 100 $runs.shrunkTo) }} % of the data of the day before
+          The last backup of {{ $cluster }} has less than {{ include "etcd-upkeep.formatValue" (mulf 100 $runs.shrunkTo) }}% of the previous day's data
         description: >-
-          Somebody deleted a lot, or the run used another or a restored etcd. Keep the older backups: raise
-          backup.keepLast. etcd-upkeep's command diff lists the keys that are gone.
+          Many objects were deleted, or the run backed up a different or restored etcd. To keep the older backups, raise
+          backup.keepLast, and also set keepDaily and keepWeekly, or their defaults no longer apply. etcd-upkeep diff
+          lists the deleted keys.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepBackupShrank") | nindent 8 }}
     - alert: EtcdUpkeepRunSlow
       expr: |-
@@ -123,8 +125,8 @@ PrometheusRule without rules, because it would look like monitoring.
         summary: >-
           The last run of etcd-upkeep on {{ $cluster }} took {{ "{{ $value | humanizeDuration }}" }}, more than {{ $factor }} times as long as usual
         description: >-
-          The durations of the steps show the cause: a slow disk or network, a larger database, or a member that lags.
-          Start with a slow disk, because all of Kubernetes waits for it.
+          The step durations point to the cause: a slow disk or network, a larger database, or a lagging member.
+          Check the disk first, because a slow disk slows down all of Kubernetes.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepRunSlow") | nindent 8 }}
     - alert: EtcdUpkeepCopyFailed
       expr: |-
@@ -135,7 +137,7 @@ PrometheusRule without rules, because it would look like monitoring.
         summary: >-
           The last run of etcd-upkeep on {{ $cluster }} could not copy its backup to the second store
         description: >-
-          The backup is only in the first store. The report of the run says why. The next run copies what is missing.
+          The backup is only in the first store. The run's report gives the cause. The next run copies the missing backups.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepCopyFailed") | nindent 8 }}
     - alert: EtcdUpkeepCertificateExpiring
       expr: |-
@@ -144,9 +146,9 @@ PrometheusRule without rules, because it would look like monitoring.
         ) < time() + {{ int64 $runs.certificateDays }} * 86400
       annotations:
         summary: >-
-          The client certificate of etcd-upkeep for {{ $cluster }} is only valid until {{ "{{ $value | humanizeTimestamp }}" }}
+          The client certificate of etcd-upkeep for {{ $cluster }} expires at {{ "{{ $value | humanizeTimestamp }}" }}
         description: >-
-          After that, etcd refuses the connection, and there are no backups. Renew the certificate, then start a run by hand.
+          Once it expires, etcd rejects the connection and backups stop. Renew the certificate, then start a run manually.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepCertificateExpiring") | nindent 8 }}
     {{- if .Values.backup.schedule }}
     {{- include "etcd-upkeep.backupAlerts" . | nindent 4 }}
@@ -173,8 +175,8 @@ PrometheusRule without rules, because it would look like monitoring.
     summary: >-
       The guard of etcd-upkeep cannot check how full cluster {{ "{{ $labels.cluster }}" }} is
     description: >-
-      It will not free space before etcd is full. Its log says why: etcd is unreachable, refuses its certificate, or
-      does not report its quota.
+      The guard cannot free space before etcd fills up. Its log gives the cause: etcd is unreachable, rejects the
+      certificate, or does not report its quota.
     {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepGuardCannotCheck") | nindent 4 }}
 - alert: EtcdUpkeepGuardNotSeen
   # Half of the time is in `for`, so that a guard without metrics has time for its first check.
@@ -207,11 +209,11 @@ the guard also succeeds when there is nothing to do.
         summary: >-
           No Job of the CronJob {{ include "etcd-upkeep.fullname" . }} has succeeded for {{ $hours }} hours
         description: >-
-          There may be no backup of the last day. Check whether the CronJob is suspended and whether it creates Jobs,
-          then what the last pod reported. Fix that, and run it by hand.
+          There may be no recent backup. Check that the CronJob is not suspended and creates Jobs, and read the last
+          pod's termination message. Fix the cause, then start a run manually.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepJobNoSuccess") | nindent 8 }}
     - alert: EtcdUpkeepJobFailed
-      # After a failed Job of the guard, the alert stays until a run succeeds or the Job is deleted.
+      # After a failed Job of the guard, the alert fires until a run succeeds or the Job is deleted.
       expr: |-
         {{- include "etcd-upkeep.lastFailure" (dict "namespaceMatcher" $namespace "cronJobs" $owners) | nindent 8 }}
         > on (cluster, namespace) group_left ()
@@ -220,8 +222,8 @@ the guard also succeeds when there is nothing to do.
         summary: >-
           A Job of the CronJob {{ "{{ $labels.owner_name }}" }} failed, and no run has succeeded since
         description: >-
-          It made no backup, or did not finish its work on etcd. The pod's termination message and log say why. Fix
-          that, and run it by hand.
+          The Job took no backup, or did not finish the maintenance. The pod's termination message and log give the
+          cause. Fix it, then start a run manually.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepJobFailed") | nindent 8 }}
     {{- if .Values.backup.schedule }}
     {{- include "etcd-upkeep.backupJobAlerts" . | nindent 4 }}
@@ -235,8 +237,8 @@ the guard also succeeds when there is nothing to do.
         summary: >-
           No Job of the CronJob {{ $guard }} has succeeded for {{ $minutes }} minutes
         description: >-
-          Nothing frees space before etcd is full. Check whether the CronJob creates Jobs and whether their pods start, then
-          what the last pod reported.
+          The guard cannot free space before etcd fills up. Check that the CronJob creates Jobs and that their pods start,
+          and read the last pod's termination message.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepGuardJobNoSuccess") | nindent 8 }}
     {{- end }}
     {{- if .Values.drill.enabled }}
@@ -250,8 +252,8 @@ the guard also succeeds when there is nothing to do.
         summary: >-
           A restore drill of the CronJob {{ $drill }} failed, and none has succeeded since
         description: >-
-          A restore of the latest backup may fail, too. The messages of the pod's containers say why. Fix that, and run
-          the drill by hand.
+          A restore of the latest backup may fail, too. The termination messages of the pod's containers give the
+          cause. Fix it, then start a drill manually.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepDrillFailed") | nindent 8 }}
     {{- end }}
     {{- if .Values.dryRun }}
@@ -260,9 +262,9 @@ the guard also succeeds when there is nothing to do.
       for: {{ $hours }}h
       annotations:
         summary: >-
-          The CronJob {{ include "etcd-upkeep.fullname" . }} has made no backup for {{ $hours }} hours, because dryRun is true
+          The CronJob {{ include "etcd-upkeep.fullname" . }} has taken no backup for {{ $hours }} hours, because dryRun is true
         description: >-
-          A dry run succeeds, but it only shows what a run would do. Set the value dryRun to false.
+          A dry run succeeds, but it only shows what a run would do. Set dryRun to false.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepDryRun") | nindent 8 }}
     {{- end }}
 {{- end }}

@@ -21,7 +21,7 @@ hostNetwork: false
 {{ include "etcd-upkeep.commonPodSpec" . }}
 {{- /*
 If the backups are in a node's directory, the pod runs on the same nodes as the runs. Otherwise it can run anywhere. It tolerates
-the control plane if the volume of a PVC, or the nodes that the values name, can be there.
+the control plane if the volume of a PVC, or the nodes that the values select, can be there.
 */}}
 {{- $storeVolumes := include "etcd-upkeep.storeVolumes" . }}
 {{- $followsRuns := and .Values.hostNetwork (include "etcd-upkeep.hasHostPath" $storeVolumes) }}
@@ -30,7 +30,7 @@ the control plane if the volume of a PVC, or the nodes that the values name, can
 initContainers:
   - name: fetch
     {{- include "etcd-upkeep.scratchUpkeepFields" . | nindent 4 }}
-    # Jobs by hand can choose another BACKUP with kubectl set env.
+    # A manually created Job can select another BACKUP with kubectl set env.
     args: [fetch, $(BACKUP), /drill/snapshot.db, --receipt, /drill/receipt.json]
     env:
       {{- include "etcd-upkeep.fetchEnv" . | trim | nindent 6 }}
@@ -45,7 +45,7 @@ initContainers:
       {{- $fetchMounts | nindent 6 }}
   - name: restore
     {{- include "etcd-upkeep.scratchEtcdFields" . | nindent 4 }}
-    # Another token gives it another ID than the real cluster's, so that they cannot be confused.
+    # A separate token gives it a different ID from the real cluster, so that the two cannot be confused.
     command:
       - etcdutl
       - snapshot
@@ -69,9 +69,9 @@ initContainers:
       - --initial-advertise-peer-urls=http://127.0.0.1:2380
       - --initial-cluster=drill=http://127.0.0.1:2380
       - --initial-cluster-token=etcd-upkeep-drill
-      - --quota-backend-bytes=17179869184 # what came back must not meet an alarm of the scratch etcd
+      - --quota-backend-bytes=17179869184 # the restored data must not trigger NOSPACE
       - --log-level=warn
-    # The only command of etcdctl that works without a password (this lease does not exist). So with a wrong password, the next
+    # The only etcdctl command that works without a password (this lease does not exist). So with a wrong password, the next
     # container reports the error, instead of a probe that never succeeds.
     startupProbe:
       exec:
@@ -157,7 +157,7 @@ volumeMounts:
 {{- $deadline := int64 .root.Values.drill.activeDeadlineSeconds }}
 {{- if eq .component "browse" }}
 {{- include "etcd-upkeep.checkDurations" .root }}
-{{- /* The API server accepts no larger one. */}}
+{{- /* The API server rejects a larger deadline. */}}
 {{- $deadline = min 2147483647 (add $deadline (include "etcd-upkeep.toSeconds" .root.Values.browse.ttl | int64)) }}
 {{- end }}
 {{- $deadline }}
@@ -171,7 +171,7 @@ volumeMounts:
 {{- include "etcd-upkeep.storeMounts" (dict "root" . "readOnly" true) }}
 {{- end }}
 
-{{/* (list ROOT HAS_APISERVER) Arguments: root, hasApiserver. */}}
+{{/* The volumes of the pod. Arguments: root, hasApiserver. */}}
 {{- define "etcd-upkeep.scratchVolumes" -}}
 {{- with .root -}}
 - name: drill
@@ -221,7 +221,7 @@ resources:
 
 {{/*
 A kube-apiserver on the temporary etcd, only for its own pod. It listens on loopback, and its keys, token and policy are created
-for this pod. With the token, clients can only read. Restored objects cannot make it send requests: admission webhooks are off,
+for this pod. With the token, clients can only read. Restored objects cannot make it send requests: admission webhooks are disabled,
 and aggregated APIs and conversion webhooks would go through a socket that does not exist.
 */}}
 {{- define "etcd-upkeep.apiserverContainers" -}}
@@ -238,7 +238,7 @@ and aggregated APIs and conversion webhooks would go through a socket that does 
     {{- . | nindent 4 }}
   {{- end }}
 {{- with $credentials }}
-# kube-apiserver can only authenticate to etcd with a certificate, and the temporary etcd does not ask for one.
+# kube-apiserver can only authenticate to etcd with a certificate, and the temporary etcd does not request one.
 - name: auth
   {{- include "etcd-upkeep.scratchEtcdFields" $ | nindent 2 }}
   command: [etcdctl, --endpoints=http://127.0.0.1:2379, auth, disable]
@@ -286,7 +286,7 @@ and aggregated APIs and conversion webhooks would go through a socket that does 
     - --anonymous-auth=false
     - --endpoint-reconciler-type=none
     - --service-cluster-ip-range={{ $kubernetes.serviceClusterIPRange }}
-    - --etcd-compaction-interval=0 # what is compared is the revision of the backup
+    - --etcd-compaction-interval=0 # the drill compares at the backup's revision
     - --disable-admission-plugins=MutatingAdmissionWebhook,ValidatingAdmissionWebhook
     - --egress-selector-config-file=/apiserver/egress-selector.json
     - --enable-priority-and-fairness=false
@@ -313,7 +313,7 @@ and aggregated APIs and conversion webhooks would go through a socket that does 
 {{- if not $image }}
 {{- $version := regexFind "^v[0-9]+[.][0-9]+[.][0-9]+" .Capabilities.KubeVersion.Version }}
 {{- if semverCompare "<1.29.0" (default "0.0.0" $version) }}
-{{- fail (printf "\n\nThe kube-apiserver of drill and browse needs the version of the cluster, but Helm does not know it here (it reports %s). Set drill.kubernetes.image, for example to registry.k8s.io/kube-apiserver:v1.34.2, or render with --kube-version." .Capabilities.KubeVersion.Version) }}
+{{- fail (printf "\n\nThe kube-apiserver of drill and browse needs the version of the cluster, but Helm cannot determine it (it reports %s). Set drill.kubernetes.image, for example to registry.k8s.io/kube-apiserver:v1.34.2, or render with --kube-version." .Capabilities.KubeVersion.Version) }}
 {{- end }}
 {{- $image = printf "registry.k8s.io/kube-apiserver:%s" $version }}
 {{- end }}

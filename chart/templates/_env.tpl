@@ -1,4 +1,4 @@
-{{/* The environment variables of the containers. Variables in `skip`, the names in extraEnv, are left out. */}}
+{{/* The environment variables of the containers. Variables in `skip`, the names in extraEnv, are omitted. */}}
 
 {{/* The variables of a run (component ""), of "backup", "guard" or "test". Arguments: root, component. */}}
 {{- define "etcd-upkeep.runEnv" -}}
@@ -85,7 +85,7 @@ less. The chart's defaults are those of the program.
 {{- include "etcd-upkeep.getVariable" (dict "root" . "name" "NOTIFY_WEBHOOK_URL" "value" .Values.notify.existingSecret) }}
 {{- end }}
 
-{{/* The variables that follow from the values, as a JSON map. Takes the values. */}}
+{{/* The variables derived from the values, as a JSON map. Takes the values. */}}
 {{- define "etcd-upkeep.settings" -}}
 {{- toJson (merge (include "etcd-upkeep.bucketSettings" (dict "values" .backup "owner" "store" "prefix" "") | fromJson) (dict
   "ETCDCTL_ENDPOINTS" (join "," .etcd.endpoints)
@@ -217,7 +217,7 @@ to it gets these variables, but nothing else from extraEnv.
 {{- define "etcd-upkeep.extraEnvNames" }}
 {{- $names := list }}
 {{- range .Values.extraEnv }}{{ $names = append $names .name }}{{ end }}
-{{- include "etcd-upkeep.checkUnique" (dict "names" $names "message" "extraEnv has %s twice, which Kubernetes refuses from Helm 4, Flux and Argo CD. Keep only one.") }}
+{{- include "etcd-upkeep.checkUnique" (dict "names" $names "message" "extraEnv has %s twice, which Kubernetes rejects when Helm 4, Flux or Argo CD applies it. Remove one entry.") }}
 {{- toJson $names }}
 {{- end }}
 
@@ -255,7 +255,7 @@ Arguments: root, name, value.
 {{- end }}
 
 {{/*
-Variables with literal values. Empty ones are left out, so that the program uses its default, but 0 and false are not.
+Variables with literal values. Empty ones are omitted, so that the program uses its default, but 0 and false are not.
 Arguments: skip, variables.
 */}}
 {{- define "etcd-upkeep.plainEnv" }}

@@ -7,7 +7,7 @@ backoffLimit: {{ int64 .Values.backoffLimit }}
 activeDeadlineSeconds: {{ include (ternary "etcd-upkeep.backupDeadlineSeconds" "etcd-upkeep.activeDeadlineSeconds" (eq $.component "backup")) . }}
 podFailurePolicy:
   rules:
-    # Wrong settings, a failed later step, or another run: a retry would end in the same way.
+    # A configuration error, a failure after the backup, or another run in progress: a retry would not help.
     - action: FailJob
       onExitCodes:
         containerName: etcd-upkeep
@@ -111,7 +111,7 @@ volumes:
   mountPath: /textfile
 {{- end }}
 {{- if and .Values.backup.files (not .Values.backup.ageRecipients) (not (has "BACKUP_AGE_RECIPIENTS" (include "etcd-upkeep.extraEnvNames" . | fromJsonArray))) }}
-{{- fail "\n\nbackup.files needs backup.ageRecipients: the files contain private keys, and are only stored encrypted." }}
+{{- fail "\n\nbackup.files needs backup.ageRecipients: the files contain private keys, so they are only stored encrypted. Add an age public key." }}
 {{- end }}
 {{- /* The same paths as on the node, so that a restore can unpack the files there. */}}
 {{- range $index, $path := .Values.backup.files }}
@@ -132,7 +132,7 @@ volumes:
 - name: pki
   secret:
     secretName: {{ $tls.existingSecret | quote }}
-    # The pod's user has to read them, and the pod has no other user.
+    # The pod's user must be able to read them, and the pod has no other user.
     defaultMode: 0444
     items:
       {{- if not $ownCa }}
@@ -168,7 +168,7 @@ volumes:
 - name: etcd-data
   hostPath:
     path: {{ . | quote }}
-    # A wrong path must not prevent a backup, so a missing folder is created. If the folder has no data of this
+    # A wrong path must not prevent a backup, so a missing directory is created. If it contains no data of this
     # cluster, the job warns and does not defragment.
     type: DirectoryOrCreate
 {{- end }}
@@ -176,7 +176,7 @@ volumes:
 - name: textfile
   hostPath:
     path: {{ . | quote }}
-    # A missing folder must not prevent a backup.
+    # A missing directory must not prevent a backup.
     type: DirectoryOrCreate
 {{- end }}
 {{- /* Without a type, because a missing path must not prevent the backup of etcd. */}}
@@ -207,8 +207,8 @@ runs have none, either.
 {{- end }}
 
 {{/*
-A Job cannot change its pod, so a changed Job gets a new name. Otherwise the API server would refuse it, because for Argo CD every
-sync is an installation.
+A Job cannot change its pod, so a changed Job gets a new name. Otherwise the API server would refuse it, because Argo CD treats every
+sync as an installation.
 */}}
 {{- define "etcd-upkeep.firstJobName" -}}
 {{- $hash := include "etcd-upkeep.jobSpec" (dict "root" . "component" "") | sha256sum | trunc 8 }}

@@ -38,7 +38,7 @@
 
 {{/*
 The name of the chart's own PVC. Earlier charts truncated a long name without a hash: a release that has such a PVC, and none
-under the current name, keeps it with its backups. Only helm install and upgrade can see it; with other tools, set existingClaim.
+under the current name, keeps it with its backups. Only helm install and upgrade can look it up; with other tools, set existingClaim.
 */}}
 {{- define "etcd-upkeep.ownClaimName" -}}
 {{- $name := include "etcd-upkeep.objectName" (dict "root" . "suffix" "-backups" "maxLength" 63) }}
@@ -103,7 +103,7 @@ Arguments: root, namespace, name.
 
 {{/*
 The metadata of an object, or of the Jobs and pods that it creates (those without a name). Takes root, and optionally name,
-namespace, component, labels and annotations. The values for one object win over the common ones. The chart's own labels win over
+namespace, component, labels and annotations. Per-object values override the common ones. The chart's own labels override
 both, because selectors use them.
 */}}
 {{- define "etcd-upkeep.metadata" -}}
@@ -146,7 +146,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- .Values.nameOverride | default .Chart.Name | include "etcd-upkeep.labelValue" }}
 {{- end }}
 
-{{/* A version can have a plus, but the value of a label cannot. */}}
+{{/* A version can contain a plus sign, but a label value cannot. */}}
 {{- define "etcd-upkeep.labelValue" -}}
 {{- include "etcd-upkeep.truncate" (dict "name" (. | replace "+" "_") "maxLength" 63) }}
 {{- end }}

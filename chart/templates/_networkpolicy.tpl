@@ -1,8 +1,8 @@
 {{/*
-What runs, drill and browse can reach. The open ports follow from the URLs in the pod's variables, also from extraEnv.
+What runs, drill and browse can reach. The open ports are derived from the URLs in the pod's variables, including extraEnv.
 
 The allow helpers add to `egress`, a map from a destination (its `to` as JSON) to its open ports, so that no destination has two
-rules and no rule has a port twice. A `target` is a part of networkPolicy with `to` and `ports`.
+rules and no rule has a port twice. A `target` is a section of networkPolicy with `to` and `ports`.
 */}}
 
 {{- define "etcd-upkeep.runEgress" -}}
@@ -164,7 +164,7 @@ Arguments: egress, root, owner.
 {{- end }}
 
 {{/*
-Opens the metadata server, which knows the identity of the pod or the machine: at the given host, or at its usual address. GKE
+Opens the metadata server, which provides the identity of the pod or the node: at the given host, or at its usual address. GKE
 sends pods to another address and other ports: https://cloud.google.com/kubernetes-engine/docs/concepts/workload-identity
 Arguments: egress, target, host.
 */}}
@@ -272,7 +272,7 @@ Arguments: egress, target, urls, defaultPort.
 {{- end }}
 
 {{/*
-Changes a part of a policy to what the API server stores. The server drops empty lists, so each apply would show a difference. It
+Converts part of a policy to what the API server stores. The server drops empty lists, so each apply would show a difference. It
 reads a number in quotes as the name of a port.
 */}}
 {{- define "etcd-upkeep.normalizePolicy" }}

@@ -2,7 +2,7 @@
 
 {{/*
 The guard as a static pod, which kubelet starts without the API server. Such a pod cannot use a Secret, ConfigMap, PVC or service
-account. So its certificates are files of the node, and its backups go into a directory of the node or into a bucket. Settings
+account. Its certificates are therefore files on the node, and its backups go to a node directory or a bucket. Settings
 from Secrets and ConfigMaps are in its own directory on the node.
 */}}
 {{- define "etcd-upkeep.staticPod" -}}
@@ -37,7 +37,7 @@ spec:
   {{- set $pod "containers" (list $container) | toYaml | nindent 2 }}
 {{- end }}
 
-{{/* The guard's pod with values that only name files of the node, and without the fields for the scheduler. */}}
+{{/* The guard's pod with values that only refer to files on the node, and without the fields for the scheduler. */}}
 {{- define "etcd-upkeep.staticPodSpec" -}}
 {{- $values := deepCopy .Values }}
 {{- $_ := set $values.etcd.tls "existingSecret" "" }}
@@ -131,7 +131,7 @@ printf '%s\n' "$value" >"$folder/{{ .directory }}/{{ .name }}"
 {{- end }}
 : >"$folder/env.new"
 set_variable() {
-  case $2 in *"'"*) quote='`' ;; *) quote="'" ;; esac # as Node reads them
+  case $2 in *"'"*) quote='`' ;; *) quote="'" ;; esac # quoting for Node's --env-file
   printf '%s=%s%s%s\n' "$1" "$quote" "$2" "$quote" >>"$folder/env.new"
 }
 {{- range .variables }}

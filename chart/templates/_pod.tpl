@@ -19,7 +19,7 @@ hostAliases:
   {{- toYaml . | nindent 2 }}
 {{- $addresses := list }}
 {{- range . }}{{ $addresses = append $addresses .ip }}{{ end }}
-{{- include "etcd-upkeep.checkUnique" (dict "names" $addresses "message" "hostAliases has the address %s twice, which Kubernetes refuses from Helm 4, Flux and Argo CD. Put all its hostnames into one entry.") }}
+{{- include "etcd-upkeep.checkUnique" (dict "names" $addresses "message" "hostAliases has the address %s twice, which Kubernetes rejects when Helm 4, Flux or Argo CD applies it. Put all its hostnames into one entry.") }}
 {{- end }}
 {{- with .Values.dnsConfig }}
 dnsConfig:
@@ -32,12 +32,12 @@ dnsConfig:
 {{- end }}
 
 {{/*
-The user of the pods: root if the run uses files of the node, which belong to root; otherwise 65532. A drill has the same user as
-the run, because no other can read its backups (mode 0600). The given values win, key by key.
+The user of the pods: root if the run uses files on the node, which root owns; otherwise 65532. A drill has the same user as
+the run, because no other user can read its backups (mode 0600). The values override this, key by key.
 */}}
 {{- define "etcd-upkeep.podSecurityContext" -}}
 {{- $given := .Values.podSecurityContext }}
-{{- /* The container's settings win over those of the pod. */}}
+{{- /* The container's settings override the pod's. */}}
 {{- $merged := include "etcd-upkeep.mergeMaps" (list $given .Values.securityContext) | fromYaml }}
 {{- $default := dict }}
 {{- if include "etcd-upkeep.hasHostPath" (include "etcd-upkeep.runVolumes" .) }}
@@ -45,7 +45,7 @@ the run, because no other can read its backups (mode 0600). The given values win
 {{- else if and (hasKey $merged "runAsUser") (eq (int64 $merged.runAsUser) 0) }}
 {{- $default = dict "runAsGroup" 0 }}
 {{- else if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
-{{- /* OpenShift gives each namespace users and groups of its own, and refuses others. */}}
+{{- /* OpenShift assigns each namespace its own user and group IDs, and rejects others. */}}
 {{- $default = dict "runAsNonRoot" true }}
 {{- else }}
 {{- $default = dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 }}
@@ -53,13 +53,13 @@ the run, because no other can read its backups (mode 0600). The given values win
 {{- $pod := include "etcd-upkeep.mergeMaps" (list $default $given) | fromYaml }}
 {{- $container := include "etcd-upkeep.mergeMaps" (list $pod .Values.securityContext) | fromYaml }}
 {{- if and $container.runAsNonRoot (hasKey $container "runAsUser") (eq (int64 $container.runAsUser) 0) }}
-{{- fail "\n\nrunAsNonRoot is true, but the pod would run as root, so kubelet would not start it. The pod is root if podSecurityContext.runAsUser is 0, or if it uses files of the node: certificates (etcd.tls.hostPath), backups (backup.hostPath), backup.files, metrics (metrics.textfile.hostPath) or a hostPath in extraVolumes. Do one of these:\n- remove runAsNonRoot\n- use a Secret (etcd.tls.existingSecret), and a claim (backup.persistence.enabled) or a bucket, instead of the node's files\n- set podSecurityContext.runAsUser to a user that can read and write these files" }}
+{{- fail "\n\nrunAsNonRoot is true, but the pod would run as root, so kubelet would not start it. The pod runs as root if podSecurityContext.runAsUser is 0, or if it uses files on the node: certificates (etcd.tls.hostPath), backups (backup.hostPath), backup.files, metrics (metrics.textfile.hostPath) or a hostPath in extraVolumes. Do one of these:\n- remove runAsNonRoot\n- use a Secret (etcd.tls.existingSecret), and a PVC (backup.persistence.enabled) or a bucket, instead of the node's files\n- set podSecurityContext.runAsUser to a user that can read and write these files" }}
 {{- end }}
 {{- toYaml $pod }}
 {{- end }}
 
 {{/*
-Not empty if one of these volumes (YAML) is a file or directory of the node. etcd's data directory does not count: it must not
+Not empty if one of these volumes (YAML) is a file or directory on the node. etcd's data directory does not count: it must not
 change the pod's user, who could then not read older backups on a PVC.
 */}}
 {{- define "etcd-upkeep.hasHostPath" -}}
@@ -90,7 +90,7 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- $affinity = include "etcd-upkeep.mergeMaps" (list $affinity (dict "nodeAffinity" $node)) | fromYaml }}
 {{- end }}
 {{- if and (eq (include "etcd-upkeep.storeVolumeKind" .root) "claim") (not $affinity.podAffinity) }}
-{{- /* A ReadWriteOnce volume is on one node at a time. Not required: a pod on a dead node would hold back all others. */}}
+{{- /* A ReadWriteOnce volume is on one node at a time. Not required: a pod on a dead node would block all others. */}}
 {{- $selector := dict "matchLabels" (include "etcd-upkeep.selectorLabels" .root | fromYaml) }}
 {{- $term := dict "weight" 100 "podAffinityTerm" (dict "labelSelector" $selector "topologyKey" "kubernetes.io/hostname") }}
 {{- $pods := dict "preferredDuringSchedulingIgnoredDuringExecution" (list $term) }}
@@ -104,7 +104,7 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- $tolerations = append $tolerations $own }}
 {{- end -}}
 nodeSelector:
-  {{- /* There are images only for Linux. */}}
+  {{- /* The images are Linux-only. */}}
   {{- include "etcd-upkeep.mergeMaps" (list (dict "kubernetes.io/os" "linux") $values.nodeSelector) | nindent 2 }}
 {{- with $tolerations }}
 tolerations:
@@ -177,7 +177,7 @@ Mounts files from Secrets and ConfigMaps, each in its own directory, so that kub
   configMap:
     name: {{ .configMap | quote }}
   {{- end }}
-    # The pod's user has to read it.
+    # The pod's user must be able to read it.
     defaultMode: 0444
     items:
       - key: {{ .key | quote }}
@@ -186,7 +186,7 @@ Mounts files from Secrets and ConfigMaps, each in its own directory, so that kub
 {{- end }}
 
 {{/*
-A CA from its own Secret or ConfigMap, for example of trust-manager, as a list for fileMounts. Empty if neither is named. The
+A CA from its own Secret or ConfigMap, for example from trust-manager, as a list for fileMounts. Empty if neither is set. The
 owner is "etcd", "store" or "copy".
 Arguments: owner, ca.
 */}}
@@ -210,20 +210,20 @@ Arguments: mounts, volumes, podName.
 {{- define "etcd-upkeep.checkMounts" -}}
 {{- $volumes := list }}
 {{- range .volumes | fromYamlArray }}{{ $volumes = append $volumes .name }}{{ end }}
-{{- include "etcd-upkeep.checkUnique" (dict "names" $volumes "message" "Two volumes are named %s, which Kubernetes refuses. Give the one in extraVolumes another name.") }}
+{{- include "etcd-upkeep.checkUnique" (dict "names" $volumes "message" "Two volumes are named %s, which Kubernetes rejects. Rename the one in extraVolumes.") }}
 {{- $alternatives := dict
   "backups" "; or, if it is for the backups, set backup.hostPath to \"\" and backup.persistence.enabled to false"
-  "textfile" "; or, if it is the folder of node_exporter, set metrics.textfile.hostPath to \"\""
+  "textfile" "; or, if it is node_exporter's directory, set metrics.textfile.hostPath to \"\""
 }}
 {{- $volumeByPath := dict }}
 {{- range .mounts | fromYamlArray }}
 {{- if not (has .name $volumes) }}
-{{- fail (printf "\n\nextraVolumeMounts mounts the volume %s, but the pod of %s does not have it. Add it to extraVolumes, under a name of its own." .name $.podName) }}
+{{- fail (printf "\n\nextraVolumeMounts mounts the volume %s, but the pod of %s does not have it. Add it to extraVolumes, with a unique name." .name $.podName) }}
 {{- end }}
 {{- $name := .name }}
 {{- $path := printf "/%s" .mountPath | clean }}
 {{- with get $volumeByPath $path }}
-{{- fail (printf "\n\n%s is mounted twice, from the volumes %s and %s, which Kubernetes refuses. Give the one in extraVolumeMounts another mountPath%s." $path . $name (get $alternatives .)) }}
+{{- fail (printf "\n\n%s is mounted twice, from the volumes %s and %s, which Kubernetes rejects. Change the mountPath in extraVolumeMounts%s." $path . $name (get $alternatives .)) }}
 {{- end }}
 {{- $_ := set $volumeByPath $path .name }}
 {{- end }}

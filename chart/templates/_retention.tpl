@@ -14,7 +14,7 @@ maps from last, hourly, daily, weekly and monthly to a count as a string.
 {{- end }}
 
 {{/*
-The rules that backup.schedule adds: 24 hourly backups. With those, the program turns off its default for `last` if a daily or
+The rules that backup.schedule adds: 24 hourly backups. With those, the program disables its default for `last` if a daily or
 weekly rule is set, so the chart sets it. Nothing is added if the store may keep every backup (a count from a Secret can be 0), or
 if the copy inherits its rules.
 Arguments: root, values, prefix.

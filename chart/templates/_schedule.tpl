@@ -34,7 +34,7 @@ failedJobsHistoryLimit: {{ int64 .historyLimits.failedJobsHistoryLimit }}
 {{- trim .Values.drill.schedule | default (printf "%s %d * * %d" $minute (add 5 (div $time 60)) (mod (div $seed 240) 7)) }}
 {{- end }}
 
-{{/* Every ten minutes, with another first minute for each cluster. */}}
+{{/* Every ten minutes, with a different offset for each cluster. */}}
 {{- define "etcd-upkeep.guardSchedule" -}}
 {{- $first := add 5 (include "etcd-upkeep.seed" . | int64) }}
 {{- $others := list .Values.backup.schedule (include "etcd-upkeep.schedule" .) (include "etcd-upkeep.drillSchedule" .) }}
@@ -45,7 +45,7 @@ failedJobsHistoryLimit: {{ int64 .historyLimits.failedJobsHistoryLimit }}
 {{- range $others }}{{ $collides = or $collides (include "etcd-upkeep.hasCommonStart" (dict "one" $schedule "other" .)) }}{{ end }}
 {{- end }}
 {{- if $collides }}
-{{- /* Backups every three minutes, for example, meet every step of ten. So each check moves to the next free minute. */}}
+{{- /* Backups every three minutes, for example, collide with every ten-minute schedule. So each check moves to the next free minute. */}}
 {{- $minutes := list }}
 {{- range untilStep (atoi $minute) 60 10 }}
 {{- $minutes = include "etcd-upkeep.findFreeMinute" (dict "first" . "period" 60 "schedules" $others) | append $minutes }}
@@ -138,7 +138,7 @@ for "" and @every.
 {{- end }}
 
 {{/*
-The most days from one day of a schedule to the next, in four years. Takes the fields for day, month and weekday. As in Kubernetes,
+The longest gap between two days of a schedule, over four years. Takes the fields for day, month and weekday. As in Kubernetes,
 a date has to match only one of day and weekday if both are restricted.
 */}}
 {{- define "etcd-upkeep.longestGapDays" -}}
@@ -183,7 +183,7 @@ a date has to match only one of day and weekday if both are restricted.
 {{- $backup := .Values.backup.timeout | toString | include "etcd-upkeep.toSeconds" | int64 }}
 {{- $preflight := 900 }}
 {{- $attempts := add 1 (int64 .Values.backoffLimit) }}
-{{- /* A longer deadline overflows in the Job controller, which then ends the Job at once. */}}
+{{- /* A longer deadline overflows in the Job controller, which then ends the Job immediately. */}}
 {{- min 2147483647 (add (mul $attempts (add $preflight $backup)) (include "etcd-upkeep.unretriedSeconds" .)) }}
 {{- else }}
 {{- /* Converts to float first: int64 would read a string with a leading 0 as octal. */}}
@@ -192,7 +192,7 @@ a date has to match only one of day and weekday if both are restricted.
 {{- end }}
 
 {{/*
-The deadline of a Job of backup.schedule: the time limits of one attempt, and not more than that of a run. So an early failure is
+The deadline of a Job of backup.schedule: the timeouts of one attempt, capped at the deadline of a run. An early failure is
 retried, but a backup that hangs blocks the next ones only once.
 */}}
 {{- define "etcd-upkeep.backupDeadlineSeconds" -}}

@@ -10,7 +10,7 @@ The backup stores. Helpers for a bucket serve both: `values` is .Values.backup o
 {{- else if $backup.persistence.enabled }}claim
 {{- else if $backup.hostPath }}hostPath
 {{- else }}
-{{- include "etcd-upkeep.checkStoreMounted" (dict "root" . "store" $backup.store "hint" "backup.store. Set backup.hostPath (a folder on the node) or backup.persistence.enabled, or mount") }}none
+{{- include "etcd-upkeep.checkStoreMounted" (dict "root" . "store" $backup.store "hint" "backup.store. Set backup.hostPath (a directory on the node) or backup.persistence.enabled, or mount") }}none
 {{- end }}
 {{- end }}
 
@@ -62,7 +62,7 @@ Arguments: root, store, hint.
 {{- $mounted = or $mounted (hasPrefix (printf "%s/" (trimSuffix "/" .mountPath)) (printf "%s/" $store)) }}
 {{- end }}
 {{- if not $mounted }}
-{{- fail (printf "\n\nNothing is mounted at %s, the folder of %s one of extraVolumes there with extraVolumeMounts." $store .hint) }}
+{{- fail (printf "\n\nNothing is mounted at %s, the directory of %s one of extraVolumes there with extraVolumeMounts." $store .hint) }}
 {{- end }}
 {{- end }}
 
@@ -160,9 +160,9 @@ reads every object that it creates or changes.
 {{- $bytes := include "etcd-upkeep.toBytes" $size | float64 }}
 {{- $requestedBytes := include "etcd-upkeep.toBytes" $requested.size | float64 }}
 {{- if lt $requestedBytes $bytes }}
-{{- $problems = append $problems (printf "It has %s and cannot shrink to %s: set backup.persistence.size to %s or more." $size $requested.size $size) }}
+{{- $problems = append $problems (printf "Its size is %s and cannot shrink to %s: set backup.persistence.size to %s or more." $size $requested.size $size) }}
 {{- else if and (gt $requestedBytes $bytes) (ne $phase "Bound") }}
-{{- $problems = append $problems (printf "It has %s and cannot grow to %s before it is bound to a volume: set backup.persistence.size to %s until then." $size $requested.size $size) }}
+{{- $problems = append $problems (printf "Its size is %s and cannot grow to %s before it is bound to a volume: set backup.persistence.size to %s until then." $size $requested.size $size) }}
 {{- end }}
 {{- if ne (toJson .spec.accessModes) (toJson $requested.accessModes) }}
 {{- $modes := join "," .spec.accessModes }}
@@ -174,16 +174,16 @@ reads every object that it creates or changes.
 {{- $problems = append $problems (printf "Its class is %q and cannot change: set backup.persistence.storageClass to %q." $class (default "-" $class)) }}
 {{- end }}
 {{- if $problems }}
-{{- $alternative := "create another claim, and set backup.persistence.existingClaim to its name." }}
+{{- $alternative := "create another PVC, and set backup.persistence.existingClaim to its name." }}
 {{- if eq $phase "Pending" }}
-{{- $alternative = printf "recreate it, because it is empty: it is not bound to a volume yet. kubectl -n %s delete pvc %s" .metadata.namespace $name }}
+{{- $alternative = printf "recreate it, because it is not bound to a volume yet and has no data: kubectl -n %s delete pvc %s" .metadata.namespace $name }}
 {{- end }}
 {{- fail (printf "\n\nThe PersistentVolumeClaim %s exists, and does not match the values. Nothing was changed.\n- %s\nOr %s" $name (join "\n- " $problems) $alternative) }}
 {{- end }}
 {{- end }}
 {{- end }}
 
-{{/* Not empty if the creator of this PVC chose its class. If Kubernetes chose it, the class can stay while the values name none. */}}
+{{/* Not empty if the creator of this PVC chose its class. If Kubernetes chose it, the class can stay while the values specify none. */}}
 {{- define "etcd-upkeep.hasExplicitClass" -}}
 {{- range .metadata.managedFields }}
 {{- $fields := dig "fieldsV1" "f:spec" dict . }}

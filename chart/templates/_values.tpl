@@ -16,7 +16,7 @@ Helm gives all of them the same map of values.
 
 {{/*
 helm upgrade --reuse-values passes the defaults of the earlier chart as if the user had set them. Such values can be recognized
-because newer keys are missing. defrag.moveLeader was true by default, and would turn off `auto` for the guard.
+because newer keys are missing. defrag.moveLeader was true by default, and would disable `auto` for the guard.
 */}}
 {{- define "etcd-upkeep.dropEarlierDefaults" }}
 {{- $defrag := .defrag | default dict }}
@@ -69,7 +69,7 @@ because newer keys are missing. defrag.moveLeader was true by default, and would
 {{- end }}
 
 {{/*
-Changes values with several spellings to the one that templates and Kubernetes read. Templates look for ports in the endpoints,
+Normalizes values that have several spellings for the templates and Kubernetes. Templates look for ports in the endpoints,
 and for a directory in the store.
 */}}
 {{- define "etcd-upkeep.normalizeSpellings" }}
@@ -100,7 +100,7 @@ and for a directory in the store.
 {{- toJson $endpoints }}
 {{- end }}
 
-{{/* A number from a string, also with spaces around it or as a percentage. Helm would read anything else as 0. */}}
+{{/* A number from a string, which can have surrounding spaces or be a percentage. Helm would read anything else as 0. */}}
 {{- define "etcd-upkeep.toNumber" -}}
 {{- $string := toString . | trim }}
 {{- if hasSuffix "%" $string }}{{ divf (trimSuffix "%" $string | trim | float64) 100 }}{{ else }}{{ $string }}{{ end }}
@@ -122,7 +122,7 @@ and for a directory in the store.
 {{- end }}
 {{- end }}
 
-{{/* A size as Kubernetes writes it: 20Gi for 20 GiB, 20G for 20gb. */}}
+{{/* A size as a Kubernetes quantity: 20Gi for 20 GiB, 20G for 20gb. */}}
 {{- define "etcd-upkeep.toQuantity" -}}
 {{- $string := regexReplaceAll "\\s" (include "etcd-upkeep.formatValue" .) "" }}
 {{- $unit := regexFind "(?i:[kmgtpe]i?b|[kmgtpe]i)$" $string }}
@@ -133,7 +133,7 @@ and for a directory in the store.
 {{- end }}
 {{- end }}
 
-{{/* A quantity as Kubernetes writes it (20Gi, 1.5G, 500m, 1e9), in bytes. */}}
+{{/* A Kubernetes quantity (20Gi, 1.5G, 500m, 1e9), in bytes. */}}
 {{- define "etcd-upkeep.toBytes" -}}
 {{- $string := toString . }}
 {{- $units := dict "n" 1e-9 "u" 1e-6 "m" 1e-3 "" 1.0 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18
@@ -160,7 +160,7 @@ and for a directory in the store.
 {{- ceil $seconds | int64 }}
 {{- end }}
 
-{{/* Merges a list of maps; the later wins. Sprig's merge would treat an empty string as missing. */}}
+{{/* Merges a list of maps; later maps take precedence. Sprig's merge would treat an empty string as missing. */}}
 {{- define "etcd-upkeep.mergeMaps" -}}
 {{- $all := dict }}
 {{- range . }}

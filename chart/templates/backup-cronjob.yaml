@@ -1,7 +1,7 @@
 {{- include "etcd-upkeep.normalizeValues" . }}
 {{- if .Values.backup.schedule }}
 {{- if and .Values.heartbeat.existingSecret (eq (toJson .Values.heartbeat) (toJson .Values.backup.heartbeat)) }}
-{{- fail "\n\nbackup.heartbeat and heartbeat name the same URL, so successful backups would hide failed runs. Create a second monitor, and set backup.heartbeat.secretKey to the key of its URL." }}
+{{- fail "\n\nbackup.heartbeat and heartbeat refer to the same URL, so successful backups would hide failed runs. Create a second monitor, and set backup.heartbeat.secretKey to the key of its URL." }}
 {{- end }}
 apiVersion: batch/v1
 kind: CronJob

@@ -7,7 +7,7 @@ metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "component" "browse" "name" (include "etcd-upkeep.browseName" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
   suspend: true
-  schedule: "0 0 1 1 *" # of no use, but there has to be one
+  schedule: "0 0 1 1 *" # unused, but required
   concurrencyPolicy: Allow
   jobTemplate:
     metadata:

@@ -7,7 +7,7 @@ metadata:
   {{- $name := include "etcd-upkeep.qualifyName" (dict "root" . "namespace" $namespace "name" (include "etcd-upkeep.dashboardName" .)) }}
   {{- include "etcd-upkeep.metadata" (dict "root" . "name" $name "namespace" $namespace "labels" .Values.dashboard.labels "annotations" .Values.dashboard.annotations) | nindent 2 }}
 data:
-  # The name of the file. It has to be unique in the sidecar's folder.
+  # The file name must be unique in the sidecar's directory.
   {{ printf "%s.json" (include "etcd-upkeep.qualifyName" (dict "root" . "namespace" $namespace "name" (include "etcd-upkeep.fullname" .))) }}: |-
     {{- .Files.Get "dashboards/etcd-upkeep.json" | nindent 4 }}
 {{- end }}

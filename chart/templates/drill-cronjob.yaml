@@ -19,13 +19,13 @@ spec:
       # A disruption counts as a failure. Otherwise a drill that is evicted because it fills the node's disk would be repeated.
       podFailurePolicy:
         rules:
-          # Wrong settings: a retry would end in the same way.
+          # A configuration error: a retry would fail in the same way.
           - action: FailJob
             onExitCodes:
               containerName: fetch
               operator: In
               values: [2]
-          # So would a difference between the backup and the restored data.
+          # A configuration error, or a difference between the backup and the restored data.
           - action: FailJob
             onExitCodes:
               containerName: drill

@@ -1,9 +1,9 @@
 {{- include "etcd-upkeep.normalizeValues" . }}
 {{- if include "etcd-upkeep.hasFirstJob" . }}
 {{- /*
-Not a Helm hook. Before a hook that runs after the installation, installers wait for the PVC, and so does Argo CD with PostSync.
-But the PVC can wait for its first pod, so both would wait forever. A hook that runs before has no PVC and no ServiceAccount.
-And objects of a hook are not pruned.
+Not a Helm hook. Installers wait for the PVC before they run a post-install hook, and so does Argo CD with PostSync. If the PVC
+waits for its first pod, that is a deadlock. A pre-install hook would have no PVC and no ServiceAccount. Hook objects are also
+never pruned.
 
 No ttlSecondsAfterFinished: GitOps tools would recreate the deleted Job, and it would run again.
 */}}

@@ -6,7 +6,7 @@ metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "component" "guard" "name" (include "etcd-upkeep.guardName" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
   schedule: {{ include "etcd-upkeep.guardSchedule" . | quote }}
-  {{- /* Forbid would stop all checks if a node dies during a check, and Replace would end a rescue. Runs exclude each other. */}}
+  {{- /* Forbid would stop all checks if a node dies during a check, and Replace would interrupt a rescue. The lock prevents concurrent runs. */}}
   {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values.guard "concurrencyPolicy" "Allow") | nindent 2 }}
   jobTemplate:
     metadata:

@@ -14,7 +14,7 @@ data:
   node-script.sh: {{ .Files.Get "files/node-script.sh" | quote }}
   settings.json: {{ pick $settings "env" "mounts" | toJson | quote }}
   place.sh: |
-    # Prepares this control-plane node. Run it as root. Repeat it after an upgrade of the chart or a change of a Secret.
+    # Prepares this control-plane node. Run it as root. Run it again after you upgrade the chart or change a Secret.
     set -eu
     umask 077
     export KUBECONFIG="${KUBECONFIG:-/etc/kubernetes/admin.conf}"
@@ -34,7 +34,7 @@ data:
     mv "$manifests/.{{ $name }}.yaml" "$manifests/{{ $name }}.yaml"
     {{- end }}
 
-    # The command etcd-upkeep, and the settings of this release for it.
+    # The etcd-upkeep command, with the settings of this release.
     {{- $files := $settings.files }}
     {{- range list "node-script.sh" "settings.json" }}
     {{- $files = dict "directory" "." "name" . "key" . "secret" "" "configMap" $name | append $files }}

@@ -8,10 +8,10 @@ spec:
   podSelector:
     matchLabels:
       {{- include "etcd-upkeep.selectorLabels" . | nindent 6 }}
-    # These pods have their own policies, and policies add up.
+    # These pods have their own policies, and policies are additive.
     matchExpressions:
       - { key: app.kubernetes.io/component, operator: NotIn, values: [drill, browse] }
-  # Without ingress, no connection is accepted. The API server would drop an empty list, and each apply would show a difference.
+  # Without ingress rules, all inbound traffic is denied. The API server would drop an empty list, and each apply would show a difference.
   policyTypes: [Ingress, Egress]
   egress:
     {{- include "etcd-upkeep.runEgress" . | nindent 4 }}

@@ -5,7 +5,7 @@
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  {{- /* By default, backups stay when the release is uninstalled. */}}
+  {{- /* By default, backups are kept when the release is uninstalled. */}}
   {{- $annotations := merge (deepCopy $persistence.annotations) (dict "helm.sh/resource-policy" "keep") }}
   {{- include "etcd-upkeep.metadata" (dict "root" . "name" (include "etcd-upkeep.claimName" .) "annotations" $annotations) | nindent 2 }}
 spec:

@@ -214,9 +214,9 @@ const REFUSED: Record<string, [prometheusRule: object, RegExp]> = {
   'a rule without a name': [{ extraRules: [{ expr: 'up' }] }, /\/extraRules\/0': missing property 'alert'/],
   'a rule that records and alerts': [
     { extraRules: [{ ...RECORD, alert: 'A' }] },
-    /\/0\/alert': value must be 'left out if record is set/,
+    /\/0\/alert': value must be 'omitted if record is set/,
   ],
-  'a record that waits': [{ extraRules: [{ ...RECORD, for: '1m' }] }, /\/0\/for': value must be 'left out/],
+  'a record that waits': [{ extraRules: [{ ...RECORD, for: '1m' }] }, /\/0\/for': value must be 'omitted/],
   'a field that no rule has': [
     { extraRules: [{ ...DOWN, severity: 'page' }] },
     /\/extraRules\/0': additional properties 'severity'/,

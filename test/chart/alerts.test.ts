@@ -153,7 +153,7 @@ test('alert thresholds are rendered as numbers that Prometheus reads', async () 
   for (const helm of HELM_VERSIONS) {
     const exact = await renderRules({ helm, values: { prometheusRule } });
     const text = JSON.stringify(all(exact).map(({ expr, annotations }) => [expr, annotations]));
-    assert.match(text, /< 0\.00001 \* min.*less than 0\.001 %/);
+    assert.match(text, /< 0\.00001 \* min.*less than 0\.001%/);
     assert.match(text, /> 10\.5 \* quantile.*more than 10\.5 times/);
     assert.match(text, / > 0\.5".* > 0\.00005\\nand\\n.* > 500000000000"/);
     await checkRules(exact);

@@ -70,7 +70,7 @@ test("a backup has the run's pod, but its own heartbeat, and neither its lock wa
 test('backup.schedule is refused without backups, or with the heartbeat of the run', async () => {
   await assert.rejects(
     renderText({ values: { backup: { ...HOURLY, enabled: false, skipConfirmed: true } } }),
-    /backup\/schedule': value must be 'empty if no backups are made/,
+    /backup\/schedule': value must be 'empty if backup\.enabled is false/,
   );
   const heartbeat = { existingSecret: 'monitor' };
   await assert.rejects(renderText({ values: { heartbeat, backup: { ...HOURLY, heartbeat } } }), /same URL/);

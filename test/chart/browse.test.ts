@@ -92,7 +92,7 @@ test('browse is refused without backups, or without an identity to decrypt them'
   for (const helm of HELM_VERSIONS) {
     await assert.rejects(
       render({ helm, values: { ...BROWSE, backup: { enabled: false, skipConfirmed: true } } }),
-      /\/browse\/enabled': value must be 'false if no backups are made/,
+      /\/browse\/enabled': value must be 'false if backup\.enabled is false/,
     );
     await assert.rejects(
       render({ helm, values: { ...BROWSE, backup } }),

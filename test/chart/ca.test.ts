@@ -166,7 +166,7 @@ const REFUSED: Record<string, [values: object, message: RegExp]> = {
   ],
   'a CA without TLS': [
     { etcd: { tls: { enabled: false, ca: TRUST } } },
-    /\/etcd\/tls\/enabled': value must be 'true if tls\.ca names a CA/,
+    /\/etcd\/tls\/enabled': value must be 'true if tls\.ca is set/,
   ],
 };
 

@@ -68,7 +68,7 @@ for (const version of HELM_VERSIONS) {
       await site.bind();
       await assert.rejects(
         site.upgrade({ size: '20Gi' }, { schedule: '1 2 3 4 5' }),
-        /etcd-upkeep-backups exists.*has 50Gi and cannot shrink to 20Gi: set backup\.persistence\.size to 50Gi or more.*existingClaim/s,
+        /etcd-upkeep-backups exists.*size is 50Gi and cannot shrink to 20Gi: set backup\.persistence\.size to 50Gi or more.*existingClaim/s,
       );
       assert.notEqual(await site.get('cronjob/etcd-upkeep', '{.spec.schedule}'), '1 2 3 4 5');
       await site.upgrade({ size: '51200Mi' }, { schedule: '1 2 3 4 5' });
@@ -88,8 +88,8 @@ for (const version of HELM_VERSIONS) {
     test('a manually created PVC can have its size in another notation', async () => {
       const site = await createNamespace(version, 'by-hand');
       await site.makeClaim('1e9');
-      await assert.rejects(site.upgrade({ size: '1Gi' }), /has 1e9 and cannot grow to 1Gi/);
-      await assert.rejects(site.upgrade({ size: '999M' }), /has 1e9 and cannot shrink to 999M/);
+      await assert.rejects(site.upgrade({ size: '1Gi' }), /size is 1e9 and cannot grow to 1Gi/);
+      await assert.rejects(site.upgrade({ size: '999M' }), /size is 1e9 and cannot shrink to 999M/);
     });
 
     test('an unbound PVC cannot grow, but can be recreated', async () => {

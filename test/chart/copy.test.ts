@@ -73,7 +73,7 @@ test('only a run gets the variables of the copy in extraEnv, which the guard wou
     // The last part of place.sh writes the settings of a run for the node script.
     const having = manifests.filter((manifest) =>
       JSON.stringify(manifest)
-        .replace(/# The command etcd-upkeep, and the settings.*--install/, '')
+        .replace(/# The etcd-upkeep command, with the settings.*--install/, '')
         .includes(name),
     );
     assert.deepEqual(having, [cronJobIn(manifests)]);
@@ -101,11 +101,11 @@ const REFUSED: Record<string, [values: object, message: RegExp]> = {
   ],
   'a folder in which nothing is mounted': [
     { backup: { copy: { store: 'file:///copies' } } },
-    /Nothing is mounted at \/copies, the folder of backup\.copy\.store\. Mount one of extraVolumes there/,
+    /Nothing is mounted at \/copies, the directory of backup\.copy\.store\. Mount one of extraVolumes there/,
   ],
   'a store that is no URL': [
     { backup: { copy: { store: 'copies' } } },
-    /\/backup\/copy\/store': value must be 'a folder, for example/,
+    /\/backup\/copy\/store': value must be 'a directory, for example/,
   ],
 };
 

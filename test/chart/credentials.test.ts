@@ -99,7 +99,7 @@ const REFUSED: Record<string, [values: object, message: RegExp]> = {
   ],
   'a password behind the name': [
     { etcd: { auth: { ...AUTH, username: 'root:hunter2' } } },
-    /\/etcd\/auth\/username': value must be 'only the name of the user/,
+    /\/etcd\/auth\/username': value must be 'only the username/,
   ],
 };
 

@@ -210,11 +210,11 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
     await find('EtcdUpkeepGuardCannotCheck', { cluster: 'prod' });
     const full = await find('EtcdAlarm', { alarm_type: 'NOSPACE' });
     assert.equal(full.state, 'firing');
-    assert.equal(full.annotations['summary'], 'etcd (job kube-etcd) has the alarm NOSPACE');
+    assert.equal(full.annotations['summary'], 'etcd (job kube-etcd) has an active NOSPACE alarm');
     const quota = await find('EtcdQuotaUsage', { severity: 'critical' });
     assert.match(
       quota.annotations['summary'] ?? '',
-      /^The database file of etcd 127\.0\.0\.1:\d+ takes [\d.]+% of its quota$/,
+      /^The database file of etcd 127\.0\.0\.1:\d+ uses [\d.]+% of its quota$/,
     );
     for (const { annotations } of await prometheus.alerts()) {
       assert.doesNotMatch(JSON.stringify(annotations), /error expanding|<no value>/);

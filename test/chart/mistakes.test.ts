@@ -55,8 +55,8 @@ const REPORTED_ONCE: Mistake[] = [
     '/backup/skipConfirmed',
     /compaction removes or a defragmentation damages/,
   ],
-  [{ backup: { store: 's3://' } }, '/backup/store', /a folder, for example/],
-  [{ backup: { store: 's3:bucket' } }, '/backup/store', /a folder, for example/],
+  [{ backup: { store: 's3://' } }, '/backup/store', /a directory, for example/],
+  [{ backup: { store: 's3:bucket' } }, '/backup/store', /a directory, for example/],
   [
     { backup: { hostPath: '', persistence: { existingClaim: 'a' } } },
     '/backup/persistence/enabled',
@@ -89,15 +89,15 @@ const REPORTED_ONCE: Mistake[] = [
     '/drill/ageIdentity/existingSecret',
     /a Secret with an identity/,
   ],
-  [{ drill: { kubernetes: { image: 'https://a/b' } } }, '/drill/kubernetes/image', /small letters/],
+  [{ drill: { kubernetes: { image: 'https://a/b' } } }, '/drill/kubernetes/image', /lowercase path/],
   ...['10.96.0.0', '10.96.0.0/33', '10.96.0.0/12,', 'a/8', ''].map(
     (serviceClusterIPRange): Mistake => [
       { drill: { kubernetes: { serviceClusterIPRange } } },
       '/drill/kubernetes/serviceClusterIPRange',
-      /a range of addresses, for example 10\.96/,
+      /a CIDR range, for example 10\.96/,
     ],
   ),
-  [{ backup: { timeout: 'abc' } }, '/backup/timeout', /a duration with its units/],
+  [{ backup: { timeout: 'abc' } }, '/backup/timeout', /a duration with units/],
   [{ backup: { timeout: '0m' } }, '/backup/timeout', /above 0 and up to 24h/],
 ];
 
@@ -121,7 +121,7 @@ const VALID: object[] = [
 
 const LONG = 'x'.repeat(64);
 const NAME = /does not match|maxLength/;
-const KEY = /under another key/;
+const KEY = /under a valid key/;
 
 /** Values that kube-apiserver refuses too. */
 const REFUSED: Mistake[] = [
@@ -177,7 +177,7 @@ const REFUSED: Mistake[] = [
   [
     { extraEnv: [{ name: 'A', value: 'x', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } }] },
     '/extraEnv/0/value',
-    /left out if valueFrom is set/,
+    /omitted if valueFrom is set/,
   ],
   [{ hostAliases: [{ ip: '999.1.1.1', hostnames: ['a'] }] }, '/hostAliases/0/ip', NAME],
   [{ hostAliases: [{ ip: '010.1.1.1', hostnames: ['a'] }] }, '/hostAliases/0/ip', NAME],
@@ -194,7 +194,7 @@ const REFUSED: Mistake[] = [
   ],
   [{ tolerations: [{ key: 'a', effect: 'Never' }] }, '/tolerations/0/effect', /one of/],
   [{ tolerations: [{ key: 'a', operator: 'In' }] }, '/tolerations/0/operator', /one of/],
-  [{ tolerations: [{ key: 'a', operator: 'Exists', value: 'b' }] }, '/tolerations/0/value', /left out/],
+  [{ tolerations: [{ key: 'a', operator: 'Exists', value: 'b' }] }, '/tolerations/0/value', /omitted/],
   [{ tolerations: [{ operator: 'Equal' }] }, '/tolerations/0/operator', /Exists if there is no key/],
   [
     { tolerations: [{ key: 'a', effect: 'NoSchedule', tolerationSeconds: 5 }] },
@@ -214,23 +214,23 @@ const REFUSED: Mistake[] = [
 const STRICTER: Mistake[] = [
   // No Secret can have that name, but kubelet only notices when it starts the pod.
   [{ imagePullSecrets: ['a..b'] }, '/imagePullSecrets/0', /does not match/],
-  [{ image: { repository: 'Etcd-Upkeep' } }, '/image/repository', /small letters/],
-  [{ image: { repository: 'ghcr.io/a b' } }, '/image/repository', /small letters/],
-  [{ image: { repository: 'https://ghcr.io/a' } }, '/image/repository', /small letters/],
-  [{ image: { repository: 'ghcr.io/a:1.0' } }, '/image/repository', /its tag is image.tag/],
+  [{ image: { repository: 'Etcd-Upkeep' } }, '/image/repository', /lowercase path/],
+  [{ image: { repository: 'ghcr.io/a b' } }, '/image/repository', /lowercase path/],
+  [{ image: { repository: 'https://ghcr.io/a' } }, '/image/repository', /lowercase path/],
+  [{ image: { repository: 'ghcr.io/a:1.0' } }, '/image/repository', /set the tag in image\.tag/],
   [
     { image: { repository: `ghcr.io/a@sha256:${'a'.repeat(64)}` } },
     '/image/repository',
-    /its digest image.digest/,
+    /the digest in image\.digest/,
   ],
   [{ image: { tag: 'a b' } }, '/image/tag', NAME],
   [{ image: { tag: ':1.0' } }, '/image/tag', NAME],
   [{ image: { digest: 'sha256:12' } }, '/image/digest', NAME],
-  [{ drill: { image: 'quay.io/coreos/etcd:' } }, '/drill/image', /small letters/],
+  [{ drill: { image: 'quay.io/coreos/etcd:' } }, '/drill/image', /lowercase path/],
   // Seconds that a controller cannot add to a time: the deadline would expire at once.
   [{ startingDeadlineSeconds: 9_300_000_000 }, '/startingDeadlineSeconds', /maximum/],
   [{ activeDeadlineSeconds: 9_300_000_000 }, '/activeDeadlineSeconds', /maximum/],
-  [{ terminationGracePeriodSeconds: '9300000000' }, '/terminationGracePeriodSeconds', /whole number/],
+  [{ terminationGracePeriodSeconds: '9300000000' }, '/terminationGracePeriodSeconds', /an integer/],
   [{ startingDeadlineSeconds: 0 }, '/startingDeadlineSeconds', /10 or more/],
   [{ terminationGracePeriodSeconds: '0' }, '/terminationGracePeriodSeconds', /10 or more/],
   [{ terminationGracePeriodSeconds: -1 }, '/terminationGracePeriodSeconds', /10 or more/],

@@ -36,8 +36,8 @@ test('the notes say which nodes can have backups, and how to keep them together'
     [{ hostNetwork: false, etcd: SECRET, ...PINNED }, 'each node that nodeSelector and affinity allow'],
   ] as const) {
     const notes = await renderNotes(values);
-    assert.ok(notes.includes(`So ${nodes} can have backups`), notes);
-    assert.match(notes, /use a bucket.* or a volume claim.*, or choose one node/s);
+    assert.ok(notes.includes(`so ${nodes} can have backups`), notes);
+    assert.match(notes, /use a bucket.* or a PVC.*, or choose one node/s);
   }
 });
 
@@ -102,7 +102,7 @@ test('the notes warn if GKE will not give the pods the identity of their service
 });
 
 test('the notes warn that a dry run creates no backup', async () => {
-  assert.match(await renderNotes({ dryRun: true }), /WARNING: dryRun is true\. Runs make NO BACKUP/);
+  assert.match(await renderNotes({ dryRun: true }), /WARNING: dryRun is true\. Runs take NO BACKUP/);
   assert.doesNotMatch(await renderNotes({}), /dryRun/);
 });
 

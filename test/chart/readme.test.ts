@@ -18,10 +18,16 @@ test("the chart's README matches values.yaml", async () => {
 
 test("the chart's README describes every value", () => {
   assert.deepEqual(findUndescribedValues(read('chart/README.md')), []);
-  assert.deepEqual(
-    findUndescribedValues('\n## Values\n| a.b | bool | `false` |  |\n| c | int | `1` | one |\n'),
-    ['a.b'],
-  );
+  assert.deepEqual(findUndescribedValues('\n## Values\n|a.b|`false`||\n|c|`1`|One|\n'), ['a.b']);
+});
+
+test("the chart's README starts with twelve values that exist, and stays short", () => {
+  const readme = read('chart/README.md');
+  const [start = ''] = readme.split('\n## ');
+  const names = Array.from(start.matchAll(/^\| `([\w.]+)` \|/gm), ([, name]) => name);
+  assert.equal(names.length, 12);
+  for (const name of names) assert.ok(readme.includes(`\n|${name}|`), name);
+  assert.ok(Buffer.byteLength(readme) <= 18_000);
 });
 
 test('Chart.yaml has the changes of its version, and an icon that exists', () => {

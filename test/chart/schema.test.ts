@@ -13,15 +13,15 @@ const REJECTED: Record<string, [values: object, message: RegExp]> = {
   'a password in values': [{ etcd: { auth: { password: 'x' } } }, /\/etcd\/auth.*'password'/],
   'compaction without a backup': [
     { backup: { enabled: false }, defrag: { enabled: false } },
-    /\/backup\/skipConfirmed': value must be 'true, or backup\.enabled true/,
+    /\/backup\/skipConfirmed': value must be 'true if backup\.enabled is false/,
   ],
   'a retention in time without a backup': [
     { backup: { enabled: false, skipConfirmed: true }, compaction: { retention: '1h' } },
-    /\/compaction\/retention': value must be 'a number of revisions if no backups/,
+    /\/compaction\/retention': value must be 'a number of revisions if backup\.enabled is false/,
   ],
   'defragmentation without a backup': [
     { backup: { enabled: false }, compaction: { enabled: false } },
-    /\/backup\/skipConfirmed': value must be 'true, or backup\.enabled true/,
+    /\/backup\/skipConfirmed': value must be 'true if backup\.enabled is false/,
   ],
   'a bucket without a name for the cluster': [
     { backup: { store: 's3://bucket' } },
@@ -33,7 +33,7 @@ const REJECTED: Record<string, [values: object, message: RegExp]> = {
   ],
   'a container without its account': [
     { clusterName: 'c', backup: { store: 'azblob://backups' } },
-    /\/backup\/azure\/account': value must be 'the storage account that has the container/,
+    /\/backup\/azure\/account': value must be 'the storage account that contains the container/,
   ],
   'an account by its address': [
     { backup: { azure: { account: 'acme.blob.core.windows.net' } } },
@@ -49,11 +49,11 @@ const REJECTED: Record<string, [values: object, message: RegExp]> = {
   ],
   'a store that is no URL': [
     { backup: { store: 'backups' } },
-    /\/backup\/store': value must be 'a folder, for example/,
+    /\/backup\/store': value must be 'a directory, for example/,
   ],
   'a file store with nothing behind it': [
     { backup: { hostPath: '' } },
-    /\/backup\/hostPath': value must be 'a folder on the node; or/,
+    /\/backup\/hostPath': value must be 'a directory on the node; or/,
   ],
   'a claim that is named and not enabled': [
     { backup: { persistence: { existingClaim: 'mine' } } },
@@ -61,7 +61,7 @@ const REJECTED: Record<string, [values: object, message: RegExp]> = {
   ],
   'a claim without a size': [
     { backup: { persistence: { enabled: true, size: '' } } },
-    /\/backup\/persistence\/size': value must be 'the size of the new claim/,
+    /\/backup\/persistence\/size': value must be 'the size of the new PVC/,
   ],
   'a certificate without its key': [
     { etcd: { tls: { hostPath: { key: '' } } } },
@@ -106,7 +106,7 @@ const REJECTED: Record<string, [values: object, message: RegExp]> = {
   'a part of nothing, as text': [{ prometheusRule: { runs: { shrunkTo: '0.0' } } }, /\/shrunkTo':/],
   'a store elsewhere than what is mounted': [
     { backup: { hostPath: '' }, extraVolumeMounts: [{ name: 'certs', mountPath: '/etc/ssl' }] },
-    /Nothing is mounted at \/backups, the folder of backup\.store\. Set backup\.hostPath/,
+    /Nothing is mounted at \/backups, the directory of backup\.store\. Set backup\.hostPath/,
   ],
   'a user that kubelet will not start': [
     { podSecurityContext: { runAsNonRoot: true } },
@@ -136,7 +136,7 @@ const REJECTED: Record<string, [values: object, message: RegExp]> = {
       compaction: { enabled: false },
       defrag: { enabled: false },
     },
-    /\/drill\/enabled': value must be 'false if no backups are made \(backup\.enabled\)/,
+    /\/drill\/enabled': value must be 'false if backup\.enabled is false/,
   ],
   'a drill that cannot open the backups': [
     { drill: { enabled: true }, backup: { ageRecipients: [KEY] } },
@@ -159,7 +159,7 @@ const REJECTED: Record<string, [values: object, message: RegExp]> = {
   ],
   'a file for metrics with nothing behind it': [
     { metrics: { textfile: { enabled: true, hostPath: '' } } },
-    /\/metrics\/textfile\/hostPath': value must be 'the folder of node_exporter on the node; or mount/,
+    /\/metrics\/textfile\/hostPath': value must be 'the textfile directory of node_exporter on the node; or mount/,
   ],
   'a prefix with a space': [{ objectPrefix: '/my registry/' }, /\/objectPrefix':/],
   'rules without an alert': [

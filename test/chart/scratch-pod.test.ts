@@ -237,8 +237,7 @@ test('kube-apiserver flags that would expose or redirect it are refused, and oth
     const flag = flags[index] ?? '';
     const said = JSON.stringify([flag, problems]);
     assert.equal(problems.length, ACCEPTED.includes(flag) ? 0 : 1, said);
-    if (REFUSED.includes(flag))
-      assert.match(said, /another flag: this one keeps kube-apiserver inside its pod/);
+    if (REFUSED.includes(flag)) assert.match(said, /another flag: this one keeps kube-apiserver isolated/);
     if (NO_FLAG.includes(flag)) assert.match(said, /a flag with its value, for example --runtime-config/);
   }
 });

@@ -57,7 +57,7 @@ const REFUSED: Record<string, [options: RenderOptions, message: RegExp]> = {
   ],
   'one over the certificates': [
     { values: { etcd: { tls: { existingSecret: 'etcd' } }, ...mounted('mine', '/pki') } },
-    /\/pki is mounted twice, from the volumes pki and mine.*another mountPath\.$/m,
+    /\/pki is mounted twice, from the volumes pki and mine.*Change the mountPath in extraVolumeMounts\.$/m,
   ],
   'one over the CA': [
     { values: { etcd: { tls: { ca: { existingSecret: 'ca' } } }, ...mounted('mine', '/etcd-ca') } },
@@ -89,7 +89,7 @@ const REFUSED: Record<string, [options: RenderOptions, message: RegExp]> = {
   ],
   'a volume under a name of the chart': [
     { values: mounted('backups', '/more') },
-    /Two volumes are named backups.*Give the one in extraVolumes another name/,
+    /Two volumes are named backups.*Rename the one in extraVolumes/,
   ],
   'a volume under a name of the drill': [
     { values: { ...DRILL, ...mounted('drill', '/more') } },
@@ -110,7 +110,7 @@ const REFUSED: Record<string, [options: RenderOptions, message: RegExp]> = {
   ],
   'a variable twice': [
     { values: { extraEnv: ['1', '2'].map((value) => ({ name: 'HTTPS_PROXY', value })) } },
-    /extraEnv has HTTPS_PROXY twice.*Keep only one\./,
+    /extraEnv has HTTPS_PROXY twice.*Remove one entry\./,
   ],
   'a variable twice, in the drill too': [
     { values: { ...DRILL, extraEnv: ['1', '1'].map((value) => ({ name: 'A', value })) } },

@@ -60,7 +60,7 @@ test('kubectl describe names a missing PVC', async () => {
 test('helm refuses an invalid value and says what to do', async () => {
   await assert.rejects(
     install(node, { values: { backup: { enabled: false } } }),
-    /\/backup\/skipConfirmed': value must be 'true, or backup\.enabled true/,
+    /\/backup\/skipConfirmed': value must be 'true if backup\.enabled is false/,
   );
 });
 
