@@ -65,7 +65,7 @@ test('browse prints how to reach the API server, and ends by itself without a co
     /exec yesterday-x7k2p --container browse -- etcd-upkeep kubeconfig > \S+\.kubeconfig\)$/m,
   );
   assert.match(stdout, /^ {2}kubectl --namespace kube-system port-forward pod\/yesterday-x7k2p 16443:6443$/m);
-  assert.match(stdout, /^Time is up/m);
+  assert.match(stdout, /^The TTL has expired/m);
   assert.equal(stderr, '');
   const { users } = JSON.parse(await readFile(server.kubeconfig, 'utf8'));
   assert.ok(!stdout.includes(users[0].user.token), 'no token in a log');
@@ -97,12 +97,12 @@ test('browse names a setting that is missing or wrong', async () => {
   await assertCommandRefused(['kubeconfig'], {}, 2, /KUBECONFIG/);
   await assertCommandRefused(browse(), {}, 2, /KUBECONFIG/);
   await assertCommandRefused(['browse'], pod, 2, /browse needs --receipt/);
-  await assertCommandRefused(browse('--ttl', '0s'), pod, 2, /--ttl "0s" should be a duration above zero/);
+  await assertCommandRefused(browse('--ttl', '0s'), pod, 2, /--ttl "0s" should be a positive duration/);
   await assertCommandRefused(
     ['kubeconfig', '--port', '65536'],
     pod,
     2,
-    /--port "65536" should be a whole number/,
+    /--port "65536" should be an integer/,
   );
   const file = join(out.path, 'other.conf');
   for (const text of [
@@ -116,7 +116,7 @@ test('browse names a setting that is missing or wrong', async () => {
       ['kubeconfig'],
       { KUBECONFIG: file },
       2,
-      /should be what the command apiserver wrote/,
+      /should be the file that the apiserver command wrote/,
     );
   }
 });
@@ -126,7 +126,7 @@ test('an API server that has no certificate yet makes browse wait, and kubeconfi
   assertCommandEnded(await runJob({}, { args: ['apiserver', folder, '--port', '1'] }), 0);
   const env = { KUBECONFIG: join(folder, 'kubeconfig') };
   await assertCommandRefused(['kubeconfig'], env, 2, /has no certificate yet .* wait until the log says/);
-  await assertCommandRefused(browse('--apiserver-timeout', '1s'), env, 4, /no API server came up for /);
+  await assertCommandRefused(browse('--apiserver-timeout', '1s'), env, 4, /no API server became ready for /);
 });
 
 test('if the API server stops, browse ends with the last lines of its log', async () => {
@@ -134,5 +134,5 @@ test('if the API server stops, browse ends with the last lines of its log', asyn
   await new Promise((resolve) => setTimeout(resolve, 3000));
   await server[Symbol.asyncDispose]();
   const { stderr } = assertCommandEnded(await running, 4);
-  assert.match(stderr, /the API server has not answered for 5\.0 s; its log /);
+  assert.match(stderr, /the API server has not responded for 5\.0 s; its log /);
 });

@@ -62,7 +62,7 @@ test('if the API server exits, loses etcd or hangs, the drill reports its log wi
   const hanging = await failedDrill(api.kubeconfig, ...logged(api));
   assert.match(
     hanging.stderr,
-    /no API server came up for \S+ within 3\.0 s: it does not answer; its log ends with: /,
+    /no API server became ready for \S+ within 3\.0 s: it does not respond; its log ends with: /,
   );
   api.signal('SIGKILL');
   // As etcd's client writes it, but for the length: what matters comes last.
@@ -114,7 +114,7 @@ const SPACES = Buffer.alloc(65_536, ' ');
 const ANSWERS: Record<string, [answer: RequestListener, words: RegExp]> = {
   garbage: [
     (_, response) => response.end('\u001b[31m{"kind":'),
-    /could not finish comparing its API server: it answers \/apis\S+ with: something that is not a APIServiceList/,
+    /could not finish comparing its API server: it responds to \/apis\S+ with: something that is not a APIServiceList/,
   ],
   'bytes without end': [
     ({ url }, response) => {
@@ -125,7 +125,7 @@ const ANSWERS: Record<string, [answer: RequestListener, words: RegExp]> = {
       response.on('drain', more);
       return more();
     },
-    /could not finish comparing .*: more than \d+ bytes came/,
+    /could not finish comparing .*: more than \d+ bytes were received/,
   ],
   'a definition in force whose resource is not shown': [
     ({ url = '' }, response) => response.end(JSON.stringify(CORE[url.split('?')[0] ?? ''] ?? {})),
