@@ -73,7 +73,7 @@ test('a member that the CORRUPT alarm names is replaced, and its alarm is cleare
   const corrupt = cluster.node(1);
   await raiseAlarm(corrupt, 'CORRUPT');
   await using other = await typeOn(cluster.node(0));
-  assert.match(await other.expectExit(5), /CORRUPT alarm names cp-2/);
+  assert.match(await other.expectExit(5), /CORRUPT alarm is raised for cp-2/);
   await using terminal = await typeOn(corrupt);
   await terminal.answer(/Proposed: --join, because the CORRUPT alarm[^]*Type yes:/, 'yes');
   await terminal.expectExit(0);
