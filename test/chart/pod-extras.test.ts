@@ -88,7 +88,7 @@ test('extraPodSpec refuses each field that the pod already has, and names the al
   const extraPodSpec = Object.fromEntries([...keys].map((key) => [key, 'x']));
   await assert.rejects(render({ values: { extraPodSpec } }), ({ message }: Error) => {
     for (const key of keys)
-      assert.match(message, new RegExp(`/extraPodSpec/${key}': value must be 'left out: `));
+      assert.match(message, new RegExp(`/extraPodSpec/${key}': value must be 'omitted: `));
     return true;
   });
 });
