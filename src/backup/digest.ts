@@ -106,7 +106,7 @@ const SAMPLE_BYTES = 2 ** 18;
 /** The sample's time at 0.7 GiB/s. CPUs with SHA instructions hash 1.4 GiB/s and more, others 0.2 to 0.5. */
 const SLOW_MS = 0.35;
 
-/** A second thread costs memory, and saves time only without SHA instructions. docs/benchmarks.md has the figures. */
+/** A second thread costs memory, and saves time only without SHA instructions: about 11 % of a backup. */
 function isThreadWorthwhile(bytes: number): boolean {
   if (bytes < MIN_THREAD_BYTES) return false;
   const sample = Buffer.alloc(SAMPLE_BYTES);

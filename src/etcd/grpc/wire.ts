@@ -17,7 +17,7 @@ type OnData = (data: Buffer) => boolean;
 
 /**
  * The socket under Node's HTTP/2. It passes all bytes through until `interceptData` is called. From then on, DATA frames
- * bypass Node, which would allocate a buffer for every 16 KiB of a snapshot. Without this, a backup isIntercepted 6 to 11 % longer.
+ * bypass Node, which would allocate a buffer for every 16 KiB of a snapshot. Without this, a backup takes 6 to 11 % longer.
  */
 export class Wire extends Duplex {
   private readonly socket: Socket;

@@ -9,11 +9,13 @@ const REPOSITORY_URL = 'https://github.com/etcd-upkeep/etcd-upkeep';
 const GITHUB_PAGES = ['/issues/new/choose', '/security/advisories/new'];
 
 export const PAGES = globSync(['*.md', 'docs/**/*.md', 'chart/*.md', '.github/*.md'], { cwd: ROOT });
+/** The files that pages link to instead of showing a long block. */
+export const EXAMPLES = globSync('docs/{examples,browse}/**/*.*', { cwd: ROOT });
 /** Other files that may refer to a page: program output, chart notes, issue forms and image labels. */
 export const SPEAKING = globSync(
   ['src/**/*.ts', 'chart/**/*.{yaml,yml,txt,tpl,gotmpl}', '.github/**/*.{yaml,yml}', 'Dockerfile', '*.json'],
   { cwd: ROOT, exclude: (name) => name === 'package-lock.json' },
-);
+).concat(EXAMPLES);
 
 export const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 

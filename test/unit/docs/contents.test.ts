@@ -7,7 +7,7 @@ import { COMMANDS } from '../../../src/cli.ts';
 import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { type EndSignal, toExitCode, Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
 import { MAY_HAVE_BEEN_DONE } from '../../../src/etcd/errors.ts';
-import { PAGES, ROOT, read } from '../../support/docs/pages.ts';
+import { EXAMPLES, PAGES, ROOT, read } from '../../support/docs/pages.ts';
 
 /** Checks that the pages agree with the source. */
 
@@ -106,8 +106,8 @@ test('every command is in the table of docs/commands.md, and no other', () => {
   assert.deepEqual(sortUnique(documented), sortUnique(Object.keys(COMMANDS)));
 });
 
-test('every image of ours that a page names has the version of this source', () => {
-  const versions = PAGES.flatMap((page) =>
+test('every image of ours that a page or example names has the version of this source', () => {
+  const versions = [...PAGES, ...EXAMPLES].flatMap((page) =>
     Array.from(read(page).matchAll(/\/etcd-upkeep:([\w.-]*\w)/g), ([, version = '']) => `${page} ${version}`),
   );
   assert.ok(versions.length > 10);
@@ -139,6 +139,27 @@ test('every source file that a page names exists, unless the page marks it as ne
     return named.filter((path) => !existsSync(join(ROOT, path))).map((path) => `${page}: ${path}`);
   });
   assert.deepEqual(missing, []);
+});
+
+test('all pages together are smaller than 210 KB', () => {
+  const bytes = PAGES.reduce((sum, page) => sum + statSync(join(ROOT, page)).size, 0);
+  assert.ok(bytes < 210_000, `${bytes} bytes`);
+});
+
+test('no block to paste is longer than five lines, except in the manual restore', () => {
+  const blocks = PAGES.flatMap((page) => {
+    const [text = ''] = page === 'docs/restore.md' ? read(page).split('\n## By hand\n') : [read(page)];
+    return Array.from(text.matchAll(/^ *```(\w*)\n([^]*?)\n *```$/gm), ([, language, code = '']) => ({
+      page,
+      language,
+      code,
+    }));
+  });
+  assert.ok(blocks.length > 40);
+  assert.deepEqual(
+    blocks.filter(({ language, code }) => language !== 'text' && code.split('\n').length > 5),
+    [],
+  );
 });
 
 function isKind(kind: string): kind is FailureKind {
