@@ -492,7 +492,7 @@ prometheusRule:
     # -- Alerts on Jobs. They require kube-state-metrics.
     enabled: true
   guard:
-    # -- Time without a check. If empty, 50, or a value derived from your `guard.schedule`. See docs/monitoring.md.
+    # -- Time without a check. If empty, 50, or a value derived from your `guard.schedule`. See docs/examples/alert-values.yaml.
     noCheckMinutes: ""
   backup:
     # -- Time without an extra backup. If empty, it is derived from the longest gap in `backup.schedule`: 135 for hourly
