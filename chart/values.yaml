@@ -318,7 +318,7 @@ defrag:
   singleMember: true
   # -- Pause between members. The cluster must be healthy for this long.
   wait: 10s
-  # -- Timeout per member. A slower member ends the run.
+  # -- Timeout per member. A slower member ends the run, which waits up to three times as long for its response.
   timeout: 10m
   # -- Allow versions that can lose data. Those are etcd before 3.4.4, and 3.5.0 to 3.5.5.
   allowKnownBadVersions: false
@@ -332,7 +332,7 @@ guard:
   schedule: ""
   # -- Quota usage that starts a run. A number from 0 to 1. Defaults to `defrag.quotaUsage`.
   quotaUsage: ""
-  # -- Minimum time between its runs
+  # -- Minimum time between its runs below 90 % of the quota
   minPause: 30m
   # -- Resources that the guard may delete. If etcd is full, the guard deletes their oldest objects. Example: `[events]`.
   expendable: []

@@ -21,6 +21,7 @@ spec:
             endpoint: https://s3.example.com
         prometheusRule:
           enabled: true
+          runs: { enabled: false } # these alerts need a Pushgateway or node_exporter: see the `metrics` values
           labels:
             release: kube-prometheus-stack # the label that your Prometheus selects rules by
   destination:
