@@ -4,11 +4,11 @@ updates:
     directory: /
     schedule: { interval: weekly }
     groups:
-      # Together, since they have to be of one version.
+      # Updated together, because their versions must match.
       aws-sdk: { patterns: ["@aws-sdk/*"] }
       lint: { patterns: ["oxlint", "oxlint-tsgolint", "@biomejs/biome", "typescript"] }
     ignore:
-      # The Node that the image runs.
+      # These follow the major version of Node in the image.
       - dependency-name: node
         update-types: ["version-update:semver-major"]
       - dependency-name: "@types/node"

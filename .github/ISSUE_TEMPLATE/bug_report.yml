@@ -1,61 +1,61 @@
 name: Bug report
-description: It did something else than the documents say
+description: Something does not work as documented
 labels: [bug]
 body:
   - type: markdown
     attributes:
       value: |
-        A vulnerability does not belong here: [report it privately](https://github.com/etcd-upkeep/etcd-upkeep/security/advisories/new).
-        Is the cluster in trouble right now? [Troubleshooting](https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/troubleshooting.md)
-        and [Restore](https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/restore.md) are quicker than an issue.
+        If you found a vulnerability, [report it privately](https://github.com/etcd-upkeep/etcd-upkeep/security/advisories/new).
+        If your cluster is down, [Troubleshooting](https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/troubleshooting.md)
+        and [Restore](https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/restore.md) are faster than an issue.
   - type: textarea
     id: what
     attributes:
-      label: What happened, and what should have
+      label: What happened, and what did you expect?
     validations:
       required: true
   - type: textarea
     id: report
     attributes:
-      label: The report
+      label: Report or output
       description: >-
-        The last line of the log, with `"msg":"report"`; of another command its output. With exit code 1 the stack above it too.
-        It names members and addresses: replace what nobody should know. No secret is in it.
+        For a run, paste the last log line, which has `"msg":"report"`. For another command, paste its output. If the exit code
+        is 1, include the stack trace. The report has no secrets, but you may want to redact member names and endpoints.
       render: json
     validations:
       required: true
   - type: input
     id: version
     attributes:
-      label: Version of etcd-upkeep
+      label: etcd-upkeep version
       description: "`version` in the report, or the commit it was built from"
     validations:
       required: true
   - type: input
     id: etcd
     attributes:
-      label: Version of etcd, and how many members
+      label: etcd version and number of members
       placeholder: 3.6.5, three members
     validations:
       required: true
   - type: input
     id: kubernetes
     attributes:
-      label: Version and kind of Kubernetes, if any
+      label: Kubernetes version and distribution, if any
       placeholder: 1.36, kubeadm
   - type: dropdown
     id: store
     attributes:
       label: Store
-      options: [a folder of the node, a claim, S3 (AWS), S3 (another server), another volume, none]
+      options: [Directory on the node, PVC, Other volume, Amazon S3, Other S3 server, Google Cloud Storage, Azure Blob Storage, No store]
   - type: textarea
     id: values
     attributes:
-      label: The values of the chart that you set, or the environment
+      label: Chart values or environment variables
       description: >-
-        `helm get values etcd-upkeep`. Never a password, a key, credentials of a bucket or the URL of a heartbeat.
+        Paste the output of `helm get values etcd-upkeep`. Remove passwords, keys, bucket credentials and heartbeat URLs.
       render: yaml
   - type: textarea
     id: more
     attributes:
-      label: How to see it again, and what else you know
+      label: Steps to reproduce, and other details

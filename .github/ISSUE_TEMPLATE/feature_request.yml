@@ -1,25 +1,25 @@
 name: Feature request
-description: Something that it does not do yet
+description: Suggest a feature or an improvement
 labels: [enhancement]
 body:
   - type: textarea
     id: problem
     attributes:
-      label: What you want to reach, and what is in the way
-      description: The problem rather than the solution; how large the cluster is, where it runs, what you do instead today.
+      label: What problem do you want to solve?
+      description: Include the size of the cluster, where it runs, and your current workaround.
     validations:
       required: true
   - type: textarea
     id: proposal
     attributes:
-      label: What it could look like
-      description: A variable, a value, a command, a line of the report.
+      label: Proposed solution
+      description: For example, a variable, a chart value, a command or a field in the report.
   - type: checkboxes
     id: promise
     attributes:
-      label: The promise
+      label: Safety guarantee
       description: >-
-        Nothing is ever taken away from a cluster that has not first been given a backup that was read back and proved whole; and a
-        cluster that is not well is backed up and otherwise left alone.
+        Nothing is removed from a cluster before a verified backup exists. An unhealthy cluster is backed up and otherwise
+        left alone.
       options:
-        - label: What I propose keeps it
+        - label: My proposal keeps this guarantee

@@ -10,15 +10,15 @@ permissions: {}
 
 defaults:
   run:
-    shell: bash # with pipefail, which the default lacks
+    shell: bash # with pipefail, which is not the default
 
 concurrency:
-  # Not github.workflow: in a called workflow that is the caller's name, and the caller waits in that group already.
+  # Not github.workflow: in a called workflow, that is the caller's name, and the caller is already in that group.
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # An answer within two minutes; they are run again below with all others.
+  # Gives a result within two minutes. The job `test` runs these tests again.
   unit:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
@@ -51,21 +51,21 @@ jobs:
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version: stable
-          cache: false # what is built with it is kept below; its sources would be gigabytes
-      # etcd, Kubernetes, Helm and the linters are built once: half an hour.
+          cache: false # the built tools are cached below; their sources take gigabytes
+      # etcd, Kubernetes, Helm and the linters are built once, which takes half an hour.
       - id: tools
         uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: .cache/tools
-          key: tools-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('test/support/tools/tool-list.ts', 'test/support/tools/build-tool.ts', 'test/support/bolt/maker/*', 'test/support/stores/fuse-folder/*') }}
+          key: tools-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Dockerfile', 'test/support/tools/tool-list.ts', 'test/support/tools/build-tool.ts', 'test/support/bolt/maker/*', 'test/support/stores/fuse-folder/*') }}
           restore-keys: tools-${{ runner.os }}-${{ runner.arch }}-
       - run: npm ci
-      # As root, here and below: packages are installed, images built without an engine, a real node of Kubernetes run.
+      # The tests need root to install packages, build images without a daemon, and run a Kubernetes node.
       - if: steps.tools.outputs.cache-hit != 'true'
         run: |
           sudo env "PATH=$PATH" npm run tools -- etcd stores chart e2e
           sudo chown -R "$USER" .cache/tools
-      # Before the tests: those that fail leave the tools to the next run.
+      # Saved before the tests, so that the next run has the tools even if a test fails.
       - if: steps.tools.outputs.cache-hit != 'true'
         uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
