@@ -1,19 +1,14 @@
-import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { globSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 
-/** `npm version 1.2.3` runs this once package.json and the lock file have the new version: the other files get it too. */
+/** `npm version 1.2.3` runs this after it has updated package.json and the lock file. */
 const { npm_old_version: before = '', npm_new_version: after = '' } = process.env;
-const FILES = [
-  'Dockerfile',
-  'README.md',
-  'chart/{Chart.yaml,README.md}',
-  'docs/**/*.{md,yaml}',
-  'bin/kubectl-etcd_upkeep',
-  'krew/etcd-upkeep.yaml',
-];
+/** .ci/check-release checks the same files. */
+const FILES = ['Dockerfile', 'README.md', '{bin,chart,docs,krew,systemd}/**'];
 
-// Does not match a part of an address, such as 10.0.1.0.
+// Does not match part of an IP address, such as 10.0.1.0.
 const version = new RegExp(`(?<![\\d.])${before.replaceAll('.', '\\.')}(?!\\.?\\d)`, 'g');
-for (const path of globSync(FILES)) {
+for (const path of globSync(FILES).filter((found) => statSync(found).isFile())) {
   const text = readFileSync(path, 'utf8');
-  writeFileSync(path, text.replaceAll(version, after));
+  const updated = text.replaceAll(version, after);
+  if (updated !== text) writeFileSync(path, updated);
 }
