@@ -8,7 +8,7 @@ permissions: {}
 
 defaults:
   run:
-    shell: bash # with pipefail, which the default lacks
+    shell: bash # with pipefail, which is not the default
 
 concurrency:
   group: release-${{ github.ref }}
@@ -43,7 +43,7 @@ jobs:
     permissions:
       contents: read
 
-  # On a machine of each kind: the image holds code that was compiled for it, which an emulated build would get wrong.
+  # Native runners, because the image contains a compile cache for its CPU architecture. Emulation would get it wrong.
   build:
     needs: [check, test]
     strategy:
@@ -58,7 +58,7 @@ jobs:
     permissions:
       contents: read
       packages: write
-    outputs: # each of them is set by one of the two
+    outputs: # each matrix job sets one of them
       amd64: ${{ steps.digest.outputs.amd64 }}
       arm64: ${{ steps.digest.outputs.arm64 }}
     steps:
@@ -74,7 +74,7 @@ jobs:
       - id: build
         uses: docker/build-push-action@53b7df96c91f9c12dcc8a07bcb9ccacbed38856a # v7.3.0
         with:
-          context: . # what was checked out and checked, not a second copy from the server
+          context: . # the checkout, instead of a second clone
           platforms: linux/${{ matrix.arch }}
           build-args: |
             VERSION=${{ needs.check.outputs.version }}
@@ -89,13 +89,44 @@ jobs:
           DIGEST: ${{ steps.build.outputs.digest }}
         run: echo "$ARCH=$DIGEST" >>"$GITHUB_OUTPUT"
 
+  # The images have only digests so far. They get no tag or signature if a high or critical vulnerability has a fix.
+  scan:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: read
+      packages: read
+    steps:
+      # For .grype.yaml, if it exists.
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version: stable
+          cache: false
+      # Go verifies the module against its checksum database.
+      - run: go install github.com/anchore/grype/cmd/grype@v0.121.3
+      - uses: docker/login-action@4907a6ddec9925e35a0a9e82d7399ccc52663121 # v4.1.0
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - env:
+          AMD64: ${{ needs.build.outputs.amd64 }}
+          ARM64: ${{ needs.build.outputs.arm64 }}
+        run: |
+          grype "registry:$IMAGE@$AMD64" --platform linux/amd64 --only-fixed --fail-on high
+          grype "registry:$IMAGE@$ARM64" --platform linux/arm64 --only-fixed --fail-on high
+
   image:
-    needs: [check, build]
+    needs: [check, build, scan]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
       packages: write
-      id-token: write # what the signature vouches for is this workflow
+      id-token: write # for keyless signing with this workflow's identity
     steps:
       - uses: docker/login-action@4907a6ddec9925e35a0a9e82d7399ccc52663121 # v4.1.0
         with:
@@ -107,7 +138,7 @@ jobs:
           VERSION: ${{ needs.check.outputs.version }}
           AMD64: ${{ needs.build.outputs.amd64 }}
           ARM64: ${{ needs.build.outputs.arm64 }}
-        # The registry's page shows what the index says of itself, not the labels of the images.
+        # The registry's page shows the annotations of the index, not the labels of the images.
         run: |
           docker buildx imagetools create --tag "$IMAGE:$VERSION" \
             --annotation "index:org.opencontainers.image.title=etcd-upkeep" \
@@ -146,23 +177,27 @@ jobs:
           helm package chart
           helm push "etcd-upkeep-$VERSION.tgz" "oci://$CHARTS" 2>&1 | tee push.log
           digest=$(sed -n 's/^Digest: *//p' push.log)
-          cosign sign --yes "$CHARTS/etcd-upkeep@${digest:?helm told no digest}"
+          cosign sign --yes "$CHARTS/etcd-upkeep@${digest:?helm printed no digest}"
 
   publish:
     needs: [check, image, chart]
     runs-on: ubuntu-24.04
-    timeout-minutes: 5
+    timeout-minutes: 10
     permissions:
       contents: write
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 24
+      - run: npm ci --ignore-scripts
+      - run: build/release-assets.sh assets
       - env:
           GH_TOKEN: ${{ github.token }}
         run: |
           .ci/check-release "$GITHUB_REF_NAME" >notes.md
           flags=(--verify-tag --title "$GITHUB_REF_NAME" --notes-file notes.md)
           if [[ $GITHUB_REF_NAME == *-* ]]; then flags+=(--prerelease); fi
-          krew/package.sh assets
           gh release create "$GITHUB_REF_NAME" "${flags[@]}" assets/*

@@ -3,8 +3,9 @@ import { cp, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../support/process/run-program.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
+import { findLicense } from './find-license.ts';
 
-const NPM_TIMEOUT_MS = 5 * 60_000;
+export const NPM_TIMEOUT_MS = 5 * 60_000;
 /** The bundle has less than 6 MiB. With their own files, its packages have ten times as much. */
 const MAX_KIB = 10 * 1024;
 const SOURCES = [
@@ -15,6 +16,7 @@ const SOURCES = [
   'bin',
   'build',
   'chart/files',
+  'krew',
   'package.json',
   'package-lock.json',
   'src',
@@ -55,8 +57,9 @@ export async function assertOnlyBundle(installed: string): Promise<void> {
     'systemd',
   ]);
   assert.deepEqual(await list('node_modules'), ['@node-rs']);
-  assert.deepEqual(await list('dist'), ['chart', 'lib', 'node_modules']);
-  assert.match(await readFile(join(installed, 'dist/node_modules/pino/LICENSE'), 'utf8'), /MIT/);
+  assert.deepEqual(await list('dist'), ['THIRD-PARTY-NOTICES.txt', 'chart', 'lib', 'node_modules']);
+  const notices = await readFile(join(installed, 'dist/THIRD-PARTY-NOTICES.txt'), 'utf8');
+  assert.match(findLicense(notices, 'npm: pino '), /MIT/);
   const kib = Number.parseInt(await runProgram('du', ['-sk', installed]), 10);
   assert.ok(kib < MAX_KIB, `${kib} KiB`);
 }

@@ -3,6 +3,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import manifest from '../../package.json' with { type: 'json' };
 import { startCluster } from '../support/etcd/cluster.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { assertRunEnded } from '../support/run/assertions.ts';
@@ -10,12 +11,15 @@ import { runJob } from '../support/process/run-job.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { installMissing } from '../support/tools/debian.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
-import { assertOnlyBundle, copySources, installGlobally, runNpm } from './npm-package.ts';
+import { assertOnlyBundle, copySources, installGlobally, NPM_TIMEOUT_MS, runNpm } from './npm-package.ts';
 
-/** The npm package, packed from a copy of the sources and installed globally into an empty prefix. */
+/** The release assets, built from a copy of the sources. The npm package is installed globally into an empty prefix. */
+
+const ARCHIVE = `etcd-upkeep-${manifest.version}.tgz`;
 
 let scratch: Scratch;
 let checkout: string;
+let assets: string;
 let installed: string;
 let command: string;
 
@@ -26,10 +30,35 @@ before(async () => {
   // Hard links are faster than `npm ci`, but they need one file system.
   const copy = (flags: string) => runProgram('cp', [flags, join(REPOSITORY, 'node_modules'), checkout]);
   await copy('-al').catch(() => copy('-a'));
-  const archive = (await runNpm(['pack'], checkout)).trim().split('\n').at(-1) ?? '';
-  ({ installed, command } = await installGlobally(join(checkout, archive), join(scratch.path, 'prefix')));
+  assets = join(scratch.path, 'assets');
+  await runProgram('checkout/build/release-assets.sh', ['assets'], {
+    cwd: scratch.path,
+    timeoutMs: NPM_TIMEOUT_MS,
+  });
+  ({ installed, command } = await installGlobally(join(assets, ARCHIVE), join(scratch.path, 'prefix')));
 });
 after(() => scratch[Symbol.asyncDispose]());
+
+test('checksums.txt covers every other release asset', async () => {
+  const names = [ARCHIVE, 'etcd-upkeep.yaml', 'kubectl-etcd_upkeep.tar.gz', 'node-script.sh'];
+  assert.deepEqual((await readdir(assets)).toSorted(), ['checksums.txt', ...names]);
+  const checked = await runProgram('sha256sum', ['--strict', '-c', 'checksums.txt'], { cwd: assets });
+  assert.deepEqual(
+    checked.trim().split('\n').toSorted(),
+    names.map((name) => `${name}: OK`),
+  );
+});
+
+test('the node script of a release installs itself without the chart', async () => {
+  const bin = join(scratch.path, 'sbin');
+  await runProgram('env', [`ETCD_UPKEEP_BIN_DIR=${bin}`, 'sh', 'node-script.sh', '--install'], {
+    cwd: assets,
+  });
+  assert.equal(
+    await readFile(join(bin, 'etcd-upkeep'), 'utf8'),
+    await readFile(join(REPOSITORY, 'chart/files/node-script.sh'), 'utf8'),
+  );
+});
 
 test('the npm package has the bundle, and no other package than the one with native code', () =>
   assertOnlyBundle(installed));
