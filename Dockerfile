@@ -1,9 +1,10 @@
-# Pinned by digest, because a tag can move between two builds of one commit. It is the digest of the index for all
-# platforms; CONTRIBUTING.md says how to update it. --build-arg BASE=... names another base.
+# Pinned by digest, because a tag can move between two builds of one commit. The digest is that of the multi-platform
+# index; CONTRIBUTING.md explains how to update it. To use another base image, pass --build-arg BASE=...
 ARG BASE=docker.io/library/node:24.21.0-bookworm-slim@sha256:d6aa754f16b3197301076f047b5def2f02ea1dbbc2ca920407d46d7ec7f87b20
 # The job reports the version in package.json. The build fails if this one differs.
 ARG VERSION=0.2.0
-# For etcdutl, which makes a member's files for `restore`. 3.6 takes the snapshots of etcd 3.5, 3.6 and 3.7.
+# Provides etcdutl, which creates a member's data directory for `restore`. Version 3.6 reads snapshots of etcd 3.5 to 3.7.
+# After changing it, run `npm run notices`.
 ARG ETCD=quay.io/coreos/etcd:v3.6.16@sha256:a9c7cc12156f4b26ca41f0b57ba5b76c45037ff6c1e47ea3d68cb7908d48a965
 
 FROM ${ETCD} AS etcd
@@ -25,25 +26,27 @@ RUN own=$(node -p 'require("./package.json").version') && test "$VERSION" = "$ow
 # Fills Node's compile cache, which halves the start time: a run that finds no etcd (exit code 3) loads the same code as a
 # real one, and load-all.ts loads the rest. Node needs a cache directory for each uid, and cannot create one at run time;
 # these are the uids that the chart uses. Any other uid, or a CPU with other features than the builder's, starts without it.
-# Everyone may read and only root may write, whatever the modes in the build context.
+# All users can read the files and only root can write them, regardless of their modes in the build context.
 RUN ETCDCTL_ENDPOINTS=http://127.0.0.1:1 ETCDCTL_DIAL_TIMEOUT=1s NODE_COMPILE_CACHE=/app/.compile-cache \
     node --import /build/build/load-all.ts lib/main.js; test $? -eq 3 \
- && cd .compile-cache && for folder in *-0; do ln -s "$folder" "${folder%-0}-65532"; done \
+ && cd .compile-cache && for cache in *-0; do ln -s "$cache" "${cache%-0}-65532"; done \
  && chmod -R a+rX,go-w /app
-RUN mkdir /image && sh /build/build/image-root.sh /image $(find /app -name '*.node')
+COPY --from=etcd /usr/local/bin/etcdutl /image/usr/local/bin/etcdutl
+# Fails if a component has no license text.
+RUN sh /build/build/image-root.sh /image $(find /app -name '*.node') \
+ && node /build/build/notices/image.ts /image /app
 
-# Nothing but what runs.
+# The final image contains only what is needed at run time.
 FROM scratch
 COPY --from=build /image /
-COPY --from=etcd /usr/local/bin/etcdutl /usr/local/bin/etcdutl
 ENV PATH=/usr/local/bin:/usr/bin:/bin NODE_ENV=production NODE_COMPILE_CACHE=/app/.compile-cache
 WORKDIR /app
 COPY --from=build /app /app
-# A number, so that Kubernetes can tell that it is not root.
+# Numeric, so that Kubernetes can verify runAsNonRoot.
 USER 65532:65532
-# On SIGUSR1 Node would open its inspector: on the host's network anybody on the node could then run code in here.
+# SIGUSR1 would open Node's inspector. With hostNetwork, anyone on the node could then run code in the container.
 ENTRYPOINT ["node", "--disable-sigusr1", "lib/main.js"]
-# Last, because they change with every commit: the layers above stay in the builder's cache.
+# These come last because they change with every commit, so the layers above stay cached.
 ARG BASE
 ARG VERSION
 ARG REVISION=unknown

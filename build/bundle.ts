@@ -1,9 +1,10 @@
-import { copyFile, cp, rm } from 'node:fs/promises';
+import { copyFile, cp, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { build, type Metafile, type Plugin } from 'esbuild';
 import { DESCRIPTIONS } from '../src/config/descriptions.ts';
 import { createBuiltinsPlugin } from './builtins.ts';
-import { copyNative, copyLicences, listBundledPackages } from './packages.ts';
+import { formatNotices, NOTICES_FILE } from './notices/notices.ts';
+import { copyNative, listBundledPackages, readPackageNotice } from './packages.ts';
 import { createProtosPlugin } from './protos.ts';
 
 const ROOT = dirname(import.meta.dirname);
@@ -27,8 +28,8 @@ const DESCRIPTIONS_PLUGIN: Plugin = {
 };
 
 /**
- * Replaces `directory` with everything that runs: `lib/main.js` with its chunks, the native code, and the name, version
- * and licence of each bundled package.
+ * Replaces `directory` with everything that runs: `lib/main.js` with its chunks, the native code, the package.json of
+ * each bundled package, and the notices file with their licenses.
  */
 export async function bundle(directory: string): Promise<Metafile> {
   await rm(directory, { recursive: true, force: true });
@@ -50,8 +51,14 @@ export async function bundle(directory: string): Promise<Metafile> {
   });
   for (const name of ['package.json', 'LICENSE']) await copyFile(join(ROOT, name), join(directory, name));
   await cp(join(ROOT, NODE_SCRIPT), join(directory, NODE_SCRIPT));
-  await copyLicences(listBundledPackages(metafile), ROOT, directory);
-  await copyNative(NATIVE, ROOT, directory);
+  const bundled = listBundledPackages(metafile).toSorted();
+  // Scanners find a package by its package.json, at the path where npm installed it.
+  for (const path of bundled)
+    await cp(join(ROOT, path, 'package.json'), join(directory, path, 'package.json'));
+  const packages = [...bundled, ...(await copyNative(NATIVE, ROOT, directory))];
+  const notices = await Promise.all(packages.map((path) => readPackageNotice(path, ROOT)));
+  const title = 'etcd-upkeep includes the following third-party software, under these licenses.';
+  await writeFile(join(directory, NOTICES_FILE), `${title}\n\n${formatNotices(notices)}`);
   return metafile;
 }
 

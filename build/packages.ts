@@ -1,9 +1,13 @@
-import { cp, mkdir, readdir, readFile } from 'node:fs/promises';
+import { cp, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Metafile } from 'esbuild';
+import { type Notice, readLicenses } from './notices/notices.ts';
 
-/** The licence and notice files that are kept for each bundled package. */
-const LICENCE_FILES = /^(licen[cs]e|copying|copyright|notice|authors|patents)/i;
+/** Maps packages that are published without a license file to a package from the same repository that has the file. */
+const LICENSE_SOURCES: [packages: RegExp, source: string][] = [
+  [/^@aws-sdk\//, '@aws-sdk/client-s3'],
+  [/^@node-rs\/crc32-/, '@node-rs/crc32'],
+];
 
 const PACKAGE = /^node_modules\/(?:.*\/node_modules\/)?(?:@[^/]+\/)?[^/]+/;
 
@@ -14,22 +18,20 @@ export function listBundledPackages({ outputs }: Metafile): string[] {
   return [...new Set(files.flatMap((file) => PACKAGE.exec(file)?.[0] ?? []))];
 }
 
-/**
- * Copies the licence and the package.json of each bundled package to the path at which npm installed it, so that scanners
- * find its name and version. `from` and `to` are the directories that contain `node_modules`.
- * @throws if a package has no licence
- */
-export async function copyLicences(packages: readonly string[], from: string, to: string): Promise<void> {
-  for (const directory of packages) {
-    const licences = (await readdir(join(from, directory))).filter((name) => LICENCE_FILES.test(name));
-    const { license } = await readPackageJson(join(from, directory));
-    if (licences.length === 0 && !license) throw new Error(`${directory} has no licence`);
-    await copyFiles(directory, ['package.json', ...licences], from, to);
+/** Reads the license texts of a package. `root` is the directory that contains `node_modules`. */
+export async function readPackageNotice(directory: string, root: string): Promise<Notice> {
+  const { name, version, license } = await readPackageJson(join(root, directory));
+  let texts = readLicenses(join(root, directory));
+  const source = LICENSE_SOURCES.find(([packages]) => packages.test(name))?.[1];
+  if (texts.length === 0 && source !== undefined) {
+    const path = join(root, 'node_modules', source);
+    if ((await readPackageJson(path)).license === license) texts = readLicenses(path);
   }
+  return { component: `npm: ${name} ${version}`, texts };
 }
 
-/** Copies a package with native code, and its optional package for this platform. */
-export async function copyNative(name: string, from: string, to: string): Promise<void> {
+/** Copies a package with native code, and its optional package for this platform. Returns their directories. */
+export async function copyNative(name: string, from: string, to: string): Promise<string[]> {
   const directory = `node_modules/${name}`;
   const { optionalDependencies = {} } = await readPackageJson(join(from, directory));
   const installed = await Promise.all(
@@ -40,23 +42,18 @@ export async function copyNative(name: string, from: string, to: string): Promis
   );
   const parts = installed.flat();
   if (parts.length === 0)
-    throw new Error(`${name} has no part for this machine: install the optional packages`);
+    throw new Error(`${name} has no binary for this platform. Install the optional dependencies.`);
   for (const part of [directory, ...parts]) {
-    const files = (await readdir(join(from, part))).filter(
-      (file) => /\.(node|js|json)$/.test(file) || LICENCE_FILES.test(file),
-    );
-    await copyFiles(part, files, from, to);
+    const files = (await readdir(join(from, part))).filter((file) => /\.(node|js|json)$/.test(file));
+    for (const file of files) await cp(join(from, part, file), join(to, part, file));
   }
-}
-
-async function copyFiles(directory: string, files: string[], from: string, to: string): Promise<void> {
-  await mkdir(join(to, directory), { recursive: true });
-  for (const file of files)
-    await cp(join(from, directory, file), join(to, directory, file), { recursive: true });
+  return [directory, ...parts];
 }
 
 /** The part of a package.json that is read here. */
 interface PackageJson {
+  name: string;
+  version: string;
   license?: unknown;
   optionalDependencies?: Record<string, string>;
 }

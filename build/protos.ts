@@ -30,7 +30,7 @@ export function createProtosPlugin(root: string): Plugin {
         if (UNUSED_LOADERS.includes(loader)) return { path: loader, namespace: 'no-proto' };
         const proto = LOADERS[loader];
         if (proto === undefined)
-          throw new Error(`${loader} loads a .proto that build/protos.ts does not know`);
+          throw new Error(`${loader} loads a .proto that is not listed in build/protos.ts`);
         return { path: proto, namespace: 'proto' };
       });
       build.onLoad({ filter: /.*/, namespace: 'no-proto' }, ({ path }) => ({

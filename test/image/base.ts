@@ -6,21 +6,22 @@ import { runProgram } from '../support/process/run-program.ts';
 import { say } from '../support/util/print.ts';
 import { runEngine, TEMPORARY } from './engine.ts';
 
-/** The name of what the Dockerfile pulls where there is a registry; here it is made, and no digest can say what it is. */
+/** Replaces the Dockerfile's base image. The tests build it without a registry, so it has no digest. */
 export const BASE = 'docker.io/library/node:24-bookworm-slim';
-/** The Node that the image is made with here. */
+/** The Node binary of the test image. */
 export const NODE = join(REPOSITORY, 'node_modules/node/bin/node');
+const NODE_LICENSE = join(REPOSITORY, `node_modules/node/node_modules/node-linux-${process.arch}/LICENSE`);
 const NPM = 'npm@11';
 const STEP_TIMEOUT_MS = 15 * 60_000;
 
-/** What the real one leaves out too. */
+/** The official image omits these too. */
 const UNNEEDED = ['var/cache/apt', 'var/lib/apt/lists', 'usr/share/man', 'usr/share/locale'];
-/** All that it keeps of the documents. */
+/** The only documentation files that the official image keeps. */
 const DOCUMENTS = { folder: 'usr/share/doc', kept: 'copyright' };
 
-/** Makes the base image from Debian's packages and the npm package `node`, unless it is there with this very Node. */
+/** Builds the base image from Debian packages and the npm package `node`, unless it exists with this Node version. */
 export async function prepareBase(): Promise<void> {
-  const made = `${(await runProgram(NODE, ['--version'])).trim()} ${NPM} ${DOCUMENTS.kept}`;
+  const made = `${(await runProgram(NODE, ['--version'])).trim()} ${NPM} ${DOCUMENTS.kept} LICENSE`;
   if ((await known()) === made) return;
   say(`making the base image with node ${made} (1 to 2 minutes, once)`);
   const root = await mkdtemp(join(TEMPORARY, 'base-'));
@@ -33,7 +34,7 @@ export async function prepareBase(): Promise<void> {
   }
 }
 
-/** What the base image at hand was made with; undefined where there is none. */
+/** Returns what the existing base image was built with, or undefined if there is none. */
 async function known(): Promise<string | undefined> {
   const images = await runEngine('podman', ['images', '--quiet', BASE]);
   if (images.trim() === '') return undefined;
@@ -50,6 +51,7 @@ async function fillRoot(root: string): Promise<void> {
   const documents = join(root, DOCUMENTS.folder);
   await step('find', documents, '-type', 'f', '!', '-name', DOCUMENTS.kept, '-delete');
   await copyFile(NODE, join(root, 'usr/local/bin/node'));
+  await copyFile(NODE_LICENSE, join(root, 'usr/local/LICENSE'));
   await step('npm', 'install', '--global', `--prefix=${join(root, 'usr/local')}`, '--no-audit', NPM);
   await step('chroot', root, 'node', '--version');
 }

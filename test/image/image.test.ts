@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { readdir, stat } from 'node:fs/promises';
-import { basename, dirname } from 'node:path';
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import packageJson from '../../package.json' with { type: 'json' };
@@ -11,12 +11,15 @@ import { runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy } from '../support/proxies/tcp-proxy.ts';
+import { imageEtcdutl } from '../support/tools/tools.ts';
 import { BASE, NODE } from './base.ts';
 import { BUILD_ARGS, build, buildImage } from './build.ts';
 import { builtBundle } from './bundle/built.ts';
 import { type Container, runContainer, startContainer } from './container.ts';
 import { containerSite } from './container-access.ts';
+import { locate } from './etcdutl.ts';
 import { filesOf } from './files.ts';
+import { findLicense } from './find-license.ts';
 
 const OWN_USER = 65_532;
 /** Of the kind that OpenShift gives to a namespace: in no file of the image, above what 16 bits hold. */
@@ -90,6 +93,7 @@ test('the image holds the bundle, and no development files', async () => {
   assert.deepEqual(namesIn('/app'), [
     '.compile-cache',
     'LICENSE',
+    'THIRD-PARTY-NOTICES.txt',
     'chart',
     'lib',
     'node_modules',
@@ -117,6 +121,24 @@ test('the image holds only the system files that run, and their package metadata
   assert.deepEqual(namesIn('/usr/share/doc'), packages);
   const setUid = files.filter(({ mode }) => (mode & TYPE) !== SYMBOLIC_LINK && (mode & 0o6000) !== 0);
   assert.deepEqual(setUid, []);
+});
+
+test('the notices file has a license text for every third-party component of the image', async () => {
+  const script = 'JSON.stringify(fs.readFileSync("/app/THIRD-PARTY-NOTICES.txt", "utf8"))';
+  const notices: string = JSON.parse((await runContainer(image, { program: ['node', '-p', script] })).stdout);
+  await using built = await builtBundle();
+  assert.ok(notices.startsWith(await readFile(join(built.folder, 'THIRD-PARTY-NOTICES.txt'), 'utf8')));
+  const buildInfo = await runProgram('go', ['version', '-m', await locate(await imageEtcdutl())]);
+  const modules = [...buildInfo.matchAll(/^\t(?:mod|dep)\t(\S+)\t(\S+)/gm)];
+  assert.ok(modules.length > 40, buildInfo);
+  for (const [, path, version] of modules) findLicense(notices, `etcdutl: ${path} ${version}\n`);
+  for (const name of namesIn('/var/lib/dpkg/status.d'))
+    assert.match(findLicense(notices, `Debian: ${name} `), /Copyright/);
+  assert.match(findLicense(notices, 'etcdutl: go.etcd.io/etcd/etcdutl/v3 '), /Apache License/);
+  assert.match(findLicense(notices, 'etcdutl: Go standard library'), /The Go Authors/);
+  assert.match(findLicense(notices, `Node.js v${packageJson.devDependencies.node}`), /Node\.js contributors/);
+  assert.match(findLicense(notices, '/usr/share/common-licenses/GPL-3'), /GNU GENERAL PUBLIC LICENSE/);
+  assert.match(findLicense(notices, '/usr/share/common-licenses/LGPL-2.1'), /GNU LESSER GENERAL/);
 });
 
 test('a scanner finds the versions of the Debian packages in the image', async () => {

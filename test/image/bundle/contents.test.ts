@@ -10,6 +10,7 @@ import { assertRunEnded } from '../../support/run/assertions.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { findLicense } from '../find-license.ts';
 import { type Built, builtBundle } from './built.ts';
 
 const NATIVE = /^node_modules\/@node-rs\/crc32/;
@@ -95,14 +96,23 @@ describe("the bundle's packages", () => {
     );
   });
 
-  test('the bundle has the licence files of each bundled package', async () => {
+  test('the notices file has the license files of each bundled package', async () => {
+    const notices = await readFile(join(built.folder, 'THIRD-PARTY-NOTICES.txt'), 'utf8');
     for (const path of listBundledPackages(built.metafile)) {
-      assert.deepEqual(
-        filterLicences(await readdir(join(built.folder, path))),
-        filterLicences(await readdir(join(REPOSITORY, path))),
-        path,
-      );
+      const { name, version } = await readPackageJson(join(REPOSITORY, path));
+      const license = findLicense(notices, `npm: ${name} ${version}\n`).replaceAll(/\s/g, '');
+      for (const file of filterLicences(await readdir(join(REPOSITORY, path)))) {
+        const text = await readFile(join(REPOSITORY, path, file), 'utf8');
+        assert.ok(license.includes(text.replaceAll(/\s|^-{80}$/gm, '')), `${path}/${file}`);
+      }
     }
+    // These are published without a license file.
+    for (const name of ['credential-provider-http', 'credential-provider-login', 'nested-clients'])
+      assert.match(
+        findLicense(notices, `npm: @aws-sdk/${name} `),
+        /Apache License[^]*Copyright .* Amazon\.com/,
+      );
+    assert.match(findLicense(notices, 'npm: @node-rs/crc32-'), /MIT License[^]*Copyright .* LongYinan/);
   });
 });
 

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { access, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readEtcdVersion } from '../../../build/notices/update-etcdutl.ts';
 import { buildTool } from './build-tool.ts';
 import { needsMoreThanNode } from './unit-tier.ts';
 import { REPOSITORY } from '../util/repository.ts';
@@ -64,6 +65,11 @@ export function etcdctl(version: EtcdVersion = '3.6'): Promise<string> {
 /** The path of etcdutl. etcd 3.4 has none, and uses `etcdctl snapshot restore`. */
 export function etcdutl(version: Exclude<EtcdVersion, '3.4'> = '3.6'): Promise<string> {
   return findTool(etcdutlTool(version));
+}
+
+/** The path of etcdutl in the exact version that the image has. */
+export function imageEtcdutl(): Promise<string> {
+  return findTool({ ...etcdutlTool('3.6'), version: readEtcdVersion() });
 }
 
 export function helm(version: HelmVersion = '4.3'): Promise<string> {
