@@ -94,7 +94,7 @@ start_server() {
     upkeep describe pods --selector "job-name=$JOB"
     exit 1
   done
-  upkeep exec "job/$JOB" --container browse -- etcd-upkeep kubeconfig --port "$PORT" >kubeconfig
+  upkeep exec "job/$JOB" --container browse -- etcd-upkeep kubeconfig --port "$PORT" >~/recover/kubeconfig
   # Not through a function, so that $! is the PID of kubectl itself.
   kubectl --namespace "$UPKEEP" port-forward "job/$JOB" "$PORT:6443" >port-forward.log 2>&1 &
   echo $! >port-forward.pid
@@ -164,7 +164,7 @@ cd ~/recover
 case $command in
   start) start_server "${1:-latest}" ;;
   connect)
-    (cd "$OLDPWD" && docker compose exec -T browse etcd-upkeep kubeconfig --port "$PORT") >kubeconfig
+    (cd "$OLDPWD" && docker compose exec -T browse etcd-upkeep kubeconfig --port "$PORT") >~/recover/kubeconfig
     backup get namespaces
     ;;
   show) backup get --namespace "$@" --output yaml ;;
