@@ -26,7 +26,7 @@
 # Run `docker compose down --volumes` before each new attempt.
 #
 #   Container        Symptom                       Fix
-#   fetch            is there already              docker compose down --volumes
+#   fetch            already exists                docker compose down --volumes
 #   fetch            EACCES, permission denied     set RUN_AS to the files' owner. SELinux: chcon -R -t container_file_t backups
 #   fetch            it is encrypted               set AGE_IDENTITY
 #   fetch            exit code 4                   use another backup
