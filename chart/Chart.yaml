@@ -20,23 +20,15 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: The npm package installs the command `etcd-upkeep`.
-    - kind: added
-      description: "`ETCD_DATA_DIR`: a run leaves free what etcd's disk needs."
-    - kind: added
-      description: Uptime Kuma, Cronitor and Dead Man's Snitch learn of a failed run.
+      description: The `etcd-upkeep` command in the npm package, `ETCD_DATA_DIR`, and failure pings for Uptime Kuma, Cronitor and Dead Man's Snitch.
     - kind: fixed
-      description: Uploads to S3 ended at 48.8 GiB, and failed with object lock and `AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED`.
+      description: Backups failed above 48.8 GiB in S3, with object lock and `AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED`, and on shares without hard links.
     - kind: fixed
-      description: Backups failed on shares without hard links.
+      description: Several manual runs on one day deleted the backups of earlier days.
     - kind: fixed
-      description: Several runs by hand on one day deleted the backups of the days before.
+      description: "`EtcdAlarm` could keep firing after NOSPACE was disarmed."
     - kind: fixed
-      description: The alert `EtcdAlarm` could stay on after NOSPACE was disarmed.
-    - kind: fixed
-      description: Files saved on Windows, and CA files with only an intermediate CA, were refused.
-    - kind: fixed
-      description: OpenSearch and Elasticsearch refused some lines of the log.
+      description: Files saved on Windows, and CA files with only an intermediate CA, were refused. OpenSearch and Elasticsearch rejected some log lines.
   artifacthub.io/images: |
     - name: etcd-upkeep
       image: ghcr.io/etcd-upkeep/etcd-upkeep:0.2.0
