@@ -23,15 +23,16 @@ test('the example monitoring values enable the alerts on runs, etcd and Jobs', a
   await checkRules(rules);
 });
 
+const createPod = (failureThreshold: number) => ({
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { name: 'etcd', namespace: 'kube-system' },
+  spec: {
+    containers: [{ name: 'etcd', image: 'etcd', livenessProbe: { failureThreshold, timeoutSeconds: 15 } }],
+  },
+});
+
 test("the example kubeadm patch changes only the failure threshold of etcd's liveness probe", async () => {
-  const createPod = (failureThreshold: number) => ({
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: 'etcd', namespace: 'kube-system' },
-    spec: {
-      containers: [{ name: 'etcd', image: 'etcd', livenessProbe: { failureThreshold, timeoutSeconds: 15 } }],
-    },
-  });
   await using directory = await scratchFolder('patch');
   const pod = join(directory.path, 'etcd.json');
   await writeFile(pod, JSON.stringify(createPod(8)));

@@ -5,8 +5,8 @@ import { dirname, join, normalize } from 'node:path';
 
 export const ROOT = join(import.meta.dirname, '../../..');
 const REPOSITORY_URL = 'https://github.com/etcd-upkeep/etcd-upkeep';
-/** Pages that GitHub generates. */
-const GITHUB_PAGES = ['/issues/new/choose', '/security/advisories/new'];
+/** Pages that GitHub generates, and the identity of the workflow that signs releases. */
+const GITHUB_PAGES = ['/issues/new/choose', '/security/advisories/new', '/.github/workflows/release.yaml'];
 
 export const PAGES = globSync(['*.md', 'docs/**/*.md', 'chart/*.md', '.github/*.md'], { cwd: ROOT });
 /** The files that pages link to instead of showing a long block. */

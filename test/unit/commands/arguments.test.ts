@@ -44,10 +44,10 @@ describe('the arguments', () => {
   }
 
   const wrong: [string[], RegExp][] = [
-    [['runn'], /no command "runn"[^]*status[^]*fetch/],
+    [['runn'], /unknown command "runn"[^]*status[^]*fetch/],
     [[''], /unknown command ""/],
-    [['-o', 'json'], /no command "-o"/],
-    [['toString'], /no command "toString"/],
+    [['-o', 'json'], /unknown command "-o"/],
+    [['toString'], /unknown command "toString"/],
     [['run', 'now'], /run: unexpected argument "now"/],
     [['run', '-o', 'json'], /run has no option --output/],
     [['list', '--none'], /list: Unknown option '--none'/],

@@ -170,7 +170,7 @@ test('--expect-file accepts what editors save, and refuses a list that is empty 
   await assertRefused(['--expect-file', file], /lists no cluster/);
   await assertRefused(['--expect', ''], /lists no cluster/);
   await assertRefused(['--expect-file', `${file}.typo`], /cannot be read/);
-  await assertRefused(['--max-age', '26'], /should be a duration/);
+  await assertRefused(['--max-age', '26'], /should be a positive duration/);
 });
 
 test('names from the store cannot control the terminal or add a row', async (t) => {

@@ -58,7 +58,7 @@ for (const text of [
     for (const given of [TLS, PLAIN]) {
       const { endpoints, plain, refused } = of(given, text);
       assert.deepEqual([endpoints, plain], [[], []]);
-      assert.match(refused.join(), /is not used: .*(should|not supported)/);
+      assert.match(refused.join(), /is not used: .*(should|not supported|it is empty)/);
       assert.doesNotMatch(refused.join(), /secret/);
     }
   });
