@@ -14,6 +14,7 @@ import {
   fuseFolder,
   helm,
   helmDocs,
+  imageEtcdutl,
   kubernetes,
   prometheus,
   promtool,
@@ -105,7 +106,7 @@ export const TIERS = {
   image: {
     covers: 'the bundle and the image (needs root)',
     usualSeconds: 180,
-    tools: CORE,
+    tools: [...CORE, () => imageEtcdutl(), () => etcdutl('3.5'), () => actionlint()],
     parallel: 2,
   },
   matrix: {
@@ -117,7 +118,7 @@ export const TIERS = {
   e2e: {
     covers: 'the chart and the runbook on a Kubernetes node (needs root)',
     usualSeconds: 900,
-    tools: [...CORE, ...STORES, ...API, ...NODE],
+    tools: [...CORE, ...STORES, ...API, ...NODE, () => imageEtcdutl()],
     parallel: 2,
     // Each starts three control planes. With six on two cores, the nodes do not become ready in time.
     alone: ['restore-command-several', 'restore-several'].map((name) => `test/e2e/${name}.test.ts`),
