@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.2.0
-appVersion: 0.2.0
+version: 0.3.0
+appVersion: 0.3.0
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,18 +20,58 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: The `etcd-upkeep` command in the npm package, `ETCD_DATA_DIR`, and failure pings for Uptime Kuma, Cronitor and Dead Man's Snitch.
+      description: "**Restore:** `restore` diagnoses the cluster, restores a backup, snapshot file or surviving member, joins the other nodes, and can be undone. `BACKUP_FILES` backs up the PKI. The node script runs commands without an API server."
+    - kind: added
+      description: "**Guard:** `guard` starts a run when the database is nearly full."
+    - kind: added
+      description: "**Backups:** hourly backups (`backup`), Google Cloud Storage, Azure Blob Storage, a second copy, held backups, `copy`, `release` and `delete`."
+    - kind: added
+      description: "**Operation:** `kubectl etcd-upkeep`, `check` and `helm test`, `fleet`, chat notifications, a one-line `summary`, and `LOG_FORMAT=text`."
+    - kind: added
+      description: "**Settings:** a duration for `COMPACTION_RETENTION`, `LOCK_WAIT`, `DEFRAG_MOVE_LEADER=auto` and `QUOTA_PREFER_REPORTED`."
+    - kind: added
+      description: "**Commands:** etcdctl's connection flags, shell completion, `help variables`, `list -o wide`, and snapshot files for `verify`, `usage` and `diff`."
+    - kind: added
+      description: "**Installation:** presets for Kubespray, kOps and k0s, systemd units, and third-party notices in the image."
+    - kind: changed
+      description: Backups, `verify` and `fetch` are faster.
+    - kind: changed
+      description: Messages, help and table headings use standard terms. JSON fields and log `msg` values are unchanged.
+    - kind: changed
+      description: In a terminal, a run prints one line per step. `LOG_LEVEL=debug` adds the log.
+    - kind: changed
+      description: "`OBJECT_PREFIX` needs no leading slash, and also applies to existing backups."
+    - kind: changed
+      description: "`forecast` and `history -o json` have `runs`, which replaces the deprecated `nights`."
+    - kind: changed
+      description: "`latest` is the newest backup in either store. Rescue backups do not count toward retention."
+    - kind: changed
+      description: At NOSPACE, only one run works at a time, and it shortens the retention window until there is enough space.
+    - kind: changed
+      description: By default, the chart starts runs, guard checks and drills in different minutes.
     - kind: fixed
-      description: Backups failed above 48.8 GiB in S3, with object lock and `AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED`, and on shares without hard links.
+      description: "`restore` could report success on the old data, let old members take over, stop a healthy cluster, keep NOSPACE, or double the revision. It misread systemd units, `--config-file`, IPv6 addresses, symlinks and a load balancer on port 6443."
     - kind: fixed
-      description: Several manual runs on one day deleted the backups of earlier days.
+      description: A run could defragment after losing the lock, report work that it had not done, connect to another etcd with the same IDs, or never exit.
     - kind: fixed
-      description: "`EtcdAlarm` could keep firing after NOSPACE was disarmed."
+      description: Steady writes, a paused machine, a recreated member, or a password without etcd authentication could fail a run.
     - kind: fixed
-      description: Files saved on Windows, and CA files with only an intermediate CA, were refused. OpenSearch and Elasticsearch rejected some log lines.
+      description: The free space check was skipped with `--wal-dir`.
+    - kind: fixed
+      description: Interrupted runs could leave files in S3. Copies above 16 MiB failed between S3 and the other clouds.
+    - kind: fixed
+      description: The second store inherited the first store's CAs and STS, and could keep a released backup held.
+    - kind: fixed
+      description: "`status` and dry runs announced steps that a run would skip. `diff` did not always list deleted keys first."
+    - kind: fixed
+      description: kine, etcd 3.3, a full learner, an unreadable certificate and several store errors were misdiagnosed.
+    - kind: fixed
+      description: A dead node blocked later guard checks. The Talos preset could evict other pods, and vcluster's network policy blocked the vcluster preset.
+    - kind: fixed
+      description: "`npm install --global git+…` failed, and `npm sbom` omitted the bundled packages."
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.2.0
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.3.0
       platforms:
         - linux/amd64
         - linux/arm64
