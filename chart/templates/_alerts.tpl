@@ -264,7 +264,7 @@ the guard also succeeds when there is nothing to do.
         summary: >-
           The CronJob {{ include "etcd-upkeep.fullname" . }} has taken no backup for {{ $hours }} hours, because dryRun is true
         description: >-
-          A dry run succeeds, but it only shows what a run would do. Set dryRun to false.
+          A dry run succeeds, but it takes no backup and frees no space. To start real runs, set dryRun to false.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepDryRun") | nindent 8 }}
     {{- end }}
 {{- end }}

@@ -130,7 +130,7 @@ test('the alert thresholds and the etcd job label reach the rules', async () => 
     /\[100h\].*> 50 \* 3600.*https:\/\/wiki\.example\.com\/etcd#etcdup/,
   );
   assert.match(text('EtcdUpkeepNotSeen'), /"for":"50h"/);
-  assert.match(text('EtcdUpkeepBackupShrank'), /< 0\.8 \* .*less than 80 %/);
+  assert.match(text('EtcdUpkeepBackupShrank'), /< 0\.8 \* .*less than 80%/);
   assert.match(text('EtcdUpkeepRunSlow'), /> 5 \* .* > 1200 \+ /);
   assert.match(text('EtcdQuotaUsage'), /kube-etcd\|etcd-events.* > 0\.\d/);
   assert.deepEqual(
