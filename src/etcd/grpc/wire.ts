@@ -18,6 +18,7 @@ type OnData = (data: Buffer) => boolean;
 /**
  * The socket under Node's HTTP/2. It passes all bytes through until `interceptData` is called. From then on, DATA frames
  * bypass Node, which would allocate a buffer for every 16 KiB of a snapshot. Without this, a backup takes 6 to 11 % longer.
+ * Remove it if `npm run bench` shows a gain of less than 5 %.
  */
 export class Wire extends Duplex {
   private readonly socket: Socket;
