@@ -47,7 +47,15 @@ body:
     id: store
     attributes:
       label: Store
-      options: [Directory on the node, PVC, Other volume, Amazon S3, Other S3 server, Google Cloud Storage, Azure Blob Storage, No store]
+      options:
+        - Directory on the node
+        - PVC
+        - Other volume
+        - Amazon S3
+        - Other S3 server
+        - Google Cloud Storage
+        - Azure Blob Storage
+        - No store
   - type: textarea
     id: values
     attributes:

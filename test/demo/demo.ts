@@ -75,7 +75,7 @@ function formatSummary({ summary, steps, members, reclaimedBytes }: Report, file
     '',
     ...alignColumns(done, 78).map((line) => `  ${line}`),
     '',
-    `Space that came back: ${formatBytes(reclaimedBytes)}`,
+    `Space reclaimed: ${formatBytes(reclaimedBytes)}`,
     ...alignColumns(sizes).map((line) => `  ${line}`),
     '',
     `The backup: ${relative(process.cwd(), file)}`,
