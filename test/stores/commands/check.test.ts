@@ -95,7 +95,7 @@ test('a server that refuses the checksums of the SDK exits with 4', async () => 
 
 test('a store that may not delete fails only if retention needs that, and its probe is no backup', async () => {
   deny('DeleteObject');
-  await assertCheck(env, 5, /^failed store delete: .*s3:DeleteObject.*The probe .* stays$/);
+  await assertCheck(env, 5, /^failed store delete: .*s3:DeleteObject.*The probe .* remains$/);
   assert.match(await assertCheck({ ...env, BACKUP_KEEP_LAST: '0' }, 0), /ok store delete: not allowed/);
   assert.equal((await server.keys()).length, 2);
   const { stdout } = await tell(['list', '-o', 'json'], { ...env, CLUSTER_NAME: '' });
