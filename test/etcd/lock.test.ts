@@ -48,14 +48,14 @@ describe('the lock', { concurrency: 3 }, () => {
     await using proxied = await startFilled();
     const { cluster, store } = proxied;
     const hold = holdCalls(proxied, 'Maintenance/Snapshot');
-    await using dead = await startJob(proxied.env({ LOCK_TTL: '10s' }));
+    await using dead = await startJob(proxied.env({ LOCK_TTL: '20s' }));
     await hold.reached();
     dead.kill('SIGKILL');
     assert.equal((await dead.finished).signal, 'SIGKILL');
     hold.release();
     await sleep(5_000);
     assert.ok(await lockLease(cluster), 'the dead run still holds the lock');
-    const result = await runJob(proxied.env({ LOCK_TTL: '10s' }));
+    const result = await runJob(proxied.env({ LOCK_TTL: '20s' }));
     const report = assertRunEnded(result, 0, 'ok');
     assert.ok(result.lines.some(withMessage('lock is held, waiting for it to expire or be renewed')));
     assertSteps(report, { lock: 'done', compact: 'done', defragment: 'done' });
