@@ -77,11 +77,11 @@ describe('an interrupted backup is retried once on the next best member', () => 
     assert.notEqual(served.id, first.id);
     assert.deepEqual(report.backup?.member, served);
     assert.match(report.steps.backup.reason, new RegExp(`of ${served.name} \\(${served.id}\\), verified`));
-    const warning = report.warnings.find((one) => one.includes('broke off'));
+    const warning = report.warnings.find((one) => one.includes('was interrupted'));
     assert.match(String(warning), why);
     assert.match(
       String(warning),
-      new RegExp(`of ${first.name} .* broke off .* repeated from ${served.name} \\(${served.id}\\)$`),
+      new RegExp(`of ${first.name} .* was interrupted .* retried from ${served.name} \\(${served.id}\\)$`),
     );
     const line = result.lines.find(({ msg }) => msg === 'backup broke off, begun once more');
     assert.match(String(line?.member), new RegExp(first.id));
@@ -136,7 +136,7 @@ test('the backup of a single member is retried on the same member', async () => 
     const { manifest } = await onlyBackup(store.path);
     assert.equal(manifest.member.id, cluster.member(0).id);
     assert.equal(report.warnings.length, 1);
-    assert.match(String(report.warnings[0]), /broke off .* repeated from the same member$/);
+    assert.match(String(report.warnings[0]), /was interrupted .* retried from the same member$/);
   } finally {
     await end();
   }

@@ -177,7 +177,7 @@ test('a setting that has no effect is a warning in the report', async () => {
     0,
     'dry-run',
   );
-  assert.ok(report.warnings.some((warning) => warning.startsWith('DEFRAG_MIN_SIZE is not known')));
+  assert.ok(report.warnings.some((warning) => warning.startsWith('DEFRAG_MIN_SIZE is unknown')));
 });
 
 test('on a terminal the run prints plain text and ends with a table of the members', async () => {

@@ -97,7 +97,7 @@ describe('a damaged snapshot with a valid checksum', () => {
       const report = assertRunEnded(result, 0, 'nothing-needed');
       assert.equal(asked.length, 2);
       assert.match(report.warnings.join(), told);
-      assert.match(report.warnings.join(), new RegExp(`of ${asked[0]} .* repeated from ${asked[1]} `));
+      assert.match(report.warnings.join(), new RegExp(`of ${asked[0]} .* retried from ${asked[1]} `));
       const { manifest } = await onlyBackup(store.path);
       assert.equal(manifest.member.name, asked[1]);
       assert.ok(manifest.usage && manifest.hashKV);

@@ -160,7 +160,7 @@ test('the age key must open the newest backup, or match a recipient if there is 
   await assertCheck(withKey(path('no-key')), 2, /^failed age key: BACKUP_AGE_IDENTITY_FILE /);
 
   assert.equal((await runJob(encrypted)).code, 0);
-  assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: opens \d+T.*\.age$/m);
+  assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: decrypts \d+T.*\.age$/m);
   await assertCheck(withKey(other.file), 2, /^failed age key: .*the given identity does not decrypt it/);
   const rotated = { ...withKey(key.file), BACKUP_AGE_RECIPIENTS: other.recipient };
   await assertCheck(rotated, 0, /^warning age key: it cannot decrypt new backups/);

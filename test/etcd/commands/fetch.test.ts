@@ -129,7 +129,7 @@ describe('fetch writes nothing', () => {
     );
     await assertCommandRefused(['fetch', name, '-'], backedUp.env, 2, /cannot write to standard output/);
     const args = ['fetch', name, join(folder, 'new.db'), '--receipt', file];
-    await assertCommandRefused(args, backedUp.env, 2, /taken\.db exists/);
+    await assertCommandRefused(args, backedUp.env, 2, /taken\.db already exists/);
     assert.deepEqual(await readdir(folder), ['taken.db']);
     assert.equal(await readFile(file, 'utf8'), 'precious');
   });

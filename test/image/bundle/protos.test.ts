@@ -121,5 +121,5 @@ test('a file that loads a .proto which nobody compiled fails the build', async (
     plugins: [createProtosPlugin(REPOSITORY.replace(/\/$/, ''))],
     logLevel: 'silent',
   });
-  await assert.rejects(built, /loads a \.proto that build\/protos\.ts does not know/);
+  await assert.rejects(built, /loads a \.proto that is not listed in build\/protos\.ts/);
 });
