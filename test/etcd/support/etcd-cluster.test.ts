@@ -102,7 +102,7 @@ test('member IDs in JSON are not rounded', async () => {
 
 test('a test cluster leaves nothing behind when the test process is killed', async () => {
   const script = `
-    const { startCluster } = await import('./test/support/etcd-cluster.ts');
+    const { startCluster } = await import('./test/support/etcd/cluster.ts');
     const cluster = await startCluster();
     console.log(cluster.member(0).pid + ' ' + cluster.folder);
     setInterval(() => {}, 1000);`;
