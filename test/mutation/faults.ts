@@ -1,0 +1,241 @@
+/** A small change of the source that can harm data, and that a test must therefore find. */
+export interface Fault {
+  name: string;
+  file: string;
+  /** Occurs exactly once in `file`. It contains no message text, so that a rewording does not affect it. */
+  find: string;
+  replace: string;
+  /** The test files that could find the fault, cheapest first. Long tests are skipped, as in `.ci/run`. */
+  tests: readonly string[];
+}
+
+// The faults were chosen from the source alone. If one survives, add a test instead of replacing the fault.
+export const FAULTS: readonly Fault[] = [
+  // The gate
+  {
+    name: 'gate-skips-lock-check',
+    file: 'src/run/gate.ts',
+    find: 'await lock.ensure();',
+    replace: '',
+    tests: ['test/core/lock.test.ts'],
+  },
+  {
+    name: 'gate-opens-without-confirmation',
+    file: 'src/run/gate.ts',
+    find: ' && backup.skipConfirmed',
+    replace: '',
+    tests: ['test/unit/run/permit.test.ts'],
+  },
+  {
+    name: 'gate-ignores-relapse',
+    file: 'src/etcd/cluster/recheck.ts',
+    find: '(allowedSince ?? now) : undefined',
+    replace: '(allowedSince ?? now) : allowedSince',
+    tests: ['test/etcd/defragment-three-members.test.ts'],
+  },
+  {
+    name: 'deletion-matches-prefix',
+    file: 'src/etcd/cluster/changes.ts',
+    find: 'request_delete_range: { key }',
+    replace: 'request_delete_range: { key, range_end: Buffer.concat([key, Buffer.from([0xff])]) }',
+    tests: ['test/etcd/guard/expendable.test.ts'],
+  },
+
+  // Verification
+  {
+    name: 'backup-ignores-checksum',
+    file: 'src/backup/verify.ts',
+    find: '!hash.copy().digest().equals(tail)',
+    replace: 'false',
+    tests: ['test/unit/backup/verify.test.ts'],
+  },
+  {
+    name: 'read-back-ignores-decoded-snapshot',
+    file: 'src/backup/verify.ts',
+    find: 'decoded.end(), snapshot',
+    replace: 'snapshot, snapshot',
+    tests: ['test/unit/backup/fingerprints.test.ts', 'test/unit/backup/stored.test.ts'],
+  },
+  {
+    name: 'backup-accepts-short-snapshot',
+    file: 'src/backup/write.ts',
+    find: 'raw.size !== announcedBytes',
+    replace: 'raw.size > announcedBytes',
+    tests: ['test/unit/backup/write.test.ts'],
+  },
+  {
+    name: 'backup-ignores-different-hash',
+    file: 'src/run/steps/backup/check.ts',
+    find: "comparison.kind === 'differs'",
+    replace: 'false',
+    tests: ['test/unit/run/steps/backup/contents.test.ts'],
+  },
+
+  // Retention
+  {
+    name: 'prune-skips-manifest-check',
+    file: 'src/backup/prune.ts',
+    find: '(await filterOurs(search, next))',
+    replace: 'next',
+    tests: ['test/unit/backup/holds.test.ts', 'test/unit/backup/prune.test.ts'],
+  },
+  {
+    name: 'prune-deletes-oldest-rescue',
+    file: 'src/backup/retention.ts',
+    find: '.slice(NEWEST_RESCUES, -1)',
+    replace: '.slice(NEWEST_RESCUES)',
+    tests: ['test/unit/backup/retention-model.test.ts'],
+  },
+  {
+    name: 'prune-ignores-single-doubt',
+    file: 'src/run/plan/backup.ts',
+    find: 'doubts.length > 0',
+    replace: 'doubts.length > 1',
+    tests: ['test/unit/run/plan/backup.test.ts'],
+  },
+
+  // Holds and loss detection
+  {
+    name: 'loss-ignores-lower-revision',
+    file: 'src/backup/loss.ts',
+    find: 'current.revision < previous.revision',
+    replace: 'false',
+    tests: ['test/unit/backup/loss.test.ts'],
+  },
+  {
+    name: 'prune-ignores-failed-loss-check',
+    file: 'src/run/steps/prune.ts',
+    find: 'manifest.uncompared',
+    replace: 'false',
+    tests: ['test/unit/backup/retention-model.test.ts'],
+  },
+  {
+    name: 'compaction-ignores-suspected-loss',
+    file: 'src/run/steps/compact.ts',
+    find: 'recorder.state.keepsHistory',
+    replace: 'false',
+    tests: ['test/core/data-loss.test.ts'],
+  },
+
+  // The second copy
+  {
+    name: 'copy-accepts-damaged-source',
+    file: 'src/backup/copy.ts',
+    find: 'digest, stored,',
+    replace: 'digest, digest,',
+    tests: ['test/stores/copy/commands.test.ts'],
+  },
+  {
+    name: 'copy-prunes-despite-doubts',
+    file: 'src/run/steps/copy.ts',
+    find: '!mayDelete',
+    replace: 'false',
+    tests: ['test/stores/copy/run.test.ts'],
+  },
+
+  // The lock
+  {
+    name: 'lock-accepts-other-holder',
+    file: 'src/etcd/lock/lock.ts',
+    find: 'found.leaseId === this.leaseId && ',
+    replace: '',
+    tests: ['test/unit/etcd/lock/lock.test.ts', 'test/core/lock.test.ts'],
+  },
+  {
+    name: 'role-lock-allows-two-holders',
+    file: 'src/etcd/lock/role-lock.ts',
+    find: 'listOthers()).length > 0',
+    replace: 'listOthers()).length > 1',
+    tests: ['test/etcd/guard/two-guards.test.ts'],
+  },
+
+  // The compaction target
+  {
+    name: 'compaction-passes-backup',
+    file: 'src/run/steps/compact.ts',
+    find: 'Math.min(revision, guarantee.manifest.revision)',
+    replace: 'revision',
+    tests: ['test/core/compaction.test.ts', 'test/etcd/compaction.test.ts'],
+  },
+  {
+    name: 'window-shrinks-without-backup',
+    file: 'src/run/plan/compact.ts',
+    find: ' || !policy.backup.enabled',
+    replace: '',
+    tests: ['test/unit/run/plan/compaction.test.ts'],
+  },
+
+  // The order of defragmentation and disarm
+  {
+    name: 'defragment-starts-with-leader',
+    file: 'src/run/steps/defragment.ts',
+    find: 'member.id !== leaderId',
+    replace: 'member.id === leaderId',
+    tests: ['test/core/defragment-three-members.test.ts'],
+  },
+  {
+    name: 'defragment-skips-wait',
+    file: 'src/run/steps/defragment.ts',
+    find: 'await gate.waitUntilSafe({ steadyMs: waitMs,',
+    replace: 'await gate.waitUntilSafe({ steadyMs: 0,',
+    tests: ['test/etcd/defragment-three-members.test.ts'],
+  },
+  {
+    name: 'disarm-ignores-full-member',
+    file: 'src/run/steps/disarm.ts',
+    find: 'refuseWhileFull(cluster, run, guarantee);',
+    replace: '',
+    tests: ['test/core/nospace.test.ts', 'test/etcd/nospace.test.ts'],
+  },
+
+  // The restore's checks
+  {
+    name: 'restore-ignores-healthy-peers',
+    file: 'src/restore/preflight/diagnose.ts',
+    find: 'healthyCluster === undefined',
+    replace: 'true',
+    tests: ['test/etcd/restore/join.test.ts'],
+  },
+  {
+    name: 'restore-accepts-other-cluster',
+    file: 'src/restore/preflight/plan.ts',
+    find: ' && !lostData',
+    replace: ' && lostData',
+    tests: ['test/etcd/restore/node.test.ts'],
+  },
+  {
+    name: 'restore-accepts-wrong-encryption-key',
+    file: 'src/restore/preflight/encryption-keys.ts',
+    find: 'canDecrypt(secret, value) !== false',
+    replace: 'true',
+    tests: ['test/etcd/restore/node.test.ts', 'test/e2e/restore-keys.test.ts'],
+  },
+  {
+    name: 'restore-ignores-newer-peer',
+    file: 'src/restore/begin.ts',
+    find: 'best.revision > estimateRevision(own)',
+    replace: 'false',
+    tests: ['test/etcd/restore/from-member.test.ts'],
+  },
+  {
+    name: 'join-stops-healthy-member',
+    file: 'src/restore/begin.ts',
+    find: 'await waitForRestoreToBegin(target, diagnosis)',
+    replace: '',
+    tests: ['test/etcd/restore/join.test.ts'],
+  },
+  {
+    name: 'restore-ignores-other-quorum',
+    file: 'src/restore/cluster/old-cluster.ts',
+    find: ' || hasQuorum(cluster)',
+    replace: '',
+    tests: ['test/etcd/restore/join.test.ts'],
+  },
+  {
+    name: 'restore-accepts-low-revision',
+    file: 'src/restore/cluster/verify.ts',
+    find: 'revision < lowest',
+    replace: 'false',
+    tests: ['test/etcd/restore/verify.test.ts'],
+  },
+];
