@@ -17,6 +17,7 @@ const LAYERS = [
   ['config', 'log.ts', 'bolt', 'kubernetes'],
   ['util'],
   ['errors.ts'],
+  ['codes.ts'],
 ];
 
 const NO_OTHER_STEP = 'A step imports its own parts, but no other step: only run.ts combines steps.';

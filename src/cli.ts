@@ -9,7 +9,7 @@ import {
 } from './cli/output.ts';
 import { createEnvironmentReader, listSecrets } from './config/environment.ts';
 import { extractSecrets } from './config/secrets.ts';
-import { EXIT, toExitCode } from './errors.ts';
+import { EXIT, formatWarning, toExitCode, withCode } from './errors.ts';
 
 /** All commands, in the order of the overview. Each is loaded on demand, so those that need only a store start without gRPC. */
 export const COMMANDS: CommandTable = {
@@ -55,7 +55,8 @@ export async function main(given: ProcessContext): Promise<number> {
   try {
     const { name, args } = findCommand(COMMANDS, given.args);
     // A run logs its warnings.
-    if (name !== 'run' && name !== 'backup') given.onWarning((warning) => output.note(`warning: ${warning}`));
+    if (name !== 'run' && name !== 'backup')
+      given.onWarning((warning) => output.note(formatWarning(warning)));
     if (name === 'version') {
       output.print(`${given.version}\n`);
       return EXIT.ok;
@@ -68,7 +69,11 @@ export async function main(given: ProcessContext): Promise<number> {
     given.onLoaded();
     const { command, env, storeChoice } = invocation;
     if (WITHOUT_DRY_RUN.has(name) && createEnvironmentReader(env).read('DRY_RUN'))
-      output.note(`warning: DRY_RUN is set, but ${name} has no dry run and ignores it`);
+      output.note(
+        formatWarning(
+          withCode('config-suspicious', `DRY_RUN is set, but ${name} has no dry run and ignores it`),
+        ),
+      );
     // These commands report errors on standard output. There, the others print stored data, which must stay as it is.
     if (COMMAND_FLAGS[name]?.includes('endpoints') && Object.keys(flagVariables).length > 0) {
       redactor = extendRedactor(redactor, nameFlags);

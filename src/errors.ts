@@ -1,3 +1,5 @@
+import type { Code } from './codes.ts';
+
 /** The exit codes of all commands. docs/commands.md explains them. */
 export const EXIT = {
   ok: 0,
@@ -39,8 +41,44 @@ export function toExitCode(error: unknown): number {
   return error instanceof Failure ? EXIT_CODES[error.kind] : EXIT.bug;
 }
 
+/** A problem, a warning or an error as data: a code for programs, and a message for people. */
+export interface Diagnostic {
+  readonly code: Code;
+  readonly message: string;
+  /** The member ID or the variable that it is about. */
+  readonly subject?: string;
+}
+
+export const withCode = (code: Code, message: string): Diagnostic => ({ code, message });
+
+export const formatDiagnostic = ({ code, message }: Diagnostic): string => `${message} [${code}]`;
+
+export const formatWarning = (warning: Diagnostic): string => `warning: ${formatDiagnostic(warning)}`;
+
+export const listMessages = (all: readonly Diagnostic[]): string[] => all.map(({ message }) => message);
+
+export const listCodes = (all: readonly Diagnostic[]): Code[] => all.map(({ code }) => code);
+
+/** The fields of a JSON document for its warnings. The two lists have the same order. */
+export const toWarningFields = (all: readonly Diagnostic[]) => ({
+  warnings: listMessages(all),
+  warningCodes: listCodes(all),
+});
+
 /** An error whose message is complete: it includes the message of its cause. */
-export class ExplainedError extends Error {}
+export class ExplainedError extends Error {
+  /** Not `code`, which Node's own errors have. */
+  readonly errorCode: Code;
+
+  constructor(errorCode: Code, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.errorCode = errorCode;
+  }
+}
+
+/** The code and the message of anything that was thrown. */
+export const toDiagnostic = (error: unknown, fallback: Code = 'internal-error'): Diagnostic =>
+  withCode(error instanceof ExplainedError ? error.errorCode : fallback, formatError(error));
 
 /**
  * An expected error. Its message says what failed, why, and what to do next. Any other error is a bug: the
@@ -50,8 +88,8 @@ export class Failure extends ExplainedError {
   override readonly name = 'Failure';
   readonly kind: FailureKind;
 
-  constructor(kind: FailureKind, message: string, options?: ErrorOptions) {
-    super(message, options);
+  constructor(kind: FailureKind, code: Code, message: string, options?: ErrorOptions) {
+    super(code, message, options);
     this.kind = kind;
   }
 }
@@ -64,7 +102,7 @@ export class Interrupted extends Failure {
   readonly signal: EndSignal;
 
   constructor(signal: EndSignal) {
-    super('interrupted', `ended by ${signal}`);
+    super('interrupted', 'interrupted', `ended by ${signal}`);
     this.signal = signal;
   }
 }

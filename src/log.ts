@@ -1,4 +1,5 @@
 import { type Logger as PinoLogger, pino, stdSerializers, stdTimeFunctions } from 'pino';
+import type { Diagnostic } from './errors.ts';
 import type { Redactor } from './util/redact.ts';
 import { stringifyJson } from './util/format.ts';
 import { formatLogLine, Screen } from './util/screen.ts';
@@ -165,3 +166,6 @@ function shorten(line: Fields, { items, characters }: Limits): Shortened {
   const fields = Object.fromEntries(Object.entries(line).map(([name, value]) => [name, short(value, name)]));
   return { fields, names: [...names] };
 }
+
+export const logWarning = (log: Log, { code, message }: Diagnostic): void =>
+  log.warn({ code, warning: message }, 'warning');

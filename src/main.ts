@@ -4,7 +4,16 @@ import { fileURLToPath } from 'node:url';
 import { format } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import packageJson from '../package.json' with { type: 'json' };
-import { EXIT, getErrorCode, Interrupted, isFailure } from './errors.ts';
+import {
+  type Diagnostic,
+  EXIT,
+  formatDiagnostic,
+  getErrorCode,
+  Interrupted,
+  isFailure,
+  toDiagnostic,
+  withCode,
+} from './errors.ts';
 import { collectGarbage } from './util/node-workarounds/garbage.ts';
 
 // The entry point: the only file that touches the process.
@@ -44,7 +53,7 @@ if (nodeState !== undefined && process.env['ETCD_UPKEEP_NODE_LOADED'] === undefi
     process.execve?.(process.execPath, command, { ...process.env, ...env, ETCD_UPKEEP_NODE_LOADED: 'true' });
   } catch (error) {
     if (!isFailure(error, 'configuration')) throw error;
-    await say(`etcd-upkeep: ${error.message}`);
+    await say(`etcd-upkeep: ${formatDiagnostic(toDiagnostic(error))}`);
     process.exit(EXIT.configuration);
   }
 }
@@ -53,8 +62,8 @@ const { main } = await import('./cli.ts');
 
 // Node prints its warnings as plain text, which is not a log line.
 process.removeAllListeners('warning');
-const onWarning = (listen: (warning: string) => void): void => {
-  process.on('warning', ({ name, message }) => listen(`${name}: ${message}`));
+const onWarning = (listen: (warning: Diagnostic) => void): void => {
+  process.on('warning', ({ name, message }) => listen(withCode('runtime-warning', `${name}: ${message}`)));
 };
 
 // What a library prints becomes a warning. Otherwise it would not be a log line, and could control a terminal.

@@ -80,7 +80,7 @@ export const decryptWith = (identities: readonly string[], recipients: readonly 
 type CreateNoMatchError = () => Failure | Promise<Failure>;
 
 const cannotDecryptError = (problem: string, cause?: unknown): Failure =>
-  new Failure('backup', `the stored file cannot be decrypted: ${problem}`, { cause });
+  new Failure('backup', 'backup-damaged', `the stored file cannot be decrypted: ${problem}`, { cause });
 
 function createDecryption(identities: readonly Identity[], createNoMatchError: CreateNoMatchError): Layer {
   return async function* decrypt(encrypted: Chunks): AsyncGenerator<BorrowedChunk, void> {
@@ -112,6 +112,7 @@ async function createHeader(recipients: readonly string[]): Promise<{ header: Bu
   } catch (error) {
     throw new Failure(
       'configuration',
+      'config-invalid',
       `BACKUP_AGE_RECIPIENTS cannot be used to encrypt (${formatError(error)}). Check where these keys come from`,
       { cause: error },
     );
@@ -140,6 +141,7 @@ async function splitHeader(chunks: AsyncIterator<BorrowedChunk>) {
     if (next === undefined || next.done) {
       throw new Failure(
         'backup',
+        'backup-damaged',
         'the stored file cannot be decrypted: it does not begin with an age header, so it was truncated or damaged in the store',
       );
     }
@@ -240,6 +242,7 @@ function decryptChunk(encrypted: Buffer, key: KeyObject, nonce: Buffer, number: 
 function damagedChunkError(number: number, problem: string, cause?: unknown): Failure {
   return new Failure(
     'backup',
+    'backup-damaged',
     `the stored file cannot be decrypted: chunk ${number + 1} (64 KiB each) ${problem}, so the file was truncated or damaged in the store`,
     { cause },
   );

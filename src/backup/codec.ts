@@ -143,6 +143,7 @@ function toDecodeError(error: unknown): unknown {
   if (!(error instanceof Error) || !/^Z(?:STD)?_/.test(getErrorCode(error) ?? '')) return error;
   return new Failure(
     'backup',
+    'backup-damaged',
     `the stored bytes cannot be decompressed (${error.message}): the file was truncated or damaged in the store`,
     { cause: error },
   );
@@ -154,6 +155,7 @@ export class MissingKey extends Failure {
   constructor(recipients: readonly string[], why = '') {
     super(
       'configuration',
+      'backup-key-missing',
       `it is encrypted (for ${recipients.join(', ')})${why}: set BACKUP_AGE_IDENTITY_FILE to a file with an identity that decrypts it`,
     );
   }

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { Failure, isFailure } from '../errors.ts';
+import { Failure, isFailure, toDiagnostic } from '../errors.ts';
 import { isStoreError, type Store, StoreError } from '../storage/store.ts';
 import { limitBytes } from '../util/bounded.ts';
 import { type Chunks, type BorrowedChunk, tapChunks } from '../util/streams.ts';
@@ -37,7 +37,7 @@ export class UnreadableSource extends Failure {
   readonly namesBackup: boolean;
 
   constructor(message: string, options: ErrorOptions & { namesBackup?: true } = {}) {
-    super('backup', message, options);
+    super('backup', toDiagnostic(options.cause, 'backup-damaged').code, message, options);
     this.namesBackup = options.namesBackup ?? false;
   }
 }
@@ -221,12 +221,13 @@ const damagedCopyError =
   (name: string, difference: string): Failure =>
     new Failure(
       'backup',
+      'store-damages-data',
       `${name} reads back differently from ${location} (${difference}). Check for a failing disk or share`,
     );
 
 /** Whether a stored file has the SHA-256 in the manifest. */
 async function isIntact(store: Store, { name, stored }: Pick<Manifest, 'name' | 'stored'>): Promise<boolean> {
-  const tooLong = new Failure('backup', 'too long');
+  const tooLong = new Failure('backup', 'store-damages-data', 'too long');
   try {
     const found = await computeDigest(
       limitBytes(store.read(name), stored.size, () => tooLong),
@@ -269,6 +270,7 @@ export async function requireDistinctStores({ from, to }: Stores): Promise<void>
   }
   throw new Failure(
     'backup',
+    'config-invalid',
     `${to.location} is the same location as ${from.location}. Set BACKUP_COPY_STORE to another one`,
   );
 }

@@ -97,7 +97,11 @@ export async function writeArchive(
   await pending.write(stored);
   await pending.flush();
   if (!(await readAll(decrypt(pending.read()))).equals(tar))
-    throw new Failure('backup', 'the archive reads back differently from what was written');
+    throw new Failure(
+      'backup',
+      'store-damages-data',
+      'the archive reads back differently from what was written',
+    );
   await pending.publish();
   return { size: stored.length, sha256: computeSha256(stored) };
 }
@@ -113,7 +117,7 @@ export async function readArchive(
 ): Promise<ArchivedFile[]> {
   if (archive === undefined) return [];
   const createError = (problem: string): Failure =>
-    new Failure('backup', `${toArchiveName(name)} ${problem}`);
+    new Failure('backup', 'backup-damaged', `${toArchiveName(name)} ${problem}`);
   const stored = await readAll(store.read(toArchiveName(name)));
   if (computeSha256(stored) !== archive.sha256) throw createError('differs from its manifest');
   const tar = await readAll(decryptWith(identities, encryption.recipients)(toChunks(stored)));
@@ -138,7 +142,11 @@ async function* toChunks(bytes: Buffer): Chunks {
 }
 
 const archiveSizeError = (): Failure =>
-  new Failure('backup', `the archive is larger than ${formatBytes(MAX_ARCHIVE_BYTES)}`);
+  new Failure(
+    'backup',
+    'backup-files-missing',
+    `the archive is larger than ${formatBytes(MAX_ARCHIVE_BYTES)}`,
+  );
 
 async function readAll(chunks: Chunks): Promise<Buffer> {
   const parts: Buffer[] = [];

@@ -250,6 +250,7 @@ function tooManyForeignError({ repository, limits, foreign }: Search): Failure {
   const [[entry, reason] = []] = foreign;
   return new Failure(
     'backup',
+    'store-file-unexpected',
     `nothing was deleted in ${store.location}: more than ${limits.foreign} backups there do not belong to ${cluster} ` +
       `(${clusterId}), for example ${entry?.name}: ${reason}. Move them away, or give this cluster its own CLUSTER_NAME`,
   );

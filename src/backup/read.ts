@@ -47,6 +47,7 @@ export async function readBackup(options: ReadOptions): Promise<Structure | unde
   if (structure !== undefined && structure.revision < manifest.revision)
     throw new Failure(
       'backup',
+      'backup-damaged',
       `the database in it ends at revision ${structure.revision}, but its manifest says ${manifest.revision}: it is another ` +
         'database',
     );
@@ -68,7 +69,7 @@ async function requireHashes(
 
 function requireReadableCompression({ compression }: Manifest): Compression {
   if (compression !== 'gzip') return compression;
-  throw new Failure('backup', 'it is compressed with gzip, which this version cannot read');
+  throw new Failure('backup', 'backup-damaged', 'it is compressed with gzip, which this version cannot read');
 }
 
 /** Loads the decryption for a backup; undefined if it is not encrypted. */
@@ -92,12 +93,14 @@ const toBounds = ({ raw, stored }: Manifest): Bounds => ({
 const manifestMismatchError = (what: string, difference: string): Failure =>
   new Failure(
     'backup',
+    'backup-damaged',
     `${what} differs from its manifest (${difference}): one of the two was damaged or replaced in the store`,
   );
 
 const damagedDatabaseError = (damage: string): Failure =>
   new Failure(
     'backup',
+    'backup-damaged',
     `the database in it is damaged, although its checksums match (${damage}): the member sent it like this, or the ` +
       'backup and its manifest were replaced',
   );

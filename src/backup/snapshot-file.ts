@@ -80,6 +80,7 @@ export const readSnapshotFile = (
     if (!(await readAt(file, 0, head.length)).equals(head))
       throw new Failure(
         'backup',
+        'file-unusable',
         'it changed while it was read. If etcd is running on it, stop etcd, or use etcdctl snapshot save',
       );
     const structure = verifier?.getStructure();
@@ -90,7 +91,7 @@ export const readSnapshotFile = (
   });
 
 const damagedDatabaseError = (damage: string): Failure =>
-  new Failure('backup', `its database is damaged (${damage})`);
+  new Failure('backup', 'backup-damaged', `its database is damaged (${damage})`);
 
 /** What `convertToSnapshot` knows at the end of the file. */
 interface Findings {
@@ -121,10 +122,11 @@ async function* convertToSnapshot(start: Buffer, chunks: Chunks, found: Findings
   const trailer = hash.digest();
   if (size === databaseBytes + TRAILER_BYTES) {
     if (!trailer.equals(last) || !metas.equals(start.subarray(0, metas.length)))
-      throw new Failure('backup', "it is damaged: it does not match etcd's own checksum");
+      throw new Failure('backup', 'backup-damaged', "it is damaged: it does not match etcd's own checksum");
   } else if (size < databaseBytes || size % SECTOR_BYTES !== 0)
     throw new Failure(
       'backup',
+      'backup-damaged',
       `it is truncated or damaged: it has ${size} bytes, and its database has ${databaseBytes}`,
     );
   else found.notChecked.push(NO_CHECKSUM, NO_WAL, ...(isOtherDamaged ? [ONE_META] : []));
@@ -139,13 +141,20 @@ async function withFile<T>(
 ): Promise<T> {
   await using file = await openRegular(path, constants.O_RDONLY).catch((error: unknown) => {
     const advice = 'Nothing was changed. Specify a snapshot file, or member/snap/db of a data directory';
-    throw new Failure('backup', `${path} cannot be read: ${formatError(error)}. ${advice}`, { cause: error });
+    throw new Failure('backup', 'file-unusable', `${path} cannot be read: ${formatError(error)}. ${advice}`, {
+      cause: error,
+    });
   });
   try {
     return await work(file);
   } catch (error) {
     const refusalError = (kind: Failure['kind'], why: string): Failure =>
-      new Failure(kind, `${path} ${refusal}: ${why}`, { cause: error });
+      new Failure(
+        kind,
+        error instanceof Failure ? error.errorCode : 'backup-damaged',
+        `${path} ${refusal}: ${why}`,
+        { cause: error },
+      );
     if (error instanceof NotADatabase)
       throw refusalError(
         'backup',

@@ -121,6 +121,7 @@ async function* decompress(source: Chunks, decoder: Transform): Chunks {
 const missingKeyError = (why: string): Failure =>
   new Failure(
     'configuration',
+    'backup-key-missing',
     `it is encrypted with age, and ${why}. Set BACKUP_AGE_IDENTITY_FILE to a file with an identity that decrypts it`,
   );
 

@@ -1,4 +1,4 @@
-import { Failure, isFailure, formatError } from '../errors.ts';
+import { Failure, formatError, isFailure, toDiagnostic } from '../errors.ts';
 import { isStoreError, type Store } from '../storage/store.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import { type CatalogEntry, explainIncomplete, toManifestName } from './catalog.ts';
@@ -129,7 +129,7 @@ export async function readManifest(repository: Repository, entry: CatalogEntry):
   const validated = await validateBackup(repository, entry);
   if (validated.archived !== undefined) throw validated.archived;
   if (validated.ok) return validated.manifest;
-  throw new Failure('backup', validated.problem);
+  throw new Failure('backup', toDiagnostic(validated.storeError, 'backup-damaged').code, validated.problem);
 }
 
 type Expected = Pick<Repository, 'cluster' | 'clusterId'>;

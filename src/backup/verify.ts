@@ -68,6 +68,7 @@ export async function verifyStored(
 const readBackMismatchError = (what: string, difference: string): Failure =>
   new Failure(
     'backup',
+    'store-damages-data',
     `${what} reads back differently than it was written (${difference}). The store damages data: check its disk or ` +
       'network share',
   );
@@ -139,7 +140,7 @@ export async function digestStored(
 }
 
 const damagedInStoreError = (problem: string): Failure =>
-  new Failure('backup', `${problem}: it was damaged in the store`);
+  new Failure('backup', 'backup-damaged', `${problem}: it was damaged in the store`);
 
 /** Reads a stream to its end and does nothing else. */
 export async function drain(chunks: Chunks): Promise<void> {
@@ -148,8 +149,10 @@ export async function drain(chunks: Chunks): Promise<void> {
 
 /** A member sent a snapshot that is not intact. The store is fine, and another member may be. */
 export class WrongSnapshot extends Failure {
-  constructor(problem: string, advice = 'the member or the network damaged it, so check both') {
-    super('backup', `${problem}: ${advice}`);
+  /** @param advice only if the damage is in the member's own database */
+  constructor(problem: string, advice?: string) {
+    const code = advice === undefined ? 'snapshot-damaged' : 'database-damaged';
+    super('backup', code, `${problem}: ${advice ?? 'the member or the network damaged it, so check both'}`);
   }
 }
 

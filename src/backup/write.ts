@@ -17,6 +17,7 @@ export async function checkSpace(store: Store, announcedBytes: number): Promise<
   if (free === undefined || free >= needed) return;
   throw new Failure(
     'backup',
+    'store-full',
     `not enough space in ${store.location}: ${formatBytes(free)} free, ${formatBytes(needed)} needed (the snapshot and 15 %). Free up space there, or keep fewer backups (BACKUP_KEEP_*)`,
   );
 }

@@ -26,7 +26,8 @@ export async function checkAgeKey(
   const env = createEnvironmentReader(environment);
   const identities = env.read('BACKUP_AGE_IDENTITY_FILE');
   const [problem] = env.problems;
-  if (problem) return [failed(ROW, `${problem.variable} ${problem.message}`, EXIT.configuration)];
+  if (problem)
+    return [failed(ROW, 'config-invalid', `${problem.variable} ${problem.message}`, EXIT.configuration)];
   if (identities === undefined)
     return recipients.length > 0 ? [skipped(ROW, 'to test it, set BACKUP_AGE_IDENTITY_FILE')] : [];
 
@@ -38,12 +39,15 @@ export async function checkAgeKey(
   if (opened instanceof Failure)
     return [
       isStoreError(opened, 'archived')
-        ? warned(ROW, opened.message)
-        : failed(ROW, opened.message, toExitCode(opened)),
+        ? warned(ROW, opened.errorCode, opened.message)
+        : failed(ROW, opened.errorCode, opened.message, toExitCode(opened)),
     ];
   const newest = opened ?? skipped(ROW, 'the store could not be listed');
   if (recipients.length === 0)
-    return [newest, warned(ROW, 'BACKUP_AGE_RECIPIENTS is not set, so new backups are not encrypted')];
+    return [
+      newest,
+      warned(ROW, 'config-suspicious', 'BACKUP_AGE_RECIPIENTS is not set, so new backups are not encrypted'),
+    ];
   const { identityToRecipient } = await import('age-encryption');
   const own = await Promise.all(identities.map((identity) => identityToRecipient(identity)));
   if (own.some((recipient) => recipients.includes(recipient)))
@@ -51,8 +55,8 @@ export async function checkAgeKey(
   const mismatch = `it cannot decrypt new backups: add its public key ${own[0]} to BACKUP_AGE_RECIPIENTS, or use another key`;
   // During a key rotation, the old key still opens the newest backup.
   return newest.status === 'ok'
-    ? [newest, warned(ROW, mismatch)]
-    : [failed(ROW, mismatch, EXIT.configuration)];
+    ? [newest, warned(ROW, 'backup-key-missing', mismatch)]
+    : [failed(ROW, 'backup-key-missing', mismatch, EXIT.configuration)];
 }
 
 /** Decrypts only the beginning of the newest backup. `verify` reads all of it. */
@@ -71,7 +75,11 @@ async function openNewest(repository: Source, identities: readonly string[]): Pr
   } catch (error) {
     if (!(error instanceof Failure) || error.kind === 'interrupted' || isStoreError(error, 'archived'))
       throw error;
-    throw new Failure(error instanceof MissingKey ? 'configuration' : 'backup', `${name}: ${error.message}`);
+    throw new Failure(
+      error instanceof MissingKey ? 'configuration' : 'backup',
+      error.errorCode,
+      `${name}: ${error.message}`,
+    );
   }
   return passed(ROW, `decrypts ${name}`);
 }

@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { type ConnectionOptions, connect } from 'node:tls';
 import type { Config } from '../config/config.ts';
-import { formatError } from '../errors.ts';
+import { formatError, listMessages } from '../errors.ts';
 import { buildTlsOptions, extractIpAddress } from '../etcd/client/tls.ts';
 import type { Member } from '../etcd/types.ts';
 import { DAY_MS } from '../util/async.ts';
@@ -29,11 +29,13 @@ export function checkOwnCertificates({ etcd: { tls }, warnings }: Config) {
     const blocks = pem?.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
     const ends = blocks.map((block) => new X509Certificate(block).validToDate.getTime());
     if (ends[0] === undefined) continue;
-    const own = otherWarnings.filter((warning) => warning.includes(`certificate in ${variable} `));
+    const own = otherWarnings.filter(({ subject }) => subject === variable);
     otherWarnings = otherWarnings.filter((warning) => !own.includes(warning));
     // The client's file may continue with its chain. The CA's file may hold an old CA and its successor.
     const end = new Date(variable === 'ETCDCTL_CERT' ? ends[0] : Math.max(...ends));
-    findings.push(own.length > 0 ? warned(name, own.join('; ')) : passed(name, describeExpiry(end)));
+    findings.push(
+      own[0] ? warned(name, own[0].code, listMessages(own).join('; ')) : passed(name, describeExpiry(end)),
+    );
   }
   return { findings, otherWarnings };
 }
@@ -55,7 +57,11 @@ export async function checkServerCertificate(
       readServerExpiry({ ...address, ...options, ...trust }, limited),
     );
     const expiresSoon = end.getTime() - new Date().getTime() < WARNING_MS;
-    return [expiresSoon ? warned(row, `${describeExpiry(end)}; renew it`) : passed(row, describeExpiry(end))];
+    return [
+      expiresSoon
+        ? warned(row, 'certificate-expiring', `${describeExpiry(end)}; renew it`)
+        : passed(row, describeExpiry(end)),
+    ];
   } catch (error) {
     signal.throwIfAborted();
     return [skipped(row, `could not be read: ${formatError(error)}`)];

@@ -1,5 +1,5 @@
 import type { Config } from '../config/config.ts';
-import { EXIT, Failure, toExitCode } from '../errors.ts';
+import { type Diagnostic, EXIT, Failure, toExitCode } from '../errors.ts';
 import { readLocalRange } from '../etcd/client/keys.ts';
 import { type ClusterClient, discover } from '../etcd/cluster/discover.ts';
 import { readMembers } from '../etcd/cluster/members.ts';
@@ -26,7 +26,8 @@ export interface EtcdResult {
 /** Tests the members, the permissions and the state of the cluster. It only reads. */
 export async function checkEtcd(config: Config, signal: AbortSignal): Promise<EtcdResult> {
   const found = await attempt(discover(config.etcd, signal));
-  if (found instanceof Failure) return { findings: [failed('etcd', found.message, toExitCode(found))] };
+  if (found instanceof Failure)
+    return { findings: [failed('etcd', found.errorCode, found.message, toExitCode(found))] };
   using client = found;
   const cluster = await attempt(readCluster(config, client, signal));
   const members = cluster instanceof Failure ? await readMembers(client, signal) : cluster.members;
@@ -46,7 +47,7 @@ export async function checkEtcd(config: Config, signal: AbortSignal): Promise<Et
     findings.push(
       isReported
         ? skipped('cluster', 'the permissions are missing')
-        : failed('cluster', cluster.message, exitCode),
+        : failed('cluster', cluster.errorCode, cluster.message, exitCode),
     );
     return { findings, clusterId: client.id };
   }
@@ -61,7 +62,10 @@ export async function checkEtcd(config: Config, signal: AbortSignal): Promise<Et
 
 function checkHealth({ name, id, learner, endpoint, status, problem }: Member): Finding {
   const row = `member ${name || id}`;
-  if (problem !== undefined) return learner ? warned(row, problem) : failed(row, problem, EXIT.partial);
+  if (problem !== undefined)
+    return learner
+      ? warned(row, problem.code, problem.message)
+      : failed(row, problem.code, problem.message, EXIT.partial);
   return passed(row, `etcd ${status?.version} at ${endpoint}${learner ? ', a learner' : ''}`);
 }
 
@@ -81,21 +85,24 @@ async function checkPermissions(
     .then(() => undefined, toEtcdError);
   if (error === undefined || error.code === 'future-revision')
     return [passed(row, 'allowed to back up, compact and defragment')];
-  if (error.code !== 'access') return [warned(row, `could not be tested: ${error.message}`)];
+  if (error.code !== 'access') return [warned(row, error.errorCode, `could not be tested: ${error.message}`)];
   const { message } = accessDeniedError(connection.endpoint, error);
   const byCertificate = settings.credentials === undefined && settings.tls?.cert !== undefined;
   const hint = byCertificate ? '. Without ETCDCTL_USER, the user is the common name of ETCDCTL_CERT' : '';
-  return [failed(row, `${message}${hint}`, EXIT.configuration)];
+  return [failed(row, 'etcd-access-denied', `${message}${hint}`, EXIT.configuration)];
 }
+
+/** A member's problem is in the member's own row. */
+const isOfCluster = ({ subject }: Diagnostic): boolean => subject === undefined;
 
 /** Reports the problems and warnings of a run's plan, and the steps that the run would refuse. */
 function checkPlan(cluster: ClusterStatus, config: Config): Finding[] {
   const plan = createPlan(cluster, config);
-  const isNew = (text: string): boolean =>
-    !cluster.members.some(({ problem }) => problem !== undefined && text.endsWith(problem));
   const findings = [
-    ...plan.problems.filter(isNew).map((problem) => failed('cluster', problem, EXIT.partial)),
-    ...plan.warnings.filter(isNew).map((warning) => warned('cluster', warning)),
+    ...plan.problems
+      .filter(isOfCluster)
+      .map(({ code, message }) => failed('cluster', code, message, EXIT.partial)),
+    ...plan.warnings.filter(isOfCluster).map(({ code, message }) => warned('cluster', code, message)),
   ];
   if (plan.problems.length === 0) {
     const { id, members, revision } = cluster;
@@ -105,9 +112,10 @@ function checkPlan(cluster: ClusterStatus, config: Config): Finding[] {
   }
   for (const [step, outcome] of Object.entries(predictRun(cluster, plan, config).steps)) {
     if (outcome.do || outcome.status !== 'refused') continue;
-    if (step === 'backup') findings.push(failed(step, outcome.reason, EXIT.unreachable));
+    if (step === 'backup') findings.push(failed(step, outcome.code, outcome.reason, EXIT.unreachable));
     // A problem refuses every later step, and has its own line.
-    else if (plan.problems.length === 0) findings.push(failed(step, outcome.reason, EXIT.partial));
+    else if (plan.problems.length === 0)
+      findings.push(failed(step, outcome.code, outcome.reason, EXIT.partial));
   }
   return findings;
 }
@@ -120,9 +128,9 @@ async function checkLock({ leaderId = '' }: ClusterStatus, client: ClusterClient
     const [held] = (await readLocalRange(leader, { key: Buffer.from(LOCK_KEY) })).kvs;
     if (held?.lease !== '0') return [];
     const why = `the key ${LOCK_KEY} has no lease, so it never expires. If no run is in progress, delete it`;
-    return [failed('lock', why, EXIT.locked)];
+    return [failed('lock', 'lock-stuck', why, EXIT.locked)];
   } catch (error) {
-    return [warned('lock', `could not be read: ${toEtcdError(error).message}`)];
+    return [warned('lock', 'etcd-request-failed', `could not be read: ${toEtcdError(error).message}`)];
   }
 }
 
@@ -131,10 +139,18 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
   const usage = fullest ? formatQuotaUsage(fullest) : 'no member reports a quota';
   // As in `status`, the alarm counts even if a run would disarm it.
   if (filterAlarms(cluster, 'NOSPACE').length > 0)
-    return [failed('quota', `NOSPACE is active: ${usage}. Start a run to free space`, EXIT.partial)];
+    return [
+      failed('quota', 'etcd-nospace', `NOSPACE is active: ${usage}. Start a run to free space`, EXIT.partial),
+    ];
   if (fullest === undefined) return [skipped('quota', usage)];
   if (fullest.usage < config.defrag.quotaUsage) return [passed('quota', usage)];
-  return [warned('quota', `${usage}. Start a run to free space, or raise --quota-backend-bytes`)];
+  return [
+    warned(
+      'quota',
+      'quota-nearly-full',
+      `${usage}. Start a run to free space, or raise --quota-backend-bytes`,
+    ),
+  ];
 }
 
 function checkDisk(cluster: ClusterStatus): Finding[] {
@@ -144,5 +160,11 @@ function checkDisk(cluster: ClusterStatus): Finding[] {
   const needed = Math.max(0, ...owners.map(computeDiskReserve));
   const space = `${formatBytes(disk.free)} free, and a defragmentation needs ${formatBytes(needed)}`;
   if (disk.free >= needed) return [passed('etcd disk', space)];
-  return [warned('etcd disk', `${space}. Free space on the disk of ${owners.map(formatMember).join(', ')}`)];
+  return [
+    warned(
+      'etcd disk',
+      'etcd-disk-full',
+      `${space}. Free space on the disk of ${owners.map(formatMember).join(', ')}`,
+    ),
+  ];
 }

@@ -1,20 +1,34 @@
+import type { Code } from '../codes.ts';
 import { EXIT, Failure } from '../errors.ts';
 
 /** The result of one test: one line of `check`. */
 export interface Finding {
   name: string;
   status: 'ok' | 'warning' | 'failed' | 'skipped';
+  /** Missing if the test passed. */
+  code?: Code;
   message: string;
   /** The exit code that this failure causes. */
   exitCode?: number;
 }
 
 export const passed = (name: string, message: string): Finding => ({ name, status: 'ok', message });
-export const warned = (name: string, message: string): Finding => ({ name, status: 'warning', message });
-export const skipped = (name: string, message: string): Finding => ({ name, status: 'skipped', message });
-export const failed = (name: string, message: string, exitCode: number): Finding => ({
+export const warned = (name: string, code: Code, message: string): Finding => ({
+  name,
+  status: 'warning',
+  code,
+  message,
+});
+export const skipped = (name: string, message: string): Finding => ({
+  name,
+  status: 'skipped',
+  code: 'not-tested',
+  message,
+});
+export const failed = (name: string, code: Code, message: string, exitCode: number): Finding => ({
   name,
   status: 'failed',
+  code,
   message,
   exitCode,
 });

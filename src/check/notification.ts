@@ -21,6 +21,7 @@ export async function checkNotification(
   if (sinks.webhook === undefined)
     return failed(
       NAME,
+      'config-invalid',
       'no test message was sent: NOTIFY_WEBHOOK_URL is not set. Set it, or omit --notify',
       EXIT.configuration,
     );
@@ -29,5 +30,5 @@ export async function checkNotification(
   const [problem] = await notify(message, sinks, context);
   return problem === undefined
     ? passed(NAME, 'the webhook accepted a test message; check that the chat shows it')
-    : failed(NAME, problem, EXIT.configuration);
+    : failed(NAME, problem.code, problem.message, EXIT.configuration);
 }

@@ -50,10 +50,10 @@ export async function checkSetup(
   await waitForAll([first, second]);
   const findings = [
     ...problems.map(({ variable, message }) =>
-      failed('configuration', `${variable} ${message}`, EXIT.configuration),
+      failed('configuration', 'config-invalid', `${variable} ${message}`, EXIT.configuration),
     ),
     ...(problems.length === 0 ? [passed('configuration', 'valid')] : []),
-    ...certificates.otherWarnings.map((warning) => warned('configuration', warning)),
+    ...certificates.otherWarnings.map(({ code, message }) => warned('configuration', code, message)),
     ...certificates.findings,
     ...etcd.findings,
     ...(await first),

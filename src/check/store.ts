@@ -46,8 +46,8 @@ const UNKNOWN_CLUSTER = '<cluster>';
 const NO_SIGNAL = new AbortController().signal;
 
 /** A run survives a failed copy, but a setup without its copy is not complete. */
-const toFinding = ({ label }: StoreTarget, test: string, { message }: Failure): Finding =>
-  failed(`${label} ${test}`, message, label === 'store' ? EXIT.backupFailed : EXIT.partial);
+const toFinding = ({ label }: StoreTarget, test: string, { errorCode, message }: Failure): Finding =>
+  failed(`${label} ${test}`, errorCode, message, label === 'store' ? EXIT.backupFailed : EXIT.partial);
 
 /** Tests list, write, read and delete with a small probe, then the free space and the retention. */
 export async function checkStore(target: StoreTarget): Promise<Finding[]> {
@@ -61,7 +61,7 @@ export async function checkStore(target: StoreTarget): Promise<Finding[]> {
 
   const findings = [describeListing(target, store, entries)];
   const risk = await findKubesprayRisk(target.store, target.config.etcd.tls?.cert);
-  if (risk !== undefined) findings.push(warned(`${label} location`, risk));
+  if (risk !== undefined) findings.push(warned(`${label} location`, risk.code, risk.message));
   const place = await findProbePlace(target, store, name);
   const probeStore = await openStore(place.config, place.directory, NO_SIGNAL);
   try {
@@ -181,7 +181,11 @@ async function readProbe(probe: Probe): Promise<Finding> {
   const text = await request(probe, (store) => store.readText(probe.name));
   if (text === PROBE_TEXT) return passed(`${probe.label} read`, 'read the probe back');
   const damage = `${probe.probeStore.location} did not return what was written. Check its disk, or the server and its proxies`;
-  return toFinding(probe, 'read', text instanceof Failure ? text : new Failure('backup', damage));
+  return toFinding(
+    probe,
+    'read',
+    text instanceof Failure ? text : new Failure('backup', 'store-damages-data', damage),
+  );
 }
 
 /** A run only fails if its retention rules delete from the first store, and a lock of the bucket is not the reason. */
@@ -191,18 +195,22 @@ async function explainFailedRemoval(probe: Probe, error: Failure, isWritten: boo
   const stays = isWritten ? `. The probe ${name} remains` : '';
   if (error instanceof RetainedError)
     return passed(row, `the store locks new files; a run deletes backups after their lock expires${stays}`);
-  if (!isStoreError(error, 'access')) return failed(row, `${error.message}${stays}`, EXIT.partial);
+  if (!isStoreError(error, 'access'))
+    return failed(row, error.errorCode, `${error.message}${stays}`, EXIT.partial);
   if (keepsAll({ keep })) return passed(row, `not allowed, and not needed: all backups are kept${stays}`);
   // A bucket does not always show its lock. But a lock cannot apply to an object that does not exist.
   const mayBeLocked = isWritten && probe.store.kind !== 'file';
   if (mayBeLocked && !((await request(probe, (store) => purge(store, createProbeName()))) instanceof Failure))
     return warned(
       row,
+      'backup-protected',
       `allowed, but new files seem to be locked. Keep backups for longer than that lock${stays}`,
     );
   const rule = label === 'store' ? 'BACKUP_KEEP_LAST' : 'BACKUP_COPY_KEEP_LAST';
   const message = `${error.message}. To keep all backups instead, set only ${rule}=0${stays}`;
-  return label === 'store' ? failed(row, message, EXIT.partial) : warned(row, message);
+  return label === 'store'
+    ? failed(row, error.errorCode, message, EXIT.partial)
+    : warned(row, error.errorCode, message);
 }
 
 /** Removes the probes of earlier checks that were killed, or that the store had locked. */
@@ -229,7 +237,9 @@ async function checkFreeSpace(probe: Probe): Promise<Finding[]> {
   });
   if (!(result instanceof Failure)) return result;
   // A copy needs only the compressed size, which is not known yet.
-  return [label === 'store' ? toFinding(probe, 'space', result) : warned(row, result.message)];
+  return [
+    label === 'store' ? toFinding(probe, 'space', result) : warned(row, result.errorCode, result.message),
+  ];
 }
 
 /** Reads the manifests that a run's retention reads, and reports the files that it would ignore. */
@@ -241,8 +251,9 @@ async function checkRetention(target: StoreTarget, store: Store): Promise<Findin
     withStoreLimit(timeoutMs, store, (limited) => previewRetention(limited, { config, cluster, keep })),
   );
   // A run has more time for a large store.
-  if (isStoreError(found, 'unreachable')) return [warned(row, 'not tested: the store responded too slowly')];
-  if (found instanceof Failure) return [failed(row, found.message, EXIT.partial)];
+  if (isStoreError(found, 'unreachable'))
+    return [warned(row, 'store-unreachable', 'not tested: the store responded too slowly')];
+  if (found instanceof Failure) return [failed(row, found.errorCode, found.message, EXIT.partial)];
   const odd = [
     ...found.ignored,
     ...found.future.map((name) => ({ name, reason: 'it is dated in the future' })),
@@ -250,6 +261,10 @@ async function checkRetention(target: StoreTarget, store: Store): Promise<Findin
   const [first] = odd;
   if (first === undefined) return [];
   return [
-    warned(row, `ignores ${pluralize(odd.length, 'file')}, for example ${first.name}: ${first.reason}`),
+    warned(
+      row,
+      'store-file-unexpected',
+      `ignores ${pluralize(odd.length, 'file')}, for example ${first.name}: ${first.reason}`,
+    ),
   ];
 }

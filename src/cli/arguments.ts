@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { isCode } from '../codes.ts';
 import type { Environment } from '../config/environment.ts';
 import { parseDuration } from '../config/parsers.ts';
 import { formatError, getErrorCode } from '../errors.ts';
@@ -11,7 +12,7 @@ import {
   type Options,
 } from './command.ts';
 import { applyFlags, getOptions, isFlag, scanArguments } from './flags.ts';
-import { formatHelp, formatOverview, formatSynopsis } from './help.ts';
+import { formatCodeHelp, formatCodeList, formatHelp, formatOverview, formatSynopsis } from './help.ts';
 import { OUTPUT } from './options.ts';
 import { type StoreChoice, UsageFailure } from './output.ts';
 
@@ -60,6 +61,8 @@ export async function parseInvocation(
   if (name === 'help') {
     const topic = scanArguments(args).find((token) => token.kind === 'positional')?.value ?? 'help';
     if (topic === 'variables') return { help: (await import('./variables-help.ts')).formatVariablesHelp() };
+    if (topic === 'codes') return { help: formatCodeList() };
+    if (isCode(topic)) return { help: formatCodeHelp(topic) };
     if (topic === 'help' || topic === 'version') return { help: formatOverview(await loadCommands(table)) };
     return parseInvocation(table, topic, ['--help']);
   }

@@ -28,7 +28,7 @@ export function formatCompletion(shell: Shell, commands: ReadonlyMap<string, Com
       options: Object.entries(getOptions(name, command)).map(describeOption),
     }),
   );
-  const topics = [...commands.keys(), 'variables'];
+  const topics = [...commands.keys(), 'variables', 'codes'];
   const all = [
     ...completions,
     { name: 'help', summary: 'show help for a command', words: topics, files: false, options: [] },

@@ -1,4 +1,6 @@
+import { type Code, CODES, explainCode } from '../codes.ts';
 import { EXIT } from '../errors.ts';
+import { alignColumns } from '../util/format.ts';
 import type { CommandDefinition } from './command.ts';
 import { COMMAND_FLAGS, getOptions } from './flags.ts';
 
@@ -42,6 +44,7 @@ export function formatOverview(commands: ReadonlyMap<string, CommandDefinition>)
     '',
     'etcd-upkeep help COMMAND shows the options and exit codes of a command.',
     VARIABLES_HELP,
+    'etcd-upkeep help CODE explains an error code, and help codes lists them.',
     'etcd-upkeep --version prints the version.',
     '',
     'To see what a run would do:',
@@ -83,3 +86,19 @@ export function formatHelp(name: string, command: CommandDefinition): string {
     '',
   ].join('\n');
 }
+
+const MANUAL = 'https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/';
+
+export function formatCodeHelp(code: Code): string {
+  const { cause, remedy, pages } = explainCode(code);
+  const rows = [
+    ['Code:', code],
+    ['Cause:', cause],
+    ['Fix:', remedy],
+  ];
+  const links = pages.map((page) => `See: ${MANUAL}${page}`);
+  return [...alignColumns(rows, 80), ...(links.length > 0 ? ['', ...links] : []), ''].join('\n');
+}
+
+export const formatCodeList = (): string =>
+  `${alignColumns(CODES.toSorted().map((code) => [code, explainCode(code).cause])).join('\n')}\n`;

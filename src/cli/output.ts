@@ -1,11 +1,12 @@
 import { isBackupFile } from '../backup/catalog.ts';
+import { isCode } from '../codes.ts';
 import {
   ConfigurationError,
   type Environment,
   listPublicValues,
   listSecrets,
 } from '../config/environment.ts';
-import { Failure } from '../errors.ts';
+import { type Diagnostic, Failure, formatDiagnostic, toDiagnostic, withCode } from '../errors.ts';
 import { type Redactor, createRedactor } from '../util/redact.ts';
 import { alignColumns, stringifyJson, escapeControls, escapeControlsKeepLines } from '../util/format.ts';
 
@@ -31,7 +32,7 @@ export interface ProcessContext {
   signal: AbortSignal;
   /** Called when a command's code is loaded, before the command starts. */
   onLoaded: () => void;
-  onWarning: (listen: (warning: string) => void) => void;
+  onWarning: (listen: (warning: Diagnostic) => void) => void;
   /** Registers a listener for uncaught errors. The process exits after calling it. */
   onCrash: (listen: (error: unknown) => void) => void;
 }
@@ -82,7 +83,7 @@ export class UsageFailure extends Failure {
 
   constructor(problem: string, help: string) {
     const lines = [problem, '', ...help.trimEnd().split('\n')];
-    super('configuration', lines.join('\n'));
+    super('configuration', 'argument-invalid', lines.join('\n'));
     this.lines = lines;
   }
 }
@@ -91,11 +92,11 @@ export class UsageFailure extends Failure {
 function formatErrorLines(error: unknown): string[] {
   if (error instanceof ConfigurationError || error instanceof UsageFailure) {
     const [head = '', ...rest] = error.lines;
-    return [`etcd-upkeep: ${head}`, ...rest];
+    return [`etcd-upkeep: ${formatDiagnostic(withCode(error.errorCode, head))}`, ...rest];
   }
-  if (error instanceof Failure) return [`etcd-upkeep: ${error.message}`];
+  if (error instanceof Failure) return [`etcd-upkeep: ${formatDiagnostic(toDiagnostic(error))}`];
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  return ['etcd-upkeep: unexpected error, please report it', ...text.split('\n')];
+  return ['etcd-upkeep: unexpected error, please report it [internal-error]', ...text.split('\n')];
 }
 
 /**
@@ -105,7 +106,7 @@ function formatErrorLines(error: unknown): string[] {
 export function createEnvironmentRedactor(env: Environment, otherSecrets: readonly string[] = []): Redactor {
   const publicValues = listPublicValues(env);
   const secrets = [...listSecrets(env), ...otherSecrets];
-  return createRedactor(secrets, (text) => publicValues.has(text) || isBackupFile(text));
+  return createRedactor(secrets, (text) => publicValues.has(text) || isBackupFile(text) || isCode(text));
 }
 
 /** Extends a redactor with a function that rewrites each string after its secrets are gone. */

@@ -35,6 +35,7 @@ export async function promptUser(
   if (readLine === undefined || !canPrompt(context))
     throw new Failure(
       'configuration',
+      'not-confirmed',
       `${consequence}: confirmation requires a terminal. Add --yes to ${action}`,
     );
   note(question);
@@ -47,5 +48,5 @@ export async function promptUser(
 export async function confirm(context: CommandContext, lock?: IdleLock, wording = CONTINUE): Promise<void> {
   const answer = await promptUser(`${wording.question} Type yes:`, context, lock, wording);
   if (answer?.toLowerCase() !== 'yes')
-    throw new Failure('backup', `${wording.consequence}: the answer was not yes`);
+    throw new Failure('backup', 'not-confirmed', `${wording.consequence}: the answer was not yes`);
 }

@@ -109,6 +109,7 @@ async function watchApiServer(
     else if (performance.now() - respondedAt > server.timeoutMs)
       throw new Failure(
         'backup',
+        'drill-not-ready',
         `the API server has not responded for ${formatDuration(server.timeoutMs / 1000)}${await readLastLogLines(server, signal)}`,
       );
   }

@@ -3,7 +3,7 @@ import { checkSetup } from '../check/setup.ts';
 import { defineCommand } from '../cli/command.ts';
 import { OUTPUT } from '../cli/options.ts';
 import { type Columns, type CommandContext, formatTable, toJsonDocument } from '../cli/output.ts';
-import { EXIT } from '../errors.ts';
+import { EXIT, formatDiagnostic } from '../errors.ts';
 import { pluralize } from '../util/format.ts';
 
 export const command = defineCommand({
@@ -51,5 +51,5 @@ async function check(
 const COLUMNS: Columns<Finding> = {
   CHECK: ({ name }) => name,
   RESULT: ({ status }) => (status === 'failed' ? 'FAILED' : status),
-  DETAILS: ({ message }) => message,
+  DETAILS: ({ code, message }) => (code ? formatDiagnostic({ code, message }) : message),
 };

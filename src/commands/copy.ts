@@ -15,7 +15,7 @@ import { STORE_HELP } from '../cli/help.ts';
 import { MAX_BACKUP_NAMES, OUTPUT } from '../cli/options.ts';
 import { type CommandContext, toJsonDocument } from '../cli/output.ts';
 import { type CopyStore, loadStoreSettings } from '../config/settings.ts';
-import { EXIT, Failure } from '../errors.ts';
+import { EXIT, Failure, formatWarning, toWarningFields } from '../errors.ts';
 import { type ListedRepository, openRepository, requireCopyStore } from '../repository/open.ts';
 import { pickBackup } from '../repository/pick.ts';
 import { openStore } from '../storage/open.ts';
@@ -52,7 +52,7 @@ export async function copyBackups(
   const settings = loadStoreSettings(env);
   const copy = requireCopyStore(settings);
   const { warnings } = copy;
-  for (const warning of warnings) note(`warning: ${warning}`);
+  for (const warning of warnings) note(formatWarning(warning));
   const repository = await openRepository(settings, context);
   const chosen = new Set<CatalogEntry>();
   for (const name of names) chosen.add(await pickBackup(repository, name, note));
@@ -72,7 +72,7 @@ export async function copyBackups(
         ...result,
         failed: result.failed.map(({ name, problem }) => ({ name, problem })),
         backups: copies.length,
-        ...(warnings.length > 0 && { warnings }),
+        ...(warnings.length > 0 && toWarningFields(warnings)),
       }),
     );
   const [failure] = result.failed;
@@ -126,6 +126,7 @@ function notCopiedError(task: Task, failure: CopyFailure, total: number): Failur
   const more = result.failed.length === 1 ? '' : ` (and ${result.failed.length - 1} more, see above)`;
   return new Failure(
     'backup',
+    'copy-failed',
     `could not copy ${result.failed.length} of ${entries.length} backups: ${failure.sentence}${more}. ` +
       `${formatCopyCount(task, total)}. Keep ${repository.store.location} until this command exits with 0`,
   );

@@ -51,8 +51,13 @@ export async function deleteBackups(
   );
   for (const name of removed) print(`${name} deleted\n`);
   for (const { name, error } of failures) note(`${name} was not deleted: ${error.message}`);
-  if (failures.length > 0)
-    throw new Failure('backup', `${failures.length} of ${backups.length} backups were not deleted`);
+  const [failed] = failures;
+  if (failed)
+    throw new Failure(
+      'backup',
+      failed.error.errorCode,
+      `${failures.length} of ${backups.length} backups were not deleted`,
+    );
   return EXIT.ok;
 }
 
@@ -72,6 +77,7 @@ async function checkDeletable(
   for (const { name, why } of refused) note(`${name} cannot be deleted: ${why}`);
   throw new Failure(
     'backup',
+    'backup-protected',
     `nothing was deleted, because ${refused.length} of ${backups.length} backups cannot be deleted`,
   );
 }

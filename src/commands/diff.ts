@@ -60,7 +60,11 @@ async function diffBackups(
   const older = await findContents(args.older, context);
   const newer = await findContents(args.newer, context);
   if (older.name === newer.name && older.backup?.cluster === newer.backup?.cluster)
-    throw new Failure('configuration', `both are ${older.name}: specify two different backups`);
+    throw new Failure(
+      'configuration',
+      'argument-invalid',
+      `both are ${older.name}: specify two different backups`,
+    );
   const refusal =
     older.backup && newer.backup && findIncomparableError(older.backup.manifest, newer.backup.manifest);
   // A run suggests this command for the backup that it holds, also if the cluster was wiped.
@@ -149,6 +153,7 @@ function requireComparable(older: Database, newer: Database): void {
   if (before.length > 0 && after.length > 0 && !before.some((id) => after.includes(id)))
     throw new Failure(
       'configuration',
+      'backups-incomparable',
       `${older.name} and ${newer.name} do not have the same history: they have no member in common, so they are from different ` +
         'clusters, or the cluster was restored between them. Compare two snapshots of the same cluster',
     );
@@ -158,6 +163,7 @@ function requireComparable(older: Database, newer: Database): void {
 const wrongOrderError = (older: Named, newer: Named): Failure =>
   new Failure(
     'configuration',
+    'argument-invalid',
     `${newer.name} is older than ${older.name}. Specify the older one first: diff ${newer.name} ${older.name}`,
   );
 
@@ -199,6 +205,7 @@ export const restoredBetweenError = (older: Named, newer: Named, revision: numbe
 const otherHistoryError = (older: Named, newer: Named, why: string): Failure =>
   new Failure(
     'configuration',
+    'backups-incomparable',
     `${older.name} and ${newer.name} do not have the same history: ${why}. Compare two backups from after the restore, or ` +
       'two from before it',
   );
@@ -209,6 +216,7 @@ export const compactedTooFarError = (
 ): Failure =>
   new Failure(
     'backup',
+    'backups-incomparable',
     `the backup ${name} cannot be compared: its revision ${revision} was compacted (to ${compacted}) during the backup. ` +
       'Compare the backup before or after it',
   );
@@ -216,6 +224,7 @@ export const compactedTooFarError = (
 export const tooManyKeysError = (): Failure =>
   new Failure(
     'backup',
+    'backup-too-large',
     'the two backups have too many keys, or too many changes, to be compared in 128 MiB of memory. Compare two that are ' +
       'closer together, without --all. Or restore both, and compare the output of etcdctl get --prefix --keys-only',
   );

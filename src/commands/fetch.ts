@@ -155,16 +155,21 @@ async function checkTarget(file: string): Promise<void> {
   if (file === '-') {
     throw new Failure(
       'configuration',
+      'argument-invalid',
       'fetch cannot write to standard output, because the backup is verified only at its end: specify a file name',
     );
   }
   const path = resolve(file);
   if ((await lstat(path).catch(treatAsMissing)) !== undefined) {
-    throw new Failure('configuration', `${path} already exists: specify another name`);
+    throw new Failure('configuration', 'file-unusable', `${path} already exists: specify another name`);
   }
   const directory = await stat(dirname(path)).catch(treatAsMissing);
   if (directory?.isDirectory()) return;
-  throw new Failure('configuration', `${dirname(path)} is not a directory: create it, or use another one`);
+  throw new Failure(
+    'configuration',
+    'file-unusable',
+    `${dirname(path)} is not a directory: create it, or use another one`,
+  );
 }
 
 /** Treats an unreadable path as missing. The cause is reported, with advice, when the file is opened. */
@@ -181,6 +186,7 @@ async function checkFreeSpace(file: string, bytes: number): Promise<void> {
   if (free === undefined || free >= bytes) return;
   throw new Failure(
     'backup',
+    'disk-full',
     `not enough space in ${directory}: ${formatBytes(free)} free, ${formatBytes(bytes)} needed. Free space there, or use another directory`,
   );
 }
@@ -231,5 +237,5 @@ function writeError(path: string, error: StoreError): Failure {
   if (cause === undefined) return error;
   const advice = ADVICE[code] ?? 'Check the directory and its disk';
   const message = `could not write ${path}: ${formatError(cause)}; no partial file remains. ${advice}`;
-  return new Failure('backup', message, { cause });
+  return new Failure('backup', code === 'no-space' ? 'disk-full' : 'file-unusable', message, { cause });
 }

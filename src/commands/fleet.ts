@@ -3,7 +3,7 @@ import { OUTPUT, STORE } from '../cli/options.ts';
 import { type CommandContext, toJsonDocument } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { formatLocation, type StoreConfig } from '../config/stores/store.ts';
-import { EXIT, Failure, formatError, toExitCode } from '../errors.ts';
+import { EXIT, Failure, formatDiagnostic, formatWarning, toDiagnostic, toExitCode } from '../errors.ts';
 import { readExpectedNames, splitNames } from '../fleet/names.ts';
 import { buildFleetReport, type FleetReport } from '../fleet/report.ts';
 import { scanStore } from '../fleet/scan.ts';
@@ -61,9 +61,9 @@ interface FleetArguments {
 async function runFleet(args: FleetArguments, context: CommandContext): Promise<number> {
   const { env, print, note, signal, storeChoice } = context;
   const { sinks, error: sinksError, warnings } = loadSinks(env);
-  for (const warning of warnings) note(`warning: ${warning}`);
+  for (const warning of warnings) note(formatWarning(warning));
   const send = async (report: FleetReport): Promise<void> => {
-    for (const warning of await sendFleetReport(report, sinks, context)) note(warning);
+    for (const warning of await sendFleetReport(report, sinks, context)) note(formatDiagnostic(warning));
   };
   let store = 'unknown';
   let report: FleetReport;
@@ -77,7 +77,8 @@ async function runFleet(args: FleetArguments, context: CommandContext): Promise<
     report = await checkFleet(config, copy?.withCopyNames ?? String, args, context);
   } catch (error) {
     signal.throwIfAborted();
-    await send({ summary: formatError(error), exitCode: toExitCode(error), store, clusters: [] });
+    const { code: errorCode, message: summary } = toDiagnostic(error);
+    await send({ summary, errorCode, exitCode: toExitCode(error), store, clusters: [] });
     throw error;
   }
   const { summary, nextStep, clusters, exitCode } = report;

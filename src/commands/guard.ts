@@ -2,11 +2,11 @@ import { defineCommand } from '../cli/command.ts';
 import { RUN_EXIT_CODES } from '../cli/help.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { readConfiguration } from '../config/config.ts';
-import { EXIT } from '../errors.ts';
+import { type Diagnostic, EXIT } from '../errors.ts';
 import { checkAndAct } from '../guard/check.ts';
 import { reportCheck } from '../guard/metrics.ts';
 import { type Notice, toErrorNotice } from '../guard/notices.ts';
-import { createLog } from '../log.ts';
+import { createLog, logWarning } from '../log.ts';
 
 export const command = defineCommand({
   summary: 'start a run only if a database is nearly full',
@@ -40,7 +40,7 @@ async function runGuard(
     const { runCheckLoop } = await import('../guard/loop.ts');
     return runCheckLoop(everyMs, context, log);
   }
-  const logWarning = (warning: string): void => log.warn({ warning }, 'warning');
+  const warn = (warning: Diagnostic): void => logWarning(log, warning);
   let check: Parameters<typeof reportCheck>[1] = { isOk: false, clusterId: undefined };
   let notice: Notice | undefined;
   try {
@@ -49,7 +49,7 @@ async function runGuard(
       context,
       log,
       logFinding: (level, found, reason) => log[level]({ reason }, found),
-      logWarning,
+      logWarning: warn,
       mayAssess: true,
       mayRunAtNoSpace: true,
     });
@@ -60,7 +60,7 @@ async function runGuard(
     if (!context.signal.aborted) notice = toErrorNotice(error);
     throw error;
   } finally {
-    for (const failure of await reportCheck(configuration, check, context.signal)) logWarning(failure);
+    for (const failure of await reportCheck(configuration, check, context.signal)) warn(failure);
     if (notice !== undefined && configuration.reporting.sinks.webhook !== undefined) {
       const { GuardNotifier } = await import('../guard/notifier.ts');
       await new GuardNotifier(log, { isLoop: false }).send(notice, configuration, check.clusterId, context);

@@ -25,7 +25,7 @@ import { type KeepPolicy, readKeep } from '../config/config.ts';
 import { createEnvironmentReader } from '../config/environment.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { readForCopy } from '../config/stores/copy-environment.ts';
-import { EXIT } from '../errors.ts';
+import { EXIT, formatDiagnostic, formatWarning, withCode } from '../errors.ts';
 import { findRepository } from '../repository/open.ts';
 import { explainSeveralClusters } from '../repository/pick.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
@@ -64,7 +64,7 @@ async function listBackups(
   const { env, print, note, signal, columns: width } = context;
   const settings = loadStoreSettings(env);
   const earlier = await findEarlierBackups(env, settings.store, signal);
-  if (earlier !== undefined) note(earlier);
+  if (earlier !== undefined) note(formatDiagnostic(earlier));
   const found = await findRepository(settings, context);
   if (found.kind === 'nothing') {
     note(found.why);
@@ -89,7 +89,11 @@ async function listBackups(
   const newest = findNewestSeries(series);
   if (newest.length < series.length) note(explainSeveralClusters(newest, store.location));
   for (const { name } of listLossHolds(entries))
-    note(`warning: ${explainLoss({ backup: name, isCopy: repository.isCopy })}`);
+    note(
+      formatWarning(
+        withCode('data-loss-suspected', explainLoss({ backup: name, isCopy: repository.isCopy })),
+      ),
+    );
   if (json) {
     print(toJsonDocument({ store: store.location, cluster, backups }));
     return EXIT.ok;
@@ -121,7 +125,8 @@ async function listBackups(
 function readRules({ env, note }: CommandContext, isCopy = false): KeepPolicy | undefined {
   const reader = createEnvironmentReader(env);
   const keep = isCopy ? readForCopy(reader, readKeep) : readKeep(reader);
-  for (const { variable, message } of reader.problems) note(`warning: ${variable} ${message}`);
+  for (const { variable, message } of reader.problems)
+    note(formatWarning(withCode('config-invalid', `${variable} ${message}`)));
   return reader.problems.length === 0 ? keep : undefined;
 }
 

@@ -36,7 +36,11 @@ export async function releaseBackups(
   const backups = await findNamed(repository, names, note);
   const unknown = backups.find(({ isUnknown }) => isUnknown);
   if (unknown !== undefined)
-    throw new Failure('backup', `nothing was released: ${unknown.entry.name}: ${unknown.problem}`);
+    throw new Failure(
+      'backup',
+      'backup-damaged',
+      `nothing was released: ${unknown.entry.name}: ${unknown.problem}`,
+    );
   for (const { entry, hold } of backups) {
     const { name } = entry;
     if (hold === undefined) {

@@ -9,8 +9,16 @@ import {
   formatTable,
   toJsonDocument,
 } from '../cli/output.ts';
+import type { Code } from '../codes.ts';
 import { type Config, loadConfig } from '../config/config.ts';
-import { EXIT } from '../errors.ts';
+import {
+  EXIT,
+  formatDiagnostic,
+  formatWarning,
+  listCodes,
+  listMessages,
+  toWarningFields,
+} from '../errors.ts';
 import { discover } from '../etcd/cluster/discover.ts';
 import { inspect } from '../etcd/cluster/inspect.ts';
 import type { ClusterStatus, Member, Quota } from '../etcd/types.ts';
@@ -48,7 +56,7 @@ async function showStatus(
   const config = loadConfig(env);
   const cluster = await inspectCluster(config, signal);
   const report = buildStatusReport(cluster, createPlan(cluster, config), config);
-  for (const warning of config.warnings) note(`warning: ${warning}`);
+  for (const warning of config.warnings) note(formatWarning(warning));
   print(json ? toJsonDocument(report) : formatReport(report, width));
   return isHealthy(report) ? EXIT.ok : EXIT.partial;
 }
@@ -79,8 +87,9 @@ export function buildStatusReport(cluster: ClusterStatus, plan: Plan, config: Co
     lock: toOutlook(prediction.lock),
     steps: mapPlannedSteps((step) => toOutlook(prediction.steps[step])),
     /** If there is any problem, a run backs up and changes nothing. */
-    problems: plan.problems,
-    warnings: plan.warnings,
+    problems: listMessages(plan.problems),
+    problemCodes: listCodes(plan.problems),
+    ...toWarningFields(plan.warnings),
   };
 }
 
@@ -112,13 +121,18 @@ interface Outlook {
   would: 'do' | 'skip' | 'refuse';
   /** Set if it depends on how much space the earlier steps free. */
   conditional?: true;
+  code?: Code;
   reason: string;
 }
 
 function toOutlook(decision: Outcome): Outlook {
   if (decision.do)
     return { would: 'do', ...(decision.conditional && { conditional: true }), reason: decision.reason };
-  return { would: decision.status === 'skipped' ? 'skip' : 'refuse', reason: decision.reason };
+  return {
+    would: decision.status === 'skipped' ? 'skip' : 'refuse',
+    code: decision.code,
+    reason: decision.reason,
+  };
 }
 
 /** Decides the exit code. An alarm counts even if a run would disarm it: until then the cluster refuses writes. */
@@ -135,19 +149,20 @@ function formatReport(report: StatusReport, width?: number): string {
   const members = report.members.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
   const planned = new Map(Object.entries({ lock: report.lock, ...steps }));
   const stepRows = REPORTED_STEPS.flatMap(({ name, changesCluster }) => {
-    const { would, conditional, reason } = planned.get(name) ?? IN_EVERY_RUN;
+    const { would, conditional, code, reason } = planned.get(name) ?? IN_EVERY_RUN;
     const isDetailed = name === 'defragment' && would === 'do';
     // If the cluster has problems, they are the reason why each step that would change it is refused.
     const isBlocked = changesCluster && would === 'refuse' && report.problems.length > 0;
+    const message = isBlocked ? 'the cluster is unhealthy, see below' : reason;
     return [
-      [name, conditional ? 'maybe' : would, isBlocked ? 'the cluster is unhealthy, see below' : reason],
+      [name, conditional ? 'maybe' : would, code ? formatDiagnostic({ code, message }) : message],
       ...(isDetailed ? members.map(formatDefragmentationRow) : []),
     ];
   });
   const remarks = [
-    ...report.warnings.map((warning) => ['warning', warning]),
+    ...report.warnings.map((warning, index) => ['warning', `${warning} [${report.warningCodes[index]}]`]),
     ...report.alarms.map(({ type, member }) => ['ALARM', `${type} on ${member}`]),
-    ...report.problems.map((problem) => ['PROBLEM', problem]),
+    ...report.problems.map((problem, index) => ['PROBLEM', `${problem} [${report.problemCodes[index]}]`]),
   ];
   return [
     formatLine(`${cluster.name}: revision ${revision}, compacted to ${compactRevision}`) +

@@ -26,7 +26,7 @@ import {
   toJsonDocument,
 } from '../cli/output.ts';
 import { loadObjectPrefix } from '../config/object-prefix.ts';
-import { EXIT, Failure, isFailure } from '../errors.ts';
+import { EXIT, Failure, formatWarning, isFailure, withCode } from '../errors.ts';
 import { type Contents, findContents } from '../repository/contents.ts';
 import { FILE_HELP } from '../repository/source.ts';
 import { EVENTS_ADVICE } from '../run/report.ts';
@@ -106,7 +106,14 @@ async function readUsage(
   if (usage.objectPrefix !== undefined || !isOutdated(usage, wanted, isSet)) return stored;
   return countUsage(contents, wanted, length).catch((error: unknown) => {
     if (!isFailure(error, 'backup') && !isFailure(error, 'configuration')) throw error;
-    note(`warning: showing the manifest, which has no prefixes and ignores OBJECT_PREFIX: ${error.message}`);
+    note(
+      formatWarning(
+        withCode(
+          error.errorCode,
+          `showing the manifest, which has no prefixes and ignores OBJECT_PREFIX: ${error.message}`,
+        ),
+      ),
+    );
     return stored;
   });
 }
@@ -138,6 +145,7 @@ async function countUsage(contents: Contents, objectPrefix: string, length: numb
 const tooManyKeysError = (name: string): Failure =>
   new Failure(
     'backup',
+    'backup-too-large',
     `${name} has too many keys for ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory. Restore it into a scratch etcd, and ` +
       'count there: etcdctl get --prefix --count-only',
   );

@@ -15,7 +15,7 @@ import {
   toJsonDocument,
 } from '../cli/output.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
-import { EXIT, Failure, isFailure } from '../errors.ts';
+import { EXIT, Failure, formatWarning, isFailure, withCode } from '../errors.ts';
 import { toSnapshotFile } from '../repository/contents.ts';
 import { openRepository } from '../repository/open.ts';
 import { locateBackup } from '../repository/pick.ts';
@@ -94,9 +94,13 @@ async function verifyFile(name: string, json: boolean, context: CommandContext):
       : `${formatTable(COLUMNS, [verified], width)}\n${formatRows(rows, width)}`,
   );
   if (structure?.leaves.length === 0 && structure.inlineLeaf === undefined)
-    note(`warning: ${name} has no keys`);
+    note(formatWarning(withCode('etcd-empty', `${name} has no keys`)));
   if (!whole)
-    throw new Failure('backup', `${name} could not be verified. Take a snapshot with etcdctl snapshot save`);
+    throw new Failure(
+      'backup',
+      'backup-damaged',
+      `${name} could not be verified. Take a snapshot with etcdctl snapshot save`,
+    );
   return EXIT.ok;
 }
 
@@ -132,17 +136,20 @@ async function verifyBackups(
   if (failed > 0)
     throw new Failure(
       'backup',
+      'backup-damaged',
       `${failed} of ${backups.length} backups cannot be used: the INTACT column shows why. Take a new backup`,
     );
   const archived = backups.filter((backup) => backup.archived).length;
   if (archived > 0)
     throw new Failure(
       'backup',
+      'backup-archived',
       `${archived} of ${backups.length} backups are archived and were not verified: the INTACT column shows how to rehydrate them`,
     );
   if (notVerified > 0)
     throw new Failure(
       'configuration',
+      'backup-key-missing',
       `${notVerified} of ${backups.length} backups are encrypted and were not verified: set BACKUP_AGE_IDENTITY_FILE to a ` +
         'file with their identity',
     );
@@ -225,9 +232,14 @@ async function verifyFiles(
   const { readArchive } = await import('../backup/files.ts');
   await readArchive(repository.store, manifest, settings.identities).catch((error: unknown) => {
     if (!isFailure(error, 'backup') || isStoreError(error, 'archived')) throw error;
-    throw new Failure('backup', `its snapshot is intact, but its files are not: ${error.message}`, {
-      cause: error,
-    });
+    throw new Failure(
+      'backup',
+      error.errorCode,
+      `its snapshot is intact, but its files are not: ${error.message}`,
+      {
+        cause: error,
+      },
+    );
   });
   const { skipped } = manifest.files;
   if (skipped.length > 0)

@@ -15,19 +15,22 @@ export function warnAboutValidity(
   certificates: readonly X509Certificate[],
 ): void {
   const name = env.formatName(variable);
+  const warn = (problem: string): void =>
+    env.warn({
+      code: 'certificate-expiring',
+      message: `the certificate in ${name} ${problem}`,
+      subject: name,
+    });
   const now = Date.now();
   const begins = certificates.map(({ validFromDate }) => validFromDate.getTime());
   if (Math.min(...begins) > now) {
     const begin = formatMinute(Math.min(...begins));
-    env.warn(`the certificate in ${name} is valid from ${begin}; check the clock of this node`);
-    return;
+    return warn(`is valid from ${begin}; check the clock of this node`);
   }
   // A file may hold an old CA and its successor.
   const end = Math.max(...certificates.map(({ validToDate }) => validToDate.getTime()));
   if (end - now > WARNING_DAYS * DAY_MS) return;
-  env.warn(
-    `the certificate in ${name} ${end < now ? 'expired' : 'expires'} on ${formatMinute(end)}; renew it`,
-  );
+  warn(`${end < now ? 'expired' : 'expires'} on ${formatMinute(end)}; renew it`);
 }
 
 /** When the first certificate of a valid PEM file expires. */
@@ -52,8 +55,11 @@ export function warnAboutKeyUsage(
   // Node's `keyUsage` holds the extended key usages. Without any, every usage is allowed.
   const usages: readonly string[] | undefined = certificate.keyUsage;
   if (usages === undefined || usages.includes(CLIENT_AUTH) || usages.includes(ANY_USAGE)) return;
-  env.warn(
-    `the certificate in ${variable} is not for clients: its extended key usage lacks clientAuth, so etcd refuses it with ` +
+  env.warn({
+    code: 'etcd-client-cert-rejected',
+    subject: variable,
+    message:
+      `the certificate in ${variable} is not for clients: its extended key usage lacks clientAuth, so etcd refuses it with ` +
       '--client-cert-auth; issue one that has it',
-  );
+  });
 }

@@ -1,5 +1,5 @@
 import envVar from 'env-var';
-import { Failure } from '../errors.ts';
+import { type Diagnostic, Failure, withCode } from '../errors.ts';
 import { keepName, type NameFormatter } from './parsers.ts';
 import { extractSecrets, formatValue } from './secrets.ts';
 import { formatLocation } from './stores/store.ts';
@@ -20,7 +20,7 @@ export function createEnvironmentReader(env: Environment, formatName: NameFormat
   );
   const problems: ConfigProblem[] = [];
   /** Settings that are allowed but look like mistakes. They hold no secret. */
-  const warnings: string[] = [];
+  const warnings: Diagnostic[] = [];
 
   function report(variable: string, message: string): void {
     const isInQuotes = !isSecret(variable) && /^["']|["']$/.test(values[variable] ?? '');
@@ -61,7 +61,8 @@ export function createEnvironmentReader(env: Environment, formatName: NameFormat
     report,
     /** Use it for every variable that a message about a store names. */
     formatName,
-    warn: (warning: string): void => void warnings.push(warning),
+    warn: (warning: string | Diagnostic): void =>
+      void warnings.push(typeof warning === 'string' ? withCode('config-suspicious', warning) : warning),
     /** The names of all variables that are set, known or not. */
     names: Object.keys(values),
     problems,
@@ -117,7 +118,7 @@ export class ConfigurationError extends Failure {
       'the configuration is not valid:',
       ...problems.map(({ variable, message }) => `${variable} ${message}`),
     ];
-    super('configuration', lines.join('\n'));
+    super('configuration', 'config-invalid', lines.join('\n'));
     this.problems = problems;
     this.lines = lines;
   }

@@ -1,3 +1,4 @@
+import { type Diagnostic, withCode } from '../errors.ts';
 import { findRecipientProblem } from './age.ts';
 import {
   ConfigurationError,
@@ -130,7 +131,7 @@ export interface CopyStore {
   /** Puts the names of the copy's own variables into a message of the store. */
   readonly withCopyNames: (message: string) => string;
   /** Settings of the two stores that are allowed, but are probably mistakes. */
-  readonly warnings: readonly string[];
+  readonly warnings: readonly Diagnostic[];
 }
 
 /** Returns undefined without a second store. Then nothing else may be set for it, because a user would rely on a copy. */
@@ -156,7 +157,9 @@ export function readCopyStore(env: EnvironmentReader, first: StoreConfig): CopyS
         'BACKUP_STORE',
         'is the same location as the first store; the copy should be in a different one',
       );
-    const warnings = findCopyWarnings(first, config, variables);
+    const warnings = findCopyWarnings(first, config, variables).map((one) =>
+      withCode('config-suspicious', one),
+    );
     return { config, withCopyNames: variables.withCopyNames, warnings };
   });
   if (second.config.kind !== 'file') refuseUnsupportedCopyCredentials(env, second.config.kind);

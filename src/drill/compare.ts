@@ -69,12 +69,14 @@ export async function conductDrill(
 const differentDataError = (backup: string): Failure =>
   new Failure(
     'backup',
+    'drill-mismatch',
     `the database restored from ${backup} differs from its manifest. Take a new backup, and find out what changed this one`,
   );
 
 const unusableObjectsError = (backup: string, report: KubernetesReport): Failure =>
   new Failure(
     'backup',
+    'drill-mismatch',
     `${backup} is intact, but Kubernetes cannot use all of it: ${describeDifferences(report)}. If the objects are encrypted, use the ` +
       'EncryptionConfiguration from the time of the backup (drill.kubernetes.encryptionConfig). Otherwise use the version ' +
       'of the API server that wrote them (drill.kubernetes.image)',
@@ -103,6 +105,7 @@ function refuseOriginal({ id, settings }: ClusterClient, { cluster }: Manifest):
   if (id !== cluster.id) return;
   throw new Failure(
     'configuration',
+    'etcd-endpoint-unusable',
     `the etcd at ${settings.endpoints.join(', ')} is the original cluster (ID ${id}). Use one that was restored from the ` +
       'backup, with a new --initial-cluster-token',
   );
@@ -122,7 +125,11 @@ async function checkMember(
 ): Promise<DrillCheck[]> {
   const [connection] = connections.values();
   if (connection === undefined)
-    throw new Failure('unreachable', `no member at ${settings.endpoints.join(', ')} responds`);
+    throw new Failure(
+      'unreachable',
+      'drill-not-ready',
+      `no member at ${settings.endpoints.join(', ')} responds`,
+    );
   try {
     const { revision } = await readStatus(connection);
     const reached = revision >= manifest.revision;
@@ -178,7 +185,7 @@ function describeCompaction(error: unknown): string {
 function memberError(error: EtcdError, { endpoint }: Connection): Failure {
   if (error.code === 'access') return accessDeniedError(endpoint, error);
   const message = `the restored member at ${endpoint} no longer responds: ${error.message}. See its log`;
-  return new Failure('unreachable', message, { cause: error });
+  return new Failure('unreachable', 'drill-not-ready', message, { cause: error });
 }
 
 const MAX_RESOURCES = 3;

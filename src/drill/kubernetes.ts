@@ -35,7 +35,7 @@ export async function compareKubernetes(
     if (error instanceof Failure || isBug(error)) throw error;
     const who = error instanceof EtcdError ? 'the restored member' : 'its API server';
     const message = `could not finish comparing ${who}: ${formatError(error)}${await readLastLogLines(server, signal)}`;
-    throw new Failure('backup', message, { cause: error });
+    throw new Failure('backup', 'drill-not-ready', message, { cause: error });
   }
 }
 
@@ -81,6 +81,7 @@ function refuseOtherPrefix(checks: readonly ResourceCheck[], prefix: string): vo
   if (served.length === 0 || served.some(({ stored }) => stored > 0)) return;
   throw new Failure(
     'configuration',
+    'object-prefix-wrong',
     `etcd has no objects below ${prefix}: set OBJECT_PREFIX to the value of kube-apiserver's --etcd-prefix`,
   );
 }

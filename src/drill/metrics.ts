@@ -1,5 +1,5 @@
 import type { SinksConfig } from '../config/sinks.ts';
-import { EXIT } from '../errors.ts';
+import { EXIT, formatDiagnostic } from '../errors.ts';
 import { sendMetrics } from '../sinks/metrics.ts';
 import type { Metric, Value } from '../sinks/prometheus.ts';
 
@@ -79,5 +79,5 @@ export async function pushDrill(
 ): Promise<string | undefined> {
   const batch = { job: JOB, action: 'report this drill', metrics: METRICS, subject: figures, cluster };
   const [failure] = await sendMetrics(batch, { ...sinks, textfile: undefined }, signal);
-  return failure;
+  return failure && formatDiagnostic(failure);
 }

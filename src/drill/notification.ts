@@ -1,6 +1,6 @@
 import type { CommandContext } from '../cli/output.ts';
 import { readNotifySettings } from '../config/sinks.ts';
-import { EXIT, formatError, toExitCode } from '../errors.ts';
+import { EXIT, formatDiagnostic, formatError, toDiagnostic, toExitCode } from '../errors.ts';
 import { notify } from '../sinks/notify.ts';
 
 interface DrillResult {
@@ -22,7 +22,14 @@ export async function notifyOfDrill(result: DrillResult, context: CommandContext
   const nextStep = isProblem
     ? 'The backup may not be restorable. Read the log of the drill, fix the cause, and repeat the drill.'
     : undefined;
-  const report = { summary, exitCode: isProblem ? toExitCode(failure) : EXIT.ok, cluster, backup };
-  const notification = { command: 'drill', cluster, summary, nextStep, isProblem, report };
-  for (const warning of await notify(notification, sinks, context)) context.note(warning);
+  const codes = isProblem ? [toDiagnostic(failure).code] : [];
+  const report = {
+    summary,
+    exitCode: isProblem ? toExitCode(failure) : EXIT.ok,
+    errorCode: codes[0],
+    cluster,
+    backup,
+  };
+  const notification = { command: 'drill', cluster, summary, nextStep, codes, isProblem, report };
+  for (const warning of await notify(notification, sinks, context)) context.note(formatDiagnostic(warning));
 }

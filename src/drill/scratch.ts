@@ -57,7 +57,7 @@ export async function withConfigurationError<T>(
   } catch (error) {
     signal?.throwIfAborted();
     if (isBug(error)) throw error;
-    throw new Failure('configuration', formatMessage(formatError(error)), { cause: error });
+    throw new Failure('configuration', 'file-unusable', formatMessage(formatError(error)), { cause: error });
   }
 }
 
@@ -86,7 +86,7 @@ export async function openReadyApi(server: ApiServer, signal: AbortSignal, backu
     const message =
       `no API server became ready for ${backup} within ${formatDuration(server.timeoutMs / 1000)}: ${error.message}` +
       (await readLastLogLines(server, signal));
-    throw new Failure('backup', message, { cause: error });
+    throw new Failure('backup', 'drill-not-ready', message, { cause: error });
   }
 }
 

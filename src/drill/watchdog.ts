@@ -19,6 +19,7 @@ export async function watchDrill(receipt: string, done: string, context: Command
   if (existsSync(done)) return EXIT.ok;
   const failure = new Failure(
     'unreachable',
+    'drill-not-ready',
     `its pod ended without a result. kubectl describe pod shows the container that failed. drill.image needs etcd ${manifest.etcdVersion} or newer`,
   );
   await notifyOfDrill({ cluster: manifest.cluster.name, backup: manifest.name, failure }, context);

@@ -1,15 +1,40 @@
-import { ExplainedError, Failure, isBug, formatError } from '../errors.ts';
+import type { Code } from '../codes.ts';
+import { ExplainedError, Failure, formatError, isBug, withCode } from '../errors.ts';
 
 /** The error of one call to one member: a code for decisions, and a complete message for people. */
 export class EtcdError extends ExplainedError {
   override readonly name = 'EtcdError';
   readonly code: EtcdErrorCode;
 
-  constructor(code: EtcdErrorCode, message: string, options?: ErrorOptions) {
-    super(message, options);
+  constructor(
+    code: EtcdErrorCode,
+    message: string,
+    options: ErrorOptions & { errorCode?: Code | undefined } = {},
+  ) {
+    super(options.errorCode ?? REPORTED_CODES[code] ?? 'etcd-request-failed', message, options);
     this.code = code;
   }
 }
+
+/** The code under which an error is reported, if its remedy is not that of any failed request. */
+const REPORTED_CODES: Partial<Record<EtcdErrorCode, Code>> = {
+  unreachable: 'member-unreachable',
+  timeout: 'member-unreachable',
+  'no-leader': 'cluster-no-leader',
+  access: 'etcd-access-denied',
+  token: 'etcd-token-rejected',
+  'no-space': 'etcd-nospace',
+  corrupt: 'members-differ',
+  downgrading: 'etcd-upgrade-unfinished',
+  'other-member': 'etcd-endpoint-unusable',
+  'no-member': 'etcd-endpoint-unusable',
+  kine: 'etcd-is-kine',
+};
+
+/** The code if no endpoint responded: that of the first error that says more than this. */
+export const chooseUnreachableCode = (errors: readonly EtcdError[]): Code =>
+  errors.find(({ errorCode }) => errorCode !== 'member-unreachable' && errorCode !== 'etcd-request-failed')
+    ?.errorCode ?? 'etcd-unreachable';
 
 /** Every code of an `EtcdError`, and whether etcd may have executed the request although the call failed. */
 export const MAY_HAVE_BEEN_DONE = {
@@ -64,30 +89,33 @@ export function toEtcdError(error: unknown): EtcdError {
   if (error instanceof Failure || isBug(error)) throw error;
   if (error instanceof EtcdError) return error;
   if (isServiceError(error)) return statusError(error, error);
-  return new EtcdError(classifyNodeError(error), explainMessage(formatError(error)), { cause: error });
+  return explainedError(classifyNodeError(error), formatError(error), error);
 }
 
 /** The error for a gRPC status that is not OK. */
 export const statusError = (status: GrpcStatus, cause?: unknown): EtcdError =>
-  new EtcdError(classifyStatus(status), explainMessage(status.details), { cause });
+  explainedError(classifyStatus(status), status.details, cause);
 
 /** The error for a connection that could not be opened. */
 export const connectError = (error: Error): EtcdError =>
-  new EtcdError('unreachable', explainMessage(formatError(error)), { cause: error });
+  explainedError('unreachable', formatError(error), error);
 
 /** The failure of a run that lacks a permission in etcd. `where`: the endpoint, or the key. */
 export function accessDeniedError(where: string, error: EtcdError): Failure {
   return new Failure(
     'configuration',
+    'etcd-access-denied',
     `etcd refused access at ${where}: ${error.message}. Check ETCDCTL_USER and ETCDCTL_PASSWORD, and give the user ` +
       "etcd's root role",
     { cause: error },
   );
 }
 
-export const AUTH_DISABLED_WARNING =
+export const AUTH_DISABLED_WARNING = withCode(
+  'etcd-auth-disabled',
   "etcd's authentication is not enabled, so ETCDCTL_USER and ETCDCTL_PASSWORD are not used. Remove them, or run " +
-  'etcdctl auth enable';
+    'etcdctl auth enable',
+);
 
 /** For a failed sign-in. If authentication is off, requests go on without a token, as in etcdctl. */
 export function ignoreDisabledAuth(error: unknown): undefined {
@@ -193,11 +221,11 @@ export const adviseOnAdvertisedName = ({ message }: EtcdError): string =>
     ? ' (add the name to DNS or /etc/hosts; in the chart: hostAliases)'
     : '';
 
-/** The message without library boilerplate, and with an explanation before it if there is one. */
-function explainMessage(text: string): string {
+/** The error for a library's message: without its boilerplate, and with an explanation before it if there is one. */
+function explainedError(code: EtcdErrorCode, text: string, cause: unknown): EtcdError {
   const message = stripBoilerplate(text);
-  const explanation = EXPLANATIONS.find(([pattern]) => pattern.test(message))?.[1];
-  return explanation === undefined ? message : `${explanation} (${message})`;
+  const [, errorCode, explanation] = EXPLANATIONS.find(([pattern]) => pattern.test(message)) ?? [];
+  return new EtcdError(code, explanation ? `${explanation} (${message})` : message, { cause, errorCode });
 }
 
 /**
@@ -216,40 +244,66 @@ function stripBoilerplate(text: string): string {
 
 /**
  * What a failed connection means, for messages that do not say it: which side refused what, and which variable to look
- * at. Only for people: these are messages of Node, OpenSSL and gRPC, so no decision may depend on them.
+ * at. Only for the report: gRPC passes on the errors of Node and OpenSSL as mere text, so no decision may depend on them.
  */
-const EXPLANATIONS: readonly [RegExp, string][] = [
+const EXPLANATIONS: readonly [RegExp, Code, string?][] = [
   [
     /unable to (?:verify the first|get (?:local )?issuer) certificate|self.signed certificate|certificate signature failure/,
+    'etcd-ca-untrusted',
     'no CA in ETCDCTL_CACERT signed its certificate',
   ],
-  [/certificate has expired/, 'its own certificate has expired'],
-  [/certificate is not yet valid/, 'its own certificate is not valid yet: check the clocks'],
-  [/alert unknown ca/, 'it rejects ETCDCTL_CERT: no CA that it trusts signed that certificate'],
-  [/alert certificate required/, 'it requires a client certificate: set ETCDCTL_CERT and ETCDCTL_KEY'],
+  [/certificate has expired/, 'etcd-server-cert-invalid', 'its own certificate has expired'],
+  [
+    /certificate is not yet valid/,
+    'etcd-server-cert-invalid',
+    'its own certificate is not valid yet: check the clocks',
+  ],
+  [
+    /alert unknown ca/,
+    'etcd-client-cert-rejected',
+    'it rejects ETCDCTL_CERT: no CA that it trusts signed that certificate',
+  ],
+  [
+    /alert certificate required/,
+    'etcd-client-cert-rejected',
+    'it requires a client certificate: set ETCDCTL_CERT and ETCDCTL_KEY',
+  ],
   [
     /alert certificate expired/,
+    'etcd-client-cert-rejected',
     "it rejects ETCDCTL_CERT: the certificate has expired, or is not valid yet according to the member's clock",
   ],
   [
     /unsuitable certificate purpose/,
+    'etcd-server-cert-invalid',
     'its own certificate is not for servers: the extended key usage does not include serverAuth',
   ],
   // etcd built with an older version of Go sends this in all these cases.
   [
     /alert bad certificate/,
+    'etcd-client-cert-rejected',
     'it requires a client certificate, and ETCDCTL_CERT is missing, expired, revoked, from another CA, or not for clients ' +
       '(its extended key usage does not include clientAuth)',
   ],
-  [/disconnected before secure TLS|wrong version number/, 'it does not speak TLS: is it http?'],
+  [
+    /disconnected before secure TLS|wrong version number/,
+    'etcd-endpoint-unusable',
+    'it does not speak TLS: is it http?',
+  ],
   // gRPC's words for the HTTP/2 error ENHANCE_YOUR_CALM.
-  [/^Bandwidth exhausted or memory limit/, 'it, or a proxy in front of it, refused more requests'],
-  [/^Protocol error$/, 'it does not speak gRPC: is it the client port of etcd?'],
-  [/no space left on device/, 'its disk is full'],
+  [
+    /^Bandwidth exhausted or memory limit/,
+    'member-unreachable',
+    'it, or a proxy in front of it, refused more requests',
+  ],
+  [/^Protocol error$/, 'etcd-endpoint-unusable', 'it does not speak gRPC: is it the client port of etcd?'],
+  [/does not match certificate's altnames/, 'etcd-server-cert-invalid'],
+  [/no space left on device/, 'etcd-disk-full', 'its disk is full'],
   // The server gives no reason: a TLS server does this when it gets plain text, and etcd when the client certificate is
   // revoked (`--client-crl-file`).
   [
     /^Failed to connect$/,
+    'etcd-endpoint-unusable',
     "it closed the connection immediately. With http://: is it https? With https://: is ETCDCTL_CERT revoked? See etcd's log",
   ],
 ];

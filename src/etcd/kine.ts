@@ -24,6 +24,7 @@ export async function detectKine(target: MetricsTarget, error: EtcdError): Promi
 export const kineError = (endpoint: string): Failure =>
   new Failure(
     'configuration',
+    'etcd-is-kine',
     `cannot use ${endpoint}: this is kine, not etcd. kine keeps the data in another database, such as SQLite, PostgreSQL ` +
       "or MySQL, and has no snapshots or defragmentation. Back up that database with the database's own tools",
   );

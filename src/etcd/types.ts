@@ -1,3 +1,6 @@
+import type { Code } from '../codes.ts';
+import type { Diagnostic } from '../errors.ts';
+
 // What is known of a cluster, as plain data, so that the plan and the report can be tested without one.
 
 /** What a member reports about itself. IDs are hexadecimal, as in etcdctl; sizes are in bytes. */
@@ -35,6 +38,9 @@ export function describeIdentityMismatch(expected: Identity, actual: Identity): 
   return actual.memberId === expected.memberId ? undefined : 'another member';
 }
 
+export const toMismatchCode = (expected: Identity, actual: Identity): Code =>
+  actual.clusterId === expected.clusterId ? 'member-address-unusable' : 'member-of-other-cluster';
+
 /** A member as the member list has it. */
 export interface ListedMember {
   id: string;
@@ -50,7 +56,7 @@ export interface Member extends ListedMember {
   endpoint?: string;
   status?: MemberStatus;
   /** Why the member is unhealthy; missing if it is healthy. */
-  problem?: string;
+  problem?: Diagnostic;
 }
 
 export interface Alarm {
@@ -154,7 +160,7 @@ export interface ClusterStatus {
   disk?: MemberDisk | undefined;
   /** ETCD_DATA_DIR is set, but the free space there could not be read. */
   isDiskUnknown?: boolean;
-  warnings: readonly string[];
+  warnings: readonly Diagnostic[];
 }
 
 /** What has changed in the data since a revision. */
@@ -169,7 +175,7 @@ export interface DataChange {
 export type Membership = Pick<ClusterStatus, 'members' | 'leaderId'>;
 
 /** Whether a change is allowed: yes, not yet, or never in this run. */
-export type Verdict = { kind: 'go' } | { kind: 'not-now' | 'never'; reason: string };
+export type Verdict = { kind: 'go' } | { kind: 'not-now' | 'never'; code: Code; reason: string };
 
 export const getVoters = (cluster: { members: readonly Member[] }): Member[] =>
   cluster.members.filter((member) => !member.learner);

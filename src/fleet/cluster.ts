@@ -20,6 +20,7 @@ import {
   type Repository,
   validateBackup,
 } from '../backup/validate.ts';
+import { type Diagnostic, withCode } from '../errors.ts';
 import { DAY_MS } from '../util/async.ts';
 import { pluralize } from '../util/format.ts';
 
@@ -43,7 +44,7 @@ export interface ClusterFigures {
   estimated?: true;
   /** The backups that are held because data may have been lost after them, newest first; missing if there is none. */
   suspectedLosses?: { backup: string }[];
-  warnings: string[];
+  warnings: Diagnostic[];
 }
 
 export interface Inspection {
@@ -108,7 +109,7 @@ export async function inspectCluster(
       ...(forecast.kind === 'days' && { daysUntilFull: forecast.days }),
       ...(estimated && { estimated }),
       ...(losses.length > 0 && { suspectedLosses: losses }),
-      warnings: [...warnings, ...(shared ? [shared.warning] : [])],
+      warnings: [...warnings, ...(shared ? [withCode('cluster-ambiguous', shared.warning)] : [])],
     },
     isIrregular:
       leftOut.length > 0 ||
@@ -143,10 +144,10 @@ async function findNewestBackup(repository: Repository, entries: readonly Catalo
   return { newest: undefined, skipped, invalid };
 }
 
-function describeSkipped([first, ...more]: readonly SkippedManifest[]): string[] {
+function describeSkipped([first, ...more]: readonly SkippedManifest[]): Diagnostic[] {
   if (first === undefined) return [];
   const others = more.length > 0 ? ` (and ${pluralize(more.length, 'older backup')})` : '';
-  return [`skipped ${first.name}${others}: ${first.problem}`];
+  return [withCode('backup-damaged', `skipped ${first.name}${others}: ${first.problem}`)];
 }
 
 const toDay = ({ at }: CatalogEntry): number => Math.floor(at.getTime() / DAY_MS);

@@ -1,4 +1,5 @@
 import type { SinksConfig } from '../config/sinks.ts';
+import type { Diagnostic } from '../errors.ts';
 import { buildGauges, type Metric, writeTextfile } from '../sinks/prometheus.ts';
 import { post, trySink } from '../sinks/send.ts';
 import type { FleetCluster, FleetReport } from './report.ts';
@@ -77,7 +78,7 @@ export async function sendFleetMetrics(
   report: FleetReport,
   { pushgatewayUrl, textfile, proxies }: SinksConfig,
   signal: AbortSignal,
-): Promise<string[]> {
+): Promise<Diagnostic[]> {
   const registry = buildGauges(METRICS, report, '', new Date());
   registry.setDefaultLabels({ store: report.store });
   const action = 'send the metrics';

@@ -46,7 +46,7 @@ async function readNamesFile(path: string, signal: AbortSignal): Promise<string[
   // Not `readRegular`: the file may be a pipe, as in `<(command)`.
   const bytes = await readBounded(createReadStream(path), MAX_FILE_BYTES, signal).catch((error: unknown) => {
     signal.throwIfAborted();
-    throw new Failure('configuration', `${source} cannot be read: ${formatError(error)}`);
+    throw new Failure('configuration', 'file-unusable', `${source} cannot be read: ${formatError(error)}`);
   });
   const names = decodeText(bytes)
     .split(/\r\n?|\n/)
@@ -57,11 +57,15 @@ async function readNamesFile(path: string, signal: AbortSignal): Promise<string[
 function parseNames(list: string, source: string): string[] {
   const names = splitNames(list);
   const [problem] = names.flatMap((name) => findNameProblem(name) ?? []);
-  if (problem !== undefined) throw new Failure('configuration', `${source}: ${problem}`);
+  if (problem !== undefined) throw new Failure('configuration', 'argument-invalid', `${source}: ${problem}`);
   return names;
 }
 
 function requireAny(names: string[], source: string): string[] {
   if (names.length > 0) return names;
-  throw new Failure('configuration', `${source} lists no cluster. List the clusters, or omit the option`);
+  throw new Failure(
+    'configuration',
+    'argument-invalid',
+    `${source} lists no cluster. List the clusters, or omit the option`,
+  );
 }

@@ -1,5 +1,6 @@
 import { explainLoss } from '../backup/loss.ts';
-import { EXIT, Failure } from '../errors.ts';
+import type { Code } from '../codes.ts';
+import { EXIT, Failure, toDiagnostic, toWarningFields, withCode } from '../errors.ts';
 import { HOUR_MS } from '../util/async.ts';
 import { formatAge, pluralize } from '../util/format.ts';
 import type { ClusterFigures } from './cluster.ts';
@@ -9,11 +10,12 @@ import type { ScanResult } from './scan.ts';
 const STATUSES = ['unreadable', 'missing', 'stale', 'ok'] as const;
 
 /** A row of the table, as `-o json` prints it. */
-export interface FleetCluster extends Partial<ClusterFigures> {
+export interface FleetCluster extends Partial<Omit<ClusterFigures, 'warnings'>> {
   cluster: string;
   status: (typeof STATUSES)[number];
   ageSeconds?: number;
   warnings: string[];
+  warningCodes: Code[];
 }
 
 export interface FleetReport {
@@ -21,6 +23,8 @@ export interface FleetReport {
   /** What to do about an exit code other than 0, or about a suspected loss. */
   nextStep?: string;
   exitCode: number;
+  /** Why the exit code is not 0. */
+  errorCode?: Code | undefined;
   /** The location of the store. */
   store: string;
   maxAgeSeconds?: number;
@@ -55,10 +59,11 @@ function describeCluster(
   result: ScanResult,
   { isCopy, maxAgeMs, now }: Criteria,
 ): FleetCluster {
-  if (result instanceof Failure) return { cluster, status: 'unreadable', warnings: [result.message] };
+  if (result instanceof Failure)
+    return { cluster, status: 'unreadable', ...toWarningFields([toDiagnostic(result)]) };
   const figures: ClusterFigures = result?.figures ?? { backups: 0, storedBytes: 0, warnings: [] };
   const { newest, suspectedLosses = [], warnings } = figures;
-  if (newest === undefined) return { cluster, status: 'missing', ...figures };
+  if (newest === undefined) return { cluster, status: 'missing', ...figures, ...toWarningFields(warnings) };
   // The clock of the cluster may be a little ahead.
   const ageMs = Math.max(0, now - Date.parse(newest.time));
   return {
@@ -66,7 +71,10 @@ function describeCluster(
     status: ageMs > (maxAgeMs ?? Infinity) ? 'stale' : 'ok',
     ageSeconds: Math.floor(ageMs / 1000),
     ...figures,
-    warnings: [...suspectedLosses.map((loss) => explainLoss({ ...loss, isCopy })), ...warnings],
+    ...toWarningFields([
+      ...suspectedLosses.map((loss) => withCode('data-loss-suspected', explainLoss({ ...loss, isCopy }))),
+      ...warnings,
+    ]),
   };
 }
 
@@ -97,7 +105,7 @@ function compareWorstFirst(a: FleetCluster, b: FleetCluster, maxAgeMs: number): 
   return difference ?? (a.cluster < b.cluster ? -1 : 1);
 }
 
-type Verdict = Pick<FleetReport, 'summary' | 'nextStep' | 'exitCode'>;
+type Verdict = Pick<FleetReport, 'summary' | 'nextStep' | 'exitCode' | 'errorCode'>;
 
 /** As in a run, a suspected loss does not change the exit code: the cluster may have shrunk on purpose. */
 function withLosses(verdict: Verdict, clusters: readonly FleetCluster[]): Verdict {
@@ -120,6 +128,7 @@ function judgeFleet(clusters: readonly FleetCluster[], { store, maxAgeMs, expect
       summary: `there is no backup of any cluster in ${store}`,
       nextStep: 'Check BACKUP_STORE: it should have a directory for each cluster',
       exitCode: isChecked ? EXIT.partial : EXIT.ok,
+      errorCode: isChecked ? 'backup-not-found' : undefined,
     };
   const all = `${pluralize(clusters.length, 'cluster')} in ${store}`;
   const failing = clusters.filter(
@@ -132,6 +141,7 @@ function judgeFleet(clusters: readonly FleetCluster[], { store, maxAgeMs, expect
         ? CHECK_THE_STORE
         : 'Check the last backup job of each. If a cluster is retired, add it to --ignore',
       exitCode: EXIT.partial,
+      errorCode: toErrorCode(failing[0]),
     };
   const unreadable = clusters.filter(({ status }) => status === 'unreadable');
   if (unreadable.length > 0)
@@ -139,8 +149,14 @@ function judgeFleet(clusters: readonly FleetCluster[], { store, maxAgeMs, expect
       summary: `could not read ${unreadable.length} of ${all}: ${listClusters(unreadable)}`,
       nextStep: CHECK_THE_STORE,
       exitCode: EXIT.backupFailed,
+      errorCode: toErrorCode(unreadable[0]),
     };
   return { summary: isChecked ? `${all}, each with a fresh backup` : all, exitCode: EXIT.ok };
+}
+
+function toErrorCode(worst: FleetCluster | undefined): Code | undefined {
+  if (worst?.status === 'unreadable') return worst.warningCodes[0];
+  return worst?.status === 'stale' ? 'backup-stale' : 'backup-not-found';
 }
 
 /** The table and the JSON document name all. */

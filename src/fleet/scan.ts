@@ -75,7 +75,11 @@ function createInspector(root: StoreRoot, { now, signal }: ScanOptions) {
   let requests = 0;
   return async (cluster: string, isEstimate: boolean): Promise<ScanResult> => {
     if (outages.length >= MAX_OUTAGES)
-      return new Failure('backup', `not read, because the store stopped responding: ${outages[0]?.message}`);
+      return new Failure(
+        'backup',
+        'store-unreachable',
+        `not read, because the store stopped responding: ${outages[0]?.message}`,
+      );
     requests += isEstimate ? 3 : FORECAST_RUNS;
     if (requests >= REQUESTS_PER_COLLECTION) {
       requests = 0;

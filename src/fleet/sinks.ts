@@ -1,7 +1,7 @@
 import type { CommandContext } from '../cli/output.ts';
 import { ConfigurationError, createEnvironmentReader, type Environment } from '../config/environment.ts';
 import { readSinks, type SinksConfig } from '../config/sinks.ts';
-import { EXIT } from '../errors.ts';
+import { type Diagnostic, EXIT } from '../errors.ts';
 import { sendHeartbeat } from '../sinks/heartbeat.ts';
 import { notify } from '../sinks/notify.ts';
 import { SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
@@ -21,9 +21,10 @@ export async function sendFleetReport(
   unredacted: FleetReport,
   sinks: SinksConfig,
   context: Pick<CommandContext, 'redactor' | 'signal'>,
-): Promise<string[]> {
+): Promise<Diagnostic[]> {
   const report = context.redactor.data(unredacted);
-  const { summary, nextStep, exitCode } = report;
+  const { summary, nextStep, exitCode, errorCode } = report;
+  const hasLosses = report.clusters.some(({ suspectedLosses }) => suspectedLosses);
   const { pushgatewayUrl, textfile, heartbeatUrl, proxies } = sinks;
   const metrics = (pushgatewayUrl ?? textfile) === undefined ? undefined : await import('./metrics.ts');
   const signal = AbortSignal.any([AbortSignal.timeout(SINK_TIMEOUT_MS), context.signal]);
@@ -40,7 +41,8 @@ export async function sendFleetReport(
         cluster: undefined,
         summary,
         nextStep,
-        isProblem: exitCode !== EXIT.ok || report.clusters.some(({ suspectedLosses }) => suspectedLosses),
+        codes: [...(errorCode ? [errorCode] : []), ...(hasLosses ? ['data-loss-suspected' as const] : [])],
+        isProblem: exitCode !== EXIT.ok || hasLosses,
         report: short,
       },
       sinks,

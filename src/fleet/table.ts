@@ -25,7 +25,9 @@ const WARNING_COLUMNS: Columns<{ cluster: string; warning: string }> = {
 
 /** Formats a row for each cluster, and below them a table of the warnings. */
 export function formatFleetTable(clusters: readonly FleetCluster[], width: number | undefined): string {
-  const rows = clusters.flatMap(({ cluster, warnings }) => warnings.map((warning) => ({ cluster, warning })));
+  const rows = clusters.flatMap(({ cluster, warnings, warningCodes }) =>
+    warnings.map((warning, index) => ({ cluster, warning: `${warning} [${warningCodes[index]}]` })),
+  );
   const table = formatTable(COLUMNS, clusters, width);
   return rows.length === 0 ? table : `${table}\n${formatTable(WARNING_COLUMNS, rows, width)}`;
 }

@@ -3,7 +3,7 @@ import { Failure, formatError } from '../errors.ts';
 import { discover } from '../etcd/cluster/discover.ts';
 import { inspect } from '../etcd/cluster/inspect.ts';
 import { formatMember } from '../etcd/types.ts';
-import type { Log } from '../log.ts';
+import { type Log, logWarning } from '../log.ts';
 import { computeWindow } from '../run/plan/compact.ts';
 import { addTimeline } from '../run/timeline.ts';
 import { countAllKeys } from './count.ts';
@@ -39,7 +39,11 @@ export async function assessRescue(
   const { newest, lastRescue } = await tryReadLastRescue(config, client.id, now, log, signal);
   const connection = client.connections.get(fullest.member.id);
   if (connection === undefined)
-    throw new Failure('unreachable', `${formatMember(fullest.member)} no longer responds`);
+    throw new Failure(
+      'unreachable',
+      'member-unreachable',
+      `${formatMember(fullest.member)} no longer responds`,
+    );
   const { objectPrefix } = config;
   const counts = await countAllKeys(connection, objectPrefix, newest);
   const { window } = computeWindow(await addTimeline(cluster, client, config, signal), config);
@@ -64,7 +68,7 @@ export async function assessRescue(
   );
   const figures = { member: fullest.member.name || fullest.member.id, usage: fullest.usage, ...filling };
   for (const warning of await sendWarning(figures, config.clusterName ?? client.id, config.sinks, signal))
-    log.warn({ warning }, 'warning');
+    logWarning(log, warning);
   return decision;
 }
 

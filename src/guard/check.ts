@@ -1,5 +1,5 @@
 import type { Config, Configuration } from '../config/config.ts';
-import { EXIT } from '../errors.ts';
+import { type Diagnostic, EXIT, withCode } from '../errors.ts';
 import type { RoleLock } from '../etcd/lock/role-lock.ts';
 import { findEmptyPrefixes, probeCluster, type ClusterProbe } from './probe.ts';
 import type { Logger } from '../log.ts';
@@ -32,7 +32,7 @@ interface CheckOptions {
   log: Logger;
   logFinding: LogFinding;
   /** Logs a warning about the settings. */
-  logWarning: (warning: string) => void;
+  logWarning: (warning: Diagnostic) => void;
   /** Whether to open the store if a database is above GUARD_QUOTA_USAGE. */
   mayAssess: boolean;
   /** Whether to start a run at NOSPACE; false for a while after a backup has failed. */
@@ -71,7 +71,7 @@ async function checkExpendable(
   config: Config,
   { endpoint }: ClusterProbe,
   signal: AbortSignal,
-): Promise<string | undefined> {
+): Promise<Diagnostic | undefined> {
   const { expendable } = config.guard;
   if (expendable.length === 0) return undefined;
   const toPrefix = (resource: string): string => `${config.objectPrefix}${toResourcePath(resource)}`;
@@ -81,9 +81,10 @@ async function checkExpendable(
   );
   if (empty.length === 0) return undefined;
   const names = expendable.filter((resource) => empty.includes(toPrefix(resource)));
-  return (
+  return withCode(
+    'config-suspicious',
     `GUARD_EXPENDABLE lists ${names.join(', ')}, but etcd has no keys under ${empty.join(', ')}. Use the name of the ` +
-    'resource as etcd-upkeep usage shows it'
+      'resource as etcd-upkeep usage shows it',
   );
 }
 
@@ -107,7 +108,7 @@ async function act(
         exitCode: EXIT.ok,
         notice: createNotice(
           'unknown-quota',
-          `The guard does not know how full etcd is: ${decision.reason}`,
+          withCode('quota-unknown', `The guard does not know how full etcd is: ${decision.reason}`),
           'Set QUOTA_BYTES (etcd.quotaBytes in the chart).',
           EXIT.ok,
         ),
@@ -131,7 +132,7 @@ async function act(
       return {
         kind: 'assessed',
         exitCode: EXIT.ok,
-        notice: createNotice('nearly-full', summary, MAKE_ROOM, EXIT.ok),
+        notice: createNotice('nearly-full', withCode('quota-nearly-full', summary), MAKE_ROOM, EXIT.ok),
       };
     }
     default:
@@ -161,7 +162,10 @@ async function actAtNoSpace(
     "That run's report says what to do: usually, delete what is not needed, or raise --quota-backend-bytes";
   logFinding('warn', 'etcd is full, and another run would not help', `${result.reason}. ${advice}`);
   const summary = `etcd is full, and another run would not help: ${result.reason}`;
-  return { ...STILL_FULL, notice: createNotice('still-full', summary, MAKE_ROOM, EXIT.partial) };
+  return {
+    ...STILL_FULL,
+    notice: createNotice('still-full', withCode('etcd-still-full', summary), MAKE_ROOM, EXIT.partial),
+  };
 }
 
 /** Starts a run like a scheduled one, with its own report. */
@@ -181,7 +185,7 @@ async function toOutcome(kind: CheckResult['kind'], report: Report): Promise<Che
   const { outcome, exitCode, deleted = [], suspectedLosses = [] } = report;
   if (outcome === 'busy') return QUIET;
   const { toNotification } = await import('../run/notification.ts');
-  const { summary, nextStep = MAKE_ROOM, report: short } = toNotification(report, 'guard');
+  const { summary, nextStep = MAKE_ROOM, codes = [], report: short } = toNotification(report, 'guard');
   const isAtNoSpace = kind === 'run-at-nospace';
   // The checks that follow find the same problem.
   const isStillFull = isAtNoSpace && exitCode === EXIT.partial && report.steps.disarm.status !== 'done';
@@ -193,6 +197,7 @@ async function toOutcome(kind: CheckResult['kind'], report: Report): Promise<Che
     key,
     summary: `${why}, so the guard started a rescue. ${summary}`,
     nextStep,
+    codes,
     report: short,
   };
   return { kind, exitCode, notice };

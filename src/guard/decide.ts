@@ -6,6 +6,7 @@ import {
   type UsageSummary,
 } from '../bolt/usage/usage.ts';
 import type { Config } from '../config/config.ts';
+import { type Diagnostic, listMessages } from '../errors.ts';
 import { type ClusterStatus, getVoters } from '../etcd/types.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
 import { decideDefragmentation } from '../run/plan/defragment.ts';
@@ -145,7 +146,7 @@ export type RescueDecision = { kind: 'run' | 'pause' | 'warn'; reason: string };
 export function decideRescue(
   cluster: ClusterStatus,
   policy: GuardPolicy,
-  problems: readonly string[],
+  problems: readonly Diagnostic[],
   {
     fullest,
     estimate,
@@ -168,7 +169,7 @@ export function decideRescue(
     return { kind: 'warn', reason };
   }
   if (problems.length > 0)
-    return { kind: 'warn', reason: `a run would change nothing: ${problems.join('; ')}` };
+    return { kind: 'warn', reason: `a run would change nothing: ${listMessages(problems).join('; ')}` };
   const defragmentation = decideDefragmentation(cluster, policy, problems);
   if (!defragmentation.do) return { kind: 'warn', reason: defragmentation.reason };
   if (isUnchanged)

@@ -1,6 +1,6 @@
 import { type Configuration, readConfiguration } from '../config/config.ts';
-import { EXIT, toExitCode, isBug, formatError } from '../errors.ts';
-import type { Logger } from '../log.ts';
+import { type Diagnostic, EXIT, formatError, isBug, toExitCode } from '../errors.ts';
+import { type Logger, logWarning } from '../log.ts';
 import { collectGarbage } from '../util/node-workarounds/garbage.ts';
 import { HOUR_MS, pause } from '../util/async.ts';
 import { type CommandContext, createEnvironmentRedactor } from '../cli/output.ts';
@@ -31,10 +31,10 @@ export async function runCheckLoop(everyMs: number, context: CommandContext, log
   const logFinding: LogFinding = (level, found, reason) => {
     if (isNewFinding(found)) log[level]({ reason }, found);
   };
-  const logWarning = (warning: string): void => {
-    const isNew = warningDetectors.get(warning) ?? detectChanges(REPEAT_LOG_MS);
-    warningDetectors.set(warning, isNew);
-    if (isNew(warning)) log.warn({ warning }, 'warning');
+  const logNewWarning = (warning: Diagnostic): void => {
+    const isNew = warningDetectors.get(warning.message) ?? detectChanges(REPEAT_LOG_MS);
+    warningDetectors.set(warning.message, isNew);
+    if (isNew(warning.message)) logWarning(log, warning);
   };
   const backoff = new Backoff();
   let assessedAt = Number.NEGATIVE_INFINITY;
@@ -57,7 +57,7 @@ export async function runCheckLoop(everyMs: number, context: CommandContext, log
       context: renewContext(),
       log,
       logFinding,
-      logWarning,
+      logWarning: logNewWarning,
       mayAssess: !backoff.isActive && performance.now() - assessedAt >= minPauseMs / ASSESSMENTS_PER_PAUSE,
       mayRunAtNoSpace: !backoff.blocksNoSpace,
     });
@@ -81,7 +81,7 @@ export async function runCheckLoop(everyMs: number, context: CommandContext, log
     });
     if (isNewResult(String(isOk)))
       for (const warning of await reportCheck(configuration, { isOk, clusterId }, signal))
-        log.warn({ warning }, 'warning');
+        logWarning(log, warning);
     // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
     collectGarbage();
     await pause(everyMs, signal).catch(() => undefined); // only the signal ends it

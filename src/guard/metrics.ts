@@ -1,5 +1,6 @@
 import type { Configuration } from '../config/config.ts';
 import type { SinksConfig } from '../config/sinks.ts';
+import type { Diagnostic } from '../errors.ts';
 import { sendMetrics } from '../sinks/metrics.ts';
 import type { Metric } from '../sinks/prometheus.ts';
 
@@ -66,7 +67,8 @@ export const sendWarning = (
   cluster: string,
   sinks: SinksConfig,
   signal: AbortSignal,
-): Promise<string[]> => sendMetrics({ ...BATCH, metrics: METRICS, subject: figures, cluster }, sinks, signal);
+): Promise<Diagnostic[]> =>
+  sendMetrics({ ...BATCH, metrics: METRICS, subject: figures, cluster }, sinks, signal);
 
 /**
  * Sends the metrics that show whether a check could work.
@@ -77,7 +79,7 @@ export async function reportCheck(
   { reporting: { clusterName, sinks } }: Configuration,
   check: { isOk: boolean; clusterId: string | undefined },
   signal: AbortSignal,
-): Promise<string[]> {
+): Promise<Diagnostic[]> {
   if (signal.aborted) return [];
   const cluster = clusterName ?? check.clusterId;
   return sendMetrics({ ...BATCH, metrics: CHECK_METRICS, subject: check.isOk, cluster }, sinks, signal);

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { CommandContext } from '../cli/output.ts';
 import type { Configuration } from '../config/config.ts';
 import { formatError, isBug } from '../errors.ts';
-import type { Log } from '../log.ts';
+import { type Log, logWarning } from '../log.ts';
 import { NOTIFY_TIMEOUT_MS, notify } from '../sinks/notify.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../util/async.ts';
 import { createMemoryLedger, type Ledger, listLedgers, type OpenLedger } from './ledgers.ts';
@@ -26,7 +26,7 @@ export class GuardNotifier {
   }
 
   async send(
-    { key, summary, nextStep, report }: Notice,
+    { key, report, ...notice }: Notice,
     configuration: Configuration,
     clusterId: string | undefined,
     context: CommandContext,
@@ -38,9 +38,9 @@ export class GuardNotifier {
     this.#triedAt.set(key, performance.now());
     const cluster = clusterName ?? clusterId;
     const deliver = async (): Promise<boolean> => {
-      const message = { command: 'guard', cluster, summary, nextStep, isProblem: true, report };
+      const message = { command: 'guard', cluster, ...notice, isProblem: true };
       const failures = await notify({ ...message, report: { ...report, cluster } }, sinks, context);
-      for (const warning of failures) this.#log.warn({ warning }, 'warning');
+      for (const warning of failures) logWarning(this.#log, warning);
       return failures.length === 0;
     };
     const subject = [sinks.webhook.url.href, cluster, key];

@@ -1,4 +1,4 @@
-import { Failure } from '../errors.ts';
+import { type Diagnostic, Failure } from '../errors.ts';
 import { LOCK_KEY } from '../util/etcd-keys.ts';
 import { mapConcurrently } from '../util/async.ts';
 import { parseStatusAlarms } from '../etcd/client/alarms.ts';
@@ -7,7 +7,13 @@ import { ASSUMED_QUOTA, readQuota } from '../etcd/client/quota.ts';
 import { parseResponseId } from '../etcd/client/responses.ts';
 import { parseMemberStatus } from '../etcd/client/status.ts';
 import { classifyAddresses } from '../etcd/cluster/addresses.ts';
-import { AUTH_DISABLED_WARNING, accessDeniedError, EtcdError, toEtcdError } from '../etcd/errors.ts';
+import {
+  accessDeniedError,
+  AUTH_DISABLED_WARNING,
+  chooseUnreachableCode,
+  EtcdError,
+  toEtcdError,
+} from '../etcd/errors.ts';
 import { detectKine, kineError } from '../etcd/kine.ts';
 import { explainUnsupportedVersion } from '../etcd/versions.ts';
 import type { Alarm, ListedMember, Member, MemberStatus, Quota } from '../etcd/types.ts';
@@ -26,7 +32,7 @@ export interface ClusterProbe {
   /** The first endpoint that responds. */
   endpoint: string;
   /** Warnings about the settings, which a run finds by itself. */
-  warnings: readonly string[];
+  warnings: readonly Diagnostic[];
 }
 
 /** The status and the quota of one member. */
@@ -92,7 +98,11 @@ export async function probeCluster(
     ({ status }) => explainUnsupportedVersion(status.version) ?? [],
   );
   if (unsupported !== undefined)
-    throw new Failure('refused', `the guard cannot watch this cluster: ${unsupported}`);
+    throw new Failure(
+      'refused',
+      'etcd-version-unsafe',
+      `the guard cannot watch this cluster: ${unsupported}`,
+    );
   return {
     members: list.map((member) => withStatus(member, probes.get(member.id)?.status)),
     quotas: Object.fromEntries([...probes].map(([id, { quota }]) => [id, quota])),
@@ -134,6 +144,7 @@ async function probeFirstEndpoint(
   signal: AbortSignal,
 ) {
   const reasons: string[] = [];
+  const errors: EtcdError[] = [];
   let kine: string | undefined;
   for (const endpoint of settings.endpoints) {
     try {
@@ -156,11 +167,13 @@ async function probeFirstEndpoint(
       if (reason.code === 'kine') kine ??= endpoint;
       if (reason.code === 'access') throw accessDeniedError(endpoint, reason);
       reasons.push(`${endpoint}: ${reason.message}`);
+      errors.push(reason);
     }
   }
   if (kine !== undefined) throw kineError(kine);
   throw new Failure(
     'unreachable',
+    chooseUnreachableCode(errors),
     `no endpoint in ETCDCTL_ENDPOINTS responded: ${reasons.join('; ')}. Check that etcd is running and ` +
       'the endpoints are correct. With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY',
   );

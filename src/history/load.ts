@@ -56,7 +56,11 @@ export async function readHistory(
   const manifests = backups.map(({ manifest }) => manifest);
   const [first] = leftOut;
   if (manifests.length === 0 && first !== undefined)
-    throw new Failure('backup', `no manifest in ${store} can be used: ${first.name}: ${first.problem}`);
+    throw new Failure(
+      'backup',
+      'backup-damaged',
+      `no manifest in ${store} can be used: ${first.name}: ${first.problem}`,
+    );
   const runs = toHistoryRuns(manifests, now);
   const quota = runs.findLast(({ future }) => !future)?.quotaBytes;
   return {

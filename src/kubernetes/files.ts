@@ -100,7 +100,7 @@ export async function readKubeconfig(path: string, signal: AbortSignal): Promise
     signal.throwIfAborted();
     if (isBug(error)) throw error;
     const message = `the kubeconfig ${path} cannot be used: ${formatError(error)}; it should be the file that the apiserver command wrote`;
-    throw new Failure('configuration', message, { cause: error });
+    throw new Failure('configuration', 'file-unusable', message, { cause: error });
   }
 }
 

@@ -35,6 +35,7 @@ export function readUserSettings(root: string, note: (text: string) => void): Re
     if (name === undefined || value === undefined)
       throw new Failure(
         'configuration',
+        'config-invalid',
         `${where} is unclear, so nothing was done. Write one NAME=VALUE or NAME='VALUE' per line, or start the line with #`,
       );
     if (value === rest && COMMENT.test(value))

@@ -77,6 +77,7 @@ async function openFile(path: string, context: CommandContext): Promise<OpenCont
       if (again.raw.sha256 !== raw.sha256)
         throw new Failure(
           'backup',
+          'file-unusable',
           `${path} changed while it was read. Use a file that no program writes to`,
         );
       if (leaves.end() !== 'all') throw tooLargeError({ name: path, raw });

@@ -3,6 +3,7 @@ import { globSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { StoreConfig } from '../config/stores/store.ts';
+import { type Diagnostic, withCode } from '../errors.ts';
 
 /** The default directory for backups on a node. */
 export const NODE_STORE = '/var/backups/etcd-upkeep';
@@ -33,7 +34,7 @@ const KUBESPRAY_SUBJECT = /^CN=etcd-(node|admin|member)-.+$/;
 export async function findKubesprayRisk(
   store: StoreConfig,
   certificate: Buffer | undefined,
-): Promise<string | undefined> {
+): Promise<Diagnostic | undefined> {
   if (store.kind !== 'file') return undefined;
   const path = await toNodePath(store.directory);
   if (!basename(path).startsWith('etcd-')) return undefined;
@@ -44,8 +45,9 @@ export async function findKubesprayRisk(
       certificate !== undefined &&
       KUBESPRAY_SUBJECT.test(new X509Certificate(certificate).subject));
   if (!isKubespray) return undefined;
-  return (
+  return withCode(
+    'store-misplaced',
     `Kubespray can delete ${path}: with etcd_backup_retention_count, it deletes old directories named ${parent}/etcd-*. ` +
-    `Move the backups to ${join(parent, basename(KUBESPRAY_STORE))}, and set the store to that (in the chart: backup.hostPath)`
+      `Move the backups to ${join(parent, basename(KUBESPRAY_STORE))}, and set the store to that (in the chart: backup.hostPath)`,
   );
 }

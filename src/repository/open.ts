@@ -48,12 +48,16 @@ async function findInFirst(settings: StoreSettings, caller: Caller): Promise<Rep
 export function requireCopyStore(settings: StoreSettings): CopyStore {
   const copy = settings.copy();
   if (copy !== undefined) return copy;
-  throw new Failure('configuration', 'BACKUP_COPY_STORE is not set. Set it to the store with the copies');
+  throw new Failure(
+    'configuration',
+    'config-invalid',
+    'BACKUP_COPY_STORE is not set. Set it to the store with the copies',
+  );
 }
 
 const STORE_TIMEOUT_MS = 30_000;
 const timeoutError = (): Failure =>
-  new Failure('backup', `the store did not respond within ${STORE_TIMEOUT_MS / 1000} s`);
+  new Failure('backup', 'store-unreachable', `the store did not respond within ${STORE_TIMEOUT_MS / 1000} s`);
 
 /** Limits the wait for one of two stores: a restore must not wait long if the other one can be read. */
 export const withStoreTimeout = <T>(work: (timeout: AbortSignal) => Promise<T>): Promise<T> =>
@@ -172,11 +176,12 @@ async function findOnlyCluster(config: StoreSettings['store'], caller: Caller): 
   if (names.length > 1)
     throw new Failure(
       'configuration',
+      'cluster-ambiguous',
       `the store has backups of ${names.length} clusters: set CLUSTER_NAME to one of ${names.join(', ')}`,
     );
   const unreadableCluster = unreadable.find(({ name }) => CLUSTER_NAME.test(name));
   if (names.length === 0 && unreadableCluster !== undefined)
-    throw new Failure('backup', unreadableCluster.problem);
+    throw new Failure('backup', 'store-access-denied', unreadableCluster.problem);
   return names[0];
 }
 
@@ -200,5 +205,5 @@ async function findClusters(
 export async function openRepository(settings: StoreSettings, caller: Caller): Promise<ListedRepository> {
   const found = await findRepository(settings, caller);
   if (found.kind === 'repository') return found.repository;
-  throw new Failure('backup', found.why);
+  throw new Failure('backup', 'backup-not-found', found.why);
 }

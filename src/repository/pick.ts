@@ -15,7 +15,7 @@ import {
   type SkippedBackup,
   validateManifest,
 } from '../backup/validate.ts';
-import { Failure, formatError, isFailure } from '../errors.ts';
+import { Failure, formatError, formatWarning, isFailure, toDiagnostic, withCode } from '../errors.ts';
 import { isStoreError } from '../storage/store.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import { type ListedRepository, withStoreTimeout } from './open.ts';
@@ -105,7 +105,14 @@ async function locateNewerCopy(
     });
   } catch (error) {
     if (!isFailure(error, 'backup') && !isFailure(error, 'configuration')) throw error;
-    note(`warning: the second store may have a newer backup, but it cannot be used: ${formatError(error)}`);
+    note(
+      formatWarning(
+        withCode(
+          toDiagnostic(error).code,
+          `the second store may have a newer backup, but it cannot be used: ${formatError(error)}`,
+        ),
+      ),
+    );
     return {};
   }
 }
@@ -120,7 +127,7 @@ export function suggestCopy({ findCopy }: ListedRepository, error: unknown, note
 export function unusableBackupError(name: string, error: unknown, consequence = ''): unknown {
   if (!isFailure(error, 'backup') && !(error instanceof MissingKey)) return error;
   const message = `the backup ${name} cannot be used${consequence}: ${error.message}`;
-  return new Failure(error.kind, message, { cause: error });
+  return new Failure(error.kind, error.errorCode, message, { cause: error });
 }
 
 /**
@@ -138,13 +145,18 @@ export async function pickBackup(
   if (parseBackupName(which) === undefined) {
     throw new Failure(
       'configuration',
+      'argument-invalid',
       `${JSON.stringify(which)} is not the name of a backup: use latest, or a name that list shows`,
     );
   }
   const { entries, store } = repository;
   const found = entries.find(({ name }) => name === which);
   if (found) return found;
-  throw new Failure('backup', `there is no backup ${which} in ${store.location}: list shows their names`);
+  throw new Failure(
+    'backup',
+    'backup-not-found',
+    `there is no backup ${which} in ${store.location}: list shows their names`,
+  );
 }
 
 /** A backup that the user named in order to release or delete it. */
@@ -200,10 +212,14 @@ async function pickLatest(repository: ListedRepository, note: Note): Promise<Cat
       noteOtherIds(latest.series, location, note);
       return latest.entry;
     case 'several-clusters':
-      throw new Failure('configuration', explainSeveralClusters(latest.newest, location));
+      throw new Failure(
+        'configuration',
+        'cluster-ambiguous',
+        explainSeveralClusters(latest.newest, location),
+      );
     case 'none':
       noteSkipped(latest.passedOver, note);
-      throw new Failure('backup', explainNoLatest(repository, latest.unread));
+      throw new Failure('backup', 'backup-not-found', explainNoLatest(repository, latest.unread));
     default:
       return latest satisfies never;
   }
@@ -217,7 +233,12 @@ export function noteLoss(entry: CatalogEntry, repositories: readonly ListedRepos
       if (!held.has(name)) held.set(name, isCopy ? `${name} (--store copy)` : name);
   if (held.size > 0)
     note(
-      `warning: ${entry.name} is from after a suspected data loss. Held from before: ${[...held.values()].join(', ')}`,
+      formatWarning(
+        withCode(
+          'data-loss-suspected',
+          `${entry.name} is from after a suspected data loss. Held from before: ${[...held.values()].join(', ')}`,
+        ),
+      ),
     );
 }
 

@@ -1,6 +1,7 @@
 import { isBackupFile } from '../backup/catalog.ts';
 import type { Environment } from '../config/environment.ts';
 import { formatLocation, type StoreConfig, parseStore } from '../config/stores/store.ts';
+import { type Diagnostic, withCode } from '../errors.ts';
 import { listClusters } from '../storage/open.ts';
 import { KUBESPRAY_STORE, NODE_STORE, toNodePath } from './node-directory.ts';
 
@@ -16,7 +17,7 @@ export async function findEarlierBackups(
   { BACKUP_STORE: given = '' }: Environment,
   store: StoreConfig,
   signal: AbortSignal,
-): Promise<string | undefined> {
+): Promise<Diagnostic | undefined> {
   const hasSpace = given !== given.trimEnd();
   const earlier = hasSpace ? parseEarlierStore(given, store) : await findEarlierDirectory(store);
   if (earlier === undefined) return undefined;
@@ -25,9 +26,12 @@ export async function findEarlierBackups(
     const { names } = await listClusters(earlier, isBackupFile, limited);
     if (names.length === 0) return undefined;
     const locations = names.map((name) => JSON.stringify(formatLocation(earlier, name))).join(', ');
-    return hasSpace
-      ? `an earlier version kept the space at the end of BACKUP_STORE, so there are older backups in ${locations}. Move them to ${formatLocation(store, '')}`
-      : `there are older backups in ${locations}, where Kubespray can delete them. To read them, add --store ${NODE_STORE}. Move them to ${KUBESPRAY_STORE}`;
+    return withCode(
+      'store-misplaced',
+      hasSpace
+        ? `an earlier version kept the space at the end of BACKUP_STORE, so there are older backups in ${locations}. Move them to ${formatLocation(store, '')}`
+        : `there are older backups in ${locations}, where Kubespray can delete them. To read them, add --store ${NODE_STORE}. Move them to ${KUBESPRAY_STORE}`,
+    );
   } catch {
     return undefined;
   }

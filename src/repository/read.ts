@@ -60,6 +60,7 @@ export async function openBackupDatabase(manifest: Manifest, source: BackupReadC
     if (visited === 'changed')
       throw new Failure(
         'backup',
+        'store-file-unexpected',
         `${name} changed while it was read. Check which other program writes into the store`,
       );
     if (visited !== 'all') throw tooLargeError(manifest);
@@ -95,6 +96,7 @@ function read(
 export const tooLargeError = ({ name, raw }: Pick<Manifest, 'name' | 'raw'>): Failure =>
   new Failure(
     'backup',
+    'backup-too-large',
     `${name} has ${formatBytes(raw.size)}, which is too large to examine in ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory. ` +
       'Restore it into a scratch etcd, and inspect it there',
   );

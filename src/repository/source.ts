@@ -41,6 +41,7 @@ const mayExist = (path: string): Promise<boolean> =>
 export const unknownSourceError = (which: string): Failure =>
   new Failure(
     'configuration',
+    'argument-invalid',
     `${JSON.stringify(which)} is not the name of a backup, and there is no such file: use latest, a name that list shows, or a path`,
   );
 

@@ -157,6 +157,7 @@ async function planRecovery(
   if (best !== undefined && best.revision > estimateRevision(own) && !given.replaceHealthy)
     throw new Failure(
       'refused',
+      'restore-newer-data',
       `${formatMembers([best.peer])} has newer data: revision ${best.revision}, and this member has ${own.revision}. Nothing ` +
         'was changed. Run --from-member there. To use this member anyway, stop etcd there first',
     );
@@ -189,11 +190,13 @@ async function planJoin(
   if (member.isFuture)
     throw new Failure(
       'configuration',
+      'restore-no-etcd',
       'etcd is not set up on this machine: add it with kubeadm join --control-plane',
     );
   if (peers.length === 0)
     throw new Failure(
       'configuration',
+      'argument-invalid',
       'this node has no record of another member. Specify a node of the cluster: etcd-upkeep restore --join HOST',
     );
   refuseForceNewCluster(target, true);
@@ -249,6 +252,7 @@ export function refuseForceNewCluster({ member }: Target, hasPeers: boolean): vo
   if (!member.forcesNewCluster || !hasPeers) return;
   throw new Failure(
     'refused',
+    'restore-node-misconfigured',
     'etcd on this node has --force-new-cluster, so it would remove all other members at each start. Remove that setting, ' +
       'and run the same command again',
   );

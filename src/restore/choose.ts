@@ -147,6 +147,7 @@ function findReasonToRejoin(diagnosis: Diagnosis): string | undefined {
     return 'the CORRUPT alarm is raised for this member';
   throw new Failure(
     'refused',
+    'restore-join-instead',
     `the cluster has a quorum, and its CORRUPT alarm is raised for ${formatMembers(corrupt)}. Nothing was changed. Run ` +
       'etcd-upkeep restore --join there. To restore a backup instead, specify its name',
   );
@@ -181,7 +182,7 @@ async function pickFromList(
       target,
     );
     if (answer === undefined || /^(no?|q)$/i.test(answer))
-      throw new Failure('backup', 'nothing was changed: no backup was chosen');
+      throw new Failure('backup', 'not-confirmed', 'nothing was changed: no backup was chosen');
     const chosen = backups.find(({ name }) => name === answer) ?? listed[Number(answer || proposed) - 1];
     if (chosen !== undefined) return chosen.name;
     context.note(`there is no backup ${JSON.stringify(answer)} in the list. Type no to stop`);
@@ -200,6 +201,7 @@ export async function selectBackup(
   const oldest = backups.at(-1);
   throw new Failure(
     'backup',
+    'backup-not-found',
     `there is no backup from before ${formatTime(before)} UTC${oldest ? `: the oldest was taken ${formatWhen(oldest.takenAt)}` : ''}. Nothing was changed`,
   );
 }

@@ -70,6 +70,7 @@ export async function checkEmpty(given: string): Promise<void> {
   if (names.length === 0) return;
   throw new Failure(
     'configuration',
+    'file-unusable',
     `${directory} is not empty (${names.slice(0, 3).join(', ')}), and nothing is ever overwritten: specify another directory`,
   );
 }

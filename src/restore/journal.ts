@@ -101,7 +101,11 @@ export async function readJournal(data: string): Promise<Journal | undefined> {
   if (text === undefined) return undefined;
   const journal = tryParseJson(text);
   if (isJournal(journal)) return journal;
-  throw new Failure('step', `${path} was written by another version of etcd-upkeep: use that version`);
+  throw new Failure(
+    'step',
+    'restore-unfinished',
+    `${path} was written by another version of etcd-upkeep: use that version`,
+  );
 }
 
 /** Only this program writes the file, and it does so atomically. */

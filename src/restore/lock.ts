@@ -36,7 +36,10 @@ export async function lockDataDirectory(
   let isIdle = false;
   const server = createServer((socket) => {
     socket.destroy();
-    if (isIdle) takeover.abort(new Failure('locked', `another etcd-upkeep restore has taken over ${shown}`));
+    if (isIdle)
+      takeover.abort(
+        new Failure('locked', 'lock-held', `another etcd-upkeep restore has taken over ${shown}`),
+      );
   }).unref();
   const listen = (): Promise<boolean> =>
     once(server.listen(name), 'listening').then(
@@ -47,6 +50,7 @@ export async function lockDataDirectory(
     if (performance.now() - began > TAKEOVER_MS)
       throw new Failure(
         'locked',
+        'lock-held',
         `another restore is in progress in ${shown}: wait until it finishes, or stop it`,
       );
     connect(name).on('error', () => undefined); // The holder may have ended in the meantime.

@@ -118,6 +118,7 @@ async function runPhase(
     case 'restart':
       throw new Failure(
         'refused',
+        'restore-unfinished',
         'this restore is being undone: run etcd-upkeep restore --undo again to finish the undo',
       );
     case 'done':
@@ -201,6 +202,7 @@ async function requireHealth(target: Target): Promise<void> {
   if (problem !== undefined)
     throw new Failure(
       'step',
+      'restore-not-ready',
       `${problem}, so the controllers were not started. For a diagnosis, run etcd-upkeep restore`,
     );
 }

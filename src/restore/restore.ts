@@ -46,6 +46,7 @@ export async function restore(given: RestoreArguments, context: CommandContext):
     throw isSystemError(error)
       ? new Failure(
           'step',
+          'restore-step-failed',
           `the restore stopped: ${error.message}. Correct that, and run the same command again`,
           {
             cause: error,
@@ -89,7 +90,11 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
   if (given.undo) return undo(target, given, context);
   const unfinished = await findUnfinished(target, given, context);
   if (unfinished === undefined && (given.accept || given.start) && !hasSource(given))
-    throw new Failure('configuration', 'no restore on this node is waiting for --start or --accept');
+    throw new Failure(
+      'configuration',
+      'restore-nothing-to-do',
+      'no restore on this node is waiting for --start or --accept',
+    );
   const journal =
     unfinished ??
     (await beginRestore(target, given, context).catch(async (error: unknown) => {
@@ -144,6 +149,7 @@ async function findUnfinished(
     if (mayReplace) return undefined;
     throw new Failure(
       'refused',
+      'restore-unfinished',
       `a restore of ${backup} is not finished (started ${formatWhen(startedAt)}). To continue it, run etcd-upkeep restore. ` +
         'To go back to the old data, run etcd-upkeep restore --undo',
     );
@@ -177,7 +183,8 @@ async function isSameRestore(
 
 async function undo(target: Target, { yes }: RestoreArguments, context: CommandContext): Promise<void> {
   const journal = await findUndoable(target);
-  if (journal === undefined) throw new Failure('configuration', 'there is no restore on this node to undo');
+  if (journal === undefined)
+    throw new Failure('configuration', 'restore-nothing-to-do', 'there is no restore on this node to undo');
   if (!yes && journal.phase === 'done') {
     context.print(
       `etcd on this node stops, and goes back to ${journal.oldData}. The cluster loses this member. Once a majority has ` +
@@ -204,6 +211,7 @@ async function fetchForDistribution(
   if (undoes || start || accept || join || fromMember || (ticket ?? initialCluster) !== undefined)
     throw new Failure(
       'configuration',
+      'restore-layout-unsupported',
       `etcd on this node belongs to ${distribution.name}, so etcd-upkeep restore can only fetch a backup for it. Nothing was ` +
         `changed. See the ${distribution.name} documentation for the other steps`,
     );

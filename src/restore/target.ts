@@ -62,6 +62,7 @@ async function checkOneDisk(node: Node, data: string): Promise<void> {
   if (found.isDirectory() && found.dev === (await lstat(data)).dev) return;
   throw new Failure(
     'configuration',
+    'restore-layout-unsupported',
     `${node.toHostPath(member)} is a symlink or a mount point, so it cannot be swapped by renaming. Restore into a directory ` +
       'on that disk with --into DIR, and move its files manually',
   );

@@ -29,6 +29,7 @@ export function decodeTicket(text: string): Ticket {
   if (isTicket(ticket)) return ticket;
   throw new Failure(
     'configuration',
+    'argument-invalid',
     '--ticket is incomplete. Copy all of it: etcd-upkeep restore on the first node prints it again',
   );
 }

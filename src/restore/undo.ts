@@ -106,6 +106,7 @@ async function putOldDataBack(target: Target, journal: Journal): Promise<Journal
   if (isInUse && !(await hasOldData(target, journal)))
     throw new Failure(
       'refused',
+      'restore-nothing-to-do',
       `there is no old data in ${node.toHostPath(data)} to go back to: there was none, or it was removed. For another ` +
         `backup, ${journal.phase === 'done' ? '' : 'first run etcd-upkeep restore --accept, and then '}run etcd-upkeep ` +
         'restore NAME --replace-healthy',

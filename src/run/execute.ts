@@ -1,8 +1,8 @@
 import type { CommandContext } from '../cli/output.ts';
 import type { Configuration } from '../config/config.ts';
 import type { SinksConfig } from '../config/sinks.ts';
-import { EXIT } from '../errors.ts';
-import { createLog, type Logger } from '../log.ts';
+import { type Diagnostic, EXIT } from '../errors.ts';
+import { createLog, type Logger, logWarning } from '../log.ts';
 import { findKubesprayRisk } from '../repository/node-directory.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
 import { sendHeartbeat } from '../sinks/heartbeat.ts';
@@ -34,7 +34,7 @@ type Origin = Pick<RunContext, 'isRescue' | 'roleLock'>;
 /** Runs once for a command, with a log of its own. @returns the exit code */
 export async function runOnce(configuration: Configuration, context: CommandContext): Promise<number> {
   const log = createLog(configuration.reporting, context);
-  context.onWarning((warning) => log.warn({ warning }, 'warning'));
+  context.onWarning((warning) => logWarning(log, warning));
   return (await runAndReport(configuration, context, log, { isRescue: false })).exitCode;
 }
 
@@ -72,7 +72,7 @@ export async function runAndReport(
       ? []
       : notify(toNotification(sent, reporter.command, recorder.state.clusterStatus), sinks, context),
   ]);
-  for (const failure of failures.flat()) recorder.warnAndLog(failure);
+  for (const failure of failures.flat()) recorder.warnAndLog(failure.code, failure.message);
   signal.removeEventListener('abort', onAbort);
 
   const report = readReport();
@@ -102,7 +102,8 @@ async function runConfigured(
     backup.enabled ? findKubesprayRisk(backup.store, etcd.tls?.cert) : undefined,
     runJob(configuration.config, context),
   ]);
-  for (const warning of [earlierBackups, risk]) if (warning !== undefined) recorder.warn(warning);
+  for (const warning of [earlierBackups, risk])
+    if (warning !== undefined) recorder.warn(warning.code, warning.message);
 }
 
 /**
@@ -115,7 +116,7 @@ async function notifySinks(
   { job, metrics, heartbeat }: typeof RUN_REPORTER,
   sinks: SinksConfig,
   shutdown: AbortSignal,
-): Promise<string[]> {
+): Promise<Diagnostic[]> {
   const timeout = AbortSignal.timeout(SINK_TIMEOUT_MS);
   const signal = shutdown.aborted ? timeout : AbortSignal.any([timeout, shutdown]);
   const { heartbeatUrl, proxies } = sinks;

@@ -95,7 +95,7 @@ export async function holdIfLost(
     await holdBeforeLoss(repository.store, previous.entry, reason).catch((error: unknown) => {
       if (!isFailure(error, 'backup')) throw error;
       const problem = `${previous.entry.name} could not be held, although ${reason} after it: ${error.message}`;
-      throw new Failure('backup', problem, { cause: error });
+      throw new Failure('backup', error.errorCode, problem, { cause: error });
     });
   await settleLossHolds(repository, compared, recorder, isCopy);
 }
@@ -110,6 +110,7 @@ export async function settleLossHolds(
   const { store } = repository;
   for (const name of await limitLossHolds(repository, compared.entries))
     recorder.warnFirst(
+      'data-loss-suspected',
       `${name} is no longer held in ${store.location}, because there are too many suspected losses. If you need it, fetch it ` +
         'now. If the cluster shrinks regularly, raise BACKUP_LOSS_THRESHOLD',
     );

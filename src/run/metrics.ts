@@ -1,4 +1,5 @@
 import { OTHER, type Usage } from '../bolt/usage/usage.ts';
+import type { Code } from '../codes.ts';
 import { STEP_NAMES, STEP_STATUSES } from './plan/steps.ts';
 import type { MemberReport, Report, Sizes } from './report.ts';
 import { EXIT } from '../errors.ts';
@@ -20,6 +21,16 @@ export const RUN_METRICS: readonly Metric<Report>[] = [
     name: 'last_run_exit_code',
     help: 'Exit code of the last run.',
     values: ({ exitCode }) => [[exitCode]],
+  },
+  {
+    name: 'last_run_error',
+    help: 'Why the last run did not succeed: 1 for its error code, or 0 for the code none.',
+    values: ({ errorCode }) => countCodes(errorCode ? [errorCode] : []),
+  },
+  {
+    name: 'last_run_warnings',
+    help: 'Warnings of the last run by code, or 0 for the code none.',
+    values: ({ warningCodes }) => countCodes(warningCodes),
   },
   {
     name: 'run_duration_seconds',
@@ -165,6 +176,11 @@ export const BACKUP_METRICS: readonly Metric<Report>[] = [
     values: ({ exitCode }) => [[exitCode]],
   },
   {
+    name: 'backup_last_run_error',
+    help: 'Why the last backup command did not succeed: 1 for its error code, or 0 for the code none.',
+    values: ({ errorCode }) => countCodes(errorCode ? [errorCode] : []),
+  },
+  {
     name: 'backup_run_duration_seconds',
     help: 'How long the last backup command took.',
     values: ({ durationMs }) => [[durationMs / 1000]],
@@ -180,6 +196,12 @@ export const BACKUP_METRICS: readonly Metric<Report>[] = [
     values: ({ copy }) => [[copy && (copy.status === 'done' ? 1 : 0)]],
   },
 ];
+
+/** Returns a value also without a code: that of an earlier run must not stay. */
+function countCodes(codes: readonly Code[]): Value[] {
+  if (codes.length === 0) return [[0, { code: 'none' }]];
+  return [...Map.groupBy(codes, (code) => code)].map(([code, { length }]) => [length, { code }]);
+}
 
 function listStepStatuses({ steps }: Report): Value[] {
   return STEP_NAMES.flatMap((step) =>

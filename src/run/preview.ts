@@ -36,12 +36,12 @@ export async function previewRun(config: Config, context: RunContext, inspected:
   const { lock, steps } = predictRun(cluster, plan, config);
   recorder.recordPlan(cluster, { ...plan, steps }, config);
   // Each member keeps its own reason, even if the step is skipped.
-  for (const { member, reason } of listMemberDecisions(plan))
-    recorder.recordMember(member.id, { defragmented: false, reason });
+  for (const { member, code, reason } of listMemberDecisions(plan))
+    recorder.recordMember(member.id, { defragmented: false, code, reason });
   const prune = config.backup.enabled ? await previewPrune(config, context, inspected) : steps.prune;
   const waits =
     steps.compact.do && recorder.state.keepsHistory && !context.isRescue && !isQuotaAtRisk(cluster, config);
-  const compact = waits ? skip(KEEPS_HISTORY) : steps.compact;
+  const compact = waits ? skip('data-loss-suspected', KEEPS_HISTORY) : steps.compact;
   recorder.recordDryRun({ ...plan, steps: { ...steps, prune, compact } }, lock);
 }
 
@@ -104,7 +104,7 @@ async function previewPrune(
       const names = remove.map(({ name }) => name);
       for (const backupName of names)
         log.info({ backupName, store: store.location }, 'old backup would be deleted');
-      if (names.length === 0) return skip(`no backup to delete; ${planned.reason}`);
+      if (names.length === 0) return skip('step-not-needed', `no backup to delete; ${planned.reason}`);
       const more = names.length > MAX_NAMED ? ', and more (see the log)' : '';
       const later = left > 0 ? `; ${left} left to later runs` : '';
       return proceed(
@@ -113,7 +113,7 @@ async function previewPrune(
     } catch (error) {
       if (!isFailure(error, 'backup')) throw error;
       const why = source && backup.copy ? backup.copy.withCopyNames(error.message) : error.message;
-      recorder.warnFirst(`could not list the backups in ${store.location}: ${why}`);
+      recorder.warnFirst(error.errorCode, `could not list the backups in ${store.location}: ${why}`);
       return { ...planned, reason: `${planned.reason}; the store could not be listed` };
     }
   }

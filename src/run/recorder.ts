@@ -1,10 +1,11 @@
+import type { Code } from '../codes.ts';
 import { readExpiry } from '../config/certificates.ts';
 import type { Config } from '../config/config.ts';
 import { ConfigurationError } from '../config/environment.ts';
-import { formatError, isFailure } from '../errors.ts';
+import { type Diagnostic, isFailure, toDiagnostic } from '../errors.ts';
 import { type ClusterStatus, formatMember } from '../etcd/types.ts';
-import type { Log } from '../log.ts';
-import type { Decision } from './plan/decision.ts';
+import { type Log, logWarning } from '../log.ts';
+import { type Decision, type Declined, skip } from './plan/decision.ts';
 import { listKnownQuotas } from './plan/quota.ts';
 import { listMemberDecisions, type Plan } from './plan/plan.ts';
 import {
@@ -35,7 +36,7 @@ export interface StepObserver {
 export class RunRecorder {
   #state: RunState;
   /** The warnings of the configuration and of the current plan. */
-  #planWarnings: readonly string[] = [];
+  #planWarnings: readonly Diagnostic[] = [];
   readonly #log: Log | undefined;
   readonly #observer: StepObserver | undefined;
 
@@ -79,20 +80,20 @@ export class RunRecorder {
   }
 
   /** Adds a warning to the report. */
-  warn(warning: string): void {
-    this.#update({ warnings: [...this.#state.warnings, warning] });
+  warn(code: Code, message: string): void {
+    this.#update({ warnings: [...this.#state.warnings, { code, message }] });
   }
 
   /** Adds a warning to the report, and logs it at once. */
-  warnAndLog(warning: string): void {
-    this.warn(warning);
-    this.#log?.warn({ warning }, 'warning');
+  warnAndLog(code: Code, message: string): void {
+    this.warn(code, message);
+    if (this.#log) logWarning(this.#log, { code, message });
   }
 
   /** Like `warnAndLog`, for a warning that the summary must name. */
-  warnFirst(warning: string): void {
-    this.warnAndLog(warning);
-    this.#update({ warnings: [warning, ...this.#state.warnings.slice(0, -1)] });
+  warnFirst(code: Code, message: string): void {
+    this.warnAndLog(code, message);
+    this.#update({ warnings: [{ code, message }, ...this.#state.warnings.slice(0, -1)] });
   }
 
   /** Records the error that ended the run. The first one counts. */
@@ -131,9 +132,11 @@ export class RunRecorder {
       warnings: [...this.#planWarnings, ...ofSteps],
       compaction: { from: cluster.compactRevision, target: plan.compactTarget, ...plan.window },
     });
-    for (const { member, reason } of members) this.recordMember(member.id, { defragmented: false, reason });
-    for (const warning of this.#planWarnings) this.#log?.warn({ warning }, 'warning');
-    for (const problem of plan.problems) this.#log?.error({ problem }, 'cluster is not well');
+    for (const { member, code, reason } of members)
+      this.recordMember(member.id, { defragmented: false, code, reason });
+    if (this.#log) for (const warning of this.#planWarnings) logWarning(this.#log, warning);
+    for (const { code, message: problem } of plan.problems)
+      this.#log?.error({ code, problem }, 'cluster is not well');
     const { backup, ...reasons } = mapPlannedSteps((step) => plan.steps[step].reason);
     this.#log?.info(
       {
@@ -163,24 +166,31 @@ export class RunRecorder {
   /** Records the steps that the command `backup`, or a run without a backup guarantee, leaves out. */
   recordUnchanged({ steps }: Plan): void {
     for (const name of ['compact', 'defragment', 'disarm'] as const)
-      this.#recordStep(name, { status: 'skipped', reason: steps[name].reason, durationMs: 0 });
+      this.#recordStep(name, {
+        status: 'skipped',
+        code: steps[name].code ?? 'step-disabled',
+        reason: steps[name].reason,
+        durationMs: 0,
+      });
   }
 
   /** Runs a step, and records and logs its result. Its error is recorded and thrown again. */
   async runStep<T extends StepResult>(name: StepName, work: () => Promise<T>): Promise<T> {
     using _progress = this.#observer?.trackStep(name);
     const began = performance.now();
-    const finish = (status: StepReport['status'], reason: string): void =>
-      this.#recordStep(name, { status, reason, durationMs: Math.round(performance.now() - began) });
+    const finish = ({ status, code, reason }: Omit<StepReport, 'durationMs'>): void =>
+      this.#recordStep(name, { status, code, reason, durationMs: Math.round(performance.now() - began) });
     try {
       const result = await work();
-      finish(result.status, result.reason);
+      finish(result);
       return result;
     } catch (error) {
-      finish(
-        isFailure(error, 'refused') || isFailure(error, 'locked') ? 'refused' : 'failed',
-        formatError(error),
-      );
+      const { code, message: reason } = toDiagnostic(error);
+      finish({
+        status: isFailure(error, 'refused') || isFailure(error, 'locked') ? 'refused' : 'failed',
+        code,
+        reason,
+      });
       throw error;
     }
   }
@@ -188,7 +198,7 @@ export class RunRecorder {
   /** Runs a step if the plan decided so, and otherwise records the reason. */
   async runPlanned(name: PlannedStep, decision: Decision, work: () => Promise<StepResult>): Promise<void> {
     if (decision.do) await this.runStep(name, work);
-    else this.#recordStep(name, { status: decision.status, reason: decision.reason, durationMs: 0 });
+    else this.#recordStep(name, toDeclinedStep(decision));
   }
 
   /** Like `runPlanned`, but the run continues if the step fails. The report and the exit code show the failure. */
@@ -218,7 +228,12 @@ export class RunRecorder {
   }
 }
 
+const toDeclinedStep = ({ status, code, reason }: Declined): StepReport => ({
+  status,
+  code,
+  reason,
+  durationMs: 0,
+});
+
 const toDryRunStep = (decision: Decision): StepReport =>
-  decision.do
-    ? { status: 'skipped', reason: `dry run; would be done: ${decision.reason}`, durationMs: 0 }
-    : { status: decision.status, reason: decision.reason, durationMs: 0 };
+  toDeclinedStep(decision.do ? skip('dry-run', `dry run; would be done: ${decision.reason}`) : decision);

@@ -1,6 +1,17 @@
 import { OTHER, OTHER_KEYS, type Usage } from '../bolt/usage/usage.ts';
+import type { Code } from '../codes.ts';
 import type { ConfigProblem } from '../config/environment.ts';
-import { EXIT, toExitCode, Interrupted, formatError } from '../errors.ts';
+import {
+  EXIT,
+  formatError,
+  Interrupted,
+  listCodes,
+  listMessages,
+  toDiagnostic,
+  toExitCode,
+  toWarningFields,
+  withCode,
+} from '../errors.ts';
 import type { ObjectCounts } from '../etcd/client/keys.ts';
 import { type ClusterStatus, type Member, getVoters } from '../etcd/types.ts';
 import type { Forecast } from '../backup/forecast.ts';
@@ -18,7 +29,7 @@ import type {
   DeletedObjects,
   LeaderTransfer,
 } from './state.ts';
-import { summarizeRun } from './summary.ts';
+import { isStopped, summarizeRun } from './summary.ts';
 
 export type { Outcome };
 
@@ -35,8 +46,14 @@ export interface Report {
   durationMs: number;
   /** What ended the run early. */
   error?: string | undefined;
+  /** Why the exit code is not 0: the code of the error, of the first problem, or of the first step that was not done. */
+  errorCode?: Code | undefined;
   problems: readonly string[];
+  /** The code of each problem, in the same order. */
+  problemCodes: readonly Code[];
   warnings: string[];
+  /** The code of each warning, in the same order. */
+  warningCodes: readonly Code[];
   configuration?: readonly ConfigProblem[] | undefined;
   steps: Record<StepName, StepReport>;
   backup?: BackupReport | undefined;
@@ -74,6 +91,13 @@ export function buildReport(
 function collectFacts(state: RunState, finishedAt: Date): Omit<Report, 'summary'> {
   const exitCode = computeExitCode(state);
   const members = (state.clusterStatus?.members ?? []).map((member) => buildMemberReport(member, state));
+  const warnings = [
+    ...(state.suspectedLosses ?? []).map((loss) =>
+      withCode('data-loss-suspected', explainLoss(loss, state.dryRun)),
+    ),
+    ...state.warnings,
+    ...members.flatMap(({ warning }) => (warning === undefined ? [] : withCode('member-slow', warning))),
+  ];
   return {
     outcome: getOutcome(state, exitCode),
     exitCode,
@@ -83,12 +107,10 @@ function collectFacts(state: RunState, finishedAt: Date): Omit<Report, 'summary'
     startedAt: state.startedAt.toISOString(),
     durationMs: finishedAt.getTime() - state.startedAt.getTime(),
     error: state.ended === undefined ? undefined : formatError(state.ended),
-    problems: state.problems,
-    warnings: [
-      ...(state.suspectedLosses ?? []).map((loss) => explainLoss(loss, state.dryRun)),
-      ...state.warnings,
-      ...members.flatMap((member) => member.warning ?? []),
-    ],
+    errorCode: exitCode === EXIT.ok ? undefined : findErrorCode(state),
+    problems: listMessages(state.problems),
+    problemCodes: listCodes(state.problems),
+    ...toWarningFields(warnings),
     configuration: state.configuration,
     steps: buildStepReports(state),
     backup: state.backup,
@@ -113,9 +135,12 @@ function computeExitCode({ ended, problems, steps, dryRun }: RunState): number {
   if (dryRun) return EXIT.ok;
   // An operator has to look at the cluster, even if the configuration asks for nothing but a backup.
   if (problems.length > 0) return EXIT.partial;
-  return Object.values(steps).some(({ status }) => status === 'refused' || status === 'failed')
-    ? EXIT.partial
-    : EXIT.ok;
+  return Object.values(steps).some(isStopped) ? EXIT.partial : EXIT.ok;
+}
+
+function findErrorCode({ ended, problems, steps }: RunState): Code | undefined {
+  if (ended !== undefined) return toDiagnostic(ended).code;
+  return (problems[0] ?? Object.values(steps).find(isStopped))?.code;
 }
 
 function getOutcome({ dryRun, isBackupOnly, backup, steps, ended }: RunState, exitCode: number): Outcome {
@@ -140,14 +165,14 @@ function getOutcome({ dryRun, isBackupOnly, backup, steps, ended }: RunState, ex
 /** The report of every step, also of those that were not reached. */
 function buildStepReports({ steps, ended }: RunState): Record<StepName, StepReport> {
   // The last one ended the run: after a refused or failed `prune` the run continues.
-  const failed = REPORTED_STEPS.findLast(
-    ({ name }) => steps[name]?.status === 'failed' || steps[name]?.status === 'refused',
-  );
+  const failed = REPORTED_STEPS.findLast(({ name }) => isStopped(steps[name]));
   const why =
     ended === undefined
       ? 'not reached'
       : `not reached: the run ended ${failed ? `at ${failed.name}` : 'before it'}`;
-  return mapSteps((name) => steps[name] ?? { status: 'skipped', reason: why, durationMs: 0 });
+  return mapSteps(
+    (name) => steps[name] ?? { status: 'skipped', code: 'step-not-reached', reason: why, durationMs: 0 },
+  );
 }
 
 /** How many keys of each list are in the report. The manifest has all of them. */
@@ -177,6 +202,8 @@ export interface MemberReport {
   before?: Sizes | undefined;
   after?: Sizes | undefined;
   defragmented: boolean;
+  /** Why it was not defragmented, or not without a problem. */
+  code?: Code | undefined;
   reason: string;
   unavailableSeconds?: number | undefined;
   /** The quota; undefined if the member has none, or reports none. */
@@ -196,7 +223,8 @@ function buildMemberReport(member: Member, state: RunState): MemberReport {
     before: status && pickSizes(status),
     after: after && pickSizes(after),
     defragmented: outcome?.defragmented ?? false,
-    reason: outcome?.reason ?? member.problem ?? 'not reached',
+    code: outcome ? outcome.code : (member.problem?.code ?? 'step-not-reached'),
+    reason: outcome?.reason ?? member.problem?.message ?? 'not reached',
     quotaBytes: state.quotas.get(id),
     unavailableSeconds: outcome?.unavailableSeconds,
     warning: findLivenessWarning(name, outcome?.unavailableSeconds),

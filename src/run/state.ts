@@ -1,7 +1,9 @@
 import type { Forecast } from '../backup/forecast.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import type { Usage } from '../bolt/usage/usage.ts';
+import type { Code } from '../codes.ts';
 import type { ConfigProblem } from '../config/environment.ts';
+import type { Diagnostic } from '../errors.ts';
 import type { ClusterStatus, Member } from '../etcd/types.ts';
 import type { ReportedWindow } from './plan/compact.ts';
 import type { StepName, StepStatus } from './plan/steps.ts';
@@ -21,8 +23,8 @@ export interface RunState extends StepResults {
   conditionalSteps?: readonly StepName[];
   clientCertificateExpiresAt?: Date | undefined;
   clusterStatus?: ClusterStatus;
-  problems: readonly string[];
-  warnings: readonly string[];
+  problems: readonly Diagnostic[];
+  warnings: readonly Diagnostic[];
   steps: Readonly<Partial<Record<StepName, StepReport>>>;
   members: ReadonlyMap<string, MemberOutcome>;
   /** The known quotas in bytes, by member ID. */
@@ -72,6 +74,8 @@ export const createRunState = (version: string, startedAt: Date): RunState => ({
 
 export interface StepReport {
   status: StepStatus;
+  /** Why it was not done. */
+  code?: Code | undefined;
   reason: string;
   durationMs: number;
 }
@@ -127,6 +131,7 @@ export interface DeletedObjects {
 /** The result of the defragmentation for one member. */
 export interface MemberOutcome {
   defragmented: boolean;
+  code?: Code | undefined;
   reason: string;
   /** How long the member did not respond. */
   unavailableSeconds?: number | undefined;
@@ -143,6 +148,8 @@ export interface LeaderTransfer {
 export interface CopyReport {
   /** `done` if this run's backup is in the second store and was read back there. */
   status: 'done' | 'failed';
+  /** Why this or an older backup was not copied. */
+  code?: Code | undefined;
   /** What was copied, or why this run's backup was not. */
   reason: string;
   store: string;

@@ -1,14 +1,19 @@
 import { formatDiffCommand, summarizeLoss } from '../backup/loss.ts';
+import type { Code } from '../codes.ts';
 import { EXIT } from '../errors.ts';
 import { blankParentheses, escapeControls, formatBytes, pluralize, shortenText } from '../util/format.ts';
 import type { StepName } from './plan/steps.ts';
 import type { Outcome, RunState, StepReport } from './state.ts';
 
 /** The fields of a report that its summary uses. */
-interface Facts extends Pick<RunState, 'problems' | 'warnings'> {
+interface Facts {
   outcome: Outcome;
   exitCode: number;
   error?: string | undefined;
+
+  problems: readonly string[];
+  warnings: readonly string[];
+  warningCodes: readonly Code[];
   configuration?: RunState['configuration'] | undefined;
   steps: Record<string, StepReport>;
   backup?: RunState['backup'] | undefined;
@@ -58,10 +63,11 @@ export function summarizeRun(
   const diff = loss && !(dryRun && loss.reason) ? ` (see ${formatDiffCommand(loss)})` : '';
   const earlier = older.length === 0 ? '' : `, and after ${pluralize(older.length, 'older held backup')}`;
   const lossClause = loss ? `; ${summarizeLoss(loss, dryRun)}${diff}${earlier}` : '';
-  // The first warnings are those about the losses.
-  const named = warnings
-    .slice(losses.length)
-    .find((text) => ![cause, copyFailure].some((told) => told && text.includes(told)));
+  // The first warnings are those about the losses. The one about a failed copy has a clause too.
+  const named = warnings.find(
+    (_, index) =>
+      index >= losses.length && !(copyFailure !== undefined && report.warningCodes[index] === 'copy-failed'),
+  );
   const count = warnings.length === 0 ? 'no warnings' : pluralize(warnings.length, 'warning');
   const example =
     named === undefined ? '' : `${warnings.length > 1 ? ', including' : ''}: ${toClause(named, MAX_DETAIL)}`;
@@ -87,12 +93,13 @@ function describeWork({ outcome, steps, backup, copy, deleted = [], reclaimedByt
   return outcome === 'nothing-needed' ? `${work}, with no other work to do` : work;
 }
 
+export const isStopped = (step: StepReport | undefined): boolean =>
+  step?.status === 'refused' || step?.status === 'failed';
+
 /** Why the run did not do all its work, in full; undefined if it did. */
 export function findCause(report: Facts, isDryRun = false): string | undefined {
   const { exitCode, outcome, error, configuration = [], problems } = report;
-  const stopped = Object.entries(report.steps).filter(
-    ([, { status }]) => status === 'refused' || status === 'failed',
-  );
+  const stopped = Object.entries(report.steps).filter(([, step]) => isStopped(step));
   const refused = isDryRun ? 'would be refused' : 'was refused';
   const steps = stopped.map(
     ([name, { status, reason }]) => `${name} ${status === 'failed' ? status : refused}: ${reason}`,

@@ -1,6 +1,7 @@
 import { constants } from 'node:fs';
 import { dirname } from 'node:path';
 import { getTotalBytes, listGroups, type Usage } from '../bolt/usage/usage.ts';
+import type { Code } from '../codes.ts';
 import { openRegular } from '../util/bounded.ts';
 import {
   alignColumns,
@@ -12,7 +13,7 @@ import {
   pluralize,
   wrapLines,
 } from '../util/format.ts';
-import { NOT_NEEDED } from './plan/defragment.ts';
+
 import type { MemberReport, Report, Sizes } from './report.ts';
 import type { ObjectsReport } from './state.ts';
 
@@ -38,12 +39,13 @@ const MEMBER_COLUMNS: Record<string, (member: MemberReport, report: Report) => s
   'SIZE AFTER': ({ after }) => formatSize(after, 'dbSize'),
   'IN USE AFTER': ({ after }) => formatSize(after, 'dbSizeInUse'),
   DOWNTIME: ({ unavailableSeconds }) => (unavailableSeconds === undefined ? '-' : `${unavailableSeconds} s`),
-  DEFRAGMENTED: ({ defragmented, reason }, { outcome, steps }) => {
+  DEFRAGMENTED: ({ defragmented, code, reason }, { outcome, steps }) => {
     if (defragmented) return 'yes';
     // The row of the step has shown that reason.
     if (reason === steps.defragment.reason) return 'no';
     // A dry run sees the sizes before the compaction.
-    return `${outcome === 'dry-run' ? 'now' : 'no'}: ${reason.startsWith(NOT_NEEDED) ? reason.slice(NOT_NEEDED.length) : reason}`;
+    if (outcome === 'dry-run') return `now: ${reason}`;
+    return code === 'step-not-needed' ? reason : `no: ${reason}`;
   },
 };
 
@@ -74,9 +76,9 @@ function listDetails(report: Report): string[] {
 
 function listProblems(report: Report): string[] {
   return [
-    ...report.warnings.map((warning) => `warning: ${warning}`),
-    ...report.problems.map((problem) => `problem: ${problem}`),
-    ...listErrors(report).map((error) => `error: ${error}`),
+    ...report.warnings.map((warning, index) => `warning: ${warning} [${report.warningCodes[index]}]`),
+    ...report.problems.map((problem, index) => `problem: ${problem} [${report.problemCodes[index]}]`),
+    ...listErrors(report).map((error) => `error: ${error} [${report.errorCode}]`),
   ];
 }
 
@@ -86,9 +88,17 @@ function listErrors({ error, configuration = [], steps }: Report): string[] {
   return error === undefined || Object.values(steps).some(({ reason }) => reason === error) ? [] : [error];
 }
 
-const listResult = ({ summary, outcome, exitCode, durationMs, reclaimedBytes }: Report): string[] => [
+const listResult = ({
+  summary,
+  outcome,
+  exitCode,
+  errorCode,
+  durationMs,
+  reclaimedBytes,
+}: Report): string[] => [
   `${outcome} (exit code ${exitCode}) after ${formatSeconds(durationMs / 1000)}, ${formatMebibytes(reclaimedBytes)} reclaimed`,
   summary,
+  ...(errorCode === undefined ? [] : [`For the fix, run: etcd-upkeep help ${errorCode}`]),
 ];
 
 const formatLargestResources = ({ byResource }: ObjectsReport): string =>
@@ -109,6 +119,10 @@ const formatFirstFew = (largest: readonly string[]): string =>
   `${largest.slice(0, NAMED).join(', ')}${largest.length > NAMED ? ', ...' : ''}`;
 
 const MAX_TERMINATION_BYTES = 4096;
+const MAX_TERMINATION_CODES = 6;
+
+const listFirstCodes = (codes: readonly Code[]): Code[] =>
+  [...new Set(codes)].slice(0, MAX_TERMINATION_CODES);
 
 /** The outcome for `kubectl get pod`, as JSON. kubelet keeps at most 4096 bytes. */
 export function formatTerminationMessage(report: Report): string {
@@ -123,6 +137,9 @@ export function formatTerminationMessage(report: Report): string {
     steps: Object.fromEntries(Object.entries(report.steps).map(([name, { status }]) => [name, status])),
     error: report.error ?? '',
     problems: report.problems.join('; '),
+    errorCode: report.errorCode,
+    problemCodes: listFirstCodes(report.problemCodes),
+    warningCodes: listFirstCodes(report.warningCodes),
   };
   let text = stringifyJson(short);
   // The summary has its own limit, and stays complete.

@@ -1,3 +1,4 @@
+import { formatDiagnostic } from '../errors.ts';
 import type { Log } from '../log.ts';
 import { alignColumns, escapeControls, formatBytes, formatDuration } from '../util/format.ts';
 import type { Screen } from '../util/screen.ts';
@@ -53,9 +54,9 @@ export class RunView {
     this.#progress = text;
   }
 
-  showStep(name: string, { status, reason, durationMs }: StepReport): void {
+  showStep(name: string, { status, code, reason, durationMs }: StepReport): void {
     const duration = durationMs < 1000 ? '' : ` (${formatDuration(durationMs / 1000)})`;
-    this.#printRow(name, status, `${reason}${duration}`);
+    this.#printRow(name, status, `${code ? formatDiagnostic({ code, message: reason }) : reason}${duration}`);
   }
 
   showReport(report: Report): void {

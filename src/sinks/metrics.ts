@@ -1,4 +1,5 @@
 import type { SinksConfig } from '../config/sinks.ts';
+import type { Diagnostic } from '../errors.ts';
 import type { Metric } from './prometheus.ts';
 import { SINK_TIMEOUT_MS, trySink } from './send.ts';
 
@@ -24,7 +25,7 @@ export async function sendMetrics<Subject>(
   { job, action, metrics, subject, cluster, isClusterOptional }: Batch<Subject>,
   { pushgatewayUrl, textfile, proxies }: SinksConfig,
   shutdown: AbortSignal,
-): Promise<string[]> {
+): Promise<Diagnostic[]> {
   if (pushgatewayUrl === undefined && textfile === undefined) return [];
   const signal = AbortSignal.any([AbortSignal.timeout(SINK_TIMEOUT_MS), shutdown]);
   const { buildGauges, pushMetrics, writeTextfile } = await import('./prometheus.ts');

@@ -1,5 +1,7 @@
+import type { Code } from '../codes.ts';
 import { type ChatService, findChatService } from '../config/chat.ts';
 import type { SinksConfig } from '../config/sinks.ts';
+import type { Diagnostic } from '../errors.ts';
 import { escapeControls, shortenText, stringifyJson } from '../util/format.ts';
 import type { Redactor } from '../util/redact.ts';
 import { post, SINK_TIMEOUT_MS, trySink } from './send.ts';
@@ -12,6 +14,8 @@ export interface Notification {
   cluster: string | undefined;
   summary: string;
   nextStep?: string | undefined;
+  /** The codes of the problems, the main one first. */
+  codes?: readonly Code[];
   /** Otherwise it is only sent with NOTIFY_ON=always. */
   isProblem: boolean;
   /** A short report for programs. */
@@ -32,7 +36,7 @@ export function notify(
   notification: Notification,
   { webhook, proxies }: SinksConfig,
   { redactor, signal: shutdown }: { redactor: Redactor; signal: AbortSignal },
-): Promise<string[]> {
+): Promise<Diagnostic[]> {
   const url = notification.isProblem || webhook?.isAlways ? webhook?.url : undefined;
   return trySink('send a notification', 'NOTIFY_WEBHOOK_URL', url, (target) => {
     const limits = shutdown.aborted
@@ -47,20 +51,24 @@ export function notify(
 }
 
 /** Together they stay below Discord's limit of 2,000 characters. */
-const MAX_SUMMARY = 1200;
+const MAX_SUMMARY = 1150;
 const MAX_NEXT_STEP = 500;
 const MAX_CLUSTER = 150;
+const MAX_CODES = 3;
+
+const formatCodes = (codes: readonly Code[]): string => [...new Set(codes)].slice(0, MAX_CODES).join(', ');
 
 /** Discord's flag for a message without link previews. */
 const SUPPRESS_EMBEDS = 4;
 
 function buildPayload(notification: Notification, service: ChatService | undefined): object {
-  const { command, cluster, summary, nextStep, report } = notification;
+  const { command, cluster, summary, nextStep, codes = [], report } = notification;
   const where = cluster === undefined ? '' : ` on ${toPlainText(cluster, MAX_CLUSTER)}`;
   const lines = [
     `etcd-upkeep ${command}${where}`,
     toPlainText(summary, MAX_SUMMARY),
     ...(nextStep === undefined ? [] : [`Next step: ${toPlainText(nextStep, MAX_NEXT_STEP)}`]),
+    ...(codes.length === 0 ? [] : [`Code: ${formatCodes(codes)} (etcd-upkeep help ${codes[0]})`]),
   ];
   const text = lines.join('\n');
   // Google Chat rejects unknown fields.

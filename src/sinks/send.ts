@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import packageJson from '../../package.json' with { type: 'json' };
-import { formatError, getErrorCode } from '../errors.ts';
+import { type Diagnostic, formatError, getErrorCode, withCode } from '../errors.ts';
 import { readHead } from '../util/bounded.ts';
 import {
   adviseOnServiceName,
@@ -71,12 +71,12 @@ export async function trySink<Sink>(
   variable: string,
   sink: Sink | undefined,
   sendTo: (sink: Sink) => Promise<void>,
-): Promise<string[]> {
+): Promise<Diagnostic[]> {
   try {
     if (sink !== undefined) await sendTo(sink);
     return [];
   } catch (error) {
-    return [`could not ${action} to ${variable}: ${formatError(error)}`];
+    return [withCode('sink-failed', `could not ${action} to ${variable}: ${formatError(error)}`)];
   }
 }
 

@@ -1,3 +1,4 @@
+import type { Code } from '../codes.ts';
 import { Failure } from '../errors.ts';
 import { limitBytes } from '../util/bounded.ts';
 import { type Chunks, copyBytes } from '../util/streams.ts';
@@ -112,6 +113,29 @@ export type StoreErrorCode =
   | 'not-implemented' // the server does not support the request, for example a conditional write
   | 'other'; // see the message
 
+/** The code under which each fault is reported. */
+const REPORTED_CODES: Record<StoreErrorCode, Code> = {
+  'not-found': 'backup-not-found',
+  taken: 'store-file-unexpected',
+  'no-store': 'store-not-found',
+  access: 'store-access-denied',
+  retained: 'backup-protected',
+  archived: 'backup-archived',
+  'read-only': 'store-access-denied',
+  'no-space': 'store-full',
+  'not-a-folder': 'store-file-unexpected',
+  'not-a-file': 'store-file-unexpected',
+  'invalid-name': 'store-file-unexpected',
+  'too-large': 'store-failed',
+  changed: 'store-file-unexpected',
+  damaged: 'store-damages-data',
+  incomplete: 'store-failed',
+  'not-a-store': 'store-not-found',
+  unreachable: 'store-unreachable',
+  'not-implemented': 'store-failed',
+  other: 'store-failed',
+};
+
 /** What an error of a system or a server means for a store. */
 export type Explanation = readonly [code: StoreErrorCode, why: string, advice: string];
 
@@ -133,7 +157,7 @@ export class StoreError extends Failure {
    * @param cause what the system or the SDK threw; `problem` already contains its message
    */
   constructor(code: StoreErrorCode, problem: string, advice: string, cause?: unknown) {
-    super('backup', `${problem}. ${advice}`, { cause });
+    super('backup', REPORTED_CODES[code], `${problem}. ${advice}`, { cause });
     this.code = code;
     this.advice = advice;
   }
@@ -168,6 +192,7 @@ export function toClusterDirectory(cluster: string): string {
   if (isPlainName(cluster)) return cluster;
   throw new Failure(
     'configuration',
+    'config-invalid',
     `CLUSTER_NAME ${JSON.stringify(cluster)} is not a valid directory name: use a name without "/", other than "." and ".."`,
   );
 }

@@ -1,3 +1,4 @@
+import { listMessages } from '../../errors.ts';
 import { createEnvironmentReader, type Environment, type EnvironmentReader } from '../environment.ts';
 import type { NameFormatter } from '../parsers.ts';
 import { toCopyVariableName, type VariableName } from '../variables.ts';
@@ -93,7 +94,7 @@ export function readForCopy<T>(
     const isKnown = env.problems.some((one) => one.variable === variable && one.message === message);
     if (!isKnown) env.problems.push({ variable, message });
   }
-  const warnings = copy.warnings.filter((warning) => !env.warnings.includes(warning));
+  const warnings = copy.warnings.filter(({ message }) => !listMessages(env.warnings).includes(message));
   for (const warning of warnings) env.warn(warning);
   return value;
 }

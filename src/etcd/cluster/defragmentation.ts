@@ -76,6 +76,7 @@ export async function awaitNoSnapshotStream(connection: Connection, signal: Abor
     if (performance.now() >= deadline) {
       throw new Failure(
         'refused',
+        'member-busy',
         `another program has been reading a snapshot from it for ${STREAM_TIMEOUT_MS / 1000} s, and would block a defragmentation`,
       );
     }

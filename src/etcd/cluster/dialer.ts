@@ -1,9 +1,9 @@
-import { Failure } from '../../errors.ts';
+import { Failure, withCode } from '../../errors.ts';
 import { mapConcurrently } from '../../util/async.ts';
 import { Connection, type EtcdSettings } from '../client/connection.ts';
 import { listMembers, listMembersOnce } from '../client/maintenance.ts';
 import { readStatus, readStatusOnce, hasLeader } from '../client/status.ts';
-import { accessDeniedError, EtcdError, toEtcdError } from '../errors.ts';
+import { accessDeniedError, chooseUnreachableCode, EtcdError, toEtcdError } from '../errors.ts';
 import { detectKine, kineError } from '../kine.ts';
 import type { ListedMember, Member, MemberStatus } from '../types.ts';
 
@@ -105,10 +105,10 @@ async function tryListMembers(
   try {
     return await (isLearner ? listMembersOnce(connection) : listMembers(connection));
   } catch (error) {
-    const { code, message } = toEtcdError(error);
+    const { code, errorCode, message } = toEtcdError(error);
     if (code === 'no-member') throw error;
     if (isLearner) return undefined;
-    throw new EtcdError(code, `its member list could not be read: ${message}`, { cause: error });
+    throw new EtcdError(code, `its member list could not be read: ${message}`, { cause: error, errorCode });
   }
 }
 
@@ -165,7 +165,7 @@ function withAgreement(member: ListedMember, listers: readonly ListingResponder[
   const [one, ...more] = missing.map(({ connection }) => connection.endpoint);
   const where = more.length === 0 ? one : `${one} and ${more.length} more`;
   const problem = `the member lists contradict each other: it is not a ${learner ? 'learner' : 'voting member'} in the list from ${where}`;
-  return { ...member, learner, problem };
+  return { ...member, learner, problem: withCode('cluster-changed', problem) };
 }
 
 /** The failure of a run that got no response from any endpoint. */
@@ -185,6 +185,7 @@ export async function noResponseError(
     return passwordUncheckedError(reasons);
   return new Failure(
     'unreachable',
+    chooseUnreachableCode(failed.map(({ error }) => error)),
     `no endpoint in ETCDCTL_ENDPOINTS responded: ${reasons}. Check that etcd is running and the endpoints are correct. ` +
       'With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY',
   );
@@ -193,12 +194,14 @@ export async function noResponseError(
 const noMemberError = (reasons: string): Failure =>
   new Failure(
     'unreachable',
+    'etcd-endpoint-unusable',
     `no endpoint in ETCDCTL_ENDPOINTS points to a voting member: ${reasons}. Use the members' own endpoints`,
   );
 
 const passwordUncheckedError = (reasons: string): Failure =>
   new Failure(
     'unreachable',
+    'cluster-no-leader',
     `etcd responds, but could not check the password of ETCDCTL_USER: ${reasons}. That needs a quorum: check the other ` +
       'members. For an emergency backup, use a client certificate without ETCDCTL_USER',
   );

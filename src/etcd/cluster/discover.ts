@@ -1,13 +1,14 @@
-import { Failure } from '../../errors.ts';
+import { type Diagnostic, Failure, listMessages, withCode } from '../../errors.ts';
 import { mapConcurrently } from '../../util/async.ts';
 import type { Connection, EtcdSettings } from '../client/connection.ts';
 import { AUTH_DISABLED_WARNING, adviseOnAdvertisedName } from '../errors.ts';
 import {
+  describeIdentityMismatch,
+  formatMember,
   type Identity,
   type ListedMember,
-  formatMember,
   type Member,
-  describeIdentityMismatch,
+  toMismatchCode,
 } from '../types.ts';
 import { explainUnsupportedVersion } from '../versions.ts';
 import { classifyAddresses } from './addresses.ts';
@@ -31,9 +32,9 @@ export interface ClusterClient extends Disposable {
   members: readonly Member[];
   connections: ReadonlyMap<string, Connection>;
   /** Why a member without a connection has none, by member ID. */
-  unreachable: ReadonlyMap<string, string>;
+  unreachable: ReadonlyMap<string, Diagnostic>;
   /** Warnings about configured and advertised endpoints that are not used. */
-  warnings: readonly string[];
+  warnings: readonly Diagnostic[];
   /** Why nothing may be written to this cluster, not even the lock: a member's etcd is too old. */
   unsupported?: string | undefined;
   /** The same as `Symbol.dispose`. */
@@ -70,7 +71,7 @@ export async function discover(settings: EtcdSettings, signal: AbortSignal): Pro
     if (responders.some(({ connection }) => connection.isPasswordUnused))
       warnings.push(AUTH_DISABLED_WARNING);
     const [unsupported] = [...findings.values()].flatMap(({ found }) =>
-      typeof found === 'string' ? [] : (explainUnsupportedVersion(found.status.version) ?? []),
+      'code' in found ? [] : (explainUnsupportedVersion(found.status.version) ?? []),
     );
     return {
       id,
@@ -97,7 +98,7 @@ async function findAll(responders: readonly Responder[], search: SearchContext) 
   const findings = new Map<string, Finding>();
   for (;;) {
     const found = [...findings.values()].flatMap((finding) =>
-      typeof finding.found === 'string' ? [] : [finding.found],
+      'code' in finding.found ? [] : [finding.found],
     );
     const members = mergeMemberLists([...responders, ...found]);
     if (members === undefined) throw onlyLearnersError(responders);
@@ -111,12 +112,13 @@ async function findAll(responders: readonly Responder[], search: SearchContext) 
 
 function collectConnections(members: readonly Member[], findings: ReadonlyMap<string, Finding>) {
   const connections = new Map<string, Connection>();
-  const unreachable = new Map<string, string>();
+  const unreachable = new Map<string, Diagnostic>();
   for (const { id, problem } of members) {
     const found = findings.get(id)?.found;
     if (found === undefined) continue;
-    if (typeof found !== 'string') connections.set(id, found.connection);
-    else unreachable.set(id, problem === undefined ? found : `${problem}; ${found}`);
+    if ('connection' in found) connections.set(id, found.connection);
+    else
+      unreachable.set(id, problem ? withCode(problem.code, `${problem.message}; ${found.message}`) : found);
   }
   return { connections, unreachable };
 }
@@ -138,6 +140,7 @@ function selectCluster(responders: readonly Responder[]): { id: string; responde
     .join(', ');
   throw new Failure(
     'configuration',
+    'etcd-endpoint-unusable',
     `ETCDCTL_ENDPOINTS has members of different clusters (${seen}): use the endpoints of one cluster`,
   );
 }
@@ -151,6 +154,7 @@ function onlyLearnersError(responders: readonly Responder[]): Failure {
   const learners = responders.map(({ connection }) => connection.endpoint).join(', ');
   return new Failure(
     'unreachable',
+    'etcd-endpoint-unusable',
     `ETCDCTL_ENDPOINTS has only learners (${learners}), which cannot be backed up: add the endpoint of a voting member`,
   );
 }
@@ -163,15 +167,25 @@ function listUnusedEndpoints(
   given: Responders,
   members: readonly Member[],
   settings: EtcdSettings,
-): string[] {
+): Diagnostic[] {
   const own = new Set(members.flatMap((member) => classifyAddresses(member, settings.endpoints).endpoints));
   return [...given].flatMap(([endpoint, responder]) => {
     if (isResponder(responder)) return [];
     if (responder.code === 'no-member' || responder.code === 'kine')
-      return [`${endpoint} in ETCDCTL_ENDPOINTS is not used: ${responder.message}`];
+      return [
+        withCode(
+          'etcd-endpoint-unusable',
+          `${endpoint} in ETCDCTL_ENDPOINTS is not used: ${responder.message}`,
+        ),
+      ];
     return own.has(endpoint)
       ? []
-      : [`${endpoint} in ETCDCTL_ENDPOINTS did not respond: ${responder.message}`];
+      : [
+          withCode(
+            'etcd-endpoint-unusable',
+            `${endpoint} in ETCDCTL_ENDPOINTS did not respond: ${responder.message}`,
+          ),
+        ];
   });
 }
 
@@ -188,9 +202,9 @@ interface SearchContext {
 
 /** The member with its connection, or the reason why it was not found. */
 interface Finding {
-  found: Responder | string;
+  found: Responder | Diagnostic;
   /** A warning about advertised addresses that are not used. */
-  warning?: string;
+  warning?: Diagnostic;
 }
 
 /**
@@ -204,15 +218,28 @@ async function findMember(member: ListedMember, search: SearchContext): Promise<
   const [asGiven] = given;
   if (!search.settings.discoverMembers)
     return {
-      found: asGiven ?? 'no endpoint in ETCDCTL_ENDPOINTS points to it, and DISCOVER_MEMBERS is false',
+      found:
+        asGiven ??
+        withCode(
+          'member-address-unusable',
+          'no endpoint in ETCDCTL_ENDPOINTS points to it, and DISCOVER_MEMBERS is false',
+        ),
     };
   if (member.name === '' && member.clientUrls.length === 0 && asGiven === undefined)
-    return { found: 'it was added and never started: it has no name and no client URLs' };
+    return {
+      found: withCode(
+        'member-not-started',
+        'it was added and never started: it has no name and no client URLs',
+      ),
+    };
   const { endpoints, plain, refused } = classifyAddresses(member, search.settings.endpoints);
   const useGiven = (found: Responder): Finding => ({
     found,
     ...(plain.length > 0 && {
-      warning: truncateReason(formatPlainTextWarning(member, plain, found.connection.endpoint)),
+      warning: withCode(
+        'member-address-unusable',
+        truncateReason(formatPlainTextWarning(member, plain, found.connection.endpoint)),
+      ),
     }),
   });
   for (const responder of given) {
@@ -222,8 +249,13 @@ async function findMember(member: ListedMember, search: SearchContext): Promise<
   const found = await findAdvertised(member, endpoints, search);
   if (!Array.isArray(found)) return { found };
   if (asGiven !== undefined) return useGiven(asGiven);
-  const reasons = [...found, ...(plain.length > 0 ? [explainPlainText(plain)] : []), ...refused];
-  return { found: reasons.length > 0 ? truncateReason(reasons.join('; ')) : 'it advertises no client URL' };
+  const reasons = [
+    ...listMessages(found),
+    ...(plain.length > 0 ? [explainPlainText(plain)] : []),
+    ...refused,
+  ];
+  const why = reasons.length > 0 ? truncateReason(reasons.join('; ')) : 'it advertises no client URL';
+  return { found: withCode(found[0]?.code ?? 'member-address-unusable', why) };
 }
 
 const MAX_REASON_CHARS = 800;
@@ -241,18 +273,26 @@ async function findAdvertised(
   { id }: ListedMember,
   endpoints: readonly string[],
   { id: clusterId, dialer }: SearchContext,
-): Promise<Responder | string[]> {
-  const reasons: string[] = [];
+): Promise<Responder | Diagnostic[]> {
+  const reasons: Diagnostic[] = [];
   for (const endpoint of endpoints) {
     const responder = await dialer.dialAdvertised(endpoint);
     if (!isResponder(responder)) {
-      reasons.push(`${endpoint}: ${responder.message}${adviseOnAdvertisedName(responder)}`);
+      const advice = adviseOnAdvertisedName(responder);
+      const code = advice === '' ? responder.errorCode : 'member-address-unusable';
+      reasons.push(withCode(code, `${endpoint}: ${responder.message}${advice}`));
       continue;
     }
-    const other = describeIdentityMismatch({ clusterId, memberId: id }, responder.status);
+    const expected = { clusterId, memberId: id };
+    const other = describeIdentityMismatch(expected, responder.status);
     if (other === undefined) return responder;
     const isLocal = responder.status.clusterId === clusterId && LOOPBACK.test(new URL(endpoint).hostname);
-    reasons.push(`${endpoint}: ${other} responds there${isLocal ? ONLY_LOOPBACK : ''}`);
+    reasons.push(
+      withCode(
+        toMismatchCode(expected, responder.status),
+        `${endpoint}: ${other} responds there${isLocal ? ONLY_LOOPBACK : ''}`,
+      ),
+    );
   }
   return reasons;
 }

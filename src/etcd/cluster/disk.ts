@@ -2,7 +2,7 @@ import { constants } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import { formatError, getErrorCode } from '../../errors.ts';
+import { type Diagnostic, formatError, getErrorCode, withCode } from '../../errors.ts';
 import { openRegular } from '../../util/bounded.ts';
 import { withTimeout } from '../../util/async.ts';
 import { readFreeBytes } from '../../util/fs.ts';
@@ -20,7 +20,7 @@ const TIMEOUT_MS = 5_000;
 export async function findDisk(
   dataDir: string,
   client: Pick<ClusterClient, 'id' | 'members'>,
-  warnings: string[],
+  warnings: Diagnostic[],
 ): Promise<MemberDisk | undefined> {
   try {
     return await withDiskTimeout(async () => {
@@ -35,8 +35,11 @@ export async function findDisk(
     });
   } catch (error) {
     warnings.push(
-      `the free space of etcd's disk is not known: ETCD_DATA_DIR (${dataDir}) is not the data directory ` +
-        `of a member of this cluster, or cannot be read (${formatError(error)})`,
+      withCode(
+        'etcd-disk-unknown',
+        `the free space of etcd's disk is not known: ETCD_DATA_DIR (${dataDir}) is not the data directory ` +
+          `of a member of this cluster, or cannot be read (${formatError(error)})`,
+      ),
     );
     return undefined;
   }

@@ -1,3 +1,4 @@
+import { type Diagnostic, withCode } from '../../errors.ts';
 import { parseStatusAlarms } from '../client/alarms.ts';
 import type { Connection } from '../client/connection.ts';
 import {
@@ -44,7 +45,7 @@ export async function inspect(
   const downgrade = await readDowngrade(client, membership, NEW_CLUSTER_ATTEMPTS);
   const compaction = await readCompaction(client, membership, warnings);
   const hashes = await compareMemberHashes(client, membership, policy);
-  if (hashes.kind === 'not-comparable') warnings.push(hashes.message);
+  if (hashes.kind === 'not-comparable') warnings.push(withCode('analysis-skipped', hashes.message));
   const disk = dataDir === undefined ? undefined : await findDisk(dataDir, client, warnings);
   return {
     id: client.id,
@@ -65,7 +66,7 @@ export async function inspect(
 export async function readAlarms(
   client: ClusterClient,
   { members, leaderId }: Membership,
-): Promise<{ alarms: Alarm[]; warnings: string[] }> {
+): Promise<{ alarms: Alarm[]; warnings: Diagnostic[] }> {
   const alarms = listMemberAlarms(members);
   const leader = client.connections.get(leaderId ?? '');
   if (leader === undefined) return { alarms, warnings: [] };
@@ -73,7 +74,7 @@ export async function readAlarms(
     return { alarms: deduplicate([...alarms, ...(await listAlarms(leader))]), warnings: [] };
   } catch (error) {
     const warning = `the alarm list could not be read, so only the alarms in each member's status are known: ${toEtcdError(error).message}`;
-    return { alarms, warnings: [warning] };
+    return { alarms, warnings: [withCode('etcd-request-failed', warning)] };
   }
 }
 
@@ -102,7 +103,7 @@ async function readMemberQuota(client: ClusterClient, { id, status }: Member): P
 async function readCompaction(
   client: ClusterClient,
   { members, leaderId }: Membership,
-  warnings: string[],
+  warnings: Diagnostic[],
 ): Promise<Pick<ClusterStatus, 'compactRevKey' | 'compactRevision'>> {
   const source =
     members.find((member) => member.id === leaderId) ??
@@ -114,7 +115,12 @@ async function readCompaction(
   const key = await readOrReason(connection, readCompactRevKey);
   const revision = await readOrReason(connection, readCompactRevision);
   if (typeof revision === 'string')
-    warnings.push(`the compact revision could not be read at ${formatMember(source)}: ${revision}`);
+    warnings.push(
+      withCode(
+        'etcd-request-failed',
+        `the compact revision could not be read at ${formatMember(source)}: ${revision}`,
+      ),
+    );
   if (typeof key !== 'string' && key.kind === 'absent' && (await hasNoKeys(connection)))
     warnings.push(NO_KEYS_WARNING);
   return {

@@ -1,13 +1,15 @@
+import { type Diagnostic, withCode } from '../../errors.ts';
 import { createBackoff, createMinuteThrottle, pause } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
 import { readStatus, readStatusOnce, hasLeader } from '../client/status.ts';
 import { EtcdError, mayHaveBeenDone, toEtcdError } from '../errors.ts';
 import {
+  describeIdentityMismatch,
+  getVoters,
   type Identity,
   type Member,
   type MemberStatus,
-  describeIdentityMismatch,
-  getVoters,
+  toMismatchCode,
 } from '../types.ts';
 import { explainUnsupportedVersion } from '../versions.ts';
 import { type ClusterClient, toIdentity } from './discover.ts';
@@ -64,11 +66,17 @@ function findMemberProblem(
   behind: boolean,
   committed: number,
   term?: number,
-): string | undefined {
-  if (!hasLeader(status)) return 'it sees no leader';
-  if (term !== undefined && status.raftTerm < term) return 'it follows a leader of an older term';
-  if (behind) return `it lags: it has applied ${status.raftAppliedIndex} of ${committed} committed entries`;
-  return explainUnsupportedVersion(status.version);
+): Diagnostic | undefined {
+  if (!hasLeader(status)) return withCode('cluster-no-leader', 'it sees no leader');
+  if (term !== undefined && status.raftTerm < term)
+    return withCode('member-lagging', 'it follows a leader of an older term');
+  if (behind)
+    return withCode(
+      'member-lagging',
+      `it lags: it has applied ${status.raftAppliedIndex} of ${committed} committed entries`,
+    );
+  const unsupported = explainUnsupportedVersion(status.version);
+  return unsupported === undefined ? undefined : withCode('etcd-version-unsafe', unsupported);
 }
 
 const readOnce = (client: ClusterClient, list: readonly Member[]): Promise<Member[]> =>
@@ -76,7 +84,10 @@ const readOnce = (client: ClusterClient, list: readonly Member[]): Promise<Membe
     list.map(async (member) => {
       const connection = client.connections.get(member.id);
       if (connection !== undefined) return readMember(member, connection, toIdentity(client, member));
-      return { ...member, problem: client.unreachable.get(member.id) ?? 'it cannot be reached' };
+      return {
+        ...member,
+        problem: client.unreachable.get(member.id) ?? withCode('member-unreachable', 'it cannot be reached'),
+      };
     }),
   );
 
@@ -86,9 +97,13 @@ async function readMember(member: Member, connection: Connection, expected: Iden
     const status = await readStatus(connection);
     const other = describeIdentityMismatch(expected, status);
     if (other === undefined) return { ...member, endpoint, status };
-    return { ...member, problem: `${other} now responds at ${endpoint}` };
+    return {
+      ...member,
+      problem: withCode(toMismatchCode(expected, status), `${other} now responds at ${endpoint}`),
+    };
   } catch (error) {
-    return { ...member, problem: `it does not respond at ${endpoint}: ${toEtcdError(error).message}` };
+    const { errorCode, message } = toEtcdError(error);
+    return { ...member, problem: withCode(errorCode, `it does not respond at ${endpoint}: ${message}`) };
   }
 }
 

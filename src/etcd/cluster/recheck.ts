@@ -2,7 +2,7 @@ import { Failure } from '../../errors.ts';
 import type { Log } from '../../log.ts';
 import { createBackoff, createMinuteThrottle } from '../../util/async.ts';
 import { listMembersLinearizable } from '../client/maintenance.ts';
-import { type EtcdError, toEtcdError } from '../errors.ts';
+import { toEtcdError } from '../errors.ts';
 import type { ClusterStatus, Verdict } from '../types.ts';
 import type { ClusterClient } from './discover.ts';
 import { measureAgain } from './disk.ts';
@@ -43,11 +43,16 @@ export async function awaitApproval(
   const backOff = createBackoff(...POLL_MS, signal);
   for (;;) {
     const { cluster, verdict } = await readAndDecide();
-    if (verdict.kind === 'never') throw new Failure('refused', verdict.reason);
+    if (verdict.kind === 'never') throw new Failure('refused', verdict.code, verdict.reason);
     const now = performance.now();
     allowedSince = verdict.kind === 'go' ? (allowedSince ?? now) : undefined;
     if (cluster !== undefined && allowedSince !== undefined && now - allowedSince >= steadyMs) return cluster;
-    if (now >= deadline) throw new Failure('refused', explainVerdict(verdict, steadyMs));
+    if (now >= deadline)
+      throw new Failure(
+        'refused',
+        verdict.kind === 'go' ? 'cluster-unhealthy' : verdict.code,
+        explainVerdict(verdict, steadyMs),
+      );
     if (verdict.kind === 'not-now' && shouldWarn())
       log.warn({ reason: verdict.reason }, 'cluster is not well yet, waiting for it');
     await backOff();
@@ -58,12 +63,11 @@ export async function awaitApproval(
       const cluster = await readAgain(client, planned, signal);
       return { cluster, verdict: decide(cluster) };
     } catch (error) {
-      return { verdict: { kind: 'not-now', reason: explainUnreadList(toEtcdError(error)) } };
+      const { errorCode: code, message } = toEtcdError(error);
+      return { verdict: { kind: 'not-now', code, reason: `the member list could not be read: ${message}` } };
     }
   }
 }
-
-const explainUnreadList = ({ message }: EtcdError): string => `the member list could not be read: ${message}`;
 
 const explainVerdict = (verdict: Verdict, steadyMs: number): string =>
   verdict.kind === 'go' ? `the cluster did not stay healthy for ${steadyMs / 1000} s` : verdict.reason;

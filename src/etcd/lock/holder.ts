@@ -20,7 +20,7 @@ export class LockHeldError extends Failure {
   readonly holder: LockHolder;
 
   constructor(message: string, holder: LockHolder) {
-    super('locked', message);
+    super('locked', 'lock-held', message);
     this.holder = holder;
   }
 }

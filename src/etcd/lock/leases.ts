@@ -232,7 +232,7 @@ const explainHeld = (holder: string, why: string): string =>
   `another run holds the lock ${LOCK_KEY} (${holder}): ${why}`;
 
 const lockHeldError = (holder: string, why: string): Failure =>
-  new Failure('locked', explainHeld(holder, why));
+  new Failure('locked', 'lock-stuck', explainHeld(holder, why));
 
 /** How much longer than its remaining seconds a lease can exist: etcd checks for expired ones twice a second. */
 const EXPIRY_SLACK_MS = 5_000;

@@ -348,11 +348,13 @@ const notCreatedError = (attempts: number): EtcdError =>
     `etcd did not create the key ${LOCK_KEY} (attempts: ${attempts}), although it does not exist`,
   );
 
-const refusedError = (what: string): Failure => new Failure('refused', `${what}, so this run stops here`);
+const refusedError = (what: string): Failure =>
+  new Failure('refused', 'lock-held', `${what}, so this run stops here`);
 
 const uncheckedError = (reason: EtcdError): Failure =>
   new Failure(
     'step',
+    reason.errorCode,
     `the lock ${LOCK_KEY} could not be checked, so this run stops here: ${reason.message}`,
     { cause: reason },
   );

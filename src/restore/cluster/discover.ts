@@ -69,10 +69,15 @@ export function parseHost(host: string, member: LocalMember): Peer {
   if (url === null || !url.protocol.startsWith('http') || url.pathname !== '/' || url.username !== '')
     throw new Failure(
       'configuration',
+      'argument-invalid',
       `--join ${JSON.stringify(host)} should be a host, HOST:PORT, or a peer URL such as https://10.0.0.1:2380`,
     );
   const peer = { name: '', peerUrls: [`${url.protocol}//${url.hostname}:${url.port || own.port}`] };
   if (isSameMember(peer, toPeer(member)))
-    throw new Failure('configuration', `--join ${host} is this node: specify a node whose etcd is running`);
+    throw new Failure(
+      'configuration',
+      'argument-invalid',
+      `--join ${host} is this node: specify a node whose etcd is running`,
+    );
   return peer;
 }

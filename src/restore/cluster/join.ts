@@ -70,7 +70,7 @@ export async function addMember(target: Target, from: JoinJournal): Promise<Join
     });
   });
   if (missing !== undefined)
-    throw new Failure('unreachable', `this node has not joined a cluster: ${missing}`);
+    throw new Failure('unreachable', 'restore-not-ready', `this node has not joined a cluster: ${missing}`);
   return journal;
 }
 
@@ -152,11 +152,13 @@ export async function checkVersion(target: Target, { running: [peer] }: RunningC
   const [major, minor] = (peer && (await readClusterVersion(target, peer)))?.split('.') ?? [];
   // An older cluster has no learners: it would add a voting member, and could lose its quorum.
   const unsupported = explainUnsupportedVersion(version ?? '');
-  if (unsupported !== undefined) throw new Failure('refused', `this node cannot join: ${unsupported}`);
+  if (unsupported !== undefined)
+    throw new Failure('refused', 'restore-version-mismatch', `this node cannot join: ${unsupported}`);
   if (version === undefined || minor === undefined || isAtLeast(version, Number(major), Number(minor)))
     return;
   throw new Failure(
     'refused',
+    'restore-version-mismatch',
     `etcd on this node is ${version}, and the cluster runs ${major}.${minor}: an older etcd cannot join it. Use a ${major}.${minor} image in the etcd manifest`,
   );
 }

@@ -45,6 +45,7 @@ export function describeRivals(rivals: readonly RunningCluster[], command: strin
 export const rivalsError = (description: string): Failure =>
   new Failure(
     'refused',
+    'restore-second-cluster',
     `etcd was not started here: ${description}. Then run the same command here, or repeat --start. To join the other cluster instead, run etcd-upkeep restore --join here`,
   );
 

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { Failure } from '../../errors.ts';
+import { Failure, formatWarning } from '../../errors.ts';
 import { type AdminClient, LONG_CALL_TIMEOUT_MS, type MemberState } from '../../etcd/admin.ts';
 import { AUTH_DISABLED_WARNING, toEtcdError } from '../../etcd/errors.ts';
 import { pause } from '../../util/async.ts';
@@ -32,7 +32,7 @@ export async function verifyMember(target: Target, journal: Journal): Promise<vo
   const verify = async (client: AdminClient): Promise<void> => {
     const state = await client.readState();
     compareState(target, journal, expected, state);
-    if (client.isPasswordUnused) note(`warning: ${AUTH_DISABLED_WARNING}`);
+    if (client.isPasswordUnused) note(formatWarning(AUTH_DISABLED_WARNING));
     const members = listVoters(state.members)
       .map(({ name }) => name)
       .toSorted()
@@ -150,4 +150,8 @@ async function testWrite(client: AdminClient): Promise<void> {
 }
 
 const verifyError = (difference: string): Failure =>
-  new Failure('step', `the restore could not be verified, so the API server stays stopped: ${difference}`);
+  new Failure(
+    'step',
+    'restore-not-verified',
+    `the restore could not be verified, so the API server stays stopped: ${difference}`,
+  );

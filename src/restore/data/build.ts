@@ -74,7 +74,7 @@ async function checkData(directory: string, expected: number): Promise<void> {
     if (revision < expected) throw new Error(`its revision is ${revision} instead of ${expected}`);
   } catch (error) {
     const message = `the restored database ${path} is not usable: ${formatError(error)}. Nothing was changed`;
-    throw new Failure('step', message, { cause: error });
+    throw new Failure('step', 'restore-not-verified', message, { cause: error });
   }
 }
 

@@ -39,6 +39,7 @@ export async function findEtcdutl(path: string | undefined, signal: AbortSignal)
   if (result === undefined)
     throw new Failure(
       'configuration',
+      'restore-needs-etcdutl',
       `there is no etcdutl on the PATH, and it is needed to build etcd's data: ${INSTALL_ADVICE}`,
     );
   const [, version = ''] = /etcdutl version: (\S+)/.exec(result.output) ?? [];
@@ -46,6 +47,7 @@ export async function findEtcdutl(path: string | undefined, signal: AbortSignal)
   if (!isAtLeast(version, 3, 6))
     throw new Failure(
       'configuration',
+      'restore-needs-etcdutl',
       `etcdutl on the PATH is ${version || 'of an unknown version'}, too old: ${INSTALL_ADVICE}`,
     );
   return {
@@ -69,6 +71,7 @@ export async function findEtcdutl(path: string | undefined, signal: AbortSignal)
       if (restored?.code === 0) return;
       throw new Failure(
         'step',
+        'restore-step-failed',
         `etcdutl could not restore ${snapshot}: ${extractReason(restored?.output ?? '')}. Nothing was changed. Correct that, and ` +
           'run the same command again',
       );

@@ -2,7 +2,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Database, openDatabase } from '../../bolt/database.ts';
 import { NotADatabase } from '../../bolt/file/layout.ts';
-import { formatError } from '../../errors.ts';
+import { formatError, formatWarning, withCode } from '../../errors.ts';
 import { type MemberState, parseAlarm } from '../../etcd/admin.ts';
 import { Message } from '../../etcd/grpc/message.ts';
 import type { Alarm } from '../../etcd/types.ts';
@@ -77,8 +77,11 @@ export async function describeAlarms(snapshot: string): Promise<string | undefin
   const quota = names.has('NOSPACE')
     ? '. If NOSPACE returns, compact and defragment, or raise --quota-backend-bytes'
     : '';
-  return (
-    `warning: the snapshot has the alarm ${[...names].join(' and ')}, so the restored etcd refuses writes. ` +
-    `After it starts, run: etcdctl alarm disarm${quota}`
+  return formatWarning(
+    withCode(
+      names.has('NOSPACE') ? 'etcd-nospace' : 'members-differ',
+      `the snapshot has the alarm ${[...names].join(' and ')}, so the restored etcd refuses writes. ` +
+        `After it starts, run: etcdctl alarm disarm${quota}`,
+    ),
   );
 }

@@ -54,6 +54,7 @@ export function parseInitialCluster(text: string): Peer[] {
     if (name === undefined || url === undefined)
       throw new Failure(
         'configuration',
+        'argument-invalid',
         `--initial-cluster has the invalid entry ${JSON.stringify(part)}: it should be NAME=https://ADDRESS:2380 for each member, ` +
           'separated by commas',
       );

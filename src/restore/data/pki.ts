@@ -20,6 +20,7 @@ export async function compareFile(
     if (!status.isDirectory())
       throw new Failure(
         'refused',
+        'restore-node-misconfigured',
         `${path} cannot be unpacked: ${parent} is a symlink or a file. Make it a directory, and run the same command again`,
       );
   }

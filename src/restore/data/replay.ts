@@ -13,6 +13,7 @@ export function unrecoverableError({ node, data }: Target, problem: string): Fai
   const directory = node.toHostPath(join(data, DATA));
   return new Failure(
     'backup',
+    'database-damaged',
     `the data in ${directory} cannot be recovered: ${problem}. Use another member, or a backup. If only the WAL is damaged, ` +
       `restore the file ${directory}/snap/db`,
   );

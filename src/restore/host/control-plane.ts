@@ -53,6 +53,7 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
     if (now - began > STOP_TIMEOUT_MS)
       throw new Failure(
         'step',
+        'restore-step-failed',
         `${running.join(', ')} did not stop within ${STOP_TIMEOUT_MS / 60_000} minutes, so the data was not changed. Restart ` +
           'kubelet (systemctl restart kubelet), and run the same command again',
       );
@@ -144,6 +145,7 @@ export async function launchEtcd({ node, member, pods, data, signal, note }: Tar
   if (!(await exists(join(data, 'member'))))
     throw new Failure(
       'step',
+      'restore-step-failed',
       `there is no data in ${node.toHostPath(data)}, so etcd was not started: run etcd-upkeep restore --undo`,
     );
   const etcd = pods.get('etcd');
@@ -186,6 +188,7 @@ async function waitFor(
     if (now - began > START_TIMEOUT_MS)
       throw new Failure(
         'unreachable',
+        'restore-not-ready',
         `${what} did not become ready within ${START_TIMEOUT_MS / 60_000} minutes: ${detail}. Check its log (crictl ps --all, ` +
           `crictl logs ID). ${advice}`,
       );

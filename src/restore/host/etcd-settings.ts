@@ -25,6 +25,7 @@ export type ReadSetting = (flag: string) => string | undefined;
 export const uncertainError = (source: string, why: string): Failure =>
   new Failure(
     'configuration',
+    'restore-layout-unsupported',
     `etcd's settings cannot be determined from ${source}: ${why}. Nothing was changed. Restore into a directory with ` +
       '--into DIR, and swap the data manually',
   );

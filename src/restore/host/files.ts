@@ -25,6 +25,7 @@ export async function checkFree(directory: string, bytes: number): Promise<void>
   if (free === undefined || free >= bytes) return;
   throw new Failure(
     'backup',
+    'disk-full',
     `not enough space: ${directory} has ${formatBytes(free)} free, and the restore needs ${formatBytes(bytes)}. ` +
       'Nothing was changed. Free up space there, and run the same command again',
   );

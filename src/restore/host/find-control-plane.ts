@@ -18,7 +18,7 @@ export class NoEtcdError extends Failure {
   readonly hasPods: boolean;
 
   constructor(message: string, hasPods: boolean) {
-    super('configuration', message);
+    super('configuration', 'restore-no-etcd', message);
     this.hasPods = hasPods;
   }
 }
@@ -41,6 +41,7 @@ export async function findControlPlane(node: Node): Promise<ControlPlane> {
   if (other === undefined) return { member, pods };
   throw new Failure(
     'configuration',
+    'restore-node-misconfigured',
     `the running etcd (process ${other.pid}) uses ${other.path}, but its settings specify the data directory ` +
       `${member.dataDir}. Nothing was changed. If the settings are correct, stop that etcd (after systemctl daemon-reload, ` +
       'if it is a unit). Otherwise correct them. Then run the same command again',
@@ -81,6 +82,7 @@ async function findWithoutPod(node: Node, pods: ControlPlane['pods']): Promise<L
   if (hasData && (future !== undefined || pods.size > 0))
     throw new Failure(
       'configuration',
+      'restore-node-misconfigured',
       `${missing}, but ${KUBEADM_DATA} has etcd's data. Nothing was changed. ${putBack}. If that data is obsolete, rename ` +
         `${KUBEADM_DATA}/member`,
     );
@@ -106,6 +108,7 @@ function movedError(node: Node, moved: ReadonlyMap<string, string>): Failure {
   );
   return new Failure(
     'configuration',
+    'restore-node-misconfigured',
     `${node.toHostPath(node.manifests)} has no manifest for ${[...moved.keys()].join(', ')}, so the restore could not start ` +
       'the control plane. Nothing was changed. If these are the current manifests, move them, and run the same command ' +
       `again: mkdir -p ${stopped} && mv ${paths.join(' ')} ${stopped}/`,
@@ -119,6 +122,7 @@ async function checkOneFileSystem({ manifests, stopped, toHostPath }: Node): Pro
   if ((await stat(manifests)).dev === (await stat(nearest)).dev) return;
   throw new Failure(
     'configuration',
+    'restore-node-misconfigured',
     `${toHostPath(manifests)} and ${toHostPath(stopped)} are on different file systems, so the manifests cannot be moved ` +
       `atomically. Nothing was changed. Make ${toHostPath(stopped)} a symlink to a new directory next to the manifests`,
   );

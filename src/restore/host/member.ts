@@ -62,6 +62,7 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
   if (read('wal-dir'))
     throw new Failure(
       'configuration',
+      'restore-layout-unsupported',
       `${source} has --wal-dir, so etcd's data is in two places, which cannot be swapped atomically. Restore into a ` +
         'directory with --into DIR, and move the files manually',
     );
@@ -84,6 +85,7 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
   if (clients.length === 0)
     throw new Failure(
       'configuration',
+      'restore-layout-unsupported',
       `${source} has only unix sockets in --listen-client-urls, so the result of a restore cannot be checked. Add a ` +
         'TCP URL, or restore into a directory with --into DIR',
     );

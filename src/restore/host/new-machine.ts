@@ -79,6 +79,7 @@ export async function detectIdentity(): Promise<NodeIdentity> {
   if (found === undefined)
     throw new Failure(
       'configuration',
+      'restore-node-misconfigured',
       'this machine has no IP address for etcd. Configure its network first',
     );
   return { name: hostname().toLowerCase(), address: found.address };

@@ -38,12 +38,14 @@ export async function openNode(given: string | undefined, path: string | undefin
   if (userInfo().uid !== 0)
     throw new Failure(
       'configuration',
+      'restore-needs-root',
       "only root can restore a node's etcd. Use sudo, or run the image with --user 0",
     );
   const mounted = given ?? ((await exists(MOUNTED)) ? MOUNTED : '/');
   const root = await realpath(mounted).catch(() => {
     throw new Failure(
       'configuration',
+      'argument-invalid',
       `${mounted} does not exist: --root must be the directory that contains the node's files`,
     );
   });
@@ -51,6 +53,7 @@ export async function openNode(given: string | undefined, path: string | undefin
   if (!(await exists(toLocalPath('/proc/1/net/tcp'))))
     throw new Failure(
       'configuration',
+      'restore-node-misconfigured',
       `${toLocalPath('/proc')} does not show the node's processes: mount all of the node's file systems, with rbind`,
     );
   return {
@@ -87,7 +90,11 @@ function resolveInRoot(root: string, path: string): string {
     const target = readLink(join(root, next));
     if (target === undefined) resolved = next;
     else if (links === MAX_LINKS)
-      throw new Failure('configuration', `${path} has a symlink loop. Correct the links`);
+      throw new Failure(
+        'configuration',
+        'restore-node-misconfigured',
+        `${path} has a symlink loop. Correct the links`,
+      );
     else {
       links += 1;
       resolved = target.startsWith('/') ? '/' : dirname(next);

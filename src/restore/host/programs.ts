@@ -27,7 +27,12 @@ export function runProgram(
       else if (error === null) resolve({ code: 0, output });
       else if (error.code === 'ENOENT') resolve(undefined);
       else if (typeof error.code === 'number') resolve({ code: error.code, output });
-      else reject(new Failure('step', `${file} did not finish: ${error.message}`, { cause: error }));
+      else
+        reject(
+          new Failure('step', 'restore-step-failed', `${file} did not finish: ${error.message}`, {
+            cause: error,
+          }),
+        );
     });
   });
 }

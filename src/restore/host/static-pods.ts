@@ -54,6 +54,7 @@ export async function findStaticPods(node: Node): Promise<Map<Component, StaticP
       if (other !== undefined && other.file !== file)
         throw new Failure(
           'configuration',
+          'restore-node-misconfigured',
           `${node.toHostPath(node.manifests)} has two manifests for ${pod.component}: ${other.file} and ${file}. kubelet starts ` +
             'every file there, so after a restore both would run. Move the unused one to another directory',
         );
@@ -74,7 +75,7 @@ export async function readStaticPod(node: Node, path: string): Promise<StaticPod
     return parsePod(basename(path), parse(await readFile(local, 'utf8'), { logLevel: 'error' }));
   } catch (error) {
     const message = `${path} cannot be read: ${formatError(error)}. Correct it, or move it away`;
-    throw new Failure('configuration', message, { cause: error });
+    throw new Failure('configuration', 'restore-node-misconfigured', message, { cause: error });
   }
 }
 

@@ -39,7 +39,11 @@ export async function findUnit(node: Node): Promise<Launch | undefined> {
   const text = await readText(node, file);
   if (text === undefined) return undefined;
   if (text === '')
-    throw new Failure('configuration', `${file} is masked, so etcd cannot start. Run: systemctl unmask etcd`);
+    throw new Failure(
+      'configuration',
+      'restore-node-misconfigured',
+      `${file} is masked, so etcd cannot start. Run: systemctl unmask etcd`,
+    );
   const assignments = [text, ...(await readDropIns(node, name))].flatMap(parseServiceSection);
   /** An empty assignment resets a list. */
   const list = (wanted: string): string[] => {
@@ -127,6 +131,7 @@ async function buildEnvironment(
     if (names.length === 0 && !setting.startsWith('-'))
       throw new Failure(
         'configuration',
+        'restore-node-misconfigured',
         `${unit} needs ${pattern}, which is missing, so etcd cannot start. Create it`,
       );
     for (const file of names)

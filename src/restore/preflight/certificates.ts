@@ -29,6 +29,7 @@ export async function checkCertificates(
     if (validFromDate > now || validToDate < now)
       throw new Failure(
         'refused',
+        'certificate-expiring',
         `the certificate ${path} is valid from ${formatDay(validFromDate)} to ${formatDay(validToDate)}, but the date on ` +
           `this node is ${formatDay(now)}: the control plane would not start again. Nothing was changed. Correct the clock, or renew the certificate ` +
           '(kubeadm certs renew all), and run the same command again',

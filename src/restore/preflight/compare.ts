@@ -139,7 +139,7 @@ function createKeyIndex(prefix: Buffer) {
       if (!isObject || isIgnoredKey({ bytes: key, keyAt: 0, keyLength: key.length })) return -1;
       const known = ids.getCount();
       const id = ids.getId(key, 0, key.length);
-      if (id < 0) throw new Failure('backup', 'they have too many keys to compare');
+      if (id < 0) throw new Failure('backup', 'backup-too-large', 'they have too many keys to compare');
       if (id === known) register(id, key);
       if (main < (newest[side][id] ?? 0)) return id;
       newest[side][id] = main;

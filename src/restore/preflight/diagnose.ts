@@ -72,6 +72,7 @@ export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, own }:
   if (isHealthy)
     throw new Failure(
       'refused',
+      'restore-cluster-healthy',
       'etcd on this node is healthy: a restore would discard everything that was written since the backup. Nothing was ' +
         'changed. If its data is wrong or lost, add --replace-healthy. To recover a few objects, see "Recover one object" ' +
         'in the manual',
@@ -82,12 +83,14 @@ export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, own }:
   if (olderRevision !== undefined)
     throw new Failure(
       'refused',
+      'restore-newer-data',
       `the cluster on ${formatMembers(running)} is healthy, but it has only revision ${olderRevision}, and this member has ` +
         `${own.data?.revision}. Nothing was changed. If those members have lost their data, run etcd-upkeep restore ` +
         `--from-member --replace-healthy here. If their data is correct, run ${joinCommand} --replace-healthy`,
     );
   throw new Failure(
     'refused',
+    'restore-join-instead',
     `the cluster on ${formatMembers(running)} ${problem ? `may be healthy (${problem})` : 'is healthy'}, and only this ` +
       `member is not. Nothing was changed. To repair this member without losing data, run ${joinCommand}. ` +
       'To replace the data of the entire cluster, add --replace-healthy',

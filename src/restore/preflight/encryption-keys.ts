@@ -88,6 +88,7 @@ export async function checkEncryption(
   if (missing.length === 0) return;
   throw new Failure(
     'refused',
+    'restore-keys-missing',
     `the backup has Secrets that are encrypted with the key ${missing.join(', ')}, which ` +
       `${path ?? 'the API server, without --encryption-provider-config,'} does not have, or has with a different secret: no Secret ` +
       'could be read. Nothing was changed. Add the key from the time of the backup to the file, and run the same command again',

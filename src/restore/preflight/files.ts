@@ -70,6 +70,7 @@ export async function planFiles(
   if (!hasPki && !contents.has(ETCD_CA_KEY) && !contents.has(PEER_CERTIFICATE))
     throw new Failure(
       'configuration',
+      'restore-keys-missing',
       `there is no etcd on this node, and ${snapshot.name} does not include ${PKI}. On a new machine, copy that directory ` +
         'here, or use a backup with BACKUP_FILES. Otherwise run the command on a control-plane node, or add --into DIR',
     );

@@ -45,6 +45,7 @@ export async function waitForRestoreToBegin(target: Target, { own, peers }: Diag
   if (missing !== undefined)
     throw new Failure(
       'refused',
+      'restore-cluster-healthy',
       `${missing}. Nothing was changed. To stop it now and wait for that restore, add --replace-healthy`,
     );
 }
@@ -55,6 +56,7 @@ export async function checkTicket(target: Target, diagnosis: Diagnosis, ticket: 
   if (minor !== ticket.etcd)
     throw new Failure(
       'refused',
+      'restore-version-mismatch',
       `etcd on this node is ${minor}, and ${ticket.etcd} on the first node. Nothing was changed. Use the same image in both manifests`,
     );
   const { isHealthy, own } = diagnosis;
@@ -66,6 +68,7 @@ export async function checkTicket(target: Target, diagnosis: Diagnosis, ticket: 
   if (!isUsed && (!isComplete || (await findReasonToLeave(target, diagnosis)) !== undefined)) return;
   throw new Failure(
     'refused',
+    'restore-nothing-to-do',
     `etcd on this node is healthy, and ${isUsed ? 'already runs on restored data' : 'no node has stopped for a restore'}: the ` +
       "ticket's restore is over. Nothing was changed. A new restore on the first node prints a new ticket",
   );

@@ -95,6 +95,7 @@ export async function planRestore(
   if (compared.isSameCluster === false && !lostData && !given.anotherCluster)
     throw new Failure(
       'refused',
+      'restore-other-cluster',
       `${snapshot.name} is a backup of another cluster: its kube-system namespace has a different UID from the one in ` +
         `${node.toHostPath(data)}. ${NOTHING}. If this node should run that cluster, add --another-cluster`,
     );
@@ -125,6 +126,7 @@ function refuseOldEtcd(name: string, version: string | undefined, local: string 
   if (local === undefined || major === undefined || isAtLeast(local, Number(major), Number(minor))) return;
   throw new Failure(
     'refused',
+    'restore-version-mismatch',
     `etcd on this node is ${local}, and ${name} was taken from ${version}: an older etcd does not start on newer ` +
       `data. ${NOTHING}. Use a ${major}.${minor} image in the etcd manifest, and run the same command again`,
   );
@@ -143,6 +145,7 @@ function chooseMembers(member: LocalMember, known: Peer[], given: string | undef
   if (given === undefined) return [toPeer(member)];
   throw new Failure(
     'configuration',
+    'argument-invalid',
     `this node is ${member.name} at ${member.peerUrls}, which is not one of the members ${formatInitialCluster(members)}. ` +
       `${NOTHING}. Add it to --initial-cluster, or omit that flag`,
   );

@@ -1,7 +1,7 @@
 import { pathToFileURL } from 'node:url';
 import { MissingKey } from '../../backup/codec.ts';
 import { loadStoreSettings } from '../../config/settings.ts';
-import { Failure } from '../../errors.ts';
+import { Failure, formatDiagnostic } from '../../errors.ts';
 import { findNodeStore, NODE_STORE } from '../../repository/node-directory.ts';
 import { findEarlierBackups } from '../../repository/previous-store.ts';
 import type { MemberData } from '../data/member-data.ts';
@@ -22,7 +22,7 @@ export async function useNodeStore(context: CommandContext, node: Node): Promise
   };
   try {
     const earlier = await findEarlierBackups(env, loadStoreSettings(env).store, context.signal);
-    if (earlier !== undefined) context.note(earlier);
+    if (earlier !== undefined) context.note(formatDiagnostic(earlier));
   } catch (error) {
     // Not every restore needs a store. One that does reports the wrong setting.
     if (!(error instanceof Failure)) throw error;

@@ -48,12 +48,13 @@ export async function storeSnapshot(
   const task = { file, source, cluster, settings: { ...configured, recipients }, version: context.version };
   // A first store without backups is gone, or is only the default directory. The second store is then the one in use.
   const candidates = stores.toSorted((a, b) => Number(hasBackups(b)) - Number(hasBackups(a)));
-  let failure = new Failure('backup', 'no store is available');
+  let failure = new Failure('backup', 'store-not-found', 'no store is available');
   for (const [index, { config }] of candidates.entries()) {
     if (index > 0) context.note(`${failure.message}. Trying the other store`);
     if (config.kind !== 'file' && existing === undefined && configured.clusterName === undefined) {
       failure = new Failure(
         'configuration',
+        'config-invalid',
         'CLUSTER_NAME is required to store the first backup in a bucket',
       );
       continue;
@@ -61,6 +62,7 @@ export async function storeSnapshot(
     const timedOut = (): Failure =>
       new Failure(
         'backup',
+        'backup-timeout',
         `storing the backup took longer than BACKUP_TIMEOUT (${configured.timeoutMs / 1000} s)`,
       );
     const write = async (signal: AbortSignal): Promise<string> =>
@@ -94,6 +96,7 @@ async function findRecipients(stores: readonly SearchedStore[]): Promise<string[
       if (one.ok && one.archived === undefined) return one.manifest.encryption.recipients;
     throw new Failure(
       'configuration',
+      'config-invalid',
       `${entry.name} is encrypted, but its recipients cannot be read from its manifest. Set BACKUP_AGE_RECIPIENTS`,
     );
   });
@@ -125,7 +128,7 @@ async function writeBackup(store: Store, task: Task, signal: AbortSignal): Promi
   const pending = await store.create(name, announcedBytes);
   try {
     const verifier = createStructureVerifier(
-      (damage) => new Failure('backup', `${file} is damaged (${damage})`),
+      (damage) => new Failure('backup', 'backup-damaged', `${file} is damaged (${damage})`),
     );
     let counter: ReturnType<typeof createCounter> | undefined;
     const { digests } = await writeVerified(readRange(handle), encoding, pending, {

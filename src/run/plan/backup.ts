@@ -4,13 +4,13 @@ import { type Decision, type Policy, proceed, refuse, skip } from './decision.ts
 import { filterAlarms, listBackupDoubts } from './health.ts';
 
 export function decideBackup(cluster: ClusterStatus, { backup }: Pick<Policy, 'backup'>): Decision {
-  if (!backup.enabled) return skip('BACKUP_ENABLED is false');
+  if (!backup.enabled) return skip('step-disabled', 'BACKUP_ENABLED is false');
   const [source] = rankBackupSources(cluster);
   if (source === undefined) {
     const silent = getVoters(cluster).map(
-      (member) => `${formatMember(member)}: ${member.problem ?? 'it did not respond'}`,
+      (member) => `${formatMember(member)}: ${member.problem?.message ?? 'it did not respond'}`,
     );
-    return refuse(`no voting member can serve a snapshot (${silent.join('; ')})`);
+    return refuse('etcd-unreachable', `no voting member can serve a snapshot (${silent.join('; ')})`);
   }
   const { member, doubts } = source;
   const role = member.id === cluster.leaderId ? 'the leader' : 'a follower';
@@ -80,18 +80,19 @@ function listSourceDoubts(member: Member, cluster: ClusterStatus): string[] {
     ...(hashes.kind === 'mismatch' && hashes.majority.length === 0
       ? ['no majority has the same data, so this copy may be the wrong one']
       : []),
-    ...(member.problem === undefined ? [] : [`it is unhealthy: ${member.problem}`]),
+    ...(member.problem === undefined ? [] : [`it is unhealthy: ${member.problem.message}`]),
   ];
 }
 
 /** Whether old backups may be deleted once this run's own is verified. */
 export function decidePrune(cluster: ClusterStatus, { backup }: Policy): Decision {
-  if (!backup.enabled) return skip('BACKUP_ENABLED is false');
-  if (keepsAll(backup)) return skip('every BACKUP_KEEP_* is 0: all backups are kept');
+  if (!backup.enabled) return skip('step-disabled', 'BACKUP_ENABLED is false');
+  if (keepsAll(backup)) return skip('step-disabled', 'every BACKUP_KEEP_* is 0: all backups are kept');
   // One unhealthy member is no reason to keep them: the disk would fill.
   const doubts = listBackupDoubts(cluster);
   if (doubts.length > 0) {
     return refuse(
+      'cluster-unhealthy',
       `no backup is deleted, because ${doubts.join(' and ')}: an older one may be the only good one`,
     );
   }

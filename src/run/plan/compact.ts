@@ -1,3 +1,4 @@
+import { type Diagnostic, withCode } from '../../errors.ts';
 import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
 import { formatAge, pluralize } from '../../util/format.ts';
 import { filterAlarms } from './health.ts';
@@ -31,17 +32,17 @@ export interface ReportedWindow extends Window {
 export function decideCompaction(
   cluster: ClusterStatus,
   policy: Policy,
-  problems: readonly string[],
+  problems: readonly Diagnostic[],
 ): Decision {
-  if (!policy.compaction.enabled) return skip('COMPACTION_ENABLED is false');
+  if (!policy.compaction.enabled) return skip('step-disabled', 'COMPACTION_ENABLED is false');
   if (problems.length > 0) return refuseUnhealthy(problems);
   const { compactRevKey: key } = cluster;
   const window = computeWindow(cluster, policy);
   // At NOSPACE the window does not depend on kube-apiserver.
   if (key.kind === 'unknown' && getFullness(cluster, policy) !== 'full')
-    return refuse(explainUnknownKey(key.message));
+    return refuse('compact-key-unreadable', explainUnknownKey(key.message));
   const target = computeTarget(cluster.revision, window);
-  if (target === undefined) return skip(explainNothingToCompact(cluster, policy, window));
+  if (target === undefined) return skip('step-not-needed', explainNothingToCompact(cluster, policy, window));
   return proceed(`keeps ${describeKept(cluster, window, target)} (${window.windowFrom})`);
 }
 
@@ -195,24 +196,27 @@ function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
 const getKubeApiserverWindow = ({ compactRevKey: key }: ClusterStatus): number =>
   key.kind === 'known' ? key.modRevision - key.value : 0;
 
-export function listCompactionWarnings(cluster: ClusterStatus, policy: Policy): string[] {
+export function listCompactionWarnings(cluster: ClusterStatus, policy: Policy): Diagnostic[] {
   const { enabled, retention } = policy.compaction;
   if (!enabled) return [];
   const kept = getKubeApiserverWindow(cluster);
   const { window, windowFrom } = computeWindow(cluster, policy);
   if (getFullness(cluster, policy) === 'full') {
     const isShorter = windowFrom === 'NOSPACE' || kept > window || cluster.compactRevKey.kind === 'unknown';
-    return isShorter ? [explainRelist(window)] : [];
+    return isShorter ? [withCode('retention-adjusted', explainRelist(window))] : [];
   }
   const isDuration = typeof retention !== 'number';
   const own = countRetainedRevisions(cluster, policy);
   if (isDuration && window < Math.min(own, cluster.revision - (cluster.compactRevision ?? 0)))
-    return [explainShortenedDuration(window, retention.ms)];
+    return [withCode('retention-adjusted', explainShortenedDuration(window, retention.ms))];
   if (kept <= own)
     return isDuration ? listTimelineWarnings(cluster.timeline, retention.ms, policy.backup.keep) : [];
   return [
-    `COMPACTION_RETENTION (${isDuration ? `${pluralize(own, 'revision')} now` : own}) is less than the ${pluralize(kept, 'revision')} that kube-apiserver keeps for its clients: ` +
-      `the compaction keeps ${kept}`,
+    withCode(
+      'retention-adjusted',
+      `COMPACTION_RETENTION (${isDuration ? `${pluralize(own, 'revision')} now` : own}) is less than the ${pluralize(kept, 'revision')} that kube-apiserver keeps for its clients: ` +
+        `the compaction keeps ${kept}`,
+    ),
   ];
 }
 

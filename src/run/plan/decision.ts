@@ -1,17 +1,28 @@
+import type { Code } from '../../codes.ts';
 import type { Config } from '../../config/config.ts';
+import { type Diagnostic, listMessages } from '../../errors.ts';
 
 /** Whether a step will be done, and why. A step that is not done is `skipped` if that is normal, otherwise `refused`. */
-export type Decision =
-  | { do: true; reason: string }
-  | { do: false; status: 'skipped' | 'refused'; reason: string };
+export type Decision = { do: true; code?: undefined; reason: string } | Declined;
+export type Declined = { do: false; status: 'skipped' | 'refused'; code: Code; reason: string };
 
 export const proceed = (reason: string): Decision => ({ do: true, reason });
-export const skip = (reason: string): Decision => ({ do: false, status: 'skipped', reason });
-export const refuse = (reason: string): Decision => ({ do: false, status: 'refused', reason });
+export const skip = (code: Code, reason: string): Declined => ({
+  do: false,
+  status: 'skipped',
+  code,
+  reason,
+});
+export const refuse = (code: Code, reason: string): Declined => ({
+  do: false,
+  status: 'refused',
+  code,
+  reason,
+});
 
 /** The decision for every step that changes the cluster, if the cluster has problems. */
-export const refuseUnhealthy = (problems: readonly string[]): Decision =>
-  refuse(`the cluster is unhealthy: ${problems.join('; ')}`);
+export const refuseUnhealthy = (problems: readonly Diagnostic[]): Declined =>
+  refuse('cluster-unhealthy', `the cluster is unhealthy: ${listMessages(problems).join('; ')}`);
 
 /** The part of the configuration that the plan depends on. */
 export type Policy = Pick<

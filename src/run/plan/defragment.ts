@@ -1,3 +1,4 @@
+import { type Diagnostic, withCode } from '../../errors.ts';
 import {
   type ClusterStatus,
   formatMember,
@@ -15,13 +16,13 @@ import { type Decision, proceed, type Policy, refuse, refuseUnhealthy, skip } fr
 export function decideDefragmentation(
   cluster: ClusterStatus,
   { defrag }: Policy,
-  problems: readonly string[],
+  problems: readonly Diagnostic[],
 ): Decision {
-  if (!defrag.enabled) return skip('DEFRAG_ENABLED is false');
+  if (!defrag.enabled) return skip('step-disabled', 'DEFRAG_ENABLED is false');
   if (problems.length > 0) return refuseUnhealthy(problems);
   const alone = getVoters(cluster).length === 1;
   if (alone && !defrag.singleMember) {
-    return skip('DEFRAG_SINGLE_MEMBER is false, and there is only one voting member');
+    return skip('step-disabled', 'DEFRAG_SINGLE_MEMBER is false, and there is only one voting member');
   }
   const byMinor = Map.groupBy(
     cluster.members.filter((member) => member.status !== undefined),
@@ -32,14 +33,16 @@ export function decideDefragmentation(
       ([minor, members]) => `${minor} at ${members.map(formatMember).join(', ')}`,
     );
     return refuse(
+      'etcd-upgrade-unfinished',
       `the members run different minor versions (${minors.join('; ')}): finish the upgrade first`,
     );
   }
   const downgrade = explainDowngrade(cluster);
-  if (downgrade !== undefined) return refuse(downgrade);
+  if (downgrade !== undefined) return refuse('etcd-upgrade-unfinished', downgrade);
   const bad = listKnownBadVersions(cluster);
   if (bad.length > 0 && !defrag.allowKnownBadVersions) {
     return refuse(
+      'etcd-version-unsafe',
       `${bad.join('; ')}. Upgrade etcd, or accept the risk with DEFRAG_ALLOW_KNOWN_BAD_VERSIONS=true`,
     );
   }
@@ -59,12 +62,12 @@ function explainDowngrade({ members, downgrade }: ClusterStatus): string | undef
 }
 
 /** Warnings for a run that defragments members. */
-export function listDefragmentationWarnings(cluster: ClusterStatus): string[] {
+export function listDefragmentationWarnings(cluster: ClusterStatus): Diagnostic[] {
   const versions = new Set(getVoters(cluster).map(getVersion));
   return [
     ...listKnownBadVersions(cluster).map((why) => `${why}; DEFRAG_ALLOW_KNOWN_BAD_VERSIONS accepts the risk`),
     ...[...versions].flatMap((version) => explainDefragRisk(version) ?? []),
-  ];
+  ].map((risk) => withCode('etcd-version-unsafe', risk));
 }
 
 function listKnownBadVersions(cluster: ClusterStatus): string[] {
@@ -78,9 +81,6 @@ const getVersion = ({ status }: Member): string => status?.version ?? '';
 
 export const NO_THRESHOLD = 'no member reaches a threshold';
 
-/** The start of the reason for a member that reaches no threshold. */
-export const NOT_NEEDED = 'not needed: ';
-
 /** The part of the cluster's status that decides with a member's sizes. */
 type Sizing = Pick<ClusterStatus, 'quotas' | 'disk' | 'isDiskUnknown'> & { alarms?: ClusterStatus['alarms'] };
 
@@ -90,8 +90,12 @@ export function decideMember(
   cluster: Sizing,
   policy: Pick<Policy, 'defrag' | 'quotaBytes'>,
 ): Decision {
-  if (member.learner) return skip('it is a learner: etcd refuses to defragment it');
-  if (member.status === undefined) return refuse(member.problem ?? 'it did not respond');
+  if (member.learner) return skip('step-disabled', 'it is a learner: etcd refuses to defragment it');
+  if (member.status === undefined)
+    return refuse(
+      member.problem?.code ?? 'member-unreachable',
+      member.problem?.message ?? 'it did not respond',
+    );
   const { dbSize, dbSizeInUse } = member.status;
   const reclaimable = Math.max(0, dbSize - dbSizeInUse);
   const quota = getQuota(member, cluster, policy);
@@ -102,9 +106,10 @@ export function decideMember(
   ];
   const reached = rules.find((rule) => rule.reached);
   const full = findDiskProblem(member, cluster);
-  if (reached && full !== undefined) return refuse(full);
+  if (reached && full !== undefined)
+    return refuse(cluster.isDiskUnknown ? 'etcd-disk-unknown' : 'etcd-disk-full', full);
   if (reached) return proceed(`${reached.text}, ${formatMebibytes(reclaimable)} can be reclaimed`);
-  return skip(`${NOT_NEEDED}${rules.flatMap(({ text }) => text ?? []).join('; ')}`);
+  return skip('step-not-needed', `not needed: ${rules.flatMap(({ text }) => text ?? []).join('; ')}`);
 }
 
 /** Whether a rule asks for a defragmentation, and by which figure. */

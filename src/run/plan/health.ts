@@ -1,21 +1,29 @@
+import { type Diagnostic, withCode } from '../../errors.ts';
 import { type Alarm, type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
 
 /** What is wrong with the cluster. With any problem, a run makes a backup and changes nothing in the cluster. */
-export function findProblems(cluster: ClusterStatus): string[] {
+export function findProblems(cluster: ClusterStatus): Diagnostic[] {
   return [
-    ...(cluster.leaderId === undefined ? ['the cluster has no leader'] : []),
-    ...filterAlarms(cluster, 'CORRUPT').map((alarm) => describeCorruptAlarm(cluster, alarm)),
-    ...(cluster.hashes.kind === 'mismatch' ? [cluster.hashes.message] : []),
+    ...(cluster.leaderId === undefined ? [withCode('cluster-no-leader', 'the cluster has no leader')] : []),
+    ...filterAlarms(cluster, 'CORRUPT').map((alarm) =>
+      withCode('members-differ', describeCorruptAlarm(cluster, alarm)),
+    ),
+    ...(cluster.hashes.kind === 'mismatch' ? [withCode('members-differ', cluster.hashes.message)] : []),
     ...getVoters(cluster).flatMap((member) => describeMemberProblem(member) ?? []),
   ];
 }
 
 /** What an operator should know about the cluster's health, although it stops no step. */
-export function listHealthWarnings(cluster: ClusterStatus): string[] {
+export function listHealthWarnings(cluster: ClusterStatus): Diagnostic[] {
   const full = filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => formatMemberById(cluster, memberId));
   return [
     ...(full.length > 0
-      ? [`NOSPACE alarm on ${full.join(', ')}: the cluster refuses all writes except deletions`]
+      ? [
+          withCode(
+            'etcd-nospace',
+            `NOSPACE alarm on ${full.join(', ')}: the cluster refuses all writes except deletions`,
+          ),
+        ]
       : []),
     ...cluster.members.flatMap((member) => (member.learner ? (describeMemberProblem(member) ?? []) : [])),
   ];
@@ -30,10 +38,12 @@ export function listBackupDoubts(cluster: ClusterStatus): string[] {
   ];
 }
 
-function describeMemberProblem(member: Member): string | undefined {
-  const why = member.problem ?? (member.status === undefined ? 'it did not respond' : undefined);
+function describeMemberProblem(member: Member): Diagnostic | undefined {
+  const why =
+    member.problem ?? (member.status ? undefined : withCode('member-unreachable', 'it did not respond'));
   if (why === undefined) return undefined;
-  return `${member.learner ? 'learner' : 'member'} ${formatMember(member)}: ${why}`;
+  const message = `${member.learner ? 'learner' : 'member'} ${formatMember(member)}: ${why.message}`;
+  return { code: why.code, message, subject: member.id };
 }
 
 /** What a CORRUPT alarm names if etcd does not know which member is wrong: always in 3.5, later without a majority. */

@@ -1,3 +1,4 @@
+import type { Diagnostic } from '../../errors.ts';
 import { type ClusterStatus, formatMember, getVoters } from '../../etcd/types.ts';
 import { type Decision, type Policy, proceed, refuse, refuseUnhealthy, skip } from './decision.ts';
 import { filterAlarms, formatMemberById } from './health.ts';
@@ -14,15 +15,19 @@ import {
 export function decideDisarm(
   cluster: ClusterStatus,
   policy: Pick<Policy, 'alarmDisarm' | 'backup' | 'quotaBytes'>,
-  problems: readonly string[],
+  problems: readonly Diagnostic[],
 ): Decision {
   const full = filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => formatMemberById(cluster, memberId));
-  if (full.length === 0) return skip('no NOSPACE alarm');
+  if (full.length === 0) return skip('step-not-needed', 'no NOSPACE alarm');
   if (!policy.alarmDisarm) {
-    return skip('ALARM_DISARM is false: the cluster refuses writes until you run etcdctl alarm disarm');
+    return skip(
+      'step-disabled',
+      'ALARM_DISARM is false: the cluster refuses writes until you run etcdctl alarm disarm',
+    );
   }
   if (!policy.backup.enabled && !policy.backup.skipConfirmed)
     return skip(
+      'step-disabled',
       'BACKUP_ENABLED is false, so NOSPACE stays and the cluster refuses writes. To disarm it without a backup, set BACKUP_SKIP_CONFIRMED=true',
     );
   if (problems.length > 0) return refuseUnhealthy(problems);
@@ -30,6 +35,7 @@ export function decideDisarm(
   const [learner] = findFullLearners(cluster, policy, 1);
   if (learner !== undefined)
     return refuse(
+      'learner-full',
       `the cluster refuses writes, because learner ${formatQuotaUsage(learner)}. ${adviseOnLearner(learner.member)}`,
     );
   const assumed = listMembersWithAssumedQuota(cluster, policy).map(formatMember);

@@ -1,3 +1,5 @@
+import type { Code } from '../../codes.ts';
+import { type Diagnostic, withCode } from '../../errors.ts';
 import { type ClusterStatus, formatMember, type Member, type Verdict } from '../../etcd/types.ts';
 import {
   listCompactionWarnings,
@@ -16,8 +18,8 @@ import { type ChangingStep, GATE_RULES, mapPlannedSteps, type PlannedStep } from
 /** What a run will do, what not, and why. */
 export interface Plan {
   /** What is wrong with the cluster; with any problem it is only backed up. */
-  problems: readonly string[];
-  warnings: readonly string[];
+  problems: readonly Diagnostic[];
+  warnings: readonly Diagnostic[];
   steps: Readonly<Record<PlannedStep, Decision>>;
   /** The members that can serve the snapshot, the best first; empty if there is nothing to back up, or if no voting member responds. */
   sources: readonly BackupSource[];
@@ -33,7 +35,7 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
   const problems = findProblems(cluster);
   const steps = mapPlannedSteps((_step, decide, changesCluster) =>
     changesCluster && policy.isBackupOnly
-      ? skip('the backup command changes nothing in etcd')
+      ? skip('step-disabled', 'the backup command changes nothing in etcd')
       : decide(cluster, policy, problems),
   );
   const window = computeWindow(cluster, policy);
@@ -63,7 +65,7 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
 function listDeadlineWarnings(
   { members }: ClusterStatus,
   { lock, backup, compaction, defrag, deadlineSeconds = Infinity }: Policy,
-): string[] {
+): Diagnostic[] {
   const memberMs =
     (compaction.enabled ? compaction.timeoutMs : 0) + (defrag.enabled ? defrag.timeoutMs + defrag.waitMs : 0);
   const overrunMs = defrag.enabled ? 2 * defrag.timeoutMs : 0;
@@ -71,18 +73,28 @@ function listDeadlineWarnings(
   const longest = Math.ceil((lock.waitMs + backupMs + members.length * memberMs + overrunMs) / 1000);
   if (deadlineSeconds >= longest) return [];
   return [
-    `Kubernetes ends this run after ${deadlineSeconds} s, but the run's timeouts add up to ${longest} s: raise ` +
-      'activeDeadlineSeconds, or lower the timeouts',
+    withCode(
+      'config-suspicious',
+      `Kubernetes ends this run after ${deadlineSeconds} s, but the run's timeouts add up to ${longest} s: raise ` +
+        'activeDeadlineSeconds, or lower the timeouts',
+    ),
   ];
 }
 
 /** Whether each member would be defragmented, and why. */
-export function listMemberDecisions(plan: Plan): { member: Member; defragment: boolean; reason: string }[] {
+export function listMemberDecisions(
+  plan: Plan,
+): { member: Member; defragment: boolean; code: Code | undefined; reason: string }[] {
   const step = plan.steps.defragment;
   return plan.members.map(({ member, decision }) => {
     // A member's sizes decide only if the step is done at all.
-    const { do: defragment, reason } = step.do || member.learner ? decision : step;
-    return { member, defragment, reason: member.problem ?? reason };
+    const { do: defragment, code, reason } = step.do || member.learner ? decision : step;
+    return {
+      member,
+      defragment,
+      code: member.problem?.code ?? code,
+      reason: member.problem?.message ?? reason,
+    };
   });
 }
 
@@ -98,21 +110,23 @@ export function recheckStep(
 ): Verdict {
   const changes = listClusterChanges(planned, now, step);
   if (changes.length > 0)
-    return toFinalRefusal(
-      `the cluster changed during this run: ${changes.join('; ')}. The next run creates a new plan`,
-    );
+    return {
+      kind: 'never',
+      code: 'cluster-changed',
+      reason: `the cluster changed during this run: ${changes.join('; ')}. The next run creates a new plan`,
+    };
   const problems = findProblems(now);
-  if (problems.length > 0) {
+  if (problems[0]) {
     const { reason } = refuseUnhealthy(problems);
     // An election ends, and a member comes back. But only a person disarms CORRUPT, so there is no point in waiting.
-    return filterAlarms(now, 'CORRUPT').length > 0 ? toFinalRefusal(reason) : { kind: 'not-now', reason };
+    const kind = filterAlarms(now, 'CORRUPT').length > 0 ? 'never' : 'not-now';
+    return { kind, code: problems[0].code, reason };
   }
   const decision = GATE_RULES[step](now, policy, problems);
-  if (!decision.do && decision.status === 'refused') return toFinalRefusal(decision.reason);
+  if (!decision.do && decision.status === 'refused')
+    return { kind: 'never', code: decision.code, reason: decision.reason };
   return { kind: 'go' };
 }
-
-const toFinalRefusal = (reason: string): Verdict => ({ kind: 'never', reason });
 
 /** The changes of the member list since the plan was made and, for a defragmentation, of the members' versions. */
 function listClusterChanges(planned: ClusterStatus, now: ClusterStatus, step: ChangingStep): string[] {

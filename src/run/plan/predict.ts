@@ -1,6 +1,7 @@
+import { listMessages, withCode } from '../../errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
 import { hasRoom, mayShrinkWindow } from './compact.ts';
-import { type Decision, type Policy, proceed, refuse, skip } from './decision.ts';
+import { type Decision, type Declined, type Policy, proceed, refuse, skip } from './decision.ts';
 import { decideMember, NO_THRESHOLD } from './defragment.ts';
 import { filterAlarms } from './health.ts';
 import type { Plan } from './plan.ts';
@@ -33,7 +34,7 @@ export function predictRun(
 
 const predictLock = (cluster: ClusterStatus): Outcome =>
   cluster.leaderId === undefined || filterAlarms(cluster, 'CORRUPT').length > 0
-    ? skip('the cluster refuses writes, so a run continues without a lock')
+    ? skip('lock-unavailable', 'the cluster refuses writes, so a run continues without a lock')
     : proceed('keeps other runs out');
 
 function predictCompaction(cluster: ClusterStatus, plan: Plan, policy: Policy): Outcome {
@@ -44,7 +45,9 @@ function predictCompaction(cluster: ClusterStatus, plan: Plan, policy: Policy): 
   if (compact.do && !isCompacted) return compact;
   if (mayShrinkWindow(cluster, policy) && !hasRoom(cluster, policy) && revision > compactRevision)
     return proceed('NOSPACE is active, so it keeps fewer revisions until half of the quota is free');
-  return isCompacted ? skip(`nothing new: revision ${plan.compactTarget} was already compacted`) : compact;
+  return isCompacted
+    ? skip('step-not-needed', `nothing new: revision ${plan.compactTarget} was already compacted`)
+    : compact;
 }
 
 /** A member counts the pages that a compaction has freed only this many commits later. */
@@ -65,12 +68,12 @@ function predictDefragmentation(cluster: ClusterStatus, policy: Policy, mayFree:
     atBest: decideMember(mayFree ? toEmptied(member) : member, cluster, policy),
   }));
   const refusals = voters.flatMap(({ member, now, atBest }) =>
-    isRefused(now) && isRefused(atBest) ? `${formatMember(member)}: ${now.reason}` : [],
+    isRefused(now) && isRefused(atBest) ? withCode(now.code, `${formatMember(member)}: ${now.reason}`) : [],
   );
-  if (refusals.length > 0) return refuse(refusals.join('; '));
+  if (refusals[0]) return refuse(refusals[0].code, listMessages(refusals).join('; '));
   const certain = voters.filter(({ now }) => now.do).map(({ member }) => member);
   const possible = voters.filter(({ now, atBest }) => !now.do && atBest.do).map(({ member }) => member);
-  if (certain.length + possible.length === 0) return skip(NO_THRESHOLD);
+  if (certain.length + possible.length === 0) return skip('step-not-needed', NO_THRESHOLD);
   const reason = [
     ...(certain.length > 0 ? [formatNames(certain)] : []),
     ...(possible.length > 0 ? [`${formatNames(possible)} only if the compaction frees enough space`] : []),
@@ -79,7 +82,7 @@ function predictDefragmentation(cluster: ClusterStatus, policy: Policy, mayFree:
   return certain.length > 0 ? proceed(reason) : proceedIf(reason);
 }
 
-const isRefused = (decision: Decision): boolean => !decision.do && decision.status === 'refused';
+const isRefused = (decision: Decision): decision is Declined => !decision.do && decision.status === 'refused';
 
 const formatNames = (members: readonly Member[]): string => members.map(({ name }) => name).join(', ');
 
@@ -106,5 +109,5 @@ function predictDisarm(
   if (full === undefined) return planned;
   if (isDefragmented && mayFree) return proceedIf(planned.reason);
   const why = isDefragmented ? 'no history would be compacted' : 'it would not be defragmented';
-  return refuse(`${formatMember(full)} stays above 90 % of its quota, because ${why}`);
+  return refuse('etcd-still-full', `${formatMember(full)} stays above 90 % of its quota, because ${why}`);
 }

@@ -1,4 +1,5 @@
 import type { Config } from '../../config/config.ts';
+import { type Diagnostic, withCode } from '../../errors.ts';
 import {
   type ClusterStatus,
   DEFAULT_QUOTA_BYTES,
@@ -43,17 +44,22 @@ export function listMembersWithAssumedQuota(cluster: ClusterStatus, setting: Quo
   );
 }
 
-export function listQuotaWarnings(cluster: ClusterStatus, setting: QuotaSetting): string[] {
+export function listQuotaWarnings(cluster: ClusterStatus, setting: QuotaSetting): Diagnostic[] {
   const assumed = listMembersWithAssumedQuota(cluster, setting);
-  const learners = findFullLearners(cluster, setting, MAX_USAGE_TO_DISARM).map(
-    (full) =>
+  const learners = findFullLearners(cluster, setting, MAX_USAGE_TO_DISARM).map((full) =>
+    withCode(
+      'learner-full',
       `learner ${formatQuotaUsage(full)}, and at 100 % its NOSPACE alarm blocks all writes. ${adviseOnLearner(full.member)}`,
+    ),
   );
   if (assumed.length === 0) return learners;
   return [
     ...learners,
-    `the quota of ${assumed.map(formatMember).join(', ')} could not be read, so no rule uses it. Set QUOTA_BYTES ` +
-      'to the value of --quota-backend-bytes',
+    withCode(
+      'quota-unknown',
+      `the quota of ${assumed.map(formatMember).join(', ')} could not be read, so no rule uses it. Set QUOTA_BYTES ` +
+        'to the value of --quota-backend-bytes',
+    ),
   ];
 }
 

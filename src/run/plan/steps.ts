@@ -1,3 +1,5 @@
+import type { Code } from '../../codes.ts';
+import type { Diagnostic } from '../../errors.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
 import { decideBackup, decidePrune } from './backup.ts';
 import { decideCompaction } from './compact.ts';
@@ -6,7 +8,7 @@ import { decideDefragmentation } from './defragment.ts';
 import { decideDisarm } from './nospace.ts';
 
 /** Decides from plain data whether a run does a step, and why. */
-type Decide = (cluster: ClusterStatus, policy: Policy, problems: readonly string[]) => Decision;
+type Decide = (cluster: ClusterStatus, policy: Policy, problems: readonly Diagnostic[]) => Decision;
 
 interface Step {
   readonly name: string;
@@ -53,11 +55,10 @@ export const STEP_STATUSES = ['done', 'skipped', 'refused', 'failed'] as const;
 export type StepStatus = (typeof STEP_STATUSES)[number];
 
 /** The result of a step that threw no error. */
-export interface StepResult {
-  /** `refused` if a part of the step was not safe, and the later steps can continue. */
-  status: 'done' | 'skipped' | 'refused';
-  reason: string;
-}
+export type StepResult =
+  | { status: 'done'; code?: undefined; reason: string }
+  // `refused` if a part of the step was not safe, and the later steps can continue.
+  | { status: 'skipped' | 'refused'; code: Code; reason: string };
 
 const toRecord = <Name extends string, T>(entries: (readonly [Name, T])[]): Record<Name, T> =>
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- fromEntries loses the type of the keys

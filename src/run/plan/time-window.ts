@@ -1,4 +1,5 @@
 import type { KeepPolicy } from '../../config/config.ts';
+import { type Diagnostic, withCode } from '../../errors.ts';
 import type { ClockOffset, RevisionMark, Timeline } from '../../etcd/types.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../util/async.ts';
 import { formatAge, formatMinute } from '../../util/format.ts';
@@ -74,16 +75,24 @@ export function listTimelineWarnings(
   timeline: Timeline | undefined,
   retentionMs: number,
   keep: KeepPolicy,
-): string[] {
+): Diagnostic[] {
   if (timeline === undefined || findExpiredMark(timeline, retentionMs) !== undefined) return [];
   if (timeline.problem !== undefined)
-    return [`the age of revisions is unknown, so COMPACTION_RETENTION keeps them all: ${timeline.problem}`];
+    return [
+      withCode(
+        'retention-adjusted',
+        `the age of revisions is unknown, so COMPACTION_RETENTION keeps them all: ${timeline.problem}`,
+      ),
+    ];
   const reachMs = estimateReachMs(timeline.marks, keep);
   if (reachMs >= retentionMs) return [];
   return [
-    `at this rate backups are deleted after about ${formatAge(reachMs / 1000)}, but COMPACTION_RETENTION needs one that is ` +
-      `${formatRetention(retentionMs)} old. Nothing is compacted until the database is nearly full. Raise BACKUP_KEEP_DAILY or ` +
-      'BACKUP_KEEP_WEEKLY',
+    withCode(
+      'config-suspicious',
+      `at this rate backups are deleted after about ${formatAge(reachMs / 1000)}, but COMPACTION_RETENTION needs one that is ` +
+        `${formatRetention(retentionMs)} old. Nothing is compacted until the database is nearly full. Raise BACKUP_KEEP_DAILY or ` +
+        'BACKUP_KEEP_WEEKLY',
+    ),
   ];
 }
 

@@ -3,7 +3,7 @@ import { truncateUsage } from '../../backup/manifest.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../backup/verify.ts';
 import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
 import type { BackupSource } from '../plan/backup.ts';
-import { Failure, isBug, formatError } from '../../errors.ts';
+import { Failure, formatError, isBug, toDiagnostic, withCode } from '../../errors.ts';
 import { accessDeniedError, EtcdError } from '../../etcd/errors.ts';
 import { formatMember, type Member } from '../../etcd/types.ts';
 import type { StepResult } from '../plan/steps.ts';
@@ -19,9 +19,10 @@ import type { Run } from '../context.ts';
 export async function backUp(run: Run): Promise<StepResult & { guarantee: BackupGuarantee | undefined }> {
   const { config, plan, recorder, store } = run;
   const { reason } = plan.steps.backup;
-  if (!config.backup.enabled) return { status: 'skipped', reason, guarantee: findConfirmedSkip(config) };
+  if (!config.backup.enabled)
+    return { status: 'skipped', code: 'step-disabled', reason, guarantee: findConfirmedSkip(config) };
   const [best] = plan.sources;
-  if (best === undefined) throw new Failure('unreachable', reason);
+  if (best === undefined) throw new Failure('unreachable', 'etcd-unreachable', reason);
   const { source, backup, times } = await backUpWithTimeout(run, best);
   const { name, member, revision, raw, stored, usage } = backup.manifest;
   recorder.record({
@@ -81,14 +82,15 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
     run.signal.throwIfAborted();
     if (isBug(error)) throw error;
     if (!timeout.aborted && error instanceof Failure && error.kind !== 'backup') throw error;
-    const why = timeout.aborted
-      ? `it took longer than BACKUP_TIMEOUT (${timeoutMs / 1000} s)`
-      : formatError(error);
+    const { code, message: why } = timeout.aborted
+      ? withCode('backup-timeout', `it took longer than BACKUP_TIMEOUT (${timeoutMs / 1000} s)`)
+      : toDiagnostic(error, 'store-failed');
     const whys = failedAttempt
       ? `${failedAttempt.why}. The second attempt, from ${formatMember(failedAttempt.next)}: ${why}`
       : why;
     throw new Failure(
       'backup',
+      code,
       `the backup of ${formatMember(best.member)} to ${run.store.location} failed: ${whys}. Nothing was changed in the cluster`,
       { cause: error },
     );
@@ -109,7 +111,8 @@ async function removeLeftovers({ store, config, log, signal }: Run): Promise<voi
 async function backUpFrom(run: Run, source: BackupSource): Promise<SourcedBackup> {
   const { member } = source;
   const connection = run.client.connections.get(member.id);
-  if (connection === undefined) throw new Failure('unreachable', `${formatMember(member)} is not reachable`);
+  if (connection === undefined)
+    throw new Failure('unreachable', 'member-unreachable', `${formatMember(member)} is not reachable`);
   try {
     return { source, ...(await takeBackup({ ...run, member, connection })) };
   } catch (error) {
@@ -129,5 +132,8 @@ function warnOfSecondAttempt({ log, recorder }: Run, { member, next, why }: Fail
     { member: formatMember(member), reason: why, next: formatMember(next) },
     'backup broke off, begun once more',
   );
-  recorder.warn(`the backup of ${formatMember(member)} was interrupted (${why}) and was retried ${again}`);
+  recorder.warn(
+    'snapshot-damaged',
+    `the backup of ${formatMember(member)} was interrupted (${why}) and was retried ${again}`,
+  );
 }

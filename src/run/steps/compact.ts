@@ -1,6 +1,6 @@
 import type { BackupGuarantee, Gate } from '../gate.ts';
 import type { Permit } from '../../etcd/client/permit.ts';
-import { Failure } from '../../errors.ts';
+import { Failure, listMessages } from '../../errors.ts';
 import { readCompactRevision } from '../../etcd/client/maintenance.ts';
 import { compactPhysically } from '../../etcd/cluster/changes.ts';
 import { toIdentity } from '../../etcd/cluster/discover.ts';
@@ -35,10 +35,10 @@ export async function compact(run: Run, gate: Gate): Promise<StepResult> {
   // The database may have filled up, or an operator may have made room, since the plan was made.
   const current = await gate.waitUntilSafe();
   if (recorder.state.keepsHistory && !run.isRescue && !isQuotaAtRisk(current, config))
-    return { status: 'skipped', reason: KEEPS_HISTORY };
+    return { status: 'skipped', code: 'data-loss-suspected', reason: KEEPS_HISTORY };
   const planned = computeWindow(current, config);
   for (const warning of listCompactionWarnings(current, config))
-    if (!plan.warnings.includes(warning)) recorder.warn(warning);
+    if (!listMessages(plan.warnings).includes(warning.message)) recorder.warn(warning.code, warning.message);
   const newest = findNewestCompactable(gate.guarantee, cluster);
   const from = cluster.compactRevision;
   let kept = planned;
@@ -53,11 +53,12 @@ export async function compact(run: Run, gate: Gate): Promise<StepResult> {
     target = further;
     byThisRun = (await compactEveryMember(run, gate, target)) || byThisRun;
   }
-  if (kept !== planned) recorder.warn(explainShrunkWindow(planned.window, kept.window));
+  if (kept !== planned) recorder.warn('retention-adjusted', explainShrunkWindow(planned.window, kept.window));
   if (target === undefined) {
     recorder.record({ compaction: { ...toReportedWindow(cluster, config, kept, from), from, to: from } });
     return {
       status: 'skipped',
+      code: 'step-not-needed',
       reason: explainNothingToCompact({ ...cluster, revision: newest }, config, kept),
     };
   }
@@ -73,7 +74,11 @@ export async function compact(run: Run, gate: Gate): Promise<StepResult> {
       reason: `compacted to ${target}, keeping ${describeKept(cluster, kept, target)}`,
     };
   const begins = to === undefined ? '' : ` (the history starts at ${to})`;
-  return { status: 'skipped', reason: `nothing new: revision ${target} was already compacted${begins}` };
+  return {
+    status: 'skipped',
+    code: 'step-not-needed',
+    reason: `nothing new: revision ${target} was already compacted${begins}`,
+  };
 }
 
 /** Never past the revision of the backup: history that no backup has must stay. */
@@ -122,7 +127,8 @@ async function compactMember(
   if (connection === undefined) {
     throw new Failure(
       'step',
-      `${formatMember(member)} could not be compacted: ${member.problem ?? 'it is not reachable'}`,
+      'member-unreachable',
+      `${formatMember(member)} could not be compacted: ${member.problem?.message ?? 'it is not reachable'}`,
     );
   }
   const { timeoutMs } = config.compaction;
@@ -151,11 +157,17 @@ async function compactMember(
 }
 
 const notCompactedError = (member: Member, revision: number, cause: EtcdError): Failure =>
-  new Failure('step', `${formatMember(member)} did not compact to ${revision}: ${cause.message}`, { cause });
+  new Failure(
+    'step',
+    cause.errorCode,
+    `${formatMember(member)} did not compact to ${revision}: ${cause.message}`,
+    { cause },
+  );
 
 const unfinishedCompactionError = (member: Member, revision: number, cause: EtcdError): Failure =>
   new Failure(
     'step',
+    'member-slow',
     `${formatMember(member)} did not finish its compaction to ${revision} in time: ${cause.message}. It may still be compacting. Check its log and its disk, or raise COMPACTION_TIMEOUT`,
     { cause },
   );

@@ -20,7 +20,7 @@ import type { Manifest } from '../../backup/manifest.ts';
 import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
 import { type Retention, selectForRemoval, selectRescues } from '../../backup/retention.ts';
 import type { Config, CopyConfig } from '../../config/config.ts';
-import { isBug, formatError } from '../../errors.ts';
+import { type Diagnostic, isBug, toDiagnostic, withCode } from '../../errors.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
 import type { Log } from '../../log.ts';
 import { filterAlarms } from '../plan/health.ts';
@@ -65,7 +65,7 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
     recorder,
   };
   const progress: Progress = { copied: 0, isOwnCopied: false };
-  let failure: string | undefined;
+  let failure: Diagnostic | undefined;
   try {
     await copyAll(task, progress);
   } catch (error) {
@@ -76,10 +76,14 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
   recorder.record({ copy: report });
   const { status, reason, store } = report;
   if (status === 'failed')
-    recorder.warnAndLog(`the backup was not copied to ${store}: ${reason}. The next run tries again`);
+    recorder.warnAndLog(
+      'copy-failed',
+      `the backup was not copied to ${store}: ${reason}. The next run tries again`,
+    );
   else if (failure !== undefined)
     recorder.warnAndLog(
-      `not all missing backups were copied to ${store}: ${failure}. The next run continues`,
+      'copy-failed',
+      `not all missing backups were copied to ${store}: ${failure.message}. The next run continues`,
     );
   context.log[status === 'done' ? 'info' : 'warn']({ copy: report }, `copy ${status}`);
 }
@@ -106,21 +110,32 @@ interface Progress {
   backups?: number;
 }
 
-function explainFailure(error: unknown, { copy, isLate }: { copy: CopyConfig; isLate: boolean }): string {
-  if (isLate) return `it took longer than BACKUP_COPY_TIMEOUT (${copy.timeoutMs / 1000} s)`;
-  return error instanceof UnreadableSource ? error.message : copy.withCopyNames(formatError(error));
+function explainFailure(error: unknown, { copy, isLate }: { copy: CopyConfig; isLate: boolean }): Diagnostic {
+  if (isLate)
+    return withCode('backup-timeout', `it took longer than BACKUP_COPY_TIMEOUT (${copy.timeoutMs / 1000} s)`);
+  const { code, message } = toDiagnostic(error);
+  return withCode(code, error instanceof UnreadableSource ? message : copy.withCopyNames(message));
 }
 
 function buildCopyReport(
   { to }: Task,
   { copied, isOwnCopied, missing, backups }: Progress,
-  failure: string | undefined,
+  failure: Diagnostic | undefined,
   durationMs: number,
 ): CopyReport {
   const older = copied > 1 ? `, and ${copied - 1} that ${copied === 2 ? 'was' : 'were'} missing` : '';
-  const reason = isOwnCopied ? `copied and read back${older}` : (failure ?? '');
+  const reason = isOwnCopied ? `copied and read back${older}` : (failure?.message ?? '');
   const status = isOwnCopied ? 'done' : 'failed';
-  return { status, reason, store: to.store.location, copied, missing, backups, durationMs };
+  return {
+    status,
+    code: failure?.code,
+    reason,
+    store: to.store.location,
+    copied,
+    missing,
+    backups,
+    durationMs,
+  };
 }
 
 async function copyAll(task: Task, progress: Progress): Promise<void> {
@@ -157,7 +172,7 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
       progress.backups += 1;
     } catch (error) {
       if (!(error instanceof UnreadableSource)) throw error;
-      task.recorder.warnAndLog(error.message);
+      task.recorder.warnAndLog(error.errorCode, error.message);
     }
   }
   // The backups that were missing may have replaced some that other nodes have copied.
@@ -175,7 +190,10 @@ function warnOfDamage({ to, recorder }: Task, { ignored }: Outdated, copied: rea
   const [damaged, ...more] = ignored.filter(({ name }) => !repaired.has(name));
   if (damaged === undefined) return;
   const others = more.length === 0 ? '' : ` (and ${more.length} more)`;
-  recorder.warnAndLog(`${damaged.name}${others} in ${to.store.location} was ignored: ${damaged.reason}`);
+  recorder.warnAndLog(
+    'store-file-unexpected',
+    `${damaged.name}${others} in ${to.store.location} was ignored: ${damaged.reason}`,
+  );
 }
 
 /** @throws UnreadableSource if it is not a complete backup of this cluster */
@@ -199,7 +217,7 @@ async function copyOne(
     recorder.showProgress(`${percent} % of ${name}`),
   );
   const warning = await copyBackup({ from: from.store, to: to.store }, { entry, manifest }, there, onRead);
-  if (warning !== undefined) recorder.warnAndLog(warning);
+  if (warning !== undefined) recorder.warnAndLog('backup-files-missing', warning);
   log.info({ backupName: name, storedBytes: storedSize }, 'backup copied');
 }
 
@@ -214,6 +232,7 @@ async function deleteOutdated(task: Task, retention: Retention): Promise<Outdate
   const [first] = failures.filter(({ error }) => !(error instanceof RetainedError));
   if (first !== undefined)
     recorder.warnAndLog(
+      'copy-failed',
       `old copies could not be deleted: ${first.name}: ${copy.withCopyNames(first.error.message)}`,
     );
   return { ...outdated, kept: outdated.kept + failures.length };

@@ -1,4 +1,5 @@
-import { Failure } from '../../errors.ts';
+import type { Code } from '../../codes.ts';
+import { type Diagnostic, Failure, listMessages, withCode } from '../../errors.ts';
 import type { Connection } from '../../etcd/client/connection.ts';
 import type { Gate } from '../gate.ts';
 import type { Permit } from '../../etcd/client/permit.ts';
@@ -35,13 +36,20 @@ interface Defragmentation extends Run {
 export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
   const { count, cluster, refused } = await defragmentPicked({ ...run, gate }).catch(throwStopped);
   const reason = `${count} of ${cluster.members.length} members defragmented`;
-  if (refused.length > 0) return { status: 'refused', reason: `${refused.join('; ')}; ${reason}` };
-  return count > 0 ? { status: 'done', reason } : { status: 'skipped', reason: NO_THRESHOLD };
+  if (refused[0])
+    return {
+      status: 'refused',
+      code: refused[0].code,
+      reason: `${listMessages(refused).join('; ')}; ${reason}`,
+    };
+  return count > 0
+    ? { status: 'done', reason }
+    : { status: 'skipped', code: 'step-not-needed', reason: NO_THRESHOLD };
 }
 
 async function defragmentPicked(
   input: Defragmentation,
-): Promise<{ count: number; cluster: ClusterStatus; refused: readonly string[] }> {
+): Promise<{ count: number; cluster: ClusterStatus; refused: readonly Diagnostic[] }> {
   const { waitMs, timeoutMs } = input.config.defrag;
   if (input.lock.hasTakenOver) await input.gate.waitUntilSafe({ steadyMs: waitMs, timeoutMs: timeoutMs });
   // The sizes after the compaction decide.
@@ -52,22 +60,22 @@ async function defragmentPicked(
 
 /** Adds to a failure of this step that it stopped there. */
 function throwStopped(error: unknown): never {
-  const failure =
-    error instanceof Failure ? error : new Failure('step', toEtcdError(error).message, { cause: error });
-  const { kind, message } = failure;
-  if (kind !== 'step' && kind !== 'refused') throw failure;
-  throw new Failure(kind, `${message}. No other member was defragmented`, { cause: failure });
+  const kind = error instanceof Failure ? error.kind : 'step';
+  if (kind !== 'step' && kind !== 'refused') throw error;
+  const { errorCode, message } = error instanceof Failure ? error : toEtcdError(error);
+  throw new Failure(kind, errorCode, `${message}. No other member was defragmented`, { cause: error });
 }
 
 /** The members that are worth it, and why others that are must be left alone. One full disk does not stop the others. */
 function pickMembers({ config, recorder }: Defragmentation, cluster: ClusterStatus) {
   const picked: Member[] = [];
-  const refused: string[] = [];
+  const refused: Diagnostic[] = [];
   for (const member of getVoters(cluster)) {
     const decision = decideMember(member, cluster, config);
-    recorder.recordMember(member.id, { defragmented: false, reason: decision.reason });
+    recorder.recordMember(member.id, { defragmented: false, code: decision.code, reason: decision.reason });
     if (decision.do) picked.push(member);
-    else if (decision.status === 'refused') refused.push(`${formatMember(member)}: ${decision.reason}`);
+    else if (decision.status === 'refused')
+      refused.push(withCode(decision.code, `${formatMember(member)}: ${decision.reason}`));
   }
   return { picked, refused };
 }
@@ -106,7 +114,9 @@ interface Progress {
 /** Adds to a failure of this step which member it was. */
 function withMember(member: Member, error: unknown): unknown {
   if (!(error instanceof Failure) || (error.kind !== 'step' && error.kind !== 'refused')) return error;
-  return new Failure(error.kind, `${formatMember(member)}: ${error.message}`, { cause: error });
+  return new Failure(error.kind, error.errorCode, `${formatMember(member)}: ${error.message}`, {
+    cause: error,
+  });
 }
 
 /**
@@ -120,7 +130,8 @@ async function defragmentWhenReady(
 ): Promise<number | undefined> {
   const { client, config, gate, log, recorder, signal } = input;
   const connection = client.connections.get(member.id);
-  if (connection === undefined) throw new Failure('refused', member.problem ?? 'it is not reachable');
+  if (connection === undefined)
+    throw new Failure('refused', 'member-unreachable', member.problem?.message ?? 'it is not reachable');
   if (!(await awaitNoSnapshotStream(connection, signal)))
     log.warn({ member: member.name }, 'metrics not readable, snapshot streams of other clients not checked');
   let permit = await gate.requestPermit();
@@ -129,12 +140,13 @@ async function defragmentWhenReady(
     await moveLeadership(input, permit, connection, { leader: member, waiting, reason: reasonToMove });
     permit = await gate.requestPermit();
     if (permit.cluster.leaderId === member.id)
-      throw new Failure('refused', 'it became the leader again, so it was not defragmented');
+      throw new Failure('refused', 'member-busy', 'it became the leader again, so it was not defragmented');
   }
   const now = permit.cluster.members.find(({ id }) => id === member.id) ?? member;
   const decision = decideMember(now, permit.cluster, config);
-  recorder.recordMember(member.id, { defragmented: false, reason: decision.reason });
-  if (!decision.do && decision.status === 'refused') throw new Failure('refused', decision.reason);
+  recorder.recordMember(member.id, { defragmented: false, code: decision.code, reason: decision.reason });
+  if (!decision.do && decision.status === 'refused')
+    throw new Failure('refused', decision.code, decision.reason);
   return decision.do ? defragmentNow(input, permit, connection, now) : undefined;
 }
 
@@ -155,7 +167,7 @@ async function defragmentNow(
   // The lease may have expired before it was renewed, and another run may defragment another member.
   await lock.ensure();
   log.info({ member: name, bytes: before?.dbSize, bytesInUse: before?.dbSizeInUse }, 'member defragmenting');
-  recorder.recordMember(member.id, { defragmented: false, reason: ENDED_MEANWHILE });
+  recorder.recordMember(member.id, { defragmented: false, code: 'interrupted', reason: ENDED_MEANWHILE });
   try {
     const result = await defragmentAndAwait(permit, connection, toIdentity(client, member), {
       timeoutMs,
@@ -188,16 +200,21 @@ function evaluateResult(
 ): MemberOutcome & { failure?: Failure } {
   const { error, after, ms } = result;
   if (error !== undefined && !mayHaveBeenDone(error.code))
-    return toFailedOutcome(false, `etcd did not defragment it: ${error.message}`, error);
-  if (after === undefined) return toFailedOutcome(false, explainNoResponse(result), error);
+    return toFailedOutcome('defrag-failed', `etcd did not defragment it: ${error.message}`, error);
+  if (after === undefined) return toFailedOutcome('defrag-unresponsive', explainNoResponse(result), error);
   if (error === undefined) return { defragmented: true, reason: 'defragmented' };
-  if (after instanceof EtcdError) return toFailedOutcome(false, explainLostAccess(error, after), error);
+  if (after instanceof EtcdError)
+    return toFailedOutcome('defrag-unresponsive', explainLostAccess(error, after), error);
   if (before === undefined || !isDefragmented(before, after))
-    return toFailedOutcome(false, explainUnchangedSize(error, after), error);
+    return toFailedOutcome(
+      error.errorCode === 'etcd-disk-full' ? error.errorCode : 'defrag-failed',
+      explainUnchangedSize(error, after),
+      error,
+    );
   if (ms > timeoutMs) {
     const took = `took ${toSeconds(ms)} s, longer than DEFRAG_TIMEOUT (${timeoutMs / 1000} s)`;
     return toFailedOutcome(
-      true,
+      'member-slow',
       `it was defragmented, but ${took}. Raise DEFRAG_TIMEOUT, and check the member's disk`,
       error,
     );
@@ -209,10 +226,11 @@ function evaluateResult(
   };
 }
 
-const toFailedOutcome = (defragmented: boolean, reason: string, cause: EtcdError | undefined) => ({
-  defragmented,
+const toFailedOutcome = (code: Code, reason: string, cause: EtcdError | undefined) => ({
+  defragmented: code === 'member-slow',
+  code,
   reason,
-  failure: new Failure('step', reason, { cause }),
+  failure: new Failure('step', code, reason, { cause }),
 });
 
 const explainLostAccess = (lost: EtcdError, { message }: EtcdError): string =>

@@ -39,7 +39,8 @@ export async function deleteExpendable(
   // If the database filled up only after the backup, that has neither the newest objects nor their history.
   if (filterAlarms(run.cluster, 'NOSPACE').length === 0) return;
   const readSizes = () => run.lock.refreshSizes().then(() => gate.waitUntilSafe());
-  const explain = (why: string): void => recorder.warn(`nothing in GUARD_EXPENDABLE was deleted: ${why}`);
+  const explain = (why: string): void =>
+    recorder.warn('etcd-still-full', `nothing in GUARD_EXPENDABLE was deleted: ${why}`);
   let cluster = await readSizes();
   if (computeExcessBytes(cluster, config) === 0) return;
   if (guarantee.kind !== 'verified') return explain('there is no backup. Set BACKUP_ENABLED=true');
@@ -57,7 +58,8 @@ export async function deleteExpendable(
     recorder.record({ deleted: [...deleted].map(([resource, count]) => ({ resource, count })) });
     await recorder.runStep('compact', async () => {
       const after = await gate.waitUntilSafe();
-      if (await hasWrites(run, covered, after)) throw new Failure('refused', WRITTEN_AFTER_BACKUP);
+      if (await hasWrites(run, covered, after))
+        throw new Failure('refused', 'cluster-changed', WRITTEN_AFTER_BACKUP);
       const to = findNewestRevision(after);
       await compact(run, gate, to);
       covered = to;
@@ -69,6 +71,7 @@ export async function deleteExpendable(
   }
   for (const [resource, count] of deleted)
     recorder.warn(
+      'objects-deleted',
       `${count} ${resource} were deleted to free space (GUARD_EXPENDABLE); ${guarantee.manifest.name} contains them`,
     );
 }
@@ -120,13 +123,14 @@ async function hasWrites(run: Run, from: number, cluster: ClusterStatus): Promis
 
 function chooseConnection({ client, cluster }: Run): Connection {
   const connection = client.connections.get(cluster.leaderId ?? '') ?? [...client.connections.values()][0];
-  if (connection === undefined) throw new Failure('step', 'no member can be reached to delete objects');
+  if (connection === undefined)
+    throw new Failure('step', 'member-unreachable', 'no member can be reached to delete objects');
   return connection;
 }
 
 function throwStepFailure(error: unknown): never {
-  const { message } = toEtcdError(error); // throws a Failure again
-  throw new Failure('step', `not enough objects of GUARD_EXPENDABLE were deleted: ${message}`, {
+  const { errorCode, message } = toEtcdError(error); // throws a Failure again
+  throw new Failure('step', errorCode, `not enough objects of GUARD_EXPENDABLE were deleted: ${message}`, {
     cause: error,
   });
 }
@@ -171,7 +175,11 @@ async function deleteOldest(
 async function deletePage(connection: Connection, gate: Gate, page: readonly AgedKey[]): Promise<void> {
   const permit = await gate.requestPermit();
   if (filterAlarms(permit.cluster, 'NOSPACE').length === 0)
-    throw new Failure('refused', 'NOSPACE has been disarmed, so no more objects were deleted');
+    throw new Failure(
+      'refused',
+      'cluster-changed',
+      'NOSPACE has been disarmed, so no more objects were deleted',
+    );
   for (let at = 0; at < page.length; at += KEYS_PER_TRANSACTION) {
     const keys = page.slice(at, at + KEYS_PER_TRANSACTION).map(({ key }) => key);
     await deleteKeys(permit, connection, keys);

@@ -30,7 +30,7 @@ import type { Run } from '../context.ts';
 export async function decideDisarmNow({ client, cluster, config, plan, recorder }: Run): Promise<Decision> {
   if (plan.problems.length > 0) return plan.steps.disarm;
   const { alarms, warnings } = await readAlarms(client, cluster);
-  for (const warning of warnings) recorder.warn(warning);
+  for (const warning of warnings) recorder.warn(warning.code, warning.message);
   return decideDisarm({ ...cluster, alarms }, config, plan.problems);
 }
 
@@ -45,14 +45,16 @@ export async function disarm(run: Run, gate: Gate): Promise<StepResult> {
   refuseWhileFull(cluster, run, guarantee);
   const leader = run.client.connections.get(cluster.leaderId ?? '');
   if (leader === undefined)
-    throw new Failure('step', 'NOSPACE was not disarmed: the leader cannot be reached');
+    throw new Failure('step', 'member-unreachable', 'NOSPACE was not disarmed: the leader cannot be reached');
   const alarmed = filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => memberId);
-  if (alarmed.length === 0) return { status: 'skipped', reason: 'there is no longer a NOSPACE alarm' };
+  if (alarmed.length === 0)
+    return { status: 'skipped', code: 'step-not-needed', reason: 'there is no longer a NOSPACE alarm' };
   await disarmMembers(run, permit, leader, { alarmed, guarantee });
   run.log.info({ memberIds: alarmed }, 'alarm NOSPACE disarmed, the cluster takes writes again');
   const fullest = findFullestMember(cluster, run.config);
   if (fullest !== undefined && !hasRoom(cluster, run.config))
     run.recorder.warn(
+      'quota-nearly-full',
       `NOSPACE may come back soon: ${formatQuotaUsage(fullest)}. ${adviseOnSpace(run.config, guarantee)}`,
     );
   return { status: 'done', reason: 'NOSPACE disarmed, and a write works' };
@@ -72,6 +74,7 @@ function refuseWhileFull(now: ClusterStatus, { cluster, config }: Run, guarantee
       advice = `A defragmentation frees ${formatMebibytes(free)}: see why the defragment step did not`;
     throw new Failure(
       'refused',
+      'etcd-still-full',
       `NOSPACE was not disarmed: the database of ${formatMember(member)} still uses ${status.dbSize} of ${quota.bytes} bytes. The ` +
         `cluster refuses writes. ${advice}. The file has to shrink by ${formatMebibytes(status.dbSize - MAX_USAGE_TO_DISARM * quota.bytes)}, to below 90 % of the quota`,
     );
@@ -119,11 +122,17 @@ async function disarmMembers(
       learner === undefined
         ? `${adviseOnSpace(config, guarantee)}${adviseOnQuotas(listMembersWithAssumedQuota(permit.cluster, config))}`
         : `Learner ${formatMember(learner)} is full. ${adviseOnLearner(learner)}`;
-    throw new Failure('step', `NOSPACE came back immediately, so the cluster refuses writes. ${advice}`);
-  } catch (error) {
     throw new Failure(
       'step',
-      `NOSPACE was not disarmed, or came back: ${toEtcdError(error).message}. The cluster may refuse writes`,
+      learner ? 'learner-full' : 'etcd-still-full',
+      `NOSPACE came back immediately, so the cluster refuses writes. ${advice}`,
+    );
+  } catch (error) {
+    const { errorCode, message } = toEtcdError(error);
+    throw new Failure(
+      'step',
+      errorCode,
+      `NOSPACE was not disarmed, or came back: ${message}. The cluster may refuse writes`,
       { cause: error },
     );
   }

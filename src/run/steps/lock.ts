@@ -42,7 +42,12 @@ export async function lockCluster(
   const options = { ...config.lock, holder, log, signal };
   if (client.unsupported !== undefined) {
     const reason = `nothing is written to this cluster: ${client.unsupported}`;
-    return { status: 'skipped', reason, lock: new Lock(client, options, roleLock) };
+    return {
+      status: 'skipped',
+      code: 'etcd-version-unsafe',
+      reason,
+      lock: new Lock(client, options, roleLock),
+    };
   }
   const began = performance.now();
   for (let hasWaited = false; ; hasWaited = true) {
@@ -58,7 +63,11 @@ export async function lockCluster(
       const stored = maySkip && (await findBackupOfHolder(error.holder, client, config, context));
       if (stored) {
         recorder.record({ backupOfOtherRun: { name: stored.name, finishedAt: stored.finishedAt } });
-        return { status: 'skipped', reason: `another run is in progress, and has stored ${stored.name}` };
+        return {
+          status: 'skipped',
+          code: 'lock-held',
+          reason: `another run is in progress, and has stored ${stored.name}`,
+        };
       }
       if (performance.now() - began >= getMaxWaitMs(config, error.holder)) throw error;
     }
@@ -74,8 +83,8 @@ function describeLock(lock: Lock, { recorder }: RunContext): StepResult {
   if (lock.missing === undefined) return { status: 'done', reason: 'no other run on this cluster' };
   const what = lock.takesNoWrites ? 'the cluster refuses writes' : 'the lock could not be taken';
   const reason = `${what}, so the run continues without a lock: ${lock.missing}`;
-  recorder.warn(reason);
-  return { status: 'skipped', reason };
+  recorder.warn('lock-unavailable', reason);
+  return { status: 'skipped', code: 'lock-unavailable', reason };
 }
 
 const STORE_TIMEOUT_MS = 30_000;

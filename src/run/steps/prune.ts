@@ -17,7 +17,11 @@ import type { Run } from '../context.ts';
  */
 export async function prune(run: Run, guarantee: BackupGuarantee | undefined): Promise<StepResult> {
   if (guarantee?.kind !== 'verified')
-    return { status: 'skipped', reason: 'this run made no backup, so none is deleted' };
+    return {
+      status: 'skipped',
+      code: 'step-disabled',
+      reason: 'this run made no backup, so none is deleted',
+    };
   // BACKUP_TIMEOUT covers the backup and this step.
   const backupMs = run.recorder.state.steps.backup?.durationMs ?? 0;
   const leftMs = Math.max(0, run.config.backup.timeoutMs - backupMs);
@@ -27,7 +31,8 @@ export async function prune(run: Run, guarantee: BackupGuarantee | undefined): P
   } catch (error) {
     run.signal.throwIfAborted();
     if (timeout.aborted) throw pruneTimeoutError(leftMs, run.store, error);
-    if (isFailure(error, 'backup')) throw new Failure('step', error.message, { cause: error });
+    if (isFailure(error, 'backup'))
+      throw new Failure('step', error.errorCode, error.message, { cause: error });
     throw error;
   }
 }
@@ -36,6 +41,7 @@ function pruneTimeoutError(leftMs: number, store: Store, cause: unknown): Failur
   const left = `${Math.ceil(leftMs / 1000)} s that remained of BACKUP_TIMEOUT`;
   return new Failure(
     'step',
+    'backup-timeout',
     `old backups were not all deleted within the ${left}, so the store will fill. Check ${store.location}`,
     { cause },
   );
@@ -60,7 +66,11 @@ async function deleteOutdated(
   warnOfUntouched(outdated, store, recorder);
   warnOfRepeatedHold(outdated, own, recorder);
   if (manifest.uncompared)
-    return { status: 'skipped', reason: 'no backup is deleted, because the check for a loss of data failed' };
+    return {
+      status: 'skipped',
+      code: 'loss-check-failed',
+      reason: 'no backup is deleted, because the check for a loss of data failed',
+    };
   const { remove, kept, held, rescues, left } = outdated;
   // A guard may not know of the second store.
   const keepReleases = copy !== undefined || isRescue;
@@ -76,6 +86,7 @@ async function deleteOutdated(
   if (first !== undefined) {
     throw new Failure(
       'step',
+      first.error.errorCode,
       `${pluralize(failures.length - retained.length, 'old backup')} could not be deleted, so the store will fill: ${first.name}: ${first.error.message}`,
       { cause: first.error },
     );
@@ -87,10 +98,10 @@ async function deleteOutdated(
   const ofThem = uncounted.length > 0 ? ` (${uncounted.join(', ')})` : '';
   const later = left > 0 ? `, ${left} left to later runs` : '';
   recorder.record({ backups: kept + retained.length });
-  return {
-    status: removed.length + retained.length > 0 ? 'done' : 'skipped',
-    reason: `${pluralize(removed.length, 'backup')} deleted, ${kept} kept${ofThem}${describeRetained(retained)}${later}`,
-  };
+  const reason = `${pluralize(removed.length, 'backup')} deleted, ${kept} kept${ofThem}${describeRetained(retained)}${later}`;
+  return removed.length + retained.length > 0
+    ? { status: 'done', reason }
+    : { status: 'skipped', code: 'step-not-needed', reason };
 }
 
 /** Backups that no rule keeps, but that the store does not let this run delete. */
@@ -137,11 +148,13 @@ function warnOfUntouched(
   if (stays.length > 0) {
     const named = stays.map(({ name, reason }) => `${name}: ${reason}`);
     recorder.warn(
+      'store-file-unexpected',
       `ignored ${pluralize(stays.length, 'file')} in ${location} ${stays.length === 1 ? 'that looks like a backup' : 'that look like backups'}: ${formatList(named, '; ')}`,
     );
   }
   if (future.length > 0) {
     recorder.warn(
+      'store-file-unexpected',
       `kept ${pluralize(future.length, 'backup')} in ${location} dated in the future: ${formatList(future, ', ')}`,
     );
   }
@@ -156,6 +169,7 @@ function warnOfRepeatedHold({ held }: Outdated, { manifest }: VerifiedBackup, re
   const earlier = held.filter((one) => one.reason === hold && one.name !== name).length;
   if (earlier < REPEATED_HOLDS) return;
   recorder.warn(
+    'config-suspicious',
     `BACKUP_HOLD (${hold}) holds this backup and ${pluralize(earlier, 'earlier one')}, so they are never deleted. Set it only for a ` +
       'manual run, and release the others: etcd-upkeep release NAME...',
   );

@@ -1,7 +1,7 @@
 import { isComplete, readCatalog } from '../../backup/catalog.ts';
 import { findNewestSeries, groupIntoSeries } from '../../backup/validate.ts';
 import { OPENSHIFT_KUBERNETES_PREFIX, OPENSHIFT_PREFIX } from '../../bolt/usage/prefixes.ts';
-import { isBug, formatError } from '../../errors.ts';
+import { formatError, isBug } from '../../errors.ts';
 import { countObjects, type ObjectCounts } from '../../etcd/client/keys.ts';
 import { getVoters } from '../../etcd/types.ts';
 import {
@@ -58,7 +58,7 @@ async function tryOrWarn(
     signal.throwIfAborted();
     if (isBug(error)) throw error;
     const reason = timeout.aborted ? `it took longer than ${TIMEOUT_MS / 1000} s` : formatError(error);
-    recorder.warn(`${failure}: ${reason}`);
+    recorder.warn('analysis-skipped', `${failure}: ${reason}`);
     log.warn({ reason }, failure);
   }
 }
@@ -73,6 +73,7 @@ function warnOfOtherPrefix({ config, recorder }: Input): void {
   const prefix =
     found[0] === OPENSHIFT_KUBERNETES_PREFIX ? found[0] : 'another prefix, which the usage command shows';
   recorder.warn(
+    'object-prefix-wrong',
     `there are no objects under OBJECT_PREFIX (${config.objectPrefix}), but Kubernetes objects under ${prefix}: set OBJECT_PREFIX to it`,
   );
 }
@@ -111,7 +112,8 @@ async function readOwnManifests(
   const others = findNewestSeries(groupIntoSeries(backups)).filter(
     ({ clusterId, newest }) => clusterId !== client.id && !held.has(newest),
   );
-  for (const { clusterId, newest } of others) recorder.warn(describeOtherCluster(clusterId, newest, store));
+  for (const { clusterId, newest } of others)
+    recorder.warn('cluster-ambiguous', describeOtherCluster(clusterId, newest, store));
   return backups.flatMap(({ manifest }) => (manifest.cluster.id === client.id ? manifest : []));
 }
 

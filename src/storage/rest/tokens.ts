@@ -146,6 +146,7 @@ export async function readTokenFile(path: string, variable: string): Promise<str
 export const tokenFileError = (path: string, variable: string, why: string, cause?: unknown): Failure =>
   new Failure(
     'configuration',
+    'store-credentials-missing',
     `could not get credentials for the store: the file ${path}, named in ${variable}, ${why}`,
     { cause },
   );

@@ -101,6 +101,7 @@ async function checkRegion(read: () => Promise<string>): Promise<void> {
   } catch (error) {
     throw new Failure(
       'configuration',
+      'config-invalid',
       'no region is set for the bucket. Set AWS_REGION: most servers other than AWS accept us-east-1',
       { cause: error },
     );
@@ -159,7 +160,7 @@ function toCredentialsError(error: unknown, access: Access): unknown {
   if ('syscall' in error && error.syscall === 'open') {
     const why = 'a file specified in AWS_WEB_IDENTITY_TOKEN_FILE or the AWS configuration cannot be read';
     const message = `${PROBLEM}: ${why}${formatS3Details(error)}. Check whether it is mounted`;
-    return new Failure('configuration', message, { cause: error });
+    return new Failure('configuration', 'store-credentials-missing', message, { cause: error });
   }
   const [code, why, advice] = STS_ERRORS[name.replace(/Exception$/, '')] ?? explainStatus(error);
   return new StoreError(code, `${PROBLEM}: ${why}${formatS3Details(error)}`, advice, error);
@@ -180,7 +181,10 @@ function noCredentialsError(error: Error, access: Access): Failure {
   const advice =
     'Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the pod a role (AWS_WEB_IDENTITY_TOKEN_FILE and ' +
     'AWS_ROLE_ARN). In the chart: backup.s3.existingSecret or serviceAccount.annotations';
-  if (onlyVariables) return new Failure('configuration', `${problem}. ${advice}`, { cause: error });
+  if (onlyVariables)
+    return new Failure('configuration', 'store-credentials-missing', `${problem}. ${advice}`, {
+      cause: error,
+    });
   return new StoreError('access', problem, advice, error);
 }
 

@@ -41,7 +41,7 @@ export function toS3Error(request: S3Request, error: unknown): unknown {
     error,
   );
   return NOT_SENT.has(getErrorName(error))
-    ? new Failure('configuration', storeError.message, { cause: error })
+    ? new Failure('configuration', 'config-invalid', storeError.message, { cause: error })
     : storeError;
 }
 

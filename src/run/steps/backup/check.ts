@@ -39,7 +39,7 @@ export function createContentsChecker(source: Source, origin: Origin) {
     checkStructure(): void {
       if (verifier === undefined) return;
       const structure = verifier.getStructure();
-      if (structure === undefined) return recorder.warn(STRUCTURE_NOT_CHECKED);
+      if (structure === undefined) return recorder.warn('analysis-skipped', STRUCTURE_NOT_CHECKED);
       if (structure.revision < origin.revision) throw staleSnapshotError(member, structure, origin);
       keys = createKeysChecker(source, origin, structure);
     },
@@ -102,14 +102,15 @@ export function createKeysChecker(source: Source, { revision }: Origin, structur
       // The checksums prove that the bytes are the same as when the structure was read.
       if (coverage === 'changed') throw new Error('the leaf pages of the database have moved');
       const computed = coverage === 'all' ? hash?.getHash() : hash && TOO_LARGE;
-      if (computed?.kind === 'not-computed' && computed.why === 'too-large') recorder.warn(NOT_COMPUTED);
+      if (computed?.kind === 'not-computed' && computed.why === 'too-large')
+        recorder.warn('analysis-skipped', NOT_COMPUTED);
       const hashKV = toManifestHash(computed);
       const comparison = compareHashes(cluster, member, file, hashKV);
       if (comparison.kind === 'differs') throw new WrongSnapshot(comparison.message, OTHER_DATA_ADVICE);
       if (comparison.kind === 'not-comparable')
         log.info({ reason: comparison.message }, 'hash of the backup not compared');
       const counted = coverage === 'all' ? usage.getUsage() : undefined;
-      if (counted === undefined) recorder.warn(NOT_COUNTED);
+      if (counted === undefined) recorder.warn('analysis-skipped', NOT_COUNTED);
       const keysWithoutLease = counted && usage.countKeysWithoutLease();
       return {
         ...(hashKV && { hashKV }),

@@ -34,7 +34,10 @@ export async function compareWithPrevious(
   } catch (error) {
     signal.throwIfAborted();
     if (!isFailure(error, 'backup')) throw error;
-    recorder.warnAndLog(`the check for a loss of data failed: ${error.message}. The next run repeats it`);
+    recorder.warnAndLog(
+      'loss-check-failed',
+      `the check for a loss of data failed: ${error.message}. The next run repeats it`,
+    );
     return { ...counts, uncompared: true };
   }
   return { ...counts, ...(config.isBackupOnly && recorder.state.keepsHistory && { keepsHistory: true }) };
@@ -89,4 +92,9 @@ const withLimit = <T>(
   signal: AbortSignal,
   work: (limit: AbortSignal) => Promise<T>,
 ): Promise<T> =>
-  withTimeout(ms, () => new Failure('backup', `it took longer than ${ms / 1000} s`), work, signal);
+  withTimeout(
+    ms,
+    () => new Failure('backup', 'backup-timeout', `it took longer than ${ms / 1000} s`),
+    work,
+    signal,
+  );

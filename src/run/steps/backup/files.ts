@@ -28,6 +28,7 @@ export async function storeFiles(
     if (skipped.length > MAX_NAMED) named.push(`${skipped.length - MAX_NAMED} more`);
     if (named.length > 0)
       recorder.warn(
+        'backup-files-missing',
         `the backup is missing these BACKUP_FILES: ${named.join(', ')}. Check the paths, and that this user can read them`,
       );
     if (files.length === 0) return undefined;
@@ -38,7 +39,7 @@ export async function storeFiles(
   } catch (error) {
     await Promise.allSettled([pending?.discard()]);
     signal.throwIfAborted();
-    recorder.warn(`the backup is missing all BACKUP_FILES: ${formatError(error)}`);
+    recorder.warn('backup-files-missing', `the backup is missing all BACKUP_FILES: ${formatError(error)}`);
     return undefined;
   }
 }

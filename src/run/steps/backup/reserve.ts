@@ -33,6 +33,7 @@ export async function checkReserve(store: Store, reserve: Reserve, moreBytes: nu
   if (free === undefined || free - moreBytes >= reserve.bytes) return;
   throw new Failure(
     'backup',
+    'store-full',
     `${store.location} does not have enough space for ${formatMebibytes(moreBytes)}: it is on the disk of ${reserve.member}, of ` +
       `which ${formatMebibytes(free)} are free and ${formatMebibytes(reserve.bytes)} are reserved for etcd, which stops if its ` +
       'disk is full. Free space there, or keep the backups on another disk (BACKUP_STORE)',

@@ -3,7 +3,7 @@ import type { Manifest } from '../../../backup/manifest.ts';
 import { createEncoding, writeManifest, writeVerified } from '../../../backup/publish.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../../backup/verify.ts';
 import { checkAnnouncedSize, checkSpace } from '../../../backup/write.ts';
-import { formatError } from '../../../errors.ts';
+import { formatError, listMessages } from '../../../errors.ts';
 import type { Connection } from '../../../etcd/client/connection.ts';
 import { countKeys } from '../../../etcd/client/keys.ts';
 import { readStatus, readStatusOnce } from '../../../etcd/client/status.ts';
@@ -195,7 +195,7 @@ function createManifest(
     ...(config.nodeName !== undefined && { node: config.nodeName }),
     ...(config.backup.hold !== undefined && { hold: config.backup.hold }),
     ...(isRescue && { rescue: true }),
-    problems: plan.problems.map(redact),
+    problems: listMessages(plan.problems).map(redact),
     createdBy: { name: 'etcd-upkeep', version },
   };
 }

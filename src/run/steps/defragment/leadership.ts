@@ -61,6 +61,7 @@ export async function moveLeadership(
   if (successor === undefined) {
     throw new Failure(
       'refused',
+      'member-busy',
       'the leader was not defragmented: there is no healthy follower to take over',
     );
   }
@@ -71,6 +72,7 @@ export async function moveLeadership(
     const { message } = error;
     throw new Failure(
       'refused',
+      'member-busy',
       `the leader was not defragmented: ${formatMember(successor)} did not take the leadership: ${message}`,
       { cause: error },
     );
