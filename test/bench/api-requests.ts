@@ -12,7 +12,7 @@ import { QUOTA_BYTES } from './database.ts';
 import { measureRun } from './job.ts';
 import { runTimedCommand } from './measure.ts';
 import { formatSeconds, type Row } from './rows.ts';
-import { folderStore } from './stores.ts';
+import { createFileStore } from './stores.ts';
 
 const OBJECT_BYTES = 10_000;
 /** Enough history to reach DEFRAG_MIN_FRAGMENTATION. The rest is live data, which a defragmentation copies. */
@@ -109,7 +109,7 @@ async function measure(
       runClient(api, `load-${server}-${index}`, tally, stopping.signal),
     ),
   );
-  const store = folderStore(bench);
+  const store = createFileStore(bench);
   await store.clear();
   const { report } = await measureRun(etcd, store, { COMPACTION_RETENTION: '', ...env }).finally(() =>
     stopping.abort(),

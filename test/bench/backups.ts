@@ -2,7 +2,7 @@ import { type Bench, printProgress } from './context.ts';
 import { listCpuSeconds, listSeconds } from './costs.ts';
 import type { Trial } from './goals.ts';
 import type { BackupRun } from './job.ts';
-import { runTimedCommand, type Spent } from './measure.ts';
+import { runTimedCommand, type Timing } from './measure.ts';
 import { measurePairs } from './pairs.ts';
 
 export interface BackupCase {
@@ -12,7 +12,7 @@ export interface BackupCase {
   against: string;
   /** A run that only takes a backup. */
   ours: () => Promise<BackupRun>;
-  theirs: () => Promise<Spent>;
+  theirs: () => Promise<Timing>;
 }
 
 /**
@@ -26,9 +26,7 @@ export async function runBackupTrials(
   const pairs = await measurePairs(bench.runs, ours, async () => {
     const spent = await theirs();
     await runTimedCommand('sync', []); // otherwise the disk still writes the baseline's files while the job is measured
-    printProgress(
-      `baseline, ${what}: ${spent.seconds.toFixed(2)} s, ${spent.processorSeconds.toFixed(2)} s CPU`,
-    );
+    printProgress(`baseline, ${what}: ${spent.seconds.toFixed(2)} s, ${spent.cpuSeconds.toFixed(2)} s CPU`);
     return spent;
   });
   const total = pairs.ours.map((run) => run.total);

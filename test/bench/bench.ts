@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundle } from '../../build/bundle.ts';
-import { ageKey } from '../support/backups/age.ts';
+import { createAgeKey } from '../support/backups/age.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { benchApiRequests } from './api-requests.ts';
-import { type Bench, DATA, type Data, printProgress } from './context.ts';
+import { type Bench, DATA_KINDS, type DataKind, printProgress } from './context.ts';
 import { benchBackup, benchPlain } from './disk.ts';
 import { benchFleet } from './fleet.ts';
 import { benchGenerated } from './generated.ts';
@@ -32,7 +32,7 @@ import { benchFullRun } from './full-run.ts';
  * parts that have goals.
  */
 
-type Comparison = (bench: Bench, data: Data) => Promise<Trial[]>;
+type Comparison = (bench: Bench, data: DataKind) => Promise<Trial[]>;
 
 /** The parts that have goals. */
 const GOALS: Record<string, Comparison> = {
@@ -60,9 +60,9 @@ const OTHERS: Record<string, (bench: Bench) => Promise<Row[]>> = {
   generated: benchGenerated,
 };
 
-function parseData(name: string): Data {
-  const found = DATA.find((one) => one === name);
-  if (found === undefined) throw new Error(`no corpus ${name}; there are ${DATA.join(', ')}`);
+function parseData(name: string): DataKind {
+  const found = DATA_KINDS.find((one) => one === name);
+  if (found === undefined) throw new Error(`no corpus ${name}; there are ${DATA_KINDS.join(', ')}`);
   return found;
 }
 
@@ -108,7 +108,7 @@ const bench: Bench = {
   runs: Number(values.runs),
   folder: folder.path,
   store: join(folder.path, 'store'),
-  key: await ageKey(folder.path, 'key'),
+  key: await createAgeKey(folder.path, 'key'),
 };
 
 // Measures the bundle that the image runs, unless another job script is set.

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../support/etcd/cluster.ts';
-import { type Connection, openConnection, shortField } from '../support/etcd/raw-grpc.ts';
+import { type Connection, openConnection, encodeField } from '../support/etcd/raw-grpc.ts';
 
 const PAUSE_MS = 5;
-const LONGEST_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const KEYS = 100;
 const VALUE = 'x'.repeat(100);
 
@@ -42,23 +42,23 @@ export async function startClients({ members, access }: Cluster): Promise<Client
 /** Retries a failed write, as an API server's client does, because a leader change drops some writes. */
 async function put(connection: Connection, key: number): Promise<number> {
   const began = performance.now();
-  const request = [shortField(1, `/registry/leases/bench/${key}`), shortField(2, VALUE)];
+  const request = [encodeField(1, `/registry/leases/bench/${key}`), encodeField(2, VALUE)];
   for (;;) {
     try {
       await connection.call('/etcdserverpb.KV/Put', Buffer.concat(request));
       return (performance.now() - began) / 1000;
     } catch (error) {
-      if (performance.now() - began > LONGEST_MS) throw error;
+      if (performance.now() - began > TIMEOUT_MS) throw error;
       await sleep(PAUSE_MS);
     }
   }
 }
 
-export const nthSlowest = (seconds: readonly number[], n: number): number =>
+export const getNthSlowest = (seconds: readonly number[], n: number): number =>
   seconds.toSorted((a, b) => b - a)[n - 1] ?? Number.NaN;
 
 /** Returns the work's result, and the duration of each client write during it. */
-export async function writesDuring<T>(
+export async function timeWritesDuring<T>(
   cluster: Cluster,
   work: () => Promise<T>,
 ): Promise<{ result: T; writes: number[] }> {

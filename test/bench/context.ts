@@ -2,12 +2,12 @@ import type { AgeKey } from '../support/backups/age.ts';
 import type { Corpus } from './corpus/content.ts';
 
 /** The kinds of database content: text like Kubernetes objects, incompressible bytes, or what an API server wrote. */
-export const DATA = ['text', 'random', 'objects', 'encrypted'] as const satisfies (
+export const DATA_KINDS = ['text', 'random', 'objects', 'encrypted'] as const satisfies (
   | 'text'
   | 'random'
   | Corpus
 )[];
-export type Data = (typeof DATA)[number];
+export type DataKind = (typeof DATA_KINDS)[number];
 
 /** The settings of every benchmark. Sizes are Kubernetes quantities. */
 export interface Bench {
@@ -20,7 +20,7 @@ export interface Bench {
   /** Locks those databases in memory, for a VM that evicts its page cache. */
   mlock: boolean;
   /** The database content for the memory and hourly benchmarks. */
-  filling: Data;
+  filling: DataKind;
   /** The number of backups to list. */
   backups: number;
   /** The size of the larger fleet. The smaller one has a tenth of it. */

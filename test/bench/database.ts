@@ -1,7 +1,7 @@
 import { parseSize } from '../../src/config/parsers.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { type Bench, type Data, printProgress } from './context.ts';
+import { type Bench, type DataKind, printProgress } from './context.ts';
 import { getCorpusFile } from './corpus/corpus.ts';
 import { runTimedCommand } from './measure.ts';
 
@@ -13,7 +13,7 @@ export const QUOTA_BYTES = 16 * 2 ** 30;
 /** Starts TLS members whose databases have about that size, most of it history. An object corpus has a fixed size. */
 export async function startDatabase(
   { folder, size: usualSize }: Bench,
-  data: Data,
+  data: DataKind,
   { size = usualSize, members = 1 } = {},
 ): Promise<Cluster> {
   const options = {
@@ -23,7 +23,7 @@ export async function startDatabase(
     dataDir: folder,
     unsafeNoFsync: false,
   };
-  const cluster = isFilled(data)
+  const cluster = isScalable(data)
     ? await filled(await startCluster(options), data, size)
     : await startCluster({ ...options, snapshot: await getCorpusFile(data, printProgress) });
   await runTimedCommand('sync', []); // otherwise the disk is still busy while the first backup is measured
@@ -31,11 +31,11 @@ export async function startDatabase(
 }
 
 /** The label of a database in the table. */
-export const formatDatabase = (data: Data, size: string): string =>
-  isFilled(data) ? `${size} of ${data}` : data;
+export const formatDatabase = (data: DataKind, size: string): string =>
+  isScalable(data) ? `${size} of ${data}` : data;
 
 /** Whether that kind of data can be generated in any size. */
-export const isFilled = (data: Data): data is 'text' | 'random' => data === 'text' || data === 'random';
+export const isScalable = (data: DataKind): data is 'text' | 'random' => data === 'text' || data === 'random';
 
 async function filled(cluster: Cluster, data: 'text' | 'random', size: string): Promise<Cluster> {
   printProgress(`Filling ${cluster.members.length} member(s) with ${size} of ${data}`);

@@ -3,9 +3,9 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import type { FleetReport } from '../../src/fleet/report.ts';
 import { mapConcurrently } from '../../src/util/async.ts';
-import { fullUsage } from '../support/bolt/usage.ts';
-import { HOUR, inventCluster, listFiles } from '../support/fleet/clusters.ts';
-import { awsEnv, BUCKET } from '../support/stores/s3-server.ts';
+import { buildLargestUsage } from '../support/bolt/usage.ts';
+import { HOUR_MS, fakeClusterHistory, toStoreFiles } from '../support/fleet/clusters.ts';
+import { buildAwsEnv, BUCKET } from '../support/stores/s3-server.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { type Bench, printProgress } from './context.ts';
@@ -14,12 +14,12 @@ import { type Cost, runStoreCommand } from './job.ts';
 import { runTimedCommand } from './measure.ts';
 import { startMinio } from './minio.ts';
 import { measurePairs, median } from './pairs.ts';
-import { comparisonRow, figureRow, formatMebibytes, formatSeconds, type Row } from './rows.ts';
+import { buildComparisonRow, buildFigureRow, formatMebibytes, formatSeconds, type Row } from './rows.ts';
 
 const BACKUPS = 40;
 const PUT_CONCURRENCY = 8;
 /** With it a manifest has 30 KiB, like that of a large Kubernetes cluster. */
-const USAGE = fullUsage(60);
+const USAGE = buildLargestUsage(60);
 
 /** Measures `fleet` on MinIO at two sizes, in turns with a script that lists the bucket and reads the newest manifests. */
 export async function benchFleet(bench: Bench): Promise<Row[]> {
@@ -30,7 +30,7 @@ export async function benchFleet(bench: Bench): Promise<Row[]> {
   for (const count of [Math.ceil(bench.clusters / 10), bench.clusters]) {
     const prefix = `fleet-${count}`;
     await putClusters(`${minio.url}/${BUCKET}/${prefix}`, count);
-    const env = { ...awsEnv(minio.url), BACKUP_STORE: `s3://${BUCKET}/${prefix}?forcePathStyle=true` };
+    const env = { ...buildAwsEnv(minio.url), BACKUP_STORE: `s3://${BUCKET}/${prefix}?forcePathStyle=true` };
     const script = [join(REPOSITORY, 'test/bench/fleet-script.ts'), BUCKET, prefix, String(count)];
     const { ours, theirs } = await measurePairs(
       bench.runs,
@@ -39,16 +39,16 @@ export async function benchFleet(bench: Bench): Promise<Row[]> {
     );
     const what = `\`fleet\`, ${count} clusters with ${BACKUPS} backups on MinIO`;
     rows.push(
-      comparisonRow(`${what}, against a script with the SDK`, listSeconds(ours), listSeconds(theirs)),
-      comparisonRow('the same, CPU time', listCpuSeconds(ours), listCpuSeconds(theirs)),
-      figureRow('the same, peak memory', formatMebibytes(getMedianPeak(ours))),
+      buildComparisonRow(`${what}, against a script with the SDK`, listSeconds(ours), listSeconds(theirs)),
+      buildComparisonRow('the same, CPU time', listCpuSeconds(ours), listCpuSeconds(theirs)),
+      buildFigureRow('the same, peak memory', formatMebibytes(getMedianPeak(ours))),
     );
     medians.push(median(listSeconds(ours)));
   }
   const [small = Number.NaN, large = Number.NaN] = medians;
   return [
     ...rows,
-    figureRow('`fleet`: time for ten times the clusters', `${(large / small).toFixed(1)} times`),
+    buildFigureRow('`fleet`: time for ten times the clusters', `${(large / small).toFixed(1)} times`),
   ];
 }
 
@@ -63,11 +63,11 @@ async function measureFleet(env: Record<string, string>, count: number): Promise
 /** Stores the daily backups of clusters that grow at different rates. */
 async function putClusters(url: string, count: number): Promise<void> {
   printProgress(`Putting ${count} clusters into MinIO`);
-  const newest = Date.now() - HOUR;
+  const newest = Date.now() - HOUR_MS;
   await mapConcurrently([...Array(count).keys()], PUT_CONCURRENCY, async (index) => {
     const inUse = (days: number): number => 500 - days * (2 + (index % 10)) + ((days * 31 + index) % 9);
     const history = { newest, count: BACKUPS, inUse, changes: { usage: USAGE } };
-    for (const [path, content] of listFiles(inventCluster(`cluster-${index}`, history)))
+    for (const [path, content] of toStoreFiles(fakeClusterHistory(`cluster-${index}`, history)))
       await put(`${url}/${path}`, content);
   });
 }

@@ -1,18 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../support/etcd/cluster.ts';
-import { nthSlowest, writesDuring } from './clients.ts';
-import { type Bench, type Data, printProgress } from './context.ts';
+import { getNthSlowest, timeWritesDuring } from './clients.ts';
+import { type Bench, type DataKind, printProgress } from './context.ts';
 import { listCpuSeconds, listSeconds } from './costs.ts';
 import { startDatabase } from './database.ts';
 import type { Trial } from './goals.ts';
 import { type Cost, measureRun } from './job.ts';
 import { measurePairs, median } from './pairs.ts';
-import { runByHand, ZSTD } from './peers.ts';
-import { folderStore } from './stores.ts';
+import { runBaselineScript, ZSTD } from './peers.ts';
+import { createFileStore } from './stores.ts';
 
 const IDLE_MS = 2000;
 
-type Work = Pick<Cost, 'seconds' | 'processorSeconds'>;
+type Work = Pick<Cost, 'seconds' | 'cpuSeconds'>;
 
 interface Run extends Work {
   /** The duration of each client write before the run, in seconds. `during` has those during the run. */
@@ -24,8 +24,8 @@ interface Run extends Work {
  * Measures complete runs on three members while clients write. Each run gets new databases, because a second run would
  * have nothing to do.
  */
-export async function benchFullRun(bench: Bench, data: Data): Promise<Trial[]> {
-  const store = folderStore(bench);
+export async function benchFullRun(bench: Bench, data: DataKind): Promise<Trial[]> {
+  const store = createFileStore(bench);
   const pairs = await measurePairs(
     bench.runs,
     async () => {
@@ -34,7 +34,7 @@ export async function benchFullRun(bench: Bench, data: Data): Promise<Trial[]> {
         measureRun(cluster, store, { DEFRAG_WAIT: '0s' }),
       );
     },
-    () => measureOnThreeMembers(bench, data, 'baseline', (cluster) => runByHand(bench, cluster)),
+    () => measureOnThreeMembers(bench, data, 'baseline', (cluster) => runBaselineScript(bench, cluster)),
   );
   const { ours, theirs } = pairs;
   const writes = (what: string, of: (during: number[], pair: number) => number): Trial => ({
@@ -54,18 +54,18 @@ export async function benchFullRun(bench: Bench, data: Data): Promise<Trial[]> {
       theirs: listSeconds(theirs),
     },
     { what: 'full run: CPU time', ours: listCpuSeconds(ours), theirs: listCpuSeconds(theirs) },
-    { ...writes('slowest 1 %', (during, pair) => nthSlowest(during, rank(pair))), goal: 'writes' },
+    { ...writes('slowest 1 %', (during, pair) => getNthSlowest(during, rank(pair))), goal: 'writes' },
     writes('median', median),
-    writes('longest', (during) => nthSlowest(during, 1)),
+    writes('longest', (during) => getNthSlowest(during, 1)),
     ...idleTrials([...ours, ...theirs].flatMap(({ idle }) => idle)),
   ];
 }
 
 function idleTrials(idle: number[]): Trial[] {
   const found = {
-    'slowest 1 %': nthSlowest(idle, Math.ceil(idle.length / 100)),
+    'slowest 1 %': getNthSlowest(idle, Math.ceil(idle.length / 100)),
     median: median(idle),
-    longest: nthSlowest(idle, 1),
+    longest: getNthSlowest(idle, 1),
   };
   return Object.entries(found).map(([what, seconds]) => ({
     what: `writes before a full run: ${what}`,
@@ -76,17 +76,17 @@ function idleTrials(idle: number[]): Trial[] {
 
 async function measureOnThreeMembers(
   bench: Bench,
-  data: Data,
+  data: DataKind,
   who: string,
   work: (cluster: Cluster) => Promise<Work>,
 ): Promise<Run> {
   await using cluster = await startDatabase(bench, data, { members: 3 });
-  const idle = await writesDuring(cluster, () => sleep(IDLE_MS));
-  const run = await writesDuring(cluster, () => work(cluster));
-  const { seconds, processorSeconds } = run.result;
-  const slowest = nthSlowest(run.writes, Math.ceil(run.writes.length / 100));
+  const idle = await timeWritesDuring(cluster, () => sleep(IDLE_MS));
+  const run = await timeWritesDuring(cluster, () => work(cluster));
+  const { seconds, cpuSeconds } = run.result;
+  const slowest = getNthSlowest(run.writes, Math.ceil(run.writes.length / 100));
   printProgress(
     `${data} on three members, ${who}: ${seconds.toFixed(2)} s, ${run.writes.length} writes, 1 % of them above ${slowest.toFixed(3)} s`,
   );
-  return { seconds, processorSeconds, idle: idle.writes, during: run.writes }; // the cluster ends with this scope
+  return { seconds, cpuSeconds, idle: idle.writes, during: run.writes }; // the cluster ends with this scope
 }

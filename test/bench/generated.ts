@@ -5,7 +5,7 @@ import { type Bench, printProgress } from './context.ts';
 import type { Cost } from './job.ts';
 import { median } from './pairs.ts';
 import type { Depth } from './read-generated.ts';
-import { figureRow, formatMebibytes, type Row, formatSeconds } from './rows.ts';
+import { buildFigureRow, formatMebibytes, type Row, formatSeconds } from './rows.ts';
 
 const SIZES = ['1Gi', '8Gi'];
 /** The number of distinct keys per GiB. */
@@ -32,9 +32,11 @@ export async function benchGenerated(bench: Bench): Promise<Row[]> {
     for (const depth of DEPTHS.slice(1)) {
       const seconds = getMedian(depth, getCpuSeconds) - READS[depth] * getMedian('nothing', getCpuSeconds);
       const peaks = DEPTHS.map((one) => formatMebibytes(getMedian(one, ({ peakRssBytes }) => peakRssBytes)));
-      rows.push(figureRow(`${depth} of a generated ${size}: CPU time of reading`, formatSeconds(seconds)));
       rows.push(
-        figureRow(
+        buildFigureRow(`${depth} of a generated ${size}: CPU time of reading`, formatSeconds(seconds)),
+      );
+      rows.push(
+        buildFigureRow(
           `${depth} of a generated ${size}: peak memory, and of a process that only makes the file`,
           `${peaks[DEPTHS.indexOf(depth)]} and ${peaks[0]}`,
         ),
@@ -44,7 +46,7 @@ export async function benchGenerated(bench: Bench): Promise<Row[]> {
   return rows;
 }
 
-const getCpuSeconds = ({ processorSeconds }: Cost): number | undefined => processorSeconds;
+const getCpuSeconds = ({ cpuSeconds }: Cost): number | undefined => cpuSeconds;
 
 async function read(size: string, depth: Depth): Promise<Cost> {
   const bytes = parseSize(size);
@@ -59,9 +61,9 @@ async function read(size: string, depth: Depth): Promise<Cost> {
     },
   );
   assert.equal(result.code, 0, result.stderr);
-  const { seconds, processorSeconds, peakRssBytes } = result;
+  const { seconds, cpuSeconds, peakRssBytes } = result;
   printProgress(
-    `${depth} of ${size}: ${seconds.toFixed(2)} s, ${processorSeconds?.toFixed(2)} s CPU, peak ${formatMebibytes(peakRssBytes)}`,
+    `${depth} of ${size}: ${seconds.toFixed(2)} s, ${cpuSeconds?.toFixed(2)} s CPU, peak ${formatMebibytes(peakRssBytes)}`,
   );
   return result;
 }

@@ -1,7 +1,7 @@
-import type { Data } from './context.ts';
+import type { DataKind } from './context.ts';
 import { compare } from './pairs.ts';
-import { secondsRow, comparisonRow, type Row } from './rows.ts';
-import type { Sha } from './sha.ts';
+import { buildSecondsRow, buildComparisonRow, type Row } from './rows.ts';
+import type { ShaMode } from './sha.ts';
 
 /** The highest acceptable ratio to the baseline, with and without SHA instructions. */
 const GOALS = {
@@ -23,7 +23,7 @@ export interface Trial {
   bytes?: number;
 }
 
-export type Measured = Trial & { data: Data; sha: Sha };
+export type Measured = Trial & { data: DataKind; sha: ShaMode };
 
 /** One row for each goal that was measured, one column for each database, with SHA instructions and without. */
 export function formatGoalTable(measured: readonly Measured[]): string {
@@ -51,9 +51,11 @@ function formatRatio({ ours, theirs }: Trial, max: number): string {
   return ratio <= max ? ratio.toFixed(2) : `**${ratio.toFixed(2)}**`;
 }
 
-const formatColumn = (data: Data, sha: Sha): string => (sha === 'on' ? data : `${data}, no SHA`);
+const formatColumn = (data: DataKind, sha: ShaMode): string => (sha === 'on' ? data : `${data}, no SHA`);
 
 export function toRow({ what, ours, theirs, bytes, data, sha }: Measured): Row {
   const name = `${what}; ${formatColumn(data, sha)}`;
-  return theirs.length === 0 ? secondsRow(name, ours, bytes) : comparisonRow(name, ours, theirs, bytes);
+  return theirs.length === 0
+    ? buildSecondsRow(name, ours, bytes)
+    : buildComparisonRow(name, ours, theirs, bytes);
 }

@@ -1,6 +1,6 @@
 import { connectEtcd } from '../support/etcd/client.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { inParallel, textOf } from '../support/etcd/fill.ts';
+import { runInParallel, generateText } from '../support/etcd/fill.ts';
 import { type Bench, printProgress } from './context.ts';
 import { QUOTA_BYTES } from './database.ts';
 import { runTimedCommand } from './measure.ts';
@@ -12,7 +12,7 @@ const KEYS = 110_000;
 const BUSY_KEYS = 1_000;
 const LARGE = 40;
 const MAX_VALUE_BYTES = 4096;
-const LEAST_OF_A_VALUE = 640;
+const MIN_VALUE_BYTES = 640;
 const LARGEST_VALUE = 2 ** 20;
 /** etcd accepts 128 operations and 1.5 MiB per request, and no key twice. */
 const BATCH = 100;
@@ -43,7 +43,7 @@ async function write(cluster: Cluster, from: number, to: number, size: () => num
   const client = await connectEtcd(cluster, await cluster.leader());
   const batches = Math.ceil((to - from) / BATCH);
   try {
-    await inParallel(batches, IN_FLIGHT, async (batch) => {
+    await runInParallel(batches, IN_FLIGHT, async (batch) => {
       const first = from + batch * BATCH;
       const operations = Array.from({ length: Math.min(BATCH, to - first) }, (_, index) =>
         buildOperation(first + index, size),
@@ -53,7 +53,7 @@ async function write(cluster: Cluster, from: number, to: number, size: () => num
     for (let large = 0; large < LARGE; large += 1)
       await client
         .put(`/registry/configmaps/large/${from}-${large}`)
-        .value(textOf(LARGEST_VALUE / (1 + large)));
+        .value(generateText(LARGEST_VALUE / (1 + large)));
   } finally {
     client.close();
   }
@@ -62,14 +62,14 @@ async function write(cluster: Cluster, from: number, to: number, size: () => num
 /** One in three is for a busy key, one in a hundred a deletion; every key is written in the first round. */
 function buildOperation(number: number, size: () => number) {
   const isBusy = number >= KEYS && Math.floor(number / BATCH) % 3 === 0;
-  if (isBusy) return put(`/registry/leases/kube-node-lease/node-${number % BUSY_KEYS}`, LEAST_OF_A_VALUE);
+  if (isBusy) return put(`/registry/leases/kube-node-lease/node-${number % BUSY_KEYS}`, MIN_VALUE_BYTES);
   const key = formatKey(number % KEYS);
   if (number >= KEYS && number % 100 === 99) return { request_delete_range: { key: Buffer.from(key) } };
   return put(key, size());
 }
 
 const put = (key: string, bytes: number) => ({
-  request_put: { key: Buffer.from(key), value: textOf(bytes) },
+  request_put: { key: Buffer.from(key), value: generateText(bytes) },
 });
 
 const formatKey = (number: number): string =>
@@ -80,7 +80,7 @@ function createSizeGenerator(): () => number {
   let state = 1;
   return () => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
-    return Math.round(LEAST_OF_A_VALUE * (MAX_VALUE_BYTES / LEAST_OF_A_VALUE) ** (state / 2 ** 32));
+    return Math.round(MIN_VALUE_BYTES * (MAX_VALUE_BYTES / MIN_VALUE_BYTES) ** (state / 2 ** 32));
   };
 }
 

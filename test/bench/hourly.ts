@@ -1,18 +1,19 @@
 import assert from 'node:assert/strict';
 import { stat } from 'node:fs/promises';
 import { formatBytes } from '../../src/util/format.ts';
-import { nthSlowest, writesDuring } from './clients.ts';
+import { getNthSlowest, timeWritesDuring } from './clients.ts';
 import { type Bench, printProgress } from './context.ts';
 import { getMedianPeak, listCpuSeconds, listSeconds } from './costs.ts';
 import { formatDatabase, startDatabase } from './database.ts';
 import { measureRun, runStoreCommand } from './job.ts';
 import { measurePairs } from './pairs.ts';
-import { save } from './peers.ts';
-import { comparisonRow, figureRow, formatMebibytes, formatSeconds, type Row } from './rows.ts';
-import { folderStore } from './stores.ts';
+import { saveSnapshot } from './peers.ts';
+import { buildComparisonRow, buildFigureRow, formatMebibytes, formatSeconds, type Row } from './rows.ts';
+import { createFileStore } from './stores.ts';
 
 const sum = (values: readonly number[]): number => values.reduce((total, one) => total + one, 0);
-const computeP99 = (writes: readonly number[]): number => nthSlowest(writes, Math.ceil(writes.length / 100));
+const computeP99 = (writes: readonly number[]): number =>
+  getNthSlowest(writes, Math.ceil(writes.length / 100));
 
 function totalRow(what: string, ours: number[], theirs: number[], format: (value: number) => string): Row {
   return [what, format(sum(ours)), format(sum(theirs)), (sum(ours) / sum(theirs)).toFixed(2), ''];
@@ -20,18 +21,18 @@ function totalRow(what: string, ours: number[], theirs: number[], format: (value
 
 /** Measures a day of `backup` on three members while clients write, in turns with `etcdctl snapshot save`. */
 export async function benchHourly(bench: Bench): Promise<Row[]> {
-  const store = folderStore(bench);
+  const store = createFileStore(bench);
   await store.clear();
   await using cluster = await startDatabase(bench, bench.filling, { members: 3 });
   // Warm-up: the first side would wait for pages that etcd has not mapped yet.
-  for (const member of cluster.members) await save(bench, cluster, member);
+  for (const member of cluster.members) await saveSnapshot(bench, cluster, member);
   // The backups are minutes apart, so BACKUP_KEEP_HOURLY would keep only one of them.
   const env = { BACKUP_KEEP_LAST: String(bench.hours) };
   let source = cluster.member(0);
   const { ours, theirs } = await measurePairs(
     bench.hours,
     async () => {
-      const { result, writes } = await writesDuring(cluster, () =>
+      const { result, writes } = await timeWritesDuring(cluster, () =>
         measureRun(cluster, store, env, ['backup']),
       );
       source =
@@ -41,7 +42,7 @@ export async function benchHourly(bench: Bench): Promise<Row[]> {
     },
     async () => {
       // From the same follower, or the baseline might load the leader.
-      const { result, writes } = await writesDuring(cluster, () => save(bench, cluster, source));
+      const { result, writes } = await timeWritesDuring(cluster, () => saveSnapshot(bench, cluster, source));
       printProgress(
         `etcdctl: ${formatSeconds(result.spent.seconds)}, p99 ${formatSeconds(computeP99(writes))}`,
       );
@@ -55,7 +56,7 @@ export async function benchHourly(bench: Bench): Promise<Row[]> {
   const day = `${bench.hours} backups of ${formatDatabase(bench.filling, bench.size)}, against \`etcdctl snapshot save\``;
   const stored = backups.map(({ storedBytes }) => storedBytes);
   const compareWrites = (what: string, pick: (writes: number[]) => number): Row =>
-    comparisonRow(
+    buildComparisonRow(
       `one of them: ${what}`,
       ours.map(({ writes }) => pick(writes)),
       theirs.map(({ writes }) => pick(writes)),
@@ -68,9 +69,9 @@ export async function benchHourly(bench: Bench): Promise<Row[]> {
       theirs.map(({ bytes }) => bytes),
       formatBytes,
     ),
-    comparisonRow('one of them: time', listSeconds(ours), listSeconds(theirs)),
+    buildComparisonRow('one of them: time', listSeconds(ours), listSeconds(theirs)),
     compareWrites("p99 of clients' writes (goal: a ratio of 1)", computeP99),
-    compareWrites('longest write', (writes) => nthSlowest(writes, 1)),
-    figureRow('one of them: peak memory', formatMebibytes(getMedianPeak(ours))),
+    compareWrites('longest write', (writes) => getNthSlowest(writes, 1)),
+    buildFigureRow('one of them: peak memory', formatMebibytes(getMedianPeak(ours))),
   ];
 }

@@ -5,9 +5,9 @@ import { startCluster } from '../support/etcd/cluster.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { runTimedCommand, type Spent } from './measure.ts';
+import { runTimedCommand, type Timing } from './measure.ts';
 import { median } from './pairs.ts';
-import { figureRow, formatMebibytes, type Row, formatSeconds } from './rows.ts';
+import { buildFigureRow, formatMebibytes, type Row, formatSeconds } from './rows.ts';
 
 const CHECKS = 10;
 /** One check every ten minutes. */
@@ -27,21 +27,24 @@ export async function benchIdleCheck(): Promise<Row[]> {
   const env = { ...cluster.env, NODE_COMPILE_CACHE: join(scratch.path, 'cache') };
   const check = () => runTimedCommand(process.execPath, [script, ...args], env);
   await check(); // fills the cache of compiled sources
-  const spent: Spent[] = [];
+  const spent: Timing[] = [];
   for (let run = 0; run < CHECKS; run += 1) spent.push(await check());
   const { peakRssBytes } = await runJob(env, { args, script });
-  const cpuSeconds = median(spent.map(({ processorSeconds }) => processorSeconds));
+  const cpuSeconds = median(spent.map(({ cpuSeconds }) => cpuSeconds));
   const requests = await countRequests(script);
   return [
-    figureRow('an idle guard check, in all', formatSeconds(median(spent.map(({ seconds }) => seconds)))),
-    figureRow('an idle guard check, CPU time', formatSeconds(cpuSeconds)),
-    figureRow('an idle guard check, peak memory', formatMebibytes(peakRssBytes)),
-    figureRow('an idle guard check, requests to three members', String(requests)),
-    figureRow(
+    buildFigureRow('an idle guard check, in all', formatSeconds(median(spent.map(({ seconds }) => seconds)))),
+    buildFigureRow('an idle guard check, CPU time', formatSeconds(cpuSeconds)),
+    buildFigureRow('an idle guard check, peak memory', formatMebibytes(peakRssBytes)),
+    buildFigureRow('an idle guard check, requests to three members', String(requests)),
+    buildFigureRow(
       `a day of ${CHECKS_PER_DAY} idle guard checks, CPU time`,
       formatSeconds(cpuSeconds * CHECKS_PER_DAY),
     ),
-    figureRow(`a day of ${CHECKS_PER_DAY} idle guard checks, requests`, String(requests * CHECKS_PER_DAY)),
+    buildFigureRow(
+      `a day of ${CHECKS_PER_DAY} idle guard checks, requests`,
+      String(requests * CHECKS_PER_DAY),
+    ),
   ];
 }
 

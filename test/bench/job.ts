@@ -7,10 +7,10 @@ import type { Cluster } from '../support/etcd/cluster.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { type JobResult, runJob } from '../support/process/run-job.ts';
 import { plainEnv } from '../support/process/run-program.ts';
-import { reportOf } from '../support/run/report.ts';
+import { getReport } from '../support/run/report.ts';
 import { type Bench, printProgress } from './context.ts';
 import { formatMebibytes } from './rows.ts';
-import { shaEnv } from './sha.ts';
+import { getShaEnv } from './sha.ts';
 import type { BenchStore } from './stores.ts';
 
 const TIMEOUT_MS = 600_000;
@@ -32,7 +32,7 @@ export async function precompile(app: string): Promise<void> {
 }
 
 /** The resources that a process used from start to exit. */
-export type Cost = Pick<JobResult, 'seconds' | 'processorSeconds' | 'peakRssBytes'>;
+export type Cost = Pick<JobResult, 'seconds' | 'cpuSeconds' | 'peakRssBytes'>;
 
 export type JobRun = Cost & { report: Report };
 
@@ -44,24 +44,24 @@ export async function measureRun(
   args: string[] = [],
 ): Promise<JobRun> {
   const result = await runJob(
-    { ...shaEnv(), ...compileCache, ...cluster.env, ...store.env, COMPACTION_RETENTION: '100', ...env },
+    { ...getShaEnv(), ...compileCache, ...cluster.env, ...store.env, COMPACTION_RETENTION: '100', ...env },
     { args, timeoutMs: TIMEOUT_MS },
   );
   assert.equal(result.code, 0, result.stdout);
-  return { ...toCost(result), report: reportOf(result) };
+  return { ...toCost(result), report: getReport(result) };
 }
 
-const toCost = ({ seconds, processorSeconds, peakRssBytes }: Cost): Cost => ({
+const toCost = ({ seconds, cpuSeconds, peakRssBytes }: Cost): Cost => ({
   seconds,
-  processorSeconds,
+  cpuSeconds,
   peakRssBytes,
 });
 
 /** The compression and encryption of a backup. */
 export type Format = 'none' | 'zstd' | 'none and age' | 'zstd and age';
-export const WAYS: readonly Format[] = ['none', 'none and age', 'zstd', 'zstd and age'];
+export const FORMATS: readonly Format[] = ['none', 'none and age', 'zstd', 'zstd and age'];
 
-function settingsOf(way: Format, { key }: Bench): Record<string, string> {
+function buildFormatEnv(way: Format, { key }: Bench): Record<string, string> {
   const [compression = '', age] = way.split(' and ');
   return { BACKUP_COMPRESSION: compression, ...(age && { BACKUP_AGE_RECIPIENTS: key.recipient }) };
 }
@@ -88,17 +88,17 @@ export async function backUp(
   env: Record<string, string> = {},
 ): Promise<BackupRun> {
   const { report, ...total } = await measureRun(cluster, store, {
-    ...settingsOf(way, bench),
+    ...buildFormatEnv(way, bench),
     COMPACTION_ENABLED: 'false',
     DEFRAG_ENABLED: 'false',
     ...env,
   });
   assert.ok(report.backup, 'there is a backup');
   const { streamSeconds, readBackSeconds, rawBytes, name } = report.backup;
-  const { peakRssBytes, processorSeconds = Number.NaN } = total;
+  const { peakRssBytes, cpuSeconds = Number.NaN } = total;
   printProgress(
     `${store.name}, ${way}: ${streamSeconds.toFixed(2)} s, read back in ${readBackSeconds.toFixed(2)} s, ` +
-      `${total.seconds.toFixed(2)} s in total, ${processorSeconds.toFixed(2)} s CPU, peak ${formatMebibytes(peakRssBytes)}`,
+      `${total.seconds.toFixed(2)} s in total, ${cpuSeconds.toFixed(2)} s CPU, peak ${formatMebibytes(peakRssBytes)}`,
   );
   return { seconds: streamSeconds, readBackSeconds, rawBytes, name, peakRssBytes, total };
 }
@@ -110,7 +110,7 @@ export async function runStoreCommand(
   env: Record<string, string> = {},
 ): Promise<Cost & { stdout: string }> {
   const result = await runJob(
-    { ...shaEnv(), ...compileCache, ...store.env, ...env },
+    { ...getShaEnv(), ...compileCache, ...store.env, ...env },
     { args, timeoutMs: TIMEOUT_MS },
   );
   assert.equal(result.code, 0, result.stderr);

@@ -5,13 +5,13 @@ import { formatManifest } from '../../src/backup/manifest.ts';
 import { mapConcurrently } from '../../src/util/async.ts';
 import { type S3Proxy, startS3Proxy } from '../support/proxies/s3-proxy.ts';
 import { type S3Server, startS3 } from '../support/stores/s3-server.ts';
-import { agreeingWith, sampleManifest } from '../support/backups/sample-manifest.ts';
+import { deriveNameFields, buildManifest } from '../support/backups/sample-manifest.ts';
 import { type Bench, printProgress } from './context.ts';
 import { runStoreCommand } from './job.ts';
 import { measureSeconds } from './measure.ts';
 import { median } from './pairs.ts';
-import { figureRow, formatMebibytes, type Row, formatSeconds } from './rows.ts';
-import { bucketStore } from './stores.ts';
+import { buildFigureRow, formatMebibytes, type Row, formatSeconds } from './rows.ts';
+import { createBucketStore } from './stores.ts';
 
 const HOUR_MS = 60 * 60 * 1000;
 const PUT_CONCURRENCY = 16;
@@ -21,7 +21,7 @@ const CONTENT = 'bytes';
 export async function benchList(bench: Bench): Promise<Row[]> {
   await using server = await startS3();
   await using proxy = await startS3Proxy(server.url);
-  const { env } = bucketStore(server);
+  const { env } = createBucketStore(server);
   await putBackups(server, env.CLUSTER_NAME ?? '', bench.backups);
   const took: number[] = [];
   const peaks: number[] = [];
@@ -34,15 +34,15 @@ export async function benchList(bench: Bench): Promise<Row[]> {
   }
   const what = `\`list\` of ${bench.backups} backups in S3`;
   return [
-    figureRow(`${what}, peak memory`, formatMebibytes(median(peaks))),
-    figureRow(`${what}, requests`, countRequests(proxy)),
-    figureRow(`${what}, with the start`, formatSeconds(median(took))),
+    buildFigureRow(`${what}, peak memory`, formatMebibytes(median(peaks))),
+    buildFigureRow(`${what}, requests`, countRequests(proxy)),
+    buildFigureRow(`${what}, with the start`, formatSeconds(median(took))),
   ];
 }
 
 /** Runs `list`, and returns its peak memory in bytes. */
 async function measureList(server: S3Server, proxy: S3Proxy, backups: number): Promise<number> {
-  const { stdout, peakRssBytes } = await runStoreCommand(bucketStore(server, proxy.url), [
+  const { stdout, peakRssBytes } = await runStoreCommand(createBucketStore(server, proxy.url), [
     'list',
     '-o',
     'json',
@@ -61,8 +61,8 @@ async function putBackups({ client, bucket }: S3Server, cluster: string, count: 
   await mapConcurrently([...Array(count).keys()], PUT_CONCURRENCY, async (number) => {
     const at = new Date(now - number * HOUR_MS);
     const name = formatBackupName({ at, revision: 1_000_000 - number, compression: 'zstd' });
-    const manifest = sampleManifest({
-      ...agreeingWith(name),
+    const manifest = buildManifest({
+      ...deriveNameFields(name),
       cluster: { name: cluster, id: '5cb4cc4d2c7d2c3a' },
     });
     await put(name, CONTENT);

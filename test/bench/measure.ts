@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { plainEnv } from '../support/process/run-program.ts';
-import { shaEnv } from './sha.ts';
+import { getShaEnv } from './sha.ts';
 
 /** Seconds that `work` takes. */
 export async function measureSeconds(work: () => Promise<unknown>): Promise<number> {
@@ -13,14 +13,14 @@ export async function measureSeconds(work: () => Promise<unknown>): Promise<numb
 }
 
 /** The wall time and the CPU time, including system time, of processes that ran in sequence. */
-export interface Spent {
+export interface Timing {
   seconds: number;
-  processorSeconds: number;
+  cpuSeconds: number;
 }
 
-export const sumSpent = (all: readonly Spent[]): Spent => ({
+export const sumTimings = (all: readonly Timing[]): Timing => ({
   seconds: all.reduce((sum, { seconds: one }) => sum + one, 0),
-  processorSeconds: all.reduce((sum, { processorSeconds: one }) => sum + one, 0),
+  cpuSeconds: all.reduce((sum, { cpuSeconds: one }) => sum + one, 0),
 });
 
 /** The kernel's count of a process that has ended, and of all that it started and waited for. */
@@ -31,10 +31,10 @@ export async function runTimedCommand(
   file: string,
   args: string[],
   env: Record<string, string> = {},
-): Promise<Spent> {
+): Promise<Timing> {
   const timed = ['-c', TIMED, 'timed', file, ...args];
   const child = spawn('bash', timed, {
-    env: plainEnv({ ...shaEnv(), ...env }),
+    env: plainEnv({ ...getShaEnv(), ...env }),
     stdio: ['ignore', 'ignore', 'pipe'],
   });
   let errors = '';
@@ -45,7 +45,7 @@ export async function runTimedCommand(
   if (code !== 0) throw new Error(`${file} ${args.join(' ')} ended with ${code}: ${errors}`);
   const [real = Number.NaN, user = Number.NaN, system = Number.NaN] =
     errors.trimEnd().split('\n').at(-1)?.split(' ').map(Number) ?? [];
-  return { seconds: real, processorSeconds: user + system };
+  return { seconds: real, cpuSeconds: user + system };
 }
 
 /**

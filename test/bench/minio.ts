@@ -15,7 +15,7 @@ import { waitForHttp } from '../support/util/wait-for-http.ts';
 const MINIO: Tool = {
   name: 'minio',
   version: '2025.01.20.14.49.07',
-  ask: ['--version'],
+  versionArgs: ['--version'],
   package: 'github.com/minio/minio',
   conda: 'minio-server',
 };

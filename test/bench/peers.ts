@@ -8,8 +8,8 @@ import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import type { S3Server } from '../support/stores/s3-server.ts';
 import { age, etcdctl } from '../support/tools/tools.ts';
 import type { Bench } from './context.ts';
-import { runTimedCommand, type Spent, sumSpent } from './measure.ts';
-import { shaEnv } from './sha.ts';
+import { runTimedCommand, type Timing, sumTimings } from './measure.ts';
+import { getShaEnv } from './sha.ts';
 
 /** The job's own zstd level, so that both sides compress equally hard. */
 const LEVEL = '-2';
@@ -18,11 +18,15 @@ export const ZSTD = `\`zstd ${LEVEL}\``;
 /** A file that the baseline created, and its cost. */
 export interface Artifact {
   file: string;
-  spent: Spent;
+  spent: Timing;
 }
 
 /** `etcdctl snapshot save`, which returns when the file is on the disk. */
-export async function save({ folder }: Bench, cluster: Cluster, from = cluster.member(0)): Promise<Artifact> {
+export async function saveSnapshot(
+  { folder }: Bench,
+  cluster: Cluster,
+  from = cluster.member(0),
+): Promise<Artifact> {
   const file = join(folder, 'peer.db');
   await rm(file, { force: true });
   const args = ['snapshot', 'save', file, '--endpoints', from.clientUrl];
@@ -46,7 +50,7 @@ export async function compressAndEncrypt(of: string, { key }: Bench): Promise<Ar
 }
 
 /** Waits until the file is on the disk, which zstd does not and the job does. */
-export const sync = (file: string): Promise<Spent> => runTimedCommand('sync', [file]);
+export const sync = (file: string): Promise<Timing> => runTimedCommand('sync', [file]);
 
 /**
  * Installs lib-storage with our version of the SDK, once, and returns the directory. As a devDependency it would hide the
@@ -66,18 +70,18 @@ async function installSdk(): Promise<string> {
 }
 
 /** Uploads a file with the SDK's defaults: four concurrent parts of 5 MiB. The process start is not counted. */
-export async function upload(server: S3Server, file: string): Promise<Spent> {
+export async function upload(server: S3Server, file: string): Promise<Timing> {
   const script = join(REPOSITORY, 'test/bench/upload.ts');
   const args = [script, await installSdk(), server.bucket, file];
-  const how = { env: plainEnv({ ...shaEnv(), ...server.env() }), timeoutMs: 600_000 };
-  const spent: Spent = JSON.parse(await runProgram(process.execPath, args, how));
+  const how = { env: plainEnv({ ...getShaEnv(), ...server.env() }), timeoutMs: 600_000 };
+  const spent: Timing = JSON.parse(await runProgram(process.execPath, args, how));
   return spent;
 }
 
 /** What an operator's script does: save, compress, compact, defragment one member after another. */
-export async function runByHand(bench: Bench, cluster: Cluster): Promise<Spent> {
+export async function runBaselineScript(bench: Bench, cluster: Cluster): Promise<Timing> {
   const ctl = await etcdctl();
-  const saved = await save(bench, cluster);
+  const saved = await saveSnapshot(bench, cluster);
   const compressed = await compress(saved.file);
   const spent = [saved.spent, compressed.spent, await sync(compressed.file)];
   const [status] = await cluster.status();
@@ -89,7 +93,7 @@ export async function runByHand(bench: Bench, cluster: Cluster): Promise<Spent> 
     const defrag = ['defrag', '--endpoints', member.clientUrl, '--command-timeout=60s'];
     spent.push(await runTimedCommand(ctl, defrag, getTlsEnv(cluster)));
   }
-  return sumSpent(spent);
+  return sumTimings(spent);
 }
 
 function getTlsEnv({ env }: Cluster): Record<string, string> {

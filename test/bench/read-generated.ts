@@ -1,6 +1,6 @@
 import { createLeafReader } from '../../src/bolt/leaves.ts';
 import { createStructureReader } from '../../src/bolt/structure.ts';
-import { generatedDatabase } from '../support/bolt/generated-database.ts';
+import { generateDatabase } from '../support/bolt/generated-database.ts';
 
 /**
  * Reads a database that is generated on the fly, in a process that does nothing else and so can be measured. The
@@ -11,7 +11,7 @@ import { generatedDatabase } from '../support/bolt/generated-database.ts';
 export type Depth = 'nothing' | 'structure' | 'contents';
 
 const [bytes = '', keys = '', depth = 'nothing'] = process.argv.slice(2);
-const database = generatedDatabase(Number(bytes), Number(keys));
+const database = generateDatabase(Number(bytes), Number(keys));
 
 function readDatabase(): { leaves: number; revisions: number } {
   const reader = createStructureReader();

@@ -1,34 +1,34 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { etcdutl } from '../support/tools/tools.ts';
-import { type Bench, type Data, printProgress } from './context.ts';
+import { type Bench, type DataKind, printProgress } from './context.ts';
 import { listCpuSeconds, listSeconds } from './costs.ts';
 import { startDatabase } from './database.ts';
 import type { Trial } from './goals.ts';
 import { backUp, type Cost, runStoreCommand } from './job.ts';
-import { runTimedCommand, type Spent, sumSpent } from './measure.ts';
+import { runTimedCommand, type Timing, sumTimings } from './measure.ts';
 import { measurePairs } from './pairs.ts';
 import { sync } from './peers.ts';
 import { formatSeconds } from './rows.ts';
-import { folderStore } from './stores.ts';
+import { createFileStore } from './stores.ts';
 
 interface ReadCase {
   name: 'verify' | 'fetch';
   against: string;
   ours: () => Promise<Cost>;
-  theirs: () => Promise<Spent>;
+  theirs: () => Promise<Timing>;
 }
 
 /** `verify` and `fetch` of a backup on a disk, against decompressing it and having etcdutl read the file. */
-export async function benchReading(bench: Bench, data: Data): Promise<Trial[]> {
-  const store = folderStore(bench);
+export async function benchReading(bench: Bench, data: DataKind): Promise<Trial[]> {
+  const store = createFileStore(bench);
   const stored = await createBackup(bench, data);
   const fetched = join(bench.folder, 'fetched.db');
   const decoded = join(bench.folder, 'peer.db');
   const tool = await etcdutl();
-  const readByHand = async (): Promise<Spent> => {
+  const readByHand = async (): Promise<Timing> => {
     await rm(decoded, { force: true });
-    return sumSpent([
+    return sumTimings([
       await runTimedCommand('zstd', ['-d', '-q', stored, '-o', decoded]),
       await runTimedCommand(tool, ['snapshot', 'status', decoded]),
     ]);
@@ -48,7 +48,7 @@ export async function benchReading(bench: Bench, data: Data): Promise<Trial[]> {
         await rm(fetched, { force: true });
         return runStoreCommand(store, ['fetch', 'latest', fetched]);
       },
-      theirs: async () => sumSpent([await readByHand(), await sync(decoded)]),
+      theirs: async () => sumTimings([await readByHand(), await sync(decoded)]),
     })),
   ];
   await rm(fetched);
@@ -56,9 +56,9 @@ export async function benchReading(bench: Bench, data: Data): Promise<Trial[]> {
 }
 
 /** Takes a backup and returns its file. The cluster is stopped afterwards, so that it uses no CPU. */
-async function createBackup(bench: Bench, data: Data): Promise<string> {
+async function createBackup(bench: Bench, data: DataKind): Promise<string> {
   await using cluster = await startDatabase(bench, data);
-  const store = folderStore(bench);
+  const store = createFileStore(bench);
   await store.clear();
   const { name } = await backUp(bench, cluster, store, 'zstd');
   return join(bench.store, store.env.CLUSTER_NAME ?? '', name);

@@ -7,9 +7,9 @@ import { type Bench, printProgress } from './context.ts';
 import { startDatabase, QUOTA_BYTES } from './database.ts';
 import { backUp, runStoreCommand, type Format } from './job.ts';
 import { measureSeconds } from './measure.ts';
-import { save } from './peers.ts';
-import { comparisonRow, type Row } from './rows.ts';
-import { type BenchStore, bucketStore, folderStore } from './stores.ts';
+import { saveSnapshot } from './peers.ts';
+import { buildComparisonRow, type Row } from './rows.ts';
+import { type BenchStore, createBucketStore, createFileStore } from './stores.ts';
 
 interface Source {
   store: BenchStore;
@@ -25,9 +25,9 @@ interface Source {
 export async function benchRecovery(bench: Bench): Promise<Row[]> {
   await using server = await startS3();
   const sources: Source[] = [
-    { store: folderStore(bench), way: 'zstd', env: {}, took: [] },
+    { store: createFileStore(bench), way: 'zstd', env: {}, took: [] },
     {
-      store: bucketStore(server),
+      store: createBucketStore(server),
       way: 'zstd and age',
       env: { BACKUP_AGE_IDENTITY_FILE: bench.key.file },
       took: [],
@@ -40,7 +40,7 @@ export async function benchRecovery(bench: Bench): Promise<Row[]> {
     for (const source of sources) source.took.push(await measureFetchAndRestore(bench, source, revision));
   }
   return sources.map(({ store, way, took }) =>
-    comparisonRow(
+    buildComparisonRow(
       `recovery of ${bench.large}: \`fetch\` (${store.name}, ${way}), \`etcdutl snapshot restore\`, first response; against the latter two alone`,
       took,
       alone,
@@ -54,7 +54,7 @@ async function prepare(
   sources: readonly Source[],
 ): Promise<{ saved: string; revision: number }> {
   await using cluster = await startDatabase(bench, 'text', { size: bench.large });
-  const { file: saved } = await save(bench, cluster);
+  const { file: saved } = await saveSnapshot(bench, cluster);
   for (const { store, way } of sources) await backUp(bench, cluster, store, way);
   const { revision } = await cluster.member(0).status();
   return { saved, revision };

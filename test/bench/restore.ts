@@ -5,17 +5,17 @@ import { etcdutl } from '../support/tools/tools.ts';
 import { type Bench, printProgress } from './context.ts';
 import { startDatabase } from './database.ts';
 import { backUp, runStoreCommand } from './job.ts';
-import { runTimedCommand, sumSpent } from './measure.ts';
+import { runTimedCommand, sumTimings } from './measure.ts';
 import { measurePairs } from './pairs.ts';
-import { comparisonRow, figureRow, formatMebibytes, type Row } from './rows.ts';
-import { folderStore } from './stores.ts';
+import { buildComparisonRow, buildFigureRow, formatMebibytes, type Row } from './rows.ts';
+import { createFileStore } from './stores.ts';
 
 const SIZE = '2Gi';
 
 /** Compares `restore --into` with `zstd -d` and `etcdutl snapshot restore` of the same backup. */
 export async function benchRestore(bench: Bench): Promise<Row[]> {
   await installMissing('the bench', { time: '/usr/bin/time', zstd: '/usr/bin/zstd' });
-  const store = folderStore(bench);
+  const store = createFileStore(bench);
   const { name, rawBytes } = await createBackup(bench);
   const backup = join(bench.store, 'bench', name);
   const [bin, work] = [join(bench.folder, 'bin'), join(bench.folder, 'restored')];
@@ -34,9 +34,9 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
     await reset();
     const cost = await runStoreCommand(store, ['restore', name, '--into', work], { PATH: bin });
     const [kibibytes = 0, user = 0, system = 0] = (await readFile(usage, 'utf8')).split(' ').map(Number);
-    const processorSeconds = (cost.processorSeconds ?? Number.NaN) + user + system;
-    printProgress(`restore --into: ${cost.seconds.toFixed(2)} s, CPU ${processorSeconds.toFixed(2)} s`);
-    return { ...cost, processorSeconds, etcdutlBytes: kibibytes * 1024 };
+    const cpuSeconds = (cost.cpuSeconds ?? Number.NaN) + user + system;
+    printProgress(`restore --into: ${cost.seconds.toFixed(2)} s, CPU ${cpuSeconds.toFixed(2)} s`);
+    return { ...cost, cpuSeconds, etcdutlBytes: kibibytes * 1024 };
   }
 
   async function restoreByHand() {
@@ -50,13 +50,11 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
       '--bump-revision=1000',
       '--mark-compacted',
     ];
-    const spent = sumSpent([
+    const spent = sumTimings([
       await runTimedCommand('zstd', ['-d', '-q', backup, '-o', file]),
       await runTimedCommand(await etcdutl(), args),
     ]);
-    printProgress(
-      `zstd and etcdutl: ${spent.seconds.toFixed(2)} s, CPU ${spent.processorSeconds.toFixed(2)} s`,
-    );
+    printProgress(`zstd and etcdutl: ${spent.seconds.toFixed(2)} s, CPU ${spent.cpuSeconds.toFixed(2)} s`);
     return spent;
   }
 
@@ -66,8 +64,8 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
   const bare = await runStoreCommand(store, ['restore', backup, '--into', work], { PATH: bin });
   await rm(work, { recursive: true });
   await store.clear();
-  const compareBy = (what: string, key: 'seconds' | 'processorSeconds'): Row =>
-    comparisonRow(
+  const compareBy = (what: string, key: 'seconds' | 'cpuSeconds'): Row =>
+    buildComparisonRow(
       what,
       ours.map((one) => one[key]),
       theirs.map((one) => one[key]),
@@ -77,10 +75,10 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
     formatMebibytes(Math.max(...ours.map((one) => one[key] ?? Number.NaN)));
   return [
     compareBy(`\`restore --into\` of ${formatMebibytes(rawBytes)}: time (goal: 1.30)`, 'seconds'),
-    compareBy('the same, CPU time', 'processorSeconds'),
-    figureRow('the same, peak memory (goal: 200 MiB)', findPeak('peakRssBytes')),
-    figureRow('the same, peak memory of etcdutl, which maps the database', findPeak('etcdutlBytes')),
-    figureRow(
+    compareBy('the same, CPU time', 'cpuSeconds'),
+    buildFigureRow('the same, peak memory (goal: 200 MiB)', findPeak('peakRssBytes')),
+    buildFigureRow('the same, peak memory of etcdutl, which maps the database', findPeak('etcdutlBytes')),
+    buildFigureRow(
       'the same without the manifest, once',
       `${bare.seconds.toFixed(2)} s, ${formatMebibytes(bare.peakRssBytes)}`,
     ),
@@ -89,6 +87,6 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
 
 async function createBackup(bench: Bench) {
   await using cluster = await startDatabase(bench, bench.filling, { size: SIZE });
-  await folderStore(bench).clear();
-  return await backUp(bench, cluster, folderStore(bench), 'zstd');
+  await createFileStore(bench).clear();
+  return await backUp(bench, cluster, createFileStore(bench), 'zstd');
 }

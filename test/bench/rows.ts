@@ -6,10 +6,10 @@ import { compare, median } from './pairs.ts';
  */
 export type Row = [what: string, ours: string, theirs: string, ratio: string, perGib: string];
 
-export const figureRow = (what: string, ours: string): Row => [what, ours, '', '', ''];
+export const buildFigureRow = (what: string, ours: string): Row => [what, ours, '', '', ''];
 
 /** A row with only the job's seconds. */
-export function secondsRow(what: string, seconds: readonly number[], bytes?: number): Row {
+export function buildSecondsRow(what: string, seconds: readonly number[], bytes?: number): Row {
   const middle = median(seconds);
   return [
     what,
@@ -21,7 +21,7 @@ export function secondsRow(what: string, seconds: readonly number[], bytes?: num
 }
 
 /** The medians of seconds that were taken in pairs, and of their ratios. */
-export function comparisonRow(
+export function buildComparisonRow(
   what: string,
   ours: readonly number[],
   theirs: readonly number[],

@@ -1,20 +1,20 @@
 import type { Cluster } from '../support/etcd/cluster.ts';
 import { type S3Server, startS3 } from '../support/stores/s3-server.ts';
 import { runBackupTrials } from './backups.ts';
-import type { Bench, Data } from './context.ts';
+import type { Bench, DataKind } from './context.ts';
 import { startDatabase } from './database.ts';
 import type { Trial } from './goals.ts';
 import { backUp } from './job.ts';
-import { type Spent, sumSpent } from './measure.ts';
-import { compress, compressAndEncrypt, type Artifact, save, upload, ZSTD } from './peers.ts';
-import { bucketStore } from './stores.ts';
+import { type Timing, sumTimings } from './measure.ts';
+import { compress, compressAndEncrypt, type Artifact, saveSnapshot, upload, ZSTD } from './peers.ts';
+import { createBucketStore } from './stores.ts';
 
 const WAYS = ['zstd', 'zstd and age', 'none'] as const;
 type Way = (typeof WAYS)[number];
 
 /** What the baseline does between `etcdctl snapshot save` and the SDK upload, both of which use the disk. */
 const BETWEEN: Record<Way, { what: string; make(bench: Bench, saved: Artifact): Promise<Artifact> }> = {
-  none: { what: '', make: async (_bench, { file }) => ({ file, spent: sumSpent([]) }) },
+  none: { what: '', make: async (_bench, { file }) => ({ file, spent: sumTimings([]) }) },
   zstd: { what: ` ${ZSTD},`, make: (_bench, { file }) => compress(file) },
   'zstd and age': {
     what: ` ${ZSTD} piped into \`age\`,`,
@@ -26,12 +26,12 @@ const BETWEEN: Record<Way, { what: string; make(bench: Bench, saved: Artifact): 
  * Compares the job's single-pass backup to a bucket with the baseline's separate steps. For both, the server stores it
  * in the tests' scratch space, in memory if there is enough. The server shares the CPUs with etcd and the uploader.
  */
-export async function benchS3(bench: Bench, data: Data): Promise<Trial[]> {
+export async function benchS3(bench: Bench, data: DataKind): Promise<Trial[]> {
   await using server = await startS3();
-  const store = bucketStore(server);
+  const store = createBucketStore(server);
   const trials: Trial[] = [];
   await using cluster = await startDatabase(bench, data);
-  await save(bench, cluster); // warm-up: the first side would wait for pages that etcd has not mapped yet
+  await saveSnapshot(bench, cluster); // warm-up: the first side would wait for pages that etcd has not mapped yet
   for (const way of WAYS)
     trials.push(
       ...(await runBackupTrials(bench, {
@@ -47,10 +47,10 @@ export async function benchS3(bench: Bench, data: Data): Promise<Trial[]> {
   return trials;
 }
 
-async function runBaseline(bench: Bench, cluster: Cluster, server: S3Server, way: Way): Promise<Spent> {
-  const saved = await save(bench, cluster);
+async function runBaseline(bench: Bench, cluster: Cluster, server: S3Server, way: Way): Promise<Timing> {
+  const saved = await saveSnapshot(bench, cluster);
   const made = await BETWEEN[way].make(bench, saved);
   await server.clear();
   const uploading = await upload(server, made.file);
-  return sumSpent([saved.spent, made.spent, uploading]);
+  return sumTimings([saved.spent, made.spent, uploading]);
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { CACHE } from '../support/tools/tools.ts';
 
 /** Whether programs use the CPU's SHA-256 instructions. */
-export type Sha = 'on' | 'off';
+export type ShaMode = 'on' | 'off';
 
 /**
  * Makes programs on x86 compute SHA-256 as on a CPU without the instructions. Node and OpenSSL: bit 29 of EBX of
@@ -15,7 +15,7 @@ const WITHOUT = { OPENSSL_ia32cap: ':~0x20000000', GODEBUG: 'cpu.sha=off' };
 let env: Record<string, string> = {};
 
 /** The environment for every measured program, both the job and the baseline. */
-export const shaEnv = (): Record<string, string> => env;
+export const getShaEnv = (): Record<string, string> => env;
 
 /** The CPU flag as Linux prints it: `sha_ni` on x86, `sha2` on AArch64. */
 export function findShaFlag(): string | undefined {
@@ -23,9 +23,9 @@ export function findShaFlag(): string | undefined {
 }
 
 /** Parses the `--sha` option. Throws if this CPU cannot do what it requests. On AArch64 nothing is turned off. */
-export function parseShaModes(option: string): Sha[] {
+export function parseShaModes(option: string): ShaMode[] {
   const flag = findShaFlag();
-  const possible: Sha[] = flag === undefined ? ['off'] : flag === 'sha_ni' ? ['on', 'off'] : ['on'];
+  const possible: ShaMode[] = flag === undefined ? ['off'] : flag === 'sha_ni' ? ['on', 'off'] : ['on'];
   const ways = possible.filter((way) => option === 'both' || option === way);
   if (ways.length === 0)
     throw new Error(`--sha ${option} is not possible here; possible: ${possible.join(', ')}`);
@@ -36,7 +36,7 @@ export function parseShaModes(option: string): Sha[] {
  * From now on, programs run with or without the instructions. Members too, because etcd hashes every snapshot that it
  * sends. Their environment is fixed, so a script that sets it stands in for etcd: call this before the first one starts.
  */
-export async function useSha(sha: Sha, folder: string): Promise<void> {
+export async function useSha(sha: ShaMode, folder: string): Promise<void> {
   env = sha === 'off' && findShaFlag() !== undefined ? WITHOUT : {};
   const settings = Object.entries(env).map(([name, value]) => `export ${name}='${value}'\n`);
   const script = join(folder, 'etcd');

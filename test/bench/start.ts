@@ -3,7 +3,7 @@ import { bundle } from '../../build/bundle.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { measureFirstCall } from './measure.ts';
 import { median } from './pairs.ts';
-import { figureRow, type Row } from './rows.ts';
+import { buildFigureRow, type Row } from './rows.ts';
 
 const STARTS = 10;
 
@@ -22,7 +22,7 @@ export async function benchStart(): Promise<Row[]> {
     await measureFirstCall(script, compiled, 'to the end'); // fills the cache of compiled sources, which is written when a process ends
     const starts: number[] = [];
     for (let run = 0; run < STARTS; run += 1) starts.push(await measureFirstCall(script, compiled));
-    rows.push(figureRow(`start to first call, ${how}`, `${Math.round(median(starts))} ms`));
+    rows.push(buildFigureRow(`start to first call, ${how}`, `${Math.round(median(starts))} ms`));
   }
   return rows;
 }

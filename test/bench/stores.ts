@@ -11,7 +11,7 @@ export interface BenchStore {
   clear(): Promise<void>;
 }
 
-export function folderStore({ store }: Bench): BenchStore {
+export function createFileStore({ store }: Bench): BenchStore {
   return {
     name: 'file',
     env: { BACKUP_STORE: `file://${store}`, CLUSTER_NAME: 'bench' },
@@ -20,7 +20,7 @@ export function folderStore({ store }: Bench): BenchStore {
 }
 
 /** A store in a bucket. The job and the server share the machine. */
-export function bucketStore(server: S3Server, url = server.url): BenchStore {
+export function createBucketStore(server: S3Server, url = server.url): BenchStore {
   return {
     name: 'S3',
     env: {

@@ -1,23 +1,24 @@
 import type { Cluster } from '../support/etcd/cluster.ts';
 import { etcdutl } from '../support/tools/tools.ts';
 import { type Bench, printProgress } from './context.ts';
-import { checking, getMedianPeak, listSeconds } from './costs.ts';
+import { buildStructureCheckEnv, getMedianPeak, listSeconds } from './costs.ts';
 import { backUp, type Cost, runStoreCommand } from './job.ts';
 import { runTimedCommand, measureSeconds } from './measure.ts';
-import { save } from './peers.ts';
-import { comparisonRow, figureRow, formatMebibytes, type Row } from './rows.ts';
-import { folderStore } from './stores.ts';
+import { saveSnapshot } from './peers.ts';
+import { buildComparisonRow, buildFigureRow, formatMebibytes, type Row } from './rows.ts';
+import { createFileStore } from './stores.ts';
 
 /** Compares the commands that show the contents of backups with the tool that counts keys. */
 export async function benchContentCommands(bench: Bench, cluster: Cluster): Promise<Row[]> {
-  const store = folderStore(bench);
+  const store = createFileStore(bench);
   await store.clear();
   // These backups have no usage in their manifests, so the commands must read them.
-  for (const _ of ['older', 'newer']) await backUp(bench, cluster, store, 'zstd', checking(false));
+  for (const _ of ['older', 'newer'])
+    await backUp(bench, cluster, store, 'zstd', buildStructureCheckEnv(false));
   const { stdout } = await runStoreCommand(store, ['list', '-o', 'json']);
   const { backups }: { backups: { name: string }[] } = JSON.parse(stdout);
   const older = backups.at(-1)?.name ?? '';
-  const { file: saved } = await save(bench, cluster);
+  const { file: saved } = await saveSnapshot(bench, cluster);
   const commands = { usage: ['usage', 'latest'], diff: ['diff', older, 'latest'] };
   const tool = await etcdutl();
   const rows: Row[] = [];
@@ -33,12 +34,12 @@ export async function benchContentCommands(bench: Bench, cluster: Cluster): Prom
     }
     const what = `\`${name}\` from disk, zstd, which reads ${name === 'diff' ? 'both backups' : 'it'} twice`;
     rows.push(
-      comparisonRow(
+      buildComparisonRow(
         `${what}; against \`etcdutl snapshot status\` of a decoded file`,
         listSeconds(ours),
         theirs,
       ),
-      figureRow(`${what}: peak memory`, formatMebibytes(getMedianPeak(ours))),
+      buildFigureRow(`${what}: peak memory`, formatMebibytes(getMedianPeak(ours))),
     );
   }
   return rows;

@@ -1,13 +1,13 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Bench, printProgress } from './context.ts';
-import { checking, getMedianPeak, listCpuSeconds, listSeconds } from './costs.ts';
+import { buildStructureCheckEnv, getMedianPeak, listCpuSeconds, listSeconds } from './costs.ts';
 import { startClusterWithHistory } from './history.ts';
 import { backUp, type Cost, runStoreCommand, type Format } from './job.ts';
 import { benchContentCommands } from './structure-check.ts';
 import { measurePairs } from './pairs.ts';
-import { comparisonRow, formatMebibytes, type Row } from './rows.ts';
-import { folderStore } from './stores.ts';
+import { buildComparisonRow, formatMebibytes, type Row } from './rows.ts';
+import { createFileStore } from './stores.ts';
 
 const WAYS = ['none', 'zstd'] as const satisfies readonly Format[];
 
@@ -22,13 +22,13 @@ interface Pair {
  * command without the check.
  */
 export async function benchStructure(bench: Bench): Promise<Row[]> {
-  const store = folderStore(bench);
+  const store = createFileStore(bench);
   await using cluster = await startClusterWithHistory(bench);
   const rows: Row[] = [];
   for (const way of WAYS) {
     const pair = await measureWithAndWithout(bench, `backup, ${way}`, async (on) => {
       await store.clear();
-      return (await backUp(bench, cluster, store, way, checking(on))).total;
+      return (await backUp(bench, cluster, store, way, buildStructureCheckEnv(on))).total;
     });
     rows.push(...toRows(`a run that only backs up, ${way}`, pair));
   }
@@ -38,14 +38,14 @@ export async function benchStructure(bench: Bench): Promise<Row[]> {
 
 /** Measures reading the zstd backup that the last run left. */
 async function measureReading(bench: Bench): Promise<Row[]> {
-  const store = folderStore(bench);
+  const store = createFileStore(bench);
   const file = join(bench.folder, 'fetched.db');
   const commands = { verify: ['verify', 'latest'], fetch: ['fetch', 'latest', file] };
   const rows: Row[] = [];
   for (const [name, args] of Object.entries(commands)) {
     const pair = await measureWithAndWithout(bench, name, async (on) => {
       await rm(file, { force: true });
-      return runStoreCommand(store, args, checking(on));
+      return runStoreCommand(store, args, buildStructureCheckEnv(on));
     });
     rows.push(...toRows(`\`${name}\` from disk, zstd`, pair));
   }
@@ -59,10 +59,10 @@ async function measureWithAndWithout(
 ): Promise<Pair> {
   const measureAndPrint = async (on: boolean): Promise<Cost> => {
     const cost = await work(on);
-    const { seconds, processorSeconds = Number.NaN, peakRssBytes } = cost;
+    const { seconds, cpuSeconds = Number.NaN, peakRssBytes } = cost;
     printProgress(
       `${what}, ${on ? 'with' : 'without'} the structure: ${seconds.toFixed(2)} s, ` +
-        `${processorSeconds.toFixed(2)} s CPU, peak ${formatMebibytes(peakRssBytes)}`,
+        `${cpuSeconds.toFixed(2)} s CPU, peak ${formatMebibytes(peakRssBytes)}`,
     );
     return cost;
   };
@@ -77,8 +77,8 @@ async function measureWithAndWithout(
 function toRows(what: string, { on, off }: Pair): Row[] {
   const [more, less] = [getMedianPeak(on), getMedianPeak(off)];
   return [
-    comparisonRow(`${what}: CPU time`, listCpuSeconds(on), listCpuSeconds(off)),
-    comparisonRow(`${what}: time`, listSeconds(on), listSeconds(off)),
+    buildComparisonRow(`${what}: CPU time`, listCpuSeconds(on), listCpuSeconds(off)),
+    buildComparisonRow(`${what}: time`, listSeconds(on), listSeconds(off)),
     [
       `${what}: peak memory`,
       formatMebibytes(more),

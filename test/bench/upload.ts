@@ -19,6 +19,6 @@ const { user, system } = process.cpuUsage(before);
 console.log(
   JSON.stringify({
     seconds: (performance.now() - began) / 1000,
-    processorSeconds: (user + system) / 1e6,
+    cpuSeconds: (user + system) / 1e6,
   }),
 );

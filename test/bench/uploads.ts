@@ -12,14 +12,14 @@ import type { Store } from '../../src/storage/store.ts';
 import { createAgents } from '../../src/util/http.ts';
 import { openAzure } from '../stores/azure/setup.ts';
 import { openGcs } from '../stores/gcs/setup.ts';
-import { CONTAINER, connectionTo, startAzure } from '../support/stores/azure-server.ts';
-import { never } from '../support/stores/file-store.ts';
+import { CONTAINER, buildConnectionString, startAzure } from '../support/stores/azure-server.ts';
+import { neverAbort } from '../support/stores/file-store.ts';
 import { BUCKET, startGcs } from '../support/stores/gcs-server.ts';
 import { ACCESS_KEY, SECRET_KEY, startS3, withEnv } from '../support/stores/s3-server.ts';
 import { type Bench, printProgress } from './context.ts';
 import { runTimedCommand, measureSeconds } from './measure.ts';
 import { measurePairs } from './pairs.ts';
-import { comparisonRow, type Row } from './rows.ts';
+import { buildComparisonRow, type Row } from './rows.ts';
 
 const NAME = 'snapshot';
 const KEY = `etcd/prod/${NAME}`;
@@ -41,7 +41,11 @@ const SERVERS: Record<string, Start> = {
     stack.use(withEnv(server.env()));
     const signing = ['--aws-sigv4', 'aws:amz:us-east-1:s3', '--user', `${ACCESS_KEY}:${SECRET_KEY}`];
     return {
-      store: await openStore(parseStore(`s3://${server.bucket}/etcd?forcePathStyle=true`), 'prod', never()),
+      store: await openStore(
+        parseStore(`s3://${server.bucket}/etcd?forcePathStyle=true`),
+        'prod',
+        neverAbort(),
+      ),
       curl: [
         ...signing,
         '-H',
@@ -60,11 +64,14 @@ const SERVERS: Record<string, Start> = {
   },
   'Azure (Azurite)': async (stack, bytes) => {
     const { proxy } = stack.use(await startAzure());
-    const access = parseConnectionString(connectionTo(proxy.url));
+    const access = parseConnectionString(buildConnectionString(proxy.url));
     const url = new URL(`${access.endpoint}/${CONTAINER}/${KEY}`);
     const headers = { 'x-ms-blob-type': 'BlockBlob', 'content-length': String(bytes) };
     const authorizer = createAzureAuthorizer(access, createAgents(undefined));
-    const all = { ...headers, ...(await authorizer.getHeaders({ method: 'PUT', url, headers }, never())) };
+    const all = {
+      ...headers,
+      ...(await authorizer.getHeaders({ method: 'PUT', url, headers }, neverAbort())),
+    };
     return {
       store: openAzure(proxy.url),
       curl: [...Object.entries(all).flatMap(([name, value]) => ['-H', `${name}: ${value}`]), url.href],
@@ -78,7 +85,7 @@ export async function benchUploads({ folder, size, runs }: Bench): Promise<Row[]
   const file = join(folder, 'upload', NAME);
   await mkdir(join(folder, 'upload'));
   for (let left = bytes; left > 0; left -= MIB) await appendFile(file, randomBytes(Math.min(left, MIB)));
-  const source = await openStore(parseStore(folder), 'upload', never());
+  const source = await openStore(parseStore(folder), 'upload', neverAbort());
 
   async function uploadWithStore({ store }: Target): Promise<void> {
     const pending = await store.create(NAME, bytes);
@@ -107,7 +114,7 @@ export async function benchUploads({ folder, size, runs }: Bench): Promise<Row[]
       () => measure(start, uploadWithStore),
       () => measure(start, uploadWithCurl),
     );
-    rows.push(comparisonRow(`upload of ${size} to ${name}, against \`curl\``, ours, theirs, bytes));
+    rows.push(buildComparisonRow(`upload of ${size} to ${name}, against \`curl\``, ours, theirs, bytes));
   }
   await rm(file);
   return rows;

@@ -85,7 +85,7 @@ const RUN = 'etcd-upkeep';
 const GUARD = 'etcd-upkeep-guard';
 const DRILL = 'etcd-upkeep-drill';
 /** A drill succeeded in the first hour, and optionally again at the given second. */
-const drilled = (again = 3600): Series => ({
+const drillSucceeded = (again = 3600): Series => ({
   ...succeeded([3600, DAY]),
   [cronJob('created', DRILL)]: always(0),
   [cronJob('status_last_successful_time', DRILL)]: steps([3600, 3 * HOUR], [again, DAY]),
@@ -453,19 +453,19 @@ export const CASES: Record<string, Record<string, Case>> = {
     'not while checks succeed': quiet(guardSucceeded(ON_TIME), '5h'),
   },
   EtcdUpkeepDrillFailed: {
-    'when a drill failed': fires({ ...drilled(), ...job(DRILL, 7200) }, '3h', DRILL_FAILED),
+    'when a drill failed': fires({ ...drillSucceeded(), ...job(DRILL, 7200) }, '3h', DRILL_FAILED),
     'when the first one failed': fires(
       { [cronJob('created', DRILL)]: always(0), ...job(DRILL, 600) },
       '1h',
       DRILL_FAILED,
     ),
     'also when a run succeeded since': fires(
-      { ...drilled(), ...succeeded([3600, 2 * HOUR], [10_000, DAY]), ...job(DRILL, 7200) },
+      { ...drillSucceeded(), ...succeeded([3600, 2 * HOUR], [10_000, DAY]), ...job(DRILL, 7200) },
       '4h',
       DRILL_FAILED,
     ),
-    'not when a drill succeeded since': quiet({ ...drilled(10_800), ...job(DRILL, 7200) }, '4h'),
-    'not when a run failed': quiet({ ...drilled(), ...job(RUN, 7200) }, '3h'),
+    'not when a drill succeeded since': quiet({ ...drillSucceeded(10_800), ...job(DRILL, 7200) }, '4h'),
+    'not when a run failed': quiet({ ...drillSucceeded(), ...job(RUN, 7200) }, '3h'),
   },
   EtcdUpkeepDryRun: {
     'after 26 hours': fires(CREATED, '26h30m', warning(OF_RELEASE)),

@@ -6,12 +6,12 @@ import { parse } from 'yaml';
 import { CHART, HELM_VERSIONS, renderText } from '../support/kubernetes/chart.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { CASES } from './alert-cases.ts';
-import { assertAlerts, checkRules, EVERY_ALERT, type Rule, type Rules, renderRules } from './rules.ts';
+import { assertAlerts, checkRules, ALL_ALERTS, type Rule, type Rules, renderRules } from './rules.ts';
 
 /** The values for single alerts, and extraRules. */
 
 const renderRuleValues = (prometheusRule: object): Promise<Rules> =>
-  renderRules({ values: { ...EVERY_ALERT, prometheusRule } });
+  renderRules({ values: { ...ALL_ALERTS, prometheusRule } });
 const renderAlertValues = (alerts: object): Promise<Rules> => renderRuleValues({ alerts });
 const all = ({ groups }: Rules): Rule[] => groups.flatMap(({ rules }) => rules);
 const named = (rules: Rules, name: string): Rule[] => all(rules).filter(({ alert }) => alert === name);
@@ -40,7 +40,7 @@ const RECORD = { record: 'etcd:size:max', expr: 'max(etcd_mvcc_db_total_size_in_
 
 let standard: Rules;
 before(async () => {
-  standard = await renderRules({ values: EVERY_ALERT });
+  standard = await renderRules({ values: ALL_ALERTS });
 });
 
 test('the values name every alert, with the severity in the documentation', async () => {
@@ -69,7 +69,7 @@ describe('an alert that is off', () => {
 
   test('disabling the last alert of a group removes the group', async () => {
     for (const helm of HELM_VERSIONS) {
-      const values = { ...EVERY_ALERT, prometheusRule: { alerts: NONE_OF_ETCD } };
+      const values = { ...ALL_ALERTS, prometheusRule: { alerts: NONE_OF_ETCD } };
       const { groups } = await renderRules({ helm, values });
       assert.deepEqual(groups, [standard.groups[0], standard.groups[2]]);
     }

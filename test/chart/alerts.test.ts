@@ -7,7 +7,7 @@ import { startCluster } from '../support/etcd/cluster.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import type { EtcdVersion } from '../support/tools/tools.ts';
 import { CASES } from './alert-cases.ts';
-import { assertAlerts, checkRules, EVERY_ALERT, type Rule, type Rules, renderRules } from './rules.ts';
+import { assertAlerts, checkRules, ALL_ALERTS, type Rule, type Rules, renderRules } from './rules.ts';
 
 const PAGE = 'docs/monitoring.md';
 const PAGE_URL = `https://github.com/etcd-upkeep/etcd-upkeep/blob/main/${PAGE}`;
@@ -21,7 +21,7 @@ const renderNames = async (values: object): Promise<string[]> =>
 
 let rules: Rules;
 before(async () => {
-  rules = await renderRules({ values: EVERY_ALERT });
+  rules = await renderRules({ values: ALL_ALERTS });
 });
 
 for (const [alert, cases] of Object.entries(CASES)) {

@@ -4,8 +4,8 @@ import { describe, test } from 'node:test';
 import {
   CHART,
   type Container,
-  containersOf,
-  cronJobIn,
+  listContainers,
+  getCronJob,
   HELM_VERSIONS,
   parseManifests,
   type RenderOptions,
@@ -38,7 +38,7 @@ const findUsers = ({ env = [] }: Partial<Container>): string[] =>
 
 async function renderDrill(options: RenderOptions): Promise<Map<string, Container>> {
   const { spec } = (await renderCronJob(options, 'drill')).spec.jobTemplate.spec.template;
-  return new Map(containersOf(spec).map((container) => [container.name, container]));
+  return new Map(listContainers(spec).map((container) => [container.name, container]));
 }
 
 const getFlags = (containers: Map<string, Container>): string[] =>
@@ -197,8 +197,8 @@ describe('the image', () => {
   const renderImage = async (version: string, options: RenderOptions): Promise<string | undefined> => {
     const command = ['template', 'r', CHART, `--kube-version=${version}`];
     const manifests = parseManifests(await runHelm(command, { values, ...options }));
-    const { spec } = cronJobIn(manifests, 'drill').spec.jobTemplate.spec.template;
-    return containersOf(spec).find(({ name }) => name === 'kube-apiserver')?.image;
+    const { spec } = getCronJob(manifests, 'drill').spec.jobTemplate.spec.template;
+    return listContainers(spec).find(({ name }) => name === 'kube-apiserver')?.image;
   };
 
   for (const helm of HELM_VERSIONS) {

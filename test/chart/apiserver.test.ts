@@ -5,11 +5,11 @@ import {
   isJob,
   type JobSpec,
   type Manifest,
-  nameOf,
+  getValuesName,
   type PodSpec,
   parseManifests,
   renderText,
-  valuesFiles,
+  listValuesFiles,
 } from '../support/kubernetes/chart.ts';
 import { createNamespaces, type Server, startServer } from './server.ts';
 import { isMap } from './values.ts';
@@ -40,10 +40,10 @@ before(async () => {
 after(() => server[Symbol.asyncDispose]());
 
 describe('a real kube-apiserver', { concurrency: 2 }, async () => {
-  for (const file of await valuesFiles()) {
-    test(`kube-apiserver accepts ${nameOf(file)} at the strictest possible Pod Security level`, async () => {
+  for (const file of await listValuesFiles()) {
+    test(`kube-apiserver accepts ${getValuesName(file)} at the strictest possible Pod Security level`, async () => {
       const level = findStrictestLevel(parseManifests(await renderText({ file })).flatMap(getPods));
-      if (RESTRICTED.includes(nameOf(file))) assert.equal(level, 'restricted');
+      if (RESTRICTED.includes(getValuesName(file))) assert.equal(level, 'restricted');
 
       const text = await renderText({ file, namespace: level });
       const manifests = parseManifests(text);

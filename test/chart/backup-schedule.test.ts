@@ -6,15 +6,15 @@ import { copyChartWithDefaults } from '../support/contract/chart.ts';
 import { RELEASES, readContract } from '../support/contract/contract.ts';
 import {
   type Component,
-  cronJobIn,
-  envIn,
+  getCronJob,
+  getEnv,
   isCronJob,
   type Manifest,
   type PodSpec,
   render,
   renderText,
 } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { renderEach } from './batch-render.ts';
 import { assertAlerts, type Rules, renderRules } from './rules.ts';
 
 const HOURLY = { schedule: '@hourly' };
@@ -25,7 +25,7 @@ const COPY_VOLUME = {
 };
 
 const getJob = (manifests: Manifest[], component?: Component) =>
-  cronJobIn(manifests, component).spec.jobTemplate.spec;
+  getCronJob(manifests, component).spec.jobTemplate.spec;
 
 const formatRules = (keep: object = {}): string =>
   Object.entries(keep)
@@ -49,7 +49,7 @@ test("a backup has the run's pod, but its own heartbeat, and neither its lock wa
       },
     },
   });
-  const { metadata, spec } = cronJobIn(manifests, 'backup');
+  const { metadata, spec } = getCronJob(manifests, 'backup');
   assert.match(metadata.name, /^.{45}-backup$/);
   assert.partialDeepStrictEqual(spec, { schedule: '7 * * * *', suspend: true, concurrencyPolicy: 'Forbid' });
   const run = getJob(manifests).template.spec;
@@ -98,7 +98,7 @@ test('every pod that prunes keeps 24 hourly backups on top of the same rules, in
   }));
   for (const [index, manifests] of (await renderEach(rows)).entries()) {
     const [run, backup, guard] = ([undefined, 'backup', 'guard'] as const).map(
-      (component) => loadConfig(envIn(manifests, component)).backup,
+      (component) => loadConfig(getEnv(manifests, component)).backup,
     );
     const { data } = Object(manifests.find(({ kind }) => kind === 'ConfigMap'));
     const { containers }: PodSpec = parse(data['pod.yaml']).spec;
@@ -118,7 +118,7 @@ test('rules in extraEnv count as set, and one from a Secret may keep every backu
   ];
   const rendered = await renderEach(variables.map((one) => ({ ...NO_TLS, backup: HOURLY, extraEnv: [one] })));
   assert.deepEqual(
-    rendered.map((manifests) => formatRules(loadConfig(envIn(manifests, 'backup')).backup.keep)),
+    rendered.map((manifests) => formatRules(loadConfig(getEnv(manifests, 'backup')).backup.keep)),
     ['7 last, 24 hourly, 30 daily', 'every backup', '7 last, 7 daily, 4 weekly'],
   );
 });
@@ -127,7 +127,7 @@ for (const commit of RELEASES) {
   test(`backup.schedule only adds hourly backups to the defaults of ${commit}, as with --reuse-values`, async () => {
     await using reused = await copyChartWithDefaults(readContract(commit).values);
     const renderRetention = async (backup: object) =>
-      loadConfig(envIn(await render({ chart: reused.path, values: { ...NO_TLS, backup } }))).backup.keep;
+      loadConfig(getEnv(await render({ chart: reused.path, values: { ...NO_TLS, backup } }))).backup.keep;
     assert.deepEqual(await renderRetention(HOURLY), { ...(await renderRetention({})), hourly: 24 });
   });
 }

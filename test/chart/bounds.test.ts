@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
 import { loadConfig } from '../../src/config/config.ts';
-import { envIn, HELM_VERSIONS, type Manifest, renderText } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { getEnv, HELM_VERSIONS, type Manifest, renderText } from '../support/kubernetes/chart.ts';
+import { renderEach } from './batch-render.ts';
 import { type Problem, validateValues } from './schema.ts';
 
 /** The bounds of what a run accepts: an install should refuse what would end a run with exit code 2. */
@@ -170,7 +170,7 @@ describe('the bounds of values in a run', () => {
     test(`a run accepts what the chart accepts at the bounds of ${path}`, () => {
       for (const [index, row] of right.entries()) {
         if (row.path !== path) continue;
-        assert.doesNotThrow(() => loadConfig(envIn(made[index] ?? [])), JSON.stringify(row.value));
+        assert.doesNotThrow(() => loadConfig(getEnv(made[index] ?? [])), JSON.stringify(row.value));
       }
     });
   }

@@ -3,13 +3,13 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import {
   CHART,
-  containersOf,
+  listContainers,
   HELM_VERSIONS,
   type PodSpec,
   render,
   renderCronJob,
 } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { renderEach } from './batch-render.ts';
 import { renderRules } from './rules.ts';
 import { type Server, startServer } from './server.ts';
 
@@ -133,7 +133,7 @@ describe('with kubectl', () => {
     const job = await server.api.kubectl(...create.trim().split(/\s+/).slice(1));
     const changed = await server.api.kubectlWithInput(job, ...set.split(' ').slice(1));
     assert.match(make, /^kubectl -n kube-system create -f -$/);
-    const fetch = containersOf(await createJob(changed)).find(({ name }) => name === 'fetch');
+    const fetch = listContainers(await createJob(changed)).find(({ name }) => name === 'fetch');
     assert.equal(fetch?.env.find(({ name }) => name === 'BACKUP')?.value, 'NAME');
     const wanted = /-l '(app\.kubernetes\.io\/name=\S+ notin \(guard,drill,browse,test\))'/.exec(notes);
     assert.ok(wanted, notes);

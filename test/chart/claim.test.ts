@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { CHART, HELM_VERSIONS, UNCHECKED } from '../support/kubernetes/chart.ts';
+import { CHART, HELM_VERSIONS, SKIP_OPENAPI } from '../support/kubernetes/chart.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { type ApiServer, startApiServer } from '../support/kubernetes/apiserver.ts';
 import { apply } from '../support/kubernetes/pods.ts';
@@ -199,7 +199,7 @@ async function createNamespace(
     upgrade: (persistence, values = {}) => {
       const input = JSON.stringify({ ...values, backup: { persistence: { enabled: true, ...persistence } } });
       const args = ['upgrade', '--install', 'etcd-upkeep', CHART, '--values=-', `--namespace=${namespace}`];
-      return runProgram(program, [...args, UNCHECKED], { env, input });
+      return runProgram(program, [...args, SKIP_OPENAPI], { env, input });
     },
     uninstall: () => runProgram(program, ['uninstall', 'etcd-upkeep', `--namespace=${namespace}`], { env }),
     get: (what, path) => kubectl('get', what, `--output=jsonpath=${path}`),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { envIn, HELM_VERSIONS, renderText } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { getEnv, HELM_VERSIONS, renderText } from '../support/kubernetes/chart.ts';
+import { renderEach } from './batch-render.ts';
 import { validateValues } from './schema.ts';
 
 const toValues = (retention: unknown) => ({ compaction: { retention } });
@@ -12,7 +12,7 @@ for (const helm of HELM_VERSIONS) {
     const rendered = await renderEach(given.map(toValues), { helm });
     for (const component of [undefined, 'guard'] as const)
       assert.deepEqual(
-        rendered.map((manifests) => envIn(manifests, component)['COMPACTION_RETENTION']),
+        rendered.map((manifests) => getEnv(manifests, component)['COMPACTION_RETENTION']),
         ['30m', '1h30m', '7d', '2 days', '500', '20000000'],
       );
     await assert.rejects(renderText({ helm, values: toValues('3651d') }), /maximum of 3650d/);

@@ -7,7 +7,7 @@ import {
   type PodSpec,
   render,
 } from '../support/kubernetes/chart.ts';
-import { services, withDefaults } from '../support/docs/compose-file.ts';
+import { SERVICES, expandDefaults } from '../support/docs/compose-file.ts';
 
 /** Compares docs/browse/compose.yaml with the chart's browse pod. */
 
@@ -28,9 +28,9 @@ const inChart = (name: string, part: 'command' | 'args'): string[] => {
   return found.map(String);
 };
 const getCommand = (name: string): string[] => {
-  const command = services[name]?.command ?? [];
+  const command = SERVICES[name]?.command ?? [];
   assert.ok(Array.isArray(command), name);
-  return command.map(withDefaults);
+  return command.map(expandDefaults);
 };
 
 test("compose.yaml has the chart's kube-apiserver flags, except the bind address", () => {
@@ -49,7 +49,7 @@ test('compose.yaml fetches as the chart does, and uses the same images', () => {
   const given = inChart('fetch', 'args').map((arg) => (arg === '$(BACKUP)' ? 'latest' : arg));
   assert.deepEqual(getCommand('fetch'), given);
   for (const name of ['fetch', 'restore', 'etcd', 'browse', 'apiserver-files'])
-    assert.equal(withDefaults(services[name]?.image ?? ''), getContainer(name).image, name);
+    assert.equal(expandDefaults(SERVICES[name]?.image ?? ''), getContainer(name).image, name);
 });
 
 function isBrowse(one: Manifest): one is CronJob {

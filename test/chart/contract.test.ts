@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CHART, envIn, render } from '../support/kubernetes/chart.ts';
+import { CHART, getEnv, render } from '../support/kubernetes/chart.ts';
 import { copyChartWithDefaults, observeChart } from '../support/contract/chart.ts';
 import { assertStillOffered, RELEASES, readContract } from '../support/contract/contract.ts';
 import { observeKubernetes } from '../support/contract/kubernetes.ts';
-import { jobScript } from '../support/process/run-job.ts';
+import { getJobScript } from '../support/process/run-job.ts';
 
 for (const commit of RELEASES) {
   const { chart: released, values, valuesFiles } = readContract(commit);
@@ -21,14 +21,14 @@ for (const commit of RELEASES) {
     await using reused = await copyChartWithDefaults(values);
     assertStillOffered(chart, await observeChart(reused.path, valuesFiles));
     const readMoveLeader = async (...set: string[]): Promise<string | undefined> =>
-      envIn(await render({ chart: reused.path, set }), 'guard')['DEFRAG_MOVE_LEADER'];
+      getEnv(await render({ chart: reused.path, set }), 'guard')['DEFRAG_MOVE_LEADER'];
     assert.equal(await readMoveLeader(), undefined);
     assert.equal(await readMoveLeader('defrag.moveLeader=false'), 'false');
   });
 }
 
 test('commands with a kube-apiserver have the released exit codes, JSON fields and metrics', async (t) => {
-  const facts = await observeKubernetes(jobScript());
+  const facts = await observeKubernetes(getJobScript());
   for (const commit of RELEASES)
     await t.test(`the Kubernetes commands keep the contract of ${commit}`, () =>
       assertStillOffered(readContract(commit).kubernetes, facts),

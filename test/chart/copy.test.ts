@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { loadConfig } from '../../src/config/config.ts';
 import {
   type Container,
-  cronJobIn,
-  envIn,
+  getCronJob,
+  getEnv,
   HELM_VERSIONS,
   type Manifest,
   render,
@@ -33,14 +33,14 @@ const getVariables = ({ env = [] }: Partial<Container>): string[] =>
 test('a run gets the settings and credentials of backup.copy', async () => {
   for (const helm of HELM_VERSIONS) {
     const manifests = await render({ helm, values: copyTo(COPY) });
-    const { BACKUP_COPY_AWS_CA_BUNDLE: bundle, ...env } = envIn(manifests);
+    const { BACKUP_COPY_AWS_CA_BUNDLE: bundle, ...env } = getEnv(manifests);
     assert.equal(bundle, '/copy-ca/ca.crt');
     const { copy } = loadConfig(env).backup;
     assert.ok(copy?.config.kind === 's3');
     assert.deepEqual([copy.config.bucket, copy.config.prefix], ['copies', 'etcd']);
     assert.equal(copy.config.access?.region, 'eu-central-1');
     assert.deepEqual([copy.timeoutMs, copy.keep.daily], [2 * 60 * 60 * 1000, 30]);
-    const { containers, volumes = [] } = cronJobIn(manifests).spec.jobTemplate.spec.template.spec;
+    const { containers, volumes = [] } = getCronJob(manifests).spec.jobTemplate.spec.template.spec;
     const secrets = containers[0].env.filter(({ valueFrom }) => valueFrom && 'secretKeyRef' in valueFrom);
     assert.deepEqual(
       secrets.map(({ name }) => name),
@@ -53,7 +53,7 @@ test('a run gets the settings and credentials of backup.copy', async () => {
 test('neither the guard nor a drill gets anything from backup.copy', async () => {
   const manifests: Manifest[] = await render({ values: { ...copyTo(COPY), drill: { enabled: true } } });
   for (const component of ['guard', 'drill'] as const) {
-    const pod = cronJobIn(manifests, component).spec.jobTemplate.spec.template.spec;
+    const pod = getCronJob(manifests, component).spec.jobTemplate.spec.template.spec;
     const all = [...(pod.initContainers ?? []), ...pod.containers];
     assert.deepEqual(all.flatMap(getVariables), []);
     assert.doesNotMatch(JSON.stringify(pod), /copy-ca/);
@@ -76,17 +76,17 @@ test('only a run gets the variables of the copy in extraEnv, which the guard wou
         .replace(/# The etcd-upkeep command, with the settings.*--install/, '')
         .includes(name),
     );
-    assert.deepEqual(having, [cronJobIn(manifests)]);
+    assert.deepEqual(having, [getCronJob(manifests)]);
   }
 });
 
 test('without a second store, no BACKUP_COPY_ variable is set', async () => {
   const manifests = await render({ values: copyTo({ ...COPY, store: '' }) });
-  assert.deepEqual(getVariables(cronJobIn(manifests).spec.jobTemplate.spec.template.spec.containers[0]), []);
+  assert.deepEqual(getVariables(getCronJob(manifests).spec.jobTemplate.spec.template.spec.containers[0]), []);
 });
 
 const renderSeconds = async (copy: object): Promise<number> =>
-  cronJobIn(await render({ values: copyTo(copy) })).spec.jobTemplate.spec.activeDeadlineSeconds;
+  getCronJob(await render({ values: copyTo(copy) })).spec.jobTemplate.spec.activeDeadlineSeconds;
 
 test("the Job's deadline includes the time for the copy", async () => {
   const without = await renderSeconds({});
@@ -119,6 +119,6 @@ for (const helm of HELM_VERSIONS) {
       extraVolumes: [{ name: 'nfs', nfs: { server: 'nfs.example.com', path: '/etcd' } }],
       extraVolumeMounts: [{ name: 'nfs', mountPath: '/copies' }],
     };
-    assert.equal(envIn(await render({ helm, values }))['BACKUP_COPY_STORE'], 'file:///copies');
+    assert.equal(getEnv(await render({ helm, values }))['BACKUP_COPY_STORE'], 'file:///copies');
   });
 }

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pushDrill } from '../../src/drill/metrics.ts';
 import { sendWarning } from '../../src/guard/metrics.ts';
 import { CHART, HELM_VERSIONS, type Manifest, render } from '../support/kubernetes/chart.ts';
-import { drilled } from '../support/backups/drill-report.ts';
+import { buildDrillReport } from '../support/backups/drill-report.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { freePort } from '../support/util/free-port.ts';
@@ -150,7 +150,7 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
   test('every metric of run, backup, drill and guard is in docs/monitoring.md, and no other', async () => {
     const sinks = { pushgatewayUrl: new URL(gateway.url) };
     const signal = AbortSignal.timeout(60_000);
-    await pushDrill(drilled(), 'prod', sinks, signal);
+    await pushDrill(buildDrillReport(), 'prod', sinks, signal);
     const place = { resource: 'events', namespace: 'default', count: 2, growth: 1 };
     assert.deepEqual(await sendWarning({ member: 'm0', usage: 0.9, ...place }, 'prod', sinks, signal), []);
     assert.equal((await runJob(envOf('prod'), { args: ['guard'] })).code, 0);

@@ -4,8 +4,8 @@ import { chmod, chown, copyFile, mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { CHART, type CronJob, cronJobIn, envIn, render } from '../support/kubernetes/chart.ts';
-import { jobScript } from '../support/process/run-job.ts';
+import { CHART, type CronJob, getCronJob, getEnv, render } from '../support/kubernetes/chart.ts';
+import { getJobScript } from '../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import { createAuthority } from '../support/tls/pki.ts';
 import { etcdBinary, etcdctl, helm } from '../support/tools/tools.ts';
@@ -18,7 +18,7 @@ import type { Report } from '../../src/run/report.ts';
 export const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 
 /** Restarts this test file in a network of its own, which has the presets' addresses and ports, and no DNS. */
-export async function enterOwnNetwork(): Promise<void> {
+export async function enterNetworkNamespace(): Promise<void> {
   if (process.env['IN_OWN_NETWORK'] !== undefined) {
     await runProgram('ip', ['link', 'set', 'lo', 'up']);
     for (const address of ADDRESSES) await runProgram('ip', ['address', 'add', `${address}/32`, 'dev', 'lo']);
@@ -120,11 +120,11 @@ const SMALL = {
 
 async function runPreset(node: Scratch, layout: Layout, preset: string, values: object): Promise<Report> {
   const manifests = await render({ file: join(CHART, `presets/${preset}.yaml`), values });
-  const pod = getPod(cronJobIn(manifests));
+  const pod = getPod(getCronJob(manifests));
   await using root = await scratchFolder('pod');
   await chmod(root.path, 0o755);
   const paths = await prepareVolumes(pod, node.path, root.path);
-  const env = Object.entries({ ...envIn(manifests), ...SMALL }).map(([name, value]) => [
+  const env = Object.entries({ ...getEnv(manifests), ...SMALL }).map(([name, value]) => [
     name,
     value.replace(/^(file:\/\/)?(\/.*)$/, (all, scheme = '', path: string) =>
       paths.has(path) ? `${scheme}${paths.get(path)}` : all,
@@ -142,7 +142,7 @@ async function runPreset(node: Scratch, layout: Layout, preset: string, values: 
     `--no-new-privs --inh-caps=-all --bounding-set=${capabilities} "$@"`;
   const { stdout, stderr } = spawnSync(
     'unshare',
-    ['--mount', 'sh', '-c', script, hostsFile, process.execPath, jobScript()],
+    ['--mount', 'sh', '-c', script, hostsFile, process.execPath, getJobScript()],
     {
       cwd: REPOSITORY,
       env: plainEnv({ ...Object.fromEntries(env), TERMINATION_LOG: '/dev/null' }),

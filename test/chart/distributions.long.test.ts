@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Report } from '../../src/run/report.ts';
 import { assertReport, assertSteps } from '../support/run/assertions.ts';
-import { ADDRESSES, enterOwnNetwork, type Layout, startDistribution } from './distribution.ts';
+import { ADDRESSES, enterNetworkNamespace, type Layout, startDistribution } from './distribution.ts';
 
-await enterOwnNetwork();
+await enterNetworkNamespace();
 
 const ETCD_UID = 998;
 const APISERVER_UID = 997;

@@ -4,14 +4,14 @@ import { isDeepStrictEqual } from 'node:util';
 import {
   HELM_VERSIONS,
   type Manifest,
-  nameOf,
+  getValuesName,
   parseManifests,
   renderText,
-  UNCHECKED,
-  valuesFiles,
+  SKIP_OPENAPI,
+  listValuesFiles,
 } from '../support/kubernetes/chart.ts';
 import type { HelmVersion } from '../support/tools/tools.ts';
-import { createNamespaces, type Server, type Stored, startServer } from './server.ts';
+import { createNamespaces, type Server, type StoredObject, startServer } from './server.ts';
 import { readValues } from './values.ts';
 import { createWrapperChart } from './wrapper.ts';
 
@@ -23,7 +23,7 @@ import { createWrapperChart } from './wrapper.ts';
 /** The number of charts with dashboards that fit into a release's Secret. */
 const PARTS = 4;
 
-const files = await valuesFiles();
+const files = await listValuesFiles();
 /** A placeholder in the release names and namespaces of objects that are rendered once and applied in several ways. */
 const PLACE = 'some-place';
 
@@ -56,7 +56,7 @@ describe('nothing changes', { concurrency: 2 }, () => {
 
   for (const version of HELM_VERSIONS) {
     for (const [index, group] of getGroups(files, PARTS).entries()) {
-      test(`nothing drifts after helm ${version} installed ${group.map(nameOf).join(', ')}`, async () => {
+      test(`nothing drifts after helm ${version} installed ${group.map(getValuesName).join(', ')}`, async () => {
         await installThreeTimes(version, `helm-${version.replace('.', '-')}-${index}`, group);
       });
     }
@@ -67,7 +67,7 @@ describe('nothing changes', { concurrency: 2 }, () => {
 async function installThreeTimes(version: HelmVersion, release: string, group: string[]): Promise<void> {
   // An upgrade removes the first Job.
   const parts = group.map(async (file) => [
-    nameOf(file),
+    getValuesName(file),
     { ...(await readValues(file)), runOnInstall: false },
   ]);
   const values = await Promise.all(parts);
@@ -76,7 +76,7 @@ async function installThreeTimes(version: HelmVersion, release: string, group: s
   const list = toList(inNamespace(release, text));
   await createObjectNamespaces(list);
   await sameThreeTimes(list, () =>
-    server.helm(version, release, 'upgrade', '--install', UNCHECKED, release, wrapper.path),
+    server.helm(version, release, 'upgrade', '--install', SKIP_OPENAPI, release, wrapper.path),
   );
 }
 
@@ -84,7 +84,7 @@ async function installThreeTimes(version: HelmVersion, release: string, group: s
 async function renderAll(): Promise<string> {
   const all: Manifest[] = [];
   for (const file of files) {
-    const release = `${nameOf(file)}-${PLACE}`;
+    const release = `${getValuesName(file)}-${PLACE}`;
     all.push(...inNamespace(release, await renderText({ file, release, namespace: release })));
   }
   return toList(all);
@@ -117,7 +117,7 @@ async function sameThreeTimes(list: string, install: () => Promise<string>): Pro
   assert.deepEqual(changes(second, third), []);
 }
 
-function changes(then: Stored[], now: Stored[]): string[] {
+function changes(then: StoredObject[], now: StoredObject[]): string[] {
   const changed = now.filter((object, index) => !isDeepStrictEqual(object, then[index]));
   return changed.map(
     ({ kind, metadata: { namespace, name, generation } }) =>
@@ -125,13 +125,13 @@ function changes(then: Stored[], now: Stored[]): string[] {
   );
 }
 
-async function stored(list: string): Promise<Stored[]> {
+async function stored(list: string): Promise<StoredObject[]> {
   const got = await server.api.kubectlWithInput(list, 'get', '--filename=-', '--output=json');
   return JSON.parse(got).items;
 }
 
 /** After a second write, a PVC also has its phase. A new one only has it when it is read. */
-const withoutVersion = (object: Stored): Stored => ({
+const withoutVersion = (object: StoredObject): StoredObject => ({
   ...object,
   metadata: { ...object.metadata, resourceVersion: '' },
 });

@@ -5,13 +5,13 @@ import packageJson from '../../package.json' with { type: 'json' };
 import {
   CHART,
   type Container,
-  containersOf,
-  cronJobIn,
+  listContainers,
+  getCronJob,
   type PodSpec,
   render,
   renderCronJob,
 } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { renderEach } from './batch-render.ts';
 import { LINUX, ON_CONTROL_PLANE } from './nodes.ts';
 
 const COMPONENT = { 'app.kubernetes.io/component': 'drill' };
@@ -29,7 +29,7 @@ const renderDrill = async (values: object, file?: string) =>
   (await renderCronJob({ values, ...(file !== undefined && { file }) }, 'drill')).spec;
 
 const byName = (pod: PodSpec): Map<string, Container> =>
-  new Map(containersOf(pod).map((container) => [container.name, container]));
+  new Map(listContainers(pod).map((container) => [container.name, container]));
 
 const findContainers = async (values: object, file?: string): Promise<Map<string, Container>> =>
   byName((await renderDrill(values, file)).jobTemplate.spec.template.spec);
@@ -272,7 +272,9 @@ describe('the Pushgateway', () => {
   let made: Map<string, Container>[];
   before(async () => {
     const rows = await renderEach(Object.values(cases).map(([values]) => values));
-    made = rows.map((manifests) => byName(cronJobIn(manifests, 'drill').spec.jobTemplate.spec.template.spec));
+    made = rows.map((manifests) =>
+      byName(getCronJob(manifests, 'drill').spec.jobTemplate.spec.template.spec),
+    );
   });
   for (const [index, [way, [, expected]]] of Object.entries(cases).entries()) {
     test(`only the drill container gets the Pushgateway and its password: ${way}`, () => {

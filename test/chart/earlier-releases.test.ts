@@ -4,16 +4,22 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import {
   CHART,
-  cronJobIn,
-  envIn,
+  getCronJob,
+  getEnv,
   HELM_VERSIONS,
   parseManifests,
-  UNCHECKED,
+  SKIP_OPENAPI,
 } from '../support/kubernetes/chart.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import type { HelmVersion } from '../support/tools/tools.ts';
-import { identity, createNamespaces, type Server, type Stored, startServer } from './server.ts';
+import {
+  formatKindAndName,
+  createNamespaces,
+  type Server,
+  type StoredObject,
+  startServer,
+} from './server.ts';
 
 /** Upgrades from earlier charts, on a real API server. */
 
@@ -34,7 +40,7 @@ async function newRelease(version: HelmVersion, name: string, release = 'etcd-up
   const namespace = `${name}-${version.replace('.', '-')}`;
   await createNamespaces(server.api, namespace);
   const run = (command: string, chart: string, ...args: string[]) =>
-    server.helm(version, namespace, command, release, chart, UNCHECKED, ...args);
+    server.helm(version, namespace, command, release, chart, SKIP_OPENAPI, ...args);
   return {
     namespace,
     install: (chart: string, ...args: string[]) => run('install', chart, ...args),
@@ -43,13 +49,13 @@ async function newRelease(version: HelmVersion, name: string, release = 'etcd-up
   };
 }
 
-const getUids = (objects: Stored[]): Record<string, string> =>
-  Object.fromEntries(objects.map((object) => [identity(object), object.metadata.uid]));
+const getUids = (objects: StoredObject[]): Record<string, string> =>
+  Object.fromEntries(objects.map((object) => [formatKindAndName(object), object.metadata.uid]));
 
 /** The names of the PVCs, and the one that the runs use. */
-function findClaims(objects: Stored[]): { claims: string[]; used: string } {
-  const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim').map(identity);
-  const { volumes = [] } = cronJobIn(objects).spec.jobTemplate.spec.template.spec;
+function findClaims(objects: StoredObject[]): { claims: string[]; used: string } {
+  const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim').map(formatKindAndName);
+  const { volumes = [] } = getCronJob(objects).spec.jobTemplate.spec.template.spec;
   const [used = ''] = /(?<="claimName":")[^"]+/.exec(JSON.stringify(volumes)) ?? [];
   return { claims, used };
 }
@@ -74,11 +80,11 @@ for (const version of HELM_VERSIONS) {
         assert.ok(guard, 'the upgrade turns it on');
         assert.deepEqual(others, getUids(earlier));
         assert.deepEqual(findClaims(now), findClaims(earlier));
-        const [was, is] = [cronJobIn(earlier).spec, cronJobIn(now).spec];
+        const [was, is] = [getCronJob(earlier).spec, getCronJob(now).spec];
         assert.deepEqual({ ...is, jobTemplate: undefined }, { ...was, jobTemplate: undefined });
-        const { DEFRAG_MOVE_LEADER: _, ...variables } = envIn(earlier);
-        assert.equal(envIn(now)['DEFRAG_MOVE_LEADER'], 'auto', 'the earlier default is not a choice');
-        assert.deepEqual({ ...envIn(now), ...variables }, { ...envIn(now), ...leftOut });
+        const { DEFRAG_MOVE_LEADER: _, ...variables } = getEnv(earlier);
+        assert.equal(getEnv(now)['DEFRAG_MOVE_LEADER'], 'auto', 'the earlier default is not a choice');
+        assert.deepEqual({ ...getEnv(now), ...variables }, { ...getEnv(now), ...leftOut });
       });
     }
 

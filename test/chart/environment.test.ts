@@ -5,11 +5,11 @@ import { loadConfig } from '../../src/config/config.ts';
 import { OWN_VARIABLES } from '../../src/config/variables.ts';
 import {
   CHART,
-  containersOf,
-  envIn,
+  listContainers,
+  getEnv,
   HELM_VERSIONS,
   isCronJob,
-  podsIn,
+  getPods,
   render,
   renderCronJob,
   renderEnv,
@@ -188,7 +188,7 @@ describe('the environment', () => {
     const set = manifests
       .flat()
       .filter(isCronJob)
-      .flatMap(({ spec }) => containersOf(spec.jobTemplate.spec.template.spec))
+      .flatMap(({ spec }) => listContainers(spec.jobTemplate.spec.template.spec))
       .filter((container) => 'env' in container)
       .flatMap(({ env }) => env.map(({ name }) => name));
     const missing = Object.keys(OWN_VARIABLES).filter((name) => !set.includes(name));
@@ -206,12 +206,12 @@ describe('the environment', () => {
     const backup = { ...EVERY_VALUE.backup, ageRecipients: [], files: [] }; // the keys there are none
     for (const values of [NO_TLS, { ...EVERY_VALUE, defrag, etcd, backup }]) {
       const manifests = await render({ values: { ...values, guard: GUARD, lockWait: '5m' } });
-      const { LOCK_WAIT, ...run } = envIn(manifests);
+      const { LOCK_WAIT, ...run } = getEnv(manifests);
       assert.equal(LOCK_WAIT, '5m');
-      assert.deepEqual(loadConfig(envIn(manifests, 'guard')), loadConfig({ ...run, ...own }));
+      assert.deepEqual(loadConfig(getEnv(manifests, 'guard')), loadConfig({ ...run, ...own }));
     }
     // etcd stores these variables for each Job of the guard.
-    const names = Object.keys(envIn(await render(), 'guard'));
+    const names = Object.keys(getEnv(await render(), 'guard'));
     assert.deepEqual(names, ['ETCDCTL_CACERT', 'ETCDCTL_CERT', 'ETCDCTL_KEY', 'GUARD_MIN_PAUSE']);
   });
 
@@ -286,7 +286,7 @@ describe('the environment', () => {
       const without = await render({ helm, values: { ...values, etcd } });
       const dataDir = '/var/lib/etcd';
       const manifests = await render({ helm, values: { ...values, etcd: { ...etcd, dataDir } } });
-      const [{ run, drill }, before] = [podsIn(manifests), podsIn(without)];
+      const [{ run, drill }, before] = [getPods(manifests), getPods(without)];
       assert.deepEqual(
         run.volumes?.filter(({ name }) => name === 'etcd-data'),
         [{ name: 'etcd-data', hostPath: { path: dataDir, type: 'DirectoryOrCreate' } }],

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { HELM_VERSIONS, type Manifest, render } from '../support/kubernetes/chart.ts';
 import type { HelmVersion } from '../support/tools/tools.ts';
-import { renderPart } from './wrapper.ts';
+import { renderSubchart } from './wrapper.ts';
 
 const LONG =
   'from {{ printf "%s, with so many words that YAML would fold them in the middle of what is a template" .Release.Name }}';
@@ -95,7 +95,7 @@ for (const helm of HELM_VERSIONS) {
 
     test('extraObjects render the same in a subchart', async () => {
       const values = { extraObjects: [MAP, TEXT, RULE] };
-      assert.deepEqual(await renderPart({ helm, values }), await render({ helm, values }));
+      assert.deepEqual(await renderSubchart({ helm, values }), await render({ helm, values }));
     });
 
     test('an entry of extraObjects that is not an object is refused', async () => {

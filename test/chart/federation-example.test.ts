@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ROOT, read } from '../support/docs/pages.ts';
+import { REPOSITORY, read } from '../support/docs/pages.ts';
 import { renderPod } from '../support/kubernetes/chart.ts';
 
 test('the Workload Identity Federation values match what the setup script creates', async () => {
@@ -9,7 +9,7 @@ test('the Workload Identity Federation values match what the setup script create
   const [, directory] = /--credential-source-file=(\S+)\/token /.exec(script) ?? assert.fail('no token file');
   const [, secret] = /create secret generic (\S+)/.exec(script) ?? assert.fail('no Secret');
 
-  const pod = await renderPod({ file: join(ROOT, 'docs/examples/gcs-federation-values.yaml') });
+  const pod = await renderPod({ file: join(REPOSITORY, 'docs/examples/gcs-federation-values.yaml') });
 
   const mount = pod.containers[0].volumeMounts?.find(({ mountPath }) => mountPath === directory);
   const volume = pod.volumes?.find(({ name }) => name === mount?.name);

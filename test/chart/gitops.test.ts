@@ -13,7 +13,7 @@ import {
   renderEnv,
   runHelm,
 } from '../support/kubernetes/chart.ts';
-import { linksOf, read } from '../support/docs/pages.ts';
+import { listLinks, read } from '../support/docs/pages.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { type HelmVersion, helm } from '../support/tools/tools.ts';
@@ -102,7 +102,7 @@ async function renderStable({ release, namespace, values, flags = [] }: Install)
 const getKinds = (manifests: Manifest[]): string[] => manifests.map(({ kind }) => kind).toSorted();
 
 test('the examples of docs/gitops.md have no null value, and use the current version', () => {
-  const names = linksOf(read('docs/gitops.md')).flatMap(
+  const names = listLinks(read('docs/gitops.md')).flatMap(
     (link) => /^examples\/gitops\/(.+)/.exec(link)?.[1] ?? [],
   );
   for (const name of names.filter((one) => one.endsWith('.yaml'))) {

@@ -5,25 +5,25 @@ import { parse } from 'yaml';
 import {
   CHART,
   type Container,
-  cronJobIn,
-  envIn,
+  getCronJob,
+  getEnv,
   HELM_VERSIONS,
   isCronJob,
   type Manifest,
   render,
 } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { renderEach } from './batch-render.ts';
 
 /** The guard's CronJob, which checks often and becomes a run if necessary. */
 
-const findGuard = (manifests: Manifest[]) => cronJobIn(manifests, 'guard').spec;
+const findGuard = (manifests: Manifest[]) => getCronJob(manifests, 'guard').spec;
 const getNames = (manifests: Manifest[]) => manifests.filter(isCronJob).map(({ metadata }) => metadata.name);
 
 for (const helm of HELM_VERSIONS) {
   test(`helm ${helm}: the guard exists by default, and its Jobs differ from a run's only in the command`, async () => {
     const manifests = await render({ helm });
     const { jobTemplate, ...guard } = findGuard(manifests);
-    const run = cronJobIn(manifests).spec;
+    const run = getCronJob(manifests).spec;
     assert.match(guard.schedule, /^\d-59\/10 \* \* \* \*$/);
     assert.deepEqual(
       { ...guard, schedule: run.schedule, jobTemplate: undefined },
@@ -110,8 +110,8 @@ function readMoveLeader(manifests: Manifest[]): (string | undefined)[] {
   const { env }: Container = parse(data['pod.yaml']).spec.containers[0];
   const name = 'DEFRAG_MOVE_LEADER';
   return [
-    envIn(manifests)[name],
-    envIn(manifests, 'guard')[name],
+    getEnv(manifests)[name],
+    getEnv(manifests, 'guard')[name],
     env.find((one) => one.name === name)?.value,
   ];
 }

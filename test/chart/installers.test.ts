@@ -5,23 +5,23 @@ import {
   CHART,
   HELM_VERSIONS,
   type Manifest,
-  nameOf,
+  getValuesName,
   parseManifests,
   type RenderOptions,
   render,
   runHelm,
-  valuesFiles,
+  listValuesFiles,
 } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { renderEach } from './batch-render.ts';
 import {
   DEFAULT_VALUES,
-  EVERY_KIND,
+  ALL_KINDS,
   mapScalars,
   fillWithNulls,
   listPresetFiles,
   readValues,
   toSetArguments,
-  withNull,
+  setNull,
 } from './values.ts';
 import { CHART_NAME, createWrapperChart } from './wrapper.ts';
 
@@ -45,22 +45,22 @@ describe('a preset', { concurrency: 2 }, async () => {
     const expected = objects({ file });
 
     for (const helm of HELM_VERSIONS) {
-      test(`helm ${helm} renders ${nameOf(file)} as a values file`, async () => {
+      test(`helm ${helm} renders ${getValuesName(file)} as a values file`, async () => {
         assert.deepEqual(await objects({ helm, file }), await expected);
       });
 
-      test(`helm ${helm} renders ${nameOf(file)} the same from a parent chart's values.yaml`, async () => {
+      test(`helm ${helm} renders ${getValuesName(file)} the same from a parent chart's values.yaml`, async () => {
         await using wrapper = await createWrapperChart({ [CHART_NAME]: values });
         assert.deepEqual(await objects({ helm, chart: wrapper.path }), await expected);
       });
 
-      test(`helm ${helm} renders ${nameOf(file)} the same from values given to a parent chart`, async () => {
+      test(`helm ${helm} renders ${getValuesName(file)} the same from values given to a parent chart`, async () => {
         await using wrapper = await createWrapperChart({ [CHART_NAME]: {} });
         const given = { [CHART_NAME]: values };
         assert.deepEqual(await objects({ helm, chart: wrapper.path, values: given }), await expected);
       });
 
-      test(`helm ${helm} renders ${nameOf(file)} the same from --set arguments`, async () => {
+      test(`helm ${helm} renders ${getValuesName(file)} the same from --set arguments`, async () => {
         const command = [
           'template',
           'etcd-upkeep',
@@ -89,9 +89,9 @@ async function underAlias(alias: string, file: string): Promise<Manifest[]> {
 test('all presets render under aliases in one chart, with Helm 3 and 4', async () => {
   const files = await listPresetFiles();
   const parts = await Promise.all(
-    files.map(async (file) => [`the-${nameOf(file)}`, await readValues(file)] as const),
+    files.map(async (file) => [`the-${getValuesName(file)}`, await readValues(file)] as const),
   );
-  const expected = await Promise.all(files.map((file) => underAlias(`the-${nameOf(file)}`, file)));
+  const expected = await Promise.all(files.map((file) => underAlias(`the-${getValuesName(file)}`, file)));
   await using wrapper = await createWrapperChart(Object.fromEntries(parts));
   for (const helm of HELM_VERSIONS) {
     assert.deepEqual(await objects({ helm, chart: wrapper.path }), sortManifests(expected.flat()));
@@ -113,7 +113,7 @@ for (const helm of HELM_VERSIONS) {
     for (const file of [undefined, ...bases]) {
       const base = file === undefined ? {} : await readValues(file);
       const expected = objects({ helm, values: base });
-      const name = file === undefined ? 'the defaults' : nameOf(file);
+      const name = file === undefined ? 'the defaults' : getValuesName(file);
 
       for (const depth of [1, 2, 3, 4]) {
         const values = { [CHART_NAME]: fillWithNulls(depth, base) };
@@ -136,7 +136,7 @@ for (const helm of HELM_VERSIONS) {
     for (const path of single.split(' ')) {
       test(`null in a subchart's ${path} means the default`, async () => {
         await using wrapper = await createWrapperChart({
-          [CHART_NAME]: withNull({}, path.split('.')),
+          [CHART_NAME]: setNull({}, path.split('.')),
         });
         assert.deepEqual(await objects({ helm, chart: wrapper.path }), await objects({ helm }));
       });
@@ -148,7 +148,7 @@ const asText = (type: 'number' | 'boolean') => (scalar: unknown) =>
   typeof scalar === type ? String(scalar) : scalar;
 
 describe('numbers as strings', async () => {
-  const files = await valuesFiles();
+  const files = await listValuesFiles();
   let expected: Manifest[][];
   let made: Manifest[][][];
   before(async () => {
@@ -161,7 +161,7 @@ describe('numbers as strings', async () => {
   });
 
   for (const [index, file] of files.entries()) {
-    test(`${nameOf(file)} renders the same if its numbers are strings`, () => {
+    test(`${getValuesName(file)} renders the same if its numbers are strings`, () => {
       for (const manifests of made) {
         assert.deepEqual(
           sortManifests(manifests[index] ?? []),
@@ -181,10 +181,10 @@ describe('values that installers convert', { concurrency: 2 }, () => {
   test('every boolean of the chart can be a string, and "false" is false', async () => {
     const { securityContext } = DEFAULT_VALUES; // Kubernetes' own, which takes no text
     const defaults = { ...mapScalars(DEFAULT_VALUES, asText('boolean')), securityContext };
-    const everyKind = mapScalars(EVERY_KIND, asText('boolean'));
+    const everyKind = mapScalars(ALL_KINDS, asText('boolean'));
     for (const helm of HELM_VERSIONS) {
       assert.deepEqual(await objects({ helm, values: defaults }), await objects({}));
-      assert.deepEqual(await objects({ helm, values: everyKind }), await objects({ values: EVERY_KIND }));
+      assert.deepEqual(await objects({ helm, values: everyKind }), await objects({ values: ALL_KINDS }));
     }
   });
 });

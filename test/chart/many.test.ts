@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HELM_VERSIONS, renderText } from '../support/kubernetes/chart.ts';
-import { renderTexts } from './many.ts';
-import { EVERY_KIND } from './values.ts';
+import { renderTexts } from './batch-render.ts';
+import { ALL_KINDS } from './values.ts';
 
 const ROWS: object[] = [
   {},
-  EVERY_KIND,
+  ALL_KINDS,
   { backup: { timeout: null, persistence: null }, podLabels: null, suspend: null },
-  { ...EVERY_KIND, clusterName: 'a', nameOverride: 'keeper' },
+  { ...ALL_KINDS, clusterName: 'a', nameOverride: 'keeper' },
 ];
 
 /** Helm 3 and 4 differ in the blank lines between objects. */

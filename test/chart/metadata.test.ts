@@ -3,8 +3,8 @@ import { describe, test } from 'node:test';
 import packageJson from '../../package.json' with { type: 'json' };
 import { HELM_VERSIONS, type Manifest, render } from '../support/kubernetes/chart.ts';
 import type { HelmVersion } from '../support/tools/tools.ts';
-import { EVERY_KIND } from './values.ts';
-import { renderPart } from './wrapper.ts';
+import { ALL_KINDS } from './values.ts';
+import { renderSubchart } from './wrapper.ts';
 
 interface Metadata {
   name?: string;
@@ -45,7 +45,7 @@ const KEEP = { 'helm.sh/resource-policy': 'keep' };
 const DELETE = { 'helm.sh/resource-policy': 'delete' };
 
 async function renderMetadata(helm: HelmVersion, values: object): Promise<Record<string, Metadata>> {
-  return indexMetadata(await render({ helm, values: { ...EVERY_KIND, ...values } }));
+  return indexMetadata(await render({ helm, values: { ...ALL_KINDS, ...values } }));
 }
 
 const getPolicies = (manifests: Manifest[]): object[] =>
@@ -148,14 +148,14 @@ for (const helm of HELM_VERSIONS) {
     });
 
     test("the chart's own labels cannot be removed, and selectors have no others", async () => {
-      const standard = await render({ helm, values: EVERY_KIND });
+      const standard = await render({ helm, values: ALL_KINDS });
       for (const value of ['guard', 'drill', 'browse']) {
         const evil = Object.fromEntries([...Object.keys(OWN), COMPONENT].map((key) => [key, value]));
         const labels = { commonLabels: evil, cronJobLabels: evil, jobLabels: evil, podLabels: evil };
-        assert.deepEqual(await render({ helm, values: { ...EVERY_KIND, ...labels } }), standard);
+        assert.deepEqual(await render({ helm, values: { ...ALL_KINDS, ...labels } }), standard);
       }
 
-      const more = await render({ helm, values: { ...EVERY_KIND, commonLabels: { team: 'storage' } } });
+      const more = await render({ helm, values: { ...ALL_KINDS, commonLabels: { team: 'storage' } } });
       assert.deepEqual(getPolicies(more), getPolicies(standard));
     });
 
@@ -177,7 +177,7 @@ for (const helm of HELM_VERSIONS) {
     test('a null label or annotation is omitted, also in a subchart', async () => {
       const nulls = { gone: null };
       const values = {
-        ...EVERY_KIND,
+        ...ALL_KINDS,
         commonLabels: nulls,
         commonAnnotations: nulls,
         cronJobLabels: nulls,
@@ -191,14 +191,17 @@ for (const helm of HELM_VERSIONS) {
         dashboard: { enabled: true, labels: nulls, annotations: nulls },
         backup: { persistence: { enabled: true, annotations: nulls } },
       };
-      const standard = await render({ helm, values: EVERY_KIND });
+      const standard = await render({ helm, values: ALL_KINDS });
       assert.deepEqual(await render({ helm, values }), standard);
-      assert.deepEqual(await renderPart({ helm, values }), await renderPart({ helm, values: EVERY_KIND }));
+      assert.deepEqual(
+        await renderSubchart({ helm, values }),
+        await renderSubchart({ helm, values: ALL_KINDS }),
+      );
     });
 
     test("a subchart accepts its parent's global values", async () => {
       const global = { imageRegistry: 'mirror.example', imagePullSecrets: ['mirror'], other: { a: 1 } };
-      const text = JSON.stringify(await renderPart({ helm, global }));
+      const text = JSON.stringify(await renderSubchart({ helm, global }));
       assert.match(text, /"image":"mirror\.example\/etcd-upkeep\/etcd-upkeep:/);
       assert.match(text, /"imagePullSecrets":\[\{"name":"mirror"\}\]/);
     });

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { HELM_VERSIONS } from '../support/kubernetes/chart.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { startApiServer } from '../support/kubernetes/apiserver.ts';
-import { renderEach } from './many.ts';
+import { renderEach } from './batch-render.ts';
 import { mergeValues, validateValues } from './schema.ts';
-import { createValidator } from './verdict.ts';
+import { createValidator } from './validator.ts';
 
 /** One mistake in some values: where helm reports it, and the only message there. */
 type Mistake = readonly [values: object, at: string, said: RegExp];
@@ -313,7 +313,7 @@ for (const helm of HELM_VERSIONS) {
       const [problem, ...more] = reported[index] ?? [];
       assert.deepEqual(more, [], JSON.stringify(values));
       assert.equal(problem?.at, at, JSON.stringify(values));
-      assert.match(problem.said, said);
+      assert.match(problem.message, said);
     }
   });
 

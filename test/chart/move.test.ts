@@ -3,11 +3,11 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, beforeEach, test } from 'node:test';
 import { CHART, type Container } from '../support/kubernetes/chart.ts';
-import { forCopy } from '../support/stores/copy-variables.ts';
+import { toCopyEnv } from '../support/stores/copy-variables.ts';
 import { BUCKET, type GcsServer, startGcs } from '../support/stores/gcs-server.ts';
 import { read } from '../support/docs/pages.ts';
 import { ENCRYPTED, PLAIN, RELEASED_STORE, ZSTD } from '../support/backups/released-store.ts';
-import { assertCommandEnded, jsonOf, runCommand } from '../support/process/run-command.ts';
+import { assertCommandEnded, runJson, runCommand } from '../support/process/run-command.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { ACCESS_KEY, type S3Server, SECRET_KEY, startS3 } from '../support/stores/s3-server.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
@@ -61,7 +61,7 @@ beforeEach(async () => {
 });
 
 async function addToOld(name: string): Promise<void> {
-  const env = { BACKUP_STORE: `file://${RELEASED_STORE}`, BACKUP_COPY_STORE: OLD, ...forCopy(s3.env()) };
+  const env = { BACKUP_STORE: `file://${RELEASED_STORE}`, BACKUP_COPY_STORE: OLD, ...toCopyEnv(s3.env()) };
   assertCommandEnded(await runCommand(['copy', name], env), 0);
 }
 
@@ -153,7 +153,7 @@ for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
       `old/prod/${ENCRYPTED}`,
       `old/prod/${ENCRYPTED}.json`,
     ]);
-    const { backups, store: location } = await jsonOf(['list'], { ...moved, ...servers });
+    const { backups, store: location } = await runJson(['list'], { ...moved, ...servers });
     assert.deepEqual(
       [backups.map((backup: { name: string }) => backup.name), location],
       [[ZSTD, PLAIN], `${store.replace(/\?.*/, '')}/prod`],
@@ -161,7 +161,7 @@ for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
 
     await types(copy);
     assertCommandEnded(await runCommand(['copy'], { ...env, ...servers }), 0);
-    assert.equal((await jsonOf(['list'], { ...moved, ...servers })).backups.length, 3);
+    assert.equal((await runJson(['list'], { ...moved, ...servers })).backups.length, 3);
   });
 }
 

@@ -8,9 +8,9 @@ import {
   render,
   renderText,
 } from '../support/kubernetes/chart.ts';
-import { identity, type Server, startServer } from './server.ts';
-import { EVERY_KIND } from './values.ts';
-import { renderPart } from './wrapper.ts';
+import { formatKindAndName, type Server, startServer } from './server.ts';
+import { ALL_KINDS } from './values.ts';
+import { renderSubchart } from './wrapper.ts';
 
 const LABEL = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 const SUBDOMAIN = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/;
@@ -26,7 +26,7 @@ const listNamesWithCharacter = (sign: string): string[] =>
   [42, 43, 36, 37, 35].map((kept) => `${'a'.repeat(kept - 1)}${sign}${'b'.repeat(53 - kept)}`);
 
 async function identities(options: RenderOptions): Promise<string[]> {
-  return (await render({ values: EVERY_KIND, ...options })).map(identity);
+  return (await render({ values: ALL_KINDS, ...options })).map(formatKindAndName);
 }
 
 let server: Server;
@@ -49,13 +49,16 @@ describe('releases of every length, and two of each that differ in the last lett
       const shortest = version === '4.3' ? 0 : 47;
       const releases = [...ALIKE, ...listNamesWithCharacter('-')].filter(({ length }) => length >= shortest);
       for (const release of releases) {
-        const text = await renderText({ helm: version, release, values: EVERY_KIND });
+        const text = await renderText({ helm: version, release, values: ALL_KINDS });
         for (const manifest of parseManifests(text)) {
           const { kind, metadata } = manifest;
           assert.match(metadata.name, LABEL);
           if (kind === 'CronJob') assert.ok(metadata.name.length <= 52, metadata.name);
-          assert.ok(!seen.has(identity(manifest)), `${identity(manifest)} of ${release} is another's`);
-          seen.add(identity(manifest));
+          assert.ok(
+            !seen.has(formatKindAndName(manifest)),
+            `${formatKindAndName(manifest)} of ${release} is another's`,
+          );
+          seen.add(formatKindAndName(manifest));
           for (const value of Object.values(metadata.labels)) assert.ok(value.length <= 63, value);
         }
         all.push(text);
@@ -68,14 +71,14 @@ describe('releases of every length, and two of each that differ in the last lett
 
 test('the objects of one release share a name prefix, and refer to existing objects', async () => {
   for (const release of ['short', buildReleaseName(46, 'a'), buildReleaseName(53, 'a')]) {
-    const manifests = await render({ release, values: EVERY_KIND });
+    const manifests = await render({ release, values: ALL_KINDS });
     const [fullname = ''] = manifests
       .filter(({ kind }) => kind === 'ServiceAccount')
       .map(({ metadata }) => metadata.name);
     const text = JSON.stringify(manifests);
     assert.match(text, new RegExp(`"serviceAccountName":"${fullname}"`));
     assert.match(text, new RegExp(`"claimName":"${fullname}-backups"`));
-    const names = manifests.map(identity);
+    const names = manifests.map(formatKindAndName);
     assert.ok(names.includes(`PersistentVolumeClaim/${fullname}-backups`), names.join());
     assert.ok(names.includes(`ConfigMap/${fullname}-dashboard`), names.join());
     for (const kind of ['CronJob', 'NetworkPolicy', 'PrometheusRule'])
@@ -109,7 +112,7 @@ test('a short name is not changed, so an installed release keeps its objects', a
   assert.ok((await identities({ release: shorter })).includes(`CronJob/${shorter}-browse`));
   // The name of a longer release before names had a hash.
   const known = 'a'.repeat(52);
-  const kept = await identities({ release: 'r', values: { ...EVERY_KIND, fullnameOverride: known } });
+  const kept = await identities({ release: 'r', values: { ...ALL_KINDS, fullnameOverride: known } });
   assert.ok(kept.includes(`PersistentVolumeClaim/${known}-backups`), kept.join());
 });
 
@@ -118,9 +121,9 @@ test('dots in a release name stay, except where the name is truncated', async ()
     const named: string[] = [];
     const all: string[] = [];
     for (const release of ['team.etcd', 'a.b.etcd-upkeep', ...listNamesWithCharacter('.')]) {
-      const text = await renderText({ helm: helmVersion, release, values: EVERY_KIND });
+      const text = await renderText({ helm: helmVersion, release, values: ALL_KINDS });
       const manifests = parseManifests(text);
-      named.push(...manifests.map(identity));
+      named.push(...manifests.map(formatKindAndName));
       for (const { metadata } of manifests) assert.match(metadata.name, SUBDOMAIN);
       all.push(text);
     }
@@ -142,8 +145,8 @@ test('the schema refuses name overrides that kube-apiserver would refuse', async
       });
     }
     const taken = ['3-etcd', 'etcd.example', 'e'.repeat(70)].flatMap((name) => [
-      renderText({ helm: helmVersion, values: { ...EVERY_KIND, fullnameOverride: name } }),
-      renderText({ helm: helmVersion, values: { ...EVERY_KIND, nameOverride: name } }),
+      renderText({ helm: helmVersion, values: { ...ALL_KINDS, fullnameOverride: name } }),
+      renderText({ helm: helmVersion, values: { ...ALL_KINDS, nameOverride: name } }),
     ]);
     await dryRun((await Promise.all(taken)).join('\n---\n'));
   }
@@ -151,8 +154,8 @@ test('the schema refuses name overrides that kube-apiserver would refuse', async
 
 test('a subchart works under an alias that is not a valid object name', async () => {
   for (const helmVersion of HELM_VERSIONS) {
-    const options = { helm: helmVersion, release: 'r', values: EVERY_KIND };
-    for (const manifest of await renderPart({ ...options, alias: 'etcd_Upkeep' })) {
+    const options = { helm: helmVersion, release: 'r', values: ALL_KINDS };
+    for (const manifest of await renderSubchart({ ...options, alias: 'etcd_Upkeep' })) {
       assert.match(manifest.metadata.name, /^r-etcd-upkeep(-guard|-drill|-browse|-backups|-dashboard)?$/);
       assert.equal(manifest.metadata.labels['app.kubernetes.io/name'], 'etcd_Upkeep');
     }

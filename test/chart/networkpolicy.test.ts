@@ -11,7 +11,7 @@ import {
 } from '../support/kubernetes/chart.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { startApiServer } from '../support/kubernetes/apiserver.ts';
-import { renderEach } from './many.ts';
+import { renderEach } from './batch-render.ts';
 
 interface Rule {
   ports?: { protocol?: string; port: number | string; endPort?: number }[];

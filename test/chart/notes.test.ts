@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { loadConfig } from '../../src/config/config.ts';
 import {
   CHART,
-  envIn,
+  getEnv,
   HELM_VERSIONS,
   parseManifests,
   renderText,
@@ -138,7 +138,7 @@ test('the notes show the retention rules that a run applies, in both stores', as
     const values = { etcd, ...mounted, backup: { ...first, copy: { ...copy, store: 'file:///copy' } } };
     const printed = await runHelm(['install', 'etcd-upkeep', CHART, '--dry-run=client'], { values });
     const [, manifests = '', notes = ''] = printed.split(/^(?:MANIFEST|NOTES):$/m);
-    const { backup } = loadConfig(envIn(parseManifests(manifests)));
+    const { backup } = loadConfig(getEnv(parseManifests(manifests)));
     assert.equal(describeRules(backup.keep), expected);
     assert.deepEqual(notes.match(/(?<=^Keep {3}).*/gm), [
       expected,

@@ -3,9 +3,9 @@ import { readFile } from 'node:fs/promises';
 import { before, describe, test } from 'node:test';
 import { HELM_VERSIONS, parseManifests, renderCronJob, renderText } from '../support/kubernetes/chart.ts';
 import { DEFAULTS_FILE, buildDefaultsTemplate } from '../../build/chart-docs.ts';
-import { renderTexts } from './many.ts';
+import { renderTexts } from './batch-render.ts';
 import { validateValues } from './schema.ts';
-import { KNOWN_PATHS, fillWithNulls, getValue, withNull, without } from './values.ts';
+import { KNOWN_PATHS, fillWithNulls, getValue, setNull, omitPath } from './values.ts';
 
 /**
  * Helm removes a key whose value is null. In a subchart and with other installers, the null may or may not arrive.
@@ -80,8 +80,8 @@ for (const helm of HELM_VERSIONS) {
 describe('null in a single key, with most features on', () => {
   const rows = KNOWN_PATHS.map((path) => ({
     path: path.join('.'),
-    asNull: withNull(EVERYTHING, path),
-    asDefault: getValue(EVERYTHING, path) === undefined ? EVERYTHING : without(EVERYTHING, path),
+    asNull: setNull(EVERYTHING, path),
+    asDefault: getValue(EVERYTHING, path) === undefined ? EVERYTHING : omitPath(EVERYTHING, path),
   }));
   const defaults = [...new Set(rows.map(({ asDefault }) => asDefault))];
   let made: string[];

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import { cronJobIn, HELM_VERSIONS, type Manifest } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { getCronJob, HELM_VERSIONS, type Manifest } from '../support/kubernetes/chart.ts';
+import { renderEach } from './batch-render.ts';
 import { mergeValues } from './schema.ts';
 import { listPresetFiles } from './values.ts';
 
@@ -15,7 +15,7 @@ const presets: object[] = await Promise.all(
 );
 
 const listSpecs = (manifests: Manifest[]) =>
-  ([undefined, 'drill', 'guard'] as const).map((component) => cronJobIn(manifests, component).spec);
+  ([undefined, 'drill', 'guard'] as const).map((component) => getCronJob(manifests, component).spec);
 /** The first minute of run, drill and guard. */
 const listMinutes = (manifests: Manifest[]): number[] =>
   listSpecs(manifests).map(({ schedule }) => Number.parseInt(schedule, 10));

@@ -4,10 +4,10 @@ import {
   HELM_VERSIONS,
   type Manifest,
   type PodSpec,
-  podsIn,
+  getPods,
   renderText,
 } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { renderEach } from './batch-render.ts';
 import { LINUX, ON_CONTROL_PLANE, SAME_NODE } from './nodes.ts';
 
 /** On which nodes, and as which user, run and drill start. */
@@ -159,7 +159,7 @@ for (const helm of HELM_VERSIONS) {
 
     for (const [index, [what, [, run, drill = run]]] of Object.entries(NODES).entries()) {
       test(`node placement: ${what}`, () => {
-        const pods = podsIn(made[index] ?? []);
+        const pods = getPods(made[index] ?? []);
         assert.deepEqual(getNodes(pods.run), run);
         assert.deepEqual(getNodes(pods.drill), drill, 'the drill');
         assert.equal(pods.drill['hostNetwork'], false);
@@ -226,7 +226,7 @@ for (const helm of HELM_VERSIONS) {
 
     for (const [index, [what, [, user, on]]] of Object.entries(USERS).entries()) {
       test(`the pod's user: ${what}`, () => {
-        const { run, drill } = podsIn((on === undefined ? anywhere : onOpenShift)[index] ?? []);
+        const { run, drill } = getPods((on === undefined ? anywhere : onOpenShift)[index] ?? []);
         assert.deepEqual(run['securityContext'], { ...FOR_ALL, ...user });
         assert.deepEqual(drill['securityContext'], run['securityContext'], 'backups are for one user alone');
       });

@@ -2,21 +2,28 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import { cronJobIn, envIn, nameOf, render, renderCronJob, valuesFiles } from '../support/kubernetes/chart.ts';
+import {
+  getCronJob,
+  getEnv,
+  getValuesName,
+  render,
+  renderCronJob,
+  listValuesFiles,
+} from '../support/kubernetes/chart.ts';
 import { listPresetFiles } from './values.ts';
 
-const files = await valuesFiles();
+const files = await listValuesFiles();
 const presets = await listPresetFiles();
 
 test('no values file needs a null, which installers and wrapper charts lose', async () => {
   for (const file of files) {
     const values = JSON.stringify(parse(await readFile(file, 'utf8')));
-    assert.doesNotMatch(values, /null/, nameOf(file));
+    assert.doesNotMatch(values, /null/, getValuesName(file));
   }
 });
 
 for (const file of files) {
-  test(`${nameOf(file)}: without hostNetwork, no control-plane node is required`, async () => {
+  test(`${getValuesName(file)}: without hostNetwork, no control-plane node is required`, async () => {
     const drill = { enabled: true, ageIdentity: { existingSecret: 'backup-key' } };
     for (const component of [undefined, 'drill'] as const) {
       const job = await renderCronJob({ file, values: { drill } }, component);
@@ -35,7 +42,7 @@ for (const file of files) {
 test('every preset names its cluster, or is for the one that it runs in', async () => {
   for (const file of presets) {
     const { clusterName, hostNetwork } = parse(await readFile(file, 'utf8'));
-    assert.ok(clusterName || hostNetwork !== false, nameOf(file));
+    assert.ok(clusterName || hostNetwork !== false, getValuesName(file));
   }
 });
 
@@ -54,9 +61,9 @@ test('all presets have the same PVC size, because a PVC cannot shrink', async ()
 test('k3s and RKE2 give run and guard their default quota, and do not override a reported one', async () => {
   for (const name of ['k3s', 'rke2']) {
     const manifests = await render({
-      file: presets.find((file) => nameOf(file) === name) ?? assert.fail(name),
+      file: presets.find((file) => getValuesName(file) === name) ?? assert.fail(name),
     });
-    for (const env of [envIn(manifests), envIn(manifests, 'guard')])
+    for (const env of [getEnv(manifests), getEnv(manifests, 'guard')])
       assert.deepEqual([env['QUOTA_BYTES'], env['QUOTA_PREFER_REPORTED']], ['2Gi', 'true']);
   }
 });
@@ -64,14 +71,14 @@ test('k3s and RKE2 give run and guard their default quota, and do not override a
 test('a preset for worker nodes has no system priority, which would evict other pods', async () => {
   for (const file of presets) {
     const { hostNetwork, priorityClassName } = parse(await readFile(file, 'utf8'));
-    if (hostNetwork === false) assert.equal(priorityClassName, '', nameOf(file));
+    if (hostNetwork === false) assert.equal(priorityClassName, '', getValuesName(file));
   }
 });
 
 test("vcluster: run and guard have the label that vcluster's network policy admits to etcd", async () => {
   const manifests = await render({
-    file: presets.find((file) => nameOf(file) === 'vcluster') ?? assert.fail(),
+    file: presets.find((file) => getValuesName(file) === 'vcluster') ?? assert.fail(),
   });
-  for (const { spec } of [cronJobIn(manifests), cronJobIn(manifests, 'guard')])
+  for (const { spec } of [getCronJob(manifests), getCronJob(manifests, 'guard')])
     assert.equal(spec.jobTemplate.spec.template.metadata.labels['release'], 'my-vcluster');
 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
 import { CHART } from '../support/kubernetes/chart.ts';
-import { ROOT, read } from '../support/docs/pages.ts';
+import { REPOSITORY, read } from '../support/docs/pages.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { helmDocs } from '../support/tools/tools.ts';
 import { parseChanges, README_ARGS, findUndescribedValues } from '../../build/chart-docs.ts';
@@ -37,5 +37,5 @@ test('Chart.yaml has the changes of its version, and an icon that exists', () =>
   assert.deepEqual(parse(annotations['artifacthub.io/changes']), changes, 'npm run docs writes them');
   const [, path = ''] =
     /^https:\/\/raw\.githubusercontent\.com\/etcd-upkeep\/etcd-upkeep\/main\/(.+)$/.exec(icon) ?? [];
-  assert.ok(existsSync(join(ROOT, path)) && path.endsWith('.svg'), icon);
+  assert.ok(existsSync(join(REPOSITORY, path)) && path.endsWith('.svg'), icon);
 });

@@ -6,19 +6,19 @@ import { parse } from 'yaml';
 import {
   CHART,
   HELM_VERSIONS,
-  nameOf,
+  getValuesName,
   type RenderOptions,
   render,
   renderCronJob,
   renderPod,
   runHelm,
-  valuesFiles,
+  listValuesFiles,
 } from '../support/kubernetes/chart.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 
 describe('the values files', { concurrency: 2 }, async () => {
-  for (const file of await valuesFiles()) {
-    test(`${nameOf(file)}: Helm 3 and 4 render the same objects, and lint passes`, async () => {
+  for (const file of await listValuesFiles()) {
+    test(`${getValuesName(file)}: Helm 3 and 4 render the same objects, and lint passes`, async () => {
       const [first, ...others] = await Promise.all(HELM_VERSIONS.map((helm) => render({ helm, file })));
       for (const other of others) assert.deepEqual(other, first);
       for (const helm of HELM_VERSIONS) await runHelm(['lint', '--strict', CHART], { helm, file });
@@ -50,7 +50,7 @@ describe('the schedule', () => {
 });
 
 test('names and selectors do not change with values or versions', async () => {
-  for (const file of await valuesFiles()) {
+  for (const file of await listValuesFiles()) {
     for (const name of await identities(file)) {
       assert.match(
         name,

@@ -20,7 +20,7 @@ export interface Rules {
 }
 
 /** Values that enable every alert. */
-export const EVERY_ALERT = { dryRun: true, drill: { enabled: true }, backup: { schedule: '@hourly' } };
+export const ALL_ALERTS = { dryRun: true, drill: { enabled: true }, backup: { schedule: '@hourly' } };
 
 export async function renderRules({ values, ...options }: RenderOptions = {}): Promise<Rules> {
   const on = { enabled: true, ...(values && 'prometheusRule' in values && Object(values.prometheusRule)) };

@@ -4,7 +4,7 @@ import { HELM_VERSIONS, renderCronJob, renderText } from '../support/kubernetes/
 import { startCluster } from '../support/etcd/cluster.ts';
 import { startApiServer } from '../support/kubernetes/apiserver.ts';
 import { validateValues } from './schema.ts';
-import { createValidator } from './verdict.ts';
+import { createValidator } from './validator.ts';
 
 /** The schema and a real kube-apiserver agree on these. */
 const ACCEPTED: string[] = [
@@ -83,7 +83,7 @@ for (const helm of HELM_VERSIONS) {
           const [first] = problems;
           assert.equal(problems.length, 1, schedules[index]);
           assert.equal(first?.at, key);
-          assert.match(first.said, new RegExp(what), schedules[index]);
+          assert.match(first.message, new RegExp(what), schedules[index]);
         }
       }
     });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { CHART, HELM_VERSIONS, renderEnv, renderText, runHelm } from '../support/kubernetes/chart.ts';
-import { renderTexts } from './many.ts';
+import { renderTexts } from './batch-render.ts';
 import { parseProblems, validateValues } from './schema.ts';
 
 const KEY = `age1${'q'.repeat(58)}`;
@@ -272,7 +272,7 @@ describe('the schema', { concurrency: 2 }, () => {
         const [problem, ...more] = (await reported)[index] ?? [];
         assert.deepEqual(more, []);
         if (problem === undefined) await assert.rejects(renderText({ helm, values }), { message });
-        else assert.match(`at '${problem.at}': ${problem.said}`, message);
+        else assert.match(`at '${problem.at}': ${problem.message}`, message);
       });
     }
 

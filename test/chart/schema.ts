@@ -2,14 +2,14 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { CHART } from '../support/kubernetes/chart.ts';
-import { plainEnv, runProgram, SHORT_LIVED } from '../support/process/run-program.ts';
+import { plainEnv, runProgram, RELAXED_GC } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { type HelmVersion, helm } from '../support/tools/tools.ts';
 
 /** A path of values, for example `/etcd/endpoints/0`, and helm's message about it. */
 export interface Problem {
   readonly at: string;
-  readonly said: string;
+  readonly message: string;
 }
 
 /**
@@ -29,19 +29,19 @@ export async function validateValues(version: HelmVersion, cases: readonly objec
   await writeFile(join(folder.path, 'values.schema.json'), JSON.stringify(schema));
 
   const args = ['template', 'cases', folder.path, '--values', '-'];
-  const said = await runProgram(await helm(version), args, {
+  const output = await runProgram(await helm(version), args, {
     input: JSON.stringify({ cases: cases.map((one) => mergeValues(defaults, one)) }),
-    env: plainEnv(SHORT_LIVED),
+    env: plainEnv(RELAXED_GC),
   }).then(
     () => '',
     ({ message }: Error) => message,
   );
-  const problems = parseProblems(said);
-  if (said !== '' && problems.length === 0) throw new Error(said);
+  const problems = parseProblems(output);
+  if (output !== '' && problems.length === 0) throw new Error(output);
   return cases.map((_, index) =>
-    problems.flatMap(({ at, said: text }) => {
+    problems.flatMap(({ at, message }) => {
       const [, , number, ...rest] = at.split('/');
-      return Number(number) === index ? [{ at: `/${rest.join('/')}`, said: text }] : [];
+      return Number(number) === index ? [{ at: `/${rest.join('/')}`, message }] : [];
     }),
   );
 }
@@ -61,8 +61,8 @@ export function mergeValues(defaults: object, values: object): object {
 }
 
 /** The problems in helm's message, without the lines that only group others. */
-export function parseProblems(message: string): Problem[] {
-  return [...message.matchAll(/^ *- at '(.*?)': (.*)$/gm)]
-    .map(([, at = '', said = '']) => ({ at, said }))
-    .filter(({ said }) => !/^'?(allOf|anyOf|if|then|else)'? failed$|^validation failed$/.test(said));
+export function parseProblems(output: string): Problem[] {
+  return [...output.matchAll(/^ *- at '(.*?)': (.*)$/gm)]
+    .map(([, at = '', message = '']) => ({ at, message }))
+    .filter(({ message }) => !/^'?(allOf|anyOf|if|then|else)'? failed$|^validation failed$/.test(message));
 }

@@ -5,15 +5,15 @@ import {
   CHART,
   type Container,
   type CronJob,
-  containersOf,
-  cronJobIn,
+  listContainers,
+  getCronJob,
   type Manifest,
-  nameOf,
+  getValuesName,
   type PodSpec,
   renderCronJob,
-  valuesFiles,
+  listValuesFiles,
 } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { renderEach } from './batch-render.ts';
 import { validateValues } from './schema.ts';
 import { readValues } from './values.ts';
 
@@ -49,15 +49,15 @@ interface Row {
 let rows: Row[];
 
 before(async () => {
-  const files = await valuesFiles();
+  const files = await listValuesFiles();
   const ofFiles = await Promise.all(
-    files.map(async (file) => [nameOf(file), await readValues(file)] as const),
+    files.map(async (file) => [getValuesName(file), await readValues(file)] as const),
   );
   const all = [...ofFiles, ...Object.entries(RISKY)];
   const made = await renderEach(all.map(([, values]) => ({ ...values, ...SCRATCH })));
   rows = made.map((manifests, index) => ({
     name: all[index]?.[0] ?? '',
-    cronJobs: { drill: cronJobIn(manifests, 'drill'), browse: cronJobIn(manifests, 'browse') },
+    cronJobs: { drill: getCronJob(manifests, 'drill'), browse: getCronJob(manifests, 'browse') },
     manifests,
   }));
   assert.ok(rows.length > 15);
@@ -80,7 +80,7 @@ describe('drill and browse with any values', () => {
 
   test('drill and browse connect only to their own etcd, without a certificate of the cluster', () => {
     eachPod((pod, what) => {
-      const text = JSON.stringify(containersOf(pod));
+      const text = JSON.stringify(listContainers(pod));
       const asked =
         text.match(/(?:ETCDCTL_ENDPOINTS","value":|--endpoints=|--etcd-servers=)"?([^"]*)/g) ?? [];
       assert.ok(asked.length >= 3, what);
@@ -91,7 +91,7 @@ describe('drill and browse with any values', () => {
 
   test('drill and browse listen only on loopback, without ports, network probes or a Service', () => {
     eachPod((pod, what) => {
-      for (const container of containersOf(pod)) {
+      for (const container of listContainers(pod)) {
         assert.ok(!('ports' in container), what);
         assert.doesNotMatch(JSON.stringify(container), /httpGet|tcpSocket|"grpc"/, what);
         const listening = (container.command ?? []).filter((flag) =>
@@ -114,7 +114,7 @@ describe('drill and browse with any values', () => {
         ...(what.includes('capabilities') ? ['SYS_PTRACE'] : []),
         ...(what.includes('kubespray') ? ['DAC_OVERRIDE'] : []),
       ];
-      for (const { name, securityContext } of containersOf(pod)) {
+      for (const { name, securityContext } of listContainers(pod)) {
         const { capabilities = {} }: { capabilities?: { add?: string[] } } = Object(securityContext);
         const added = name === 'kube-apiserver' ? [...own, 'NET_BIND_SERVICE'] : own;
         assert.deepEqual(capabilities.add ?? [], added, `${what}: ${name}`);
@@ -124,7 +124,7 @@ describe('drill and browse with any values', () => {
 
   test('drill and browse mount the store read-only, and keep restored data in the pod', () => {
     eachPod((pod, what) => {
-      for (const { name, volumeMounts = [] } of containersOf(pod)) {
+      for (const { name, volumeMounts = [] } of listContainers(pod)) {
         for (const mount of volumeMounts) {
           if (mount.name === 'backups') assert.equal(mount.readOnly, true, `${what}: ${name}`);
         }
@@ -179,9 +179,9 @@ describe('a Secret is in the one container that needs it', () => {
   for (const component of COMPONENTS) {
     test(`each Secret of ${component} is only in the container that needs it`, async () => {
       const pod = (await renderCronJob({ file: all }, component)).spec.jobTemplate.spec.template.spec;
-      const found = containersOf(pod).map((container) => [container.name, getSecrets(container, pod)]);
+      const found = listContainers(pod).map((container) => [container.name, getSecrets(container, pod)]);
       assert.deepEqual(Object.fromEntries(found), { ...EXPECTED, [component]: [] });
-      const files = containersOf(pod).filter(({ volumeMounts = [] }) =>
+      const files = listContainers(pod).filter(({ volumeMounts = [] }) =>
         volumeMounts.some(({ name }) => name === 'apiserver'),
       );
       assert.deepEqual(

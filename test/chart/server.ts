@@ -11,11 +11,11 @@ export interface Server extends AsyncDisposable {
   /** Runs helm against this server and returns its stdout. */
   helm(version: HelmVersion, namespace: string, ...args: string[]): Promise<string>;
   /** Every object in a namespace, except helm's own. */
-  listObjects(namespace: string): Promise<Stored[]>;
+  listObjects(namespace: string): Promise<StoredObject[]>;
 }
 
 /** An object as the API server stores it. */
-export interface Stored extends Manifest {
+export interface StoredObject extends Manifest {
   metadata: Manifest['metadata'] & { uid: string; resourceVersion: string; generation?: number };
 }
 
@@ -37,14 +37,14 @@ export async function startServer(extraArgs: string[] = []): Promise<Server> {
       runProgram(await helm(version), [...args, '--namespace', namespace], { env: api.env }),
     listObjects: async (namespace) => {
       const list = await api.kubectl('--namespace', namespace, 'get', kinds, '--output=json');
-      const items: (Stored & { type?: string })[] = JSON.parse(list).items;
+      const items: (StoredObject & { type?: string })[] = JSON.parse(list).items;
       return items.filter(({ type }) => type !== 'helm.sh/release.v1');
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }
 
-export const identity = ({ kind, metadata }: Manifest): string => `${kind}/${metadata.name}`;
+export const formatKindAndName = ({ kind, metadata }: Manifest): string => `${kind}/${metadata.name}`;
 
 /** Creates the namespaces that are missing. */
 export async function createNamespaces(api: ApiServer, ...names: string[]): Promise<void> {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { containersOf, isCronJob, podsIn, renderCronJob, renderPod } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
-import { EVERY_KIND } from './values.ts';
+import { listContainers, isCronJob, getPods, renderCronJob, renderPod } from '../support/kubernetes/chart.ts';
+import { renderEach } from './batch-render.ts';
+import { ALL_KINDS } from './values.ts';
 
 test("only the job's pod mounts the node's directory for the metrics file", async () => {
   const values = {
@@ -35,10 +35,10 @@ test('runs, backups, the guard and the drill get the webhook, from the values or
   const notify = { existingSecret: 'chat', when: 'always' };
   const rows = [{ notify }, { extraEnv }, { notify, extraEnv }];
   for (const manifests of await renderEach(
-    rows.map((row) => ({ ...EVERY_KIND, backup: { schedule: '@hourly' }, ...row })),
+    rows.map((row) => ({ ...ALL_KINDS, backup: { schedule: '@hourly' }, ...row })),
   )) {
     const found = manifests.filter(isCronJob).flatMap(({ metadata, spec }) =>
-      containersOf(spec.jobTemplate.spec.template.spec).flatMap((container) => {
+      listContainers(spec.jobTemplate.spec.template.spec).flatMap((container) => {
         const names = ('env' in container ? container.env : []).map(({ name }) => name);
         const own = names.filter((name) => name.startsWith('NOTIFY_'));
         if (own.length === 0) return [];
@@ -78,7 +78,7 @@ test("a pod on the host network uses the cluster's DNS if, and only if, one of i
     cases.map(([row]) => ({ clusterName: 'c', drill: { enabled: true }, ...row })),
   );
   assert.deepEqual(
-    rows.map((manifests) => podsIn(manifests).run['dnsPolicy']),
+    rows.map((manifests) => getPods(manifests).run['dnsPolicy']),
     cases.map(([, policy]) => policy),
   );
 });

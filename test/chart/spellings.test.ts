@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
 import { loadConfig } from '../../src/config/config.ts';
-import { cronJobIn, envIn, HELM_VERSIONS, type Manifest } from '../support/kubernetes/chart.ts';
-import { renderEach } from './many.ts';
+import { getCronJob, getEnv, HELM_VERSIONS, type Manifest } from '../support/kubernetes/chart.ts';
+import { renderEach } from './batch-render.ts';
 
 /** Values that can mean only one thing: the job reads them as the documented ones, and so do the templates. */
 
@@ -95,7 +95,7 @@ const SPELLINGS: Record<string, [given: object, documented: object]> = {
 function withoutVariables(manifests: Manifest[]): Manifest[] {
   const copy = structuredClone(manifests);
   for (const component of [undefined, 'guard'] as const)
-    cronJobIn(copy, component).spec.jobTemplate.spec.template.spec.containers[0].env = [];
+    getCronJob(copy, component).spec.jobTemplate.spec.template.spec.containers[0].env = [];
   return copy;
 }
 
@@ -114,8 +114,8 @@ for (const helm of HELM_VERSIONS) {
       test(`helm ${helm} accepts ${what}`, () => {
         const [given = [], documented = []] = made.slice(2 * index);
         assert.deepEqual(withoutVariables(given), withoutVariables(documented));
-        assert.deepEqual(loadConfig(envIn(given)), loadConfig(envIn(documented)));
-        assert.deepEqual(loadConfig(envIn(given, 'guard')), loadConfig(envIn(documented, 'guard')));
+        assert.deepEqual(loadConfig(getEnv(given)), loadConfig(getEnv(documented)));
+        assert.deepEqual(loadConfig(getEnv(given, 'guard')), loadConfig(getEnv(documented, 'guard')));
       });
     }
   });

@@ -11,7 +11,7 @@ import {
   type PodSpec,
   type RenderOptions,
   render,
-  UNCHECKED,
+  SKIP_OPENAPI,
 } from '../support/kubernetes/chart.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
@@ -172,7 +172,7 @@ describe('an installed release', () => {
       '--install',
       'etcd-upkeep',
       CHART,
-      UNCHECKED,
+      SKIP_OPENAPI,
       '--reset-values',
       `--values=${join(folder.path, 'values.json')}`,
     );

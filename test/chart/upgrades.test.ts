@@ -1,8 +1,14 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { CHART, HELM_VERSIONS, nameOf, render, UNCHECKED } from '../support/kubernetes/chart.ts';
+import { CHART, HELM_VERSIONS, getValuesName, render, SKIP_OPENAPI } from '../support/kubernetes/chart.ts';
 import type { HelmVersion } from '../support/tools/tools.ts';
-import { identity, createNamespaces, type Server, type Stored, startServer } from './server.ts';
+import {
+  formatKindAndName,
+  createNamespaces,
+  type Server,
+  type StoredObject,
+  startServer,
+} from './server.ts';
 import { listPresetFiles } from './values.ts';
 
 /** A release that changes its shape: from the defaults to each preset and back, and from one preset to the next. */
@@ -20,8 +26,8 @@ after(() => server[Symbol.asyncDispose]());
 for (const version of HELM_VERSIONS) {
   describe(`helm ${version}`, { concurrency: 2 }, () => {
     for (const file of presets) {
-      test(`a release survives an upgrade to ${nameOf(file)} and back, a rollback and a reinstall`, async () => {
-        const release = await newRelease(version, nameOf(file));
+      test(`a release survives an upgrade to ${getValuesName(file)} and back, a rollback and a reinstall`, async () => {
+        const release = await newRelease(version, getValuesName(file));
         const notes = await release.install();
         assert.match(notes, /create job --from=cronjob\/etcd-upkeep etcd-upkeep-by-hand/);
         assert.match(notes, /\/var\/backups\/etcd-upkeep on the node/);
@@ -75,10 +81,10 @@ async function newRelease(version: HelmVersion, name: string) {
   const helm = (...args: string[]) => server.helm(version, namespace, ...args);
   return {
     helm,
-    install: (file?: string) => helm('install', RELEASE, CHART, UNCHECKED, ...getValues(file)),
+    install: (file?: string) => helm('install', RELEASE, CHART, SKIP_OPENAPI, ...getValues(file)),
     // Without --reset-values, an upgrade without values keeps those of the last revision.
     upgrade: (file?: string) =>
-      helm('upgrade', RELEASE, CHART, UNCHECKED, '--reset-values', '--history-max=0', ...getValues(file)),
+      helm('upgrade', RELEASE, CHART, SKIP_OPENAPI, '--reset-values', '--history-max=0', ...getValues(file)),
     objects: () => server.listObjects(namespace),
   };
 }
@@ -86,31 +92,31 @@ async function newRelease(version: HelmVersion, name: string) {
 const getValues = (file?: string): string[] => (file === undefined ? [] : [`--values=${file}`]);
 
 /** The desired state of the objects. A PVC stays once it was created. */
-function getDesiredState(objects: Stored[]): Record<string, object> {
+function getDesiredState(objects: StoredObject[]): Record<string, object> {
   const asked = objects.filter(({ kind }) => kind !== 'PersistentVolumeClaim');
   return Object.fromEntries(
     asked.map(({ metadata, ...rest }) => [
-      identity({ metadata, ...rest }),
+      formatKindAndName({ metadata, ...rest }),
       { ...rest, labels: metadata.labels, annotations: metadata.annotations },
     ]),
   );
 }
 
 /** The UID of the runs' CronJob, by which Kubernetes finds its Jobs. */
-function getCronJob(objects: Stored[]): string | undefined {
-  return objects.find((object) => identity(object) === `CronJob/${RELEASE}`)?.metadata.uid;
+function getCronJob(objects: StoredObject[]): string | undefined {
+  return objects.find((object) => formatKindAndName(object) === `CronJob/${RELEASE}`)?.metadata.uid;
 }
 
 /** The README promises that backups stay. Nothing else may remain. */
-function listKept(objects: Stored[]): string[] {
+function listKept(objects: StoredObject[]): string[] {
   for (const { metadata } of objects) {
     assert.deepEqual(metadata.annotations, { ...metadata.annotations, 'helm.sh/resource-policy': 'keep' });
   }
-  return objects.map(identity);
+  return objects.map(formatKindAndName);
 }
 
 async function renderClaims(files: string[]): Promise<string[]> {
   const manifests = await Promise.all(files.map((file) => render({ file, release: RELEASE })));
   const claims = manifests.flat().filter(({ kind }) => kind === 'PersistentVolumeClaim');
-  return [...new Set(claims.map(identity))];
+  return [...new Set(claims.map(formatKindAndName))];
 }

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parse } from 'yaml';
-import { CHART, valuesFiles } from '../support/kubernetes/chart.ts';
+import { CHART, listValuesFiles } from '../support/kubernetes/chart.ts';
 
 /** Helpers that change values before an installer gets them. */
 
@@ -15,7 +15,7 @@ export const readValues = async (file: string): Promise<Values> => parse(await r
 export const DEFAULT_VALUES = await readValues(join(CHART, 'values.yaml'));
 
 /** Values that render an object of each kind. */
-export const EVERY_KIND = {
+export const ALL_KINDS = {
   hostNetwork: false,
   etcd: { tls: { existingSecret: 'etcd-client' } },
   backup: { persistence: { enabled: true } },
@@ -28,7 +28,7 @@ export const EVERY_KIND = {
 };
 
 export const listPresetFiles = async (): Promise<string[]> =>
-  (await valuesFiles()).filter((file) => basename(join(file, '..')) === 'presets');
+  (await listValuesFiles()).filter((file) => basename(join(file, '..')) === 'presets');
 
 /** The path of each key, including the keys of maps. */
 export function listPaths(values: Values, above: string[] = []): string[][] {
@@ -48,22 +48,22 @@ export const KNOWN_PATHS = listPaths(DEFAULT_VALUES).filter((path) => !FREE.test
 export const getValue = (values: Values, path: string[]): unknown =>
   path.reduce<unknown>((value, key) => (isMap(value) ? value[key] : undefined), values);
 
-export function withNull(values: Values, [key = '', ...rest]: string[]): Values {
+export function setNull(values: Values, [key = '', ...rest]: string[]): Values {
   if (rest.length === 0) return { ...values, [key]: null };
   const value = values[key];
-  return { ...values, [key]: withNull(isMap(value) ? value : {}, rest) };
+  return { ...values, [key]: setNull(isMap(value) ? value : {}, rest) };
 }
 
-export function without(values: Values, [key = '', ...rest]: string[]): Values {
+export function omitPath(values: Values, [key = '', ...rest]: string[]): Values {
   const { [key]: value, ...others } = values;
-  return rest.length === 0 || !isMap(value) ? others : { ...others, [key]: without(value, rest) };
+  return rest.length === 0 || !isMap(value) ? others : { ...others, [key]: omitPath(value, rest) };
 }
 
 /** The values, with null in every known key of that level that they do not set. */
 export function fillWithNulls(depth: number, base: Values): Values {
   const given = new Set(listPaths(base).map((path) => path.join('.')));
   const left = KNOWN_PATHS.filter((path) => path.length === depth && !given.has(path.join('.')));
-  return left.reduce(withNull, base);
+  return left.reduce(setNull, base);
 }
 
 /** The same values with changed scalars. Lists and maps keep their structure. */

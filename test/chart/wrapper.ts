@@ -36,7 +36,7 @@ export async function createWrapperChart(
   return { path, [Symbol.asyncDispose]: () => scratch[Symbol.asyncDispose]() };
 }
 
-export interface PartOptions extends RenderOptions {
+export interface SubchartOptions extends RenderOptions {
   /** The alias in the parent chart. */
   alias?: string;
   /** The parent chart's `global`. */
@@ -44,12 +44,12 @@ export interface PartOptions extends RenderOptions {
 }
 
 /** Renders the chart as a subchart, with the values in the parent's values.yaml. */
-export async function renderPart({
+export async function renderSubchart({
   alias = CHART_NAME,
   global,
   values = {},
   ...options
-}: PartOptions): Promise<Manifest[]> {
+}: SubchartOptions): Promise<Manifest[]> {
   await using wrapper = await createWrapperChart({ [alias]: values }, global);
   // Awaited, because the chart is deleted when this returns.
   return await render({ ...options, chart: wrapper.path });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
-import { assertBackupFails, isSecondTry } from '../support/run/failing-backup.ts';
+import { assertBackupFails, isBackupRetry } from '../support/run/failing-backup.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { settledSize } from '../support/etcd/settled-size.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { startTcpProxiedCluster, type TcpProxiedCluster } from '../support/proxies/tcp-proxied-cluster.ts';
 import type { TcpProxy } from '../support/proxies/tcp-proxy.ts';
 
@@ -13,7 +13,7 @@ describe('a backup that fails leaves nothing in the store and changes nothing', 
   before(async () => {
     proxied = await startTcpProxiedCluster();
     await fill(proxied.cluster, { keys: 100, valueBytes: 16_384, overwrites: 4 });
-    dbSize = await settledSize(proxied.cluster);
+    dbSize = await waitForStableSize(proxied.cluster);
   });
 
   beforeEach(async () => {
@@ -31,7 +31,7 @@ describe('a backup that fails leaves nothing in the store and changes nothing', 
       reason,
       /the backup of m\d .* before the response was complete.*\. The second attempt, from m\d/,
     );
-    assert.equal(result.lines.filter(isSecondTry).length, 1);
+    assert.equal(result.lines.filter(isBackupRetry).length, 1);
   });
 
   for (const compression of ['none', 'zstd']) {

@@ -1,13 +1,18 @@
 import assert from 'node:assert/strict';
 import { after as afterAll, afterEach, before as beforeAll, beforeEach, describe, test } from 'node:test';
-import { KUBE_KEY, readKubeKey, revisionNow, runCompaction } from '../support/etcd/compaction.ts';
+import {
+  COMPACT_REV_KEY,
+  readCompactRevKey,
+  readRevision,
+  runCompaction,
+} from '../support/etcd/compaction.ts';
 import { fillRevisions } from '../support/etcd/fill.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { hasHistoryAt } from '../support/etcd/read-keys.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { onlyBackup } from '../support/backups/stored-backup.ts';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
 
 describe('compaction of one member', () => {
   let proxied: ProxiedCluster;
@@ -33,12 +38,12 @@ describe('compaction of one member', () => {
     const newest = Promise.withResolvers<number>();
     proxied.before('Maintenance/Snapshot', async () => {
       await fillRevisions(proxied.cluster, 50);
-      newest.resolve(await revisionNow(proxied.cluster));
+      newest.resolve(await readRevision(proxied.cluster));
     });
     await using store = await scratchFolder('store');
     const own = { BACKUP_STORE: `file://${store.path}` };
     const report = assertRunEnded(await runCompaction(proxied, 0, own), 0, 'ok');
-    const { manifest } = await onlyBackup(store.path);
+    const { manifest } = await readSingleBackup(store.path);
     assert.ok(manifest.revision < (await newest.promise) - 45);
     assert.ok((report.compaction?.to ?? 0) <= manifest.revision);
     assert.ok(await hasHistoryAt(proxied.cluster, manifest.revision + 1));
@@ -48,7 +53,7 @@ describe('compaction of one member', () => {
     await fillRevisions(proxied.cluster, 50);
     let first: Promise<unknown> | undefined;
     proxied.before('KV/Compact', async () => {
-      first ??= revisionNow(proxied.cluster).then((revision) =>
+      first ??= readRevision(proxied.cluster).then((revision) =>
         proxied.cluster.etcdctl('compaction', String(revision)),
       );
       await first;
@@ -59,7 +64,7 @@ describe('compaction of one member', () => {
 
   test('compaction is skipped if the history is already compacted, even if the first response is lost', async () => {
     await fillRevisions(proxied.cluster, 50);
-    await proxied.cluster.etcdctl('compaction', String(await revisionNow(proxied.cluster)));
+    await proxied.cluster.etcdctl('compaction', String(await readRevision(proxied.cluster)));
     let requests = 0;
     proxied.before('KV/Compact', () => {
       requests += 1;
@@ -73,7 +78,7 @@ describe('compaction of one member', () => {
   for (const when of ['between two requests', 'while a request is lost'])
     test(`the report claims no window if another client compacts further ${when}`, async () => {
       await fillRevisions(proxied.cluster, 50);
-      const further = await revisionNow(proxied.cluster);
+      const further = await readRevision(proxied.cluster);
       const isLost = when === 'while a request is lost';
       let requests = 0;
       proxied.before('KV/Compact', async () => {
@@ -89,18 +94,18 @@ describe('compaction of one member', () => {
 
   describe("kube-apiserver's compact_rev_key", () => {
     beforeEach(() => fillRevisions(proxied.cluster, 60));
-    afterEach(() => proxied.cluster.etcdctl('del', KUBE_KEY));
+    afterEach(() => proxied.cluster.etcdctl('del', COMPACT_REV_KEY));
 
     test('the window of compact_rev_key applies if it is the wider one, and the key is never written', async () => {
-      const now = await revisionNow(proxied.cluster);
-      await proxied.cluster.etcdctl('put', KUBE_KEY, String(now - 40)); // its own revision is now + 1
-      const before = await readKubeKey(proxied.cluster);
+      const now = await readRevision(proxied.cluster);
+      await proxied.cluster.etcdctl('put', COMPACT_REV_KEY, String(now - 40)); // its own revision is now + 1
+      const before = await readCompactRevKey(proxied.cluster);
       const report = assertRunEnded(await runCompaction(proxied, 3), 0, 'ok');
       const { window, windowFrom, target = 0 } = report.compaction ?? {};
       assert.deepEqual([window, windowFrom], [41, 'kube-apiserver']);
       assert.equal(target, now + 1 - 41);
       assert.ok(report.warnings.some((text) => /COMPACTION_RETENTION \(3\) is less than the 41/.test(text)));
-      assert.equal(await readKubeKey(proxied.cluster), before);
+      assert.equal(await readCompactRevKey(proxied.cluster), before);
     });
   });
 });

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { deleteAll, fill } from '../support/etcd/fill.ts';
-import { assertCommandEnded, jsonOf, runCommand } from '../support/process/run-command.ts';
-import { reportOf } from '../support/run/report.ts';
+import { assertCommandEnded, runJson, runCommand } from '../support/process/run-command.ts';
+import { getReport } from '../support/run/report.ts';
 import { startWebhook } from '../support/run/webhook.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
@@ -26,9 +26,9 @@ test('after a mass deletion and after a wipe, both stores keep the last good bac
     COMPACTION_RETENTION: '0',
     METRICS_TEXTFILE: textfile,
   };
-  const run = async () => reportOf(assertCommandEnded(await runCommand(['run'], env), 0));
+  const run = async () => getReport(assertCommandEnded(await runCommand(['run'], env), 0));
   const listHeld = async (...store: string[]): Promise<string[]> =>
-    (await jsonOf(['list', ...store], env)).backups.flatMap((one: { name: string; held?: string }) =>
+    (await runJson(['list', ...store], env)).backups.flatMap((one: { name: string; held?: string }) =>
       one.held ? one.name : [],
     );
   await fill(cluster, { prefix: SECRETS, keys: 600, valueBytes: 100 });
@@ -53,7 +53,7 @@ test('after a mass deletion and after a wipe, both stores keep the last good bac
   assert.ok(found.summary.includes(`etcd-upkeep diff ${name} latest`), found.summary);
   assert.ok(webhook.take()[0]?.text.includes(`etcd-upkeep diff ${name} latest`));
   assert.match(await readFile(textfile, 'utf8'), /^etcd_upkeep_suspected_losses\{.*\} 1$/m);
-  assert.equal((await jsonOf(['diff', name, 'latest'], env)).deleted.length, 600);
+  assert.equal((await runJson(['diff', name, 'latest'], env)).deleted.length, 600);
 
   await fill(cluster, { prefix: SECRETS, keys: 200, valueBytes: 100 });
   const later = await run();
@@ -68,8 +68,8 @@ test('after a mass deletion and after a wipe, both stores keep the last good bac
   assert.equal(wiped.clusterId, good.clusterId);
   const both = [String(later.backup?.name), name];
   assert.deepEqual(await Promise.all([listHeld(), listHeld('--store', 'copy')]), [both, both]);
-  assert.equal((await jsonOf(['diff', String(both[0]), 'latest'], env)).deleted.length, 200);
-  const fleet = await jsonOf(['fleet'], env);
+  assert.equal((await runJson(['diff', String(both[0]), 'latest'], env)).deleted.length, 200);
+  const fleet = await runJson(['fleet'], env);
   assert.deepEqual(
     fleet.clusters[0].suspectedLosses,
     both.map((backup) => ({ backup })),

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { after as afterAll, before as beforeAll, beforeEach, describe, test } from 'node:test';
 import type { Member } from '../support/etcd/cluster.ts';
 import { recoverAndFill } from '../support/etcd/fragmented-members.ts';
-import { membersIn } from '../support/run/log-lines.ts';
+import { listLoggedMembers } from '../support/run/log-lines.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
-import { memberOf } from '../support/run/report.ts';
+import { getMember } from '../support/run/report.ts';
 
 describe('defragmentation of three members', () => {
   let proxied: ProxiedCluster;
@@ -29,7 +29,7 @@ describe('defragmentation of three members', () => {
     });
     const result = await runJob(proxied.env({ DEFRAG_MOVE_LEADER: 'true' }));
     const report = assertRunEnded(result, 0, 'ok');
-    const order = membersIn(result.lines, 'member defragmenting');
+    const order = listLoggedMembers(result.lines, 'member defragmenting');
     assert.deepEqual(order.slice(1), [leader.name, newLeader?.name]);
     assert.ok(report.members.every((member) => member.defragmented));
     assert.notEqual((await cluster.leader()).name, newLeader?.name);
@@ -48,10 +48,10 @@ describe('defragmentation of three members', () => {
     assertSteps(report, {
       defragment: ['refused', /the cluster is unhealthy: member m\d .*\. No other member was defragmented/],
     });
-    const touched = membersIn(result.lines, 'member defragmenting');
+    const touched = listLoggedMembers(result.lines, 'member defragmenting');
     assert.equal(touched.length, 1);
     assert.notEqual(touched[0], victim.name);
-    assert.ok(memberOf(report, String(touched[0])).defragmented, 'what was done is not denied');
+    assert.ok(getMember(report, String(touched[0])).defragmented, 'what was done is not denied');
     await assertUnlocked(cluster);
   });
 });

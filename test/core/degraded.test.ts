@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { assertOnlyBackedUp, DEGRADED_SETTINGS } from '../support/etcd/degraded-cluster.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { onlyBackup } from '../support/backups/stored-backup.ts';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
 
 const cluster = await startCluster({ size: 3, tls: true });
 after(() => cluster[Symbol.asyncDispose]());
@@ -32,7 +32,7 @@ test('one member of three down: backed up, nothing else is done, exit 5', async 
 test('one member that hangs does not make the run hang, exit 5', async () => {
   const [hung] = await cluster.followers();
   assert.ok(hung);
-  const before = await tracesOf(cluster);
+  const before = await captureState(cluster);
   await using store = await scratchFolder('store');
   await hung.pause();
   try {
@@ -45,7 +45,7 @@ test('one member that hangs does not make the run hang, exit 5', async () => {
     assertSteps(report, { backup: 'done', compact: 'refused', defragment: 'refused' });
     assert.match(report.problems.join('; '), new RegExp(`^member ${hung.name} .*no connection within 4 s$`));
     assert.ok(report.durationMs < 20_000, `${report.durationMs} ms`);
-    await onlyBackup(store.path);
+    await readSingleBackup(store.path);
   } finally {
     hung.resume();
   }

@@ -1,4 +1,4 @@
-import { testWholeRun } from '../support/run/full-run.ts';
+import { testFullRun } from '../support/run/full-run.ts';
 
 // test/matrix has other versions and shapes.
-testWholeRun({ version: '3.6', size: 3, security: 'TLS' });
+testFullRun({ version: '3.6', size: 3, security: 'TLS' });

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
-import { type Traces, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { type ClusterState, captureState } from '../support/etcd/cluster-state.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { withMessage } from '../support/run/log-lines.ts';
+import { hasMessage } from '../support/run/log-lines.ts';
 import { holdCalls, type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
-import { assertUnlocked, LOCK_KEY, lockLease } from '../support/run/lock.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { assertUnlocked, LOCK_KEY, readLockLease } from '../support/run/lock.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 
 const HISTORY = { keys: 20, valueBytes: 16_384, overwrites: 5 };
 
@@ -28,7 +28,7 @@ describe('the lock', { concurrency: 3 }, () => {
     const hold = holdCalls(proxied, 'Maintenance/Snapshot');
     await using first = await startJob(proxied.env({ LOCK_TTL: '6s' }));
     await hold.reached();
-    const before = await tracesOf(cluster);
+    const before = await captureState(cluster);
     const result = await runJob(proxied.env({ LOCK_TTL: '6s' }));
     const report = assertRunEnded(result, 6, 'busy');
     assertSteps(report, {
@@ -43,13 +43,13 @@ describe('the lock', { concurrency: 3 }, () => {
       disarm: missed,
     });
     assert.deepEqual(callsOf(proxied), ['Maintenance/Snapshot'], 'only the first run has done anything');
-    const now = await tracesOf(cluster);
+    const now = await captureState(cluster);
     assert.equal(now.revision, before.revision);
     assert.deepEqual(hashesOf(now), hashesOf(before));
-    assert.deepEqual(await filesBelow(store), []);
+    assert.deepEqual(await listFiles(store), []);
     hold.release();
     assertSteps(assertRunEnded(await first.finished, 0, 'ok'), { backup: 'done' });
-    assert.equal((await filesBelow(store)).length, 2);
+    assert.equal((await listFiles(store)).length, 2);
     await assertUnlocked(cluster);
   });
 
@@ -62,12 +62,12 @@ describe('the lock', { concurrency: 3 }, () => {
     dead.kill('SIGKILL');
     assert.equal((await dead.finished).signal, 'SIGKILL');
     hold.release();
-    assert.ok(await lockLease(cluster), 'the dead run still holds the lock');
+    assert.ok(await readLockLease(cluster), 'the dead run still holds the lock');
     const result = await runJob(proxied.env({ LOCK_TTL: '6s' }));
     const report = assertRunEnded(result, 0, 'ok');
-    assert.ok(result.lines.some(withMessage('lock is held, waiting for it to expire or be renewed')));
+    assert.ok(result.lines.some(hasMessage('lock is held, waiting for it to expire or be renewed')));
     assertSteps(report, { lock: 'done', compact: 'done', defragment: 'done' });
-    assert.equal((await filesBelow(store)).length, 2);
+    assert.equal((await listFiles(store)).length, 2);
     await assertUnlocked(cluster);
   });
 
@@ -79,7 +79,7 @@ describe('the lock', { concurrency: 3 }, () => {
     await hold.reached();
     const lease = await grant(proxied, 600);
     await cluster.etcdctl('put', LOCK_KEY, 'the other', `--lease=${lease}`);
-    const traces = await tracesOf(cluster);
+    const traces = await captureState(cluster);
     hold.release();
     const report = assertRunEnded(await job.finished, 5, 'partial');
     assertSteps(report, {
@@ -89,7 +89,7 @@ describe('the lock', { concurrency: 3 }, () => {
     });
     assert.deepEqual(callsOf(proxied), ['Maintenance/Snapshot']);
     // The other run's lock must stay, but the general check would count it as a leftover.
-    const now = await tracesOf(cluster);
+    const now = await captureState(cluster);
     assert.deepEqual(hashesOf(now), hashesOf(traces), 'no history and no key is gone');
     assert.match(await cluster.etcdctl('get', LOCK_KEY), /the other/);
   });
@@ -105,4 +105,4 @@ async function grant({ cluster }: ProxiedCluster, seconds: number): Promise<stri
   return /lease ([0-9a-f]+) granted/.exec(answer)?.[1] ?? '';
 }
 
-const hashesOf = ({ members }: Traces) => [...members.values()].map(({ hash }) => hash);
+const hashesOf = ({ members }: ClusterState) => [...members.values()].map(({ hash }) => hash);

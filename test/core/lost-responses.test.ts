@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after as afterAll, before as beforeAll, beforeEach, describe, test } from 'node:test';
-import type { LostAnswer } from '../support/proxies/call-proxy.ts';
+import type { LostResponse } from '../support/proxies/call-proxy.ts';
 import { recoverAndFill } from '../support/etcd/fragmented-members.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
@@ -17,7 +17,7 @@ const ASKED_TWICE = [
   'KV/Put',
   'Maintenance/HashKV',
 ];
-const WAYS: readonly LostAnswer[] = ['cut', 'cancel', 'goaway'];
+const WAYS: readonly LostResponse[] = ['cut', 'cancel', 'goaway'];
 
 describe('a lost response', () => {
   let proxied: ProxiedCluster;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { fill } from '../support/etcd/fill.ts';
-import { BY_QUOTA, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
+import { QUOTA_RULE_ONLY, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
-import { memberOf } from '../support/run/report.ts';
-import { onlyBackup } from '../support/backups/stored-backup.ts';
+import { getMember } from '../support/run/report.ts';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
 import { MIB } from '../support/util/units.ts';
 
 describe('NOSPACE', { concurrency: 2 }, () => {
@@ -15,7 +15,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     await using proxied = await startFullCluster();
     const { cluster } = proxied;
     await assert.rejects(cluster.etcdctl('put', 'a', 'b'), /database space exceeded/);
-    const result = await runJob(proxied.env(BY_QUOTA));
+    const result = await runJob(proxied.env(QUOTA_RULE_ONLY));
     const report = assertRunEnded(result, 0, 'ok');
     assert.ok(report.warnings.some((text) => /NOSPACE alarm on m0 .*refuses all writes/.test(text)));
     assertSteps(report, {
@@ -25,12 +25,12 @@ describe('NOSPACE', { concurrency: 2 }, () => {
       defragment: 'done',
       disarm: ['done', /NOSPACE disarmed, and a write works/],
     });
-    assert.ok((memberOf(report, 'm0').after?.dbSize ?? QUOTA) < QUOTA / 4);
+    assert.ok((getMember(report, 'm0').after?.dbSize ?? QUOTA) < QUOTA / 4);
     assert.ok(report.reclaimedBytes > QUOTA / 2);
     assert.equal(await cluster.etcdctl('alarm', 'list'), '');
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
     assert.deepEqual(
-      (await onlyBackup(proxied.store)).manifest.problems,
+      (await readSingleBackup(proxied.store)).manifest.problems,
       [],
       'a full cluster is not a sick one',
     );
@@ -60,14 +60,14 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     assertSteps(report, { compact: ['done', /keeping 100 revisions/], defragment: 'done', disarm: 'done' });
     assert.deepEqual([report.compaction?.window, report.compaction?.windowFrom], [100, 'NOSPACE']);
     assert.ok(report.warnings.some((text) => /keeps only 100 revisions/.test(text)));
-    assert.ok((memberOf(report, 'm0').after?.dbSize ?? QUOTA) < QUOTA / 2);
+    assert.ok((getMember(report, 'm0').after?.dbSize ?? QUOTA) < QUOTA / 2);
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
   });
 
   test('live data that fills the quota keeps the alarm on, exit code 5, and the report says what to do', async () => {
     await using proxied = await startFullCluster({}, { keys: 400, overwrites: 0 });
     const { cluster } = proxied;
-    const report = assertRunEnded(await runJob(proxied.env(BY_QUOTA)), 5, 'partial');
+    const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 5, 'partial');
     assertSteps(report, {
       backup: 'done',
       disarm: [

@@ -6,15 +6,15 @@ import { toManifestName } from '../../src/backup/catalog.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import {
-  backupNameOf,
-  backupsIn,
+  getBackupName,
+  listBackups,
   CLUSTER_NAME,
   runWithStore,
-  storeOfDays,
-} from '../support/backups/kept-backups.ts';
+  createDatedStore,
+} from '../support/backups/dated-store.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 
 describe('retention', () => {
   let cluster: Cluster;
@@ -32,10 +32,10 @@ describe('retention', () => {
     for (let runs = 1; runs <= 4; runs += 1) {
       const result = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '2' });
       const report = assertRunEnded(result, 0, 'nothing-needed');
-      made.push(backupNameOf(result));
+      made.push(getBackupName(result));
       // Compares sets: the names of two backups from one second differ by revision, which does not sort as a string.
-      assert.deepEqual(new Set(await backupsIn(store)), new Set(made.slice(-2)));
-      assert.equal((await filesBelow(store.path)).length, 2 * Math.min(runs, 2));
+      assert.deepEqual(new Set(await listBackups(store)), new Set(made.slice(-2)));
+      assert.equal((await listFiles(store.path)).length, 2 * Math.min(runs, 2));
       assertSteps(report, { prune: runs > 2 ? 'done' : 'skipped' });
       const deleted = result.lines.filter(({ msg }) => msg === 'old backup deleted');
       assert.deepEqual(
@@ -46,7 +46,7 @@ describe('retention', () => {
   });
 
   test('retention never deletes a backup of another cluster, or one whose manifest is damaged or missing', async () => {
-    const { store, earlier } = await storeOfDays(cluster, 9, 8, 7, 6, 5);
+    const { store, earlier } = await createDatedStore(cluster, 9, 8, 7, 6, 5);
     await using _ = store;
     const [foreignId = '', foreignName = '', broken = '', missing = '', ours = ''] = earlier;
     const manifest = (name: string) => join(store.path, CLUSTER_NAME, toManifestName(name));
@@ -58,15 +58,12 @@ describe('retention', () => {
     await change(foreignName, { name: 'staging' });
     await writeFile(manifest(broken), '{"format": 1, ');
     await rm(manifest(missing));
-    const files = await filesBelow(store.path);
+    const files = await listFiles(store.path);
     const result = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '1' });
     assertRunEnded(result, 0, 'nothing-needed');
-    const own = backupNameOf(result);
+    const own = getBackupName(result);
     const expected = [...files, `${CLUSTER_NAME}/${own}`, `${CLUSTER_NAME}/${toManifestName(own)}`];
-    assert.deepEqual(
-      await filesBelow(store.path),
-      expected.filter((path) => !path.includes(ours)).toSorted(),
-    );
+    assert.deepEqual(await listFiles(store.path), expected.filter((path) => !path.includes(ours)).toSorted());
     const told = result.lines.filter(({ msg }) => msg === 'file in the store left alone');
     assert.deepEqual(
       told.map(({ file }) => file),

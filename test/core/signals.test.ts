@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { after as afterAll, afterEach, before as beforeAll, beforeEach, describe, test } from 'node:test';
 import { fill } from '../support/etcd/fill.ts';
-import { membersIn } from '../support/run/log-lines.ts';
+import { listLoggedMembers } from '../support/run/log-lines.ts';
 import { holdCalls, type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertSteps } from '../support/run/assertions.ts';
 import { startJob } from '../support/process/run-job.ts';
 import { assertUnlocked, LOCK_KEY } from '../support/run/lock.ts';
-import { memberOf } from '../support/run/report.ts';
+import { getMember } from '../support/run/report.ts';
 import { assertEndsPromptly, assertNotReached } from '../support/run/signalled-run.ts';
 import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
-import { within } from '../support/util/timeout.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
+import { awaitOrTimeOut } from '../support/util/timeout.ts';
 
 describe('a run that is terminated', () => {
   let proxied: ProxiedCluster;
@@ -21,7 +21,7 @@ describe('a run that is terminated', () => {
   beforeEach(() => fill(proxied.cluster, { keys: 20, valueBytes: 16_384, overwrites: 5 }));
   afterEach(() => proxied.proxies.forEach((proxy) => proxy.reset()));
 
-  const files = () => filesBelow(proxied.store);
+  const files = () => listFiles(proxied.store);
 
   test('a signal before the first byte of the backup leaves no file', async () => {
     const held = holdCalls(proxied, 'Maintenance/Snapshot');
@@ -55,14 +55,14 @@ describe('a run that is terminated', () => {
       setTimeout(() => begun.resolve(name), 500);
     });
     await using job = await startJob(proxied.env());
-    const name = await within(begun.promise, 'a defragmentation');
+    const name = await awaitOrTimeOut(begun.promise, 'a defragmentation');
     const report = await assertEndsPromptly(job, 'SIGTERM');
     assertSteps(report, { defragment: ['failed', /ended by SIGTERM/] });
     assertNotReached(report, 'defragment');
-    const { defragmented, reason, before: sizes } = memberOf(report, name);
+    const { defragmented, reason, before: sizes } = getMember(report, name);
     assert.equal(defragmented, false);
     assert.match(reason, /the run has ended, but the member is still defragmenting/);
-    assert.deepEqual(membersIn(job.lines, 'member defragmenting'), [name]);
+    assert.deepEqual(listLoggedMembers(job.lines, 'member defragmenting'), [name]);
     await assertUnlockedThrough(proxied, name);
     stream?.[Symbol.dispose]();
     const member = proxied.cluster.members.find((it) => it.name === name);

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { assertCommandRefused, jsonOf } from '../support/process/run-command.ts';
+import { assertCommandRefused, runJson } from '../support/process/run-command.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { flipMiddleBit, startThreeBackups, type ThreeBackups } from '../support/backups/three-backups.ts';
 
 let backedUp: ThreeBackups;
@@ -18,9 +18,9 @@ after(() => backedUp[Symbol.asyncDispose]());
 const nameAt = (index: number): string => backedUp.nameAt(index);
 
 test('verify accepts latest, a backup name or all, and changes nothing', async () => {
-  const files = await filesBelow(backedUp.root);
+  const files = await listFiles(backedUp.root);
   const namesIn = async (...args: string[]): Promise<unknown> => {
-    const { backups } = await jsonOf(['verify', ...args], backedUp.env);
+    const { backups } = await runJson(['verify', ...args], backedUp.env);
     assert.ok(backups.every(({ whole }: { whole: boolean }) => whole));
     return backups.map(({ name }: { name: string }) => name);
   };
@@ -28,7 +28,7 @@ test('verify accepts latest, a backup name or all, and changes nothing', async (
   assert.deepEqual(await namesIn('latest'), [nameAt(-1)]);
   assert.deepEqual(await namesIn(nameAt(1)), [nameAt(1)]);
   assert.deepEqual(await namesIn('all'), backedUp.names.toReversed());
-  assert.deepEqual(await filesBelow(backedUp.root), files);
+  assert.deepEqual(await listFiles(backedUp.root), files);
 });
 
 describe('a damaged backup', () => {
@@ -39,6 +39,6 @@ describe('a damaged backup', () => {
     await using out = await scratchFolder('out');
     const env = { BACKUP_STORE: `file://${scratch.path}` };
     await assertCommandRefused(['fetch', 'latest', join(out.path, 'db')], env, 4, new RegExp(nameAt(-1)));
-    assert.deepEqual(await filesBelow(out.path), []);
+    assert.deepEqual(await listFiles(out.path), []);
   });
 });

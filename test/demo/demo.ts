@@ -9,8 +9,8 @@ import { fill, fillRevisions } from '../support/etcd/fill.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { startJob } from '../support/process/run-job.ts';
-import { reportOf } from '../support/run/report.ts';
-import { onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { getReport } from '../support/run/report.ts';
+import { readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 
 /** Shows on a throwaway etcd what a run does. The backup stays in `.cache/demo` until the next time. */
 
@@ -30,7 +30,7 @@ await step('Write 200 objects 41 times each, which leaves 120 MB of history', as
 });
 const objects = await readKeys(cluster, REGISTRY);
 const report = await step('Run etcd-upkeep once', runOnce);
-const backup = await onlyBackup(STORE);
+const backup = await readSingleBackup(STORE);
 await step('Restore the backup with etcdutl, and compare every object', async () => {
   await using restored = await restoreBackup(backup);
   assert.deepEqual(await readKeys(restored, REGISTRY), objects);
@@ -58,7 +58,7 @@ async function runOnce(): Promise<Report> {
   });
   const result = await job.finished;
   assert.equal(result.code, 0, `${result.stdout}${result.stderr}`);
-  return reportOf(result);
+  return getReport(result);
 }
 
 function formatSummary({ summary, steps, members, reclaimedBytes }: Report, file: string): string {

@@ -6,10 +6,10 @@ import { request } from '../support/util/http-request.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { onlyBackup } from '../support/backups/stored-backup.ts';
-import { createBrowse, reach, waitForData, type Yesterday } from './browsing.ts';
-import { secret } from './objects.ts';
-import { createJob, install, jobEnd, logOf, NAMESPACE, upgrade } from './release.ts';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
+import { createBrowseJob, connectToBrowseJob, waitForData, type BackupApi } from './browse-job.ts';
+import { buildSecret } from './objects.ts';
+import { createJob, install, waitForJob, readPodLog, NAMESPACE, upgrade } from './release.ts';
 
 /** Tests how a user reaches the Kubernetes API of a backup. */
 
@@ -19,15 +19,15 @@ const stack = new AsyncDisposableStack();
 let node: Node;
 /** The name of the older of two backups. */
 let older: string;
-let latest: Yesterday;
+let latest: BackupApi;
 
 before(async () => {
   node = stack.use(await startNode({ kubeApiServerImage: true }));
   await install(node, release('1h'));
-  await apply(node, secret('default', 'first', { key: 'of the first' }));
+  await apply(node, buildSecret('default', 'first', { key: 'of the first' }));
   await backUp('run-1');
-  older = (await onlyBackup(join(node.backups, 'etcd-upkeep'))).manifest.name;
-  await apply(node, secret('default', 'second', { key: 'of the second' }));
+  older = (await readSingleBackup(join(node.backups, 'etcd-upkeep'))).manifest.name;
+  await apply(node, buildSecret('default', 'second', { key: 'of the second' }));
   await backUp('run-2');
   await node.kubectl('delete', 'secrets', 'first', 'second');
 });
@@ -36,8 +36,8 @@ after(() => stack.disposeAsync());
 
 test('the browse Job serves the objects of the latest backup', async (t) => {
   const startedAt = Date.now();
-  await createBrowse(node, 'yesterday');
-  latest = stack.use(await reach(node, 'yesterday'));
+  await createBrowseJob(node, 'yesterday');
+  latest = stack.use(await connectToBrowseJob(node, 'yesterday'));
   assert.equal(await names(latest), 'secret/first\nsecret/second\n');
   t.diagnostic(`the first answer came after ${((Date.now() - startedAt) / 1000).toFixed(1)} s; of these`);
   await tellShares(t, latest.pod);
@@ -56,8 +56,8 @@ test('browse serves a deleted Secret with its value, and refuses writes', async 
 
 test('a user with the Role of docs/browse/role.yaml can browse another backup at the same time', async () => {
   const reader = await withRole('reader');
-  await createBrowse(reader, 'monday', older);
-  await using monday = await reach(reader, 'monday');
+  await createBrowseJob(reader, 'monday', older);
+  await using monday = await connectToBrowseJob(reader, 'monday');
   await assert.rejects(reader.kubectl('-n', NAMESPACE, 'get', 'secrets'), /forbidden/);
   assert.equal(await names(monday), 'secret/first\n');
   assert.equal(await names(latest), 'secret/first\nsecret/second\n');
@@ -98,12 +98,12 @@ test('deleting the browse pod deletes its data, and the Job creates no other pod
   );
   await kubeSystem('delete', 'job', 'monday', '--wait=false');
   await kubeSystem('delete', 'pod', latest.pod, '--grace-period=0', '--force');
-  assert.equal((await jobEnd(node, 'yesterday')).type, 'Failed');
+  assert.equal((await waitForJob(node, 'yesterday')).type, 'Failed');
   await waitForData(node, 'none');
 });
 
 test('a browse pod that is killed during the restore leaves nothing behind', async () => {
-  await createBrowse(node, 'killed');
+  await createBrowseJob(node, 'killed');
   await kubeSystem('wait', '--for=create', 'pod', '--selector=job-name=killed', '--timeout=60s');
   await waitForData(node, 'some');
   await kubeSystem('delete', 'pods', '--selector=job-name=killed', '--grace-period=0', '--force');
@@ -112,19 +112,19 @@ test('a browse pod that is killed during the restore leaves nothing behind', asy
 
 test('an unused browse pod exits on its own, and its data is deleted', async () => {
   await upgrade(node, release('3s'));
-  await createBrowse(node, 'unused');
-  const { type, pods } = await jobEnd(node, 'unused');
+  await createBrowseJob(node, 'unused');
+  const { type, pods } = await waitForJob(node, 'unused');
   assert.equal(type, 'Complete', JSON.stringify(pods));
   await waitForData(node, 'none');
 });
 
 async function backUp(name: string): Promise<void> {
   await createJob(node, name);
-  const { type, pods } = await jobEnd(node, name);
-  assert.equal(type, 'Complete', (await logOf(node, pods[0]?.name ?? '')).text);
+  const { type, pods } = await waitForJob(node, name);
+  assert.equal(type, 'Complete', (await readPodLog(node, pods[0]?.name ?? '')).text);
 }
 
-const names = (day: Yesterday) => day.kubectl('get', 'secrets', '--output=name');
+const names = (day: BackupApi) => day.kubectl('get', 'secrets', '--output=name');
 
 const kubeSystem = (...args: string[]) => node.kubectl('-n', NAMESPACE, ...args);
 

@@ -9,8 +9,8 @@ import { apply } from '../support/kubernetes/pods.ts';
 import { createAuthority } from '../support/tls/pki.ts';
 import { assertSteps } from '../support/run/assertions.ts';
 import { ACCESS_KEY, BUCKET, type S3Server, SECRET_KEY, startS3 } from '../support/stores/s3-server.ts';
-import { namespaceOf, secret, secretOf } from './objects.ts';
-import { CHART, createJob, install, type JobSeen, jobEnd, logOf } from './release.ts';
+import { buildNamespace, buildSecret, buildEtcdSecret } from './objects.ts';
+import { CHART, createJob, install, type FinishedJob, waitForJob, readPodLog } from './release.ts';
 
 /** Tests a run to a bucket and its drill, with pods that have no writable volume, in a "restricted" namespace. */
 
@@ -34,15 +34,15 @@ before(async () => {
     host: node.address,
     tls: await authority.server({ name: 's3', hosts: [node.address] }),
   });
-  await apply(node, namespaceOf(NAMESPACE, 'restricted'));
+  await apply(node, buildNamespace(NAMESPACE, 'restricted'));
   await apply(
     node,
-    await secretOf(NAMESPACE, 'etcd-client', etcd),
-    secret(NAMESPACE, 's3-credentials', {
+    await buildEtcdSecret(NAMESPACE, 'etcd-client', etcd),
+    buildSecret(NAMESPACE, 's3-credentials', {
       AWS_ACCESS_KEY_ID: ACCESS_KEY,
       AWS_SECRET_ACCESS_KEY: SECRET_KEY,
     }),
-    secret(NAMESPACE, CA.name, { [CA.file]: await readFile(authority.ca, 'utf8') }),
+    buildSecret(NAMESPACE, CA.name, { [CA.file]: await readFile(authority.ca, 'utf8') }),
   );
   await install(node, {
     namespace: NAMESPACE,
@@ -70,9 +70,9 @@ after(async () => {
   await node[Symbol.asyncDispose]();
 });
 
-async function jobOf(cronJob: string, name: string): Promise<JobSeen> {
+async function jobOf(cronJob: string, name: string): Promise<FinishedJob> {
   await createJob(node, name, NAMESPACE, cronJob);
-  return jobEnd(node, name, NAMESPACE);
+  return waitForJob(node, name, NAMESPACE);
 }
 
 function logsOf(job: string): Promise<string> {
@@ -82,7 +82,7 @@ function logsOf(job: string): Promise<string> {
 test('the run uploads the backup to the bucket, and reads it back', async () => {
   const { type, pods } = await jobOf('etcd-upkeep', 'run');
   assert.equal(type, 'Complete', await logsOf('run'));
-  const { report, text } = await logOf(node, pods[0]?.name ?? '', NAMESPACE);
+  const { report, text } = await readPodLog(node, pods[0]?.name ?? '', NAMESPACE);
   assertSteps(report, { backup: 'done' });
   assert.ok((report.backup?.storedBytes ?? 0) > 2 * PART_BYTES, text);
   assert.ok(!text.includes(SECRET_KEY));

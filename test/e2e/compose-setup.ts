@@ -1,13 +1,13 @@
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { CACHE, storageDriver } from '../image/engine.ts';
+import { CACHE, selectStorageDriver } from '../image/engine.ts';
 import { startComponent } from '../support/kubernetes/component.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { dockerCompose } from '../support/tools/tools.ts';
 
 /** Podman as a service that speaks Docker's API, and Docker Compose in front of it, on a network of their own. */
-export interface ComposeSite extends AsyncDisposable {
+export interface ComposeHost extends AsyncDisposable {
   /** Runs Docker Compose and returns its stdout. Throws with its stderr. */
   compose(env: Record<string, string>, ...args: string[]): Promise<string>;
   podman(...args: string[]): Promise<string>;
@@ -16,7 +16,7 @@ export interface ComposeSite extends AsyncDisposable {
 const TIMEOUT_MS = 120_000;
 
 /** Works only under `npm run test:e2e`, because it creates bridges and firewall rules. */
-export async function startComposeSite(): Promise<ComposeSite> {
+export async function startComposeHost(): Promise<ComposeHost> {
   // The creator of the namespaces removes it, because it is still mounted in here when the tests end.
   const folder = await mkdtemp(join(tmpdir(), 'podman-'));
   const settings = {
@@ -47,7 +47,7 @@ export async function startComposeSite(): Promise<ComposeSite> {
 /** A storage configuration with separate containers that share the existing images. */
 async function storageConf(folder: string): Promise<string> {
   return `[storage]
-driver = "${await storageDriver()}"
+driver = "${await selectStorageDriver()}"
 graphroot = "${join(folder, 'storage')}"
 runroot = "${join(folder, 'run')}"
 [storage.options]

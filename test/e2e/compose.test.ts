@@ -8,12 +8,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { formatError } from '../../src/errors.ts';
 import { startBackedUpCluster } from '../support/etcd/backed-up-cluster.ts';
 import { startApiServer } from '../support/kubernetes/apiserver.ts';
-import { privateSite } from '../support/kubernetes/private.ts';
+import { readSandbox } from '../support/kubernetes/sandbox.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { kubernetes } from '../support/tools/tools.ts';
-import { type ComposeSite, startComposeSite } from './compose-setup.ts';
+import { type ComposeHost, startComposeHost } from './compose-setup.ts';
 import { IMAGE, KUBE_APISERVER } from './images.ts';
 
 /** docs/browse/compose.yaml, from a backup of a cluster that encrypts its Secrets. */
@@ -42,12 +42,12 @@ const settings: Record<string, string> = {
   ENCRYPTION_CONFIG: join(scratch.path, 'encryption.yaml'),
   ETCD_UPKEEP_IMAGE: IMAGE,
 };
-let site: ComposeSite;
+let site: ComposeHost;
 
 before(async () => {
   await writeFile(settings['ENCRYPTION_CONFIG'] ?? '', ENCRYPTION);
   await makeBackup();
-  site = await startComposeSite();
+  site = await startComposeHost();
 });
 after(async () => {
   await compose('down', '--volumes', '--timeout=1').catch(() => undefined); // the first test that failed has reported why
@@ -94,7 +94,7 @@ test('the Compose stack serves the backup, including Secrets, and refuses writes
 });
 
 test('the Compose stack is not reachable at another address of the host, and neither is its etcd', async () => {
-  const { address } = privateSite();
+  const { address } = readSandbox();
   assert.equal(await answers(address, PORT), false);
   const [name = ''] = (await compose('ps', '--quiet', 'browse')).trim().split('\n');
   const networks = '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}';

@@ -7,8 +7,16 @@ import { fill } from '../support/etcd/fill.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { assertReport } from '../support/run/assertions.ts';
 import { LOCK_KEY } from '../support/run/lock.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
-import { createJob, install, type JobLog, jobEnd, NAMESPACE, podsOf, readLog } from './release.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
+import {
+  createJob,
+  install,
+  type JobLog,
+  waitForJob,
+  NAMESPACE,
+  listJobPods,
+  parseJobLog,
+} from './release.ts';
 
 /** The pod is removed in the middle of its backup: no partial backup remains, and the Job starts over. */
 
@@ -33,14 +41,14 @@ test('if the pod is deleted, the run exits with 143 and leaves nothing, and the 
   );
   assertReport(log.report, 143, 'aborted', log.text);
   assert.deepEqual(found, { files: [], lock: '' });
-  const { type, pods } = await jobEnd(node, 'deleted');
+  const { type, pods } = await waitForJob(node, 'deleted');
   assert.equal(type, 'Complete');
   assert.equal(pods.at(-1)?.exitCode, 0);
-  assert.equal((await filesBelow(node.backups)).length, 2);
+  assert.equal((await listFiles(node.backups)).length, 2);
 });
 
 test('if the pod is evicted, the next pod completes the run, and the disruption is not counted as a failure', async () => {
-  const known = await filesBelow(node.backups);
+  const known = await listFiles(node.backups);
   const { log, found } = await disturbed('evicted', (pod) => {
     const eviction = {
       apiVersion: 'policy/v1',
@@ -52,7 +60,7 @@ test('if the pod is evicted, the next pod completes the run, and the disruption 
   });
   assertReport(log.report, 143, 'aborted', log.text);
   assert.deepEqual(found, { files: known, lock: '' });
-  const { type } = await jobEnd(node, 'evicted');
+  const { type } = await waitForJob(node, 'evicted');
   assert.equal(type, 'Complete');
   const failed = '{.status.failed}';
   const counted = await node.kubectl('-n', NAMESPACE, 'get', 'job/evicted', '-o', `jsonpath=${failed}`);
@@ -64,18 +72,18 @@ async function disturbed(
   job: string,
   disturb: (pod: string) => Promise<unknown>,
 ): Promise<{ log: JobLog; found: { files: string[]; lock: string } }> {
-  const known = new Set(await filesBelow(node.backups));
+  const known = new Set(await listFiles(node.backups));
   await createJob(node, job);
   const pod = await runningPod(job);
   await using logFile = await openLog(pod);
   await until('the backup is being written', async () =>
-    (await filesBelow(node.backups)).some((file) => !known.has(file)),
+    (await listFiles(node.backups)).some((file) => !known.has(file)),
   );
   await disturb(pod);
   await until('the run reports', async () => (await linesOf(logFile)).includes('"msg":"report"'));
-  const log = readLog(await linesOf(logFile));
+  const log = parseJobLog(await linesOf(logFile));
   const lock = await node.etcd.etcdctl('get', LOCK_KEY);
-  return { log, found: { files: await filesBelow(node.backups), lock } };
+  return { log, found: { files: await listFiles(node.backups), lock } };
 }
 
 /**
@@ -99,7 +107,7 @@ async function linesOf(logFile: FileHandle): Promise<string> {
 async function runningPod(job: string): Promise<string> {
   let name = '';
   await until('the pod runs', async () => {
-    const [pod] = await podsOf(node, job);
+    const [pod] = await listJobPods(node, job);
     name = pod?.name ?? '';
     return pod?.phase === 'Running';
   });

@@ -7,8 +7,16 @@ import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { KUBE_APISERVER } from './images.ts';
-import { secret } from './objects.ts';
-import { createJob, install, type JobSeen, jobEnd, logOf, NAMESPACE, upgrade } from './release.ts';
+import { buildSecret } from './objects.ts';
+import {
+  createJob,
+  install,
+  type FinishedJob,
+  waitForJob,
+  readPodLog,
+  NAMESPACE,
+  upgrade,
+} from './release.ts';
 
 /** Tests the drill with a kube-apiserver, on a kubeadm cluster that encrypts its Secrets. */
 
@@ -31,13 +39,13 @@ before(async () => {
   );
   await apply(
     node,
-    secret(NAMESPACE, 'keys', { [KEYS]: keys }),
-    secret(NAMESPACE, 'other-keys', { [KEYS]: encryptionConfig() }),
+    buildSecret(NAMESPACE, 'keys', { [KEYS]: keys }),
+    buildSecret(NAMESPACE, 'other-keys', { [KEYS]: encryptionConfig() }),
   );
   await install(node, release('keys'));
   await createJob(node, 'run');
-  const { type, pods } = await jobEnd(node, 'run');
-  assert.equal(type, 'Complete', (await logOf(node, pods[0]?.name ?? '')).text);
+  const { type, pods } = await waitForJob(node, 'run');
+  assert.equal(type, 'Complete', (await readPodLog(node, pods[0]?.name ?? '')).text);
 });
 
 after(() => stack.disposeAsync());
@@ -80,9 +88,9 @@ const release = (existingSecret: string) => ({
   },
 });
 
-async function drill(name: string): Promise<JobSeen> {
+async function drill(name: string): Promise<FinishedJob> {
   await createJob(node, name, NAMESPACE, CRON_JOB);
-  return jobEnd(node, name);
+  return waitForJob(node, name);
 }
 
 const kubeSystem = (...args: string[]) => node.kubectl('-n', NAMESPACE, ...args);

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type AgeKey, ageKey } from '../support/backups/age.ts';
+import { type AgeKey, createAgeKey } from '../support/backups/age.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
-import { localVolume, namespaceOf, secret, secretOf } from './objects.ts';
-import { CHART, createJob, install, type JobSeen, jobEnd, logOf, upgrade } from './release.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
+import { buildLocalVolume, buildNamespace, buildSecret, buildEtcdSecret } from './objects.ts';
+import { CHART, createJob, install, type FinishedJob, waitForJob, readPodLog, upgrade } from './release.ts';
 
 /** The drill of an etcd with passwords, of backups that are encrypted, in a namespace that enforces "restricted". */
 
@@ -27,22 +27,22 @@ before(async () => {
   node = await startNode({ taint: false });
   etcd = await startCluster({ tls: true, host: node.address, auth: AUTH });
   await fill(etcd, { keys: 100, valueBytes: 1000, overwrites: 3 });
-  key = await ageKey(node.folder, 'backup-key.txt');
-  other = await ageKey(node.folder, 'other-key.txt');
+  key = await createAgeKey(node.folder, 'backup-key.txt');
+  other = await createAgeKey(node.folder, 'other-key.txt');
   volume = await node.makeFolder('backups');
-  await apply(node, namespaceOf(NAMESPACE, 'restricted'), localVolume('backups', volume));
+  await apply(node, buildNamespace(NAMESPACE, 'restricted'), buildLocalVolume('backups', volume));
   await apply(
     node,
-    await secretOf(NAMESPACE, 'etcd-client', etcd),
-    secret(NAMESPACE, 'etcd-root', { username: AUTH.user, password: AUTH.password }),
-    secret(NAMESPACE, 'backup-key', { 'identity.txt': await readFile(key.file, 'utf8') }),
-    secret(NAMESPACE, 'other-key', { 'identity.txt': await readFile(other.file, 'utf8') }),
+    await buildEtcdSecret(NAMESPACE, 'etcd-client', etcd),
+    buildSecret(NAMESPACE, 'etcd-root', { username: AUTH.user, password: AUTH.password }),
+    buildSecret(NAMESPACE, 'backup-key', { 'identity.txt': await readFile(key.file, 'utf8') }),
+    buildSecret(NAMESPACE, 'other-key', { 'identity.txt': await readFile(other.file, 'utf8') }),
   );
   await install(node, release('backup-key'));
   await createJob(node, 'run', NAMESPACE);
-  const { type, pods } = await jobEnd(node, 'run', NAMESPACE);
-  assert.equal(type, 'Complete', (await logOf(node, pods[0]?.name ?? '', NAMESPACE)).text);
-  assert.match((await filesBelow(volume)).join(' '), /\.db\.zst\.age /);
+  const { type, pods } = await waitForJob(node, 'run', NAMESPACE);
+  assert.equal(type, 'Complete', (await readPodLog(node, pods[0]?.name ?? '', NAMESPACE)).text);
+  assert.match((await listFiles(volume)).join(' '), /\.db\.zst\.age /);
 });
 
 after(async () => {
@@ -64,9 +64,9 @@ function release(identity: string) {
   return { namespace: NAMESPACE, file: join(CHART, 'presets/external.yaml'), values };
 }
 
-async function drill(name: string): Promise<JobSeen> {
+async function drill(name: string): Promise<FinishedJob> {
   await createJob(node, name, NAMESPACE, CRON_JOB);
-  return jobEnd(node, name, NAMESPACE);
+  return waitForJob(node, name, NAMESPACE);
 }
 
 test('with the age identity and the password, the drill restores the backup intact, without root', async () => {
@@ -80,7 +80,10 @@ test('with the age identity and the password, the drill restores the backup inta
 });
 
 test('with another password than that of the backup, the drill exits with 2, says why and fails the Job immediately', async () => {
-  await apply(node, secret(NAMESPACE, 'etcd-other', { username: AUTH.user, password: 'of-another-time' }));
+  await apply(
+    node,
+    buildSecret(NAMESPACE, 'etcd-other', { username: AUTH.user, password: 'of-another-time' }),
+  );
   const { values, ...rest } = release('backup-key');
   const auth = { existingSecret: 'etcd-other' };
   await upgrade(node, { ...rest, values: { ...values, etcd: { ...values.etcd, auth } } });

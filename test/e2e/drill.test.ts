@@ -5,20 +5,20 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fill } from '../support/etcd/fill.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
-import { privateSite } from '../support/kubernetes/private.ts';
+import { readSandbox } from '../support/kubernetes/sandbox.ts';
 import { startWebhook } from '../support/run/webhook.ts';
 import { runProgram } from '../support/process/run-program.ts';
-import { filesBelow, onlyBackup, type StoredBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup, type StoredBackup } from '../support/backups/stored-backup.ts';
 import { kubernetes } from '../support/tools/tools.ts';
 import { DRILL_ETCD, PAUSE } from './images.ts';
 import {
   createJob,
-  describedAs,
+  waitForDescription,
   install,
-  jobEnd,
-  logOf,
+  waitForJob,
+  readPodLog,
   NAMESPACE,
-  scheduledJob,
+  waitForScheduledJob,
   upgrade,
 } from './release.ts';
 
@@ -37,16 +37,16 @@ before(async () => {
   await fill(node.etcd, { prefix: '/history/', keys: 50, valueBytes: 20_000, overwrites: 5 });
   notes = await install(node, { values: ENABLED });
   await createJob(node, 'run');
-  const { type, pods } = await jobEnd(node, 'run');
-  assert.equal(type, 'Complete', (await logOf(node, pods[0]?.name ?? '')).text);
-  backup = await onlyBackup(join(node.backups, 'etcd-upkeep'));
+  const { type, pods } = await waitForJob(node, 'run');
+  assert.equal(type, 'Complete', (await readPodLog(node, pods[0]?.name ?? '')).text);
+  backup = await readSingleBackup(join(node.backups, 'etcd-upkeep'));
 });
 
 after(() => node[Symbol.asyncDispose]());
 
 const drill = async (name: string) => {
   await createJob(node, name, NAMESPACE, CRON_JOB);
-  return jobEnd(node, name);
+  return waitForJob(node, name);
 };
 
 test('a manual drill logs a table of what was restored, and leaves nothing on the node', async () => {
@@ -82,10 +82,10 @@ test('the scratch etcd of the drill runs the official image on the pod network',
 
 test('the drill runs on its own schedule', async () => {
   await upgrade(node, { values: { schedule: NEVER, drill: { enabled: true, schedule: '* * * * *' } } });
-  const name = await scheduledJob(node);
+  const name = await waitForScheduledJob(node);
   await upgrade(node, { values: ENABLED });
   assert.match(name, /^etcd-upkeep-drill-\d+$/);
-  assert.equal((await jobEnd(node, name)).type, 'Complete');
+  assert.equal((await waitForJob(node, name)).type, 'Complete');
 });
 
 test('if one bit of the backup is flipped, fetch exits with 4 and says why, in both pods of the drill', async () => {
@@ -103,7 +103,7 @@ test('if one bit of the backup is flipped, fetch exits with 4 and says why, in b
   );
   const said = new RegExp(`the backup ${backup.manifest.name} cannot be used, so nothing was written: `);
   for (const { containers } of pods) assert.match(containers.fetch?.message ?? '', said);
-  await describedAs(node, 'broken', said);
+  await waitForDescription(node, 'broken', said);
 });
 
 test('the command in the chart notes shows the exit code and message of each drill container', async () => {
@@ -128,11 +128,11 @@ test('if the backup differs from its manifest, the drill exits with 4, and the J
   const said = pods[0]?.containers.drill?.message ?? '';
   assert.match(said, new RegExp(`^keys at revision \\d+ +${wrong.keys} +${wrong.keys - 1} +differs$`, 'm'));
   assert.match(said, /differs from its manifest/);
-  await describedAs(node, 'changed', /HAS DIFFERENCES/);
+  await waitForDescription(node, 'changed', /HAS DIFFERENCES/);
 });
 
 test('if etcd cannot be restored, each pod of the drill sends one notification', async () => {
-  await using webhook = await startWebhook(privateSite().address);
+  await using webhook = await startWebhook(readSandbox().address);
   const extraEnv = [{ name: 'NOTIFY_WEBHOOK_URL', value: webhook.env.NOTIFY_WEBHOOK_URL }];
   await upgrade(node, { values: { suspend: true, extraEnv, drill: { enabled: true, image: PAUSE } } });
   const { type, pods } = await drill('no-etcd');
@@ -147,7 +147,7 @@ test('if etcd cannot be restored, each pod of the drill sends one notification',
 async function noSnapshotLeft(): Promise<void> {
   const deadline = Date.now() + 30_000;
   for (;;) {
-    const files = await filesBelow(join(node.folder, 'kubelet', 'root', 'pods'));
+    const files = await listFiles(join(node.folder, 'kubelet', 'root', 'pods'));
     const left = files.filter((file) => file.endsWith('snapshot.db'));
     if (left.length === 0) return;
     if (Date.now() > deadline) throw new Error(`still on the disk: ${left.join(', ')}`);

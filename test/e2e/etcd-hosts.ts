@@ -38,7 +38,7 @@ export async function startEtcdHosts(network: Network, options: EtcdHostsOptions
     const folders = { '/var/restore': join(own, 'restore') };
     const host = stack.use(await network.addHost({ name, address, folder: own, folders }));
     const { cert, key } = await authority.server({ name, hosts: [address, '127.0.0.1'] });
-    const settings = settingsOf(host, cluster, { ca: authority.ca, cert, key });
+    const settings = buildEtcdSettings(host, cluster, { ca: authority.ca, cert, key });
     await host.inside('sh', '-c', 'printf %s "$1" >/etc/default/etcd', 'sh', settings);
     await host.inside('install', '-d', '-m', '700', '-o', `${UID}`, '-g', `${UID}`, '/var/lib/etcd');
     hosts.push(host);
@@ -53,7 +53,7 @@ export async function startEtcdHosts(network: Network, options: EtcdHostsOptions
 }
 
 /** Debian's /etc/default/etcd. */
-function settingsOf(
+function buildEtcdSettings(
   { name, address }: Host,
   cluster: string,
   { ca, cert, key }: { ca: string; cert: string; key: string },

@@ -9,9 +9,9 @@ import { apply } from '../support/kubernetes/pods.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
 import { assertReport } from '../support/run/assertions.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
-import { filesBelow, onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
-import { localVolume, namespaceOf, secretOf } from './objects.ts';
-import { CHART, createJob, install, jobEnd, logOf } from './release.ts';
+import { listFiles, readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { buildLocalVolume, buildNamespace, buildEtcdSecret } from './objects.ts';
+import { CHART, createJob, install, waitForJob, readPodLog } from './release.ts';
 
 /** Three members outside of the cluster, by the values file for it, in a namespace that enforces "restricted". */
 
@@ -27,8 +27,8 @@ before(async () => {
   etcd = await startCluster({ size: 3, tls: true, host: node.address });
   await fill(etcd, { keys: 100, valueBytes: 20_000, overwrites: 60, compressible: true });
   volume = await node.makeFolder('backups');
-  await apply(node, namespaceOf(NAMESPACE, 'restricted'), localVolume('backups', volume));
-  await apply(node, await secretOf(NAMESPACE, 'etcd-client', etcd));
+  await apply(node, buildNamespace(NAMESPACE, 'restricted'), buildLocalVolume('backups', volume));
+  await apply(node, await buildEtcdSecret(NAMESPACE, 'etcd-client', etcd));
   await install(node, {
     namespace: NAMESPACE,
     file: join(CHART, 'presets/external.yaml'),
@@ -51,8 +51,8 @@ after(async () => {
 test('a run maintains three external members, without root, and stores the backup on a PVC', async () => {
   const objects = await readKeys(etcd, '/registry/');
   await createJob(node, 'run', NAMESPACE);
-  const { type, pods } = await jobEnd(node, 'run', NAMESPACE);
-  const { report, text } = await logOf(node, pods[0]?.name ?? '', NAMESPACE);
+  const { type, pods } = await waitForJob(node, 'run', NAMESPACE);
+  const { report, text } = await readPodLog(node, pods[0]?.name ?? '', NAMESPACE);
   assert.equal(type, 'Complete', text);
   assertReport(report, 0, 'ok', text);
   assert.deepEqual(
@@ -62,16 +62,16 @@ test('a run maintains three external members, without root, and stores the backu
   );
   assert.deepEqual(await readKeys(etcd, '/registry/'), objects);
   await assertUnlocked(etcd);
-  await using restored = await restoreBackup(await onlyBackup(volume));
+  await using restored = await restoreBackup(await readSingleBackup(volume));
   assert.deepEqual(await readKeys(restored, '/registry/'), objects);
 });
 
 test('fsGroup gives the run access to the volume, and the backups stay private, even after the next run', async () => {
   await createJob(node, 'next-run', NAMESPACE);
-  const { type } = await jobEnd(node, 'next-run', NAMESPACE);
+  const { type } = await waitForJob(node, 'next-run', NAMESPACE);
   assert.equal(type, 'Complete');
   assert.equal((await stat(volume)).gid, UID);
-  const files = await filesBelow(volume);
+  const files = await listFiles(volume);
   assert.equal(files.length, 4, files.join(', '));
   for (const file of files) {
     const { uid, gid, mode } = await stat(join(volume, file));

@@ -5,9 +5,9 @@ import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { assertReport } from '../support/run/assertions.ts';
-import { onlyBackup } from '../support/backups/stored-backup.ts';
-import { localVolume, namespaceOf, secretOf } from './objects.ts';
-import { CHART, install, jobEnd, logOf } from './release.ts';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
+import { buildLocalVolume, buildNamespace, buildEtcdSecret } from './objects.ts';
+import { CHART, install, waitForJob, readPodLog } from './release.ts';
 
 /** Tests an installer that waits, with a PVC that is bound only when a pod needs it. */
 
@@ -28,8 +28,8 @@ before(async () => {
   node = await startNode({ taint: false });
   etcd = await startCluster({ tls: true, host: node.address });
   volume = await node.makeFolder('backups');
-  await apply(node, LATE, namespaceOf(NAMESPACE, 'restricted'), localVolume('backups', volume));
-  await apply(node, await secretOf(NAMESPACE, 'etcd-client', etcd));
+  await apply(node, LATE, buildNamespace(NAMESPACE, 'restricted'), buildLocalVolume('backups', volume));
+  await apply(node, await buildEtcdSecret(NAMESPACE, 'etcd-client', etcd));
 });
 
 after(async () => {
@@ -54,10 +54,10 @@ test('helm waits for the first Job, which binds the PVC and stores a backup on i
   assert.equal(await get('pvc/etcd-upkeep-backups', '{.status.phase}'), 'Bound');
   const job = await get('jobs', '{.items[*].metadata.name}');
   assert.match(job, /^etcd-upkeep-first-[0-9a-f]{8}$/);
-  const { type, pods } = await jobEnd(node, job, NAMESPACE);
+  const { type, pods } = await waitForJob(node, job, NAMESPACE);
   assert.equal(type, 'Complete');
-  const { report, text } = await logOf(node, pods[0]?.name ?? '', NAMESPACE);
+  const { report, text } = await readPodLog(node, pods[0]?.name ?? '', NAMESPACE);
   assertReport(report, 0, 'nothing-needed', text);
-  const { manifest } = await onlyBackup(volume);
+  const { manifest } = await readSingleBackup(volume);
   assert.equal(manifest.cluster.name, 'outside');
 });

@@ -6,20 +6,20 @@ import { startApiServer } from '../support/kubernetes/apiserver.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { hasHistoryAt } from '../support/etcd/read-keys.ts';
 import { assertReport, assertSteps } from '../support/run/assertions.ts';
-import { memberOf } from '../support/run/report.ts';
-import { onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
-import { until } from '../support/util/until.ts';
+import { getMember } from '../support/run/report.ts';
+import { readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { waitUntil } from '../support/util/wait.ts';
 import { MIB } from '../support/util/units.ts';
 import { type Availability, watchApi } from './availability.ts';
 import { installPlugin, readHistory } from './plugin.ts';
 import {
   install,
   type JobLog,
-  type JobSeen,
-  jobEnd,
-  logOf,
+  type FinishedJob,
+  waitForJob,
+  readPodLog,
   NAMESPACE,
-  scheduledJob,
+  waitForScheduledJob,
   suspend,
 } from './release.ts';
 
@@ -34,7 +34,7 @@ const SLACK_SECONDS = 5;
 
 let node: Node;
 let earlier: Awaited<ReturnType<typeof look>>;
-let job: JobSeen;
+let job: FinishedJob;
 let log: JobLog;
 let availability: Availability;
 
@@ -47,12 +47,12 @@ before(async () => {
 
   const watched = await watchApi(node);
   await install(node, { values: { schedule: '* * * * *' } });
-  const name = await scheduledJob(node);
+  const name = await waitForScheduledJob(node);
   await suspend(node);
-  job = await jobEnd(node, name);
+  job = await waitForJob(node, name);
   availability = await watched.stop();
   assert.ok(job.pods[0]);
-  log = await logOf(node, job.pods[0].name);
+  log = await readPodLog(node, job.pods[0].name);
 });
 
 after(() => node[Symbol.asyncDispose]());
@@ -72,7 +72,7 @@ test("the cluster's own etcd was backed up, compacted and defragmented", async (
   assert.ok((report.compaction?.to ?? 0) >= earlier.revision - 11_000, JSON.stringify(report.compaction));
   assert.ok(await hasHistoryAt(node.etcd, earlier.revision));
   assert.ok(!(await hasHistoryAt(node.etcd, earlier.revision - 11_000)));
-  const member = memberOf(report, node.etcd.member(0).name);
+  const member = getMember(report, node.etcd.member(0).name);
   assert.ok(member.defragmented, member.reason);
   const { dbSize } = await node.etcd.member(0).status();
   assert.ok(earlier.dbSize > 200 * MIB && dbSize < earlier.dbSize / 4, `${earlier.dbSize} -> ${dbSize}`);
@@ -107,7 +107,7 @@ test('the termination message is in the pod for kubectl to show', async () => {
 });
 
 test('the backup names its node, and a kube-apiserver on what is restored from it serves every object', async () => {
-  const backup = await onlyBackup(join(node.backups, 'etcd-upkeep'));
+  const backup = await readSingleBackup(join(node.backups, 'etcd-upkeep'));
   assert.equal(backup.manifest.node, node.name);
   assert.ok(backup.manifest.revision >= earlier.revision);
   await using restored = await restoreBackup(backup);
@@ -120,7 +120,7 @@ test('the backup names its node, and a kube-apiserver on what is restored from i
 
 test("the kubectl plugin lists the run and its backup, and leaves the CronJob's history alone", async () => {
   const { call } = await installPlugin(node);
-  await until('a success is recorded', async () => (await readHistory(node)).lastSuccessfulTime !== '');
+  await waitUntil('a success is recorded', async () => (await readHistory(node)).lastSuccessfulTime !== '');
   const history = await readHistory(node);
   const [runs, list, dryRun] = await Promise.all([
     call('runs'),

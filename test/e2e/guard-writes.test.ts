@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
-import { install, scheduledJob } from './release.ts';
-import { type Write, writesBetween } from './stored-writes.ts';
+import { install, waitForScheduledJob } from './release.ts';
+import { type Write, listWritesBetween } from './stored-writes.ts';
 
 /** What Kubernetes itself writes into etcd for each check of the guard, of which there are 144 a day. */
 
@@ -21,8 +21,8 @@ test('a guard check that finds nothing to do costs etcd little', async (t) => {
   const from = await revision();
   await install(node, { values: { schedule: '0 0 1 1 *', guard: { schedule: '* * * * *' } } });
   const jobs: string[] = [];
-  while (jobs.length < 3) jobs.push(await scheduledJob(node, jobs));
-  const writes = await writesBetween(node.etcd, from, await revision());
+  while (jobs.length < 3) jobs.push(await waitForScheduledJob(node, jobs));
+  const writes = await listWritesBetween(node.etcd, from, await revision());
   const createdAt = (job = '') => writes.findIndex(({ key }) => key === `/registry/jobs/kube-system/${job}`);
   // From the second check on, the previous one is deleted meanwhile. A deletion has no key here.
   const own = writes

@@ -7,7 +7,7 @@ import { fill } from '../support/etcd/fill.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { kubernetes } from '../support/tools/tools.ts';
 import { MIB } from '../support/util/units.ts';
-import { createJob, install, jobEnd, NAMESPACE } from './release.ts';
+import { createJob, install, waitForJob, NAMESPACE } from './release.ts';
 
 /** The guard as a static pod, placed on a node as the chart's ConfigMap says, and a cluster whose etcd is full. */
 
@@ -50,9 +50,9 @@ test('an installed guard does nothing while the cluster is healthy, and frees a 
 test('after the guard has freed the cluster, Jobs run again and the alarm is off', async () => {
   assert.equal(await node.etcd.etcdctl('alarm', 'list'), '');
   await createJob(node, 'look-1', NAMESPACE, GUARD);
-  assert.equal((await jobEnd(node, 'look-1')).type, 'Complete');
+  assert.equal((await waitForJob(node, 'look-1')).type, 'Complete');
   await createJob(node, 'run-1');
-  assert.equal((await jobEnd(node, 'run-1')).type, 'Complete');
+  assert.equal((await waitForJob(node, 'run-1')).type, 'Complete');
 });
 
 async function fillUp(): Promise<void> {

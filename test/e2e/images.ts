@@ -3,7 +3,7 @@ import { basename, join } from 'node:path';
 import { buildImage } from '../image/build.ts';
 import { CACHE, runEngine } from '../image/engine.ts';
 import { runProgram } from '../support/process/run-program.ts';
-import { say } from '../support/util/print.ts';
+import { printStatus } from '../support/util/print.ts';
 import { etcdBinary, etcdctl, etcdutl, kubernetes } from '../support/tools/tools.ts';
 
 /** The image under test as the node knows it. */
@@ -113,24 +113,29 @@ export async function prepareImages(): Promise<Archives> {
 }
 
 async function buildEtcd(image: string, version: '3.6' | '3.7'): Promise<void> {
-  const folder = await folderOf(image, {
+  const folder = await collectPrograms(image, {
     etcd: await etcdBinary(version),
     etcdctl: await etcdctl(version),
     etcdutl: await etcdutl(version),
   });
-  await buildOf(image, folder, { '/usr/local/bin/': ['etcd', 'etcdctl', 'etcdutl'] });
+  await buildProgramImage(image, folder, { '/usr/local/bin/': ['etcd', 'etcdctl', 'etcdutl'] });
 }
 
 async function buildKubeApiServer(): Promise<void> {
-  const folder = await folderOf(KUBE_APISERVER, { 'kube-apiserver': await kubernetes('kube-apiserver') });
+  const folder = await collectPrograms(KUBE_APISERVER, {
+    'kube-apiserver': await kubernetes('kube-apiserver'),
+  });
   await buildGo('go-runner', GO_RUNNER_SOURCE, folder);
   // As in the official image: a container without this capability cannot even start the program.
   await runProgram('setcap', ['cap_net_bind_service=+ep', join(folder, 'kube-apiserver')]);
-  await buildOf(KUBE_APISERVER, folder, { '/usr/local/bin/': ['kube-apiserver'], '/': ['go-runner'] });
+  await buildProgramImage(KUBE_APISERVER, folder, {
+    '/usr/local/bin/': ['kube-apiserver'],
+    '/': ['go-runner'],
+  });
 }
 
 /** A directory with programs to build an image from. `programs`: each one's name in there and its path here. */
-async function folderOf(image: string, programs: Record<string, string>): Promise<string> {
+async function collectPrograms(image: string, programs: Record<string, string>): Promise<string> {
   const folder = join(CACHE, `programs-${shortName(image)}`);
   await mkdir(folder, { recursive: true });
   for (const [name, path] of Object.entries(programs)) {
@@ -140,7 +145,11 @@ async function folderOf(image: string, programs: Record<string, string>): Promis
 }
 
 /** Builds an image that has only static programs. `where` maps directories in the image to their content. */
-async function buildOf(image: string, folder: string, where: Record<string, string[]>): Promise<void> {
+async function buildProgramImage(
+  image: string,
+  folder: string,
+  where: Record<string, string[]>,
+): Promise<void> {
   const copies = Object.entries(where).map(([target, names]) => `COPY ${names.join(' ')} ${target}\n`);
   await writeFile(join(folder, 'Dockerfile'), `FROM scratch\n${copies.join('')}ENV PATH=/usr/local/bin\n`);
   // With layers, an unchanged image keeps its ID.
@@ -181,7 +190,7 @@ async function archive(image: string): Promise<string> {
   const name = shortName(image);
   const target = join(ARCHIVES, `${name}-${id}.tar`);
   if (await stat(target).catch(() => undefined)) return target;
-  say(`exporting ${image} (some seconds)`);
+  printStatus(`exporting ${image} (some seconds)`);
   await mkdir(ARCHIVES, { recursive: true });
   for (const old of await readdir(ARCHIVES)) {
     if (/^(.+)-[0-9a-f]{64}\./.exec(old)?.[1] === name) await rm(join(ARCHIVES, old));

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cgroupFolders, removeCgroup } from '../support/kubernetes/cgroup.ts';
-import { namespacesEnv, PRIVATE } from '../support/kubernetes/private.ts';
+import { listCgroupPaths, removeCgroup } from '../support/kubernetes/cgroup.ts';
+import { buildNamespacesEnv, IN_NAMESPACES } from '../support/kubernetes/sandbox.ts';
 import { guardCgroup, guardProcess } from '../support/process/process-guard.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
@@ -29,14 +29,14 @@ exit $code
 async function again(): Promise<number> {
   await using scratch = await scratchFolder('e2e');
   const cgroup = `etcd-upkeep-e2e-${process.pid}`;
-  for (const folder of await cgroupFolders(cgroup)) guardCgroup(folder);
+  for (const folder of await listCgroupPaths(cgroup)) guardCgroup(folder);
   const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
   const init = ['/bin/sh', '-c', INIT, 'init', ADDRESS, scratch.path, ...command];
   const child = spawn('unshare', [...namespaces, ...init], {
     stdio: 'inherit',
     // Small machines put temporary files there, and there they end with this scope.
-    env: { ...process.env, TMPDIR: '/dev/shm', ...namespacesEnv({ cgroup, address: ADDRESS }) },
+    env: { ...process.env, TMPDIR: '/dev/shm', ...buildNamespacesEnv({ cgroup, address: ADDRESS }) },
   });
   guardProcess(child);
   await once(child, 'exit');
@@ -44,4 +44,4 @@ async function again(): Promise<number> {
   return child.exitCode ?? 1;
 }
 
-if (!PRIVATE) process.exit(await again());
+if (!IN_NAMESPACES) process.exit(await again());

@@ -45,7 +45,7 @@ export function startInformer(url: string, tls: ClientTls): Informer {
     const address = `${url}/api/v1/namespaces/default/configmaps${query}`;
     return new Promise((resolve, reject) => {
       const call = https.get(address, { ...files, agent: false, signal: ended.signal }, (response) => {
-        resolve({ status: response.statusCode ?? 0, lines: linesOf(response) });
+        resolve({ status: response.statusCode ?? 0, lines: readLines(response) });
       });
       call.on('error', reject);
     });
@@ -116,7 +116,7 @@ export function startInformer(url: string, tls: ClientTls): Informer {
 }
 
 /** Throws when the stream breaks. */
-async function* linesOf(stream: AsyncIterable<Buffer>): AsyncIterable<string> {
+async function* readLines(stream: AsyncIterable<Buffer>): AsyncIterable<string> {
   let rest = '';
   for await (const chunk of stream) {
     const lines = (rest + chunk.toString()).split('\n');

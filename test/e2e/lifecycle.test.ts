@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { assertReport } from '../support/run/assertions.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
-import { createJob, helmOn, install, jobEnd, logOf, NAMESPACE, upgrade } from './release.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
+import { createJob, runHelmOn, install, waitForJob, readPodLog, NAMESPACE, upgrade } from './release.ts';
 
 /** Tests a release and its backups through upgrades, certificate rotation and reinstallation. */
 
@@ -23,11 +23,11 @@ async function run() {
   const name = `run-${runs.length}`;
   runs.push(name);
   await createJob(node, name);
-  const { pods } = await jobEnd(node, name);
-  return (await logOf(node, pods[0]?.name ?? '')).report;
+  const { pods } = await waitForJob(node, name);
+  return (await readPodLog(node, pods[0]?.name ?? '')).report;
 }
 
-const backups = async () => (await filesBelow(node.backups)).filter((file) => file.endsWith('.zst'));
+const backups = async () => (await listFiles(node.backups)).filter((file) => file.endsWith('.zst'));
 
 test('the chart can be installed, upgraded with other values and rolled back', async () => {
   const notes = await install(node, { values: { clusterName: 'mine' } });
@@ -43,7 +43,7 @@ test('the chart can be installed, upgraded with other values and rolled back', a
 
   await upgrade(node, { values: { clusterName: 'mine', dryRun: true } });
   assertReport(await run(), 0, 'dry-run');
-  await helmOn(node, 'rollback', 'etcd-upkeep', '1');
+  await runHelmOn(node, 'rollback', 'etcd-upkeep', '1');
   assert.notEqual(await schedule(), '1 2 * * *');
   await run();
   await run();
@@ -75,7 +75,7 @@ test('rotated certificates are used from the next run on', async () => {
 
 test('backups survive an uninstall, and a new installation continues with them', async () => {
   const earlier = await backups();
-  await helmOn(node, 'uninstall', 'etcd-upkeep');
+  await runHelmOn(node, 'uninstall', 'etcd-upkeep');
   const left = await node.kubectl('-n', NAMESPACE, 'get', 'cronjob,job,serviceaccount', '-o', 'name');
   assert.doesNotMatch(left, /etcd-upkeep/);
   assert.deepEqual(await backups(), earlier);

@@ -2,8 +2,16 @@ import assert from 'node:assert/strict';
 import { stat } from 'node:fs/promises';
 import { after, afterEach, before, test } from 'node:test';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
-import { createJob, describedAs, helmOn, install, type JobSeen, jobEnd, NAMESPACE } from './release.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
+import {
+  createJob,
+  waitForDescription,
+  runHelmOn,
+  install,
+  type FinishedJob,
+  waitForJob,
+  NAMESPACE,
+} from './release.ts';
 
 /** After a mistake, helm or `kubectl describe` must show enough to fix it. */
 
@@ -16,7 +24,7 @@ before(async () => {
 after(() => node[Symbol.asyncDispose]());
 
 afterEach(async () => {
-  await helmOn(node, 'uninstall', 'etcd-upkeep', '--ignore-not-found', '--wait');
+  await runHelmOn(node, 'uninstall', 'etcd-upkeep', '--ignore-not-found', '--wait');
   await node.kubectl('-n', NAMESPACE, 'delete', 'jobs', '--all', '--wait');
 });
 
@@ -25,36 +33,40 @@ async function installed(values: object): Promise<void> {
   await createJob(node, 'attempt');
 }
 
-async function ended(values: object): Promise<JobSeen> {
+async function ended(values: object): Promise<FinishedJob> {
   await installed(values);
-  return jobEnd(node, 'attempt');
+  return waitForJob(node, 'attempt');
 }
 
 test('kubectl describe names a wrong certificate path', async () => {
   const cert = '/etc/kubernetes/pki/etcd/nobody.crt';
   await installed({ etcd: { tls: { hostPath: { cert } } } });
-  await describedAs(node, 'attempt', /FailedMount.*"etcd-cert".*hostPath type check failed: .*nobody\.crt/);
+  await waitForDescription(
+    node,
+    'attempt',
+    /FailedMount.*"etcd-cert".*hostPath type check failed: .*nobody\.crt/,
+  );
 });
 
 test('kubectl describe names a missing certificate Secret', async () => {
   await installed({ etcd: { tls: { existingSecret: 'nobody' } } });
-  await describedAs(node, 'attempt', /FailedMount.*secret "nobody" not found/);
+  await waitForDescription(node, 'attempt', /FailedMount.*secret "nobody" not found/);
 });
 
 test('kubectl describe names a key that the Secret lacks', async () => {
   await node.kubectl('-n', NAMESPACE, 'create', 'secret', 'generic', 'half', '--from-literal=ca.crt=x');
   await installed({ etcd: { tls: { existingSecret: 'half' } } });
-  await describedAs(node, 'attempt', /FailedMount.*references non-existent secret key: tls\.crt/);
+  await waitForDescription(node, 'attempt', /FailedMount.*references non-existent secret key: tls\.crt/);
 });
 
 test('kubectl describe names a missing password Secret', async () => {
   await installed({ etcd: { auth: { existingSecret: 'nobody' } } });
-  await describedAs(node, 'attempt', /secret "nobody" not found/);
+  await waitForDescription(node, 'attempt', /secret "nobody" not found/);
 });
 
 test('kubectl describe names a missing PVC', async () => {
   await installed({ backup: { persistence: { enabled: true, existingClaim: 'nobody' } } });
-  await describedAs(node, 'attempt', /FailedScheduling.*persistentvolumeclaim "nobody" not found/);
+  await waitForDescription(node, 'attempt', /FailedScheduling.*persistentvolumeclaim "nobody" not found/);
 });
 
 test('helm refuses an invalid value and says what to do', async () => {
@@ -73,14 +85,14 @@ test('an invalid variable fails the Job immediately: exit code 2, no second pod'
     pods.map(({ exitCode }) => exitCode),
     [2],
   );
-  await describedAs(node, 'attempt', /ETCDCTL_INSECURE_SKIP_TLS_VERIFY/);
+  await waitForDescription(node, 'attempt', /ETCDCTL_INSECURE_SKIP_TLS_VERIFY/);
 });
 
 test('if the pod cannot read the TLS key, the message names the chart value', async () => {
   const { reason, pods } = await ended({ podSecurityContext: { runAsUser: 65_532, runAsGroup: 65_532 } });
   assert.equal(reason, 'PodFailurePolicy');
   assert.equal(pods[0]?.exitCode, 2);
-  const text = await describedAs(node, 'attempt', /podSecurityContext\.runAsUser/);
+  const text = await waitForDescription(node, 'attempt', /podSecurityContext\.runAsUser/);
   assert.match(text, /ETCDCTL_KEY.*mode 0600.*uid 0/);
 });
 
@@ -98,8 +110,8 @@ test('if the pod cannot write to the host directory, the message names the chart
   await node.kubectl('-n', NAMESPACE, 'create', 'secret', 'generic', 'readable', ...args);
   const { pods } = await ended(values);
   assert.equal(pods[0]?.exitCode, 4);
-  await describedAs(node, 'attempt', /\/backups.*podSecurityContext\.fsGroup/);
-  assert.deepEqual(await filesBelow(node.backups), []);
+  await waitForDescription(node, 'attempt', /\/backups.*podSecurityContext\.fsGroup/);
+  assert.deepEqual(await listFiles(node.backups), []);
 });
 
 test('the Job retries if etcd is unreachable: exit code 3', async () => {
@@ -112,6 +124,10 @@ test('the Job retries if etcd is unreachable: exit code 3', async () => {
     pods.map(({ exitCode }) => exitCode),
     [3, 3],
   );
-  await describedAs(node, 'attempt', /127\.0\.0\.1:2999.*ECONNREFUSED|ECONNREFUSED.*127\.0\.0\.1:2999/);
+  await waitForDescription(
+    node,
+    'attempt',
+    /127\.0\.0\.1:2999.*ECONNREFUSED|ECONNREFUSED.*127\.0\.0\.1:2999/,
+  );
   assert.equal((await stat(node.backups)).isDirectory(), true);
 });

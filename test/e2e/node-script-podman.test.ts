@@ -3,7 +3,7 @@ import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { startNetwork } from '../support/kubernetes/network.ts';
-import { privateSite } from '../support/kubernetes/private.ts';
+import { readSandbox } from '../support/kubernetes/sandbox.ts';
 import { RELEASED_STORE, ZSTD } from '../support/backups/released-store.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { IMAGE } from './images.ts';
@@ -34,7 +34,7 @@ test('the node script works with podman', async () => {
   const env = [`PATH=/usr/local/sbin:${process.env.PATH}`, `CONTAINERS_CONF=${folder}/containers.conf`];
   const run = (script: string): Promise<string> =>
     host.inside('env', ...env, 'sh', '-ec', `exec 2>&1; cd /var/restore\n${script}`);
-  const archive = privateSite().archives.find((path) => path.includes('/etcd-upkeep-'));
+  const archive = readSandbox().archives.find((path) => path.includes('/etcd-upkeep-'));
   await run(
     `podman load --quiet --input ${archive}; podman tag ${IMAGE} ${RENAMED}; podman untag ${RENAMED} ${IMAGE}`,
   );

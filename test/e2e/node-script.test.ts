@@ -11,16 +11,16 @@ import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { age } from '../support/tools/tools.ts';
 import { IMAGE } from './images.ts';
-import { createJob, install, jobEnd, upgrade } from './release.ts';
+import { createJob, install, waitForJob, upgrade } from './release.ts';
 import {
-  configMaps,
+  listConfigMaps,
   createConfigMap,
   installNodeScript,
   KUBEADM_ETCD,
   TAGS,
   typeRestore,
   until,
-  untilApiServerIsReady,
+  waitForApiServer,
   writePrograms,
 } from './restore-setup.ts';
 import { readRunbook } from './runbook.ts';
@@ -54,7 +54,7 @@ before(async () => {
   values = { suspend: true, lockTtl: '5s', clusterName: 'shop', backup, nodeScript };
   await install(plane, { values });
   await createJob(plane, 'run');
-  const { type, message } = await jobEnd(plane, 'run');
+  const { type, message } = await waitForJob(plane, 'run');
   assert.equal(type, 'Complete', message);
   await installNodeScript(host);
 });
@@ -190,7 +190,7 @@ test('the node script finds an image that is pinned by digest', async () => {
   await run(`ctr -n k8s.io images tag ${IMAGE} ${pinned}`);
   await upgrade(plane, { values: { ...values, image: { repository: 'localhost/mirror/upkeep', digest } } });
   await createJob(plane, 'pinned');
-  assert.equal((await jobEnd(plane, 'pinned')).type, 'Complete');
+  assert.equal((await waitForJob(plane, 'pinned')).type, 'Complete');
   await upgrade(plane, { values });
   await run(`ctr -n k8s.io images rm ${IMAGE} ${RELEASED_IMAGE}`);
   const listed = await run('etcd-upkeep list');
@@ -215,8 +215,8 @@ test('after the loss of the PKI and the data, the store and the age key are enou
   assert.match(await terminal.expectExit(0), /kubeadm init/);
   // What kubeadm init writes. The machine has none of its images.
   await run('cd /var/lost; cp *.conf /etc/kubernetes/; cp manifests/* /etc/kubernetes/manifests/');
-  await untilApiServerIsReady(plane);
-  assert.deepEqual(await configMaps(plane), ['kept']);
+  await waitForApiServer(plane);
+  assert.deepEqual(await listConfigMaps(plane), ['kept']);
   t.diagnostic(`${((performance.now() - began) / 1000).toFixed(1)} s to the first kubectl get`);
 });
 

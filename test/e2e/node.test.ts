@@ -7,14 +7,14 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startCluster } from '../support/etcd/cluster.ts';
-import { cgroupFolders } from '../support/kubernetes/cgroup.ts';
+import { listCgroupPaths } from '../support/kubernetes/cgroup.ts';
 import { CONTROL_PLANE } from '../support/kubernetes/kubeadm.ts';
 import { startNode } from '../support/kubernetes/node.ts';
-import { apply, podEnd } from '../support/kubernetes/pods.ts';
-import { privateSite } from '../support/kubernetes/private.ts';
+import { apply, waitForPod } from '../support/kubernetes/pods.ts';
+import { readSandbox } from '../support/kubernetes/sandbox.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { IMAGE } from './images.ts';
-import { claimOf, localVolume, namespaceOf, secretOf } from './objects.ts';
+import { buildPvc, buildLocalVolume, buildNamespace, buildEtcdSecret } from './objects.ts';
 
 const startedAt = Date.now();
 const node = await startNode();
@@ -89,7 +89,7 @@ test("a pod with the host network and hostPath certificates reaches the node's e
       ],
     },
   });
-  const { phase, exitCode, message, log } = await podEnd(node, 'kube-system', 'host');
+  const { phase, exitCode, message, log } = await waitForPod(node, 'kube-system', 'host');
   assert.deepEqual({ phase, exitCode }, { phase: 'Succeeded', exitCode: 0 }, log);
   assert.equal(JSON.parse(message).outcome, 'dry-run');
   assert.deepEqual(await readdir(join(node.backups, 'etcd-upkeep')), []);
@@ -101,10 +101,10 @@ test('a restricted pod on the pod network reaches an external etcd and writes to
   const folder = await node.makeFolder('volume');
   await apply(
     node,
-    namespaceOf(namespace, 'restricted'),
-    localVolume('local', folder),
-    claimOf(namespace, 'backups'),
-    await secretOf(namespace, 'certificates', etcd),
+    buildNamespace(namespace, 'restricted'),
+    buildLocalVolume('local', folder),
+    buildPvc(namespace, 'backups'),
+    await buildEtcdSecret(namespace, 'certificates', etcd),
   );
   await node.kubectl('wait', '--for=create', 'serviceaccount/default', '-n', namespace, '--timeout=60s');
   await apply(node, {
@@ -138,7 +138,7 @@ test('a restricted pod on the pod network reaches an external etcd and writes to
       ],
     },
   });
-  const { phase, exitCode, log } = await podEnd(node, namespace, 'outside');
+  const { phase, exitCode, log } = await waitForPod(node, namespace, 'outside');
   assert.deepEqual({ phase, exitCode }, { phase: 'Succeeded', exitCode: 0 }, log);
   const [first = ''] = await readdir(folder);
   const { gid } = await stat(folder);
@@ -148,7 +148,7 @@ test('a restricted pod on the pod network reaches an external etcd and writes to
 
 test('a restricted namespace rejects a privileged pod', async () => {
   const namespace = 'refusing';
-  await apply(node, namespaceOf(namespace, 'restricted'));
+  await apply(node, buildNamespace(namespace, 'restricted'));
   await node.kubectl('wait', '--for=create', 'serviceaccount/default', '-n', namespace, '--timeout=60s');
   const pod = {
     apiVersion: 'v1',
@@ -188,7 +188,7 @@ const env = (variables: Record<string, string>) =>
 
 /** Lists the traces of a node: processes, mounts, control groups, network devices and files. */
 async function tracesOf(folder: string): Promise<string[]> {
-  const { cgroup } = privateSite();
+  const { cgroup } = readSandbox();
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name));
   const processes = await Promise.all(
     pids.map((pid) => readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')), // it has just ended
@@ -202,7 +202,7 @@ async function tracesOf(folder: string): Promise<string[]> {
       .map((line) => line.replaceAll('\0', ' '))
       .filter((line) => line.includes(folder) || /kubelet|containerd/.test(line)),
     ...mounts.filter((line) => line.includes(folder)),
-    ...(await cgroupFolders(cgroup)).filter((path) => existsSync(path)),
+    ...(await listCgroupPaths(cgroup)).filter((path) => existsSync(path)),
     ...devices,
     ...(existsSync(folder) ? [folder] : []),
   ];

@@ -3,7 +3,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ObjectsReport } from '../../src/run/state.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
-import { createJob, install, jobEnd, logOf } from './release.ts';
+import { createJob, install, waitForJob, readPodLog } from './release.ts';
 
 /** Compares the object counts of a run with those of kube-apiserver. */
 
@@ -23,8 +23,8 @@ before(async () => {
   await install(node);
   earlier = await countsOfApi(node);
   await createJob(node, 'count');
-  const job = await jobEnd(node, 'count');
-  const { report } = await logOf(node, job.pods[0]?.name ?? '');
+  const job = await waitForJob(node, 'count');
+  const { report } = await readPodLog(node, job.pods[0]?.name ?? '');
   assert.ok(report.objects, JSON.stringify(report));
   objects = report.objects;
   later = await countsOfApi(node);

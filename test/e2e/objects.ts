@@ -5,13 +5,13 @@ import { CONTROL_PLANE } from '../support/kubernetes/kubeadm.ts';
 /** Objects that an operator creates before the chart is installed. */
 
 /** A namespace that enforces a level of Pod Security. */
-export function namespaceOf(name: string, level: 'restricted' | 'baseline' | 'privileged'): object {
+export function buildNamespace(name: string, level: 'restricted' | 'baseline' | 'privileged'): object {
   const labels = { 'pod-security.kubernetes.io/enforce': level };
   return { apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels } };
 }
 
 /** A volume of the storage class `local` in a directory of the node. kubelet applies fsGroup to it. */
-export function localVolume(name: string, path: string): object {
+export function buildLocalVolume(name: string, path: string): object {
   const expression = { key: CONTROL_PLANE, operator: 'Exists' };
   return {
     apiVersion: 'v1',
@@ -29,7 +29,7 @@ export function localVolume(name: string, path: string): object {
 }
 
 /** A PVC that only a volume of the class `local` satisfies. */
-export function claimOf(namespace: string, name: string): object {
+export function buildPvc(namespace: string, name: string): object {
   return {
     apiVersion: 'v1',
     kind: 'PersistentVolumeClaim',
@@ -43,15 +43,15 @@ export function claimOf(namespace: string, name: string): object {
 }
 
 /** The Secret with what a client of that etcd needs, under the names that the chart expects. */
-export async function secretOf(namespace: string, name: string, { access }: Cluster): Promise<object> {
+export async function buildEtcdSecret(namespace: string, name: string, { access }: Cluster): Promise<object> {
   const { tls } = access;
   if (tls === undefined) throw new Error('that etcd has no certificates');
   const files = { 'ca.crt': tls.ca, 'tls.crt': tls.cert, 'tls.key': tls.key };
   const stringData: Record<string, string> = {};
   for (const [key, path] of Object.entries(files)) stringData[key] = await readFile(path, 'utf8');
-  return secret(namespace, name, stringData);
+  return buildSecret(namespace, name, stringData);
 }
 
-export function secret(namespace: string, name: string, stringData: Record<string, string>): object {
+export function buildSecret(namespace: string, name: string, stringData: Record<string, string>): object {
   return { apiVersion: 'v1', kind: 'Secret', metadata: { name, namespace }, stringData };
 }

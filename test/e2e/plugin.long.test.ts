@@ -5,15 +5,15 @@ import { createServer } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
-import { ageKey } from '../support/backups/age.ts';
+import { createAgeKey } from '../support/backups/age.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { openTerminal } from '../support/process/terminal.ts';
 import { helm } from '../support/tools/tools.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { until } from '../support/util/until.ts';
+import { waitUntil } from '../support/util/wait.ts';
 import { installPlugin, type Plugin, type PluginResult, readHistory } from './plugin.ts';
-import { createJob, helmOn, install, jobEnd, NAMESPACE, upgrade } from './release.ts';
+import { createJob, runHelmOn, install, waitForJob, NAMESPACE, upgrade } from './release.ts';
 
 /** The kubectl plugin on a node. The tests build on each other. */
 
@@ -78,7 +78,7 @@ test('a run shows its log as text, holds its backup, and counts as a run of the 
   assert.doesNotMatch(stdout, /"msg"/);
   assert.equal(pings, 1);
   assert.equal((await listBackups())[0]?.held, ODD);
-  await until('a success is recorded', async () => (await readHistory(node)).lastSuccessfulTime !== '');
+  await waitUntil('a success is recorded', async () => (await readHistory(node)).lastSuccessfulTime !== '');
 });
 
 test('other commands and a dry run leave the history alone, and send no heartbeat', async (t) => {
@@ -141,15 +141,15 @@ test('helm test and the backup CronJob work, and leave the last success of the r
   const earlier = await readHistory(node);
   for (const _ of ['first', 'repeated'])
     assert.match(
-      await helmOn(node, 'test', 'etcd-upkeep', '--logs'),
+      await runHelmOn(node, 'test', 'etcd-upkeep', '--logs'),
       /Phase: +Succeeded[^]*POD LOGS: etcd-upkeep-test/,
     );
   JSON.parse(assertExit(t, await plugin.call('check', '-o=json'), 0).stdout);
   assert.deepEqual(await readHistory(node), earlier);
   await createJob(node, 'hourly', NAMESPACE, 'etcd-upkeep-backup');
-  assert.equal((await jobEnd(node, 'hourly')).type, 'Complete');
+  assert.equal((await waitForJob(node, 'hourly')).type, 'Complete');
   await createJob(node, 'idle-guard', NAMESPACE, 'etcd-upkeep-guard');
-  await jobEnd(node, 'idle-guard');
+  await waitForJob(node, 'idle-guard');
   assert.equal((await listBackups()).length, 2);
   assert.equal((await readHistory(node)).lastSuccessfulTime, earlier.lastSuccessfulTime);
   const { stdout } = assertExit(t, await plugin.call('runs'), 0);
@@ -158,13 +158,13 @@ test('helm test and the backup CronJob work, and leave the last success of the r
 });
 
 test("an encrypted backup opens with --identity or the drill's key, and no Secret stays", async (t) => {
-  const key = await ageKey(node.folder, 'key, with=odd name.txt');
+  const key = await createAgeKey(node.folder, 'key, with=odd name.txt');
   const backup = { ageRecipients: [key.recipient] };
   await configure({ backup });
   assertExit(t, await plugin.call('run'), 0);
   assertExit(t, await plugin.call('verify', 'latest'), 2, /encrypted/);
   assertExit(t, await plugin.call('verify', 'latest', '--identity', key.file), 0);
-  await until('the Secret is gone', async () => !(await kubectl('get', 'secrets')).includes('verify'));
+  await waitUntil('the Secret is gone', async () => !(await kubectl('get', 'secrets')).includes('verify'));
 
   await copyFile(key.file, join(node.folder, 'key'));
   await kubectl('create', 'secret', 'generic', 'key', `--from-file=own=${join(node.folder, 'key')}`);
@@ -179,7 +179,7 @@ test('a failing run exits with its code, is not retried, and is listed with its 
   await configure({ etcd: { endpoints: ['https://127.0.0.1:1'], dialTimeout: '1s' } });
   const { stderr } = assertExit(t, await plugin.call('run'), 3);
   const [job = ''] = /etcd-upkeep-run-\w+/.exec(stderr) ?? [];
-  const { type, pods } = await jobEnd(node, job);
+  const { type, pods } = await waitForJob(node, job);
   assert.deepEqual([type, pods.length], ['Failed', 1]);
   const { stdout } = assertExit(t, await plugin.call('runs'), 0);
   assert.ok(stdout.endsWith(`  3     ${JSON.parse(pods[0]?.message ?? '').summary}\n`), stdout);
@@ -274,7 +274,10 @@ test('if the pod is deleted before it starts, it says so without waiting for the
   await configure({ nodeSelector: { disk: 'none' } });
   const selector = '--selector=etcd-upkeep/command=list';
   const result = plugin.call('list', '--start-timeout=600');
-  await until('the pod exists', async () => (await kubectl('get', 'pods', selector, '--output=name')) !== '');
+  await waitUntil(
+    'the pod exists',
+    async () => (await kubectl('get', 'pods', selector, '--output=name')) !== '',
+  );
   await kubectl('delete', 'pods', selector);
   assertExit(t, await result, 1, /the pod was deleted/);
 });

@@ -6,7 +6,7 @@ import type { Node } from '../support/kubernetes/node.ts';
 import { guardProcess } from '../support/process/process-guard.ts';
 import { kubernetes } from '../support/tools/tools.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { until } from '../support/util/until.ts';
+import { waitUntil } from '../support/util/wait.ts';
 import { NAMESPACE, RELEASE } from './release.ts';
 
 /** Helpers that call the kubectl plugin as an operator does. */
@@ -44,7 +44,7 @@ export async function installPlugin(node: Node, shell?: string[]) {
       return { code: child.exitCode, stdout: output.stdout, stderr: output.stderr, transcript };
     });
     const printed = (pattern: RegExp) =>
-      until(`the plugin prints ${pattern}`, () => pattern.test(output.both));
+      waitUntil(`the plugin prints ${pattern}`, () => pattern.test(output.both));
     return { child, ended, printed };
   }
   return { env, start, call: (...args: string[]) => start(...args).ended };

@@ -1,5 +1,5 @@
 import { installMissing } from '../support/tools/debian.ts';
-import { imagesEnv } from '../support/kubernetes/private.ts';
+import { buildImagesEnv } from '../support/kubernetes/sandbox.ts';
 import { PAUSE, prepareImages } from './images.ts';
 
 const PACKAGES = {
@@ -17,5 +17,5 @@ export async function prepareEndToEnd(): Promise<Record<string, string>> {
   if (process.getuid?.() !== 0)
     throw new Error('the end-to-end tests make namespaces: run them as root, on Linux');
   await installMissing('the end-to-end test', PACKAGES);
-  return imagesEnv({ ...(await prepareImages()), pause: PAUSE });
+  return buildImagesEnv({ ...(await prepareImages()), pause: PAUSE });
 }

@@ -11,8 +11,8 @@ import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { helm, kubernetes } from '../support/tools/tools.ts';
 import { PAUSE } from './images.ts';
-import { namespaceOf, secret } from './objects.ts';
-import { createJob, install, jobEnd, NAMESPACE } from './release.ts';
+import { buildNamespace, buildSecret } from './objects.ts';
+import { createJob, install, waitForJob, NAMESPACE } from './release.ts';
 import { type Runbook, readRunbook } from './runbook.ts';
 
 /** Recovers deleted and changed objects with the commands of docs/recover-one-object.md. */
@@ -47,7 +47,7 @@ before(async () => {
   await install(node, { values: { suspend: true } });
   await fillShop();
   await createJob(node, 'run');
-  const { type, message } = await jobEnd(node, 'run');
+  const { type, message } = await waitForJob(node, 'run');
   assert.equal(type, 'Complete', message);
   await saveScript(home);
 });
@@ -203,11 +203,11 @@ function service(name: string, spec: object): object {
 
 /** Fills a namespace with one object of every kind that needs special care. */
 async function fillShop(): Promise<void> {
-  await apply(node, namespaceOf(SHOP, 'restricted'), definition);
+  await apply(node, buildNamespace(SHOP, 'restricted'), definition);
   await node.kubectl('wait', '--for=condition=Established', `crd/${CRD}`, '--timeout=60s');
   await apply(
     node,
-    secret(SHOP, 'db-password', { password: 'secret' }),
+    buildSecret(SHOP, 'db-password', { password: 'secret' }),
     inShop('v1', 'ConfigMap', 'prices', { data: { apple: '2' } }),
     inShop('v1', 'ServiceAccount', 'default', { imagePullSecrets: [{ name: 'db-password' }] }),
     inShop('shop.example.com/v1', 'Cart', 'basket', { spec: { items: 3 }, status: { total: 6 } }, FINALIZERS),

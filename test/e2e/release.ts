@@ -20,7 +20,7 @@ const JOB_TIMEOUT_MS = 180_000;
 const POLL_MS = 250;
 
 /** How a cluster is reached. */
-export type Reach = Pick<Node, 'env' | 'kubectl'>;
+export type ClusterAccess = Pick<Node, 'env' | 'kubectl'>;
 
 export interface ReleaseOptions {
   namespace?: string;
@@ -33,15 +33,15 @@ export interface ReleaseOptions {
 }
 
 /** `helm install` (or `upgrade`) of the chart; what helm prints. */
-export function install(node: Reach, options: ReleaseOptions = {}): Promise<string> {
+export function install(node: ClusterAccess, options: ReleaseOptions = {}): Promise<string> {
   return apply('install', node, options);
 }
 
-export function upgrade(node: Reach, options: ReleaseOptions = {}): Promise<string> {
+export function upgrade(node: ClusterAccess, options: ReleaseOptions = {}): Promise<string> {
   return apply('upgrade', node, options);
 }
 
-async function apply(command: string, node: Reach, options: ReleaseOptions): Promise<string> {
+async function apply(command: string, node: ClusterAccess, options: ReleaseOptions): Promise<string> {
   const { namespace = NAMESPACE, values = {}, file, helm: version, args: more = [] } = options;
   const files = file === undefined ? [] : [`--values=${file}`];
   const args = [command, RELEASE, CHART, `--namespace=${namespace}`, ...files, '--values=-', ...more];
@@ -50,13 +50,13 @@ async function apply(command: string, node: Reach, options: ReleaseOptions): Pro
 }
 
 /** Any other helm command on the release. */
-export async function helmOn(node: Reach, ...args: string[]): Promise<string> {
+export async function runHelmOn(node: ClusterAccess, ...args: string[]): Promise<string> {
   return runProgram(await helm(), [...args, `--namespace=${NAMESPACE}`], { env: node.env });
 }
 
 /** Runs the job by hand, or that of another CronJob. */
 export async function createJob(
-  node: Reach,
+  node: ClusterAccess,
   name: string,
   namespace = NAMESPACE,
   cronJob = RELEASE,
@@ -66,7 +66,7 @@ export async function createJob(
 }
 
 /** How one pod of a Job went. */
-export interface PodSeen {
+export interface PodResult {
   name: string;
   phase: string;
   exitCode: number | undefined;
@@ -82,18 +82,22 @@ interface ContainerEnd {
 }
 
 /** How a Job ended. */
-export interface JobSeen {
+export interface FinishedJob {
   /** `Complete` or `Failed`, as the Job's condition says it. */
   type: string;
   /** The reason for a failure, such as `PodFailurePolicy`. */
   reason: string;
   message: string;
   /** The pods, oldest first. */
-  pods: PodSeen[];
+  pods: PodResult[];
 }
 
 /** Waits until the Job has ended. Throws with what `kubectl describe` shows of its pods when that takes too long. */
-export async function jobEnd(node: Reach, name: string, namespace = NAMESPACE): Promise<JobSeen> {
+export async function waitForJob(
+  node: ClusterAccess,
+  name: string,
+  namespace = NAMESPACE,
+): Promise<FinishedJob> {
   const deadline = Date.now() + JOB_TIMEOUT_MS;
   while (Date.now() < deadline) {
     const job: { status: { conditions?: JobCondition[] } } = await get(node, namespace, `job/${name}`);
@@ -102,7 +106,7 @@ export async function jobEnd(node: Reach, name: string, namespace = NAMESPACE): 
     );
     if (condition !== undefined) {
       const { type, reason = '', message = '' } = condition;
-      return { type, reason, message, pods: await podsOf(node, name, namespace) };
+      return { type, reason, message, pods: await listJobPods(node, name, namespace) };
     }
     await sleep(POLL_MS);
   }
@@ -117,7 +121,11 @@ interface JobCondition {
   message?: string;
 }
 
-export async function podsOf(node: Reach, job: string, namespace = NAMESPACE): Promise<PodSeen[]> {
+export async function listJobPods(
+  node: ClusterAccess,
+  job: string,
+  namespace = NAMESPACE,
+): Promise<PodResult[]> {
   const { items }: { items: PodAnswer[] } = await get(
     node,
     namespace,
@@ -151,23 +159,23 @@ interface ContainerStatus {
 }
 
 /** What `kubectl describe` shows a person of the Job's pods. */
-export function describePods(node: Reach, job: string, namespace = NAMESPACE): Promise<string> {
+export function describePods(node: ClusterAccess, job: string, namespace = NAMESPACE): Promise<string> {
   const selector = `--selector=batch.kubernetes.io/job-name=${job}`;
   return node.kubectl(`--namespace=${namespace}`, 'describe', 'pods', selector);
 }
 
 /** Waits until `kubectl describe` of the Job's pods matches. Otherwise throws with its complete output. */
-export async function describedAs(
-  node: Reach,
+export async function waitForDescription(
+  node: ClusterAccess,
   job: string,
-  said: RegExp,
+  pattern: RegExp,
   namespace = NAMESPACE,
 ): Promise<string> {
   const deadline = Date.now() + JOB_TIMEOUT_MS;
   for (;;) {
     const text = await describePods(node, job, namespace).catch(() => ''); // there is no pod yet
-    if (said.test(text)) return text;
-    if (Date.now() > deadline) throw new Error(`kubectl describe never said ${said}:\n${text}`);
+    if (pattern.test(text)) return text;
+    if (Date.now() > deadline) throw new Error(`kubectl describe never matched ${pattern}:\n${text}`);
     await sleep(POLL_MS);
   }
 }
@@ -180,19 +188,19 @@ export interface JobLog {
 }
 
 /** The log of a pod. Throws where it does not end with a report. */
-export async function logOf(node: Reach, pod: string, namespace = NAMESPACE): Promise<JobLog> {
+export async function readPodLog(node: ClusterAccess, pod: string, namespace = NAMESPACE): Promise<JobLog> {
   const text = await node.kubectl(`--namespace=${namespace}`, 'logs', pod);
-  return readLog(text);
+  return parseJobLog(text);
 }
 
-export function readLog(text: string): JobLog {
+export function parseJobLog(text: string): JobLog {
   const line: Report & { msg: string; time: string } = JSON.parse(text.trimEnd().split('\n').at(-1) ?? '{}');
   if (line.msg !== 'report') throw new Error(`the log does not end with a report:\n${text}`);
   return { text, report: line, reportedAt: Date.parse(line.time) };
 }
 
 /** Waits for the first Job that the CronJob's schedule creates, and returns its name. */
-export async function scheduledJob(node: Reach, known: string[] = []): Promise<string> {
+export async function waitForScheduledJob(node: ClusterAccess, known: string[] = []): Promise<string> {
   const deadline = Date.now() + JOB_TIMEOUT_MS;
   while (Date.now() < deadline) {
     const { items }: { items: { metadata: { name: string; annotations?: object } }[] } = await get(
@@ -213,11 +221,11 @@ export async function scheduledJob(node: Reach, known: string[] = []): Promise<s
 }
 
 /** Suspends the CronJob. */
-export async function suspend(node: Reach): Promise<void> {
+export async function suspend(node: ClusterAccess): Promise<void> {
   const patch = '--patch={"spec":{"suspend":true}}';
   await node.kubectl(`--namespace=${NAMESPACE}`, 'patch', `cronjob/${RELEASE}`, patch);
 }
 
-async function get<T>(node: Reach, namespace: string, ...what: string[]): Promise<T> {
+async function get<T>(node: ClusterAccess, namespace: string, ...what: string[]): Promise<T> {
   return JSON.parse(await node.kubectl(`--namespace=${namespace}`, 'get', ...what, '--output=json'));
 }

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
-import { createJob, install, jobEnd } from './release.ts';
+import { createJob, install, waitForJob } from './release.ts';
 import {
   assertControllersWork,
-  configMaps,
+  listConfigMaps,
   createConfigMap,
   damageEtcd,
   installNodeScript,
   KUBEADM_ETCD,
-  revisions,
+  readRevisions,
   TAGS,
   typeRestore,
   until,
@@ -29,7 +29,7 @@ before(async () => {
   await createConfigMap(plane, 'kept');
   await createConfigMap(plane, 'deleted-later');
   await createJob(plane, 'run');
-  const { type, message } = await jobEnd(plane, 'run');
+  const { type, message } = await waitForJob(plane, 'run');
   assert.equal(type, 'Complete', message);
   await plane.kubectl('delete', 'configmap', 'deleted-later');
   await createConfigMap(plane, 'made-later');
@@ -60,7 +60,7 @@ function startClock(t: TestContext): (event: string) => void {
 }
 
 async function assertThreeEqualMembers(): Promise<void> {
-  const { etcd: revision } = await revisions(plane);
+  const { etcd: revision } = await readRevisions(plane);
   assert.equal((await plane.etcdctl('member', 'list')).match(/started, .*, false/g)?.length, 3);
   const answer = await plane.etcdctl('endpoint', 'hashkv', `--rev=${revision}`, '--write-out=fields');
   const hashes = answer.match(/^"Hash" : \d+$/gm) ?? [];
@@ -72,7 +72,7 @@ test('three healthy nodes are restored with one command each, although the joins
   const report = startClock(t);
   const joins = Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
   t.diagnostic(await restoreOn(0, 'latest', '--replace-healthy'));
-  assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
+  assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
   report('the first kubectl get');
   t.diagnostic((await joins).join('\n'));
   report('all nodes have joined');
@@ -85,7 +85,7 @@ test('one broken member rejoins with one command', async (t) => {
   await damageEtcd(getHost(0));
   const report = startClock(t);
   assert.match(await restoreOn(0, '--join'), /restored cp-1/);
-  assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
+  assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
   report('the first kubectl get on that node');
   await assertThreeEqualMembers();
 });
@@ -106,7 +106,7 @@ test('after a quorum loss under load, no acknowledged write is lost', async (t) 
   const output = await restoreOn(0);
   t.diagnostic(output);
   assert.match(output, /Proposed: --from-member[^]*stored it as the backup/);
-  const found = await configMaps(plane);
+  const found = await listConfigMaps(plane);
   report(`the first kubectl get, after ${acknowledged.length} acknowledged writes`);
   assert.deepEqual(
     acknowledged.filter((name) => !found.includes(name)),

@@ -4,15 +4,15 @@ import { type ControlPlane, startControlPlane } from '../support/kubernetes/cont
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { createJob, install, jobEnd } from './release.ts';
+import { createJob, install, waitForJob } from './release.ts';
 import {
   assertControllersWork,
-  configMaps,
+  listConfigMaps,
   createConfigMap,
   damageEtcd,
   installNodeScript,
   KUBEADM_ETCD,
-  revisions,
+  readRevisions,
   TAGS,
   typeRestore,
   writePrograms,
@@ -40,7 +40,7 @@ before(async () => {
   await apply(plane, webhook('needed.example.com', 'Fail'));
   await apply(plane, webhook('optional.example.com', 'Ignore'));
   await createJob(plane, 'run');
-  const { type, message } = await jobEnd(plane, 'run');
+  const { type, message } = await waitForJob(plane, 'run');
   assert.equal(type, 'Complete', message);
   await createConfigMap(plane, 'made-later');
   await plane.kubectl('delete', 'namespace', 'shop', '--timeout=60s');
@@ -86,11 +86,11 @@ const restore = (...args: string[]): Promise<string> =>
 
 test('restore leaves a healthy etcd alone', async () => {
   await assert.rejects(restore('--yes'), /--replace-healthy/);
-  assert.deepEqual(await configMaps(plane), ['kept', 'made-later']);
+  assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
 });
 
 test('restore recovers a deleted namespace, and no controller acts before the restore is accepted', async (t) => {
-  const old = await revisions(plane);
+  const old = await readRevisions(plane);
   await assert.rejects(restore('latest', '--replace-healthy'), /Add --yes/);
   const began = performance.now();
   const said = await restore('latest', '--replace-healthy', '--yes');
@@ -102,14 +102,14 @@ test('restore recovers a deleted namespace, and no controller acts before the re
   assert.match(said, /secrets that come back: .*shop\/till/);
   assert.match(said, /configmaps +1 /);
   assert.match(said, /Nothing can be created until these webhooks .*: needed\.example\.com$/m);
-  assert.deepEqual(await configMaps(plane), ['kept']);
-  assert.ok((await revisions(plane)).etcd > old.etcd);
+  assert.deepEqual(await listConfigMaps(plane), ['kept']);
+  assert.ok((await readRevisions(plane)).etcd > old.etcd);
   await assertControllersWork(plane, 'new');
 });
 
 test('restore --undo brings back the previous data', async () => {
   await restore('--undo', '--yes');
-  assert.deepEqual(await configMaps(plane), ['kept', 'made-later']);
+  assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
   await assert.rejects(plane.kubectl('get', 'namespace', 'shop'), /not found/);
 });
 

@@ -2,31 +2,31 @@ import assert from 'node:assert/strict';
 import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { ageKey } from '../support/backups/age.ts';
+import { createAgeKey } from '../support/backups/age.ts';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { createAuthority } from '../support/tls/pki.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { startEtcdHosts } from './etcd-hosts.ts';
-import { createJob, install, jobEnd } from './release.ts';
+import { createJob, install, waitForJob } from './release.ts';
 import {
   AFTER,
   assertControllersWork,
   BUILD,
-  configMaps,
+  listConfigMaps,
   createConfigMap,
   KUBEADM_ETCD,
-  newestBackup,
-  revisions,
-  share,
+  findNewestBackup,
+  readRevisions,
+  copyUnpacked,
   START,
   STOP,
   SWAP,
   TAGS,
   UNPACK,
-  unpacking,
-  untilApiServerIsReady,
+  setUnpackVariables,
+  waitForApiServer,
   writePrograms,
 } from './restore-setup.ts';
 import { type Runbook, readRunbook } from './runbook.ts';
@@ -56,14 +56,14 @@ before(async () => {
   controlPlane = first;
   await writePrograms(programs);
   runbook = await readRunbook(programs);
-  const key = await ageKey(join(controlPlane.folder, 'restore'), 'backup-key.txt');
+  const key = await createAgeKey(join(controlPlane.folder, 'restore'), 'backup-key.txt');
   const backup = { ageRecipients: [key.recipient] };
   const values = { suspend: true, lockTtl: '5s', backup, etcd: { endpoints: endpoints.split(',') } };
   await install(plane, { values });
   await createConfigMap(plane, 'kept');
   await createConfigMap(plane, 'deleted-later');
   await createJob(plane, 'run');
-  const { type, message } = await jobEnd(plane, 'run');
+  const { type, message } = await waitForJob(plane, 'run');
   assert.equal(type, 'Complete', message);
   await plane.kubectl('delete', 'configmap', 'deleted-later');
   await createConfigMap(plane, 'made-later');
@@ -72,22 +72,26 @@ before(async () => {
 after(() => stack.disposeAsync());
 
 test('the runbook restores three external members together, and then Kubernetes', async (t) => {
-  const old = await revisions(plane);
-  await runbook.follow(controlPlane, UNPACK, unpacking(await newestBackup(controlPlane), members));
-  await share(controlPlane, members);
+  const old = await readRevisions(plane);
+  await runbook.follow(
+    controlPlane,
+    UNPACK,
+    setUnpackVariables(await findNewestBackup(controlPlane), members),
+  );
+  await copyUnpacked(controlPlane, members);
   await onMembers(BUILD);
-  assert.deepEqual(await configMaps(plane), ['kept', 'made-later'], 'nothing was stopped so far');
+  assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later'], 'nothing was stopped so far');
   const stoppedAt = Date.now();
   await runbook.follow(controlPlane, STOP);
   await onMembers(SWAP, (script) => `systemctl stop etcd\n${script}`);
   for (const member of members)
     await member.inside(join(programs, 'systemctl'), 'start', '--no-block', 'etcd');
   await runbook.follow(controlPlane, START);
-  await untilApiServerIsReady(plane);
+  await waitForApiServer(plane);
   t.diagnostic(`no API server for ${((Date.now() - stoppedAt) / 1000).toFixed(1)} s`);
 
-  assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
-  const now = await revisions(plane);
+  assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
+  const now = await readRevisions(plane);
   assert.ok(now.resourceVersion > old.resourceVersion && now.etcd > old.etcd, JSON.stringify({ old, now }));
 });
 
@@ -100,7 +104,7 @@ test('the restored data still belongs to the etcd user', async () => {
 test('controllers resume, and the next backup goes to the directory of the new cluster ID', async () => {
   await assertControllersWork(plane, 'new');
   await runbook.follow(controlPlane, AFTER);
-  const files = await filesBelow(join(controlPlane.folder, 'backups/etcd-upkeep'));
+  const files = await listFiles(join(controlPlane.folder, 'backups/etcd-upkeep'));
   assert.equal(new Set(files.map((file) => dirname(file))).size, 2, files.join(', '));
 });
 

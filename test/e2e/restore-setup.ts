@@ -5,7 +5,7 @@ import packageJson from '../../package.json' with { type: 'json' };
 import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
 import type { Host } from '../support/kubernetes/network.ts';
 import { plainEnv } from '../support/process/run-program.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { openTerminal } from '../support/process/terminal.ts';
 import { age, etcdutl, kubernetes } from '../support/tools/tools.ts';
 import { ETCD, IMAGE } from './images.ts';
@@ -55,14 +55,14 @@ export async function damageEtcd(host: Host): Promise<void> {
 }
 
 /** The path of the newest backup on a machine, as the machine sees it. */
-export async function newestBackup({ folder }: Host): Promise<string> {
-  const files = (await filesBelow(join(folder, 'backups'))).filter((file) => !file.endsWith('.json'));
+export async function findNewestBackup({ folder }: Host): Promise<string> {
+  const files = (await listFiles(join(folder, 'backups'))).filter((file) => !file.endsWith('.json'));
   const [newest = ''] = files.toSorted((a, b) => basename(b).localeCompare(basename(a)));
   return join('/var/backups', newest);
 }
 
 /** Sets the two variables of the block below `UNPACK`, as its reader does. */
-export const unpacking = (backup: string, members: readonly Host[]) => ({
+export const setUnpackVariables = (backup: string, members: readonly Host[]) => ({
   edit: (script: string): string =>
     script
       .replace(/^BACKUP=.*/m, `BACKUP=${backup}`)
@@ -73,12 +73,12 @@ export const unpacking = (backup: string, members: readonly Host[]) => ({
 });
 
 /** Copies what `UNPACK` wrote to other machines. They have no sshd. */
-export async function share(from: Host, to: readonly Host[]): Promise<void> {
+export async function copyUnpacked(from: Host, to: readonly Host[]): Promise<void> {
   for (const file of ['snapshot.db', 'flags', 'SHA256SUMS'])
     for (const { folder } of to) await cp(join(from.folder, 'restore', file), join(folder, 'restore', file));
 }
 
-export function untilApiServerIsReady({ kubectl }: Pick<ControlPlane, 'kubectl'>): Promise<void> {
+export function waitForApiServer({ kubectl }: Pick<ControlPlane, 'kubectl'>): Promise<void> {
   const isReady = async () => (await kubectl('get', '--raw', '/readyz').catch(String)) === 'ok';
   return until('the API server is ready', isReady, 3 * PATIENCE_MS);
 }
@@ -94,7 +94,7 @@ export async function createConfigMap({ kubectl }: ControlPlane, name: string): 
 }
 
 /** The sorted names of the ConfigMaps in `default`, without the one that a controller creates. */
-export async function configMaps({ kubectl }: ControlPlane): Promise<string[]> {
+export async function listConfigMaps({ kubectl }: ControlPlane): Promise<string[]> {
   const names = (await kubectl('get', 'configmaps', '--output=name')).trim().split('\n');
   return names
     .map((name) => name.replace('configmap/', ''))
@@ -103,7 +103,7 @@ export async function configMaps({ kubectl }: ControlPlane): Promise<string[]> {
 }
 
 /** The resourceVersion that a client would remember, and etcd's revision, both as numbers. */
-export async function revisions(plane: ControlPlane): Promise<{ resourceVersion: number; etcd: number }> {
+export async function readRevisions(plane: ControlPlane): Promise<{ resourceVersion: number; etcd: number }> {
   const list = await plane.kubectl('get', '--raw', '/api/v1/namespaces/default/configmaps');
   const { metadata }: { metadata: { resourceVersion: string } } = JSON.parse(list);
   const status: { Status: { header: { revision: number } } }[] = JSON.parse(

@@ -3,24 +3,24 @@ import { after, before, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { createJob, install, jobEnd } from './release.ts';
+import { createJob, install, waitForJob } from './release.ts';
 import {
   AFTER,
   assertControllersWork,
   BUILD,
-  configMaps,
+  listConfigMaps,
   createConfigMap,
   KUBEADM_ETCD,
-  newestBackup,
-  revisions,
-  share,
+  findNewestBackup,
+  readRevisions,
+  copyUnpacked,
   START,
   STOP,
   SWAP,
   TAGS,
   UNPACK,
-  unpacking,
-  untilApiServerIsReady,
+  setUnpackVariables,
+  waitForApiServer,
   writePrograms,
 } from './restore-setup.ts';
 import { type Runbook, readRunbook } from './runbook.ts';
@@ -42,7 +42,7 @@ before(async () => {
   await createConfigMap(plane, 'kept');
   await createConfigMap(plane, 'deleted-later');
   await createJob(plane, 'run');
-  const { type, message } = await jobEnd(plane, 'run');
+  const { type, message } = await waitForJob(plane, 'run');
   assert.equal(type, 'Complete', message);
   await plane.kubectl('delete', 'configmap', 'deleted-later');
   await createConfigMap(plane, 'made-later');
@@ -51,21 +51,21 @@ before(async () => {
 after(() => stack.disposeAsync());
 
 test('the runbook restores three members together from one file', async (t) => {
-  const old = await revisions(plane);
+  const old = await readRevisions(plane);
   const clusterId = await clusterIds();
   const [first, ...others] = plane.hosts;
   assert.ok(first);
-  await runbook.follow(first, UNPACK, unpacking(await newestBackup(first), plane.hosts));
-  await share(first, others);
+  await runbook.follow(first, UNPACK, setUnpackVariables(await findNewestBackup(first), plane.hosts));
+  await copyUnpacked(first, others);
   for (const host of plane.hosts) await runbook.follow(host, BUILD);
-  assert.deepEqual(await configMaps(plane), ['kept', 'made-later'], 'nothing was stopped so far');
+  assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later'], 'nothing was stopped so far');
   const stoppedAt = Date.now();
   for (const heading of [STOP, SWAP, START]) await everywhere(heading);
-  await untilApiServerIsReady(plane);
+  await waitForApiServer(plane);
   t.diagnostic(`no API server for ${((Date.now() - stoppedAt) / 1000).toFixed(1)} s`);
 
-  assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
-  const now = await revisions(plane);
+  assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
+  const now = await readRevisions(plane);
   assert.ok(now.resourceVersion > old.resourceVersion && now.etcd > old.etcd, JSON.stringify({ old, now }));
   assert.notDeepEqual(await clusterIds(), clusterId, 'no member of the old cluster could join');
 });
@@ -73,7 +73,7 @@ test('the runbook restores three members together from one file', async (t) => {
 test('after the restore, every node serves the same objects and the members hold the same data', async () => {
   for (const { address } of plane.hosts) {
     const server = `--server=https://${address}:6443`;
-    await untilApiServerIsReady({ kubectl: (...args) => plane.kubectl(server, ...args) });
+    await waitForApiServer({ kubectl: (...args) => plane.kubectl(server, ...args) });
     assert.match(await plane.kubectl(server, 'get', 'configmaps', '--output=name'), /deleted-later/);
   }
   const members = (await plane.etcdctl('member', 'list')).trim().split('\n');
@@ -102,7 +102,7 @@ async function clusterIds(): Promise<string[]> {
 }
 
 async function hashKv(): Promise<{ revision: number; hashes: string[] }> {
-  const { etcd: revision } = await revisions(plane);
+  const { etcd: revision } = await readRevisions(plane);
   const answer = await plane.etcdctl('endpoint', 'hashkv', `--rev=${revision}`, '--write-out=fields');
   return { revision, hashes: answer.match(/^"Hash" : \d+$/gm) ?? [] };
 }

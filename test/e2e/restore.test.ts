@@ -8,27 +8,27 @@ import { type ControlPlane, startControlPlane } from '../support/kubernetes/cont
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { PAUSE } from './images.ts';
 import { type Informer, startInformer } from './informer.ts';
-import { createJob, install, jobEnd } from './release.ts';
+import { createJob, install, waitForJob } from './release.ts';
 import {
   AFTER,
   assertControllersWork,
   BUILD,
-  configMaps,
+  listConfigMaps,
   createConfigMap,
   KUBEADM_ETCD,
-  newestBackup,
-  revisions,
+  findNewestBackup,
+  readRevisions,
   START,
   STOP,
   SWAP,
   TAGS,
   UNPACK,
-  unpacking,
+  setUnpackVariables,
   until,
-  untilApiServerIsReady,
+  waitForApiServer,
   writePrograms,
 } from './restore-setup.ts';
 import { type Runbook, readRunbook } from './runbook.ts';
@@ -44,7 +44,7 @@ let backup: string;
 /** An informer that stays connected during all tests. */
 let informer: Informer;
 /** The revisions from before the restore. */
-let old: Awaited<ReturnType<typeof revisions>>;
+let old: Awaited<ReturnType<typeof readRevisions>>;
 
 before(async () => {
   const network = stack.use(await startNetwork());
@@ -61,9 +61,9 @@ before(async () => {
   await apply(plane, deployment('web', 1));
   await replicas('web', 1);
   await createJob(plane, 'run');
-  const { type, message } = await jobEnd(plane, 'run');
+  const { type, message } = await waitForJob(plane, 'run');
   assert.equal(type, 'Complete', message);
-  backup = await newestBackup(host);
+  backup = await findNewestBackup(host);
 
   await plane.kubectl('delete', 'configmap', 'deleted-later');
   await createConfigMap(plane, 'made-later');
@@ -72,7 +72,7 @@ before(async () => {
   const client = await plane.authority.client({ name: 'informer', organization: 'system:masters' });
   informer = stack.use(startInformer(plane.url, { ca: plane.authority.ca, ...client }));
   await until('the informer has listed', () => informer.names.has('made-later'));
-  old = await revisions(plane);
+  old = await readRevisions(plane);
 });
 
 after(() => stack.disposeAsync());
@@ -90,7 +90,7 @@ test('if the backup is damaged or missing, the runbook fails before anything is 
   await assert.rejects(follow(STOP), /build the new data first/);
   await assert.rejects(follow(SWAP), /No such file/);
   assert.equal(await controlPlanePids(), pids);
-  assert.deepEqual(await configMaps(plane), ['kept', 'made-later']);
+  assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
   await host.inside('rm', '-rf', '/var/lib/etcd/restored');
 });
 
@@ -117,12 +117,12 @@ test('the runbook restores the backup, and stops nothing until the new data is b
 });
 
 test('after the restore, objects created since the backup are gone, and deleted objects are back', async () => {
-  assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept']);
+  assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
   await replicas('web', 1);
 });
 
 test('after the restore, a request for an old revision is refused as expired', async () => {
-  const now = await revisions(plane);
+  const now = await readRevisions(plane);
   assert.ok(now.resourceVersion > old.resourceVersion && now.etcd > old.etcd, JSON.stringify({ old, now }));
   assert.match(await watchFrom(old.resourceVersion), /too old resource version|Expired|"code":410/);
   const revision = `--rev=${old.etcd}`;
@@ -146,7 +146,7 @@ test('controllers, the scheduler and a kubelet that was not restarted resume aft
 
 test('the next backup is of the restored cluster, in the directory of its new ID', async () => {
   await follow(AFTER);
-  const files = await filesBelow(join(host.folder, 'backups/etcd-upkeep'));
+  const files = await listFiles(join(host.folder, 'backups/etcd-upkeep'));
   const names = files.flatMap((file) => parseBackupName(file.split('/').at(-1) ?? '') ?? []);
   assert.equal(names.length, 2, files.join(', '));
   assert.equal(new Set(files.map((file) => dirname(file))).size, 2);
@@ -157,26 +157,26 @@ test('the next backup is of the restored cluster, in the directory of its new ID
 });
 
 test('the runbook rolls back to the previous data, and revisions still only increase', async (t) => {
-  const now = await revisions(plane);
+  const now = await readRevisions(plane);
   await unpack((await host.inside('sh', '-c', 'ls /var/lib/etcd/member-before-restore-*/snap/db')).trim());
   await follow(BUILD, (script) => script.replace('snapshot restore', '$& --skip-hash-check'));
   await swap(t);
-  assert.deepEqual(await configMaps(plane), ['kept', 'made-later']);
-  assert.ok((await revisions(plane)).etcd > now.etcd);
+  assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
+  assert.ok((await readRevisions(plane)).etcd > now.etcd);
   await until('the informer was told', () => informer.expired === 2 && informer.names.has('made-later'));
   await replicas('web', 3);
 });
 
 test('without --bump-revision and --mark-compacted, watchers get no error and miss changes', async (t) => {
-  const known = await revisions(plane);
+  const known = await readRevisions(plane);
   const flags = / --bump-revision \S+ --mark-compacted/;
   await follow(UNPACK, (script) => {
     assert.match(script, flags);
-    return unpacking(backup, [host]).edit(script.replace(flags, ''));
+    return setUnpackVariables(backup, [host]).edit(script.replace(flags, ''));
   });
   await follow(BUILD);
   await swap(t);
-  assert.ok((await revisions(plane)).resourceVersion < known.resourceVersion);
+  assert.ok((await readRevisions(plane)).resourceVersion < known.resourceVersion);
   assert.equal(await watchFrom(known.resourceVersion), '', 'it is told nothing at all');
   // A refused informer retries twice a second. At most one more request means that the new API server accepted it.
   const { asked } = informer;
@@ -184,7 +184,7 @@ test('without --bump-revision and --mark-compacted, watchers get no error and mi
   assert.ok(informer.asked <= asked + 1, 'it was not refused');
   await createConfigMap(plane, 'unseen');
   await sleep(5000);
-  assert.ok((await configMaps(plane)).includes('unseen'));
+  assert.ok((await listConfigMaps(plane)).includes('unseen'));
   assert.equal(informer.expired, 2);
   assert.ok(!informer.names.has('unseen'));
 });
@@ -192,10 +192,10 @@ test('without --bump-revision and --mark-compacted, watchers get no error and mi
 test('the runbook also restores a node whose disk is empty', async (t) => {
   await host.inside('sh', '-c', 'kill -KILL $(pgrep -x etcd) && rm -r /var/lib/etcd/member');
   await host.inside('find', '/var/restore', '-mindepth', '1', '-delete');
-  await unpack(await newestBackup(host));
+  await unpack(await findNewestBackup(host));
   await follow(BUILD);
   await swap(t);
-  assert.deepEqual(await configMaps(plane), ['deleted-later', 'kept', 'made-after']);
+  assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept', 'made-after']);
 });
 
 test('the tests have run every command of the runbook, except the first and the third (see restore-command.test.ts)', () => {
@@ -211,12 +211,12 @@ const withWalDir = (script: string) => script.replace('flag wal-dir', 'flag data
 
 const snapshotHash = () => host.inside('sha256sum', '/var/restore/snapshot.db');
 
-const unpack = (file: string) => runbook.follow(host, UNPACK, unpacking(file, [host]));
+const unpack = (file: string) => runbook.follow(host, UNPACK, setUnpackVariables(file, [host]));
 
 async function swap(t: TestContext): Promise<void> {
   const stoppedAt = Date.now();
   for (const heading of [STOP, SWAP, START]) await follow(heading);
-  await untilApiServerIsReady(plane);
+  await waitForApiServer(plane);
   t.diagnostic(`no API server for ${((Date.now() - stoppedAt) / 1000).toFixed(1)} s`);
 }
 
@@ -257,7 +257,7 @@ async function replicas(name: string, count: number): Promise<void> {
 /** Changes a byte in the middle of the backup, and returns a function that reverts it. */
 async function damageBackup(): Promise<() => Promise<void>> {
   const folder = join(host.folder, 'backups/etcd-upkeep');
-  const [name = ''] = (await filesBelow(folder)).filter((file) => !file.endsWith('.json'));
+  const [name = ''] = (await listFiles(folder)).filter((file) => !file.endsWith('.json'));
   const path = join(folder, name);
   const whole = await readFile(path);
   const damaged = Buffer.from(whole);

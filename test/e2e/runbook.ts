@@ -32,7 +32,7 @@ export async function readRunbook(
   path: string,
   { page = 'docs/restore.md', env = {} }: RunbookOptions = {},
 ): Promise<Runbook> {
-  const blocks = blocksOf(await readFile(join(REPOSITORY, page), 'utf8'));
+  const blocks = parseBlocks(await readFile(join(REPOSITORY, page), 'utf8'));
   const variables = Object.entries({ ...env, PATH: `${path}:${process.env.PATH}` }).map(
     ([name, value]) => `${name}=${value}`,
   );
@@ -46,9 +46,9 @@ export async function readRunbook(
     if (scripts === undefined) throw new Error(`${page} has no commands below "${heading}"`);
     const printed: string[] = [];
     for (const script of scripts) {
-      const said = await host.inside('env', ...variables, 'bash', '-c', `exec 2>&1\n${edit(script)}`);
-      if (!said.endsWith('--- done\n')) throw new Error(`this does not end as ${page} says:\n${said}`);
-      printed.push(said);
+      const output = await host.inside('env', ...variables, 'bash', '-c', `exec 2>&1\n${edit(script)}`);
+      if (!output.endsWith('--- done\n')) throw new Error(`this does not end as ${page} says:\n${output}`);
+      printed.push(output);
     }
     return printed.join('');
   }
@@ -57,7 +57,7 @@ export async function readRunbook(
 }
 
 /** The blocks of commands by the heading right above them. */
-function blocksOf(text: string): Map<string, string[]> {
+function parseBlocks(text: string): Map<string, string[]> {
   const blocks = new Map<string, string[]>();
   for (const part of text.split(/\n#{2,} /).slice(1)) {
     const [heading = ''] = part.split('\n', 1);

@@ -10,7 +10,7 @@ export interface Write {
 }
 
 /** All writes between two revisions, including the later one. They must not be compacted. */
-export async function writesBetween(cluster: Cluster, from: number, to: number): Promise<Write[]> {
+export async function listWritesBetween(cluster: Cluster, from: number, to: number): Promise<Write[]> {
   const client = await connectEtcd(cluster, await cluster.leader());
   const writes: Write[] = [];
   const all = { key: Buffer.from('\0'), range_end: Buffer.from('\0') };

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { onlyBackup } from '../support/backups/stored-backup.ts';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 
 /** Members that serve https, and also plain http behind a counting proxy. They advertise only http. */
@@ -51,12 +51,12 @@ test('members that advertise http are contacted at their configured https endpoi
         (text) => text.includes(`is reached through ${endpoint}`) && told(index).test(text),
       ),
     );
-  await onlyBackup(store.path);
+  await readSingleBackup(store.path);
 });
 
 test('members that advertise http, with one https endpoint: that member is backed up, the others are left alone, exit 5', async () => {
   await using store = await scratchFolder('store');
-  const before = await tracesOf(cluster);
+  const before = await captureState(cluster);
   const { clientUrl, id } = cluster.member(1);
   const env = { ...settings, ETCDCTL_ENDPOINTS: clientUrl, BACKUP_STORE: `file://${store.path}` };
   const report = assertRunEnded(await runJob(env), 5, 'partial');
@@ -67,7 +67,7 @@ test('members that advertise http, with one https endpoint: that member is backe
     const { name } = cluster.member(index);
     assert.ok(report.problems.some((text) => text.startsWith(`member ${name} `) && told(index).test(text)));
   }
-  assert.equal((await onlyBackup(store.path)).manifest.member.id, id);
+  assert.equal((await readSingleBackup(store.path)).manifest.member.id, id);
   await assertUntouched(cluster, before, { locked: true });
 });
 

@@ -9,14 +9,14 @@ import { type PeerProxy, startPeerProxy } from '../support/proxies/peer-proxy.ts
 import { assertRunEnded } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 
 test('if members are reachable only through a load balancer, the backup is of the member whose revision it records', async () => {
   await using place = await startPlace();
   await using balancer = await startBalancer((turn) => place.targets[turn % 2]);
   await using store = await scratchFolder('store');
   const report = assertRunEnded(await runJob(environment(balancer, store)), 5, 'partial');
-  const backup = await onlyBackup(store.path);
+  const backup = await readSingleBackup(store.path);
   assert.equal(backup.manifest.member.id, report.members.find(({ version }) => version !== undefined)?.id);
   await using restored = await restoreBackup(backup);
   const { revision } = await restored.member(0).status();
@@ -35,7 +35,7 @@ test('if a load balancer routes to the inspected member only once, no backup is 
     report.error ?? '',
     /did not reach the inspected member, .* behind a load balancer: use the members' own endpoints/,
   );
-  assert.deepEqual(await filesBelow(store.path), []);
+  assert.deepEqual(await listFiles(store.path), []);
 });
 
 test('a load balancer in front of reachable members is bypassed, so it cannot misdirect the snapshot', async () => {
@@ -48,7 +48,7 @@ test('a load balancer in front of reachable members is bypassed, so it cannot mi
   // With one follower left, the backup is from the member that the balancer reached first.
   await cluster.members.find((member) => member !== follower && member !== leader)?.stop();
   assertRunEnded(await runJob(environment(balancer, store)), 5, 'partial');
-  assert.equal((await onlyBackup(store.path)).manifest.member.id, follower?.id);
+  assert.equal((await readSingleBackup(store.path)).manifest.member.id, follower?.id);
 });
 
 const environment = (balancer: { url: string }, store: { path: string }): Record<string, string> => ({

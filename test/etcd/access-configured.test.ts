@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { onlyBackup } from '../support/backups/stored-backup.ts';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxiedCluster } from '../support/proxies/tcp-proxied-cluster.ts';
 import { startTcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { MIB } from '../support/util/units.ts';
@@ -45,10 +45,10 @@ describe('a member that advertises the address of another etcd with the same IDs
     assert.deepEqual([mine.clusterId, mine.memberId], [theirs.clusterId, theirs.memberId]);
     await fill(ours, { keys: 7, valueBytes: 10_000, overwrites: 5 });
     await fill(other, { keys: 3, valueBytes: 10_000, overwrites: 5 });
-    const before = await tracesOf(other);
+    const before = await captureState(other);
     const report = assertRunEnded(await runJob(env), 0, 'ok');
     assertSteps(report, { backup: 'done', compact: 'done', defragment: 'done' });
-    const { manifest } = await onlyBackup(`${store.path}/twin`);
+    const { manifest } = await readSingleBackup(`${store.path}/twin`);
     assert.equal(manifest.keys, 7 + 1, 'with the lock');
     assert.equal(manifest.database?.quota, 64 * MIB);
     await assertUntouched(other, before);

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy } from '../support/proxies/tcp-proxy.ts';
 
 const cluster = await startCluster({ size: 3 });
@@ -30,7 +30,7 @@ test('an endpoint where nothing listens: exit 3, and the error says so', async (
   const env = { ...patient, BACKUP_STORE: `file://${store.path}`, ETCDCTL_ENDPOINTS: endpoint };
   const report = assertRunEnded(await runJob(env), 3, 'failed');
   assert.ok(report.error?.includes(`${endpoint}: connect ECONNREFUSED`), report.error);
-  assert.deepEqual(await filesBelow(store.path), []);
+  assert.deepEqual(await listFiles(store.path), []);
 });
 
 test('a host name that does not resolve: exit 3, and the error names it', async () => {
@@ -64,7 +64,7 @@ test('a hanging endpoint and a dead one do not keep the run from using the one t
       ),
       `nobody is told that ${endpoint} does not answer: ${report.warnings.join('; ')}`,
     );
-  await onlyBackup(store.path);
+  await readSingleBackup(store.path);
 });
 
 test('two endpoints of one member, and a proxy in front of it, count as one member', async () => {
@@ -77,7 +77,7 @@ test('two endpoints of one member, and a proxy in front of it, count as one memb
   const report = assertRunEnded(await runJob(env), 0, 'ok');
   assert.equal(report.members.length, 1);
   assert.deepEqual(report.warnings, []);
-  await onlyBackup(store.path);
+  await readSingleBackup(store.path);
 });
 
 test('with a proxy in front of one of three members as the only endpoint, every member is found and compacted', async () => {
@@ -101,7 +101,7 @@ test('a member whose advertised URL is dead is contacted at the configured endpo
   const env = { ...settings, BACKUP_STORE: `file://${store.path}`, ETCDCTL_ENDPOINTS: clientUrl };
   const report = assertRunEnded(await runJob(env), 0, 'ok');
   assertSteps(report, { backup: 'done', compact: 'done' });
-  await onlyBackup(store.path);
+  await readSingleBackup(store.path);
 });
 
 test('DISCOVER_MEMBERS=false with an endpoint for every member works like discovery', async () => {
@@ -115,7 +115,7 @@ test('DISCOVER_MEMBERS=false with an endpoint for every member works like discov
 
 test('DISCOVER_MEMBERS=false and one endpoint of three: backed up, the rest left alone, exit 5', async () => {
   await using store = await scratchFolder('store');
-  const before = await tracesOf(cluster);
+  const before = await captureState(cluster);
   const report = assertRunEnded(
     await runJob({
       ...settings,
@@ -133,7 +133,7 @@ test('DISCOVER_MEMBERS=false and one endpoint of three: backed up, the rest left
     assert.ok(
       report.problems.some((text) => text.includes(name) && text.includes('DISCOVER_MEMBERS is false')),
     );
-  const { manifest } = await onlyBackup(store.path);
+  const { manifest } = await readSingleBackup(store.path);
   assert.deepEqual(manifest.problems, report.problems);
   await assertUntouched(cluster, before, { locked: true });
 });
@@ -141,7 +141,7 @@ test('DISCOVER_MEMBERS=false and one endpoint of three: backed up, the rest left
 test('endpoints of two clusters: exit 2, both are named and neither is changed', async () => {
   await using other = await startCluster();
   await using store = await scratchFolder('store');
-  const before = await Promise.all([tracesOf(cluster), tracesOf(other)]);
+  const before = await Promise.all([captureState(cluster), captureState(other)]);
   const endpoints = `${cluster.member(0).clientUrl},${other.endpoints}`;
   const env = { ...settings, BACKUP_STORE: `file://${store.path}`, ETCDCTL_ENDPOINTS: endpoints };
   const report = assertRunEnded(await runJob(env), 2, 'failed');
@@ -150,5 +150,5 @@ test('endpoints of two clusters: exit 2, both are named and neither is changed',
     assert.ok(report.error?.includes(clientUrl));
   await assertUntouched(cluster, before[0]);
   await assertUntouched(other, before[1]);
-  assert.deepEqual(await filesBelow(store.path), []);
+  assert.deepEqual(await listFiles(store.path), []);
 });

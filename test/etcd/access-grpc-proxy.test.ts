@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { startGrpcProxy } from '../support/proxies/grpc-proxy.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
 
 const cluster = await startCluster({ size: 3 });
 after(() => cluster[Symbol.asyncDispose]());
@@ -33,7 +33,7 @@ describe("etcd's grpc-proxy is the only endpoint: exit 3, the error names it, an
       await using store = await scratchFolder('store');
       await using proxy = await startGrpcProxy(members, options);
       if ('resolverPrefix' in options) await registered(options.resolverPrefix);
-      const before = await tracesOf(cluster);
+      const before = await captureState(cluster);
       const result = await runJob({
         ...settings,
         ...env,
@@ -50,7 +50,7 @@ describe("etcd's grpc-proxy is the only endpoint: exit 3, the error names it, an
       assert.match(report.error ?? '', /Use the members' own endpoints/);
       assert.doesNotMatch(result.stdout, /no leader|refuses writes/);
       await assertUntouched(cluster, before);
-      assert.deepEqual(await filesBelow(store.path), []);
+      assert.deepEqual(await listFiles(store.path), []);
     });
   }
 });
@@ -79,7 +79,7 @@ describe('a grpc-proxy and a member as endpoints', () => {
       assert.ok(
         warnings[0]?.startsWith(`${proxy.url} in ETCDCTL_ENDPOINTS is not used: it is etcd's grpc-proxy`),
       );
-      await onlyBackup(store.path);
+      await readSingleBackup(store.path);
     });
   }
 });
@@ -103,5 +103,5 @@ test('a member that advertises a grpc-proxy is not contacted through it: backed 
   );
   assertSteps(report, { backup: 'done', compact: 'refused' });
   assert.equal(report.problems.filter((text) => text.includes("it is etcd's grpc-proxy")).length, 2);
-  assert.equal((await onlyBackup(store.path)).manifest.member.id, id);
+  assert.equal((await readSingleBackup(store.path)).manifest.member.id, id);
 });

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { askGateway } from '../support/etcd/gateway.ts';
+import { callGateway } from '../support/etcd/gateway.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { jwtFlag } from '../support/etcd/jwt-keys.ts';
+import { createJwtFlag } from '../support/etcd/jwt-keys.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy } from '../support/proxies/tcp-proxy.ts';
 import type { EtcdVersion } from '../support/tools/tools.ts';
 
@@ -29,7 +29,7 @@ const env = { ...cluster.env, BACKUP_STORE: `file://${store.path}`, COMPACTION_R
 
 /** The run fails with code 2 and says what to do, once; nothing has changed and the password is nowhere. */
 async function assertRefused(given: Record<string, string>, why: RegExp): Promise<void> {
-  const before = await tracesOf(cluster);
+  const before = await captureState(cluster);
   await assertRefusal(given, why);
   await assertUntouched(cluster, before);
 }
@@ -45,12 +45,12 @@ async function assertRefusal(given: Record<string, string>, why: RegExp): Promis
   const { ETCDCTL_PASSWORD: password } = given;
   for (const text of [result.stdout, result.terminationMessage])
     assert.ok(!password || !text?.includes(JSON.stringify(password).slice(1, -1)));
-  assert.deepEqual(await filesBelow(store.path), []);
+  assert.deepEqual(await listFiles(store.path), []);
 }
 
 async function addUser(name: string, password: string): Promise<void> {
   const { clientUrl } = cluster.member(0);
-  await askGateway(clientUrl, cluster.access, 'auth/user/add', { body: { name, password } });
+  await callGateway(clientUrl, cluster.access, 'auth/user/add', { body: { name, password } });
 }
 
 test('a wrong password: exit 2, saying what to check', async () => {
@@ -81,11 +81,11 @@ test('a user who may read and write every key but is not root: exit 2', async ()
   const { clientUrl } = cluster.member(0);
   const all = Buffer.from('\0').toString('base64');
   await addUser('writer', 'secret-of-writer');
-  await askGateway(clientUrl, cluster.access, 'auth/role/add', { body: { name: 'writer' } });
-  await askGateway(clientUrl, cluster.access, 'auth/role/grant', {
+  await callGateway(clientUrl, cluster.access, 'auth/role/add', { body: { name: 'writer' } });
+  await callGateway(clientUrl, cluster.access, 'auth/role/grant', {
     body: { name: 'writer', perm: { permType: 'READWRITE', key: all, range_end: all } },
   });
-  await askGateway(clientUrl, cluster.access, 'auth/user/grant', {
+  await callGateway(clientUrl, cluster.access, 'auth/user/grant', {
     body: { user: 'writer', role: 'writer' },
   });
   // In a cluster of one, the snapshot is the first request that needs the root role.
@@ -106,7 +106,7 @@ test('the correct password works, also as name:password in one variable, and the
   });
   assertRunEnded(result, 0, 'ok');
   assert.ok(!result.stdout.includes('a pass:word'));
-  await using restored = await restoreBackup(await onlyBackup(here.path), { auth });
+  await using restored = await restoreBackup(await readSingleBackup(here.path), { auth });
   assert.match(await restored.etcdctl('auth', 'status'), /Authentication Status: true/);
 });
 
@@ -126,7 +126,7 @@ test('a client certificate with the name root replaces the password', async () =
   await using here = await scratchFolder('store');
   const result = await runJob({ ...cluster.env, ...access, BACKUP_STORE: `file://${here.path}` });
   assertRunEnded(result, 0, 'nothing-needed');
-  await onlyBackup(here.path);
+  await readSingleBackup(here.path);
 });
 
 // These tests mostly wait for a slow snapshot.
@@ -151,18 +151,21 @@ describe('a token that expires in the middle of the run', { concurrency: 3 }, ()
         report.steps.backup.durationMs > 2 * TTL_SECONDS * 1000,
         'the token did not expire meanwhile',
       );
-      await onlyBackup(here.path);
+      await readSingleBackup(here.path);
     });
   }
 });
 
 test('a role that is added during the run invalidates every JWT token, and the run continues with new ones', async () => {
   await using keys = await scratchFolder('jwt');
-  await using proxied = await startProxiedCluster({ auth, extraArgs: [CHEAP_HASHES, jwtFlag(keys.path)] });
+  await using proxied = await startProxiedCluster({
+    auth,
+    extraArgs: [CHEAP_HASHES, createJwtFlag(keys.path)],
+  });
   await fill(proxied.cluster, { keys: 20, valueBytes: 1000, overwrites: 10 });
   const { clientUrl } = proxied.cluster.member(0);
   const addRole = (name: string) =>
-    askGateway(clientUrl, proxied.cluster.access, 'auth/role/add', { body: { name } });
+    callGateway(clientUrl, proxied.cluster.access, 'auth/role/add', { body: { name } });
   const added = new Set<string>();
   // Adds a role once before each kind of call, so that the run's next call has a token that is older than the role.
   for (const method of ['HashKV', 'Alarm', 'Snapshot', 'Defragment']
@@ -190,7 +193,7 @@ test('a password that is changed in the middle of the run: exit 5, and the repor
   const body = { name: auth.user, password: 'another' };
   let changed: Promise<unknown> | undefined;
   proxied.before('Maintenance/Defragment', async () => {
-    changed ??= askGateway(here.member(0).clientUrl, here.access, 'auth/user/changepw', { body });
+    changed ??= callGateway(here.member(0).clientUrl, here.access, 'auth/user/changepw', { body });
     await changed;
   });
   const report = assertRunEnded(await runJob(proxied.env()), 5, 'partial');

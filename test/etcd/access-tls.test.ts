@@ -6,7 +6,7 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { createServer as createTlsServer } from 'node:tls';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { freePort } from '../support/util/free-port.ts';
@@ -14,7 +14,7 @@ import { createAuthority } from '../support/tls/pki.ts';
 import { assertRunEnded } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
 
 const cluster = await startCluster({ tls: true });
 const plain = await startCluster();
@@ -37,12 +37,12 @@ const env = { ...cluster.env, ...settings };
 
 /** Asserts that the run exits with 3 and this reason, without an OpenSSL dump, and changes nothing. */
 async function assertUnreachable(given: Record<string, string>, why: RegExp): Promise<void> {
-  const before = await tracesOf(cluster);
+  const before = await captureState(cluster);
   const report = assertRunEnded(await runJob(given), 3, 'failed');
   assert.match(report.error ?? '', why);
   assert.doesNotMatch(report.error ?? '', /\n|routines|openssl|--use-system-ca|20\d\d-/);
   await assertUntouched(cluster, before);
-  assert.deepEqual(await filesBelow(store), []);
+  assert.deepEqual(await listFiles(store), []);
 }
 
 test('a CA that did not sign the server certificate: exit 3, and the error names the variable', async () => {
@@ -113,7 +113,7 @@ test('a server certificate that covers the address passes, and nothing but log l
   const result = await runJob({ ...env, BACKUP_STORE: `file://${folderHere.path}` });
   assertRunEnded(result, 0, 'ok'); // an IP address as TLS server name makes Node warn, which must not reach the log
   assert.doesNotMatch(result.stdout, /DEP0123|ServerName/);
-  await onlyBackup(folderHere.path);
+  await readSingleBackup(folderHere.path);
 });
 
 test('an expired server certificate: exit 3, and the error says whose certificate it is', async () => {

@@ -6,7 +6,7 @@ import { fill } from '../support/etcd/fill.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { onlyBackup } from '../support/backups/stored-backup.ts';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
 
 /** Each member's flags, to which one is added before it is started anew. */
 const flags: string[][] = [[], [], []];
@@ -51,7 +51,7 @@ test('a member that was restarted as a new cluster with its old ID does not coun
     const told = `^member ${lost.name} .*: a member of another cluster \\(${anew.clusterId}\\) responds there$`;
     assert.match(problem ?? '', new RegExp(told));
     assert.deepEqual(others, []);
-    const { manifest } = await onlyBackup(store.path);
+    const { manifest } = await readSingleBackup(store.path);
     assert.notEqual(manifest.member.id, lost.id);
     assert.equal(manifest.cluster.id, before?.clusterId);
     assert.equal(manifest.keys, 20 + 1, 'with the lock');

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { open } from 'node:fs/promises';
 import { after, before, beforeEach, describe, test } from 'node:test';
-import { assertBackupFails, isSecondTry } from '../support/run/failing-backup.ts';
+import { assertBackupFails, isBackupRetry } from '../support/run/failing-backup.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { flipAfter } from '../support/proxies/flip-bit.ts';
+import { flipBitAfter } from '../support/proxies/flip-bit.ts';
 import type { Job } from '../support/process/run-job.ts';
-import { settledSize } from '../support/etcd/settled-size.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { startTcpProxiedCluster, type TcpProxiedCluster } from '../support/proxies/tcp-proxied-cluster.ts';
 import type { TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
-import { until } from '../support/util/until.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 const MIB = 2 ** 20;
 
@@ -19,9 +19,9 @@ describe('a backup that fails leaves nothing in the store and changes nothing', 
   before(async () => {
     proxied = await startTcpProxiedCluster();
     await fill(proxied.cluster, { keys: 100, valueBytes: 16_384, overwrites: 4 });
-    await settledSize(proxied.cluster);
+    await waitForStableSize(proxied.cluster);
     // The markers below need the storage version in the stream. A member can set it up to 4 s after its start.
-    await until('every member has a storage version', async () => {
+    await waitUntil('every member has a storage version', async () => {
       const status = await proxied.cluster.etcdctl('endpoint', 'status', '--write-out=fields');
       return status.match(/"StorageVersion" : "3\.6/g)?.length === proxied.proxies.length;
     });
@@ -62,7 +62,7 @@ describe('a backup that fails leaves nothing in the store and changes nothing', 
   };
   for (const [what, { marker, offset, reason }] of Object.entries(wire)) {
     test(`the backup fails if one bit of ${what} is flipped on the wire`, async () => {
-      everywhere((proxy) => proxy.tamper(flipAfter(Buffer.from(marker, 'hex'), offset)));
+      everywhere((proxy) => proxy.tamper(flipBitAfter(Buffer.from(marker, 'hex'), offset)));
       const failure = await assertBackupFails(proxied.cluster);
       assert.match(failure.reason, reason);
     });
@@ -81,7 +81,7 @@ describe('a backup that fails leaves nothing in the store and changes nothing', 
       async () => everywhere((proxy) => void proxy.reset()),
     );
     assert.match(reason, /longer than BACKUP_TIMEOUT \(3 s\)/);
-    assert.ok(!result.lines.some(isSecondTry), 'no time is left for it');
+    assert.ok(!result.lines.some(isBackupRetry), 'no time is left for it');
     assert.ok(ms >= 3_000 && ms < 20_000, `${ms} ms`);
   });
 
@@ -120,7 +120,7 @@ describe('a backup that fails leaves nothing in the store and changes nothing', 
         },
       );
       assert.match(reason, /damaged in the store|reads back differently/);
-      assert.ok(!result.lines.some(isSecondTry), 'no other member can mend the store');
+      assert.ok(!result.lines.some(isBackupRetry), 'no other member can mend the store');
     });
   }
 });

@@ -6,8 +6,8 @@ import { fill } from '../support/etcd/fill.ts';
 import { assertRunEnded } from '../support/run/assertions.ts';
 import { type Job, startJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { settledSize } from '../support/etcd/settled-size.ts';
-import { onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
 
@@ -26,7 +26,7 @@ async function startSite(size: number) {
     },
   });
   await fill(cluster, { keys: 100, valueBytes: 16_384, overwrites: 4 });
-  const dbSize = await settledSize(cluster);
+  const dbSize = await waitForStableSize(cluster);
   const end = async () => {
     await cluster[Symbol.asyncDispose]();
     await Promise.all(proxies.map((proxy) => proxy[Symbol.asyncDispose]()));
@@ -72,7 +72,7 @@ describe('an interrupted backup is retried once on the next best member', () => 
     await during(first, proxy, store.path);
     const result = await job.finished;
     const report = assertRunEnded(result, 0, 'nothing-needed');
-    const stored = await onlyBackup(store.path);
+    const stored = await readSingleBackup(store.path);
     const served = stored.manifest.member;
     assert.notEqual(served.id, first.id);
     assert.deepEqual(report.backup?.member, served);
@@ -133,7 +133,7 @@ test('the backup of a single member is retried on the same member', async () => 
     proxies[0]?.cutAfter(Math.floor(dbSize / 2));
     const job = await startJob({ ...cluster.env, ...QUICK, BACKUP_STORE: `file://${store.path}` });
     const report = assertRunEnded(await job.finished, 0, 'nothing-needed');
-    const { manifest } = await onlyBackup(store.path);
+    const { manifest } = await readSingleBackup(store.path);
     assert.equal(manifest.member.id, cluster.member(0).id);
     assert.equal(report.warnings.length, 1);
     assert.match(String(report.warnings[0]), /was interrupted .* retried from the same member$/);

@@ -11,8 +11,8 @@ import { runJob, startJob } from '../support/process/run-job.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import {
-  filesBelow,
-  onlyBackup,
+  listFiles,
+  readSingleBackup,
   restoreBackup,
   type StoredBackup,
 } from '../support/backups/stored-backup.ts';
@@ -50,7 +50,7 @@ describe('a backup', () => {
         NODE_NAME: 'node-7',
       });
       const report = assertRunEnded(result, 0, 'nothing-needed');
-      const backup = await onlyBackup(store.path);
+      const backup = await readSingleBackup(store.path);
       const decoded = await decodedWithTools(backup);
       await assertTrue(cluster, backup, decoded);
       const { manifest } = backup;
@@ -92,7 +92,7 @@ describe('a backup', () => {
     await writer;
     for (const proxy of proxied.proxies) await proxy.reset();
     const report = assertRunEnded(result, 0, 'nothing-needed');
-    const backup = await onlyBackup(store.path);
+    const backup = await readSingleBackup(store.path);
     const { revision } = backup.manifest;
     assert.ok(revision <= atStart.revision, 'the revision is from before the stream');
 
@@ -121,7 +121,7 @@ test('an empty cluster is backed up, and nothing else needs to be done', async (
   const result = await runJob({ ...cluster.env, BACKUP_STORE: `file://${store.path}` });
   const report = assertRunEnded(result, 0, 'nothing-needed');
   assertSteps(report, { backup: 'done', compact: 'skipped', defragment: 'skipped', disarm: 'skipped' });
-  const backup = await onlyBackup(store.path);
+  const backup = await readSingleBackup(store.path);
   await assertTrue(cluster, backup, await decodedWithTools(backup));
   await using restored = await restoreBackup(backup);
   assert.deepEqual(await userKeys(restored), new Map());
@@ -136,14 +136,14 @@ test('a history of 100,000 revisions is backed up completely and compacted to th
   assertSteps(report, { backup: 'done', compact: 'done' });
   t.diagnostic(`the run took ${report.durationMs} ms, compacting ${report.steps.compact.durationMs} ms`);
   assert.ok(report.durationMs < 60_000);
-  const { revision } = (await onlyBackup(store.path)).manifest;
+  const { revision } = (await readSingleBackup(store.path)).manifest;
   const target = revision - 10_000;
   assert.ok(Number(report.compaction?.target) <= target && Number(report.compaction?.target) > target - 10);
   assert.equal(report.compaction?.to, report.compaction?.target);
   const at = (rev: number) => cluster.etcdctl('get', '/registry/leases/000001', `--rev=${rev}`);
   assert.match(await at(target + 1), /\d/);
   await assert.rejects(at(target - 10), /required revision has been compacted/);
-  await using restored = await restoreBackup(await onlyBackup(store.path));
+  await using restored = await restoreBackup(await readSingleBackup(store.path));
   assert.deepEqual(await userKeys(restored), await userKeys(cluster));
   assert.match(await restored.etcdctl('get', '/registry/leases/000001', '--rev=5000'), /\d/);
 });
@@ -165,7 +165,7 @@ test('with BACKUP_SKIP_CONFIRMED, a run compacts and defragments without a backu
   const report = assertRunEnded(result, 0, 'ok');
   assertSteps(report, { backup: 'skipped', prune: 'skipped', compact: 'done', defragment: 'done' });
   assert.equal(report.backup, undefined);
-  assert.deepEqual(await filesBelow(store.path), []);
+  assert.deepEqual(await listFiles(store.path), []);
   await assert.rejects(stat(`${store.path}/never-made`), /ENOENT/);
   assert.deepEqual(await userKeys(cluster), content);
 });

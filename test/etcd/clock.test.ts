@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { fill } from '../support/etcd/fill.ts';
-import { withMessage } from '../support/run/log-lines.ts';
+import { hasMessage } from '../support/run/log-lines.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { startJob } from '../support/process/run-job.ts';
 import { assertUnlocked, LOCK_KEY } from '../support/run/lock.ts';
-import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
-import { settableClock } from '../support/process/wrong-clock.ts';
+import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
+import { createSettableClock } from '../support/process/fake-clock.ts';
 
 const HISTORY = { keys: 20, valueBytes: 16_384, overwrites: 5 };
 /** Much longer than such a small run takes, and much shorter than the clock change. */
@@ -28,7 +28,7 @@ describe('a clock change in the middle of the run', { concurrency: 2 }, () => {
   ] as const) {
     test(`setting the clock ${how} by an hour before each kind of call does not affect the run`, async () => {
       await using proxied = await startProxiedCluster();
-      await using clock = await settableClock();
+      await using clock = await createSettableClock();
       await fill(proxied.cluster, HISTORY);
       const seen = new Set<string>();
       for (const method of MOMENTS) {
@@ -50,7 +50,7 @@ describe('a clock change in the middle of the run', { concurrency: 2 }, () => {
       for (const { durationMs } of [report, ...Object.values(report.steps)]) {
         assert.ok(durationMs >= 0 && durationMs < MAX_MS, `it is told to have taken ${durationMs} ms`);
       }
-      const { startedAt, finishedAt } = (await onlyBackup(proxied.store)).manifest;
+      const { startedAt, finishedAt } = (await readSingleBackup(proxied.store)).manifest;
       const tookMs = Date.parse(finishedAt) - Date.parse(startedAt);
       assert.ok(tookMs >= 0 && tookMs < MAX_MS, `the backup is told to have taken ${tookMs} ms`);
       await assertUnlocked(proxied.cluster);
@@ -58,29 +58,29 @@ describe('a clock change in the middle of the run', { concurrency: 2 }, () => {
 
     test(`setting the clock ${how} by an hour does not affect the wait for a dead run's lock`, async () => {
       await using proxied = await startProxiedCluster();
-      await using clock = await settableClock();
+      await using clock = await createSettableClock();
       const { cluster } = proxied;
       await fill(cluster, HISTORY);
       const granted = await cluster.etcdctl('lease', 'grant', '12');
       const lease = /lease ([0-9a-f]+) granted/.exec(granted)?.[1] ?? assert.fail(granted);
       await cluster.etcdctl('put', LOCK_KEY, 'the dead one', `--lease=${lease}`);
       await using job = await startJob(proxied.env({ ...clock.env, LOCK_TTL: '12s' }));
-      await job.waitForLine(withMessage('lock is held, waiting for it to expire or be renewed'));
+      await job.waitForLine(hasMessage('lock is held, waiting for it to expire or be renewed'));
       await clock.set(hours);
       assertSteps(assertRunEnded(await job.finished, 0, 'ok'), { lock: 'done', backup: 'done' });
-      assert.equal((await filesBelow(proxied.store)).length, 2);
+      assert.equal((await listFiles(proxied.store)).length, 2);
       await assertUnlocked(cluster);
     });
 
     test(`setting the clock ${how} by an hour does not affect the wait for a lock that stays held: exit code 6 on time`, async () => {
       await using proxied = await startProxiedCluster();
-      await using clock = await settableClock();
+      await using clock = await createSettableClock();
       const { cluster } = proxied;
       const granted = await cluster.etcdctl('lease', 'grant', '600');
       const lease = /lease ([0-9a-f]+) granted/.exec(granted)?.[1] ?? assert.fail(granted);
       await cluster.etcdctl('put', LOCK_KEY, 'the dead one', `--lease=${lease}`);
       await using job = await startJob(proxied.env({ ...clock.env, LOCK_TTL: '1s' }));
-      await job.waitForLine(withMessage('lock is held, waiting for it to expire or be renewed'));
+      await job.waitForLine(hasMessage('lock is held, waiting for it to expire or be renewed'));
       await clock.set(hours);
       const report = assertRunEnded(await job.finished, 6, 'busy');
       const { durationMs } = report.steps.lock;

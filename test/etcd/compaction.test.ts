@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict';
 import { after as afterAll, afterEach, before as beforeAll, beforeEach, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KUBE_KEY, readKubeKey, revisionNow, runCompaction } from '../support/etcd/compaction.ts';
-import { askGateway } from '../support/etcd/gateway.ts';
+import {
+  COMPACT_REV_KEY,
+  readCompactRevKey,
+  readRevision,
+  runCompaction,
+} from '../support/etcd/compaction.ts';
+import { callGateway } from '../support/etcd/gateway.ts';
 import { fill, fillRevisions } from '../support/etcd/fill.ts';
-import { membersIn, withMessage } from '../support/run/log-lines.ts';
+import { listLoggedMembers, hasMessage } from '../support/run/log-lines.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { hasHistoryAt } from '../support/etcd/read-keys.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
@@ -43,7 +48,7 @@ describe('compaction of one member', () => {
 
   test('compaction is skipped if the history is already compacted beyond the target', async () => {
     await fillRevisions(proxied.cluster, 50);
-    const compacted = await revisionNow(proxied.cluster);
+    const compacted = await readRevision(proxied.cluster);
     await proxied.cluster.etcdctl('compaction', String(compacted));
     const report = assertRunEnded(await runCompaction(proxied, 20), 0, 'nothing-needed');
     assertSteps(report, {
@@ -57,7 +62,7 @@ describe('compaction of one member', () => {
     proxied.before('KV/Range', async () => {
       times += 1;
       await fillRevisions(proxied.cluster, 3);
-      await proxied.cluster.etcdctl('compaction', String(await revisionNow(proxied.cluster)));
+      await proxied.cluster.etcdctl('compaction', String(await readRevision(proxied.cluster)));
     });
     assertRunEnded(await runCompaction(proxied, 5), 0, 'nothing-needed');
     assert.ok(times > 1, 'it came');
@@ -81,10 +86,14 @@ describe('compaction of one member', () => {
 
   describe("kube-apiserver's compact_rev_key", () => {
     beforeEach(() => fillRevisions(proxied.cluster, 60));
-    afterEach(() => proxied.cluster.etcdctl('del', KUBE_KEY));
+    afterEach(() => proxied.cluster.etcdctl('del', COMPACT_REV_KEY));
 
     test('COMPACTION_RETENTION applies if it is wider than the window of compact_rev_key', async () => {
-      await proxied.cluster.etcdctl('put', KUBE_KEY, String((await revisionNow(proxied.cluster)) - 10));
+      await proxied.cluster.etcdctl(
+        'put',
+        COMPACT_REV_KEY,
+        String((await readRevision(proxied.cluster)) - 10),
+      );
       const report = assertRunEnded(await runCompaction(proxied, 30), 0, 'ok');
       assert.deepEqual(
         [report.compaction?.window, report.compaction?.windowFrom],
@@ -93,19 +102,19 @@ describe('compaction of one member', () => {
     });
 
     test('compaction is skipped if kube-apiserver has compacted further', async () => {
-      const compacted = (await revisionNow(proxied.cluster)) - 5;
+      const compacted = (await readRevision(proxied.cluster)) - 5;
       await proxied.cluster.etcdctl('compaction', String(compacted));
-      await proxied.cluster.etcdctl('put', KUBE_KEY, String(compacted));
-      const before = await readKubeKey(proxied.cluster);
+      await proxied.cluster.etcdctl('put', COMPACT_REV_KEY, String(compacted));
+      const before = await readCompactRevKey(proxied.cluster);
       const report = assertRunEnded(await runCompaction(proxied, 20), 0, 'nothing-needed');
       assertSteps(report, { compact: ['skipped', /nothing new/] });
       assert.equal(report.compaction?.to, compacted);
-      assert.equal(await readKubeKey(proxied.cluster), before);
+      assert.equal(await readCompactRevKey(proxied.cluster), before);
     });
 
     for (const garbage of ['not a number', ' ', '-7', '1e3', '99999999999999999999999999']) {
       test(`garbage in compact_rev_key (${JSON.stringify(garbage)}) makes the window unknown: nothing is compacted`, async () => {
-        await proxied.cluster.etcdctlWithInput(garbage, 'put', KUBE_KEY);
+        await proxied.cluster.etcdctlWithInput(garbage, 'put', COMPACT_REV_KEY);
         const report = assertRunEnded(await runCompaction(proxied, 8), 5, 'partial');
         assertSteps(report, { backup: 'done', compact: ['refused', /compact_rev_key could not be read/] });
         assert.ok(!proxied.proxies[0]?.calls.includes('KV/Compact'));
@@ -120,7 +129,7 @@ async function compactAllTheTime({ cluster }: ProxiedCluster, signal: AbortSigna
   while (!signal.aborted) {
     await fillRevisions(cluster, 3);
     const { revision } = await member.status();
-    await askGateway(member.clientUrl, cluster.access, 'kv/compaction', { body: { revision } });
+    await callGateway(member.clientUrl, cluster.access, 'kv/compaction', { body: { revision } });
     count += 1;
     await sleep(20);
   }
@@ -148,8 +157,8 @@ describe('a member that compacts slowly', () => {
     assertSteps(report, { compact: 'done' });
     assert.ok(report.steps.compact.durationMs > 3_000, `it took ${report.steps.compact.durationMs} ms`);
     for (const { dbSizeInUse } of after) assert.ok(dbSizeInUse < (before?.dbSizeInUse ?? 0) / 4, told(after));
-    assert.equal(membersIn(result.lines, 'member compacted').length, 1);
-    assert.equal(membersIn(result.lines, 'member had compacted already').length, 2);
+    assert.equal(listLoggedMembers(result.lines, 'member compacted').length, 1);
+    assert.equal(listLoggedMembers(result.lines, 'member had compacted already').length, 2);
   });
 
   test('compaction fails after a retry if COMPACTION_TIMEOUT is too short, and succeeds with enough time', async () => {
@@ -163,14 +172,14 @@ describe('a member that compacts slowly', () => {
       compact: ['failed', /m0 .* did not finish its compaction to \d+ in time: .*raise COMPACTION_TIMEOUT/],
       defragment: ['skipped', /not reached: the run ended at compact/],
     });
-    assert.ok(hasty.lines.some(withMessage(asksAgain)));
+    assert.ok(hasty.lines.some(hasMessage(asksAgain)));
     assert.ok(!proxied.proxies[0]?.calls.includes('Maintenance/Defragment'));
     await assertUnlocked(cluster);
 
     await fill(cluster, SLOW_HISTORY);
     const patient = await runJob(proxied.env({ COMPACTION_TIMEOUT: '5s' }));
     assertSteps(assertRunEnded(patient, 0, 'ok'), { compact: ['done', /compacted to \d+/] });
-    assert.ok(patient.lines.some(withMessage(asksAgain)));
+    assert.ok(patient.lines.some(hasMessage(asksAgain)));
     assert.ok((await cluster.member(0).status()).dbSizeInUse < MIB);
   });
 });

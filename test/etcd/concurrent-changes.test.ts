@@ -3,9 +3,9 @@ import { describe, test } from 'node:test';
 import type { Report } from '../../src/run/report.ts';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
 import type { Cluster, Member } from '../support/etcd/cluster.ts';
-import { askGateway } from '../support/etcd/gateway.ts';
+import { callGateway } from '../support/etcd/gateway.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { membersIn, withMessage } from '../support/run/log-lines.ts';
+import { listLoggedMembers, hasMessage } from '../support/run/log-lines.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
@@ -36,7 +36,12 @@ async function runWhile({ at, change, options, env }: Change) {
   const result = await runJob(proxied.env(env), { timeoutMs: 240_000 });
   const report = assertRunEnded(result, 5, 'partial');
   await changed;
-  return { proxied, report, lines: result.lines, touched: membersIn(result.lines, 'member defragmenting') };
+  return {
+    proxied,
+    report,
+    lines: result.lines,
+    touched: listLoggedMembers(result.lines, 'member defragmenting'),
+  };
 }
 
 const another = ({ cluster }: ProxiedCluster, name: string, leaderName?: string): Member => {
@@ -49,7 +54,7 @@ const another = ({ cluster }: ProxiedCluster, name: string, leaderName?: string)
 const raiseCorrupt = (cluster: Cluster): Promise<unknown> => {
   const { id, clientUrl } = cluster.member(0);
   const body = { action: 'ACTIVATE', memberID: BigInt(`0x${id}`).toString(), alarm: 'CORRUPT' };
-  return askGateway(clientUrl, cluster.access, 'maintenance/alarm', { body });
+  return callGateway(clientUrl, cluster.access, 'maintenance/alarm', { body });
 };
 
 const sizes = (report: Report) => report.members.map(({ name, defragmented }) => [name, defragmented]);
@@ -144,7 +149,7 @@ describe('a change of the cluster ends the run before its next change', { concur
       defragment: ['refused', /the cluster is unhealthy.*member m\d .*does not respond/],
     });
     assert.equal(touched.length, 1);
-    assert.equal(lines.filter(withMessage('cluster is not well yet, waiting for it')).length, 1);
+    assert.equal(lines.filter(hasMessage('cluster is not well yet, waiting for it')).length, 1);
   });
 
   test('the run stops if a member comes back with another minor version', async () => {
@@ -190,7 +195,7 @@ test('the run stops before its next change if a learner is promoted', async () =
   const result = await runJob(proxied.env());
   const report = assertRunEnded(result, 5, 'partial');
   assertSteps(report, { defragment: ['refused', /m3 \([0-9a-f]+\) became a voting member/] });
-  assert.equal(membersIn(result.lines, 'member defragmenting').length, 1);
+  assert.equal(listLoggedMembers(result.lines, 'member defragmenting').length, 1);
 });
 
 test('a cluster with an enabled downgrade is backed up and compacted, not defragmented', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
@@ -10,7 +10,7 @@ import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 
 const cluster = await startCluster();
 const folder = await scratchFolder('configuration');
@@ -28,7 +28,7 @@ const env = {
 };
 
 test('all configuration errors are reported together, without any secret', async () => {
-  const before = await tracesOf(cluster);
+  const before = await captureState(cluster);
   const secrets = ['hunter2', 'T0pS3cret', 'kaboom', 'QWERTYUIOP', 'AKIAIOSFODNN7', 'MIIEvQIBADANBg'];
   const result = await runJob({
     ETCDCTL_ENDPOINTS: `http://root:${secrets[0]}@127.0.0.1:2379`,
@@ -137,7 +137,7 @@ test('an existing termination log is overwritten, not appended to', async () => 
 });
 
 test('a dry run says what it would do, changes nothing in the cluster and writes nothing to the store', async () => {
-  const before = await tracesOf(cluster);
+  const before = await captureState(cluster);
   const result = await runJob({ ...env, DRY_RUN: 'true' });
   const report = assertRunEnded(result, 0, 'dry-run');
   const would = ['skipped', /dry run; would be done/] as const;
@@ -146,7 +146,7 @@ test('a dry run says what it would do, changes nothing in the cluster and writes
   assert.equal(report.backup, undefined);
   assert.equal(report.reclaimedBytes, 0);
   await assertUntouched(cluster, before);
-  assert.deepEqual(await filesBelow(join(folder.path, 'store')), []);
+  assert.deepEqual(await listFiles(join(folder.path, 'store')), []);
 });
 
 test('a dry run needs no writable store', async () => {

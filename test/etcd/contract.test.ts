@@ -1,7 +1,7 @@
 import { test } from 'node:test';
 import { observeCommands } from '../support/contract/commands.ts';
 import { assertStillOffered, RELEASES, readContract } from '../support/contract/contract.ts';
-import { jobScript } from '../support/process/run-job.ts';
+import { getJobScript } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
 /** Renamed, as the upgrade notes of 0.2.0 say: log stores refuse a field that is a string here and an object in the report. */
@@ -15,7 +15,7 @@ const UNUSED = new Set(['journal: .ticket.sha256 is string', 'ticket: .sha256 is
 
 test('commands have the released exit codes, JSON fields, log messages, metrics and stored files', async (t) => {
   await using directory = await scratchFolder('contract');
-  const facts = await observeCommands(jobScript(), directory.path);
+  const facts = await observeCommands(getJobScript(), directory.path);
   for (const commit of RELEASES)
     await t.test(commit, () =>
       assertStillOffered(

@@ -3,15 +3,15 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import type { Report } from '../../src/run/report.ts';
 import { changeStoredValue } from '../support/etcd/change-stored-value.ts';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { type Cluster, type Member, startCluster } from '../support/etcd/cluster.ts';
-import { askGateway } from '../support/etcd/gateway.ts';
+import { callGateway } from '../support/etcd/gateway.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, restoreBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, restoreBackup } from '../support/backups/stored-backup.ts';
 import type { EtcdVersion } from '../support/tools/tools.ts';
 
 const VALUE = 'the value that is the same everywhere';
@@ -37,7 +37,7 @@ async function startWell(stack: AsyncDisposableStack, version: EtcdVersion = '3.
   const env = { ...cluster.env, ...settings, BACKUP_STORE: `file://${store.path}` };
   const quiet = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
   assertRunEnded(await runJob({ ...env, ...quiet }), 0, 'nothing-needed');
-  const [first = ''] = await filesBelow(store.path);
+  const [first = ''] = await listFiles(store.path);
   return { cluster, env, root: store.path, first };
 }
 
@@ -47,14 +47,14 @@ async function assertBackedUpBeside(
   { locked }: { locked: boolean },
 ): Promise<{ report: Report; file: string }> {
   const { cluster, env, root, first } = started;
-  const before = await tracesOf(cluster);
+  const before = await captureState(cluster);
   const report = assertRunEnded(await runJob(env), 5, 'partial');
   assertSteps(report, { backup: 'done', prune: 'refused', compact: 'refused', defragment: 'refused' });
   assert.match(
     report.steps.prune.reason,
     /no backup is deleted, because .*an older one may be the only good one/,
   );
-  const files = await filesBelow(root);
+  const files = await listFiles(root);
   assert.equal(files.length, 4, files.join(', '));
   assert.ok(files.includes(first));
   await assertUntouched(cluster, before, { locked });
@@ -149,7 +149,7 @@ describe('members with different data', { concurrency: 2 }, () => {
     await using store = await scratchFolder('store');
     await fill(cluster, { keys: 20, valueBytes: 5000, overwrites: 20 });
     await raiseCorrupt(cluster, cluster.member(0));
-    const before = await tracesOf(cluster);
+    const before = await captureState(cluster);
     const env = { ...cluster.env, ...settings, BACKUP_STORE: `file://${store.path}` };
     const report = assertRunEnded(await runJob(env), 5, 'partial');
     assertSteps(report, { lock: 'skipped', backup: 'done', compact: 'refused', defragment: 'refused' });
@@ -161,5 +161,5 @@ describe('members with different data', { concurrency: 2 }, () => {
 /** etcdctl has no command for this. Members send the same request when they find a difference. */
 async function raiseCorrupt(cluster: Cluster, { clientUrl, id }: Member): Promise<void> {
   const body = { action: 'ACTIVATE', memberID: BigInt(`0x${id}`).toString(), alarm: 'CORRUPT' };
-  await askGateway(clientUrl, cluster.access, 'maintenance/alarm', { body });
+  await callGateway(clientUrl, cluster.access, 'maintenance/alarm', { body });
 }

@@ -3,19 +3,19 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { TRAILER_BYTES } from '../../src/backup/verify.ts';
-import { VALUES } from '../support/bolt/damage/content.ts';
-import { byElement, nth } from '../support/bolt/damage/parts.ts';
-import { withChecksum } from '../support/bolt/file.ts';
-import { type Tree, treeOf } from '../support/bolt/tree.ts';
-import type { Answering } from '../support/proxies/call-proxy.ts';
+import { VALUE_DAMAGES } from '../support/bolt/damage/content.ts';
+import { damagePointer, getNth } from '../support/bolt/damage/parts.ts';
+import { appendChecksum } from '../support/bolt/file.ts';
+import { type Tree, parseTree } from '../support/bolt/tree.ts';
+import type { Responder } from '../support/proxies/call-proxy.ts';
 import { runEtcdctl } from '../support/etcd/etcdctl.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { frames } from '../support/etcd/snapshot-frames.ts';
-import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
+import { encodeFrames } from '../support/etcd/snapshot-frames.ts';
+import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
 
 /** The chunk size that etcd uses. */
 const PIECE_BYTES = 32_768;
@@ -27,7 +27,7 @@ const ROTTEN = 'the value that is the s_me everywhere';
 /** A corruption that a member applies to its database before it computes the checksum and sends it. */
 type Lie = (tree: Tree) => void;
 
-const twice = byElement('', 'twice', (_, { elements }) => nth(elements, 0).child ?? 0);
+const twice = damagePointer('', 'twice', (_, { elements }) => getNth(elements, 0).child ?? 0);
 
 const LIES: [name: string, lie: Lie, told: RegExp][] = [
   [
@@ -37,7 +37,7 @@ const LIES: [name: string, lie: Lie, told: RegExp][] = [
   ],
   [
     'holds an invalid value',
-    (tree) => void nth(VALUES, 0).damage(tree),
+    (tree) => void getNth(VALUE_DAMAGES, 0).damage(tree),
     /is damaged \(page \d+, bucket key: a value is not a KeyValue\)/,
   ],
   [
@@ -62,13 +62,13 @@ describe('a damaged snapshot with a valid checksum', () => {
   after(() => place[Symbol.asyncDispose]());
 
   /** The snapshot response of that member, with the corruption applied. */
-  async function liedBy(name: string, lie: Lie): Promise<Answering> {
+  async function liedBy(name: string, lie: Lie): Promise<Responder> {
     await using folder = await scratchFolder('snapshot');
     const path = join(folder.path, 'snapshot.db');
     const member = place.cluster.members.find((it) => it.name === name) ?? assert.fail(name);
     await runEtcdctl([member.clientUrl], {}, ['snapshot', 'save', path]);
     const file = (await readFile(path)).subarray(0, -TRAILER_BYTES);
-    lie(treeOf(file));
+    lie(parseTree(file));
     return answering(file);
   }
 
@@ -98,7 +98,7 @@ describe('a damaged snapshot with a valid checksum', () => {
       assert.equal(asked.length, 2);
       assert.match(report.warnings.join(), told);
       assert.match(report.warnings.join(), new RegExp(`of ${asked[0]} .* retried from ${asked[1]} `));
-      const { manifest } = await onlyBackup(store.path);
+      const { manifest } = await readSingleBackup(store.path);
       assert.equal(manifest.member.name, asked[1]);
       assert.ok(manifest.usage && manifest.hashKV);
     });
@@ -112,20 +112,20 @@ describe('a damaged snapshot with a valid checksum', () => {
       assert.match(report.steps.backup.reason, /remove it from the cluster and add it again, empty/);
       assert.match(report.steps.backup.reason, /Nothing was changed/);
       assert.equal(new Set(asked).size, 2);
-      assert.deepEqual(await filesBelow(store.path), []);
+      assert.deepEqual(await listFiles(store.path), []);
     });
   }
 });
 
 /** Sends a snapshot as etcd does: in chunks, with the checksum last. */
 const answering =
-  (file: Buffer): Answering =>
+  (file: Buffer): Responder =>
   (stream) => {
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
     for (let at = 0; at < file.length; at += PIECE_BYTES) {
       const piece = file.subarray(at, at + PIECE_BYTES);
-      stream.write(frames({ remaining_bytes: file.length - at - piece.length, blob: piece }));
+      stream.write(encodeFrames({ remaining_bytes: file.length - at - piece.length, blob: piece }));
     }
-    stream.end(frames({ remaining_bytes: 0, blob: withChecksum(file).subarray(-TRAILER_BYTES) }));
+    stream.end(encodeFrames({ remaining_bytes: 0, blob: appendChecksum(file).subarray(-TRAILER_BYTES) }));
   };

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { ageKey } from '../support/backups/age.ts';
+import { createAgeKey } from '../support/backups/age.ts';
 import { connectEtcd } from '../support/etcd/client.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { deleteAll, fill, fillRevisions } from '../support/etcd/fill.ts';
-import { BY_QUOTA, QUOTA } from '../support/etcd/full-cluster.ts';
-import { assertCommandEnded, jsonOf, runCommand } from '../support/process/run-command.ts';
-import { reportOf } from '../support/run/report.ts';
+import { QUOTA_RULE_ONLY, QUOTA } from '../support/etcd/full-cluster.ts';
+import { assertCommandEnded, runJson, runCommand } from '../support/process/run-command.ts';
+import { getReport } from '../support/run/report.ts';
 import { startWebhook } from '../support/run/webhook.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
@@ -30,7 +30,7 @@ async function startSite(options: Parameters<typeof startCluster>[0] = {}, value
     DEFRAG_WAIT: '0s',
   };
   const run = async (command: string, more: Record<string, string> = {}) =>
-    reportOf(assertCommandEnded(await runCommand([command], { ...env, ...more }), 0));
+    getReport(assertCommandEnded(await runCommand([command], { ...env, ...more }), 0));
   return { cluster, path, env, run, [Symbol.asyncDispose]: () => stack.disposeAsync() };
 }
 
@@ -68,7 +68,7 @@ describe('a suspected loss of data', { concurrency: 2 }, () => {
   test('an encrypted hourly backup finds it and notifies once, and the next run keeps the history', async () => {
     await using site = await startSite();
     await using webhook = await startWebhook();
-    const more = { ...webhook.env, BACKUP_AGE_RECIPIENTS: (await ageKey(site.path, 'key')).recipient };
+    const more = { ...webhook.env, BACKUP_AGE_RECIPIENTS: (await createAgeKey(site.path, 'key')).recipient };
     const good = await site.run('backup', more);
     await deleteAll(site.cluster, SECRETS);
     for (const messages of [1, 0]) {
@@ -105,7 +105,7 @@ describe('a suspected loss of data', { concurrency: 2 }, () => {
   test('the guard finds it and frees space, and its own deletions are no loss', async () => {
     await using site = await startSite({ quotaBytes: QUOTA });
     const { cluster } = site;
-    const guard = { ...BY_QUOTA, GUARD_EXPENDABLE: 'reports.example.com' };
+    const guard = { ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'reports.example.com' };
     const stores = { BACKUP_COPY_STORE: join(site.path, 'second'), BACKUP_KEEP_LAST: '3' };
     const fillUp = async (prefix: string, overwrites: number) => {
       const filling = async () => {
@@ -146,7 +146,7 @@ describe('a suspected loss of data', { concurrency: 2 }, () => {
     assert.equal(found.steps.compact.status, 'skipped');
     const { stderr } = await runCommand(['verify', 'latest'], { ...site.env, ...on('b') });
     assert.ok(stderr.includes(name), stderr);
-    const diff = await jsonOf(['diff', name, 'latest', '--store', 'copy'], { ...site.env, ...on('b') });
+    const diff = await runJson(['diff', name, 'latest', '--store', 'copy'], { ...site.env, ...on('b') });
     assert.equal(diff.deleted.length, 600);
     assert.partialDeepStrictEqual((await site.run('run', on('a'))).suspectedLosses, [
       { backup: name, isCopy: false },
@@ -164,6 +164,9 @@ describe('a suspected loss of data', { concurrency: 2 }, () => {
     const wiped = await site.run('run');
     assert.equal(wiped.clusterId, good.clusterId);
     assert.partialDeepStrictEqual(wiped.suspectedLosses, [{ backup: good.backup?.name }]);
-    assert.equal((await jsonOf(['diff', String(good.backup?.name), 'latest'], site.env)).deleted.length, 600);
+    assert.equal(
+      (await runJson(['diff', String(good.backup?.name), 'latest'], site.env)).deleted.length,
+      600,
+    );
   });
 });

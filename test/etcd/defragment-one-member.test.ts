@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { membersIn } from '../support/run/log-lines.ts';
+import { listLoggedMembers } from '../support/run/log-lines.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
-import { memberOf } from '../support/run/report.ts';
+import { getMember } from '../support/run/report.ts';
 import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
 
 /** Nine tenths of this data is history that a compaction frees. It exceeds the HTTP/2 flow control window. */
@@ -25,7 +25,7 @@ describe('a cluster of one member', { concurrency: 3 }, () => {
 
     const tooLittle = assertRunEnded(await runJob(proxied.env(quiet)), 0, 'nothing-needed');
     assertSteps(tooLittle, { defragment: ['skipped', /no member reaches a threshold/] });
-    const { reason } = memberOf(tooLittle, 'm0');
+    const { reason } = getMember(tooLittle, 'm0');
     assert.match(reason, /% fragmented \(threshold 100 %, DEFRAG_MIN_FRAGMENTATION\)/);
     assert.ok(!proxied.proxy(cluster.member(0).id).calls.includes('Maintenance/Defragment'));
 
@@ -35,7 +35,7 @@ describe('a cluster of one member', { concurrency: 3 }, () => {
       'ok',
     );
     assertSteps(report, { defragment: ['done', /1 of 1 members defragmented/] });
-    const { before, after, defragmented } = memberOf(report, 'm0');
+    const { before, after, defragmented } = getMember(report, 'm0');
     assert.ok(defragmented);
     assert.ok((before?.dbSize ?? 0) >= dbSize && (after?.dbSize ?? dbSize) < dbSize / 2);
     assert.equal(report.reclaimedBytes, (before?.dbSize ?? 0) - (after?.dbSize ?? 0));
@@ -65,7 +65,7 @@ describe('a cluster of one member', { concurrency: 3 }, () => {
     await using proxied = await startProxiedCluster({ extraArgs: ['--quota-backend-bytes=-1'] });
     const { cluster } = proxied;
     await fill(cluster, HISTORY);
-    const before = await tracesOf(cluster);
+    const before = await captureState(cluster);
     const left = assertRunEnded(
       await runJob(proxied.env({ DEFRAG_SINGLE_MEMBER: 'false', COMPACTION_ENABLED: 'false' })),
       0,
@@ -89,8 +89,8 @@ describe('a cluster of one member', { concurrency: 3 }, () => {
     await fill(cluster, HISTORY);
     const learner = await cluster.addMember({ learner: true });
     const report = assertRunEnded(await runJob(proxied.env()), 0, 'ok');
-    assert.ok(memberOf(report, 'm0').defragmented);
-    const left = memberOf(report, learner.name);
+    assert.ok(getMember(report, 'm0').defragmented);
+    const left = getMember(report, learner.name);
     assert.deepEqual([left.role, left.defragmented], ['learner', false]);
     assert.match(left.reason, /it is a learner/);
     assert.ok(!proxied.proxy(learner.id).calls.includes('Maintenance/Defragment'));
@@ -104,11 +104,14 @@ describe('a cluster of one member', { concurrency: 3 }, () => {
     await using job = await startJob(proxied.env());
     await job.waitForLine((line) => line.step === 'compact' && line.msg === 'step done');
     await sleep(4_000);
-    assert.deepEqual(membersIn(job.lines, 'member defragmenting'), []);
+    assert.deepEqual(listLoggedMembers(job.lines, 'member defragmenting'), []);
     stream[Symbol.dispose]();
     const report = assertRunEnded(await job.finished, 0, 'ok');
-    assert.ok(memberOf(report, 'm0').defragmented);
-    assert.ok((memberOf(report, 'm0').unavailableSeconds ?? 99) < 4, 'the wait is no time without an answer');
+    assert.ok(getMember(report, 'm0').defragmented);
+    assert.ok(
+      (getMember(report, 'm0').unavailableSeconds ?? 99) < 4,
+      'the wait is no time without an answer',
+    );
   });
 
   test('a snapshot stream that stays open keeps the member from being defragmented', async () => {
@@ -121,7 +124,7 @@ describe('a cluster of one member', { concurrency: 3 }, () => {
       defragment: ['refused', /m0 .*reading a snapshot from it for 30 s.*No other member was defragmented/],
       compact: 'done',
     });
-    assert.equal(memberOf(report, 'm0').defragmented, false);
+    assert.equal(getMember(report, 'm0').defragmented, false);
     assert.ok(!proxied.proxy(cluster.member(0).id).calls.includes('Maintenance/Defragment'));
     await assertUnlocked(cluster);
   });

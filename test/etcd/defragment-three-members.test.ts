@@ -3,14 +3,14 @@ import { after as afterAll, before as beforeAll, beforeEach, describe, test } fr
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Member } from '../support/etcd/cluster.ts';
 import { recoverAndFill } from '../support/etcd/fragmented-members.ts';
-import { membersIn, withMessage } from '../support/run/log-lines.ts';
+import { listLoggedMembers, hasMessage } from '../support/run/log-lines.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
-import { memberOf } from '../support/run/report.ts';
+import { getMember } from '../support/run/report.ts';
 import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
-import { within } from '../support/util/timeout.ts';
+import { awaitOrTimeOut } from '../support/util/timeout.ts';
 
 /** The members by their role at this moment. */
 async function rolesIn({ cluster }: ProxiedCluster): Promise<{ leader: Member; followers: Member[] }> {
@@ -31,19 +31,19 @@ describe('defragmentation of three members', () => {
     const result = await runJob(proxied.env({ DEFRAG_WAIT: '1500ms', DEFRAG_MOVE_LEADER: 'true' }));
     const report = assertRunEnded(result, 0, 'ok');
     assertSteps(report, { defragment: ['done', /3 of 3 members defragmented/] });
-    const order = membersIn(result.lines, 'member defragmenting');
+    const order = listLoggedMembers(result.lines, 'member defragmenting');
     assert.equal(order.length, 3);
     assert.equal(order[2], leader.name);
     assert.deepEqual(new Set(order.slice(0, 2)), new Set(followers.map(({ name }) => name)));
     const heir = await cluster.leader();
     assert.ok(followers.includes(heir), 'the leadership went to a follower');
-    const moved = result.lines.find(withMessage('leadership moved'));
+    const moved = result.lines.find(hasMessage('leadership moved'));
     assert.deepEqual([moved?.from, moved?.to], [leader.name, heir.name]);
     for (const { name, before, after } of report.members) {
       assert.ok((after?.dbSize ?? Number.NaN) < (before?.dbSize ?? 0) / 2, `${name} is smaller`);
     }
     const at = (msg: string) =>
-      result.lines.filter(withMessage(msg)).map(({ time }) => Date.parse(String(time)));
+      result.lines.filter(hasMessage(msg)).map(({ time }) => Date.parse(String(time)));
     const ends = at('member defragmented');
     const begins = at('member defragmenting');
     assert.ok((begins[1] ?? 0) - (ends[0] ?? 0) >= 1500, 'DEFRAG_WAIT was waited');
@@ -69,8 +69,8 @@ describe('defragmentation of three members', () => {
     assertSteps(report, {
       defragment: ['refused', /the leader was not defragmented: m\d .* did not take the leadership/],
     });
-    assert.equal(memberOf(report, leader.name).defragmented, false);
-    for (const { name } of followers) assert.ok(memberOf(report, name).defragmented);
+    assert.equal(getMember(report, leader.name).defragmented, false);
+    for (const { name } of followers) assert.ok(getMember(report, name).defragmented);
     assert.ok(!proxied.proxy(leader.id).calls.includes('Maintenance/Defragment'));
     // The aborted transfer may still complete when that member resumes, so the leader is not checked.
     await assertUnlocked(cluster);
@@ -86,7 +86,7 @@ describe('defragmentation of three members', () => {
     });
     const result = await runJob(proxied.env({ LOCK_TTL: '60s', ...env }));
     const { leaderTransfer } = assertRunEnded(result, 0, 'ok');
-    assert.equal(membersIn(result.lines, 'member defragmenting')[2], leader.name);
+    assert.equal(listLoggedMembers(result.lines, 'member defragmenting')[2], leader.name);
     assert.equal((await proxied.cluster.leader()) !== leader, leaderTransfer !== undefined);
     return leaderTransfer;
   }
@@ -132,7 +132,7 @@ describe('defragmentation of three members', () => {
     const { leader } = await rolesIn(proxied);
     const result = await runJob(proxied.env({ DEFRAG_MOVE_LEADER: 'false' }));
     assertRunEnded(result, 0, 'ok');
-    assert.equal(membersIn(result.lines, 'member defragmenting')[2], leader.name);
+    assert.equal(listLoggedMembers(result.lines, 'member defragmenting')[2], leader.name);
     assert.equal(await cluster.leader(), leader);
     assert.ok(proxied.proxies.every(({ calls }) => !calls.includes('Maintenance/MoveLeader')));
   });
@@ -143,7 +143,7 @@ describe('defragmentation of three members', () => {
     await using job = await startJob(proxied.env({ DEFRAG_TIMEOUT: '3s', ETCDCTL_COMMAND_TIMEOUT: '2s' }));
     const member = await slow.begun;
     await sleep(5_000);
-    assert.deepEqual(membersIn(job.lines, 'member defragmenting'), [member.name]);
+    assert.deepEqual(listLoggedMembers(job.lines, 'member defragmenting'), [member.name]);
     slow.release();
     const result = await job.finished;
     const report = assertRunEnded(result, 5, 'partial');
@@ -153,8 +153,8 @@ describe('defragmentation of three members', () => {
         /it was defragmented, but took .* s, longer than DEFRAG_TIMEOUT \(3 s\).*No other member was defragmented/,
       ],
     });
-    assert.deepEqual(membersIn(result.lines, 'member defragmenting'), [member.name]);
-    const { defragmented, unavailableSeconds = 0, before, after } = memberOf(report, member.name);
+    assert.deepEqual(listLoggedMembers(result.lines, 'member defragmenting'), [member.name]);
+    const { defragmented, unavailableSeconds = 0, before, after } = getMember(report, member.name);
     assert.ok(defragmented);
     assert.ok(unavailableSeconds >= 5 && unavailableSeconds < 9, `it says ${unavailableSeconds} s`);
     assert.ok((after?.dbSize ?? 0) < (before?.dbSize ?? 0));
@@ -175,8 +175,8 @@ describe('defragmentation of three members', () => {
     assertSteps(report, {
       defragment: ['failed', /it has not responded since its defragmentation started .*Check its log/],
     });
-    assert.deepEqual(membersIn(result.lines, 'member defragmenting'), [victim.name]);
-    const { defragmented, unavailableSeconds = 0, after } = memberOf(report, victim.name);
+    assert.deepEqual(listLoggedMembers(result.lines, 'member defragmenting'), [victim.name]);
+    const { defragmented, unavailableSeconds = 0, after } = getMember(report, victim.name);
     assert.equal(defragmented, false);
     assert.ok(unavailableSeconds >= 3);
     assert.equal(after, undefined, 'nothing is claimed of a member that was not seen again');
@@ -200,8 +200,8 @@ describe('defragmentation of three members', () => {
         /the result of its defragmentation is unknown: its response was lost .*its file is no smaller.*No other member was defragmented/,
       ],
     });
-    assert.deepEqual(membersIn(result.lines, 'member defragmenting'), [victim.name]);
-    assert.equal(memberOf(report, victim.name).defragmented, false);
+    assert.deepEqual(listLoggedMembers(result.lines, 'member defragmenting'), [victim.name]);
+    assert.equal(getMember(report, victim.name).defragmented, false);
     await cluster.waitHealthy();
     await assertUnlocked(cluster);
   });
@@ -221,7 +221,10 @@ function slowDefragmentation({ cluster, before }: ProxiedCluster): {
     stream = await stallSnapshot(member);
     begun.resolve(member);
   });
-  return { begun: within(begun.promise, 'a defragmentation'), release: () => stream?.[Symbol.dispose]() };
+  return {
+    begun: awaitOrTimeOut(begun.promise, 'a defragmentation'),
+    release: () => stream?.[Symbol.dispose](),
+  };
 }
 
 /** The one field of a MoveLeader request, a varint, in hexadecimal. */

@@ -7,7 +7,7 @@ import { type PeerProxy, startPeerProxy } from '../support/proxies/peer-proxy.ts
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
@@ -56,7 +56,7 @@ test('a member that follows its leader but lags behind: backed up from another, 
       report.problems.join('; '),
       new RegExp(`^member ${slow.name} .*: it lags: it has applied \\d+ of \\d+ committed entries$`),
     );
-    const { manifest } = await onlyBackup(store.path);
+    const { manifest } = await readSingleBackup(store.path);
     assert.notEqual(manifest.member.name, slow.name);
     assert.ok(manifest.revision > behind.revision);
   } finally {
@@ -93,7 +93,7 @@ test('a learner is left alone and disturbs nothing: exit 0', async () => {
   assert.equal(told?.defragmented, false);
   assert.match(told?.reason ?? '', /learner/);
   assert.ok((await learner.status()).dbSize >= before);
-  const { manifest } = await onlyBackup(store.path);
+  const { manifest } = await readSingleBackup(store.path);
   assert.notEqual(manifest.member.id, learner.id);
 
   await using other = await scratchFolder('store');
@@ -104,7 +104,7 @@ test('a learner is left alone and disturbs nothing: exit 0', async () => {
   });
   const refused = assertRunEnded(only, 3, 'failed');
   assert.match(refused.error ?? '', /has only learners .* the endpoint of a voting member/);
-  assert.deepEqual(await filesBelow(other.path), []);
+  assert.deepEqual(await listFiles(other.path), []);
 
   await learner.kill();
   const down = assertRunEnded(await runJob({ ...env, DEFRAG_ENABLED: 'false' }), 0, 'ok');

@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { assertCommandEnded, jsonOf } from '../support/process/run-command.ts';
+import { assertCommandEnded, runJson } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { MIB } from '../support/util/units.ts';
-import { until } from '../support/util/until.ts';
+import { waitUntil } from '../support/util/wait.ts';
 import { startFakeNode } from './restore/fake-node.ts';
 import { runRestore } from './restore/run-restore.ts';
 
@@ -25,13 +25,13 @@ for (const remedy of ['promote', 'remove'])
     await assert.rejects(async () => {
       for (;;) await fill(cluster, { keys: 4, overwrites: 200, valueBytes: 65_536 });
     }, /database space exceeded/);
-    await until('the learner is full', async () => (await learner.status()).dbSize >= 16 * MIB);
+    await waitUntil('the learner is full', async () => (await learner.status()).dbSize >= 16 * MIB);
     const voter = cluster.member(0);
     const store = `file://${join(cluster.folder, 'backups')}`;
     const env = { ...SMALL, ETCDCTL_ENDPOINTS: voter.clientUrl, BACKUP_STORE: store };
     const advice = new RegExp(`earner m1 \\(${learner.id}\\).*etcdctl member ${remedy} ${learner.id}`);
 
-    assert.match((await jsonOf(['status'], env, 5)).steps.disarm.reason, advice);
+    assert.match((await runJson(['status'], env, 5)).steps.disarm.reason, advice);
     const refused = await runJob(env);
     assertSteps(assertRunEnded(refused, 5, 'partial'), { defragment: 'done', disarm: ['refused', advice] });
     assert.doesNotMatch(refused.stdout, /lower COMPACTION_RETENTION/);

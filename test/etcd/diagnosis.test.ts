@@ -7,7 +7,7 @@ import { Connection } from '../../src/etcd/client/connection.ts';
 import { countKeys } from '../../src/etcd/client/keys.ts';
 import { probeCluster } from '../../src/guard/probe.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { jsonOf } from '../support/process/run-command.ts';
+import { runJson } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 
@@ -50,7 +50,7 @@ test('a backup without keys is a warning, although it contains the lock', async 
   const noKeys = /etcd has no keys, so a backup of it is empty.*v2 API/;
   assert.match(assertRunEnded(await runJob(env), 0, 'nothing-needed').warnings.join('\n'), noKeys);
   await cluster.etcdctl('put', 'etcd-upkeep/lock', 'another run');
-  assert.match((await jsonOf(['status'], env)).warnings.join('\n'), noKeys);
+  assert.match((await runJson(['status'], env)).warnings.join('\n'), noKeys);
 });
 
 test('an idle etcd 3.4 that was compacted to its newest revision is compared without a warning', async () => {
@@ -59,7 +59,7 @@ test('an idle etcd 3.4 that was compacted to its newest revision is compared wit
   await cluster.etcdctl('del', 'deleted');
   await cluster.etcdctl('compact', '5', '--physical');
   const env = { ...withStore(cluster), DEFRAG_ENABLED: 'false' };
-  assert.equal((await jsonOf(['status'], env)).consistency, 'agreed');
+  assert.equal((await runJson(['status'], env)).consistency, 'agreed');
   const run = await runJob(env);
   assert.deepEqual(assertRunEnded(run, 0, 'nothing-needed').warnings, []);
   assert.doesNotMatch(run.stdout, /hash of the backup not compared/);

@@ -8,7 +8,7 @@ import { readKeys } from '../support/etcd/read-keys.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 
 const settings = {
   COMPACTION_RETENTION: '1',
@@ -61,7 +61,7 @@ async function assertEmergencyBackup(
     report.warnings.some((text) => /continues without a lock: ./.test(text)),
     report.warnings.join('; '),
   );
-  const { manifest } = await onlyBackup(root);
+  const { manifest } = await readSingleBackup(root);
   assert.deepEqual(manifest.problems, report.problems);
   assert.equal(manifest.member.id, survivor.id);
 }
@@ -77,7 +77,7 @@ describe('without a quorum', { concurrency: 2 }, () => {
     const size = (await cluster.member(0).status()).dbSize;
     await assertEmergencyBackup(cluster, cluster.env, store.path);
     assert.ok((await cluster.member(0).status()).dbSize >= size, 'it was defragmented');
-    await using restored = await restoreBackup(await onlyBackup(store.path));
+    await using restored = await restoreBackup(await readSingleBackup(store.path));
     assert.deepEqual(await readKeys(restored), before);
   });
 
@@ -91,13 +91,13 @@ describe('without a quorum', { concurrency: 2 }, () => {
     assert.match(report.error ?? '', /could not check the password/);
     assert.match(report.error ?? '', /use a client certificate without ETCDCTL_USER/);
     assert.ok(!result.stdout.includes(auth.password));
-    assert.deepEqual(await filesBelow(store.path), []);
+    assert.deepEqual(await listFiles(store.path), []);
 
     // The remedy that the message suggests: a client certificate with a user's name.
     const root = (await cluster.pki?.authority.client({ name: 'root' })) ?? assert.fail('no certificates');
     const access = { ETCDCTL_CERT: root.cert, ETCDCTL_KEY: root.key, ETCDCTL_USER: '', ETCDCTL_PASSWORD: '' };
     await assertEmergencyBackup(cluster, { ...cluster.env, ...access }, store.path);
-    await using restored = await restoreBackup(await onlyBackup(store.path), { auth });
+    await using restored = await restoreBackup(await readSingleBackup(store.path), { auth });
     assert.match(await restored.etcdctl('auth', 'status'), /Authentication Status: true/);
   });
 
@@ -108,7 +108,7 @@ describe('without a quorum', { concurrency: 2 }, () => {
     const before = await readKeys(cluster);
     await loseQuorum(cluster);
     await assertEmergencyBackup(cluster, cluster.env, store.path);
-    await using restored = await restoreBackup(await onlyBackup(store.path));
+    await using restored = await restoreBackup(await readSingleBackup(store.path));
     assert.deepEqual(await readKeys(restored), before);
   });
 
@@ -120,6 +120,6 @@ describe('without a quorum', { concurrency: 2 }, () => {
     const report = assertRunEnded(await runJob(env), 3, 'failed');
     for (const { clientUrl } of cluster.members)
       assert.ok(report.error?.includes(`${clientUrl}: connect ECONNREFUSED`), report.error);
-    assert.deepEqual(await filesBelow(store.path), []);
+    assert.deepEqual(await listFiles(store.path), []);
   });
 });

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { open, readdir, readFile } from 'node:fs/promises';
 import { after, before, describe, test } from 'node:test';
-import { type AgeKey, ageDecrypt, ageKey } from '../support/backups/age.ts';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { type AgeKey, decryptWithAge, createAgeKey } from '../support/backups/age.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
@@ -11,7 +11,7 @@ import { decompress } from '../support/etcd/restored-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { type JobResult, runJob, startJob } from '../support/process/run-job.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
 
@@ -40,8 +40,8 @@ describe('an encrypted backup', () => {
       overwrites: 2,
     });
     scratch = await scratchFolder('keys');
-    key = await ageKey(scratch.path, 'operator');
-    other = await ageKey(scratch.path, 'colleague');
+    key = await createAgeKey(scratch.path, 'operator');
+    other = await createAgeKey(scratch.path, 'colleague');
   });
 
   after(async () => {
@@ -65,7 +65,7 @@ describe('an encrypted backup', () => {
       await using store = await scratchFolder('store');
       const result = await runJob(envFor(store.path, { BACKUP_COMPRESSION: compression }));
       assertRunEnded(result, 0, 'nothing-needed');
-      const { file, manifest } = await onlyBackup(store.path);
+      const { file, manifest } = await readSingleBackup(store.path);
       assert.ok(file.endsWith(suffix), file);
       assert.deepEqual(manifest.encryption.recipients, [key.recipient, other.recipient]);
       assert.equal(manifest.compression, compression);
@@ -73,7 +73,7 @@ describe('an encrypted backup', () => {
       assert.deepEqual(manifest.stored, { size: stored.length, sha256: sha256(stored) });
       assert.ok(!stored.includes(MARK), 'and nothing of its content can be read');
 
-      const plain = await ageDecrypt(file, other);
+      const plain = await decryptWithAge(file, other);
       const raw = await readFile(compression === 'zstd' ? await decompress(plain) : plain);
       assert.ok(raw.includes(MARK));
       assert.equal(sha256(raw.subarray(0, -32)), manifest.raw.sha256);
@@ -89,19 +89,22 @@ describe('an encrypted backup', () => {
     const result = await runJob(envFor(store.path, { LOG_LEVEL: 'trace', ...places }));
     assertRunEnded(result, 0, 'nothing-needed');
     assert.deepEqual(await readdir(home.path), [], 'no file but the backup');
-    const { file, manifest } = await onlyBackup(store.path);
+    const { file, manifest } = await readSingleBackup(store.path);
     const header = (await readFile(file)).toString('latin1').split('\n--- ', 1).join();
     assert.equal(header.match(/^-> X25519 /gm)?.length, 3, "two of the operator's, and the run's own");
     const told = [everythingTold(result), JSON.stringify(manifest)].join('\n');
     assert.doesNotMatch(told, /AGE-SECRET-KEY/i);
     const recipients = new Set(told.match(/age1[a-z0-9]{58}/g));
     assert.deepEqual(recipients, new Set([key.recipient, other.recipient]));
-    await assert.rejects(ageDecrypt(file, await ageKey(scratch.path, 'stranger')), /no identity matched/);
+    await assert.rejects(
+      decryptWithAge(file, await createAgeKey(scratch.path, 'stranger')),
+      /no identity matched/,
+    );
   });
 
   test('an encrypted backup fails if its file is tampered with before it is read back', async () => {
     await using store = await scratchFolder('store');
-    const traces = await tracesOf(cluster);
+    const traces = await captureState(cluster);
     proxy.throttle(2 * MIB);
     await using job = await startJob(envFor(store.path));
     const part = await waitForTemporaryFile(store.path, MIB);
@@ -115,7 +118,7 @@ describe('an encrypted backup', () => {
     assertSteps(report, {
       backup: ['failed', /the stored file cannot be decrypted: chunk \d+ .*damaged in the store/],
     });
-    assert.deepEqual(await filesBelow(store.path), []);
+    assert.deepEqual(await listFiles(store.path), []);
     await assertUntouched(cluster, traces, { locked: true });
   });
 
@@ -128,7 +131,7 @@ describe('an encrypted backup', () => {
       JSON.stringify(report),
       /BACKUP_AGE_RECIPIENTS has an item, number 2, that is not an age key/,
     );
-    assert.deepEqual(await filesBelow(store.path), []);
+    assert.deepEqual(await listFiles(store.path), []);
   });
 });
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { endure, type Footprint } from '../random/endurance.ts';
+import { runEndurance, type Footprint } from '../random/endurance.ts';
 
 const RUNS = 12;
 
 test('many runs over half a year keep the backups that the rules name, and nothing grows', async () => {
   const footprints: Footprint[] = [];
-  for await (const footprint of endure({ size: 1, runs: RUNS, days: 180 })) {
+  for await (const footprint of runEndurance({ size: 1, runs: RUNS, days: 180 })) {
     assert.deepEqual(footprint.faults, [], `run ${footprint.run}`);
     footprints.push(footprint);
   }

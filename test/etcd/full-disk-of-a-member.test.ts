@@ -4,16 +4,16 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { withReserve } from '../../src/run/steps/backup/reserve.ts';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
-import { failsWith, fileStore, NAME } from '../support/stores/file-store.ts';
+import { isBackupFailure, openFileStore, NAME } from '../support/stores/file-store.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { mountTmpfs } from '../support/stores/mount-tmpfs.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
-import { memberOf } from '../support/run/report.ts';
+import { getMember } from '../support/run/report.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { settledSize } from '../support/etcd/settled-size.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { MIB } from '../support/util/units.ts';
 
 /** Too little for a second copy of the database, but enough for etcd's other writes. */
@@ -38,7 +38,7 @@ for (const version of ['3.5', '3.6', '3.7'] as const) {
         /^m0 \([0-9a-f]+\): its defragmentation failed: its disk is full \(.*no space left on device\), and its file is no smaller than before .* A second copy \(db\.tmp\.\*\) .*member\/snap of its data directory\. Remove it/,
       ],
     });
-    assert.equal(memberOf(report, 'm0').defragmented, false);
+    assert.equal(getMember(report, 'm0').defragmented, false);
     const left = () => copiesOf(cluster.member(0).dataDir);
     assert.equal((await left()).length, 1, 'this is what the words are about');
     await disk.remount('size=400m');
@@ -81,7 +81,7 @@ describe('with ETCD_DATA_DIR', () => {
     assertSteps(report, { defragment: ['refused', TOO_FULL] });
     assert.match(report.steps.defragment.reason, /; 2 of 3 members defragmented$/);
     assert.deepEqual(
-      cluster.members.map(({ name }) => memberOf(report, name).defragmented),
+      cluster.members.map(({ name }) => getMember(report, name).defragmented),
       [false, true, true],
     );
   });
@@ -98,14 +98,14 @@ describe('with ETCD_DATA_DIR', () => {
       report.error ?? '',
       /does not have enough space for .* it is on the disk of m0 .*are reserved for etcd/,
     );
-    assert.deepEqual(await filesBelow(join(disk.path, 'backups')), []);
+    assert.deepEqual(await listFiles(join(disk.path, 'backups')), []);
     const copying = { ...env, DEFRAG_ENABLED: 'false', BACKUP_COPY_STORE: here.BACKUP_STORE };
     const { copy } = assertRunEnded(await runJob(copying), 0, 'ok');
     assert.match(
       copy?.reason ?? '',
       /does not have enough space for .*are reserved for etcd.*BACKUP_COPY_STORE/,
     );
-    assert.deepEqual(await filesBelow(join(disk.path, 'backups')), []);
+    assert.deepEqual(await listFiles(join(disk.path, 'backups')), []);
     const withoutPath = { ...here, ETCD_DATA_DIR: '', DEFRAG_ENABLED: 'false' };
     assertSteps(assertRunEnded(await runJob(withoutPath), 0, 'ok'), { backup: 'done' });
   });
@@ -147,14 +147,17 @@ describe('with ETCD_DATA_DIR', () => {
 test('a backup stops if other processes fill the disk that it shares with etcd', async () => {
   await using folder = await scratchFolder('small');
   await using disk = await mountTmpfs(join(folder.path, 'disk'), 'size=32m');
-  const store = fileStore({ directory: disk.path, cluster: 'prod' });
+  const store = openFileStore({ directory: disk.path, cluster: 'prod' });
   await store.prepare();
   const reserve = { bytes: 16 * MIB, member: 'm0' };
   const pending = withReserve(await store.create(NAME), store, reserve);
   await pending.write(Buffer.alloc(8 * MIB));
   await writeFile(join(disk.path, 'other data'), Buffer.alloc(6 * MIB));
   await pending.write(Buffer.alloc(MIB));
-  await assert.rejects(pending.write(Buffer.alloc(2 * MIB)), failsWith(/16\.0 MiB are reserved for etcd/));
+  await assert.rejects(
+    pending.write(Buffer.alloc(2 * MIB)),
+    isBackupFailure(/16\.0 MiB are reserved for etcd/),
+  );
   await pending.discard();
 });
 
@@ -166,7 +169,7 @@ async function smallCluster(options: ClusterOptions = {}) {
   const proxied = stack.use(await startProxiedCluster({ ...options, dataDir: disk.path }));
   const { cluster } = proxied;
   await fill(cluster, { keys: 200, valueBytes: 60_000, overwrites: 1 });
-  await settledSize(cluster);
+  await waitForStableSize(cluster);
   const env = proxied.env({ ETCD_DATA_DIR: cluster.member(0).dataDir });
   return { cluster, disk, env, [Symbol.asyncDispose]: () => stack.disposeAsync() };
 }

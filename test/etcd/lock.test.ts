@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
-import { tracesOf } from '../support/etcd/cluster-traces.ts';
+import { captureState } from '../support/etcd/cluster-state.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { withMessage } from '../support/run/log-lines.ts';
+import { hasMessage } from '../support/run/log-lines.ts';
 import { holdCalls, type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { type Job, runJob, startJob } from '../support/process/run-job.ts';
-import { assertUnlocked, LOCK_KEY, lockLease } from '../support/run/lock.ts';
-import { memberOf } from '../support/run/report.ts';
+import { assertUnlocked, LOCK_KEY, readLockLease } from '../support/run/lock.ts';
+import { getMember } from '../support/run/report.ts';
 import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 
 const HISTORY = { keys: 20, valueBytes: 16_384, overwrites: 5 };
 
@@ -31,7 +31,7 @@ describe('the lock', { concurrency: 3 }, () => {
     await hold.reached();
     await using second = await startJob(proxied.env({ LOCK_TTL: '60s' }));
     const waiting = await second.waitForLine(
-      withMessage('lock is held, waiting for it to expire or be renewed'),
+      hasMessage('lock is held, waiting for it to expire or be renewed'),
     );
     assert.match(String(waiting.holder), /"holder":".+\/\d+"/, 'a person is told who holds it');
     hold.release();
@@ -40,7 +40,7 @@ describe('the lock', { concurrency: 3 }, () => {
     assertRunEnded(two, 0, 'ok');
     const secondStart = await second.waitForLine((line) => line.step === 'lock');
     assert.ok(String(secondStart.time) > String(lastWorkOf(one.lines)), 'they overlapped');
-    assert.equal((await filesBelow(store)).length, 4);
+    assert.equal((await listFiles(store)).length, 4);
     await assertUnlocked(cluster);
   });
 
@@ -54,12 +54,12 @@ describe('the lock', { concurrency: 3 }, () => {
     assert.equal((await dead.finished).signal, 'SIGKILL');
     hold.release();
     await sleep(5_000);
-    assert.ok(await lockLease(cluster), 'the dead run still holds the lock');
+    assert.ok(await readLockLease(cluster), 'the dead run still holds the lock');
     const result = await runJob(proxied.env({ LOCK_TTL: '20s' }));
     const report = assertRunEnded(result, 0, 'ok');
-    assert.ok(result.lines.some(withMessage('lock is held, waiting for it to expire or be renewed')));
+    assert.ok(result.lines.some(hasMessage('lock is held, waiting for it to expire or be renewed')));
     assertSteps(report, { lock: 'done', compact: 'done', defragment: 'done' });
-    assert.equal((await filesBelow(store)).length, 2);
+    assert.equal((await listFiles(store)).length, 2);
     await assertUnlocked(cluster);
   });
 
@@ -68,27 +68,27 @@ describe('the lock', { concurrency: 3 }, () => {
     const { cluster } = proxied;
     const lease = await grant(proxied, 600);
     await cluster.etcdctl('put', LOCK_KEY, 'someone', `--lease=${lease}`);
-    const before = await tracesOf(cluster);
+    const before = await captureState(cluster);
     const report = assertRunEnded(await runJob(proxied.env({ LOCK_TTL: '1s' })), 6, 'busy');
     assertSteps(report, {
       lock: ['refused', /\(someone\): its lease expires in 5\d\d s, .*LOCK_TTL/],
     });
     assert.ok(report.steps.lock.durationMs >= 16_000, 'it was watched for LOCK_TTL and 15 s');
-    assert.equal((await tracesOf(cluster)).revision, before.revision);
-    assert.deepEqual(await filesBelow(proxied.store), []);
+    assert.equal((await captureState(cluster)).revision, before.revision);
+    assert.deepEqual(await listFiles(proxied.store), []);
   });
 
   test('a lock key without a lease never expires: exit code 6 immediately, saying what to do', async () => {
     await using proxied = await startFilled();
     const { cluster } = proxied;
     await cluster.etcdctl('put', LOCK_KEY, 'a person');
-    const before = await tracesOf(cluster);
+    const before = await captureState(cluster);
     const report = assertRunEnded(await runJob(proxied.env()), 6, 'busy');
     assertSteps(report, {
       lock: ['refused', /\(a person\): the key has no lease/],
     });
     assert.ok(report.steps.lock.durationMs < 15_000);
-    assert.equal((await tracesOf(cluster)).revision, before.revision);
+    assert.equal((await captureState(cluster)).revision, before.revision);
     assert.match(await cluster.etcdctl('get', LOCK_KEY), /a person/);
   });
 
@@ -97,7 +97,7 @@ describe('the lock', { concurrency: 3 }, () => {
     {
       how: 'gone with its lease',
       lose: async ({ cluster }: ProxiedCluster) =>
-        cluster.etcdctl('lease', 'revoke', BigInt((await lockLease(cluster)) ?? 0).toString(16)),
+        cluster.etcdctl('lease', 'revoke', BigInt((await readLockLease(cluster)) ?? 0).toString(16)),
     },
   ]) {
     test(`a lock that is ${how} during the run is taken again if it is free, with a warning`, async () => {
@@ -110,9 +110,9 @@ describe('the lock', { concurrency: 3 }, () => {
       const result = await job.finished;
       const report = assertRunEnded(result, 0, 'ok');
       assertSteps(report, { compact: 'done' });
-      const warning = result.lines.find(withMessage('lock was gone and free, taking it again'));
+      const warning = result.lines.find(hasMessage('lock was gone and free, taking it again'));
       assert.equal(warning?.level, 'warn');
-      assert.equal(await lockLease(proxied.cluster), undefined);
+      assert.equal(await readLockLease(proxied.cluster), undefined);
     });
   }
 
@@ -123,7 +123,7 @@ describe('the lock', { concurrency: 3 }, () => {
     const hold = holdCalls(proxied, 'Lease/LeaseKeepAlive');
     await using job = await startJob(proxied.env({ LOCK_TTL: '60s' }));
     await hold.reached();
-    await cluster.etcdctl('lease', 'revoke', BigInt((await lockLease(cluster)) ?? 0).toString(16));
+    await cluster.etcdctl('lease', 'revoke', BigInt((await readLockLease(cluster)) ?? 0).toString(16));
     await cluster.etcdctl('put', LOCK_KEY, 'the other', `--lease=${await grant(proxied, 600)}`);
     hold.release();
     const report = assertRunEnded(await job.finished, 5, 'partial');
@@ -140,11 +140,11 @@ describe('the lock', { concurrency: 3 }, () => {
       stream = await stallSnapshot(member); // a real defragmentation now lasts until the stream ends
     });
     await using job = await startJob(proxied.env({ LOCK_TTL: '2s' }));
-    await job.waitForLine(withMessage('member defragmenting'));
+    await job.waitForLine(hasMessage('member defragmenting'));
     await sleep(7_000);
     stream?.[Symbol.dispose]();
     const report = assertRunEnded(await job.finished, 0, 'ok');
-    const { defragmented, unavailableSeconds = 0 } = memberOf(report, 'm0');
+    const { defragmented, unavailableSeconds = 0 } = getMember(report, 'm0');
     assert.ok(defragmented);
     assert.ok(unavailableSeconds >= 6 && unavailableSeconds < 10, `it says ${unavailableSeconds} s`);
     await assertUnlocked(cluster);
@@ -157,7 +157,7 @@ describe('the lock', { concurrency: 3 }, () => {
     const failed = assertRunEnded(await runJob(proxied.env()), 4, 'failed');
     assertSteps(failed, { backup: ['failed', /a fault/] });
     await assertUnlocked(cluster);
-    assert.deepEqual(await filesBelow(proxied.store), []);
+    assert.deepEqual(await listFiles(proxied.store), []);
 
     proxied.before('Maintenance/Snapshot', () => {});
     proxied.before('KV/Compact', () => ({ code: 13, message: 'another fault' }));
@@ -187,8 +187,8 @@ describe('the lock of three members', { concurrency: 2 }, () => {
     stream?.[Symbol.dispose]();
     const result = await job.finished;
     const report = assertRunEnded(result, 0, 'ok');
-    assert.ok((memberOf(report, leader.name).unavailableSeconds ?? 0) >= 7);
-    assert.equal(result.lines.find(withMessage('lock was gone and free, taking it again')), undefined);
+    assert.ok((getMember(report, leader.name).unavailableSeconds ?? 0) >= 7);
+    assert.equal(result.lines.find(hasMessage('lock was gone and free, taking it again')), undefined);
     assert.equal(await cluster.leader(), leader, 'a defragmentation is no reason for an election');
     await assertUnlocked(cluster);
   });
@@ -199,7 +199,7 @@ describe('the lock of three members', { concurrency: 2 }, () => {
     const lease = await grant(proxied, 12);
     await cluster.etcdctl('put', LOCK_KEY, 'the dead one', `--lease=${lease}`);
     await using job = await startJob(proxied.env({ LOCK_TTL: '12s' }));
-    await job.waitForLine(withMessage('lock is held, waiting for it to expire or be renewed'));
+    await job.waitForLine(hasMessage('lock is held, waiting for it to expire or be renewed'));
     await sleep(2_500); // so that the lease, which the new leader resets, is longer than what was left of it
     const [heir] = await cluster.followers();
     assert.ok(heir);

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { after as afterAll, before as beforeAll, beforeEach, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { LostAnswer } from '../support/proxies/call-proxy.ts';
+import type { LostResponse } from '../support/proxies/call-proxy.ts';
 import type { Member } from '../support/etcd/cluster.ts';
 import { recoverAndFill } from '../support/etcd/fragmented-members.ts';
 import { startFullCluster } from '../support/etcd/full-cluster.ts';
-import { membersIn, withMessage } from '../support/run/log-lines.ts';
+import { listLoggedMembers, hasMessage } from '../support/run/log-lines.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
-import { memberOf } from '../support/run/report.ts';
+import { getMember } from '../support/run/report.ts';
 import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
-import { within } from '../support/util/timeout.ts';
+import { awaitOrTimeOut } from '../support/util/timeout.ts';
 
 const SIZE = 3;
-const WAYS: readonly LostAnswer[] = ['cut', 'cancel', 'goaway'];
+const WAYS: readonly LostResponse[] = ['cut', 'cancel', 'goaway'];
 /** The wording of the report for each way to lose a response. */
 const HOW_TOLD = { cut: /dropped|connection failed/, cancel: /cancelled/, goaway: /refused more requests/ };
 
@@ -43,7 +43,7 @@ describe('a lost response', () => {
       const result = await runJob(proxied.env());
       const report = assertRunEnded(result, 0, 'ok');
       assertSteps(report, { defragment: ['done', /3 of 3 members defragmented/] });
-      const { defragmented, reason, before, after } = memberOf(report, String(first));
+      const { defragmented, reason, before, after } = getMember(report, String(first));
       assert.ok(defragmented);
       assert.match(reason, /its file went from [\d.]+ MiB to [\d.]+ MiB, although its response was lost/);
       assert.ok((after?.dbSize ?? Number.NaN) < (before?.dbSize ?? 0) / 2);
@@ -60,16 +60,16 @@ describe('a lost response', () => {
         return way;
       });
       await using job = await startJob(proxied.env({ DEFRAG_TIMEOUT: '3s', ETCDCTL_COMMAND_TIMEOUT: '1s' }));
-      const member = await within(begun.promise, 'a defragmentation');
+      const member = await awaitOrTimeOut(begun.promise, 'a defragmentation');
       // Longer than DEFRAG_TIMEOUT, which must not limit the wait after a lost response.
       await sleep(5_000);
-      assert.deepEqual(membersIn(job.lines, 'member defragmenting'), [member.name]);
-      assert.ok(job.lines.some(withMessage('member does not answer yet, waiting for it')));
+      assert.deepEqual(listLoggedMembers(job.lines, 'member defragmenting'), [member.name]);
+      assert.ok(job.lines.some(hasMessage('member does not answer yet, waiting for it')));
       stream?.[Symbol.dispose]();
       const report = assertRunEnded(await job.finished, 5, 'partial');
       assertSteps(report, { defragment: ['failed', /it was defragmented, but took [\d.]+ s, longer than/] });
-      assert.ok(memberOf(report, member.name).defragmented);
-      assert.deepEqual(membersIn(job.lines, 'member defragmenting'), [member.name]);
+      assert.ok(getMember(report, member.name).defragmented);
+      assert.deepEqual(listLoggedMembers(job.lines, 'member defragmenting'), [member.name]);
       await assertUnlocked(proxied.cluster);
     });
 
@@ -82,7 +82,7 @@ describe('a lost response', () => {
       const result = await runJob(proxied.env({ DEFRAG_ENABLED: 'false' }));
       const report = assertRunEnded(result, 0, 'ok');
       assertSteps(report, { compact: ['done', /compacted to \d+/] });
-      const told = result.lines.find(withMessage('answer of a compaction lost, asking again'));
+      const told = result.lines.find(hasMessage('answer of a compaction lost, asking again'));
       assert.match(String(told?.reason), HOW_TOLD[way]);
       await assertUnlocked(proxied.cluster);
     });
@@ -100,7 +100,7 @@ describe('a lost response', () => {
     const result = await runJob(proxied.env({ DEFRAG_MOVE_LEADER: 'true' }));
     const report = assertRunEnded(result, 0, 'ok');
     assertSteps(report, { defragment: ['done', /3 of 3/] });
-    assert.equal(membersIn(result.lines, 'member defragmenting')[2], leader.name);
+    assert.equal(listLoggedMembers(result.lines, 'member defragmenting')[2], leader.name);
   });
 
   test('a hash request that exceeds its deadline is not retried, to spare the member', async () => {

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import type { ServerHttp2Stream } from 'node:http2';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { boltFile, withChecksum } from '../support/bolt/file.ts';
-import type { Answering } from '../support/proxies/call-proxy.ts';
+import { buildBoltFile, appendChecksum } from '../support/bolt/file.ts';
+import type { Responder } from '../support/proxies/call-proxy.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
-import { frames, type SnapshotMessage } from '../support/etcd/snapshot-frames.ts';
-import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
+import { encodeFrames, type SnapshotMessage } from '../support/etcd/snapshot-frames.ts';
+import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
 
 const MIB = 2 ** 20;
 /** The memory that a run of a small cluster needs, plus a margin. Unbounded responses would take gigabytes. */
@@ -25,15 +25,15 @@ function begin(stream: ServerHttp2Stream, trailers: Record<string, string> = OK)
 }
 
 const answering =
-  (...messages: SnapshotMessage[]): Answering =>
+  (...messages: SnapshotMessage[]): Responder =>
   (stream) => {
     begin(stream);
-    stream.end(frames(...messages));
+    stream.end(encodeFrames(...messages));
   };
 
 /** Sends the same bytes forever, as fast as the client reads them. */
 const endless =
-  (first: Buffer, again: Buffer, told = { bytes: 0 }): Answering =>
+  (first: Buffer, again: Buffer, told = { bytes: 0 }): Responder =>
   (stream) => {
     begin(stream);
     const more = (): void => {
@@ -49,7 +49,7 @@ const endless =
 
 /** Sends the same bytes forever, one chunk per interval. */
 const dripping =
-  (first: Buffer, again: Buffer, ms: number): Answering =>
+  (first: Buffer, again: Buffer, ms: number): Responder =>
   async (stream) => {
     begin(stream);
     stream.write(first);
@@ -59,11 +59,11 @@ const dripping =
     }
   };
 
-const zeros = withChecksum(Buffer.alloc(512));
+const zeros = appendChecksum(Buffer.alloc(512));
 /** A database as large as that of an empty etcd 3.6, with a valid checksum. */
-const database = boltFile({ pages: 16, pageBytes: 4096 });
+const database = buildBoltFile({ pages: 16, pageBytes: 4096 });
 const blob = (bytes: Buffer, remaining = 0): SnapshotMessage => ({ remaining_bytes: remaining, blob: bytes });
-const trailer = (file: Buffer): SnapshotMessage => blob(withChecksum(file).subarray(-32));
+const trailer = (file: Buffer): SnapshotMessage => blob(appendChecksum(file).subarray(-32));
 
 describe('a member that sends invalid responses', () => {
   let place: ProxiedCluster;
@@ -83,13 +83,13 @@ describe('a member that sends invalid responses', () => {
       compact: 'skipped',
       defragment: 'skipped',
     });
-    assert.deepEqual(await filesBelow(place.store), []);
+    assert.deepEqual(await listFiles(place.store), []);
     assert.ok((result.peakRssBytes ?? 0) < MAX_RSS, `${result.peakRssBytes} bytes`);
     const { reason, durationMs } = report.steps.backup;
     return { reason, durationMs };
   }
 
-  const rows: [name: string, lie: Answering, why: RegExp][] = [
+  const rows: [name: string, lie: Responder, why: RegExp][] = [
     [
       'zeros that fit their checksum',
       answering(blob(Buffer.alloc(512)), blob(zeros.subarray(-32))),
@@ -136,17 +136,20 @@ describe('a member that sends invalid responses', () => {
 
   test('a snapshot that exceeds its announced size is cut off, and the store never gets more', async () => {
     const told = { bytes: 0 };
-    const first = frames(blob(database, MIB - database.length));
-    place.before(SNAPSHOT, () => endless(first, frames(blob(Buffer.alloc(32_768))), told));
+    const first = encodeFrames(blob(database, MIB - database.length));
+    place.before(SNAPSHOT, () => endless(first, encodeFrames(blob(Buffer.alloc(32_768))), told));
     const { reason } = await refused();
     assert.match(reason, /is longer than the 1048576 bytes that the member announced/);
     assert.ok(told.bytes < 2 * 16 * MIB, `${told.bytes} bytes in two tries`);
   });
 
-  const slow: [name: string, lie: Answering][] = [
+  const slow: [name: string, lie: Responder][] = [
     ['empty messages for ever', endless(Buffer.alloc(0), Buffer.alloc(5 * 3_000))],
-    ['another field for ever', endless(Buffer.alloc(0), frames({ version: '3.6.0'.repeat(20) }))],
-    ['one byte at a time', dripping(frames(blob(database, MIB)), frames(blob(Buffer.alloc(1))), 200)],
+    ['another field for ever', endless(Buffer.alloc(0), encodeFrames({ version: '3.6.0'.repeat(20) }))],
+    [
+      'one byte at a time',
+      dripping(encodeFrames(blob(database, MIB)), encodeFrames(blob(Buffer.alloc(1))), 200),
+    ],
     ['nothing but pings', (stream) => void pinging(stream)],
   ];
   for (const [name, lie] of slow) {
@@ -159,7 +162,7 @@ describe('a member that sends invalid responses', () => {
   }
 
   /** Fakes only the Status on the snapshot's own connection. Other calls have the grpc-js user agent. */
-  const lieAboutStatus = (lie: Answering): void =>
+  const lieAboutStatus = (lie: Responder): void =>
     place.before(STATUS, (_name, _request, headers) =>
       headers['user-agent'] === undefined ? lie : undefined,
     );
@@ -181,7 +184,7 @@ describe('a member that sends invalid responses', () => {
   for (const [name, lie] of [
     ['does not come', () => undefined],
     ['comes in drops', dripping(Buffer.alloc(5), Buffer.alloc(1), 100)],
-  ] satisfies [string, Answering][]) {
+  ] satisfies [string, Responder][]) {
     test(`a member times out within ETCDCTL_COMMAND_TIMEOUT if its status ${name}`, async () => {
       lieAboutStatus(lie);
       const { reason, durationMs } = await refused({ ETCDCTL_COMMAND_TIMEOUT: '1s' });
@@ -215,12 +218,12 @@ describe('a member that sends invalid responses', () => {
     const report = assertRunEnded(result, 0, 'nothing-needed');
     assert.ok(defragmented);
     assert.deepEqual(report.warnings, []);
-    const { manifest } = await onlyBackup(place.store);
+    const { manifest } = await readSingleBackup(place.store);
     assert.ok(manifest.raw.size < told, `${manifest.raw.size} of ${told} bytes`);
   });
 });
 
-function refusing(words: string): Answering {
+function refusing(words: string): Responder {
   return (stream) => {
     begin(stream, { 'grpc-status': '2', 'grpc-message': words });
     stream.end();
@@ -259,7 +262,7 @@ test('if one of three members sends an invalid database, the next one is backed 
     report.warnings.join(),
     new RegExp(`of ${asked[0]} .* not an etcd database.* from ${asked[1]} `),
   );
-  assert.equal((await onlyBackup(place.store)).manifest.member.name, asked[1]);
+  assert.equal((await readSingleBackup(place.store)).manifest.member.name, asked[1]);
 });
 
 test('a secret that a member echoes is not in the manifest, which others can read', async () => {
@@ -270,6 +273,6 @@ test('a secret that a member echoes is not in the manifest, which others can rea
   );
   const env = place.env({ AWS_SECRET_ACCESS_KEY: secret, ETCDCTL_COMMAND_TIMEOUT: '3s' });
   assertRunEnded(await runJob(env), 5, 'partial');
-  const { problems } = (await onlyBackup(place.store)).manifest;
+  const { problems } = (await readSingleBackup(place.store)).manifest;
   assert.match(problems.join(), /m2 .*no such user with \*\*\*/);
 });

@@ -3,16 +3,16 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { type Cluster, type Member, startCluster } from '../support/etcd/cluster.ts';
-import { dieAt } from '../support/etcd/fail-point.ts';
+import { enableFailPoint } from '../support/etcd/fail-point.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { type JobResult, runJob, startJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
-import { memberOf } from '../support/run/report.ts';
+import { getMember } from '../support/run/report.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
-import { until } from '../support/util/until.ts';
+import { readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 const KEYS = '/registry/';
 /** Small enough that a compaction takes several steps. */
@@ -34,8 +34,8 @@ describe('a member that dies during an operation', () => {
       const { member, result, next } = await runWithDeath(cluster, point);
       const report = assertRunEnded(result, 5, 'partial');
       assertSteps(report, { backup: 'done', compact: 'done', defragment: 'failed' });
-      assert.equal(memberOf(report, member.name).defragmented, false);
-      assert.ok(memberOf(assertRunEnded(next, 0, 'ok'), member.name).defragmented);
+      assert.equal(getMember(report, member.name).defragmented, false);
+      assert.ok(getMember(assertRunEnded(next, 0, 'ok'), member.name).defragmented);
       assert.deepEqual(await readdir(join(member.dataDir, 'member/snap')), ['db']);
     });
   }
@@ -65,9 +65,9 @@ async function runWithDeath(
     DEFRAG_WAIT: '0s',
   };
   const [member = cluster.member(0)] = await cluster.followers();
-  await dieAt(member, point);
+  await enableFailPoint(member, point);
   await using job = await startJob(env);
-  await until(`${member.name} dies at ${point}`, () => !member.running);
+  await waitUntil(`${member.name} dies at ${point}`, () => !member.running);
   await member.start();
   const result = await job.finished;
   await assertSame(cluster, written);
@@ -75,7 +75,7 @@ async function runWithDeath(
   const next = await runJob(env);
   await assertSame(cluster, written);
   await assertUnlocked(cluster);
-  await using restored = await restoreBackup(await onlyBackup(store.path));
+  await using restored = await restoreBackup(await readSingleBackup(store.path));
   assert.deepEqual(await readKeys(restored, KEYS), written);
   return { member, result, next };
 }

@@ -3,17 +3,17 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
-import { askGateway } from '../support/etcd/gateway.ts';
+import { callGateway } from '../support/etcd/gateway.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { BY_QUOTA, fillUp, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
-import { membersIn, withMessage } from '../support/run/log-lines.ts';
+import { QUOTA_RULE_ONLY, fillToQuota, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
+import { listLoggedMembers, hasMessage } from '../support/run/log-lines.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
-import { memberOf, reportOf } from '../support/run/report.ts';
+import { getMember, getReport } from '../support/run/report.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { onlyBackup } from '../support/backups/stored-backup.ts';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
 import { MIB } from '../support/util/units.ts';
 
 const unlimitedThird = (index: number) => (index === 2 ? ['--quota-backend-bytes=-1'] : []);
@@ -22,13 +22,17 @@ describe('NOSPACE', { concurrency: 2 }, () => {
   test('the alarm stays with ALARM_DISARM=false, and without a backup unless that is confirmed', async () => {
     await using proxied = await startFullCluster();
     const { cluster } = proxied;
-    const report = assertRunEnded(await runJob(proxied.env({ ...BY_QUOTA, ALARM_DISARM: 'false' })), 0, 'ok');
+    const report = assertRunEnded(
+      await runJob(proxied.env({ ...QUOTA_RULE_ONLY, ALARM_DISARM: 'false' })),
+      0,
+      'ok',
+    );
     assertSteps(report, {
       defragment: 'done',
       disarm: ['skipped', /ALARM_DISARM is false/],
     });
     const off = { BACKUP_ENABLED: 'false', COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
-    const unconfirmed = reportOf(await runJob(proxied.env(off)));
+    const unconfirmed = getReport(await runJob(proxied.env(off)));
     assertSteps(unconfirmed, { disarm: ['skipped', /BACKUP_SKIP_CONFIRMED/] });
     assert.match(await cluster.etcdctl('alarm', 'list'), /alarm:NOSPACE/);
     assertRunEnded(await runJob(proxied.env({ ...off, BACKUP_SKIP_CONFIRMED: 'true' })), 0, 'ok');
@@ -52,29 +56,29 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     const { cluster } = proxied;
     const alarmed = (await cluster.etcdctl('alarm', 'list')).trim().split('\n').length;
     assert.ok(alarmed >= 1);
-    const result = await runJob(proxied.env(BY_QUOTA));
+    const result = await runJob(proxied.env(QUOTA_RULE_ONLY));
     const report = assertRunEnded(result, 0, 'ok');
     assertSteps(report, { disarm: 'done' });
-    const freed = membersIn(result.lines, 'member defragmented');
+    const freed = listLoggedMembers(result.lines, 'member defragmented');
     assert.deepEqual(new Set(freed), new Set(['m0', 'm1']), 'the third has no quota to reach');
-    assert.equal(memberOf(report, 'm2').defragmented, false);
+    assert.equal(getMember(report, 'm2').defragmented, false);
     assert.equal(await cluster.etcdctl('alarm', 'list'), '');
     for (const member of cluster.members) assert.match(await member.etcdctl('put', 'a', 'b'), /OK/);
-    assert.ok(result.lines.some(withMessage('alarm NOSPACE disarmed, the cluster takes writes again')));
+    assert.ok(result.lines.some(hasMessage('alarm NOSPACE disarmed, the cluster takes writes again')));
     await assertUnlocked(cluster);
   });
 
   test('a database that fills up during the backup is reported, and freed by the next run', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     const { cluster } = proxied;
-    proxied.before('Maintenance/Snapshot', () => fillUp(proxied));
-    const report = assertRunEnded(await runJob(proxied.env(BY_QUOTA)), 5, 'partial');
+    proxied.before('Maintenance/Snapshot', () => fillToQuota(proxied));
+    const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 5, 'partial');
     assertSteps(report, {
       lock: 'done',
       disarm: ['refused', /NOSPACE was not disarmed: .*still uses.*written during this run: run again/],
     });
     proxied.before('Maintenance/Snapshot', () => {});
-    assertSteps(assertRunEnded(await runJob(proxied.env(BY_QUOTA)), 0, 'ok'), { disarm: 'done' });
+    assertSteps(assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 0, 'ok'), { disarm: 'done' });
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
   });
 
@@ -86,7 +90,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     const report = assertRunEnded(await runJob(defaults), 0, 'ok');
     assertSteps(report, { compact: ['done', /keeping 1000 revisions/], defragment: 'done' });
     assert.equal(report.compaction?.windowFrom, 'DEFRAG_QUOTA_USAGE');
-    assert.ok((memberOf(report, 'm0').after?.dbSize ?? Number.NaN) < 48 * MIB);
+    assert.ok((getMember(report, 'm0').after?.dbSize ?? Number.NaN) < 48 * MIB);
   });
 
   test('with the defaults, a database that fills up while the backup runs is freed by the same run', async () => {
@@ -98,7 +102,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     );
     const defaults = { ...cluster.env, BACKUP_STORE: `file://${proxied.store}` };
     const result = await runJob(defaults);
-    const plan = result.lines.find(withMessage('plan'));
+    const plan = result.lines.find(hasMessage('plan'));
     assert.match(String(plan?.['compact']), /^nothing to do: .* within the 10000 revisions/);
     const report = assertRunEnded(result, 0, 'ok');
     assertSteps(report, { compact: ['done', /keeping 100 revisions/], defragment: 'done', disarm: 'done' });
@@ -118,7 +122,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
       }, /database space exceeded/);
       const defaults = { ...cluster.env, BACKUP_STORE: `file://${proxied.store}` };
 
-      const off = reportOf(await runJob({ ...defaults, COMPACTION_SHORTEN_WHEN_FULL: 'false' }));
+      const off = getReport(await runJob({ ...defaults, COMPACTION_SHORTEN_WHEN_FULL: 'false' }));
       assert.match(
         [off.steps.disarm.reason, ...off.warnings].join('\n'),
         /Most of it is history.*lower COMPACTION_RETENTION or set COMPACTION_SHORTEN_WHEN_FULL=true/,
@@ -143,7 +147,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     const { cluster } = proxied;
     const { revision } = await cluster.member(0).status();
     await cluster.etcdctl('compaction', String(revision), '--physical');
-    const report = assertRunEnded(await runJob(proxied.env(BY_QUOTA)), 0, 'ok');
+    const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 0, 'ok');
     assertSteps(report, {
       compact: ['skipped', /nothing new/],
       defragment: ['done', /3 of 3/],
@@ -155,19 +159,19 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     await using proxied = await startFullCluster(untoldQuota);
     await using folder = await scratchFolder('metrics');
     const metrics = join(folder.path, 'metrics.prom');
-    const result = await runJob(proxied.env({ ...BY_QUOTA, METRICS_TEXTFILE: metrics }));
+    const result = await runJob(proxied.env({ ...QUOTA_RULE_ONLY, METRICS_TEXTFILE: metrics }));
     const report = assertRunEnded(result, 0, 'ok');
     assertSteps(report, {
       defragment: ['done', /1 of 1/],
       disarm: ['done', /NOSPACE disarmed, and a write works/],
     });
     assert.ok(report.warnings.some((text) => /the quota of m0 .* could not be read.*QUOTA_BYTES/.test(text)));
-    assert.equal(memberOf(report, 'm0').quotaBytes, undefined);
+    assert.equal(getMember(report, 'm0').quotaBytes, undefined);
     assert.equal(report.forecast, undefined);
     const text = await readFile(metrics, 'utf8');
     assert.match(text, /etcd_upkeep_member_db_size_bytes/);
     assert.doesNotMatch(text, /quota/);
-    assert.equal((await onlyBackup(proxied.store)).manifest.database?.quota, undefined);
+    assert.equal((await readSingleBackup(proxied.store)).manifest.database?.quota, undefined);
     assert.equal(await proxied.cluster.etcdctl('alarm', 'list'), '');
   });
 
@@ -176,7 +180,7 @@ describe('NOSPACE', { concurrency: 2 }, () => {
     const raise = async () => {
       const { id, httpUrl } = proxied.cluster.member(0);
       const body = { action: 'ACTIVATE', memberID: BigInt(`0x${id}`).toString(), alarm: 'NOSPACE' };
-      await askGateway(httpUrl, {}, 'maintenance/alarm', { body });
+      await callGateway(httpUrl, {}, 'maintenance/alarm', { body });
     };
     await raise();
     // Raises the alarm again at the write that tests the disarm, as if the quota were full again.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
-import { jsonOf, runCommand } from '../support/process/run-command.ts';
+import { runJson, runCommand } from '../support/process/run-command.ts';
 import { MIB } from '../support/util/units.ts';
 
 test('with QUOTA_PREFER_REPORTED, QUOTA_BYTES counts only for a member that reports no quota, and only if its file fits', async () => {
@@ -15,7 +15,7 @@ test('with QUOTA_PREFER_REPORTED, QUOTA_BYTES counts only for a member that repo
     [reporting, '32Mi', { kind: 'known', bytes: 64 * MIB }, /of its quota of 64\.0 MiB/],
   ] as const) {
     const env = { ...cluster.env, QUOTA_BYTES: fallback, QUOTA_PREFER_REPORTED: 'true' };
-    assert.deepEqual((await jsonOf(['status'], env)).members[0].quota, quota);
+    assert.deepEqual((await runJson(['status'], env)).members[0].quota, quota);
     assert.match((await runCommand(['guard'], env)).stdout, finding);
   }
 });

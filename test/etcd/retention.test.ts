@@ -5,21 +5,21 @@ import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBackupName, toManifestName, parseBackupName } from '../../src/backup/catalog.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { askGateway } from '../support/etcd/gateway.ts';
+import { callGateway } from '../support/etcd/gateway.ts';
 import { fill } from '../support/etcd/fill.ts';
 import {
-  backupNameOf,
-  backupsIn,
+  getBackupName,
+  listBackups,
   CLUSTER_NAME,
-  copyWithAge,
+  copyBackdated,
   DAY_MS,
   runWithStore,
-  storeOfDays,
-} from '../support/backups/kept-backups.ts';
+  createDatedStore,
+} from '../support/backups/dated-store.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { wrongClock } from '../support/process/wrong-clock.ts';
+import { shiftClock } from '../support/process/fake-clock.ts';
 
 describe('retention', () => {
   let cluster: Cluster;
@@ -32,50 +32,50 @@ describe('retention', () => {
   after(() => cluster[Symbol.asyncDispose]());
 
   test('retention keeps every backup if every rule is 0', async () => {
-    const { store, earlier } = await storeOfDays(cluster, 900, 40, 1);
+    const { store, earlier } = await createDatedStore(cluster, 900, 40, 1);
     await using _ = store;
     const env = { BACKUP_KEEP_LAST: '0', BACKUP_KEEP_DAILY: '0' };
     const result = await runWithStore(cluster, store, env);
     assertSteps(assertRunEnded(result, 0, 'nothing-needed'), { prune: 'skipped' });
-    assert.deepEqual(await backupsIn(store), [...earlier, backupNameOf(result)]);
+    assert.deepEqual(await listBackups(store), [...earlier, getBackupName(result)]);
   });
 
   test('retention keeps a backup if any rule keeps it', async () => {
-    const { store, earlier } = await storeOfDays(cluster, 60, 3, 2, 1);
+    const { store, earlier } = await createDatedStore(cluster, 60, 3, 2, 1);
     await using _ = store;
     const result = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '1', BACKUP_KEEP_DAILY: '3' });
     assertSteps(assertRunEnded(result, 0, 'nothing-needed'), { prune: 'done' });
-    assert.deepEqual(await backupsIn(store), [...earlier.slice(2), backupNameOf(result)]);
+    assert.deepEqual(await listBackups(store), [...earlier.slice(2), getBackupName(result)]);
   });
 
   test('a clock that is a day ahead deletes no backup that a correct clock would keep', async () => {
-    const { store, earlier } = await storeOfDays(cluster, 3, 2, 1);
+    const { store, earlier } = await createDatedStore(cluster, 3, 2, 1);
     await using _ = store;
     const keep = { BACKUP_KEEP_LAST: '3' };
-    const ahead = await runWithStore(cluster, store, { ...keep, ...(await wrongClock(1)) });
+    const ahead = await runWithStore(cluster, store, { ...keep, ...(await shiftClock(1)) });
     assertRunEnded(ahead, 0, 'nothing-needed');
-    const future = backupNameOf(ahead);
+    const future = getBackupName(ahead);
     const shift = (parseBackupName(future)?.at.getTime() ?? 0) - Date.now();
     assert.ok(Math.abs(shift - DAY_MS) < 60_000, `${future} is dated a day ahead`);
-    assert.deepEqual(await backupsIn(store), [...earlier.slice(1), future]);
+    assert.deepEqual(await listBackups(store), [...earlier.slice(1), future]);
 
     const right = await runWithStore(cluster, store, keep);
     assertRunEnded(right, 0, 'nothing-needed');
-    assert.deepEqual(await backupsIn(store), [...earlier.slice(1), backupNameOf(right), future]);
+    assert.deepEqual(await listBackups(store), [...earlier.slice(1), getBackupName(right), future]);
     const told = right.lines.find(({ msg }) => msg === 'backup is dated in the future, kept and not counted');
     assert.equal(told?.backupName, future);
   });
 
   test('a clock that is a day behind deletes nothing newer, and not its own backup', async () => {
-    const { store, earlier } = await storeOfDays(cluster, 4, 3, 0.5, 0.25);
+    const { store, earlier } = await createDatedStore(cluster, 4, 3, 0.5, 0.25);
     await using _ = store;
-    const behind = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '1', ...(await wrongClock(-1)) });
+    const behind = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '1', ...(await shiftClock(-1)) });
     assertSteps(assertRunEnded(behind, 0, 'nothing-needed'), { prune: 'done' });
-    assert.deepEqual(await backupsIn(store), [backupNameOf(behind), ...earlier.slice(2)]);
+    assert.deepEqual(await listBackups(store), [getBackupName(behind), ...earlier.slice(2)]);
   });
 
   test('files that only begin like a manifest displace no backup, and are reported', async () => {
-    const { store, earlier } = await storeOfDays(cluster, 10, 9, 8);
+    const { store, earlier } = await createDatedStore(cluster, 10, 9, 8);
     await using _ = store;
     const folder = join(store.path, CLUSTER_NAME);
     const [first = ''] = earlier;
@@ -97,15 +97,15 @@ describe('retention', () => {
     const result = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '3' });
     const report = assertRunEnded(result, 0, 'nothing-needed');
     assertSteps(report, { prune: ['done', /1 backup deleted, 3 kept/] });
-    const left = await backupsIn(store);
-    assert.deepEqual(left, [...earlier.slice(1), ...planted.toReversed(), backupNameOf(result)].toSorted());
+    const left = await listBackups(store);
+    assert.deepEqual(left, [...earlier.slice(1), ...planted.toReversed(), getBackupName(result)].toSorted());
     const told = report.warnings.join('\n');
     assert.match(told, /ignored 7 files in .*prod that look like backups: /);
     assert.match(told, /its manifest cannot be used: "member" is not an object.*; and 2 more$/m);
   });
 
   test('backups with another cluster ID or a future date are reported and kept', async () => {
-    const { store, earlier } = await storeOfDays(cluster, 4, 3, 2, -2);
+    const { store, earlier } = await createDatedStore(cluster, 4, 3, 2, -2);
     await using _ = store;
     const [own = '', foreign = '', recent = '', ahead = ''] = earlier;
     const path = join(store.path, CLUSTER_NAME, toManifestName(foreign));
@@ -115,7 +115,7 @@ describe('retention', () => {
     await truncate(join(store.path, CLUSTER_NAME, toManifestName(own)), 2 ** 20 + 1);
     const result = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '1' });
     const report = assertRunEnded(result, 0, 'nothing-needed');
-    assert.deepEqual(await backupsIn(store), [own, foreign, backupNameOf(result), ahead]);
+    assert.deepEqual(await listBackups(store), [own, foreign, getBackupName(result), ahead]);
     assert.ok(report.steps.prune.reason.startsWith('1 backup deleted'), recent);
     const told = report.warnings.join('\n');
     assert.match(told, new RegExp(`another cluster in .* \\(ID abcdef, for example ${foreign}\\)`));
@@ -129,7 +129,7 @@ describe('retention', () => {
   });
 
   test('a backup that cannot be deleted is reported, exit 5, and the compaction still runs', async () => {
-    const { store, earlier } = await storeOfDays(cluster, 3, 2);
+    const { store, earlier } = await createDatedStore(cluster, 3, 2);
     await using _ = store;
     const [stuck = '', other = ''] = earlier;
     const path = join(store.path, CLUSTER_NAME, stuck);
@@ -143,8 +143,8 @@ describe('retention', () => {
     assertSteps(report, { backup: 'done', prune: 'failed', compact: 'done' });
     assert.match(report.steps.prune.reason, /the store will fill.*could not remove .*not permitted/);
     assert.ok(report.steps.prune.reason.includes(stuck));
-    const left = await backupsIn(store);
-    assert.deepEqual(left, [stuck, backupNameOf(result)], `${other} could be deleted, and was`);
+    const left = await listBackups(store);
+    assert.deepEqual(left, [stuck, getBackupName(result)], `${other} could be deleted, and was`);
     await assert.rejects(
       cluster.etcdctl('get', 'x', `--rev=${Number(report.compaction?.target) - 1}`),
       /required revision has been compacted/,
@@ -152,7 +152,7 @@ describe('retention', () => {
   });
 
   test('no backup is deleted while a CORRUPT alarm is on', async () => {
-    const { store, earlier } = await storeOfDays(cluster, 3, 2, 1);
+    const { store, earlier } = await createDatedStore(cluster, 3, 2, 1);
     await using _ = store;
     const { memberId } = await cluster.member(0).status();
     await using _alarm = await raiseCorrupt(cluster, memberId);
@@ -160,22 +160,22 @@ describe('retention', () => {
     const report = assertRunEnded(result, 5, 'partial');
     assertSteps(report, { backup: 'done', prune: 'refused', compact: 'refused' });
     assert.match(report.steps.prune.reason, /CORRUPT alarm.*an older one may be the only good one/);
-    assert.deepEqual(await backupsIn(store), [...earlier, backupNameOf(result)]);
+    assert.deepEqual(await listBackups(store), [...earlier, getBackupName(result)]);
   });
 });
 
 test('old backups are deleted with one member down, and none while there is no leader', async () => {
   await using cluster = await startCluster({ size: 3 });
   await using store = await scratchFolder('store');
-  const first = backupNameOf(await runWithStore(cluster, store));
-  const old = await copyWithAge(store, first, 3);
-  assert.deepEqual(await backupsIn(store), [old, first]);
+  const first = getBackupName(await runWithStore(cluster, store));
+  const old = await copyBackdated(store, first, 3);
+  assert.deepEqual(await listBackups(store), [old, first]);
 
   await cluster.member(2).kill();
   await cluster.leader();
   const oneDown = await runWithStore(cluster, store, { BACKUP_KEEP_LAST: '1', COMPACTION_ENABLED: 'true' });
   assertSteps(assertRunEnded(oneDown, 5, 'partial'), { backup: 'done', prune: 'done', compact: 'refused' });
-  assert.deepEqual(await backupsIn(store), [backupNameOf(oneDown)]);
+  assert.deepEqual(await listBackups(store), [getBackupName(oneDown)]);
 
   await cluster.member(1).kill();
   await waitForNoLeader(cluster);
@@ -183,7 +183,7 @@ test('old backups are deleted with one member down, and none while there is no l
   const report = assertRunEnded(twoDown, 5, 'partial');
   assertSteps(report, { backup: 'done', prune: 'refused' });
   assert.match(report.steps.prune.reason, /no leader.*an older one may be the only good one/);
-  assert.deepEqual(await backupsIn(store), [backupNameOf(oneDown), backupNameOf(twoDown)]);
+  assert.deepEqual(await listBackups(store), [getBackupName(oneDown), getBackupName(twoDown)]);
 });
 
 /** As an administrator may protect a file; nobody, not even root, can delete it then. */
@@ -207,7 +207,7 @@ async function raiseCorrupt(cluster: Cluster, memberId: string): Promise<AsyncDi
   const member = cluster.member(0);
   const ask = (action: 'ACTIVATE' | 'DEACTIVATE') => {
     const body = { action, memberID: BigInt(`0x${memberId}`).toString(), alarm: 'CORRUPT' };
-    return askGateway(member.clientUrl, cluster.access, 'maintenance/alarm', { body });
+    return callGateway(member.clientUrl, cluster.access, 'maintenance/alarm', { body });
   };
   await ask('ACTIVATE');
   return {

@@ -2,7 +2,13 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { assertNotTold, canaryFor, MALFORMED, malformedEnv, startEcho } from '../support/run/canaries.ts';
+import {
+  assertNoLeak,
+  createCanary,
+  MALFORMED_URLS,
+  buildMalformedEnv,
+  startEchoServer,
+} from '../support/run/canaries.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
@@ -16,13 +22,13 @@ describe('a run reveals no secret', () => {
   });
   after(() => scratch[Symbol.asyncDispose]());
 
-  for (const [what, written] of MALFORMED) {
+  for (const [what, written] of MALFORMED_URLS) {
     test(`a run reveals no secret from addresses with ${what}`, async () => {
-      const { env, canaries } = malformedEnv(written);
+      const { env, canaries } = buildMalformedEnv(written);
       const result = await runJob(env);
       assert.equal(result.code, 2);
       assert.notEqual(result.stdout, '');
-      assertNotTold(result, canaries);
+      assertNoLeak(result, canaries);
     });
   }
 
@@ -33,17 +39,17 @@ describe('a run reveals no secret', () => {
       value: `MIG${key}${variable.length}`,
     }));
     const env = Object.fromEntries(canaries.map(({ variable, value }) => [variable, value]));
-    for (const command of ['run', 'verify']) assertNotTold(await runJob(env, { args: [command] }), canaries);
+    for (const command of ['run', 'verify']) assertNoLeak(await runJob(env, { args: [command] }), canaries);
   });
 
   test('a run reveals no secret that a sink echoes', async () => {
-    await using sink = await startEcho(403, (all) => all);
+    await using sink = await startEchoServer(403, (all) => all);
     const [password, path, query, user] = [
       'METRICS',
       'HEARTBEAT path',
       'HEARTBEAT query',
       'HEARTBEAT user',
-    ].map((name) => canaryFor(name));
+    ].map((name) => createCanary(name));
     assert.ok(password && path && query && user);
     const result = await runJob({
       ETCDCTL_ENDPOINTS: `http://127.0.0.1:${await freePort()}`,
@@ -54,11 +60,11 @@ describe('a run reveals no secret', () => {
     });
     assert.equal(result.code, 3, result.stdout);
     assert.match(result.stdout, /METRICS_PUSHGATEWAY_URL: 127\.0\.0\.1:\d+ returned 403/);
-    assertNotTold(result, [password, path, query, user], sink.bodies);
+    assertNoLeak(result, [password, path, query, user], sink.bodies);
   });
 
   test('neither the termination message nor a dry run reveals a secret', async () => {
-    const password = canaryFor('ETCDCTL_PASSWORD', '\n');
+    const password = createCanary('ETCDCTL_PASSWORD', '\n');
     const env = {
       ETCDCTL_ENDPOINTS: `http://127.0.0.1:${await freePort()}`,
       ETCDCTL_DIAL_TIMEOUT: '1s',
@@ -69,6 +75,6 @@ describe('a run reveals no secret', () => {
     const result = await runJob(env);
     assert.equal(result.code, 3);
     assert.equal(JSON.parse(result.terminationMessage ?? '').exitCode, 3);
-    assertNotTold(result, [{ ...password, value: password.value.trim() }]);
+    assertNoLeak(result, [{ ...password, value: password.value.trim() }]);
   });
 });

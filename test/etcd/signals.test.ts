@@ -4,16 +4,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { STEP_NAMES } from '../../src/run/plan/steps.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { membersIn, withMessage } from '../support/run/log-lines.ts';
+import { listLoggedMembers, hasMessage } from '../support/run/log-lines.ts';
 import { holdCalls, type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertSteps } from '../support/run/assertions.ts';
 import { startJob } from '../support/process/run-job.ts';
-import { assertUnlocked, LOCK_KEY, lockLease } from '../support/run/lock.ts';
-import { memberOf } from '../support/run/report.ts';
+import { assertUnlocked, LOCK_KEY, readLockLease } from '../support/run/lock.ts';
+import { getMember } from '../support/run/report.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { assertEndsPromptly, assertNotReached } from '../support/run/signalled-run.ts';
 import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { startTcpProxy } from '../support/proxies/tcp-proxy.ts';
 
 describe('a run that is terminated', () => {
@@ -25,7 +25,7 @@ describe('a run that is terminated', () => {
   beforeEach(() => fill(proxied.cluster, { keys: 20, valueBytes: 16_384, overwrites: 5 }));
   afterEach(() => proxied.proxies.forEach((proxy) => proxy.reset()));
 
-  const files = () => filesBelow(proxied.store);
+  const files = () => listFiles(proxied.store);
 
   test('a signal during the inspection ends the run with nothing done', async () => {
     const held = holdCalls(proxied, 'Maintenance/HashKV');
@@ -43,23 +43,23 @@ describe('a run that is terminated', () => {
     const lease = /lease ([0-9a-f]+) granted/.exec(granted)?.[1] ?? '';
     await proxied.cluster.etcdctl('put', LOCK_KEY, 'the other', `--lease=${lease}`);
     await using job = await startJob(proxied.env({ LOCK_TTL: '60s' }));
-    await job.waitForLine(withMessage('lock is held, waiting for it to expire or be renewed'));
+    await job.waitForLine(hasMessage('lock is held, waiting for it to expire or be renewed'));
     const report = await assertEndsPromptly(job, 'SIGINT');
     assertSteps(report, { lock: ['failed', /ended by SIGINT/] });
     assertNotReached(report, 'lock');
     assert.deepEqual(await files(), []);
-    assert.ok(await lockLease(proxied.cluster), "the other's lock is still there");
+    assert.ok(await readLockLease(proxied.cluster), "the other's lock is still there");
     await proxied.cluster.etcdctl('lease', 'revoke', lease);
   });
 
   test('after a signal in the wait between two members, no other member is touched', async () => {
     await using job = await startJob(proxied.env({ DEFRAG_WAIT: '1h' }));
-    await job.waitForLine(withMessage('member defragmented'));
+    await job.waitForLine(hasMessage('member defragmented'));
     await sleep(500);
     const report = await assertEndsPromptly(job, 'SIGINT');
     assertSteps(report, { defragment: ['failed', /ended by SIGINT/] });
-    const [first] = membersIn(job.lines, 'member defragmenting');
-    assert.ok(memberOf(report, String(first)).defragmented);
+    const [first] = listLoggedMembers(job.lines, 'member defragmenting');
+    assert.ok(getMember(report, String(first)).defragmented);
     assert.equal(report.members.filter((member) => member.defragmented).length, 1);
     await assertUnlocked(proxied.cluster);
   });
@@ -72,7 +72,7 @@ describe('a run that is terminated', () => {
     const report = await assertEndsPromptly(job, 'SIGTERM');
     for (const stream of streams) stream[Symbol.dispose]();
     assertSteps(report, { defragment: ['failed', /ended by SIGTERM/] });
-    assert.deepEqual(membersIn(job.lines, 'member defragmenting'), []);
+    assert.deepEqual(listLoggedMembers(job.lines, 'member defragmenting'), []);
     await assertUnlocked(proxied.cluster);
   });
 
@@ -83,8 +83,8 @@ describe('a run that is terminated', () => {
     await held.reached();
     const report = await assertEndsPromptly(job, 'SIGTERM');
     assertSteps(report, { defragment: ['failed', /ended by SIGTERM/] });
-    assert.equal(memberOf(report, leader.name).defragmented, false);
-    assert.equal(membersIn(job.lines, 'member defragmenting').length, 2);
+    assert.equal(getMember(report, leader.name).defragmented, false);
+    assert.equal(listLoggedMembers(job.lines, 'member defragmenting').length, 2);
     await assertUnlocked(proxied.cluster);
   });
 });
@@ -100,12 +100,12 @@ describe('a run that is terminated during network I/O', () => {
       ETCDCTL_DIAL_TIMEOUT: '60s',
       BACKUP_STORE: `file://${store.path}`,
     });
-    await job.waitForLine(withMessage('run started'));
+    await job.waitForLine(hasMessage('run started'));
     while (proxy.connections === 0) await sleep(20);
     const report = await assertEndsPromptly(job, 'SIGTERM');
     for (const name of STEP_NAMES) assert.notEqual(report.steps[name].status, 'done');
     assert.deepEqual(report.members, []);
-    assert.deepEqual(await filesBelow(store.path), []);
+    assert.deepEqual(await listFiles(store.path), []);
   });
 
   for (const [compression, signal] of [
@@ -135,12 +135,12 @@ describe('a run that is terminated during network I/O', () => {
       proxy.throttle(2_000_000);
       const from = proxy.bytesFromServer;
       while (proxy.bytesFromServer < from + 3_000_000) await sleep(20);
-      assert.match(String(await filesBelow(store.path)), /\.part$/, 'it is being written');
+      assert.match(String(await listFiles(store.path)), /\.part$/, 'it is being written');
       const report = await assertEndsPromptly(job, signal);
       assertSteps(report, { backup: ['failed', /ended by/] });
       assertNotReached(report, 'backup');
       assert.equal(report.backup, undefined);
-      assert.deepEqual(await filesBelow(store.path), []);
+      assert.deepEqual(await listFiles(store.path), []);
       await assertUnlocked(cluster);
     });
   }
@@ -154,11 +154,11 @@ describe('a run that is terminated during network I/O', () => {
       BACKUP_STORE: `file://${store.path}`,
       BACKUP_COMPRESSION: 'zstd',
     });
-    await job.waitForLine(withMessage('backup written, reading it back'));
+    await job.waitForLine(hasMessage('backup written, reading it back'));
     const report = await assertEndsPromptly(job, 'SIGTERM');
     assertSteps(report, { backup: ['failed', /ended by SIGTERM/] });
     assert.equal(report.backup, undefined);
-    assert.deepEqual(await filesBelow(store.path), []);
+    assert.deepEqual(await listFiles(store.path), []);
     await assertUnlocked(cluster);
   });
 });

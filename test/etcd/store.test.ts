@@ -3,16 +3,16 @@ import { mkdir, readdir, readFile, stat, statfs, symlink, utimes, writeFile } fr
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { assertUntouched, tracesOf } from '../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { EAGER } from '../support/run/failing-backup.ts';
+import { LOW_THRESHOLDS } from '../support/run/failing-backup.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { mountTmpfs } from '../support/stores/mount-tmpfs.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { type Job, runJob, startJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { settledSize } from '../support/etcd/settled-size.ts';
-import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
 
@@ -35,7 +35,7 @@ describe('the store', () => {
       },
     });
     await fill(cluster, { keys: 100, valueBytes: 16_384, overwrites: 4 });
-    dbSize = await settledSize(cluster);
+    dbSize = await waitForStableSize(cluster);
   });
 
   beforeEach(() => proxy.reset());
@@ -51,11 +51,11 @@ describe('the store', () => {
     env: Record<string, string> = {},
     during: (job: Job) => Promise<void> = async () => {},
   ): Promise<string> {
-    const traces = await tracesOf(cluster);
-    const files = await filesBelow(root);
+    const traces = await captureState(cluster);
+    const files = await listFiles(root);
     await using job = await startJob({
       ...cluster.env,
-      ...EAGER,
+      ...LOW_THRESHOLDS,
       CLUSTER_NAME: 'prod',
       BACKUP_STORE: pathToFileURL(root).href,
       ...env,
@@ -64,7 +64,7 @@ describe('the store', () => {
     const report = assertRunEnded(await job.finished, 4, 'failed');
     assertSteps(report, { backup: 'failed', prune: 'skipped', compact: 'skipped', defragment: 'skipped' });
     assert.match(report.steps.backup.reason, /nothing was changed/i);
-    assert.deepEqual(await filesBelow(root), files);
+    assert.deepEqual(await listFiles(root), files);
     await assertUntouched(cluster, traces, { locked: true });
     return report.steps.backup.reason;
   }
@@ -150,7 +150,7 @@ describe('the store', () => {
     await symlink(join(scratch.path, 'real'), join(scratch.path, 'link'));
     const env = { ...cluster.env, ...BACKUP_ONLY, BACKUP_STORE: `file://${scratch.path}/link` };
     assertRunEnded(await runJob(env), 0, 'nothing-needed');
-    await onlyBackup(join(scratch.path, 'real'));
+    await readSingleBackup(join(scratch.path, 'real'));
   });
 
   test('the store accepts a path with spaces, umlauts and percent signs, and unusual valid names', async () => {
@@ -164,14 +164,14 @@ describe('the store', () => {
       assertRunEnded(await runJob(env), 0, 'nothing-needed');
     }
     assert.deepEqual(await readdir(root), [name]);
-    assert.equal((await filesBelow(root)).length, 4);
+    assert.equal((await listFiles(root)).length, 4);
   });
 
   for (const name of ['../elsewhere', '..', '.hidden', 'a/b', 'a b', '-x', 'ü', 'x'.repeat(64)]) {
     test(`the store is not accessed with CLUSTER_NAME ${JSON.stringify(name)}`, async () => {
       await using scratch = await scratchFolder('store');
       const root = join(scratch.path, 'root');
-      const traces = await tracesOf(cluster);
+      const traces = await captureState(cluster);
       const env = { ...cluster.env, BACKUP_STORE: `file://${root}`, CLUSTER_NAME: name };
       const report = assertRunEnded(await runJob(env), 2, 'failed');
       assert.deepEqual(
@@ -229,7 +229,7 @@ describe('the store', () => {
       }
       await using job = await starting;
       assertRunEnded(await job.finished, 0, 'nothing-needed');
-      const { file } = await onlyBackup(root);
+      const { file } = await readSingleBackup(root);
       for (const path of [file, `${file}.json`]) assert.equal(await modeOf(path), 0o600, path);
       for (const path of [join(file, '..'), root, join(root, '..')]) {
         assert.equal(await modeOf(path), 0o700, path);
@@ -250,7 +250,7 @@ describe('the store', () => {
     await run(other);
     const second = await run(other);
     const apart = [...bothFiles(await idOf(cluster), first), ...bothFiles(await idOf(other), second)];
-    assert.deepEqual(await filesBelow(scratch.path), apart.toSorted());
+    assert.deepEqual(await listFiles(scratch.path), apart.toSorted());
 
     const named = { CLUSTER_NAME: 'prod' };
     const third = await run(cluster, named);
@@ -258,7 +258,7 @@ describe('the store', () => {
     const fourth = await run(other, named);
     // The first run of the other cluster looks like that of a recreated one.
     const together = [...apart, ...bothFiles('prod', third, fourth), `prod/${third}.held.json`];
-    assert.deepEqual(await filesBelow(scratch.path), together.toSorted());
+    assert.deepEqual(await listFiles(scratch.path), together.toSorted());
   });
 });
 

@@ -5,14 +5,14 @@ import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { revisionNow } from '../support/etcd/compaction.ts';
-import { BY_QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
-import { jsonOf } from '../support/process/run-command.ts';
+import { readRevision } from '../support/etcd/compaction.ts';
+import { QUOTA_RULE_ONLY, startFullCluster } from '../support/etcd/full-cluster.ts';
+import { runJson } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
-import { wrongClock } from '../support/process/wrong-clock.ts';
+import { shiftClock } from '../support/process/fake-clock.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
-import { reportOf } from '../support/run/report.ts';
+import { getReport } from '../support/run/report.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
 /** The shortest retention. A test that needs an older backup sleeps that long. */
@@ -33,7 +33,7 @@ async function setUp(options: ClusterOptions = {}) {
   async function run(more: Record<string, string> = {}) {
     const result = await runJob({ ...env, ...more });
     assert.equal(result.code, 0, result.stdout);
-    return reportOf(result);
+    return getReport(result);
   }
   /** Removes the fields that released versions did not write. */
   async function downgradeManifests() {
@@ -73,7 +73,7 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
     const revision = second.backup?.revision ?? 0;
     await write(cluster, 3);
     await sleep(1000);
-    const status = await jsonOf(['status'], { ...it.env, ...SECOND });
+    const status = await runJson(['status'], { ...it.env, ...SECOND });
     assert.match(JSON.stringify(status), /keeps 4 revisions of the last \d+s/);
     assert.equal((await run({ ...SECOND, DRY_RUN: 'true' })).compaction?.target, revision);
 
@@ -88,7 +88,7 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
     const starved = await run({ BACKUP_KEEP_LAST: '1' });
     assert.match(starved.warnings.join(), /backups are deleted after about .* Raise BACKUP_KEEP_DAILY/);
 
-    await cluster.etcdctl('compact', String(await revisionNow(cluster)));
+    await cluster.etcdctl('compact', String(await readRevision(cluster)));
     assertSteps(await run(), {
       compact: ['skipped', /unless kube-apiserver or etcd's auto-compaction does so first/],
     });
@@ -144,24 +144,24 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
     await using proxied = await startProxiedCluster();
     const { cluster } = proxied;
     await write(cluster, 3);
-    const lockRevision = (await revisionNow(cluster)) + 1;
+    const lockRevision = (await readRevision(cluster)) + 1;
     // A snapshot of this moment has the lock, but a cluster that is restored from it continues with other writes.
     proxied.before('Maintenance/Status', async () => {
-      if ((await revisionNow(cluster)) === lockRevision) await write(cluster, 3);
+      if ((await readRevision(cluster)) === lockRevision) await write(cluster, 3);
     });
-    const { backup } = reportOf(await runJob(proxied.env(), { args: ['backup'] }));
+    const { backup } = getReport(await runJob(proxied.env(), { args: ['backup'] }));
     assert.equal(backup?.revision, lockRevision + 3);
     await sleep(1000);
-    assert.equal(reportOf(await runJob(proxied.env(SECOND))).compaction?.to, lockRevision);
+    assert.equal(getReport(await runJob(proxied.env(SECOND))).compaction?.to, lockRevision);
   });
 
   test('a clock that was behind, or jumps forward, makes no revision look older', async () => {
     await using it = await setUp();
     const { cluster, run } = it;
     await write(cluster, 3);
-    await run(await wrongClock(-30));
+    await run(await shiftClock(-30));
     assertSteps(await run(), { compact: ['skipped', /no backup shows/] });
-    assertSteps(await run(await wrongClock(30)), { compact: ['skipped', /no backup shows/] });
+    assertSteps(await run(await shiftClock(30)), { compact: ['skipped', /no backup shows/] });
   });
 
   test("etcd's clock reveals a jump since a backup of a released version", async () => {
@@ -169,13 +169,13 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
     await write(it.cluster, 3);
     await it.run();
     await it.downgradeManifests();
-    assertSteps(await it.run(await wrongClock(1)), { compact: ['skipped', /no backup shows/] });
+    assertSteps(await it.run(await shiftClock(1)), { compact: ['skipped', /no backup shows/] });
   });
 
   test('at NOSPACE a duration is shortened like a number of revisions', async () => {
     await using proxied = await startFullCluster();
     const report = assertRunEnded(
-      await runJob(proxied.env({ ...BY_QUOTA, COMPACTION_RETENTION: '7d' })),
+      await runJob(proxied.env({ ...QUOTA_RULE_ONLY, COMPACTION_RETENTION: '7d' })),
       0,
       'ok',
     );

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { type Server, startEtcd33, startKine } from '../support/etcd/unsupported-servers.ts';
-import { assertCommandEnded, jsonOf, runCommand } from '../support/process/run-command.ts';
+import { assertCommandEnded, runJson, runCommand } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
@@ -21,7 +21,7 @@ test('every command names kine, also with a password, and writes nothing', async
       assert.match((stdout + stderr).replaceAll(/\s+/g, ' '), /this is kine, not etcd/);
     }
   assert.equal(await readRevision(kine), revision);
-  assert.deepEqual(await filesBelow(store.path), []);
+  assert.deepEqual(await listFiles(store.path), []);
 });
 
 test('etcd 3.3 is backed up, nothing is written to it, and every command asks for 3.4', async () => {
@@ -37,7 +37,7 @@ test('etcd 3.3 is backed up, nothing is written to it, and every command asks fo
   assert.doesNotMatch(run.stdout, /it lags/);
   assertCommandEnded(await runCommand(['verify', 'latest'], env), 0);
 
-  const status = await jsonOf(['status'], env, 5);
+  const status = await runJson(['status'], env, 5);
   assert.match(status.problems.join(), required);
   assert.equal(status.members[0].fragmentation, 0);
   assert.match((await runJob({ ...env, DRY_RUN: 'true' })).stdout, required);

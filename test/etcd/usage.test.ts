@@ -7,14 +7,14 @@ import { countBackupObjects, buildReport } from '../../src/run/report.ts';
 import { RunRecorder } from '../../src/run/recorder.ts';
 import { createRunState, type RunState, type StepResults } from '../../src/run/state.ts';
 import { collectStatistics } from '../../src/run/steps/statistics.ts';
-import { clusterOf } from '../support/etcd/cluster-status.ts';
+import { fakeCluster } from '../support/etcd/cluster-status.ts';
 import { formatReportTable, formatTerminationMessage } from '../../src/run/table.ts';
 import { connectEtcd } from '../support/etcd/client.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { CLUSTER } from '../support/backups/sample-manifest.ts';
-import { emptyStore } from '../support/stores/small-store.ts';
+import { createEmptyStore } from '../support/stores/small-store.ts';
 import { MIB } from '../support/util/units.ts';
-import { fullUsage, usageOf } from '../support/bolt/usage.ts';
+import { buildLargestUsage, buildUsage } from '../support/bolt/usage.ts';
 
 const stateWith = (changes: Partial<RunState>): RunState => ({
   ...createRunState('1.2.3', new Date('2026-03-04T01:00:00Z')),
@@ -25,7 +25,7 @@ const reportFor = (changes: Partial<RunState>) =>
 
 describe('database usage', () => {
   test('the report has the usage, with the ten largest and the ten most revised keys', () => {
-    const usage = fullUsage(80);
+    const usage = buildLargestUsage(80);
     const told = reportFor({ usage }).usage ?? assert.fail('no usage');
     assert.deepEqual(told.total, usage.total);
     assert.deepEqual([told.resources.length, told.namespaces.length], [51, 50]);
@@ -36,20 +36,20 @@ describe('database usage', () => {
 
   test('the termination message omits the usage, because it has room only for the outcome', () => {
     assert.equal(
-      formatTerminationMessage(reportFor({ usage: fullUsage(1024) })),
+      formatTerminationMessage(reportFor({ usage: buildLargestUsage(1024) })),
       formatTerminationMessage(reportFor({})),
     );
   });
 
   test('the usage is one line of the table', () => {
-    const line = (...args: Parameters<typeof usageOf>): string =>
-      formatReportTable(reportFor({ usage: usageOf(...args) }));
+    const line = (...args: Parameters<typeof buildUsage>): string =>
+      formatReportTable(reportFor({ usage: buildUsage(...args) }));
     assert.match(
       line({ pods: [100 * MIB, 20 * MIB], events: [50 * MIB, 0], secrets: [5 * MIB, MIB] }),
       /^176\.0 MiB in values, 21\.0 MiB of them history: pods 120\.0 MiB, events 50\.0 MiB, secrets 6\.0 MiB$/m,
     );
     assert.match(
-      formatReportTable(reportFor({ usage: fullUsage(80) })),
+      formatReportTable(reportFor({ usage: buildLargestUsage(80) })),
       /: (kind\d\S+ \d\S+ MiB, ){5}\.\.\.$/m,
     );
     assert.match(line({}), /^0 B in values, 0 B of them history$/m);
@@ -59,7 +59,7 @@ describe('database usage', () => {
 
 test('keys outside the prefix and resources that have only history do not count as objects', () => {
   const { byResource, total } = countBackupObjects(
-    usageOf({
+    buildUsage({
       pods: [10, 0, 5],
       jobs: [0, 99, 0],
       '(other keys)': [7, 0, 3],
@@ -94,7 +94,7 @@ describe('the object counts of a run', () => {
 
   /** Returns the object counts of a run that took a backup, and how often it requested keys from etcd. */
   async function counted(changes: StepResults, env: Record<string, string> = {}) {
-    await using place = await emptyStore();
+    await using place = await createEmptyStore();
     const [member] = client.members;
     assert.ok(member);
     const backup = {
@@ -114,7 +114,7 @@ describe('the object counts of a run', () => {
     const asked = await rangesServed();
     await collectStatistics({
       recorder,
-      cluster: clusterOf([]),
+      cluster: fakeCluster([]),
       config: loadConfig({ ...cluster.env, ...env }),
       client,
       store: place.store,
@@ -128,7 +128,7 @@ describe('the object counts of a run', () => {
   }
 
   test('object counts come from the backup, without a request to etcd', async () => {
-    const usage = usageOf({ pods: [500, 10, 2], events: [900, 10, 7], '(other keys)': [3, 0, 4] });
+    const usage = buildUsage({ pods: [500, 10, 2], events: [900, 10, 7], '(other keys)': [3, 0, 4] });
     const { objects, requests } = await counted({ usage });
     assert.deepEqual([objects?.total, objects?.byResource], [9, { events: 7, pods: 2 }]);
     assert.deepEqual(Object.keys(objects?.byResource ?? {}), ['events', 'pods']);
@@ -144,7 +144,7 @@ describe('the object counts of a run', () => {
 
   test('objects are counted in neither way if counting is off', async () => {
     const env = { OBJECT_COUNTS: 'false' };
-    for (const changes of [{}, { usage: usageOf({ pods: [500, 10, 2] }) }])
+    for (const changes of [{}, { usage: buildUsage({ pods: [500, 10, 2] }) }])
       assert.deepEqual(await counted(changes, env), { objects: undefined, requests: 0 });
   });
 });

@@ -3,16 +3,16 @@ import { copyFile, cp, readFile, rm, truncate, writeFile } from 'node:fs/promise
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Manifest } from '../../src/backup/manifest.ts';
-import { withChecksum } from '../support/bolt/file.ts';
+import { appendChecksum } from '../support/bolt/file.ts';
 import { sha256 } from '../support/util/chunks.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../support/process/run-command.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { flipMiddleBit, startThreeBackups, type ThreeBackups } from '../support/backups/three-backups.ts';
 
 let backedUp: ThreeBackups;
@@ -101,7 +101,7 @@ const DAMAGE: Damage[] = [
     at: 1,
     spoil: async (file) => {
       const zeros = Buffer.alloc(512);
-      const snapshot = withChecksum(zeros);
+      const snapshot = appendChecksum(zeros);
       await writeFile(file, snapshot);
       const raw = { size: zeros.length, sha256: snapshot.subarray(-32).toString('hex') };
       const stored = { size: snapshot.length, sha256: sha256(snapshot).toString('hex') };
@@ -152,7 +152,7 @@ describe('a damaged backup', () => {
       const name = nameAt(at);
       await spoil(join(folder, name), folder);
       const env = { BACKUP_STORE: `file://${scratch.path}` };
-      const { backups } = await jsonOf(['verify', name], env, 4);
+      const { backups } = await runJson(['verify', name], env, 4);
       assert.equal(backups.length, 1);
       assert.equal(backups[0].whole, false);
       assert.match(backups[0].problem, problem);
@@ -170,7 +170,7 @@ describe('a damaged backup', () => {
         new RegExp(`the backup ${name} cannot be used`),
         problem,
       );
-      assert.deepEqual(await filesBelow(out.path), []);
+      assert.deepEqual(await listFiles(out.path), []);
     });
   }
 

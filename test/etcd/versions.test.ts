@@ -5,7 +5,7 @@ import { fill } from '../support/etcd/fill.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { onlyBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 
 /** Small as the database is, it would be compacted and defragmented if its version allowed it. */
 const settings = { COMPACTION_RETENTION: '5', DEFRAG_MIN_DB_SIZE: '1Mi', DEFRAG_WAIT: '0s' };
@@ -29,7 +29,7 @@ test('members of 3.5 and 3.6, an upgrade in progress: backed up and compacted, n
   assert.match(report.steps.defragment.reason, /finish the upgrade first/);
   assert.ok(report.members.every(({ defragmented }) => !defragmented));
   for (const [index, size] of (await sizesOf(cluster)).entries()) assert.ok(size >= (before[index] ?? 0));
-  const backup = await onlyBackup(store.path);
+  const backup = await readSingleBackup(store.path);
   await using restored = await restoreBackup(backup, { version: '3.5' });
   assert.ok((await restored.member(0).status()).revision >= backup.manifest.revision);
 });
@@ -45,7 +45,7 @@ test('etcd 3.5.4 is backed up and compacted but not defragmented, exit 5, until 
   assert.match(refused.steps.defragment.reason, /etcd 3\.5\.4 .*etcd#14733.*fixed in 3\.5\.6/);
   assert.match(refused.steps.defragment.reason, /DEFRAG_ALLOW_KNOWN_BAD_VERSIONS=true/);
   assert.ok(((await sizesOf(cluster))[0] ?? 0) >= before);
-  await onlyBackup(store.path);
+  await readSingleBackup(store.path);
 
   const allowed = await runJob({ ...env, DEFRAG_ALLOW_KNOWN_BAD_VERSIONS: 'true' });
   const report = assertRunEnded(allowed, 0, 'ok');
@@ -63,7 +63,7 @@ test('etcd 3.4.23 is defragmented, with a warning of what was fixed in 3.4.38', 
   assertSteps(report, { backup: 'done', compact: 'done', defragment: 'done' });
   assert.ok(report.warnings.some((text) => /3\.4\.23.*etcd#20650.*3\.4\.38/.test(text)));
   assert.ok(report.reclaimedBytes > RECLAIMABLE);
-  const backup = await onlyBackup(store.path);
+  const backup = await readSingleBackup(store.path);
   await using restored = await restoreBackup(backup, { version: '3.4' });
   assert.ok((await restored.member(0).status()).revision >= backup.manifest.revision);
 });

@@ -1,9 +1,9 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { BASES } from '../support/bolt/bases.ts';
+import { SMALL_RECIPES } from '../support/bolt/recipes.ts';
 import { fuzz } from '../support/bolt/fuzz.ts';
-import { makeDatabase, startJudge } from '../support/bolt/maker.ts';
+import { createDatabase, startReferenceChecker } from '../support/bolt/maker.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { MIB } from '../support/util/units.ts';
 
@@ -21,15 +21,15 @@ const seed = Number(values.seed ?? Date.now() % 2 ** 31);
 /** The number of mutations after which the base databases are rebuilt. */
 const ROUND = 50_000;
 
-await using judge = await startJudge();
-const said: Record<string, number> = {};
+await using judge = await startReferenceChecker();
+const outcomes: Record<string, number> = {};
 const begun = performance.now();
 let [tried, failed] = [0, 0];
 console.log(`seed ${seed}, ${count} databases`);
 while (tried < count && failed < 20) {
   const bases = new Map<string, Buffer>();
-  for (const [name, recipe] of Object.entries(BASES))
-    bases.set(name, (await makeDatabase({ ...recipe, seed: seed + tried })).file);
+  for (const [name, recipe] of Object.entries(SMALL_RECIPES))
+    bases.set(name, (await createDatabase({ ...recipe, seed: seed + tried })).file);
   const round = await fuzz({
     bases,
     judge,
@@ -37,7 +37,7 @@ while (tried < count && failed < 20) {
     count: Math.min(ROUND, count - tried),
     onProgress: (now) => printProgress(tried + now),
   });
-  for (const [word, times] of Object.entries(round.said)) said[word] = (said[word] ?? 0) + times;
+  for (const [word, times] of Object.entries(round.outcomes)) outcomes[word] = (outcomes[word] ?? 0) + times;
   for (const { seed: at, base, done, why, file } of round.failures) {
     const folder = join(REPOSITORY, '.cache/fuzz');
     await mkdir(folder, { recursive: true });
@@ -49,7 +49,7 @@ while (tried < count && failed < 20) {
   failed += round.failures.length;
 }
 printProgress(tried);
-console.log(said);
+console.log(outcomes);
 process.exitCode = failed === 0 ? 0 : 1;
 
 function printProgress(now: number): void {

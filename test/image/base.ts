@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { guardFolder } from '../support/process/process-guard.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { runProgram } from '../support/process/run-program.ts';
-import { say } from '../support/util/print.ts';
-import { runEngine, TEMPORARY } from './engine.ts';
+import { printStatus } from '../support/util/print.ts';
+import { runEngine, TEMP_DIRECTORY } from './engine.ts';
 
 /** Replaces the Dockerfile's base image. The tests build it without a registry, so it has no digest. */
 export const BASE = 'docker.io/library/node:24-bookworm-slim';
@@ -23,8 +23,8 @@ const DOCUMENTS = { folder: 'usr/share/doc', kept: 'copyright' };
 export async function prepareBase(): Promise<void> {
   const made = `${(await runProgram(NODE, ['--version'])).trim()} ${NPM} ${DOCUMENTS.kept} LICENSE`;
   if ((await known()) === made) return;
-  say(`making the base image with node ${made} (1 to 2 minutes, once)`);
-  const root = await mkdtemp(join(TEMPORARY, 'base-'));
+  printStatus(`making the base image with node ${made} (1 to 2 minutes, once)`);
+  const root = await mkdtemp(join(TEMP_DIRECTORY, 'base-'));
   guardFolder(root);
   try {
     await fillRoot(root);

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { say } from '../support/util/print.ts';
+import { printStatus } from '../support/util/print.ts';
 import { BASE, prepareBase } from './base.ts';
 import { ETCDUTL, prepareEtcdutl } from './etcdutl.ts';
 import { CACHE, prepareEngine, replaceFile, runEngine } from './engine.ts';
@@ -30,13 +30,13 @@ export async function buildImage(name = 'localhost/etcd-upkeep:test'): Promise<I
   await prepareEngine();
   await prepareBase();
   await prepareEtcdutl();
-  say('building the image (about 20 s, less with a warm cache)');
+  printStatus('building the image (about 20 s, less with a warm cache)');
   await build(name, BUILD_ARGS);
   await runEngine('podman', ['image', 'prune', '--force', '--filter', `until=${KEEP_LAYERS}`]);
   return inspect(name);
 }
 
-/** Throws with what the failed step said. */
+/** Throws with the output of the failed step. */
 export async function build(name: string, buildArgs: Record<string, string>): Promise<void> {
   const how = ['--isolation=chroot', '--pull=never', '--layers'];
   const given = Object.entries({ BASE, ETCD: ETCDUTL, ...buildArgs }).map(

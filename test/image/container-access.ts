@@ -7,7 +7,7 @@ import type { ContainerOptions } from './container.ts';
 /** Where a program might leave something although the root is read-only. */
 const TEMPORARY = ['/tmp', '/var/tmp', '/dev/shm'];
 
-export interface ContainerSite extends AsyncDisposable {
+export interface ContainerMounts extends AsyncDisposable {
   readonly options: ContainerOptions;
   readonly backups: string;
   /** Holds the places in which nothing may be left behind. */
@@ -16,7 +16,7 @@ export interface ContainerSite extends AsyncDisposable {
 }
 
 /** What a pod of that uid is given: certificates that it may read, a folder for backups, a termination log. */
-export async function containerSite(cluster: Cluster, uid: number): Promise<ContainerSite> {
+export async function prepareMounts(cluster: Cluster, uid: number): Promise<ContainerMounts> {
   const scratch = await scratchFolder('image');
   const backups = join(scratch.path, 'backups');
   const temporary = join(scratch.path, 'temporary');

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { guardProcess } from '../support/process/process-guard.ts';
 import type { LogLine } from '../support/process/run-job.ts';
 import type { Image } from './build.ts';
-import { engineCommand, engineEnv, runEngine } from './engine.ts';
+import { buildEngineCommand, getEngineEnv, runEngine } from './engine.ts';
 
 export interface ContainerOptions {
   /** `uid` or `uid:gid`; the image's own when left out. */
@@ -60,8 +60,8 @@ export function startContainer(image: Image, options: ContainerOptions = {}): Co
     ...mounts(writable, 'rw'),
     ...(program ? [`--entrypoint=${program[0]}`, image.name, ...program.slice(1)] : [image.name]),
   ];
-  const child = spawn(...engineCommand('podman', ['run', ...args]), {
-    env: engineEnv(),
+  const child = spawn(...buildEngineCommand('podman', ['run', ...args]), {
+    env: getEngineEnv(),
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   guardProcess(child);

@@ -2,16 +2,16 @@ import { mkdir, rename, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { installMissing } from '../support/tools/debian.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { plainEnv, proxyEnv, runProgram } from '../support/process/run-program.ts';
+import { plainEnv, getProxyEnv, runProgram } from '../support/process/run-program.ts';
 
 /** Images, containers and all that the tools remember; removing it costs a few minutes at the next run. */
 export const CACHE = join(REPOSITORY, '.cache/containers');
-export const TEMPORARY = join(CACHE, 'tmp');
+export const TEMP_DIRECTORY = join(CACHE, 'tmp');
 
 const SETTINGS = {
   CONTAINERS_CONF: join(CACHE, 'containers.conf'),
   CONTAINERS_STORAGE_CONF: join(CACHE, 'storage.conf'),
-  TMPDIR: TEMPORARY,
+  TMPDIR: TEMP_DIRECTORY,
 };
 
 /** Each package and what tells that it is there; they have the same names in Debian and Ubuntu. */
@@ -30,7 +30,7 @@ export async function prepareEngine(): Promise<void> {
     throw new Error('the image test builds and runs containers without an engine: run it as root, on Linux');
   }
   await installMissing('the image test', PACKAGES);
-  await mkdir(TEMPORARY, { recursive: true });
+  await mkdir(TEMP_DIRECTORY, { recursive: true });
   await replaceFile(SETTINGS.CONTAINERS_STORAGE_CONF, await storageConf());
   await replaceFile(SETTINGS.CONTAINERS_CONF, containersConf());
 }
@@ -48,29 +48,29 @@ export type Engine = 'podman' | 'buildah';
  * The command line of an engine. In a mount namespace of its own: whatever it leaves mounted, also when it is killed,
  * goes away with it, and the cache can always be removed.
  */
-export function engineCommand(engine: Engine, args: string[]): [file: string, args: string[]] {
+export function buildEngineCommand(engine: Engine, args: string[]): [file: string, args: string[]] {
   return ['unshare', ['--mount', engine, ...args]];
 }
 
 /** Runs an engine to its end and returns its stdout. */
 export function runEngine(engine: Engine, args: string[], timeoutMs = 60_000): Promise<string> {
-  return runProgram(...engineCommand(engine, args), { env: engineEnv(), timeoutMs });
+  return runProgram(...buildEngineCommand(engine, args), { env: getEngineEnv(), timeoutMs });
 }
 
 /** The settings above, and the way to the world where it leads through a proxy: builds install packages. */
-export function engineEnv(): Record<string, string> {
-  return plainEnv({ ...proxyEnv(), ...SETTINGS });
+export function getEngineEnv(): Record<string, string> {
+  return plainEnv({ ...getProxyEnv(), ...SETTINGS });
 }
 
 /** Overlays share what images have in common, but cannot lie on one another; `vfs` copies everything and always works. */
-export async function storageDriver(): Promise<'vfs' | 'overlay'> {
+export async function selectStorageDriver(): Promise<'vfs' | 'overlay'> {
   const { type } = await statfs(CACHE);
   return type === OVERLAYFS_MAGIC ? 'vfs' : 'overlay';
 }
 
 async function storageConf(): Promise<string> {
   return `[storage]
-driver = "${await storageDriver()}"
+driver = "${await selectStorageDriver()}"
 graphroot = "${join(CACHE, 'storage')}"
 runroot = "${join(CACHE, 'run')}"
 `;

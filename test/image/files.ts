@@ -26,7 +26,7 @@ const SCRIPT = `
 `;
 
 /** Lists the image's files from inside of it: the image's own Node is the only program that it takes. */
-export async function filesOf(image: Image): Promise<ImageFile[]> {
+export async function listImageFiles(image: Image): Promise<ImageFile[]> {
   const { code, stdout, stderr } = await runContainer(image, { user: '0', program: ['node', '-e', SCRIPT] });
   if (code !== 0) throw new Error(`the image's files could not be listed: ${stderr}`);
   return JSON.parse(stdout);

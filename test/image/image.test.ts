@@ -9,16 +9,16 @@ import { startCluster } from '../support/etcd/cluster.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { filesBelow, onlyBackup } from '../support/backups/stored-backup.ts';
+import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { imageEtcdutl } from '../support/tools/tools.ts';
 import { BASE, NODE } from './base.ts';
 import { BUILD_ARGS, build, buildImage } from './build.ts';
-import { builtBundle } from './bundle/built.ts';
+import { buildBundle } from './bundle/build-bundle.ts';
 import { type Container, runContainer, startContainer } from './container.ts';
-import { containerSite } from './container-access.ts';
+import { prepareMounts } from './container-access.ts';
 import { locate } from './etcdutl.ts';
-import { filesOf } from './files.ts';
+import { listImageFiles } from './files.ts';
 import { findLicense } from './find-license.ts';
 
 const OWN_USER = 65_532;
@@ -35,7 +35,7 @@ const NOWHERE = `https://127.0.0.1:${await freePort()}`;
 
 // Out here and not in a hook: when the image cannot be built, that is the one thing to say.
 const image = await buildImage();
-const files = await filesOf(image);
+const files = await listImageFiles(image);
 const cluster = await startCluster({ tls: true });
 after(() => cluster[Symbol.asyncDispose]());
 
@@ -99,7 +99,7 @@ test('the image holds the bundle, and no development files', async () => {
     'node_modules',
     'package.json',
   ]);
-  await using built = await builtBundle();
+  await using built = await buildBundle();
   const bundled = await readdir(built.folder, { recursive: true });
   const inside = [...paths].filter((path) => /^\/app\/(lib|node_modules)/.test(path));
   assert.deepEqual(
@@ -126,7 +126,7 @@ test('the image holds only the system files that run, and their package metadata
 test('the notices file has a license text for every third-party component of the image', async () => {
   const script = 'JSON.stringify(fs.readFileSync("/app/THIRD-PARTY-NOTICES.txt", "utf8"))';
   const notices: string = JSON.parse((await runContainer(image, { program: ['node', '-p', script] })).stdout);
-  await using built = await builtBundle();
+  await using built = await buildBundle();
   assert.ok(notices.startsWith(await readFile(join(built.folder, 'THIRD-PARTY-NOTICES.txt'), 'utf8')));
   const buildInfo = await runProgram('go', ['version', '-m', await locate(await imageEtcdutl())]);
   const modules = [...buildInfo.matchAll(/^\t(?:mod|dep)\t(\S+)\t(\S+)/gm)];
@@ -202,19 +202,19 @@ test('any user may write to a new volume on /drill: Docker gives it the mode of 
 
 for (const uid of [OWN_USER, 0, ANY_USER]) {
   test(`as uid ${uid} the image backs up with a read-only root and no capabilities`, async () => {
-    await using site = await containerSite(cluster, uid);
+    await using site = await prepareMounts(cluster, uid);
     const { code, report, stderr } = await runContainer(image, site.options);
     assert.equal(code, 0, JSON.stringify(report) + stderr);
     assert.equal(stderr, '');
     assert.deepEqual({ msg: report?.msg, exitCode: report?.exitCode }, { msg: 'report', exitCode: 0 });
     assert.equal(JSON.parse(await site.terminationMessage()).exitCode, 0);
-    const { file } = await onlyBackup(site.backups);
+    const { file } = await readSingleBackup(site.backups);
     for (const path of [file, `${file}.json`]) {
       const { mode, uid: owner } = await stat(path);
       assert.deepEqual({ path, mode: mode & 0o777, owner }, { path, mode: 0o600, owner: uid });
     }
     assert.equal((await stat(dirname(file))).mode & 0o777, 0o700);
-    assert.deepEqual(await filesBelow(site.temporary), [], 'something was left behind');
+    assert.deepEqual(await listFiles(site.temporary), [], 'something was left behind');
   });
 }
 

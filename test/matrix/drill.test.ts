@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import type { EtcdAuth } from '../support/etcd/etcdctl.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { containersOf, renderPods } from '../support/kubernetes/chart.ts';
+import { listContainers, renderPods } from '../support/kubernetes/chart.ts';
 import { startComponent } from '../support/kubernetes/component.ts';
 import { assertCommandEnded, runCommand } from '../support/process/run-command.ts';
 import { startJob } from '../support/process/run-job.ts';
@@ -34,7 +34,7 @@ async function startPod(version: EtcdVersion, auth?: EtcdAuth) {
 
   const { drill } = await renderPods({ values: VALUES });
   const [client, peer] = [await freePort(), await freePort()];
-  const text = JSON.stringify(containersOf(drill))
+  const text = JSON.stringify(listContainers(drill))
     .replaceAll(/\/drill(-result)?\//g, `${path}/`)
     .replaceAll(':2379', `:${client}`)
     .replaceAll(':2380', `:${peer}`)

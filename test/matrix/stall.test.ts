@@ -6,9 +6,9 @@ import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { settledSize } from '../support/etcd/settled-size.ts';
-import { frames } from '../support/etcd/snapshot-frames.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { encodeFrames } from '../support/etcd/snapshot-frames.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
 
@@ -29,7 +29,7 @@ describe('a snapshot that stalls', { concurrency: 2 }, () => {
     assert.ok(proxy);
     await using store = await scratchFolder('store');
     await fill(cluster, { keys: 100, valueBytes: 16_384, overwrites: 4 });
-    await settledSize(cluster);
+    await waitForStableSize(cluster);
     proxy.throttle(3 * MIB);
     await using job = await startJob({
       ...cluster.env,
@@ -45,7 +45,7 @@ describe('a snapshot that stalls', { concurrency: 2 }, () => {
       /no snapshot data was received for 60 s\b.*\. Nothing was changed/,
     );
     assert.ok(report.steps.backup.durationMs < 70_000);
-    assert.deepEqual(await filesBelow(store.path), []);
+    assert.deepEqual(await listFiles(store.path), []);
   });
 
   test('a snapshot of only empty messages, as from a member that cannot read its file, also times out', async () => {
@@ -53,7 +53,7 @@ describe('a snapshot that stalls', { concurrency: 2 }, () => {
     place.before('Maintenance/Snapshot', () => (stream) => {
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' });
       stream.on('error', () => undefined); // the job gives up
-      const more = setInterval(() => stream.write(frames({ remaining_bytes: 4096 })), 500);
+      const more = setInterval(() => stream.write(encodeFrames({ remaining_bytes: 4096 })), 500);
       stream.on('close', () => clearInterval(more));
     });
     const result = await runJob(place.env(), { timeoutMs: 180_000 });

@@ -1,5 +1,5 @@
 import { describe } from 'node:test';
-import { type Shape, testWholeRun } from '../support/run/full-run.ts';
+import { type Shape, testFullRun } from '../support/run/full-run.ts';
 
 const VERSIONS: Shape['version'][] = ['3.4', '3.5', '3.6', '3.7'];
 const SECURITIES: Shape['security'][] = ['plain text', 'TLS', 'a password'];
@@ -12,5 +12,5 @@ const SECURITIES: Shape['security'][] = ['plain text', 'TLS', 'a password'];
 describe('a complete run', { concurrency: 2 }, () => {
   for (const [row, version] of VERSIONS.entries())
     for (const [column, security] of SECURITIES.entries())
-      testWholeRun({ version, size: (row + column) % 2 === 0 ? 3 : 1, security });
+      testFullRun({ version, size: (row + column) % 2 === 0 ? 3 : 1, security });
 });

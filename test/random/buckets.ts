@@ -3,10 +3,10 @@ import { parseConnectionString } from '../../src/config/stores/azure-parsers.ts'
 import { createAzureAuthorizer } from '../../src/storage/azure/credentials.ts';
 import { findXmlElements, findXmlText } from '../../src/storage/azure/xml.ts';
 import { createAgents } from '../../src/util/http.ts';
-import { CONTAINER, connectionTo, startAzure } from '../support/stores/azure-server.ts';
+import { CONTAINER, buildConnectionString, startAzure } from '../support/stores/azure-server.ts';
 import type { CloudServer } from '../support/stores/etcd-and-cloud.ts';
 import type { Fault, FaultRule } from '../support/proxies/fault-proxy.ts';
-import { never } from '../support/stores/file-store.ts';
+import { neverAbort } from '../support/stores/file-store.ts';
 import { BUCKET, startGcs } from '../support/stores/gcs-server.ts';
 import { startS3Proxy } from '../support/proxies/s3-proxy.ts';
 import { startS3 } from '../support/stores/s3-server.ts';
@@ -83,7 +83,7 @@ export async function startGcsBucket(): Promise<BucketStorage> {
 
 export async function startAzureContainer(): Promise<BucketStorage> {
   const server = await startAzure();
-  const access = parseConnectionString(connectionTo(server.proxy.url));
+  const access = parseConnectionString(buildConnectionString(server.proxy.url));
   const authorizer = createAzureAuthorizer(access, createAgents(undefined));
   return {
     kind: 'Azure',
@@ -91,7 +91,7 @@ export async function startAzureContainer(): Promise<BucketStorage> {
     ...wrapCloudServer(server, `azblob://${CONTAINER}`),
     list: async () => {
       const url = new URL(`${access.endpoint}/${CONTAINER}?restype=container&comp=list`);
-      const headers = await authorizer.getHeaders({ method: 'GET', url }, never());
+      const headers = await authorizer.getHeaders({ method: 'GET', url }, neverAbort());
       const response = await fetch(url, { headers });
       const blobs = findXmlElements(await response.text(), 'Blob');
       return new Map(

@@ -1,35 +1,35 @@
 import type { Report } from '../../src/run/report.ts';
-import { reportOf } from '../support/run/report.ts';
+import { getReport } from '../support/run/report.ts';
 import type { EndedRun } from './ended-run.ts';
-import { readFinished } from './finished.ts';
+import { checkFinalState } from './final-state.ts';
 import { checkGuards } from './incident.ts';
-import { checkKept } from './kept.ts';
+import { checkRetention } from './retention.ts';
 import type { Change } from './member-logs.ts';
 import type { ForeignChange, Testbed } from './testbed.ts';
-import { readStored, type StoredBackup } from './stored.ts';
+import { readStoredBackups, type StoredBackup } from './stored-backups.ts';
 
 /** A store may round times to seconds, and a member logs an operation shortly after it begins. */
 const CLOCK_SLACK_MS = 1_100;
 
 /** Returns the violated invariants, as messages. Call it when the cluster is healthy again. */
-export async function check(testbed: Testbed, run: EndedRun): Promise<string[]> {
+export async function checkInvariants(testbed: Testbed, run: EndedRun): Promise<string[]> {
   const changes = await testbed.readChanges([...testbed.cluster.members, ...testbed.removed]);
   const before = testbed.stored;
-  const stored = await readStored(testbed.storage, testbed.ledger, testbed.backups);
+  const stored = await readStoredBackups(testbed.storage, testbed.ledger, testbed.backups);
   testbed.stored = stored;
   const known = [...testbed.backups.values()];
   const own = changes.filter((change) => !testbed.foreign.some((other) => isSame(change, other)));
   const defragmentations = own.filter(({ kind }) => kind === 'defragmentation');
-  const reported = [run.result, ...run.others].filter(({ report }) => report !== undefined).map(reportOf);
+  const reported = [run.result, ...run.others].filter(({ report }) => report !== undefined).map(getReport);
   return [
-    ...(await readFinished(testbed, run)),
+    ...(await checkFinalState(testbed, run)),
     ...(run.settings.incident
       ? checkGuards(
           run,
           defragmentations.filter(({ begin }) => begin <= run.ended),
         )
       : checkExitCode(run)),
-    ...(await checkKept(testbed, run, before)),
+    ...(await checkRetention(testbed, run, before)),
     ...stored.flatMap(({ manifest, faults }) => faults.map((fault) => `backup ${manifest.name}: ${fault}`)),
     ...findDeletedWithoutSuccessor(before, stored),
     ...own.flatMap((change) => withoutBackup(change, run, known)),
@@ -65,7 +65,7 @@ function mayHaveShrunkWindow({ settings, injected, result, others }: EndedRun): 
   if (!injected.some(({ name, begun }) => begun && name === 'database full')) return false;
   return [result, ...others].some((job) => {
     if (job.report === undefined) return true;
-    const { compaction, steps } = reportOf(job);
+    const { compaction, steps } = getReport(job);
     return compaction?.windowFrom === 'NOSPACE' || ['failed', 'refused'].includes(steps.compact.status);
   });
 }
@@ -131,7 +131,7 @@ function checkExitCode({ result, injected, signals, others, wasBusy }: EndedRun)
   expect(stderr === '', `it wrote to stderr: ${stderr}`);
   expect(lines.length === printed.length, 'not all of its output are JSON lines');
   if (result.report === undefined) return [...faults, `it ended with ${code ?? signal} and no report`];
-  const report = reportOf(result);
+  const report = getReport(result);
   const { backup, steps, problems } = report;
   expect(code === report.exitCode, `it ended with ${code}, and the report says ${report.exitCode}`);
   expect(code !== 1 && code !== 2, `it ended with ${code}: ${report.error}`);

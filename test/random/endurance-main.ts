@@ -2,7 +2,7 @@ import { parseArgs } from 'node:util';
 import { collectGarbage } from '../../src/util/node-workarounds/garbage.ts';
 import { MIB } from '../support/util/units.ts';
 import { useBundledJob } from './bundled-job.ts';
-import { endure, type Footprint } from './endurance.ts';
+import { runEndurance, type Footprint } from './endurance.ts';
 
 /**
  * Simulates a year of runs in minutes: `npm run test:endurance`. Prints the footprint of each run, and exits with 1
@@ -22,7 +22,7 @@ const began = performance.now();
 const footprints: Footprint[] = [];
 const mib = (bytes: number): string => `${(bytes / MIB).toFixed(1)} MiB`;
 
-for await (const footprint of endure({
+for await (const footprint of runEndurance({
   size: Number(values.size),
   runs: Number(values.runs),
   days: Number(values.days),

@@ -4,16 +4,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { toManifestName } from '../../src/backup/catalog.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { seeded } from '../support/util/random.ts';
+import { createRandom } from '../support/util/random.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { LOCK_KEY } from '../support/run/lock.ts';
-import { reportOf } from '../support/run/report.ts';
+import { getReport } from '../support/run/report.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { MIB } from '../support/util/units.ts';
-import { wrongClock } from '../support/process/wrong-clock.ts';
+import { shiftClock } from '../support/process/fake-clock.ts';
 import { Ledger } from './ledger.ts';
-import { startWriter, WRITTEN } from './writer.ts';
+import { startWriter, WRITER_PREFIX } from './writer.ts';
 
 // Many runs one after another, on one cluster that is written to all the time, while the job's clock moves on.
 
@@ -66,12 +66,12 @@ const BALLAST = { prefix: '/registry/ballast/', keys: 8, valueBytes: 8_000 };
 const PAUSE_MS = 100;
 
 /** Runs the job repeatedly, and yields the footprint of each run. */
-export async function* endure({ size, runs, days }: Endurance): AsyncGenerator<Footprint, void> {
+export async function* runEndurance({ size, runs, days }: Endurance): AsyncGenerator<Footprint, void> {
   await using cluster = await startCluster({ size, quotaBytes: QUOTA_BYTES });
   await using store = await scratchFolder('store');
   await using temporary = await scratchFolder('temporary');
   const ledger = new Ledger();
-  await using _writer = startWriter(cluster, ledger, seeded(1), 'a');
+  await using _writer = startWriter(cluster, ledger, createRandom(1), 'a');
   // Writes as much history as a compaction keeps, so that the database has its steady size from the first run on.
   await fill(cluster, { ...BALLAST, overwrites: WINDOW });
   await using _ballast = writeBallast(cluster);
@@ -84,8 +84,8 @@ export async function* endure({ size, runs, days }: Endurance): AsyncGenerator<F
   const made: string[] = [];
   let day = 0;
   for (let run = 1; run <= runs; run += 1) {
-    const result = await runJob({ ...env, ...(await wrongClock(day)) });
-    const { backup, steps, problems } = reportOf(result);
+    const result = await runJob({ ...env, ...(await shiftClock(day)) });
+    const { backup, steps, problems } = getReport(result);
     if (backup !== undefined) made.push(backup.name);
     const stored = await readStore(join(store.path, SETTINGS.CLUSTER_NAME), made);
     yield {
@@ -160,7 +160,7 @@ async function findLeftovers(cluster: Cluster): Promise<string[]> {
 
 async function findLostWrites(cluster: Cluster, ledger: Ledger): Promise<string[]> {
   const before = ledger.at(Number.POSITIVE_INFINITY);
-  const found = await readKeys(cluster, WRITTEN);
+  const found = await readKeys(cluster, WRITER_PREFIX);
   return ledger.findFaults(new Map([...found].map(([key, { value }]) => [key, value])), before);
 }
 

@@ -1,6 +1,6 @@
 import type { Random } from '../support/util/random.ts';
 import type { Job } from '../support/process/run-job.ts';
-import type { SettableClock } from '../support/process/wrong-clock.ts';
+import type { SettableClock } from '../support/process/fake-clock.ts';
 import type { Shape } from './shape.ts';
 import type { Testbed } from './testbed.ts';
 

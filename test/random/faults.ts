@@ -2,9 +2,9 @@ import type { Random } from '../support/util/random.ts';
 import type { Fault, Moment } from './fault.ts';
 import { RESPONSE_FAULTS } from './faults/responses.ts';
 import { CONNECTION_FAULTS } from './faults/connections.ts';
-import { INSIDE_FAULTS } from './faults/inside.ts';
+import { FAIL_POINT_FAULTS } from './faults/fail-points.ts';
 import { MEMBER_FAULTS } from './faults/members.ts';
-import { OTHERS_FAULTS } from './faults/others.ts';
+import { OTHER_CLIENT_FAULTS } from './faults/other-clients.ts';
 import { RUN_FAULTS } from './faults/runs.ts';
 import { SECOND_STORE_FAULTS, STORE_FAULTS } from './faults/store.ts';
 import type { Shape } from './shape.ts';
@@ -13,12 +13,12 @@ import type { Shape } from './shape.ts';
 const GROUPS: readonly Record<string, Fault>[] = [
   MEMBER_FAULTS,
   CONNECTION_FAULTS,
-  OTHERS_FAULTS,
+  OTHER_CLIENT_FAULTS,
   RUN_FAULTS,
   STORE_FAULTS,
   SECOND_STORE_FAULTS,
   RESPONSE_FAULTS,
-  INSIDE_FAULTS,
+  FAIL_POINT_FAULTS,
 ];
 
 const FAULTS: Readonly<Record<string, Fault>> = Object.assign({}, ...GROUPS);
@@ -60,7 +60,7 @@ const getMinimumCalls = (members: number): Record<string, number> => ({
 });
 
 /** Long enough for a lease to end. */
-const LONGEST_MS = 7_000;
+const MAX_DURATION_MS = 7_000;
 
 const IMMEDIATELY = { moment: { kind: 'time', ms: 0 }, lastsMs: undefined } as const;
 
@@ -70,9 +70,9 @@ export function planFaults(shape: Shape, random: Random): PlannedFault[] {
     const [name, fault] = pickFault(
       shape,
       random,
-      shape.failPoints && index === 0 ? [INSIDE_FAULTS] : GROUPS,
+      shape.failPoints && index === 0 ? [FAIL_POINT_FAULTS] : GROUPS,
     );
-    const lastsMs = random.next() < 0.25 ? undefined : Math.round(LONGEST_MS * random.next() ** 3);
+    const lastsMs = random.next() < 0.25 ? undefined : Math.round(MAX_DURATION_MS * random.next() ** 3);
     const drawn = { moment: pickMoment(shape, random), lastsMs, seed: random.below(2 ** 31) };
     return { name, fault, ...drawn, ...(fault.waits && IMMEDIATELY) };
   });

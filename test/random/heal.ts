@@ -1,8 +1,8 @@
 import { stat } from 'node:fs/promises';
 import type { Member } from '../support/etcd/member.ts';
 import { removeMember, getNextVersion } from './faults/members.ts';
-import { BALLAST, changeAsOther } from './faults/others.ts';
-import { callGateway, runningMembers, type Testbed } from './testbed.ts';
+import { BALLAST, changeAsOtherClient } from './faults/other-clients.ts';
+import { callMember, listRunningMembers, type Testbed } from './testbed.ts';
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
@@ -69,25 +69,25 @@ async function waitForResponse(member: Member): Promise<void> {
 }
 
 /** Removes what filled the database, and its alarm. */
-export async function makeRoom(testbed: Testbed): Promise<void> {
-  const [first] = runningMembers(testbed);
+export async function freeSpace(testbed: Testbed): Promise<void> {
+  const [first] = listRunningMembers(testbed);
   if (first === undefined) return;
-  const { alarms } = await callGateway(testbed, first, 'maintenance/alarm', { action: 'GET' });
+  const { alarms } = await callMember(testbed, first, 'maintenance/alarm', { action: 'GET' });
   const range = { key: base64(BALLAST), range_end: base64(BALLAST.replace(/\/$/, '0')) };
-  const { deleted } = await callGateway(testbed, first, 'kv/deleterange', range);
+  const { deleted } = await callMember(testbed, first, 'kv/deleterange', range);
   if (alarms === undefined && deleted === undefined) return;
   const { revision } = await first.status();
-  for (const member of runningMembers(testbed)) {
-    await changeAsOther(testbed, { kind: 'compaction', revision }, () =>
-      callGateway(testbed, member, 'kv/compaction', { revision: String(revision), physical: true }),
+  for (const member of listRunningMembers(testbed)) {
+    await changeAsOtherClient(testbed, { kind: 'compaction', revision }, () =>
+      callMember(testbed, member, 'kv/compaction', { revision: String(revision), physical: true }),
     );
-    await changeAsOther(testbed, { kind: 'defragmentation', member: member.name }, () =>
-      callGateway(testbed, member, 'maintenance/defragment'),
+    await changeAsOtherClient(testbed, { kind: 'defragmentation', member: member.name }, () =>
+      callMember(testbed, member, 'maintenance/defragment'),
     );
   }
   if (!Array.isArray(alarms)) return;
   for (const { memberID } of alarms)
-    await callGateway(testbed, first, 'maintenance/alarm', {
+    await callMember(testbed, first, 'maintenance/alarm', {
       action: 'DEACTIVATE',
       alarm: 'NOSPACE',
       memberID,

@@ -4,11 +4,11 @@ import type { Random } from '../support/util/random.ts';
 import { type JobResult, runJob } from '../support/process/run-job.ts';
 import { MIB } from '../support/util/units.ts';
 import type { EndedRun } from './ended-run.ts';
-import { BALLAST } from './faults/others.ts';
+import { BALLAST } from './faults/other-clients.ts';
 import type { Change } from './member-logs.ts';
 import type { Incident } from './shape.ts';
 import type { Testbed } from './testbed.ts';
-import { readStored } from './stored.ts';
+import { readStoredBackups } from './stored-backups.ts';
 
 // A cluster at NOSPACE with a guard on each of three nodes. The faults of a run hit the first guard.
 
@@ -30,7 +30,7 @@ export async function fillCluster({ cluster, shape }: Testbed, incident: Inciden
 /** Runs two more guards, each at its own time and with its own list of endpoints. */
 export function runOtherGuards(env: Record<string, string>, random: Random): Promise<JobResult>[] {
   return [1, 2].map(async () => {
-    const endpoints = random.shuffled((env.ETCDCTL_ENDPOINTS ?? '').split(','));
+    const endpoints = random.shuffle((env.ETCDCTL_ENDPOINTS ?? '').split(','));
     const listed = endpoints.slice(0, 1 + random.below(endpoints.length));
     await sleep(random.pick([0, 0, random.below(3_000)]));
     return runJob({ ...env, ETCDCTL_ENDPOINTS: listed.join(',') }, { args, timeoutMs: 300_000 });
@@ -44,7 +44,7 @@ const MAX_RUNS = 3;
 export async function checkStaysFull(testbed: Testbed, env: Record<string, string>): Promise<string[]> {
   async function runCheck(): Promise<JobResult> {
     // A rescue deletes other rescue backups, and the checks need to know them all.
-    await readStored(testbed.storage, testbed.ledger, testbed.backups);
+    await readStoredBackups(testbed.storage, testbed.ledger, testbed.backups);
     return runJob(env, { args });
   }
   let runs = 0;

@@ -1,17 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { seeded } from '../support/util/random.ts';
+import { createRandom } from '../support/util/random.ts';
 import { type Attempt, MISSED, type Moment } from './fault.ts';
 import { describeFault, type PlannedFault } from './faults.ts';
 
 const POLL_MS = 20;
 /** A run that is paused does not end by itself. */
-const LONGEST_MS = 12_000;
+const MAX_FAULT_MS = 12_000;
 
 /** The outcome of a planned fault. */
 export interface Injected {
   name: string;
   /** A description of the fault and its moment. */
-  told: string;
+  description: string;
   /** Whether the moment of the fault came. */
   begun: boolean;
   /** Whether the run was still in progress when the fault had begun. */
@@ -31,18 +31,18 @@ export async function inject(planned: readonly PlannedFault[], attempt: Attempt)
 
   async function begin(one: PlannedFault): Promise<Injected> {
     const { fault, seed } = one;
-    const lastsMs = one.lastsMs ?? (fault.waits ? Number.POSITIVE_INFINITY : LONGEST_MS);
+    const lastsMs = one.lastsMs ?? (fault.waits ? Number.POSITIVE_INFINITY : MAX_FAULT_MS);
     try {
       const wasAtWork = isRunning();
-      const undo = await fault.begin(attempt, seeded(seed));
+      const undo = await fault.begin(attempt, createRandom(seed));
       const hit = wasAtWork && (isRunning() || attempt.signals.length > 0);
-      const injected = { ...notBegun(one), begun: true, hit };
+      const injected = { ...createPendingResult(one), begun: true, hit };
       const undone = endLater(injected, undo, lastsMs);
       undone.catch(() => undefined); // awaited below, when the run has ended
       ending.push(undone);
       return injected;
     } catch (error) {
-      return { ...notBegun(one), begun: true, error: String(error).replace(/\n[^]*/, '') };
+      return { ...createPendingResult(one), begun: true, error: String(error).replace(/\n[^]*/, '') };
     }
   }
 
@@ -58,7 +58,7 @@ export async function inject(planned: readonly PlannedFault[], attempt: Attempt)
     .filter(({ moment }) => moment.kind !== 'call')
     .map(async (one) => {
       const hasCome = await waitForMoment(one.moment, attempt, isRunning);
-      return hasCome ? begin(one) : notBegun(one);
+      return hasCome ? begin(one) : createPendingResult(one);
     });
   const injected = await Promise.all(others);
   await finished;
@@ -67,9 +67,9 @@ export async function inject(planned: readonly PlannedFault[], attempt: Attempt)
   return injected;
 }
 
-const notBegun = (one: PlannedFault): Injected => ({
+const createPendingResult = (one: PlannedFault): Injected => ({
   name: one.name,
-  told: describeFault(one),
+  description: describeFault(one),
   begun: false,
   hit: false,
 });
@@ -109,7 +109,9 @@ function beginAtCalls(
   return {
     end: () =>
       Promise.all(
-        [...byMethod.values()].flat().map((one) => begun.get(one) ?? Promise.resolve(notBegun(one))),
+        [...byMethod.values()]
+          .flat()
+          .map((one) => begun.get(one) ?? Promise.resolve(createPendingResult(one))),
       ),
   };
 }

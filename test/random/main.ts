@@ -2,13 +2,13 @@ import { cp, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { collectGarbage } from '../../src/util/node-workarounds/garbage.ts';
-import { seeded } from '../support/util/random.ts';
+import { createRandom } from '../support/util/random.ts';
 import { describeError } from '../runner/run-files.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { useBundledJob } from './bundled-job.ts';
-import { type Outcome, runOnce, runQuietly } from './one-run.ts';
-import { readRestored } from './restored.ts';
-import { describeShape, drawShape } from './shape.ts';
+import { type Outcome, runOnce, runWithoutFaults } from './one-run.ts';
+import { checkRestore } from './restore-check.ts';
+import { describeShape, pickShape } from './shape.ts';
 import { type Testbed, startTestbed } from './testbed.ts';
 import { Tally } from './tally.ts';
 
@@ -53,18 +53,18 @@ async function testClusters(): Promise<void> {
 }
 
 async function testCluster(seed: number, count: number): Promise<void> {
-  const random = seeded(seed);
-  const shape = drawShape(random, values.inside);
+  const random = createRandom(seed);
+  const shape = pickShape(random, values.inside);
   await using testbed = await startTestbed(shape, random);
   for (let number = 1; number <= count; number += 1) {
     if (values.only !== undefined && Number(values.only) !== number) continue;
-    const ofRun = seeded(seed * 1_000 + number);
+    const ofRun = createRandom(seed * 1_000 + number);
     const outcome = await runOnce(testbed, ofRun);
     if (!(await recordOutcome(testbed, seed, number, outcome))) return;
     if (outcome.run.result.code === 0 && outcome.run.settings.incident === undefined) continue;
-    if (!(await recordOutcome(testbed, seed, number, await runQuietly(testbed, ofRun)))) return;
+    if (!(await recordOutcome(testbed, seed, number, await runWithoutFaults(testbed, ofRun)))) return;
   }
-  const lost = await readRestored(testbed);
+  const lost = await checkRestore(testbed);
   if (lost.length > 0) fail(seed, count, lost);
 }
 
@@ -80,7 +80,7 @@ async function recordOutcome(
   const { code, signal, seconds } = run.result;
   const incident = run.settings.incident ? ` (${run.settings.incident})` : '';
   const what = `${seed}/${number}${incident} ended with ${code ?? signal} after ${seconds.toFixed(1)} s`;
-  const injected = run.injected.map(({ told, begun, hit, error }) =>
+  const injected = run.injected.map(({ description: told, begun, hit, error }) =>
     [told, ...(begun ? [] : ['did not come']), ...(begun && !hit ? ['missed'] : []), error ?? []]
       .flat()
       .join(': '),
@@ -118,7 +118,7 @@ await Promise.all(Array.from({ length: Number(values.parallel) }, testClusters))
 const seconds = Math.round((performance.now() - began) / 1000);
 console.log(`\n${tally.text()}\n`);
 if (failures.length > 0) console.log(`What failed:\n${failures.join('\n')}\n`);
-const cpuSeconds = (tally.processorSeconds / tally.runs).toFixed(1);
+const cpuSeconds = (tally.cpuSeconds / tally.runs).toFixed(1);
 console.log(
   `seed ${firstSeed}: ${tally.runs} runs in ${seconds} s, ${cpuSeconds} s of a processor each, ${tally.busy} while the machine was too busy, ${failures.length} failed`,
 );

@@ -15,7 +15,7 @@ export interface Change {
 /** Returns the changes since its last call. */
 export type ChangeReader = (members: readonly Member[]) => Promise<Change[]>;
 
-export function changeReader(): ChangeReader {
+export function createChangeReader(): ChangeReader {
   /** The offset up to which each log was read. */
   const offsets = new Map<string, number>();
   const compacted = new Set<number>();
@@ -23,7 +23,7 @@ export function changeReader(): ChangeReader {
     // A new member may have the name of one that was removed, and then writes to the same log.
     const byLog = new Map(members.map((member) => [member.logFile, member]));
     const logged = await Promise.all(
-      [...byLog.values()].map(async (member) => changesIn(member.name, await readOn(offsets, member))),
+      [...byLog.values()].map(async (member) => parseChanges(member.name, await readOn(offsets, member))),
     );
     // A member that joins or restarts replays the Raft log, and logs old compactions again.
     const changes = logged
@@ -45,7 +45,7 @@ async function readOn(offsets: Map<string, number>, { logFile }: Member): Promis
   return bytes.toString('utf8', 0, completeBytes);
 }
 
-function changesIn(member: string, log: string): Change[] {
+function parseChanges(member: string, log: string): Change[] {
   const changes: Change[] = [];
   let last: Change | undefined;
   for (const line of log.split('\n')) {

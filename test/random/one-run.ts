@@ -1,21 +1,21 @@
-import { forCopy } from '../support/stores/copy-variables.ts';
+import { toCopyEnv } from '../support/stores/copy-variables.ts';
 import type { Random } from '../support/util/random.ts';
 import { type JobResult, startJob } from '../support/process/run-job.ts';
-import { settableClock } from '../support/process/wrong-clock.ts';
-import { watchBusyness } from './busy.ts';
-import { check } from './check.ts';
+import { createSettableClock } from '../support/process/fake-clock.ts';
+import { watchCpuStarvation } from './cpu-starvation.ts';
+import { checkInvariants } from './check.ts';
 import type { EndedRun } from './ended-run.ts';
 import type { Attempt } from './fault.ts';
 import { describeFault, type PlannedFault, planFaults } from './faults.ts';
-import { healMembers, makeRoom } from './heal.ts';
+import { healMembers, freeSpace } from './heal.ts';
 import { checkStaysFull, fillCluster, runOtherGuards } from './incident.ts';
 import { inject } from './inject.ts';
-import { releaseSome } from './kept.ts';
-import { drawIncident, type Incident, drawSettings } from './shape.ts';
+import { releaseRandomHolds } from './retention.ts';
+import { pickIncident, type Incident, pickSettings } from './shape.ts';
 import type { Testbed } from './testbed.ts';
 
 /** A run that takes longer hangs: no wait of these settings is nearly as long. */
-const LONGEST_MS = 300_000;
+const RUN_TIMEOUT_MS = 300_000;
 
 export interface Outcome {
   run: EndedRun;
@@ -26,7 +26,7 @@ export interface Outcome {
 /** Runs the job once with random faults. The same random numbers give the same faults. */
 export async function runOnce(testbed: Testbed, random: Random): Promise<Outcome> {
   const drawn = planFaults(testbed.shape, random);
-  const incident = drawIncident(testbed.shape, random);
+  const incident = pickIncident(testbed.shape, random);
   // Without a fault, the result of an incident is known exactly.
   const planned = incident !== undefined && random.next() < 0.3 ? [] : drawn;
   return runWith(testbed, random, planned, incident).catch((cause: unknown) => {
@@ -35,7 +35,7 @@ export async function runOnce(testbed: Testbed, random: Random): Promise<Outcome
 }
 
 /** Runs once more without a fault, which has to succeed. */
-export const runQuietly = (testbed: Testbed, random: Random): Promise<Outcome> =>
+export const runWithoutFaults = (testbed: Testbed, random: Random): Promise<Outcome> =>
   runWith(testbed, random, []);
 
 async function runWith(
@@ -44,15 +44,15 @@ async function runWith(
   planned: readonly PlannedFault[],
   incident?: Incident,
 ): Promise<Outcome> {
-  const settings = drawSettings(random, incident);
-  await releaseSome(testbed, random);
+  const settings = pickSettings(random, incident);
+  await releaseRandomHolds(testbed, random);
   if (incident !== undefined) await fillCluster(testbed, incident);
   const setsClock = planned.some(({ name }) => name === 'clock set');
-  await using clock = setsClock ? await settableClock() : undefined;
+  await using clock = setsClock ? await createSettableClock() : undefined;
   const env = {
     ...testbed.cluster.env,
     ...(testbed.second && {
-      ...forCopy(testbed.second.storage.env),
+      ...toCopyEnv(testbed.second.storage.env),
       BACKUP_COPY_STORE: testbed.second.storage.env.BACKUP_STORE ?? '',
     }),
     ...testbed.storage.env,
@@ -61,9 +61,9 @@ async function runWith(
     ...(planned.some(({ fault }) => fault.startsRun) && { BACKUP_KEEP_LAST: '50' }),
     ...clock?.env,
   };
-  const busyness = watchBusyness();
+  const busyness = watchCpuStarvation();
   const began = Date.now();
-  await using job = await startJob(env, { timeoutMs: LONGEST_MS, args: incident ? ['guard'] : [] });
+  await using job = await startJob(env, { timeoutMs: RUN_TIMEOUT_MS, args: incident ? ['guard'] : [] });
   const guards = incident ? runOtherGuards(env, random) : [];
   const attempt: Attempt = { testbed, job, env, clock, others: [], signals: [] };
   const injected = await inject(planned, attempt);
@@ -84,6 +84,6 @@ async function runWith(
   await healMembers(testbed);
   const repeated =
     incident === 'stays full' ? await checkStaysFull(testbed, { ...env, ...testbed.cluster.env }) : [];
-  await makeRoom(testbed);
-  return { run, faults: [...repeated, ...(await check(testbed, run))] };
+  await freeSpace(testbed);
+  return { run, faults: [...repeated, ...(await checkInvariants(testbed, run))] };
 }

@@ -26,7 +26,7 @@ export interface Shape {
   quotaBytes: number;
 }
 
-export function drawShape(random: Random, failPoints = false): Shape {
+export function pickShape(random: Random, failPoints = false): Shape {
   const tls = random.next() < 0.4;
   return {
     size: random.pick([1, 1, 1, 1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 5] as const),
@@ -73,7 +73,7 @@ export interface Settings {
 }
 
 /** Picks settings with waits that are short but safe on a busy machine, and with every member worth defragmenting. */
-export function drawSettings(random: Random, incident?: Incident): Settings {
+export function pickSettings(random: Random, incident?: Incident): Settings {
   const retention = 1 + random.below(60);
   return {
     retention,
@@ -100,7 +100,7 @@ export function drawSettings(random: Random, incident?: Incident): Settings {
 }
 
 /** Only a small quota is filled in a moment. */
-export const drawIncident = ({ quotaBytes }: Shape, random: Random): Incident | undefined =>
+export const pickIncident = ({ quotaBytes }: Shape, random: Random): Incident | undefined =>
   quotaBytes < 32 * MIB && random.next() < 0.35
     ? random.pick(['full of history', 'stays full'] as const)
     : undefined;

@@ -6,7 +6,7 @@ export class Tally {
   runs = 0;
   /** The number of runs during which the machine was too busy. */
   busy = 0;
-  processorSeconds = 0;
+  cpuSeconds = 0;
   readonly #planned = new Map<string, number>();
   readonly #begun = new Map<string, number>();
   readonly #hit = new Map<string, number>();
@@ -15,7 +15,7 @@ export class Tally {
   add({ injected, result, others, settings, wasBusy }: EndedRun): void {
     if (wasBusy) this.busy += 1;
     this.runs += 1 + others.length;
-    this.processorSeconds += result.processorSeconds ?? 0;
+    this.cpuSeconds += result.cpuSeconds ?? 0;
     const code = String(result.code ?? result.signal);
     for (const { name, begun, hit } of injected) {
       count(this.#planned, name);

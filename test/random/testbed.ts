@@ -1,16 +1,16 @@
 import { type CallProxy, startCallProxy } from '../support/proxies/call-proxy.ts';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { askGateway } from '../support/etcd/gateway.ts';
+import { callGateway } from '../support/etcd/gateway.ts';
 import type { Member } from '../support/etcd/member.ts';
 import { fill } from '../support/etcd/fill.ts';
-import { type Random, seeded } from '../support/util/random.ts';
+import { type Random, createRandom } from '../support/util/random.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { Ledger } from './ledger.ts';
-import { type ChangeReader, changeReader } from './member-logs.ts';
+import { type ChangeReader, createChangeReader } from './member-logs.ts';
 import { type TestStorage, startStorage } from './storage.ts';
 import type { Shape } from './shape.ts';
-import type { StoredBackup } from './stored.ts';
+import type { StoredBackup } from './stored-backups.ts';
 import { startWriter } from './writer.ts';
 
 /** A change of the cluster's data that no run made. Times are milliseconds since 1970. */
@@ -94,7 +94,8 @@ export async function startTestbed(shape: Shape, random: Random): Promise<Testbe
   const cluster = stack.use(await startCluster(options));
   await fill(cluster, shape);
   const ledger = new Ledger();
-  for (const name of WRITERS) stack.use(startWriter(cluster, ledger, seeded(random.below(2 ** 31)), name));
+  for (const name of WRITERS)
+    stack.use(startWriter(cluster, ledger, createRandom(random.below(2 ** 31)), name));
   const started = stack.move();
   return {
     shape,
@@ -109,7 +110,7 @@ export async function startTestbed(shape: Shape, random: Random): Promise<Testbe
     foreign: [],
     strays: new Set(),
     removed: [],
-    readChanges: changeReader(),
+    readChanges: createChangeReader(),
     backups: new Map(),
     stored: [],
     leftovers: new Map(),
@@ -118,13 +119,13 @@ export async function startTestbed(shape: Shape, random: Random): Promise<Testbe
 }
 
 /** Calls a member's JSON gateway, bypassing every proxy. */
-export const callGateway = (
+export const callMember = (
   testbed: Testbed,
   member: Member,
   path: string,
   body: object = {},
   timeoutMs = 30_000,
-) => askGateway(member.clientUrl, testbed.cluster.access, path, { body, timeoutMs });
+) => callGateway(member.clientUrl, testbed.cluster.access, path, { body, timeoutMs });
 
-export const runningMembers = ({ cluster }: Pick<Testbed, 'cluster'>): Member[] =>
+export const listRunningMembers = ({ cluster }: Pick<Testbed, 'cluster'>): Member[] =>
   cluster.members.filter((member) => member.running);

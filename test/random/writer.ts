@@ -5,7 +5,7 @@ import { connectEtcd } from '../support/etcd/client.ts';
 import type { Random } from '../support/util/random.ts';
 import type { Ledger } from './ledger.ts';
 
-export const WRITTEN = '/registry/written/';
+export const WRITER_PREFIX = '/registry/written/';
 const KEYS = 12;
 const PAUSE_MS = 120;
 const AFTER_A_FAILURE_MS = 250;
@@ -22,7 +22,7 @@ export function startWriter(cluster: Cluster, ledger: Ledger, random: Random, na
 
   function newKey(): string {
     generation += 1;
-    return `${WRITTEN}${name}/${String(generation).padStart(4, '0')}`;
+    return `${WRITER_PREFIX}${name}/${String(generation).padStart(4, '0')}`;
   }
 
   /** A member that was restored alone is a cluster of its own, whose writes do not count. */

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { after, before, describe, test } from 'node:test';
 import type { Store } from '../../src/storage/store.ts';
-import { refusedAs } from '../support/stores/file-store.ts';
+import { isStoreError } from '../support/stores/file-store.ts';
 import { freePort } from '../support/util/free-port.ts';
 
 /** One page as a service may give it. Undefined leaves a field out. */
@@ -23,7 +23,7 @@ interface Dialect {
 const FOLDER = 'etcd/prod/';
 
 /** What a store makes of lists that its emulator never gives. */
-export function listing(kind: string, { type, write, open }: Dialect): void {
+export function testListing(kind: string, { type, write, open }: Dialect): void {
   describe(`a list of ${kind}`, () => {
     let respond: (count: number) => string;
     let count = 0;
@@ -70,7 +70,7 @@ export function listing(kind: string, { type, write, open }: Dialect): void {
     for (const [what, [pageOf, why]] of Object.entries(incomplete)) {
       test(`a listing that ${what} does not count as complete`, async () => {
         pages(pageOf);
-        await assert.rejects(store.list(), refusedAs('incomplete', /could not list \S+ completely/, why));
+        await assert.rejects(store.list(), isStoreError('incomplete', /could not list \S+ completely/, why));
       });
     }
 
@@ -78,13 +78,13 @@ export function listing(kind: string, { type, write, open }: Dialect): void {
       const whole = write({ names: [`${FOLDER}a`], size: '1' });
       for (const text of [whole.slice(0, -12), '', '<html><p>Welcome</p></html>', '{}']) {
         respond = () => text;
-        await assert.rejects(store.list(), refusedAs('not-a-store'));
+        await assert.rejects(store.list(), isStoreError('not-a-store'));
       }
     });
 
     test('a listing response that is too large is not read to its end', async () => {
       respond = () => 'x'.repeat(9 * 2 ** 20);
-      await assert.rejects(store.list(), refusedAs('not-a-store', /more than 8\.0 MiB/));
+      await assert.rejects(store.list(), isStoreError('not-a-store', /more than 8\.0 MiB/));
     });
   });
 }

@@ -33,7 +33,10 @@ interface CloudRuns<Request> {
 }
 
 /** Runs the job on a store of a cloud. */
-export function cloudRuns<Request extends { count: number }>(kind: string, runs: CloudRuns<Request>): void {
+export function testCloudRuns<Request extends { count: number }>(
+  kind: string,
+  runs: CloudRuns<Request>,
+): void {
   describe(`a backup to ${kind}`, () => {
     let server: Server<Request>;
     let both: EtcdAndCloud<Request>;
@@ -94,14 +97,14 @@ export function cloudRuns<Request extends { count: number }>(kind: string, runs:
 
     for (const [fault, { rule, env, says }] of Object.entries(runs.faults)) {
       test(`a backup to ${kind} fails and leaves nothing: ${fault}`, async (context) => {
-        const reason = await both.refused(rule, env, runs.secrets);
+        const reason = await both.assertRunFails(rule, env, runs.secrets);
         context.diagnostic(reason);
         assert.match(reason, says);
       });
     }
 
     for (const [fault, rule] of Object.entries(runs.recovers)) {
-      test(`a backup to ${kind} succeeds despite a fault: ${fault}`, () => both.done(rule));
+      test(`a backup to ${kind} succeeds despite a fault: ${fault}`, () => both.assertRunRecovers(rule));
     }
   });
 }

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { toExitCode, Failure } from '../../src/errors.ts';
 import type { Store } from '../../src/storage/store.ts';
-import { NAME, refusedAs } from '../support/stores/file-store.ts';
-import { discarding, writing } from './conformance/files.ts';
-import { leftovers, names } from './conformance/names.ts';
-import type { Given, Root } from './conformance/root.ts';
-import { signals } from './conformance/signals.ts';
-import { texts } from './conformance/small-files.ts';
+import { NAME, isStoreError } from '../support/stores/file-store.ts';
+import { testDiscards, testWrites } from './conformance/files.ts';
+import { testLeftovers, testNames } from './conformance/names.ts';
+import type { Fixture, Root } from './conformance/root.ts';
+import { testSignals } from './conformance/signals.ts';
+import { testSmallFiles } from './conformance/small-files.ts';
 
 export type { Root } from './conformance/root.ts';
 
@@ -15,7 +15,7 @@ export type { Root } from './conformance/root.ts';
  * What every store owes: docs/adding-a-store.md explains it. To be called from `test/stores/<kind>/conformance.test.ts`.
  * What only one kind of store has to do is tested beside that.
  */
-export function conformance(kind: string, start: () => Promise<Root>): void {
+export function testConformance(kind: string, start: () => Promise<Root>): void {
   describe(`${kind} keeps the contract of a store`, () => {
     let root: Root;
     let store: Store;
@@ -30,19 +30,19 @@ export function conformance(kind: string, start: () => Promise<Root>): void {
     });
     after(() => root[Symbol.asyncDispose]());
 
-    const given: Given = () => ({ root, store });
+    const given: Fixture = () => ({ root, store });
     preparing(given);
-    writing(given);
-    discarding(given);
-    texts(given);
-    names(given);
-    leftovers(given);
-    signals(given);
+    testWrites(given);
+    testDiscards(given);
+    testSmallFiles(given);
+    testNames(given);
+    testLeftovers(given);
+    testSignals(given);
     faults(given);
   });
 }
 
-function preparing(given: Given): void {
+function preparing(given: Fixture): void {
   describe('prepare', () => {
     test('prepare leaves nothing behind and changes nothing, however often it runs', async () => {
       const { root, store } = given();
@@ -70,13 +70,13 @@ function preparing(given: Given): void {
   });
 }
 
-function faults(given: Given): void {
+function faults(given: Fixture): void {
   for (const code of ['access', 'no-space'] as const) {
     test(`a store that cannot be written has the code ${code}, and keeps nothing of what was tried`, async (context) => {
       const { root, store } = given();
       if (root.faults === undefined) return context.skip('a real bucket has no fault injection');
       await root.faults[code](async () => {
-        await assert.rejects(store.writeText('text', 'x'.repeat(10_000)), refusedAs(code));
+        await assert.rejects(store.writeText('text', 'x'.repeat(10_000)), isStoreError(code));
       });
       assert.deepEqual(await root.remains(), []);
       await store.writeText('text', 'again');

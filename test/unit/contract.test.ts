@@ -21,7 +21,7 @@ import {
   RELEASES,
   readContract,
 } from '../support/contract/contract.ts';
-import { jsonOf } from '../support/process/run-command.ts';
+import { runJson } from '../support/process/run-command.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
 // The part of the releases' contracts that needs no server. test/etcd and test/chart have the rest.
@@ -60,7 +60,7 @@ for (const commit of ['5b24b2d', '3c8ba5e2'])
 
     test(`backups of ${commit} still open, with their holds, releases, rescues and file archives`, async () => {
       const env = { BACKUP_STORE: `file://${release}/store`, BACKUP_AGE_IDENTITY_FILE: RELEASED_IDENTITY };
-      const [listed, verified] = await Promise.all([jsonOf(['list'], env), jsonOf(['verify', 'all'], env)]);
+      const [listed, verified] = await Promise.all([runJson(['list'], env), runJson(['verify', 'all'], env)]);
       const backups: { keptBy?: unknown }[] = JSON.parse(await readFile(join(release, 'list.json'), 'utf8'));
       // What keeps a backup depends on today's date.
       for (const backup of backups) delete backup.keptBy;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { truncateFields, withOneTypeEach } from '../../src/log.ts';
-import { conflictsIn } from '../support/run/field-types.ts';
+import { findTypeConflicts } from '../support/run/field-types.ts';
 
 const many = <T>(count: number, item: (index: number) => T): T[] =>
   Array.from({ length: count }, (_, index) => item(index));
@@ -21,7 +21,7 @@ describe('a log field has one type in all lines', () => {
         },
       },
     ]);
-    assert.deepEqual(conflictsIn(lines), []);
+    assert.deepEqual(findTypeConflicts(lines), []);
   });
 });
 
@@ -72,7 +72,7 @@ describe("a log line never exceeds containerd's limit", () => {
       const short = truncateFields(line);
       assert.ok(bytesOf(short) < 16_384);
       assert.ok(Array.isArray(short.shortened) && short.shortened.length > 0);
-      assert.deepEqual(conflictsIn([{ ...line }, short]), []);
+      assert.deepEqual(findTypeConflicts([{ ...line }, short]), []);
     });
   }
 });

@@ -19,7 +19,7 @@ export type Step = () => Promise<void>;
 
 const BEGIN = Date.UTC(2026, 0, 1);
 
-export function clock(random: Random): () => string {
+export function createClock(random: Random): () => string {
   let now = BEGIN;
   return () => {
     now += random.below(10_000);

@@ -5,7 +5,7 @@ import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { KUBERNETES_VERSION } from '../../support/tools/tool-list.ts';
 import type { Corpus } from './content.ts';
-import { makeCorpus } from './make.ts';
+import { buildCorpus } from './make.ts';
 
 const CACHE = join(REPOSITORY, '.cache/corpus');
 const SOURCES = import.meta.dirname;
@@ -20,7 +20,7 @@ export async function getCorpusFile(corpus: Corpus, print: (text: string) => voi
   const temporary = join(folder.path, name);
   print(`Making the corpus ${corpus}, once: some minutes`);
   const began = performance.now();
-  const writes = await makeCorpus(corpus, temporary, folder.path);
+  const writes = await buildCorpus(corpus, temporary, folder.path);
   print(`${corpus}: ${writes} writes in ${((performance.now() - began) / 1000).toFixed(0)} s`);
   await rename(temporary, file);
   for (const other of await readdir(CACHE))

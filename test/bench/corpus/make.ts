@@ -30,7 +30,7 @@ const ENCRYPTION = {
 };
 
 /** Fills a real etcd through a real kube-apiserver, and saves a snapshot as `file`. Returns the number of writes. */
-export async function makeCorpus(corpus: Corpus, file: string, folder: string): Promise<number> {
+export async function buildCorpus(corpus: Corpus, file: string, folder: string): Promise<number> {
   await using etcd = await startCluster({ tls: true, quotaBytes: QUOTA_BYTES, dataDir: folder });
   const token = randomUUID();
   const extraArgs = [...FLAGS, ...(await writeFlagFiles(corpus, token, folder))];

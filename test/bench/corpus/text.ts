@@ -8,44 +8,44 @@ const HEX = '0123456789abcdef';
 /** The alphabet of generated Kubernetes names. */
 const SAFE = 'bcdfghjklmnpqrstvwxz2456789';
 
-export const word = (random: Random): string => random.pick(WORDS);
+export const fakeWord = (random: Random): string => random.pick(WORDS);
 
 const letters = (random: Random, length: number, of: string): string =>
   Array.from({ length }, () => of[random.below(of.length)]).join('');
 
-export const hex = (random: Random, length: number): string => letters(random, length, HEX);
+export const fakeHex = (random: Random, length: number): string => letters(random, length, HEX);
 /** The end of a generated name. */
-export const suffix = (random: Random, length = 5): string => letters(random, length, SAFE);
-export const name = (random: Random): string => `${word(random)}-${word(random)}`;
-export const address = (random: Random): string =>
+export const fakeSuffix = (random: Random, length = 5): string => letters(random, length, SAFE);
+export const fakeName = (random: Random): string => `${fakeWord(random)}-${fakeWord(random)}`;
+export const fakeAddress = (random: Random): string =>
   `10.${random.below(250)}.${random.below(250)}.${1 + random.below(250)}`;
-export const digest = (random: Random): string => `sha256:${hex(random, 64)}`;
-export const image = (random: Random): string =>
-  `registry.example.com/${word(random)}/${name(random)}:v${random.below(9)}.${random.below(30)}.${random.below(20)}`;
-export const uid = (random: Random): string =>
-  [8, 4, 4, 4, 12].map((length) => hex(random, length)).join('-');
+export const fakeDigest = (random: Random): string => `sha256:${fakeHex(random, 64)}`;
+export const fakeImage = (random: Random): string =>
+  `registry.example.com/${fakeWord(random)}/${fakeName(random)}:v${random.below(9)}.${random.below(30)}.${random.below(20)}`;
+export const fakeUid = (random: Random): string =>
+  [8, 4, 4, 4, 12].map((length) => fakeHex(random, length)).join('-');
 
 /** Incompressible bytes, determined by the seed. */
-export function noise(random: Random, bytes: number): Buffer {
+export function fakeBytes(random: Random, bytes: number): Buffer {
   const made = Buffer.alloc(bytes);
   for (let at = 0; at + 4 <= bytes; at += 4) made.writeUInt32LE(Math.floor(random.next() * 2 ** 32), at);
   return made;
 }
 
 /** A fake PEM block with the size and the alphabet of a certificate. */
-export function pem(random: Random, label = 'CERTIFICATE', bytes = 800): string {
+export function fakePem(random: Random, label = 'CERTIFICATE', bytes = 800): string {
   const lines =
-    noise(random, bytes)
+    fakeBytes(random, bytes)
       .toString('base64')
       .match(/.{1,64}/g) ?? [];
   return `-----BEGIN ${label}-----\n${lines.join('\n')}\n-----END ${label}-----\n`;
 }
 
-export const labels = (app: string, release = app): Record<string, string> => ({
+export const buildLabels = (app: string, release = app): Record<string, string> => ({
   'app.kubernetes.io/name': app,
   'app.kubernetes.io/instance': release,
   'app.kubernetes.io/managed-by': 'Helm',
 });
 
-export const many = <T>(count: number, make: (index: number) => T): T[] =>
+export const repeat = <T>(count: number, make: (index: number) => T): T[] =>
   Array.from({ length: count }, (_, index) => make(index));

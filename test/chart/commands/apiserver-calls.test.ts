@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import {
-  CALLS,
+  OUTBOUND_CALLS,
   GROUP,
   type Listeners,
   listenForCalls,
   NAMESPACE,
-  storeCalls,
-} from '../../support/kubernetes/reaching-out.ts';
+  putCallingObjects,
+} from '../../support/kubernetes/outbound-calls.ts';
 import { type ScratchApiServer, startScratchApiServer } from '../../support/kubernetes/scratch-apiserver.ts';
 
 let etcd: Cluster;
@@ -24,7 +24,7 @@ const raw = (path: string) => ['get', '--raw', path];
 /** Whatever leads an API server to one of them, with what came of it. None of it works, since nobody answers there. */
 async function useAll(api: ScratchApiServer, listeners: Listeners): Promise<string> {
   const core = `/api/v1/namespaces/${NAMESPACE}`;
-  const at = (name: (typeof CALLS)[number]) => listeners.port(name);
+  const at = (name: (typeof OUTBOUND_CALLS)[number]) => listeners.port(name);
   const inNamespace = `--namespace=${NAMESPACE}`;
   const commands = [
     ['get', '--all-namespaces', `gears.v2.${GROUP}`],
@@ -46,13 +46,13 @@ async function useAll(api: ScratchApiServer, listeners: Listeners): Promise<stri
 
 test("without the drill's flags, kube-apiserver calls the addresses in the restored data", async () => {
   await using listeners = await listenForCalls();
-  await storeCalls(etcd, listeners);
+  await putCallingObjects(etcd, listeners);
   await using api = await startScratchApiServer({
     etcd,
     without: ['egress-selector-config-file', 'disable-admission-plugins'],
   });
   await useAll(api, listeners);
-  assert.deepEqual(listeners.called(), [...CALLS]);
+  assert.deepEqual(listeners.called(), [...OUTBOUND_CALLS]);
 });
 
 /** Every kind of change, with the method and the path that it goes by. */
@@ -91,7 +91,7 @@ async function assertReadOnly(api: ScratchApiServer): Promise<void> {
 for (const version of ['1.36.3', '1.32.3'] as const) {
   test(`with the drill's flags, kube-apiserver ${version} reaches no address and refuses all changes`, async () => {
     await using listeners = await listenForCalls();
-    await storeCalls(etcd, listeners);
+    await putCallingObjects(etcd, listeners);
     await using api = await startScratchApiServer({ etcd, version });
     assert.match(await useAll(api, listeners), /nowhere\.sock: connect: no such file or directory/);
     const kinds = (await api.kubectl('api-resources', '--verbs=list', '--output=name')).trim().split('\n');

@@ -8,7 +8,7 @@ import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
@@ -34,7 +34,7 @@ before(async () => {
     await using backedUp = await startBackedUpCluster();
     await backedUp.cluster.etcdctl('put', '/registry/nothing/here', 'yet');
     await backedUp.backUp();
-    await jsonOf(['fetch', 'latest', file, '--receipt', receipt], backedUp.env);
+    await runJson(['fetch', 'latest', file, '--receipt', receipt], backedUp.env);
   }
   server = stack.use(await startScratchApiServer({ etcd: stack.use(await restoreSnapshot(file)) }));
   pod = { ...POD, KUBECONFIG: server.kubeconfig };

@@ -4,15 +4,15 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import {
-  changesBetween,
+  diffKeys,
   filterKeys,
   type KeyChanges,
-  keysAt,
-  SHORT_LIVED,
+  readKeysAt,
+  EPHEMERAL_KEYS,
 } from '../../support/etcd/key-changes.ts';
 import { type ApiServer, startApiServer } from '../../support/kubernetes/apiserver.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
-import { jsonOf } from '../../support/process/run-command.ts';
+import { runJson } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 let backedUp: BackedUpCluster;
@@ -76,7 +76,7 @@ const countsOf = ({ created, changed, deleted }: KeyChanges) => ({
 async function take() {
   const name = await backedUp.backUp();
   const { revision } = JSON.parse(await readFile(join(backedUp.folder, `${name}.json`), 'utf8'));
-  return { name, keys: await keysAt(backedUp.cluster, revision) };
+  return { name, keys: await readKeysAt(backedUp.cluster, revision) };
 }
 
 test('diff lists exactly the changes that were made with kubectl', async () => {
@@ -99,7 +99,7 @@ test('diff lists exactly the changes that were made with kubectl', async () => {
   );
   const newer = await take();
 
-  const { created, changed, deleted, leftOut, groups } = await jsonOf(
+  const { created, changed, deleted, leftOut, groups } = await runJson(
     ['diff', older.name, 'latest'],
     backedUp.env,
   );
@@ -114,9 +114,9 @@ test('diff lists exactly the changes that were made with kubectl', async () => {
     ],
     deleted: ['/registry/configmaps/shop/deleted', `/registry/${GROUP}/carts/shop/deleted`],
   });
-  const all = changesBetween(older.keys, newer.keys);
-  assert.deepEqual(listed, filterKeys(all, SHORT_LIVED, false));
-  const shortLived = filterKeys(all, SHORT_LIVED);
+  const all = diffKeys(older.keys, newer.keys);
+  assert.deepEqual(listed, filterKeys(all, EPHEMERAL_KEYS, false));
+  const shortLived = filterKeys(all, EPHEMERAL_KEYS);
   assert.ok(shortLived.created.includes('/registry/events/shop/two'));
   assert.deepEqual(leftOut, countsOf(shortLived));
   assert.deepEqual(
@@ -127,7 +127,7 @@ test('diff lists exactly the changes that were made with kubectl', async () => {
   // What docs/troubleshooting.md says of a custom resource that is to be back.
   await using out = await scratchFolder('out');
   const file = join(out.path, 'snapshot.db');
-  await jsonOf(['fetch', older.name, file], backedUp.env);
+  await runJson(['fetch', older.name, file], backedUp.env);
   await using scratch = await restoreSnapshot(file);
   const stored = await scratch.etcdctl('get', '--print-value-only', `/registry/${GROUP}/carts/shop/deleted`);
   const { metadata, ...rest } = JSON.parse(stored);

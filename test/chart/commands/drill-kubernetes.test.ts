@@ -13,9 +13,9 @@ import {
   createObjects,
   fetchInto,
   type KubernetesBackups,
-  LONG,
+  LONG_RESOURCE,
   type Restored,
-  ROOT,
+  ROOT_USER,
   startKubernetesBackups,
 } from './kubernetes-backups.ts';
 
@@ -27,7 +27,7 @@ let sealed: Restored;
 
 before(async () => {
   backups = await startKubernetesBackups();
-  plain = await backups.restore(backups.guarded, ROOT);
+  plain = await backups.restore(backups.guarded, ROOT_USER);
   shutOut = beShutOut(); // beside the tests: the API server does not give up before a minute is over
   shutOut.catch(() => {});
   sealed = await backups.restore(backups.sealed);
@@ -168,7 +168,7 @@ test('a drill checks that every object is served, and reports what it cannot com
   assert.deepEqual(counted('events'), [1, 1, 'same']);
   assert.deepEqual(counted('services'), [2, 2, 'same']);
   assert.deepEqual(counted('carts.shop.example.com'), [2, 2, 'same']);
-  assert.deepEqual(counted(LONG), [1, 1, 'same']);
+  assert.deepEqual(counted(LONG_RESOURCE), [1, 1, 'same']);
   assert.deepEqual(counted('widgets.shop.example.com'), [1, 1, 'same']);
   assert.deepEqual(notCompared(report), [
     ['gears.shop.example.com', 1, 'it needs a conversion webhook, which this pod must not call'],

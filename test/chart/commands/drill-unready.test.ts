@@ -8,14 +8,14 @@ import { after, before, test } from 'node:test';
 import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { type ScratchApiServer, startScratchApiServer } from '../../support/kubernetes/scratch-apiserver.ts';
-import { definitionOf, store } from '../../support/kubernetes/stored-objects.ts';
+import { buildCrd, putObject } from '../../support/kubernetes/stored-objects.ts';
 import { type Authority, createAuthority } from '../../support/tls/pki.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import { fetchInto, type Restored } from './kubernetes-backups.ts';
 
-const WIDGETS = definitionOf({
+const WIDGETS = buildCrd({
   group: 'example.com',
   plural: 'widgets',
   kind: 'Widget',
@@ -30,10 +30,14 @@ before(async () => {
   out = await scratchFolder('out');
   await using backedUp = await startBackedUpCluster();
   const metadata = { name: 'one', namespace: 'default' };
-  await store(backedUp.cluster, 'configmaps/default/one', { apiVersion: 'v1', kind: 'ConfigMap', metadata });
-  await store(backedUp.cluster, ...WIDGETS);
+  await putObject(backedUp.cluster, 'configmaps/default/one', {
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata,
+  });
+  await putObject(backedUp.cluster, ...WIDGETS);
   const widget = { apiVersion: 'example.com/v2', kind: 'Widget', metadata };
-  await store(backedUp.cluster, 'example.com/widgets/default/one', widget);
+  await putObject(backedUp.cluster, 'example.com/widgets/default/one', widget);
   const { file, receipt } = await fetchInto(out.path, backedUp, await backedUp.backUp());
   restored = { etcd: await restoreSnapshot(file), receipt };
   authority = await createAuthority(join(out.path, 'pki'));

@@ -6,22 +6,22 @@ import { connectEtcd } from '../../support/etcd/client.ts';
 import type { Cluster } from '../../support/etcd/cluster.ts';
 import type { EtcdAuth } from '../../support/etcd/etcdctl.ts';
 import { type ApiServer, startApiServer } from '../../support/kubernetes/apiserver.ts';
-import { apiServiceOf, definitionOf, store } from '../../support/kubernetes/stored-objects.ts';
+import { buildApiService, buildCrd, putObject } from '../../support/kubernetes/stored-objects.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
-import { jsonOf } from '../../support/process/run-command.ts';
+import { runJson } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 const GROUP = 'shop.example.com';
 /** Longer than any name is shown. */
 const LONG_GROUP = `${'x'.repeat(60)}.${'y'.repeat(60)}.example.com`;
-export const LONG = `deeps.${LONG_GROUP}`.slice(0, 120);
+export const LONG_RESOURCE = `deeps.${LONG_GROUP}`.slice(0, 120);
 /** Nobody is there. */
 const CONVERTER = 'https://127.0.0.1:1/';
 /** Long enough for a backup to have it, and over when the drill is. */
 const EVENT_SECONDS = 20;
 
 /** Who gets in where authentication is on. */
-export const ROOT = { user: 'root', password: 'of the backup' };
+export const ROOT_USER = { user: 'root', password: 'of the backup' };
 
 /** Backups of one cluster as time goes by: their names. */
 export interface KubernetesBackups extends AsyncDisposable {
@@ -50,10 +50,13 @@ export async function startKubernetesBackups(): Promise<KubernetesBackups> {
   const etcd = backedUp.cluster;
   await using api = await startApiServer({ etcd, extraArgs: [`--event-ttl=${EVENT_SECONDS}s`] });
   await createObjects(api);
-  await storeRarities(etcd);
+  await putUnusualObjects(etcd);
   await api[Symbol.asyncDispose]();
   await setAuthentication(etcd, true);
-  const guarded = await backedUp.backUp({ ETCDCTL_USER: ROOT.user, ETCDCTL_PASSWORD: ROOT.password });
+  const guarded = await backedUp.backUp({
+    ETCDCTL_USER: ROOT_USER.user,
+    ETCDCTL_PASSWORD: ROOT_USER.password,
+  });
   await setAuthentication(etcd, false);
 
   const right = newKeys();
@@ -92,18 +95,18 @@ export async function startKubernetesBackups(): Promise<KubernetesBackups> {
 /** A backup as the init container of a drill's pod fetches it. */
 export async function fetchInto(folder: string, { env }: BackedUpCluster, name: string) {
   const [file, receipt] = [join(folder, name), join(folder, `${name}.json`)];
-  await jsonOf(['fetch', name, file, '--receipt', receipt], env);
+  await runJson(['fetch', name, file, '--receipt', receipt], env);
   return { file, receipt };
 }
 
 async function setAuthentication(etcd: Cluster, on: boolean): Promise<void> {
-  const { user, password } = ROOT;
+  const { user, password } = ROOT_USER;
   if (on) {
     await etcd.etcdctl('user', 'add', `${user}:${password}`);
     await etcd.etcdctl('user', 'grant-role', user, 'root');
   }
   await etcd.etcdctl('auth', on ? 'enable' : 'disable');
-  etcd.access.auth = on ? ROOT : undefined;
+  etcd.access.auth = on ? ROOT_USER : undefined;
 }
 
 const create = (api: ApiServer, ...items: object[]): Promise<string> =>
@@ -150,20 +153,20 @@ export async function createObjects(api: ApiServer): Promise<void> {
 }
 
 /** What comes with the years, and what no API server would make from here. */
-async function storeRarities(etcd: Cluster): Promise<void> {
+async function putUnusualObjects(etcd: Cluster): Promise<void> {
   for (const [plural, kind, version] of [
     ['widgets', 'Widget', 'v2'],
     ['gears', 'Gear', 'v1'],
   ] as const) {
-    await store(etcd, ...definitionOf({ group: GROUP, plural, kind, converter: CONVERTER }));
-    await store(etcd, `${GROUP}/${plural}/shop/one`, object(`${GROUP}/${version}`, kind, 'one'));
+    await putObject(etcd, ...buildCrd({ group: GROUP, plural, kind, converter: CONVERTER }));
+    await putObject(etcd, `${GROUP}/${plural}/shop/one`, object(`${GROUP}/${version}`, kind, 'one'));
   }
   const deep = { group: LONG_GROUP, plural: 'deeps', kind: 'Deep', converter: CONVERTER };
-  await store(etcd, ...definitionOf(deep));
-  await store(etcd, `${LONG_GROUP}/deeps/shop/one`, object(`${LONG_GROUP}/v2`, 'Deep', 'one'));
-  await store(etcd, 'gone.example.com/orphans/shop/one', object('gone.example.com/v1', 'Orphan', 'one'));
+  await putObject(etcd, ...buildCrd(deep));
+  await putObject(etcd, `${LONG_GROUP}/deeps/shop/one`, object(`${LONG_GROUP}/v2`, 'Deep', 'one'));
+  await putObject(etcd, 'gone.example.com/orphans/shop/one', object('gone.example.com/v1', 'Orphan', 'one'));
   const service = { namespace: 'shop', name: 'metrics', port: 1 };
-  await store(etcd, ...apiServiceOf('metrics.example.com', service));
+  await putObject(etcd, ...buildApiService('metrics.example.com', service));
 }
 
 /** Each of them encrypted in another way. */

@@ -34,11 +34,11 @@ import {
 import { openSnapshot } from '../../../src/etcd/snapshot/snapshot.ts';
 import { ANY_PERMIT } from '../../support/etcd/any-permit.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
-import { askGateway } from '../../support/etcd/gateway.ts';
+import { callGateway } from '../../support/etcd/gateway.ts';
 import { connectFake } from '../../support/etcd/fake-connection.ts';
 import { HEADER, Refusal } from '../../support/etcd/fake-etcd.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { jwtFlag } from '../../support/etcd/jwt-keys.ts';
+import { createJwtFlag } from '../../support/etcd/jwt-keys.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import type { EtcdVersion } from '../../support/tools/tools.ts';
 
@@ -129,7 +129,7 @@ async function assertEveryCall(place: Place, makeOld: () => Promise<unknown>): P
 }
 
 const addRole = ({ cluster }: Place): Promise<unknown> =>
-  askGateway(cluster.member(0).clientUrl, cluster.access, 'auth/role/add', { body: { name: 'another' } });
+  callGateway(cluster.member(0).clientUrl, cluster.access, 'auth/role/add', { body: { name: 'another' } });
 
 const VERSIONS: readonly EtcdVersion[] = ['3.4', '3.5', '3.6', '3.7'];
 
@@ -138,7 +138,7 @@ const WAYS: Record<
   string,
   { flags: (folder: string) => string[]; makeOld: (place: Place) => Promise<unknown> }
 > = {
-  'of JWT, and a role was added': { flags: (folder) => [jwtFlag(folder)], makeOld: addRole },
+  'of JWT, and a role was added': { flags: (folder) => [createJwtFlag(folder)], makeOld: addRole },
   'that has expired': {
     flags: () => [`--auth-token-ttl=${TTL_SECONDS}`],
     makeOld: () => sleep((TTL_SECONDS + 2) * 1_000),

@@ -3,14 +3,14 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { BY_QUOTA, startFullCluster } from '../../support/etcd/full-cluster.ts';
+import { QUOTA_RULE_ONLY, startFullCluster } from '../../support/etcd/full-cluster.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { holdCalls, startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
 import { assertUnlocked } from '../../support/run/lock.ts';
-import { withMessage } from '../../support/run/log-lines.ts';
+import { hasMessage } from '../../support/run/log-lines.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
@@ -18,7 +18,7 @@ const BACKUP = { args: ['backup'] };
 const HISTORY = { keys: 20, valueBytes: 16_384, overwrites: 5 };
 /** A run is known to be alive after a third of this. */
 const SHORT_LOCK = { LOCK_TTL: '6s' };
-const isWaiting = withMessage('lock is held, waiting for it to expire or be renewed');
+const isWaiting = hasMessage('lock is held, waiting for it to expire or be renewed');
 
 /** At NOSPACE the revision does not change, so two backups of one second would have the same name. */
 async function backUpEarlier(env: Record<string, string>) {
@@ -34,7 +34,7 @@ describe('the backup command', { concurrency: 3 }, () => {
     await using backups = await startWebhook();
     await using chat = await startWebhook();
     const env = proxied.env({
-      ...BY_QUOTA,
+      ...QUOTA_RULE_ONLY,
       ...chat.env,
       BACKUP_KEEP_LAST: '1',
       BACKUP_COPY_STORE: `file://${folder.path}/copy`,
@@ -78,7 +78,7 @@ describe('the backup command', { concurrency: 3 }, () => {
     test(`backup skips with 0 only after the holder of the lock${isFull ? ' at NOSPACE' : ''} has stored a backup`, async () => {
       await using proxied = isFull ? await startFullCluster() : await startProxiedCluster();
       if (!isFull) await fill(proxied.cluster, HISTORY);
-      const env = proxied.env({ ...SHORT_LOCK, ...BY_QUOTA });
+      const env = proxied.env({ ...SHORT_LOCK, ...QUOTA_RULE_ONLY });
       // An earlier backup does not count.
       await backUpEarlier(env);
       const snapshot = holdCalls(proxied, 'Maintenance/Snapshot');
@@ -99,7 +99,7 @@ describe('the backup command', { concurrency: 3 }, () => {
       assert.equal(report.backupOfOtherRun?.name, backup?.name);
       assert.match(report.summary, /^Skipped: another run is in progress, and has stored/);
       assertRunEnded(held, 6, 'busy');
-      assert.equal((await filesBelow(proxied.store)).length, 4);
+      assert.equal((await listFiles(proxied.store)).length, 4);
     });
   }
 

@@ -5,8 +5,8 @@ import { test } from 'node:test';
 import { createZstdCompress } from 'node:zlib';
 import { formatManifest } from '../../../src/backup/manifest.ts';
 import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
-import { assertCommandRefused, jsonOf } from '../../support/process/run-command.ts';
-import { agreeingWith, sampleManifest } from '../../support/backups/sample-manifest.ts';
+import { assertCommandRefused, runJson } from '../../support/process/run-command.ts';
+import { deriveNameFields, buildManifest } from '../../support/backups/sample-manifest.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 const MIB = 2 ** 20;
@@ -22,7 +22,7 @@ test('a decompression bomb of a few KiB neither fills the disk nor leaves a file
   const manifestWith = (rawBytes: number): Promise<void> => {
     const stored = { size: bomb.length, sha256: 'b'.repeat(64) };
     const raw = { size: rawBytes, sha256: 'a'.repeat(64) };
-    const manifest = sampleManifest({ ...agreeingWith(NAME), raw, stored });
+    const manifest = buildManifest({ ...deriveNameFields(NAME), raw, stored });
     return writeFile(join(folder, `${NAME}.json`), formatManifest(manifest));
   };
   const env = { BACKUP_STORE: `file://${scratch.path}` };
@@ -32,7 +32,7 @@ test('a decompression bomb of a few KiB neither fills the disk nor leaves a file
   await manifestWith(20_480);
   const words = /cannot be used, so nothing was written: the snapshot in it .*more than 20512 bytes/;
   await assertCommandRefused(args, { ...env, CLUSTER_NAME: 'prod' }, 4, words);
-  const { backups } = await jsonOf(['verify', 'all'], { ...env, CLUSTER_NAME: 'prod' }, 4);
+  const { backups } = await runJson(['verify', 'all'], { ...env, CLUSTER_NAME: 'prod' }, 4);
   assert.match(backups[0].problem, /more than 20512 bytes/);
 
   await manifestWith(Number.MAX_SAFE_INTEGER);

@@ -3,15 +3,15 @@ import { writeFile } from 'node:fs/promises';
 import { after, test } from 'node:test';
 import type { ClusterOptions } from '../../support/etcd/cluster-layout.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
-import { BY_QUOTA, startFullCluster } from '../../support/etcd/full-cluster.ts';
-import { jsonOf } from '../../support/process/run-command.ts';
+import { QUOTA_RULE_ONLY, startFullCluster } from '../../support/etcd/full-cluster.ts';
+import { runJson } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { startGrpcProxy } from '../../support/proxies/grpc-proxy.ts';
 import { assertCheck } from '../../support/run/check.ts';
-import { reportOf } from '../../support/run/report.ts';
+import { getReport } from '../../support/run/report.ts';
 import { startAzure } from '../../support/stores/azure-server.ts';
 import { startGcs } from '../../support/stores/gcs-server.ts';
-import { awsEnv } from '../../support/stores/s3-server.ts';
+import { buildAwsEnv } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 const scratch = await scratchFolder('check');
@@ -48,7 +48,7 @@ test('check names mixed versions, a member that is down, and a lost quorum', asy
   await cluster.leader();
   await assertCheck(env, 5, /^failed member m2: .*ECONNREFUSED/);
   await cluster.member(1).stop();
-  const { checks } = await jsonOf(['check'], env, 5);
+  const { checks } = await runJson(['check'], env, 5);
   assert.partialDeepStrictEqual(checks, [
     { name: 'permissions m0', status: 'ok' },
     { name: 'member m1', status: 'failed' },
@@ -65,15 +65,15 @@ test('check names a compact_rev_key that is not a revision', async () => {
 
 test('at NOSPACE, check exits with 5, and status predicts whether a run disarms the alarm', async () => {
   await using full = await startFullCluster();
-  const env = { ...full.cluster.env, ...store, ...BY_QUOTA, DEFRAG_WAIT: '0s' };
-  const { checks } = await jsonOf(['check'], env, 5);
+  const env = { ...full.cluster.env, ...store, ...QUOTA_RULE_ONLY, DEFRAG_WAIT: '0s' };
+  const { checks } = await runJson(['check'], env, 5);
   assert.partialDeepStrictEqual(checks, [{ name: 'quota', status: 'failed' }]);
   for (const [extra, would, status] of [
     [{ DEFRAG_ENABLED: 'false', COMPACTION_ENABLED: 'false' }, 'refuse', 'refused'],
     [{}, 'do', 'done'],
   ] as const) {
-    assert.equal((await jsonOf(['status'], { ...env, ...extra }, 5)).steps.disarm.would, would);
-    assert.equal(reportOf(await runJob({ ...env, ...extra })).steps.disarm.status, status);
+    assert.equal((await runJson(['status'], { ...env, ...extra }, 5)).steps.disarm.would, would);
+    assert.equal(getReport(await runJob({ ...env, ...extra })).steps.disarm.status, status);
   }
 });
 
@@ -113,11 +113,11 @@ test('check names a proxy, an STS and a metadata server that do not respond', as
   };
   const s3 = { BACKUP_STORE: 's3://backups?forcePathStyle=true' };
   for (const [variables, cause] of [
-    [{ ...s3, ...awsEnv('https://s3.invalid'), HTTPS_PROXY: closed }, /HTTPS_PROXY/],
-    [{ ...s3, ...awsEnv(closed, role) }, /credentials for the bucket/],
+    [{ ...s3, ...buildAwsEnv('https://s3.invalid'), HTTPS_PROXY: closed }, /HTTPS_PROXY/],
+    [{ ...s3, ...buildAwsEnv(closed, role) }, /credentials for the bucket/],
     [{ BACKUP_STORE: 'gs://backups', GCE_METADATA_HOST: '127.0.0.1:1' }, /credentials for the store/],
   ] as const) {
-    const { checks } = await jsonOf(['check'], { ...cluster.env, CLUSTER_NAME: 'prod', ...variables }, 4);
+    const { checks } = await runJson(['check'], { ...cluster.env, CLUSTER_NAME: 'prod', ...variables }, 4);
     const { message } = checks.find(({ name }: { name: string }) => name === 'store list');
     if (process.env.TEST_DIAGNOSTICS) console.log(message);
     assert.match(message, cause);

@@ -2,20 +2,20 @@ import assert from 'node:assert/strict';
 import { chmod, mkdir, readdir, readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { ageKey } from '../../support/backups/age.ts';
-import { inventedManifest, putInvented } from '../../support/backups/invented-manifests.ts';
-import { onlyBackup } from '../../support/backups/stored-backup.ts';
-import { assertUntouched, tracesOf } from '../../support/etcd/cluster-traces.ts';
+import { createAgeKey } from '../../support/backups/age.ts';
+import { fakeManifest, putFakeBackups } from '../../support/backups/fake-manifests.ts';
+import { readSingleBackup } from '../../support/backups/stored-backup.ts';
+import { assertUntouched, captureState } from '../../support/etcd/cluster-state.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { runOnTerminal } from '../../support/process/on-terminal.ts';
-import { jobScript, runJob } from '../../support/process/run-job.ts';
+import { getJobScript, runJob } from '../../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
-import { startTrap } from '../../support/proxies/silent-server.ts';
+import { startSilentServer } from '../../support/proxies/silent-server.ts';
 import { assertCheck } from '../../support/run/check.ts';
 import { startWebhook, WEBHOOK_TOKEN } from '../../support/run/webhook.ts';
-import { asOrdinaryUser, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
+import { runAsNonRoot, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -36,8 +36,8 @@ const NOWHERE = { ETCDCTL_ENDPOINTS: 'https://127.0.0.1:1', ETCDCTL_DIAL_TIMEOUT
 
 test('a good setup passes in 80 columns, changes nothing, and reports to no sink', async () => {
   await using empty = await scratchFolder('store');
-  await using monitor = await startTrap();
-  const traces = await tracesOf(cluster);
+  await using monitor = await startSilentServer();
+  const traces = await captureState(cluster);
   const { code, shown } = await runOnTerminal(
     ['check'],
     {
@@ -108,7 +108,7 @@ test('a wrong CA, an expired certificate and a silent member exit with 3', async
     /^warning client certificate: .* expired on/,
     /^failed etcd: /,
   );
-  await using silent = await startTrap();
+  await using silent = await startSilentServer();
   await assertCheck({ ...env, ...NOWHERE, ETCDCTL_ENDPOINTS: `https://${silent.address}` }, 3, /within 1 s/);
 });
 
@@ -143,7 +143,7 @@ test('a store that is full, read-only, or of another user exits with 4', async (
     CLUSTER_NAME: 'prod',
     BACKUP_STORE: `file://${path('of-root')}`,
   };
-  await asOrdinaryUser(() =>
+  await runAsNonRoot(() =>
     assertCheck(
       foreign,
       2,
@@ -155,7 +155,10 @@ test('a store that is full, read-only, or of another user exits with 4', async (
 });
 
 test('the age key must open the newest backup, or match a recipient if there is none', async () => {
-  const [key, other] = [await ageKey(scratch.path, 'key'), await ageKey(scratch.path, 'other-key')];
+  const [key, other] = [
+    await createAgeKey(scratch.path, 'key'),
+    await createAgeKey(scratch.path, 'other-key'),
+  ];
   const encrypted = { ...env, BACKUP_STORE: `file://${path('age')}`, BACKUP_AGE_RECIPIENTS: key.recipient };
   const withKey = (file: string) => ({ ...encrypted, BACKUP_AGE_IDENTITY_FILE: file });
   assert.match(await assertCheck(encrypted, 0), /^skipped age key/m);
@@ -169,13 +172,13 @@ test('the age key must open the newest backup, or match a recipient if there is 
   const rotated = { ...withKey(key.file), BACKUP_AGE_RECIPIENTS: other.recipient };
   await assertCheck(rotated, 0, /^warning age key: it cannot decrypt new backups/);
 
-  await truncate((await onlyBackup(path('age'))).file, 10);
+  await truncate((await readSingleBackup(path('age'))).file, 10);
   await assertCheck(withKey(key.file), 0, /^warning store retention: .*truncated/);
 });
 
 test('backups of another cluster under the same name are a warning', async () => {
-  const foreign = inventedManifest({ at: Date.now() - 60_000, cluster: { name: 'prod', id: 'abc' } });
-  await putInvented(path('shared/prod'), [foreign]);
+  const foreign = fakeManifest({ at: Date.now() - 60_000, cluster: { name: 'prod', id: 'abc' } });
+  await putFakeBackups(path('shared/prod'), [foreign]);
   await assertCheck(
     { ...env, BACKUP_STORE: `file://${path('shared')}` },
     0,
@@ -184,7 +187,7 @@ test('backups of another cluster under the same name are a warning', async () =>
 });
 
 test('paths that a run would only warn about are warnings', async () => {
-  const { recipient } = await ageKey(scratch.path, 'files-key');
+  const { recipient } = await createAgeKey(scratch.path, 'files-key');
   await assertCheck(
     {
       ...env,
@@ -219,7 +222,7 @@ test('a lock without a lease exits with 6', async () => {
 test('--notify sends a test message, and fails if the webhook refuses it or is not set', async () => {
   await using hook = await startWebhook();
   const check = async (more: Record<string, string>) => {
-    const { code, stdout } = await tell(['check', '--notify', '-o', 'json'], { ...env, ...more });
+    const { code, stdout } = await runInProcess(['check', '--notify', '-o', 'json'], { ...env, ...more });
     assert.ok(!stdout.includes(WEBHOOK_TOKEN));
     const { name, status } = JSON.parse(stdout).checks.at(-1);
     return [code, name, status, hook.take().length];
@@ -255,7 +258,7 @@ test("in a pod on Kubespray, a run warns about the default directory, and the pr
       join(node, directory),
       parent,
       process.execPath,
-      jobScript(),
+      getJobScript(),
       ...args,
     ];
     return runProgram('unshare', ['--mount', ...command], {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { plainEnv } from '../../support/process/run-program.ts';
 import { openTerminal } from '../../support/process/terminal.ts';
 import { installMissing } from '../../support/tools/debian.ts';
@@ -44,7 +44,7 @@ before(() => installMissing('the test of completion', { zsh: '/usr/bin/zsh', fis
 for (const { name, command, load } of SHELLS) {
   test(`${name} completes commands, options, values and files after: ${load}`, async () => {
     await using home = await scratchFolder('completion');
-    await writeFile(join(home.path, '_etcd-upkeep'), (await tell(['completion', name])).stdout);
+    await writeFile(join(home.path, '_etcd-upkeep'), (await runInProcess(['completion', name])).stdout);
     await writeFile(join(home.path, 'some.crt'), '');
     await writeFile(join(home.path, 'etcd-upkeep'), '#!/bin/sh\necho "got<$*>"\n', { mode: 0o755 });
     // Without this directory, fish starts to parse all manual pages.

@@ -3,20 +3,20 @@ import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { type Manifest, parseManifest } from '../../../src/backup/manifest.ts';
-import { type AgeKey, ageKey } from '../../support/backups/age.ts';
+import { type AgeKey, createAgeKey } from '../../support/backups/age.ts';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { fillRevisions } from '../../support/etcd/fill.ts';
-import { changesBetween, filterKeys, keysAt, SHORT_LIVED } from '../../support/etcd/key-changes.ts';
+import { diffKeys, filterKeys, readKeysAt, EPHEMERAL_KEYS } from '../../support/etcd/key-changes.ts';
 import type { StoredValue } from '../../support/etcd/read-keys.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 
 /** One backup, and what etcd held as of its revision. */
 interface Taken {
@@ -38,7 +38,7 @@ const at = (path: string): string => `/registry/${path}`;
 before(async () => {
   backedUp = await startBackedUpCluster();
   out = await scratchFolder('out');
-  key = await ageKey(out.path, 'key');
+  key = await createAgeKey(out.path, 'key');
   for (const name of ['kept', 'changed', 'deleted', 'again', 'twice', 'lost'])
     await put(`configmaps/shop/${name}`);
   for (const name of ['gone', 'back']) await put(`secrets/shop/${name}`);
@@ -88,7 +88,7 @@ async function currentRevision(): Promise<number> {
 async function take(env?: Record<string, string>): Promise<Taken> {
   const name = await backedUp.backUp(env);
   const { revision } = await manifestOf(backedUp.folder, name);
-  return { name, revision, keys: await keysAt(backedUp.cluster, revision) };
+  return { name, revision, keys: await readKeysAt(backedUp.cluster, revision) };
 }
 
 async function manifestOf(folder: string, name: string): Promise<Manifest> {
@@ -98,7 +98,7 @@ async function manifestOf(folder: string, name: string): Promise<Manifest> {
 
 const withKey = () => ({ ...backedUp.env, BACKUP_AGE_IDENTITY_FILE: key.file });
 const diff = (older: Taken, newer: Taken, ...args: string[]) =>
-  jsonOf(['diff', older.name, newer.name, ...args], withKey());
+  runJson(['diff', older.name, newer.name, ...args], withKey());
 
 const tableOf = async (...args: string[]) =>
   assertCommandEnded(await runCommand(['diff', first.name, second.name, ...args], backedUp.env), 0);
@@ -114,7 +114,7 @@ describe('diff compared with etcd', () => {
   for (const [what, pair] of pairs) {
     test(`diff reports the same changes as etcd, ${what}`, async () => {
       const [older, newer] = pair();
-      const expected = changesBetween(older.keys, newer.keys);
+      const expected = diffKeys(older.keys, newer.keys);
       const { created, changed, deleted, ...told } = await diff(older, newer, '--all');
       assert.deepEqual({ created, changed, deleted }, expected);
       assert.deepEqual([told.older, told.newer], [older.name, newer.name]);
@@ -124,7 +124,7 @@ describe('diff compared with etcd', () => {
   }
 
   test('the diff fixtures contain created, changed and deleted keys', () => {
-    const { created, changed, deleted } = changesBetween(first.keys, third.keys);
+    const { created, changed, deleted } = diffKeys(first.keys, third.keys);
     assert.ok(created.includes(at('secrets/shop/back')) && !created.includes(at('pods/shop/came')));
     assert.ok(changed.includes(at('configmaps/shop/again')));
     assert.ok(deleted.includes(at('configmaps/shop/lost')) && deleted.includes('outside'));
@@ -132,9 +132,9 @@ describe('diff compared with etcd', () => {
 });
 
 test('diff only counts Leases and Events, unless --all is given', async () => {
-  const all = changesBetween(first.keys, second.keys);
+  const all = diffKeys(first.keys, second.keys);
   const { created, changed, deleted, leftOut, groups } = await diff(first, second);
-  assert.deepEqual({ created, changed, deleted }, filterKeys(all, SHORT_LIVED, false));
+  assert.deepEqual({ created, changed, deleted }, filterKeys(all, EPHEMERAL_KEYS, false));
   assert.deepEqual(leftOut, { created: 1, changed: 1, deleted: 1 });
   assert.deepEqual(groups, [
     { resource: 'configmaps', namespace: 'shop', created: 1, changed: 3, deleted: 2 },
@@ -172,7 +172,7 @@ test('diff prints a table of counts and then the keys, the deleted ones first', 
 });
 
 test('diff accepts latest as the newer backup, and needs a different, named older one', async () => {
-  const { newer } = await jsonOf(['diff', first.name, 'latest'], withKey());
+  const { newer } = await runJson(['diff', first.name, 'latest'], withKey());
   assert.equal(newer, third.name);
   await assertMistaken(['latest', second.name], /latest can only be the second/);
   await assertMistaken([third.name, 'latest'], /both are /);
@@ -211,7 +211,7 @@ describe('diff of backups with different histories', () => {
   before(async () => {
     store = await ownStore();
     const file = join(out.path, 'first.db');
-    await jsonOf(['fetch', first.name, file], store.env);
+    await runJson(['fetch', first.name, file], store.env);
     await using restored = await restoreSnapshot(file);
     // The run that took the backup held it, and it would be waited for.
     await restored.etcdctl('del', 'etcd-upkeep/lock');
@@ -230,7 +230,7 @@ describe('diff of backups with different histories', () => {
   test('diff detects another history from the manifests, and from the data in the backups', async () => {
     const refused = (older: string, newer: string, ...words: RegExp[]) =>
       assertCommandRefused(['diff', older, newer], store.env, 2, /do not have the same history/, ...words);
-    const files = await filesBelow(store.folder);
+    const files = await listFiles(store.folder);
     await refused(second.name, fork, /the cluster's ID changed from \w+ to \w+/);
 
     const { cluster } = await manifestOf(store.folder, first.name);
@@ -239,13 +239,13 @@ describe('diff of backups with different histories', () => {
 
     await edit(() => ({ raftTerm: 1000 }));
     await refused(second.name, fork, /at revision \d+ one of them has a write that the other never had/);
-    assert.deepEqual(await filesBelow(store.folder), files, 'nothing was written');
+    assert.deepEqual(await listFiles(store.folder), files, 'nothing was written');
   });
 
   test('diff cannot distinguish a fork that starts at the older backup from the original history', async () => {
     const { cluster } = await manifestOf(store.folder, first.name);
     await edit(() => ({ cluster, raftTerm: 1000 }));
-    const { created, deleted } = await jsonOf(['diff', first.name, fork], store.env);
+    const { created, deleted } = await runJson(['diff', first.name, fork], store.env);
     assert.deepEqual({ created, deleted }, { created: [at('pods/shop/000000')], deleted: [] });
   });
 });

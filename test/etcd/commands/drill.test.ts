@@ -10,7 +10,7 @@ import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -29,7 +29,7 @@ before(async () => {
   await backedUp.backUp({ LOCK_TTL: '1h' });
   receipt = join(out.path, 'receipt.json');
   const file = join(out.path, 'snapshot.db');
-  await jsonOf(['fetch', 'latest', file, '--receipt', receipt], backedUp.env);
+  await runJson(['fetch', 'latest', file, '--receipt', receipt], backedUp.env);
   await fill(backedUp.cluster, { keys: 7, valueBytes: 10, prefix: '/registry/secrets/' });
   await backedUp.backUp();
   restored = await restoreSnapshot(file);
@@ -55,7 +55,7 @@ async function changed(change: (manifest: Receipt['manifest']) => object): Promi
 test('drill compares with the backup that was fetched, changes nothing, and reports the duration', async () => {
   const { revision } = await restored.member(0).status();
   const told: Receipt = JSON.parse(await readFile(receipt, 'utf8'));
-  const { backup, same, checks, wayBackSeconds } = await jsonOf(
+  const { backup, same, checks, wayBackSeconds } = await runJson(
     ['drill', '--receipt', receipt],
     restored.env,
   );
@@ -87,14 +87,14 @@ test('drill prints a table', async () => {
 test('drill without a receipt takes the manifest from the store', async () => {
   const env = { ...restored.env, ...backedUp.env };
   const { manifest }: Receipt = JSON.parse(await readFile(receipt, 'utf8'));
-  const result = await jsonOf(['drill', manifest.name], env);
+  const result = await runJson(['drill', manifest.name], env);
   assert.equal(result.backup, manifest.name);
   assert.equal(result.same, true);
   assert.equal(result.wayBackSeconds, undefined);
   const { stdout } = assertCommandEnded(await runCommand(['drill', manifest.name], env), 0);
   assert.match(stdout, /was restored without a difference\n$/);
   // The newest backup is another one: its revision has not come back.
-  assert.equal((await jsonOf(['drill'], env, 4)).checks[0].result, 'differs');
+  assert.equal((await runJson(['drill'], env, 4)).checks[0].result, 'differs');
   await assertCommandRefused(
     ['drill', '20200101T000000Z-1.db'],
     env,
@@ -110,7 +110,7 @@ test('drill exits with 4 for any difference, and names it', async () => {
     [2, ({ hashKV }) => ({ hashKV: { ...hashKV, hash: 1 } })],
   ];
   for (const [index, change] of differences) {
-    const { same, checks } = await jsonOf(['drill', '--receipt', await changed(change)], restored.env, 4);
+    const { same, checks } = await runJson(['drill', '--receipt', await changed(change)], restored.env, 4);
     assert.equal(same, false);
     assert.equal(checks[index].result, 'differs');
     assert.equal(checks.filter(({ result }: { result: string }) => result === 'differs').length, 1);
@@ -130,7 +130,7 @@ test('drill skips a hash that is missing or not comparable', async () => {
     ({ hashKV }: Receipt['manifest']) => ({ hashKV: { ...hashKV, revision: 1 } }),
   ];
   for (const change of changes) {
-    const { checks } = await jsonOf(['drill', '--receipt', await changed(change)], restored.env);
+    const { checks } = await runJson(['drill', '--receipt', await changed(change)], restored.env);
     assert.equal(checks[2].result, 'not compared');
   }
 });

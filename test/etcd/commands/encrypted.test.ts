@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type AgeKey, ageIdentity, ageKey } from '../../support/backups/age.ts';
+import { type AgeKey, readAgeIdentity, createAgeKey } from '../../support/backups/age.ts';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { readKeys } from '../../support/etcd/read-keys.ts';
@@ -10,7 +10,7 @@ import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -24,8 +24,8 @@ let name: string;
 before(async () => {
   backedUp = await startBackedUpCluster();
   out = await scratchFolder('out');
-  key = await ageKey(out.path, 'key');
-  other = await ageKey(out.path, 'other');
+  key = await createAgeKey(out.path, 'key');
+  other = await createAgeKey(out.path, 'other');
   await fill(backedUp.cluster, { keys: 50, valueBytes: 10_000 });
   name = await backedUp.backUp({ BACKUP_AGE_RECIPIENTS: key.recipient });
 });
@@ -41,7 +41,7 @@ const withKey = ({ file }: AgeKey): Record<string, string> => ({
 });
 
 test('list marks an encrypted backup without needing a key', async () => {
-  const { backups } = await jsonOf(['list'], backedUp.env);
+  const { backups } = await runJson(['list'], backedUp.env);
   assert.deepEqual(
     backups.map((backup: Record<string, unknown>) => [backup.name, backup.encrypted, backup.complete]),
     [[name, true, true]],
@@ -53,9 +53,9 @@ test('list marks an encrypted backup without needing a key', async () => {
 });
 
 test('an encrypted backup is verified and fetched with its identity', async () => {
-  assert.equal((await jsonOf(['verify'], withKey(key))).backups[0].whole, true);
+  assert.equal((await runJson(['verify'], withKey(key))).backups[0].whole, true);
   const file = join(out.path, 'snapshot.db');
-  await jsonOf(['fetch', 'latest', file], withKey(key));
+  await runJson(['fetch', 'latest', file], withKey(key));
   await using restored = await restoreSnapshot(file);
   assert.deepEqual(await readKeys(restored, '/registry/'), await readKeys(backedUp.cluster, '/registry/'));
 });
@@ -68,7 +68,7 @@ test('a missing or wrong age identity is reported, and nothing is written', asyn
     [withKey(other), /the given identity does not decrypt it/],
   ];
   for (const [env, problem] of cases) {
-    const { backups } = await jsonOf(['verify'], env, 2);
+    const { backups } = await runJson(['verify'], env, 2);
     assert.match(backups[0].problem, problem);
     await assertCommandRefused(fetch, env, 2, problem);
   }
@@ -79,8 +79,8 @@ test('a missing or wrong age identity is reported, and nothing is written', asyn
 test('an unusable identity file is a configuration error, and no secret is printed', async () => {
   const missing = { ...backedUp.env, BACKUP_AGE_IDENTITY_FILE: join(out.path, 'missing') };
   await assertCommandRefused(['verify'], missing, 2, /BACKUP_AGE_IDENTITY_FILE is .*does not exist/);
-  await jsonOf(['list'], missing);
-  const identity = await ageIdentity(key);
+  await runJson(['list'], missing);
+  const identity = await readAgeIdentity(key);
   const cut = join(out.path, 'cut');
   await writeFile(cut, identity.slice(0, -1));
   for (const given of [cut, identity]) {

@@ -11,7 +11,7 @@ import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { startJob } from '../../support/process/run-job.ts';
@@ -51,7 +51,7 @@ describe('what fetch writes', () => {
       const folder = await newFolder(compression);
       await backedUp.backUp({ BACKUP_COMPRESSION: compression });
       const [ours, theirs] = [join(folder, 'ours.db'), join(folder, 'theirs.db')];
-      const fetched = await jsonOf(['fetch', 'latest', ours], backedUp.env);
+      const fetched = await runJson(['fetch', 'latest', ours], backedUp.env);
       await backedUp.cluster.etcdctl('snapshot', 'save', theirs);
       assert.equal((await stat(ours)).mode & 0o7777, 0o600);
       assert.equal((await stat(ours)).size % 512, 32);
@@ -81,7 +81,7 @@ describe('what fetch writes', () => {
     const folder = await newFolder('receipt');
     const [file, receipt] = [join(folder, 'snapshot.db'), join(folder, 'receipt.json')];
     const began = Date.now();
-    const printed = await jsonOf(['fetch', name, file, '--receipt', receipt], backedUp.env);
+    const printed = await runJson(['fetch', name, file, '--receipt', receipt], backedUp.env);
     const written = JSON.parse(await readFile(receipt, 'utf8'));
     assert.deepEqual(written, printed);
     const manifest = JSON.parse(await readFile(join(backedUp.folder, `${name}.json`), 'utf8'));

@@ -7,7 +7,7 @@ import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/b
 import { connectEtcd } from '../../support/etcd/client.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 
 let backedUp: BackedUpCluster;
@@ -39,7 +39,7 @@ after(async () => {
 });
 
 async function run(args: string[], code = 0, env: Record<string, string> = {}) {
-  const result = await tell(args, env);
+  const result = await runInProcess(args, env);
   assert.equal(result.code, code, result.stdout + result.stderr);
   return result;
 }

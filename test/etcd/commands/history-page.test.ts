@@ -5,12 +5,12 @@ import { after, before, describe, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { openPage, type Page } from '../../support/tools/chromium.ts';
 import {
-  DAY,
-  hundredManifests,
-  inventedManifest,
+  DAY_MS,
+  fakeHundredNights,
+  fakeManifest,
   MIB,
-  putInvented,
-} from '../../support/backups/invented-manifests.ts';
+  putFakeBackups,
+} from '../../support/backups/fake-manifests.ts';
 import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 
@@ -97,8 +97,8 @@ describe('the page of the history in a browser', () => {
   const now = Date.now();
   let scratch: Scratch;
 
-  async function pageOf(name: string, manifests: ReturnType<typeof hundredManifests>): Promise<string> {
-    await putInvented(join(scratch.path, name, 'prod'), manifests);
+  async function pageOf(name: string, manifests: ReturnType<typeof fakeHundredNights>): Promise<string> {
+    await putFakeBackups(join(scratch.path, name, 'prod'), manifests);
     const env = { BACKUP_STORE: `file://${join(scratch.path, name)}` };
     const { stdout } = assertCommandEnded(
       await runCommand(['history', '--last', '100', '-o', 'html'], env),
@@ -117,7 +117,7 @@ describe('the page of the history in a browser', () => {
 
   for (const scheme of SCHEMES) {
     test(`the history page shows a hundred runs in ${scheme}, and sends no request`, async () => {
-      const seen = await look(await pageOf(`hundred-${scheme}`, hundredManifests(now)), scheme);
+      const seen = await look(await pageOf(`hundred-${scheme}`, fakeHundredNights(now)), scheme);
       assert.equal(seen.svgs.length, 5);
       for (const { width, height } of seen.svgs) assert.ok(width > 900 && height > 180, `${width}x${height}`);
       assert.equal(seen.bars, 94);
@@ -135,7 +135,7 @@ describe('the page of the history in a browser', () => {
   }
 
   test('the history page shows a single run, also on a phone', async () => {
-    const one = [inventedManifest({ at: now - DAY, database: { inUse: 100 * MIB, quota: 2048 * MIB } })];
+    const one = [fakeManifest({ at: now - DAY_MS, database: { inUse: 100 * MIB, quota: 2048 * MIB } })];
     const seen = await look(await pageOf('one', one), 'light', 390);
     assert.equal(seen.svgs.length, 3, 'no plot of revisions per day, which takes two backups');
     assert.deepEqual([seen.bars, seen.rows, seen.invalid, seen.overflows], [0, 1, 0, false]);
@@ -149,7 +149,7 @@ describe('the page of the history in a browser', () => {
   });
 
   test('the history page shows only a table if all runs are dated in the future', async () => {
-    const seen = await look(await pageOf('future', [inventedManifest({ at: now + 9 * DAY })]), 'light');
+    const seen = await look(await pageOf('future', [fakeManifest({ at: now + 9 * DAY_MS })]), 'light');
     assert.deepEqual([seen.svgs.length, seen.rows], [0, 1]);
   });
 });

@@ -5,21 +5,21 @@ import { after, before, describe, test } from 'node:test';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import {
-  DAY,
-  hundredManifests,
-  inventedManifest,
+  DAY_MS,
+  fakeHundredNights,
+  fakeManifest,
   MIB,
-  putInvented,
-} from '../../support/backups/invented-manifests.ts';
+  putFakeBackups,
+} from '../../support/backups/fake-manifests.ts';
 import { runOnTerminal } from '../../support/process/on-terminal.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
-import { usageOf } from '../../support/bolt/usage.ts';
+import { buildUsage } from '../../support/bolt/usage.ts';
 
 describe('history of real runs', () => {
   let backedUp: BackedUpCluster;
@@ -37,7 +37,7 @@ describe('history of real runs', () => {
   after(() => backedUp[Symbol.asyncDispose]());
 
   test('history reports the values of the manifests, oldest first', async () => {
-    const told = await jsonOf(['history'], backedUp.env);
+    const told = await runJson(['history'], backedUp.env);
     assert.equal(told.store, backedUp.folder);
     assert.equal(told.cluster, 'prod');
     assert.deepEqual(
@@ -70,7 +70,7 @@ describe('history of real runs', () => {
   });
 
   test('history --last shows the newest N runs', async () => {
-    const { nights } = await jsonOf(['history', '--last', '2'], backedUp.env);
+    const { nights } = await runJson(['history', '--last', '2'], backedUp.env);
     assert.deepEqual(
       nights.map(({ name }: { name: string }) => name),
       names.slice(1),
@@ -94,7 +94,7 @@ describe('history of a hundred runs', () => {
 
   before(async () => {
     scratch = await scratchFolder('store');
-    await putInvented(join(scratch.path, 'prod'), hundredManifests(now));
+    await putFakeBackups(join(scratch.path, 'prod'), fakeHundredNights(now));
     env = { BACKUP_STORE: `file://${scratch.path}` };
   });
 
@@ -125,7 +125,7 @@ describe('history of a hundred runs', () => {
       stdout,
       /\nlargest resource: pods, [\d.]+ MiB, of which [\d.]+ MiB history \(\+[\d.]+ MiB in \d+ backups\)\n/,
     );
-    const { nights } = await jsonOf(['history', '--last', '100'], env);
+    const { nights } = await runJson(['history', '--last', '100'], env);
     const { usage } = nights.at(-2);
     assert.deepEqual(Object.keys(usage), ['total', 'resources']);
     assert.deepEqual(Object.keys(usage.resources[1]), [
@@ -139,8 +139,8 @@ describe('history of a hundred runs', () => {
   });
 
   test('history bases its forecast on the same runs, whatever --last is', async () => {
-    const few = await jsonOf(['history', '--last', '3'], env);
-    const many = await jsonOf(['history', '--last', '60'], env);
+    const few = await runJson(['history', '--last', '3'], env);
+    const many = await runJson(['history', '--last', '60'], env);
     assert.equal(few.nights.length, 3);
     assert.equal(few.forecast.nights, many.forecast.nights);
     assert.equal(few.backups, 100);
@@ -151,12 +151,12 @@ test('history reads at most 400 manifests', async () => {
   await using scratch = await scratchFolder('store');
   const now = Date.now();
   const nights = Array.from({ length: 450 }, (_, night) =>
-    inventedManifest({ at: now - (450 - night) * DAY, revision: 1000 + night }),
+    fakeManifest({ at: now - (450 - night) * DAY_MS, revision: 1000 + night }),
   );
   const folder = join(scratch.path, 'prod');
-  await putInvented(folder, nights);
+  await putFakeBackups(folder, nights);
   for (const { name } of nights.slice(0, 50)) await writeFile(join(folder, `${name}.json`), 'unread');
-  const told = await jsonOf(['history', '--last', '400'], { BACKUP_STORE: `file://${scratch.path}` });
+  const told = await runJson(['history', '--last', '400'], { BACKUP_STORE: `file://${scratch.path}` });
   assert.equal(told.nights.length, 400);
   assert.deepEqual(told.leftOut, []);
 });
@@ -165,18 +165,16 @@ test('history skips and names an unusable manifest, and fails only if all are un
   await using scratch = await scratchFolder('store');
   const env = { BACKUP_STORE: `file://${scratch.path}` };
   const folder = join(scratch.path, 'prod');
-  const nights = [3, 2, 1].map((ago) =>
-    inventedManifest({ at: Date.now() - ago * DAY, revision: 100 - ago }),
-  );
+  const nights = [3, 2, 1].map((ago) => fakeManifest({ at: Date.now() - ago * DAY_MS, revision: 100 - ago }));
   const [oldest = '', middle = '', newest = ''] = nights.map(({ name }) => name);
-  await putInvented(folder, nights);
+  await putFakeBackups(folder, nights);
   await writeFile(join(folder, `${oldest}.json`), '{}');
   await truncate(join(folder, middle), 1);
   const { stdout, stderr } = assertCommandEnded(await runCommand(['history'], env), 0);
   assert.equal(stdout.match(/^20/gm)?.length, 1);
   assert.match(stderr, new RegExp(`ignored ${oldest}: its manifest cannot be used`));
   assert.match(stderr, new RegExp(`ignored ${middle}: it has 1 bytes`));
-  assert.equal((await jsonOf(['history'], env)).leftOut.length, 2);
+  assert.equal((await runJson(['history'], env)).leftOut.length, 2);
   await truncate(join(folder, newest), 1);
   await assertCommandRefused(['history'], env, 4, /no manifest in .* can be used: .*it has 1 bytes/);
 });
@@ -185,10 +183,10 @@ test('history reports an empty store in every format, and does not fail', async 
   await using scratch = await scratchFolder('store');
   const env = { BACKUP_STORE: `file://${scratch.path}` };
   await assertCommandRefused(['history'], env, 0, /no backup of any cluster/);
-  assert.deepEqual(await jsonOf(['history'], env), { runs: [], nights: [] });
+  assert.deepEqual(await runJson(['history'], env), { runs: [], nights: [] });
   const page = assertCommandEnded(await runCommand(['history', '-o', 'html'], env), 0).stdout;
   assert.match(page, /<h1>No backups<\/h1><p>There is no backup of any cluster/);
-  await putInvented(join(scratch.path, 'prod'), []);
+  await putFakeBackups(join(scratch.path, 'prod'), []);
   await writeFile(join(scratch.path, 'prod/20260305T021500Z-4711.db.zst'), 'without a manifest');
   await assertCommandRefused(['history'], env, 0, /there is no complete backup in .*prod/);
   await assertCommandRefused(['history'], { BACKUP_STORE: 'file:///no/such/folder' }, 4, /could not list/);
@@ -197,9 +195,9 @@ test('history reports an empty store in every format, and does not fail', async 
 test('history escapes markup and control characters from a manifest', async () => {
   await using scratch = await scratchFolder('<img src=x>');
   const problems = ['<script>alert(1)</script>', '\u001b[2J"&\'\nsecond line'];
-  const usage = usageOf({ '<img src=y>\u001b[2J': [MIB, 0] });
-  const night = inventedManifest({ at: Date.now() - DAY, problems, usage, database: { inUse: 5 * MIB } });
-  await putInvented(join(scratch.path, 'prod'), [night]);
+  const usage = buildUsage({ '<img src=y>\u001b[2J': [MIB, 0] });
+  const night = fakeManifest({ at: Date.now() - DAY_MS, problems, usage, database: { inUse: 5 * MIB } });
+  await putFakeBackups(join(scratch.path, 'prod'), [night]);
   const env = { BACKUP_STORE: `file://${encodeURI(scratch.path)}` };
   const page = assertCommandEnded(await runCommand(['history', '-o', 'html'], env), 0).stdout;
   assert.doesNotMatch(page, /<script|<img/);

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { toReleaseName } from '../../../src/backup/catalog.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
-import { backupNameOf, backupsIn, CLUSTER_NAME, runWithStore } from '../../support/backups/kept-backups.ts';
+import { getBackupName, listBackups, CLUSTER_NAME, runWithStore } from '../../support/backups/dated-store.ts';
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
-import { assertCommandEnded, jsonOf, runCommand } from '../../support/process/run-command.ts';
+import { assertCommandEnded, runJson, runCommand } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 
 let cluster: Cluster;
 
@@ -21,7 +21,7 @@ test('a manual run with BACKUP_HOLD keeps its backup until it is released', asyn
   const keep = { BACKUP_KEEP_LAST: '1' };
   const run = async (more: Record<string, string> = {}) => {
     const result = await runWithStore(cluster, store, { ...keep, ...more });
-    return { name: backupNameOf(result), report: assertRunEnded(result, 0, 'nothing-needed') };
+    return { name: getBackupName(result), report: assertRunEnded(result, 0, 'nothing-needed') };
   };
 
   const first = await run();
@@ -30,20 +30,20 @@ test('a manual run with BACKUP_HOLD keeps its backup until it is released', asyn
   const third = await run();
   assertSteps(third.report, { prune: ['done', /^1 backup deleted, 2 kept \(1 held\)$/] });
   assert.equal(third.report.backups, 2);
-  assert.deepEqual(await backupsIn(store), [held.name, third.name]);
-  assert.ok(!(await backupsIn(store)).includes(first.name));
-  const { backups } = await jsonOf(['list'], env);
+  assert.deepEqual(await listBackups(store), [held.name, third.name]);
+  assert.ok(!(await listBackups(store)).includes(first.name));
+  const { backups } = await runJson(['list'], env);
   assert.deepEqual(
     backups.map((backup: { held?: string }) => backup.held),
     [undefined, 'before 1.37'],
   );
 
   assertCommandEnded(await runCommand(['release', held.name], env), 0);
-  assert.ok((await filesBelow(store.path)).includes(`${CLUSTER_NAME}/${toReleaseName(held.name)}`));
+  assert.ok((await listFiles(store.path)).includes(`${CLUSTER_NAME}/${toReleaseName(held.name)}`));
   const fourth = await run();
   assertSteps(fourth.report, { prune: ['done', /^2 backups deleted, 1 kept$/] });
   assert.deepEqual(fourth.report.warnings, third.report.warnings);
-  assert.deepEqual(await filesBelow(store.path), [
+  assert.deepEqual(await listFiles(store.path), [
     `${CLUSTER_NAME}/${fourth.name}`,
     `${CLUSTER_NAME}/${fourth.name}.json`,
   ]);
@@ -59,5 +59,5 @@ test('a schedule that holds every backup gets a warning', async () => {
   }
   assert.deepEqual(warnings.slice(0, 2), [[], []]);
   assert.match(warnings[2]?.join() ?? '', /holds this backup and 2 earlier ones/);
-  assert.equal((await backupsIn(store)).length, 3);
+  assert.equal((await listBackups(store)).length, 3);
 });

@@ -9,7 +9,7 @@ import { fill } from '../../support/etcd/fill.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -62,7 +62,7 @@ const madeAt = (): number => parseBackupName(name)?.at.getTime() ?? assert.fail(
 async function latest(env: Record<string, string>): Promise<{ name: string; stderr: string }> {
   const { stdout, stderr } = assertCommandEnded(await runCommand(['verify', '-o', 'json'], env), 0);
   await using out = await scratchFolder('out');
-  const fetched = await jsonOf(['fetch', 'latest', join(out.path, 'db')], env);
+  const fetched = await runJson(['fetch', 'latest', join(out.path, 'db')], env);
   assert.equal(fetched.manifest.name, JSON.parse(stdout).backups[0].name, 'both take the same');
   return { name: fetched.manifest.name, stderr };
 }
@@ -77,7 +77,7 @@ describe('latest', () => {
     const taken = await latest(place.env);
     assert.equal(taken.name, name);
     assert.match(taken.stderr, new RegExp(`ignored ${copied}, .*: its name says time `));
-    const { backups } = await jsonOf(['list'], place.env);
+    const { backups } = await runJson(['list'], place.env);
     assert.deepEqual([backups[0].name, backups[0].complete], [copied, false]);
     assert.equal(backups[0].time, at.toISOString());
     await assertCommandRefused(
@@ -111,7 +111,7 @@ describe('latest', () => {
     await using place = await ownStore();
     const older = await place.copy(madeAt() - MINUTE, ofOther);
     const oldest = await place.copy(madeAt() - 2 * MINUTE);
-    const { backups } = await jsonOf(['list'], place.env);
+    const { backups } = await runJson(['list'], place.env);
     assert.deepEqual(
       backups.map((backup: { clusterId: string }) => backup.clusterId === OTHER),
       [false, true, false],
@@ -132,7 +132,7 @@ describe('latest', () => {
       other.stderr,
       new RegExp(`ignored ${name}, .*: it is a backup of the cluster prod \\(${own}\\)`),
     );
-    const all = await jsonOf(['verify', 'all'], { ...place.env, CLUSTER_ID: own });
+    const all = await runJson(['verify', 'all'], { ...place.env, CLUSTER_ID: own });
     assert.deepEqual(
       all.backups.map((backup: { name: string }) => backup.name),
       [name, oldest],

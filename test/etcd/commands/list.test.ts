@@ -7,7 +7,7 @@ import { fill } from '../../support/etcd/fill.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
@@ -28,7 +28,7 @@ before(async () => {
 after(() => backedUp[Symbol.asyncDispose]());
 
 test('list shows the newest backup first, with both sizes', async () => {
-  const listed = await jsonOf(['list'], backedUp.env);
+  const listed = await runJson(['list'], backedUp.env);
   assert.equal(listed.store, backedUp.folder);
   assert.equal(listed.cluster, 'prod');
   assert.deepEqual(
@@ -66,7 +66,7 @@ test('list needs no etcd settings and no certificate', async () => {
     ETCDCTL_ENDPOINTS: 'nonsense',
     QUOTA_BYTES: 'much',
   };
-  assert.equal((await jsonOf(['list'], env)).backups.length, 2);
+  assert.equal((await runJson(['list'], env)).backups.length, 2);
 });
 
 test('list reports incomplete backups with the reason', async () => {
@@ -82,7 +82,7 @@ test('list reports incomplete backups with the reason', async () => {
   await truncate(join(folder, second), 1000);
   for (const name of ['notes.txt', '.hidden', 'snapshot.db', '20260230T000000Z-5.db'])
     await writeFile(join(folder, name), name);
-  const { backups } = await jsonOf(['list'], { BACKUP_STORE: `file://${scratch.path}` });
+  const { backups } = await runJson(['list'], { BACKUP_STORE: `file://${scratch.path}` });
   const told = Object.fromEntries(
     backups.map(({ name, complete, problem }: Record<string, unknown>) => [name, problem ?? complete]),
   );
@@ -110,14 +110,14 @@ test('without CLUSTER_NAME, list selects the only cluster, or names all if there
   const env = { BACKUP_STORE: `file://${scratch.path}` };
   await assertCommandRefused(['list'], env, 0, /no backup of any cluster in .*BACKUP_STORE/);
   await assertCommandRefused(['verify'], env, 4, /no backup of any cluster in .*BACKUP_STORE/);
-  assert.deepEqual(await jsonOf(['list'], env), { backups: [] });
+  assert.deepEqual(await runJson(['list'], env), { backups: [] });
   await cp(backedUp.folder, join(scratch.path, 'blue'), { recursive: true });
   for (const other of ['lost+found', '@eaDir', '#recycle', 'empty']) await mkdir(join(scratch.path, other));
-  assert.equal((await jsonOf(['list'], env)).cluster, 'blue');
+  assert.equal((await runJson(['list'], env)).cluster, 'blue');
   await cp(backedUp.folder, join(scratch.path, 'green'), { recursive: true });
   for (const args of [['list'], ['verify'], ['fetch', 'latest', join(scratch.path, 'out')]])
     await assertCommandRefused(args, env, 2, /2 clusters: set CLUSTER_NAME to one of blue, green/);
-  assert.equal((await jsonOf(['list'], { ...env, CLUSTER_NAME: 'blue' })).backups.length, 2);
+  assert.equal((await runJson(['list'], { ...env, CLUSTER_NAME: 'blue' })).backups.length, 2);
   for (const name of ['empty', 'red']) {
     const words = new RegExp(`no backup in .*/${name}, but .*blue`);
     await assertCommandRefused(['list'], { ...env, CLUSTER_NAME: name }, 0, words);

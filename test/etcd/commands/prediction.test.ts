@@ -2,13 +2,18 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { backupsIn, CLUSTER_NAME, runWithStore, storeOfDays } from '../../support/backups/kept-backups.ts';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import {
+  listBackups,
+  CLUSTER_NAME,
+  runWithStore,
+  createDatedStore,
+} from '../../support/backups/dated-store.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { type JobResult, runJob } from '../../support/process/run-job.ts';
-import { reportOf } from '../../support/run/report.ts';
+import { getReport } from '../../support/run/report.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 // Compares what `status` and the dry run predict with what the run then does.
@@ -26,11 +31,11 @@ const listLogged = ({ lines }: JobResult, message: string, store?: string): unkn
 test('on a small database, no defragmentation and no pause is announced', async () => {
   await using store = await scratchFolder('store');
   const env = { ...cluster.env, BACKUP_STORE: `file://${store.path}` };
-  const status = await tell(['status'], env);
+  const status = await runInProcess(['status'], env);
   const dry = await runJob({ ...env, DRY_RUN: 'true' });
   assert.match(status.stdout, /^defragment +skip +no member reaches a threshold$/m);
   assert.doesNotMatch(status.stdout + dry.stdout, /is unavailable/);
-  const [predicted, real] = [reportOf(dry), reportOf(await runJob(env))];
+  const [predicted, real] = [getReport(dry), getReport(await runJob(env))];
   for (const step of ['compact', 'defragment', 'disarm'] as const)
     assert.deepEqual({ ...predicted.steps[step], durationMs: 0 }, { ...real.steps[step], durationMs: 0 });
   assert.equal(predicted.members[0]?.reason, real.members[0]?.reason);
@@ -44,19 +49,22 @@ test('a defragmentation that depends on the compaction is a maybe, and old histo
     DEFRAG_MIN_DB_SIZE: '0',
     DEFRAG_MIN_FRAGMENTATION: '0.99',
   };
-  assert.match((await tell(['status'], env)).stdout, /^defragment +maybe +m0 only if the compaction frees/m);
+  assert.match(
+    (await runInProcess(['status'], env)).stdout,
+    /^defragment +maybe +m0 only if the compaction frees/m,
+  );
   await cluster.etcdctl('compact', '--physical', String((await cluster.member(0).status()).revision - 5));
-  const { stdout } = await tell(['status'], env);
+  const { stdout } = await runInProcess(['status'], env);
   assert.match(stdout, /^compact +skip +nothing new: revision \d+ was already compacted$/m);
   assert.match(stdout, /^defragment +skip /m);
 });
 
 test('a dry run names the backups that the run then deletes, in both stores', async () => {
-  const { store, earlier } = await storeOfDays(cluster, 1, 2, 3, 4, 5);
+  const { store, earlier } = await createDatedStore(cluster, 1, 2, 3, 4, 5);
   await using _ = store;
   await using second = await scratchFolder('copy');
   const BACKUP_COPY_STORE = `file://${second.path}`;
-  await tell(['copy'], {
+  await runInProcess(['copy'], {
     BACKUP_STORE: `file://${store.path}`,
     BACKUP_COPY_STORE,
     BACKUP_COPY_KEEP_LAST: '0',
@@ -64,25 +72,25 @@ test('a dry run names the backups that the run then deletes, in both stores', as
   // The run copies this one again, which pushes out an older copy.
   for (const suffix of ['', '.json']) await rm(join(second.path, CLUSTER_NAME, `${earlier[0]}${suffix}`));
   const env = { BACKUP_COPY_STORE, BACKUP_KEEP_LAST: '4', BACKUP_COPY_KEEP_LAST: '3' };
-  const before = [await filesBelow(store.path), await filesBelow(second.path)];
+  const before = [await listFiles(store.path), await listFiles(second.path)];
 
   const dry = await runWithStore(cluster, store, { ...env, DRY_RUN: 'true' });
-  assert.deepEqual([await filesBelow(store.path), await filesBelow(second.path)], before);
+  assert.deepEqual([await listFiles(store.path), await listFiles(second.path)], before);
   const [, , third, fourth, fifth] = earlier;
   assert.equal(
-    reportOf(dry).steps.prune.reason,
+    getReport(dry).steps.prune.reason,
     `dry run; would be done: deletes 2 backups: ${fifth}, ${fourth}. Second store: deletes 3 backups: ${fifth}, ${fourth}, ${third}`,
   );
   const real = await runWithStore(cluster, store, env);
   const message = 'old backup would be deleted';
   assert.deepEqual(listLogged(dry, message, store.path), listLogged(real, 'old backup deleted'));
   assert.deepEqual(listLogged(dry, message, second.path), listLogged(real, 'old copy deleted'));
-  assert.equal((await backupsIn(second)).length, 3);
+  assert.equal((await listBackups(second)).length, 3);
 
   const held = await runWithStore(cluster, store, {
     BACKUP_KEEP_LAST: '4',
     BACKUP_HOLD: 'test',
     DRY_RUN: 'true',
   });
-  assert.match(reportOf(held).steps.prune.reason, /^no backup to delete/, 'a held backup takes no place');
+  assert.match(getReport(held).steps.prune.reason, /^no backup to delete/, 'a held backup takes no place');
 });

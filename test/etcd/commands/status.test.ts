@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { STEP_NAMES } from '../../../src/run/plan/steps.ts';
-import { assertUntouched, tracesOf } from '../../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../../support/etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
-import { jobScript } from '../../support/process/run-job.ts';
+import { getJobScript } from '../../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { settledSize } from '../../support/etcd/settled-size.ts';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import { waitForStableSize } from '../../support/etcd/stable-size.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 
 const POLICY = {
   COMPACTION_RETENTION: '2',
@@ -30,16 +30,16 @@ describe('status', () => {
   before(async () => {
     cluster = await startCluster({ size: 3, tls: true });
     await fill(cluster, { keys: 100, valueBytes: 10_000, overwrites: 5 });
-    await settledSize(cluster);
+    await waitForStableSize(cluster);
   });
 
   after(() => cluster[Symbol.asyncDispose]());
 
   test('status reports the members and what a run would do and why, and changes nothing', async () => {
     await using store = await scratchFolder('store');
-    const traces = await tracesOf(cluster);
+    const traces = await captureState(cluster);
     const env = { ...cluster.env, ...POLICY, BACKUP_STORE: `file://${store.path}` };
-    const status = await jsonOf(['status'], env);
+    const status = await runJson(['status'], env);
     const leader = await cluster.leader();
     assert.deepEqual(status.cluster, { name: 'prod', id: (await leader.status()).clusterId });
     assert.equal(status.revision, traces.revision);
@@ -65,7 +65,7 @@ describe('status', () => {
       ['defragment', 'do'],
       ['disarm', 'skip'],
     ]);
-    assert.deepEqual(await filesBelow(store.path), []);
+    assert.deepEqual(await listFiles(store.path), []);
     await assertUntouched(cluster, traces);
   });
 
@@ -89,10 +89,14 @@ describe('status', () => {
 
   test('a dry run in a terminal shows every step, as status does', async () => {
     const env = { ...plainEnv(), ...cluster.env, ...POLICY, DRY_RUN: 'true', TERM: 'xterm' };
-    const stdout = await runProgram('script', ['-qec', `${process.execPath} ${jobScript()}`, '/dev/null'], {
-      env,
-      cwd: REPOSITORY,
-    });
+    const stdout = await runProgram(
+      'script',
+      ['-qec', `${process.execPath} ${getJobScript()}`, '/dev/null'],
+      {
+        env,
+        cwd: REPOSITORY,
+      },
+    );
     for (const step of STEP_NAMES.filter((name) => !['inspect', 'prune', 'disarm'].includes(name)))
       assert.match(stdout, new RegExp(`^${step} +skipped +dry run; would be done: \\w`, 'm'));
     assert.match(stdout, /^prune +skipped +no backup to delete/m);
@@ -106,7 +110,7 @@ describe('status', () => {
       DEFRAG_ENABLED: 'false',
       CONSISTENCY_CHECK: 'false',
     };
-    const { steps, consistency } = await jsonOf(['status'], env);
+    const { steps, consistency } = await runJson(['status'], env);
     assert.equal(consistency, 'not-checked');
     assert.deepEqual(steps.compact, { would: 'skip', reason: 'COMPACTION_ENABLED is false' });
     assert.deepEqual(steps.defragment, { would: 'skip', reason: 'DEFRAG_ENABLED is false' });
@@ -117,7 +121,7 @@ describe('status', () => {
     assert.ok(member);
     await member.stop();
     try {
-      const status = await jsonOf(['status'], { ...cluster.env, ...POLICY }, 5);
+      const status = await runJson(['status'], { ...cluster.env, ...POLICY }, 5);
       assert.match(status.problems.join(), new RegExp(`member ${member.name} .*: `));
       assert.equal(status.steps.backup.would, 'do');
       assert.equal(status.steps.compact.would, 'refuse');
@@ -135,7 +139,7 @@ describe('status', () => {
 test('status exits with 5 for an alarm, even if a run would disarm it', async () => {
   await using cluster = await startCluster({ quotaBytes: 16 * 2 ** 20 });
   await fill(cluster, { keys: 64, valueBytes: 65_536, overwrites: 20 }).catch(() => undefined); // until it is full
-  const status = await jsonOf(['status'], { ...cluster.env, ...POLICY }, 5);
+  const status = await runJson(['status'], { ...cluster.env, ...POLICY }, 5);
   assert.deepEqual(
     status.alarms.map(({ type }: { type: string }) => type),
     ['NOSPACE'],

@@ -6,7 +6,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { runOnTerminal } from '../../support/process/on-terminal.ts';
 import { runJob } from '../../support/process/run-job.ts';
-import { reportOf } from '../../support/run/report.ts';
+import { getReport } from '../../support/run/report.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 /** What the commands show on a terminal of 80 columns. */
@@ -23,7 +23,7 @@ before(async () => {
   const cluster = stack.use(await startCluster({ size: 3 }));
   folder = stack.use(await scratchFolder('t')).path;
   env = { ...cluster.env, CLUSTER_NAME: 'prod', BACKUP_STORE: `file://${folder}` };
-  older = reportOf(await runJob(env)).backup?.name ?? assert.fail('no backup');
+  older = getReport(await runJob(env)).backup?.name ?? assert.fail('no backup');
   const prefix = '/registry/aquasecurity.github.io/clustervulnerabilityreports/';
   await fill(cluster, { prefix, keys: 2, valueBytes: 1000 });
   await runJob(env);

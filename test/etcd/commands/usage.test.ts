@@ -5,17 +5,17 @@ import { after, before, describe, test } from 'node:test';
 import type { Etcd3 } from 'etcd3';
 import { formatManifest, type Manifest, parseManifest } from '../../../src/backup/manifest.ts';
 import type { Usage } from '../../../src/bolt/usage/usage.ts';
-import { type AgeKey, ageKey } from '../../support/backups/age.ts';
+import { type AgeKey, createAgeKey } from '../../support/backups/age.ts';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { connectEtcd } from '../../support/etcd/client.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
-import { askUsage } from '../../support/etcd/usage-oracle.ts';
+import { readReferenceUsage } from '../../support/etcd/reference-usage.ts';
 
 let backedUp: BackedUpCluster;
 let client: Etcd3;
@@ -30,7 +30,7 @@ const EVIL = '/registry/pods/shop/evil\u001b[2J\u202e';
 before(async () => {
   backedUp = await startBackedUpCluster();
   scratch = await scratchFolder('usage');
-  age = await ageKey(scratch.path, 'key');
+  age = await createAgeKey(scratch.path, 'key');
   client = await connectEtcd(backedUp.cluster, backedUp.cluster.member(0));
   await write();
   name = await backedUp.backUp();
@@ -105,8 +105,11 @@ async function rewriteManifest(changes: Partial<Manifest>): Promise<void> {
 }
 
 test('usage counts the same in a backup as etcd reports', async () => {
-  const { revision, backup, source, ...usage } = await jsonOf(['usage', name, '--top', '1000'], backedUp.env);
-  const asked = await askUsage(client, revision, placeOf);
+  const { revision, backup, source, ...usage } = await runJson(
+    ['usage', name, '--top', '1000'],
+    backedUp.env,
+  );
+  const asked = await readReferenceUsage(client, revision, placeOf);
   assert.deepEqual([backup, source], [name, 'backup']);
   assert.deepEqual(usage.total, asked.total);
   assert.ok(
@@ -136,8 +139,8 @@ test('usage counts the same in a backup as etcd reports', async () => {
 });
 
 test('a run counts the same usage, and its manifest has the top entries of each list', async () => {
-  const read = await jsonOf(['usage', name, '--top', '51'], backedUp.env);
-  const told = await jsonOf(['usage', name], backedUp.env);
+  const read = await runJson(['usage', name, '--top', '51'], backedUp.env);
+  const told = await runJson(['usage', name], backedUp.env);
   assert.deepEqual([read.source, told.source], ['backup', 'manifest']);
   for (const list of ['largest', 'mostRevised']) read[list].pop();
   assert.deepEqual(told, { ...read, source: 'manifest' });
@@ -168,13 +171,13 @@ test('usage reads an encrypted backup with its identity, and reports a missing i
     2,
     /cannot be used: it is encrypted .*BACKUP_AGE_IDENTITY_FILE/,
   );
-  const { backup } = await jsonOf(args, { ...backedUp.env, BACKUP_AGE_IDENTITY_FILE: age.file });
+  const { backup } = await runJson(args, { ...backedUp.env, BACKUP_AGE_IDENTITY_FILE: age.file });
   assert.equal(backup, encrypted);
 });
 
 test('usage separates objects from other keys by OBJECT_PREFIX', async () => {
   const env = { ...backedUp.env, OBJECT_PREFIX: '/registry/pods' };
-  const { resources } = await jsonOf(['usage', name, '--top', '70'], env);
+  const { resources } = await runJson(['usage', name, '--top', '70'], env);
   assert.ok(resources.some(({ resource }: { resource: string }) => resource === 'ns-1'));
   await assertCommandRefused(['usage'], { ...backedUp.env, OBJECT_PREFIX: 'a b' }, 2, /OBJECT_PREFIX/);
 });
@@ -194,7 +197,7 @@ describe('usage from the manifest', () => {
   before(() => rewriteManifest({ usage }));
 
   test('usage -o json prints all usage data of the manifest without reading the backup', async () => {
-    const { source, total, resources, namespaces, largest, mostRevised } = await jsonOf(
+    const { source, total, resources, namespaces, largest, mostRevised } = await runJson(
       ['usage', name],
       backedUp.env,
     );
@@ -209,12 +212,12 @@ describe('usage from the manifest', () => {
     assert.match(stdout, /^r9 [^]*^other +50 % +100 B +400 B +10 +50\nall +100 %/m);
     assert.match(stdout, /^80 % is history: .*COMPACTION_RETENTION/m);
     assert.equal(stdout.match(/\/registry\//g)?.length, 20);
-    const { resources, largest } = await jsonOf(['usage', name, '--top=3'], backedUp.env);
+    const { resources, largest } = await runJson(['usage', name, '--top=3'], backedUp.env);
     assert.deepEqual([resources.length, largest.length], [4, 3]);
   });
 
   test('usage reads the backup, which must be intact, if --top exceeds what the manifest has', async () => {
-    assert.equal((await jsonOf(['usage', name, '--top', '51'], backedUp.env)).source, 'backup');
+    assert.equal((await runJson(['usage', name, '--top', '51'], backedUp.env)).source, 'backup');
     const file = join(backedUp.folder, name);
     const whole = await readFile(file);
     await truncate(file, whole.length - 1);

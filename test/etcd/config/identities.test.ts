@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { readIdentities } from '../../../src/config/age.ts';
-import { type AgeKey, ageEncrypt, ageIdentity, ageKey } from '../../support/backups/age.ts';
+import { type AgeKey, encryptWithAge, readAgeIdentity, createAgeKey } from '../../support/backups/age.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 
 let scratch: Scratch;
@@ -13,8 +13,8 @@ let secret: string;
 
 before(async () => {
   scratch = await scratchFolder('identities');
-  key = await ageKey(scratch.path, 'key');
-  secret = await ageIdentity(await ageKey(scratch.path, 'second'));
+  key = await createAgeKey(scratch.path, 'key');
+  secret = await readAgeIdentity(await createAgeKey(scratch.path, 'second'));
 });
 
 after(() => scratch[Symbol.asyncDispose]());
@@ -44,7 +44,7 @@ async function refuses(text: string | Buffer, message: RegExp): Promise<void> {
 describe('an age identity file', () => {
   test('an identity file from age-keygen is accepted', async () => {
     const text = await readFile(key.file, 'utf8');
-    const identity = await ageIdentity(key);
+    const identity = await readAgeIdentity(key);
     assert.deepEqual(readIdentities(key.file), [identity]);
     assert.deepEqual(readIdentities(await fileOf(`\r\n# mine\r\n${identity}\r\n`)), [identity]);
     const several = await fileOf(`${text}\n\n${secret}\n# again\n${secret}`);
@@ -64,7 +64,7 @@ describe('an age identity file', () => {
   });
 
   test('an identity file is refused if it is itself encrypted', async () => {
-    const path = await fileOf(await readFile(await ageEncrypt(key.file, key)));
+    const path = await fileOf(await readFile(await encryptWithAge(key.file, key)));
     assert.throws(() => readIdentities(path), /is encrypted; /);
     await refuses('-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n', /is encrypted; /);
   });

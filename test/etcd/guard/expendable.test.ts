@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { fill } from '../../support/etcd/fill.ts';
-import { askGateway } from '../../support/etcd/gateway.ts';
-import { BY_QUOTA, fillUp, QUOTA } from '../../support/etcd/full-cluster.ts';
+import { callGateway } from '../../support/etcd/gateway.ts';
+import { QUOTA_RULE_ONLY, fillToQuota, QUOTA } from '../../support/etcd/full-cluster.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
-import { reportOf } from '../../support/run/report.ts';
+import { getReport } from '../../support/run/report.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 
 const EVENTS = '/registry/events/default/';
@@ -37,8 +37,10 @@ async function keysBelow({ cluster }: ProxiedCluster, prefix: string) {
 /** Runs the guard, and asserts that all Events stay and that a warning names the obstacle. */
 async function assertNothingDeleted(proxied: ProxiedCluster, env: Record<string, string>, obstacle: RegExp) {
   const before = await keysBelow(proxied, EVENTS);
-  const result = await runJob(proxied.env({ ...BY_QUOTA, GUARD_EXPENDABLE: 'events', ...env }), { args });
-  const report = reportOf(result);
+  const result = await runJob(proxied.env({ ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'events', ...env }), {
+    args,
+  });
+  const report = getReport(result);
   assert.deepEqual(await keysBelow(proxied, EVENTS), before);
   assert.equal(report.deleted, undefined);
   assert.match(report.warnings.find((text) => text.includes('GUARD_EXPENDABLE')) ?? '', obstacle);
@@ -49,7 +51,7 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
   test('without GUARD_EXPENDABLE no object is deleted, and the run exits with 5', async () => {
     await using proxied = await startFullOfEvents();
     const before = await keysBelow(proxied, '/registry/');
-    const report = assertRunEnded(await runJob(proxied.env(BY_QUOTA), { args }), 5, 'partial');
+    const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY), { args }), 5, 'partial');
     assertSteps(report, { disarm: ['refused', /Delete what is not needed/] });
     assert.equal(report.deleted, undefined);
     assert.deepEqual(await keysBelow(proxied, '/registry/'), before);
@@ -58,7 +60,7 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
   test('history is kept with COMPACTION_SHORTEN_WHEN_FULL=false, and so are the Events', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: EVENTS, keys: 20, valueBytes: 1000 });
-    await fillUp(proxied);
+    await fillToQuota(proxied);
     const env = {
       COMPACTION_SHORTEN_WHEN_FULL: 'false',
       COMPACTION_RETENTION: '10000',
@@ -85,7 +87,7 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
     await assertNothingDeleted(proxied, { DEFRAG_SINGLE_MEMBER: 'false' }, /DEFRAG_SINGLE_MEMBER/);
     await assertNothingDeleted(proxied, { BACKUP_CHECK_STRUCTURE: 'false' }, /BACKUP_CHECK_STRUCTURE/);
     // All history is compacted by now, so only the deletion leaves something to compact.
-    const env = proxied.env({ ...BY_QUOTA, GUARD_EXPENDABLE: 'events' });
+    const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'events' });
     const report = assertRunEnded(await runJob(env, { args }), 0, 'ok');
     assertSteps(report, { compact: 'done', disarm: 'done' });
     assert.ok((report.compaction?.to ?? 0) > (report.backup?.revision ?? Infinity));
@@ -99,7 +101,7 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
     const writeAndRaise = async () => {
       await cluster.etcdctl('alarm', 'disarm');
       await cluster.etcdctl('put', 'a', 'b');
-      await askGateway(httpUrl, {}, 'maintenance/alarm', { body });
+      await callGateway(httpUrl, {}, 'maintenance/alarm', { body });
     };
     await fill(cluster, { prefix: EVENTS, keys: 200, valueBytes: VALUE_BYTES });
     await writeAndRaise();
@@ -116,7 +118,7 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
     const { cluster } = proxied;
     const secrets = await keysBelow(proxied, SECRETS);
     const events = await keysBelow(proxied, EVENTS);
-    const env = proxied.env({ ...BY_QUOTA, GUARD_EXPENDABLE: 'events' });
+    const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'events' });
     const report = assertRunEnded(await runJob(env, { args }), 0, 'ok');
     assertSteps(report, { backup: 'done', defragment: 'done', disarm: 'done' });
     const left = await keysBelow(proxied, EVENTS);
@@ -137,7 +139,7 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
     await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
     const { cluster } = proxied;
     await fill(cluster, { prefix: EVENTS, keys: 40, valueBytes: VALUE_BYTES });
-    await fillUp(proxied);
+    await fillToQuota(proxied);
     const [first, second] = cluster.members.toSorted((a, b) =>
       BigInt(`0x${a.id}`) < BigInt(`0x${b.id}`) ? -1 : 1,
     );
@@ -150,7 +152,7 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
       return calls > 2 && isSilent ? { code: 13, message: 'not now' } : undefined;
     });
     const ETCDCTL_ENDPOINTS = proxied.proxy(first.id).url;
-    const env = proxied.env({ ...BY_QUOTA, ETCDCTL_ENDPOINTS, GUARD_EXPENDABLE: 'events' });
+    const env = proxied.env({ ...QUOTA_RULE_ONLY, ETCDCTL_ENDPOINTS, GUARD_EXPENDABLE: 'events' });
     await using job = await startJob(env, { args });
     await job.waitForLine(({ step, status }) => step === 'compact' && status === 'refused');
     isSilent = false;
@@ -167,7 +169,7 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
       filling ??= fillWith(proxied, EVENTS);
       await filling;
     });
-    const env = proxied.env({ ...BY_QUOTA, GUARD_QUOTA_USAGE: '0.5', GUARD_EXPENDABLE: 'events' });
+    const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_QUOTA_USAGE: '0.5', GUARD_EXPENDABLE: 'events' });
     const report = assertRunEnded(await runJob(env, { args }), 5, 'partial');
     assertSteps(report, { backup: 'done', compact: 'done', disarm: 'refused' });
     assert.equal(report.deleted, undefined);

@@ -3,11 +3,11 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fill } from '../../support/etcd/fill.ts';
-import { withMessage } from '../../support/run/log-lines.ts';
+import { hasMessage } from '../../support/run/log-lines.ts';
 import { startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { runJob } from '../../support/process/run-job.ts';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 import { MIB } from '../../support/util/units.ts';
 
 test('live data that nearly fills the quota is reported in a warning and in metrics, and no run starts', async () => {
@@ -17,12 +17,12 @@ test('live data that nearly fills the quota is reported in a warning and in metr
   await fill(cluster, { ...events, keys: 500 });
   assertRunEnded(await runJob(proxied.env()), 0, 'ok');
   await fill(cluster, { ...events, keys: 2500 });
-  const files = await filesBelow(store);
+  const files = await listFiles(store);
   const textfile = join(cluster.folder, 'guard.prom');
   const env = proxied.env({ METRICS_TEXTFILE: textfile, DEFRAG_MIN_RECLAIM: '16Mi' });
   const { code, lines, stdout } = await runJob(env, { args: ['guard'] });
   assert.equal(code, 0, stdout);
-  const warning = lines.find(withMessage('a database is nearly full, and a run would not help'));
+  const warning = lines.find(hasMessage('a database is nearly full, and a run would not help'));
   assert.ok(warning, stdout);
   const { resource, namespace, count, growth } = warning;
   assert.deepEqual(
@@ -41,5 +41,5 @@ test('live data that nearly fills the quota is reported in a warning and in metr
     /etcd_upkeep_guard_filling_objects{resource="events",namespace="shop",cluster="\w+"} 2500/,
   );
   assert.doesNotMatch(metrics, /last_success/);
-  assert.deepEqual(await filesBelow(store), files);
+  assert.deepEqual(await listFiles(store), files);
 });

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { withMessage } from '../../support/run/log-lines.ts';
+import { hasMessage } from '../../support/run/log-lines.ts';
 import { holdCalls, startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 
-const waiting = withMessage('another run is at work, waiting for its end');
+const waiting = hasMessage('another run is at work, waiting for its end');
 const LOCK_TTL = '3s';
 
 describe('LOCK_WAIT', { concurrency: 3 }, () => {
@@ -22,8 +22,8 @@ describe('LOCK_WAIT', { concurrency: 3 }, () => {
     const result = await second.finished;
     assertSteps(assertRunEnded(result, 0, 'ok'), { lock: 'done', backup: 'done' });
     assert.equal(result.lines.filter(waiting).length, 1);
-    assert.equal(result.lines.filter(withMessage('plan')).length, 2, 'planned again after the wait');
-    assert.equal((await filesBelow(proxied.store)).length, 4);
+    assert.equal(result.lines.filter(hasMessage('plan')).length, 2, 'planned again after the wait');
+    assert.equal((await listFiles(proxied.store)).length, 4);
   });
 
   test('a run exits with 6 when LOCK_WAIT expires, and with 143 on SIGTERM during the wait', async () => {

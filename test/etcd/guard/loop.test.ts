@@ -3,16 +3,16 @@ import { copyFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { BY_QUOTA, fillUp, QUOTA } from '../../support/etcd/full-cluster.ts';
-import { withMessage } from '../../support/run/log-lines.ts';
+import { QUOTA_RULE_ONLY, fillToQuota, QUOTA } from '../../support/etcd/full-cluster.ts';
+import { hasMessage } from '../../support/run/log-lines.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
 import { startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { startJob } from '../../support/process/run-job.ts';
-import { until } from '../../support/util/until.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 
 const args = ['guard', '--every', '200ms'];
-const quiet = withMessage('no run is needed');
-const silent = withMessage('could not look at the cluster');
+const quiet = hasMessage('no run is needed');
+const silent = hasMessage('could not look at the cluster');
 
 describe('guard --every', { concurrency: 2 }, () => {
   test('guard --every logs a failing check once, resumes when etcd is back, and exits immediately on SIGTERM', async () => {
@@ -39,10 +39,10 @@ describe('guard --every', { concurrency: 2 }, () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     const { cluster } = proxied;
     // No run starts before NOSPACE here, because a single member is left alone until then.
-    await using job = await startJob(proxied.env(BY_QUOTA), { args });
+    await using job = await startJob(proxied.env(QUOTA_RULE_ONLY), { args });
     await job.waitForLine(quiet);
-    await fillUp(proxied);
-    const report = await job.waitForLine(withMessage('report'), 60_000);
+    await fillToQuota(proxied);
+    const report = await job.waitForLine(hasMessage('report'), 60_000);
     assert.equal(report.outcome, 'ok', JSON.stringify(report));
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
     await job.waitForLine(() => job.lines.findLastIndex(quiet) > job.lines.indexOf(report));
@@ -50,11 +50,11 @@ describe('guard --every', { concurrency: 2 }, () => {
 
   test('guard --every does not repeat a run that leaves the alarm to an operator', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
-    await fillUp(proxied);
-    await using job = await startJob(proxied.env({ ...BY_QUOTA, ALARM_DISARM: 'false' }), { args });
-    await job.waitForLine(withMessage('etcd is full, and another run would not help'), 60_000);
+    await fillToQuota(proxied);
+    await using job = await startJob(proxied.env({ ...QUOTA_RULE_ONLY, ALARM_DISARM: 'false' }), { args });
+    await job.waitForLine(hasMessage('etcd is full, and another run would not help'), 60_000);
     assert.deepEqual(
-      job.lines.filter(withMessage('report')).map(({ exitCode }) => exitCode),
+      job.lines.filter(hasMessage('report')).map(({ exitCode }) => exitCode),
       [0],
     );
   });
@@ -67,7 +67,7 @@ describe('guard --every', { concurrency: 2 }, () => {
     const textfile = join(cluster.folder, 'guard.prom');
     const env = { ...cluster.env, ETCDCTL_CERT: cert, ETCDCTL_KEY: key, METRICS_TEXTFILE: textfile };
     const untilCheckOk = (value: number) =>
-      until(`the metric is ${value}`, async () =>
+      waitUntil(`the metric is ${value}`, async () =>
         new RegExp(`^etcd_upkeep_guard_check_ok{.*} ${value}$`, 'm').test(
           await readFile(textfile, 'utf8').catch(() => ''),
         ),

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { deleteAll } from '../../support/etcd/fill.ts';
-import { BY_QUOTA, startFullCluster } from '../../support/etcd/full-cluster.ts';
+import { QUOTA_RULE_ONLY, startFullCluster } from '../../support/etcd/full-cluster.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
-import { reportOf } from '../../support/run/report.ts';
+import { getReport } from '../../support/run/report.ts';
 import { startWebhook, WEBHOOK_TOKEN } from '../../support/run/webhook.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -29,7 +29,7 @@ describe('notifications', { concurrency: 3 }, () => {
       assert.match(texts.join(), pattern);
     };
 
-    const { clientCertificateExpiresAt = '' } = reportOf(
+    const { clientCertificateExpiresAt = '' } = getReport(
       await runJob({ ...env, METRICS_TEXTFILE: textfile }),
     );
     const { validToDate } = new X509Certificate(await readFile(cluster.env.ETCDCTL_CERT ?? ''));
@@ -50,7 +50,7 @@ describe('notifications', { concurrency: 3 }, () => {
     hook.behaviour.status = 403;
     const refused = await runJob({ ...env, NOTIFY_ON: 'always' });
     assert.equal(refused.code, 0);
-    assert.match(reportOf(refused).warnings.join(), /NOTIFY_WEBHOOK_URL: the server returned 403/);
+    assert.match(getReport(refused).warnings.join(), /NOTIFY_WEBHOOK_URL: the server returned 403/);
     assert.ok(!`${refused.stdout}${refused.terminationMessage}`.includes(WEBHOOK_TOKEN));
   });
 
@@ -75,7 +75,7 @@ describe('notifications', { concurrency: 3 }, () => {
   test('at NOSPACE, each result of a rescue is sent once, even if the store is broken', async () => {
     await using proxied = await startFullCluster({}, { keys: 400, overwrites: 0 });
     await using hook = await startWebhook();
-    const env = proxied.env({ ...BY_QUOTA, ...hook.env, ...IN_POD });
+    const env = proxied.env({ ...QUOTA_RULE_ONLY, ...hook.env, ...IN_POD });
     const broken = { ...env, BACKUP_STORE: '/dev/null/backups' };
     assert.deepEqual([(await check(broken)).code, (await check(broken)).code], [4, 4]);
 

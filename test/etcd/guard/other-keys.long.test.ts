@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill, fillRevisions } from '../../support/etcd/fill.ts';
 import { runJob } from '../../support/process/run-job.ts';
-import { withMessage } from '../../support/run/log-lines.ts';
+import { hasMessage } from '../../support/run/log-lines.ts';
 import { MIB } from '../../support/util/units.ts';
 
 const BINLOG = 'by-dev/meta/datacoord-meta/binlog/';
@@ -22,7 +22,7 @@ test('guard names the prefix that fills a database, and starts a run after its k
   async function findWarning() {
     const { lines, stdout } = await runJob(env, { args: ['guard'] });
     return (
-      lines.find(withMessage('a database is nearly full, and a run would not help')) ?? assert.fail(stdout)
+      lines.find(hasMessage('a database is nearly full, and a run would not help')) ?? assert.fail(stdout)
     );
   }
 

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { deleteAll, fill } from '../../support/etcd/fill.ts';
-import { BY_QUOTA, fillUp, QUOTA } from '../../support/etcd/full-cluster.ts';
-import { withMessage } from '../../support/run/log-lines.ts';
+import { QUOTA_RULE_ONLY, fillToQuota, QUOTA } from '../../support/etcd/full-cluster.ts';
+import { hasMessage } from '../../support/run/log-lines.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { assertUnlocked } from '../../support/run/lock.ts';
-import { reportOf } from '../../support/run/report.ts';
+import { getReport } from '../../support/run/report.ts';
 
 const LIVE_DATA = { keys: 400, overwrites: 0 };
 const WOULD_NOT_HELP = 'etcd is full, and another run would not help';
@@ -16,7 +16,7 @@ const CHANGES = /Snapshot|Compact|Defragment|MoveLeader|RoleAdd/;
 
 /** A check on one of several nodes, each with a store of its own. */
 const check = (proxied: ProxiedCluster, node: number, extra = {}) =>
-  runJob(proxied.env({ ...BY_QUOTA, BACKUP_STORE: join(proxied.store, `node-${node}`), ...extra }), {
+  runJob(proxied.env({ ...QUOTA_RULE_ONLY, BACKUP_STORE: join(proxied.store, `node-${node}`), ...extra }), {
     args: ['guard'],
   });
 
@@ -40,7 +40,7 @@ describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
     const [, lease = ''] = /lease (\w+)/.exec(await cluster.etcdctl('lease', 'grant', '3600')) ?? [];
     await cluster.etcdctl('put', '/registry/events/default/a', 'x', '--lease', lease);
     await fill(cluster, { prefix: '/registry/pods/default/', keys: 2, valueBytes: 10 });
-    await fillUp(proxied, LIVE_DATA);
+    await fillToQuota(proxied, LIVE_DATA);
     assertRunEnded(await check(proxied, 0), 5, 'partial');
     await assertCheckWaits(proxied, 1, /nothing has changed/);
 
@@ -61,20 +61,20 @@ describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
   test('guard --every frees a full cluster soon after a deletion', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     const { cluster } = proxied;
-    await fillUp(proxied, LIVE_DATA);
-    await using job = await startJob(proxied.env(BY_QUOTA), { args: ['guard', '--every', '200ms'] });
-    await job.waitForLine(withMessage(WOULD_NOT_HELP), 60_000);
+    await fillToQuota(proxied, LIVE_DATA);
+    await using job = await startJob(proxied.env(QUOTA_RULE_ONLY), { args: ['guard', '--every', '200ms'] });
+    await job.waitForLine(hasMessage(WOULD_NOT_HELP), 60_000);
     await deleteAll(cluster);
-    await job.waitForLine(withMessage('no run is needed'));
+    await job.waitForLine(hasMessage('no run is needed'));
     assert.deepEqual(
-      job.lines.filter(withMessage('report')).map(({ exitCode }) => exitCode),
+      job.lines.filter(hasMessage('report')).map(({ exitCode }) => exitCode),
       [5, 0],
     );
   });
 
   test('a full cluster gets another run after a setting changes that can help', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
-    await fillUp(proxied, LIVE_DATA);
+    await fillToQuota(proxied, LIVE_DATA);
     assertRunEnded(await check(proxied, 0), 5, 'partial');
     assertRunEnded(await check(proxied, 0, { GUARD_EXPENDABLE: 'configmaps' }), 0, 'ok');
   });
@@ -85,12 +85,12 @@ describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
       const { cluster } = proxied;
       const isHistory = cause.startsWith('history');
       await fill(cluster, { prefix: '/registry/events/default/', keys: 100, valueBytes: 1000 });
-      await fillUp(proxied, isHistory ? undefined : LIVE_DATA);
+      await fillToQuota(proxied, isHistory ? undefined : LIVE_DATA);
       if (!isHistory) await deleteAll(cluster);
       const { revision } = await cluster.member(0).status();
       if (cause === 'compacted data') await cluster.etcdctl('compaction', String(revision), '--physical');
       const keeping = { COMPACTION_SHORTEN_WHEN_FULL: 'false', COMPACTION_RETENTION: '10000' };
-      const report = reportOf(
+      const report = getReport(
         await check(proxied, 0, { GUARD_EXPENDABLE: 'events', ...(isHistory && keeping) }),
       );
       assert.equal(report.deleted, undefined);
@@ -100,7 +100,7 @@ describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
 
   test('a full cluster is backed up once while a member is down, and gets a run when that member is back', async () => {
     await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
-    await fillUp(proxied);
+    await fillToQuota(proxied);
     const [member] = await proxied.cluster.followers();
     await member?.stop();
     assertRunEnded(await check(proxied, 0), 5, 'partial');
@@ -111,7 +111,7 @@ describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
 
   test('the guard backs off after a failed defragmentation, but retries immediately after a failed backup', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
-    await fillUp(proxied);
+    await fillToQuota(proxied);
     assertRunEnded(await check(proxied, 0, { BACKUP_STORE: '/dev/null/backups' }), 4, 'failed');
     proxied.before('Maintenance/Defragment', () => ({ code: 2, message: 'no space left on device' }));
     assertRunEnded(await check(proxied, 0), 5, 'partial');

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BY_QUOTA, startFullCluster } from '../../support/etcd/full-cluster.ts';
-import { jwtFlag } from '../../support/etcd/jwt-keys.ts';
-import { withMessage } from '../../support/run/log-lines.ts';
+import { QUOTA_RULE_ONLY, startFullCluster } from '../../support/etcd/full-cluster.ts';
+import { createJwtFlag } from '../../support/etcd/jwt-keys.ts';
+import { hasMessage } from '../../support/run/log-lines.ts';
 import { holdCalls, type ProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
@@ -17,7 +17,7 @@ const WAIT_MS = 1000;
 /** Each node has a store of its own. */
 const nodeEnv = (proxied: ProxiedCluster, node: number, extra = {}) =>
   proxied.env({
-    ...BY_QUOTA,
+    ...QUOTA_RULE_ONLY,
     BACKUP_STORE: join(proxied.store, `node-${node}`),
     DEFRAG_WAIT: `${WAIT_MS}ms`,
     ...extra,
@@ -47,7 +47,7 @@ describe('at NOSPACE one run works at a time', { concurrency: 2 }, () => {
         }),
       );
       for (const { code, stdout } of results) assert.equal(code, 0, stdout);
-      const [winner, ...others] = results.filter(({ lines }) => lines.some(withMessage('starting a run')));
+      const [winner, ...others] = results.filter(({ lines }) => lines.some(hasMessage('starting a run')));
       assert.ok(winner);
       assert.deepEqual(others, []);
       const report = assertRunEnded(winner, 0, 'ok');
@@ -97,7 +97,7 @@ describe('at NOSPACE one run works at a time', { concurrency: 2 }, () => {
     test(`the lock works with etcd ${version} and JWT tokens, which each change of a role invalidates`, async () => {
       await using keys = await scratchFolder('jwt');
       const auth = { user: 'root', password: 'a word' };
-      const extraArgs = [jwtFlag(keys.path), '--bcrypt-cost=4'];
+      const extraArgs = [createJwtFlag(keys.path), '--bcrypt-cost=4'];
       await using proxied = await startFullCluster({ version, auth, extraArgs });
       const env = nodeEnv(proxied, 0, { LOCK_TTL: '2s', DEFRAG_WAIT: '2s' });
       assertRunEnded(await runJob(env, { args }), 0, 'ok');

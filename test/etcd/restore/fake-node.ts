@@ -9,7 +9,7 @@ import { createAuthority } from '../../support/tls/pki.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { type EtcdVersion, etcdBinary, etcdctl } from '../../support/tools/tools.ts';
-import { until } from '../../support/util/until.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 import { startKubelet } from './kubelet.ts';
 
 /** A folder laid out like a node of kubeadm, with a program that starts and stops a real etcd by the manifests in it. */
@@ -42,7 +42,7 @@ export interface NodeOptions {
   flags?: Record<string, string | number | boolean>;
 }
 
-export const ALL = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'];
+export const STATIC_PODS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'];
 /** How long a container has to get ready. */
 const PROBE_SECONDS = 1;
 const PKI = '/etc/kubernetes/pki';
@@ -80,7 +80,7 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
     'unsafe-no-fsync': true,
     ...options.flags,
   };
-  for (const pod of ALL) {
+  for (const pod of STATIC_PODS) {
     const own = {
       'bind-address': '127.0.0.1',
       'secure-port': await freePort(),
@@ -96,9 +96,9 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
   const run = async (...args: string[]): Promise<string> =>
     runProgram(await etcdctl(), [`--endpoints=${client}`, ...args], { env: plainEnv() });
   const untilHealthy = (): Promise<void> =>
-    until(`${name} is healthy`, () => run('endpoint', 'health').then(Boolean, () => false));
+    waitUntil(`${name} is healthy`, () => run('endpoint', 'health').then(Boolean, () => false));
   kubelet.resume();
-  await kubelet.untilRunning(...ALL);
+  await kubelet.untilRunning(...STATIC_PODS);
   if (options.initialCluster === undefined) await untilHealthy();
   const owned = stack.move();
   return {

@@ -4,22 +4,22 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
-import { askGateway } from '../../support/etcd/gateway.ts';
-import { jsonOf } from '../../support/process/run-command.ts';
+import { callGateway } from '../../support/etcd/gateway.ts';
+import { runJson } from '../../support/process/run-command.ts';
 import { MIB } from '../../support/util/units.ts';
-import { until } from '../../support/util/until.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 import { startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
   backUp,
   KEY,
   loseDisk,
-  nodeStore,
+  buildNodeEnv,
   readStatus,
   restoreOn,
   restorePaused,
   resumeWhenStopped,
-  typeOn,
+  startInteractiveRestore,
 } from './operator.ts';
 import { failDuringWrites } from './quorum-loss.ts';
 import { startRestore } from './run-restore.ts';
@@ -34,14 +34,14 @@ test('after a quorum loss, the last member is recovered without losing an acknow
   t.diagnostic(`${pendingEntries} entries only in the WAL`);
   for (const node of others) await loseDisk(node);
 
-  await using terminal = await typeOn(survivor);
+  await using terminal = await startInteractiveRestore(survivor);
   await terminal.answer(/no healthy quorum[^]*Proposed: --from-member[^]*Type yes:/, 'yes');
   await resumeWhenStopped(survivor);
   assert.match(await terminal.expectExit(0), /stored it as the backup[^]*verified: [^]*restore --join/);
   await assertNothingLost(survivor);
-  const { backups } = await jsonOf(['list'], nodeStore(survivor));
+  const { backups } = await runJson(['list'], buildNodeEnv(survivor));
   assert.equal(backups.length, 2);
-  await jsonOf(['verify', 'all'], nodeStore(survivor));
+  await runJson(['verify', 'all'], buildNodeEnv(survivor));
 
   await restoreOn(survivor, 0, '--accept');
   await Promise.all(others.map((node) => restorePaused(node, '--join', '--yes')));
@@ -57,9 +57,11 @@ test('a node with older data names the most up-to-date member, also one that res
   for (const value of ['1', '2', '3', '4', 'now']) await survivor.etcdctl('put', KEY, value);
   for (const node of cluster.nodes) await node.pause();
   survivor.resume();
-  await until('its peer port is open', () => fetch(`${survivor.peerUrl}/version`).then(Boolean, () => false));
+  await waitUntil('its peer port is open', () =>
+    fetch(`${survivor.peerUrl}/version`).then(Boolean, () => false),
+  );
   assert.match(await restoreOn(stale, 5, '--from-member', '--yes'), /cp-2 \(\S+\) has newer data/);
-  await using terminal = await typeOn(stale);
+  await using terminal = await startInteractiveRestore(stale);
   await terminal.answer(
     /most up-to-date member that responds is cp-2[^]*--from-member there[^]*Type yes:/,
     'yes',
@@ -87,12 +89,12 @@ test('the last member with data does not join an empty cluster that the others h
   for (const node of cluster.nodes) node.resume();
   for (const node of others) await node.untilHealthy();
   {
-    await using refused = await typeOn(survivor);
+    await using refused = await startInteractiveRestore(survivor);
     assert.match(
       await refused.expectExit(5),
       /has only revision 1, and this member has 2.*--from-member --replace-healthy/,
     );
-    await using mistake = await typeOn(survivor, '--join', cluster.node(1).peerUrl, '--yes');
+    await using mistake = await startInteractiveRestore(survivor, '--join', cluster.node(1).peerUrl, '--yes');
     await mistake.expect(/waiting: no restored etcd .* has only revision 1;/);
   }
   await Promise.all([
@@ -107,7 +109,7 @@ test('--join does not take the copy on which the WAL is applied, also if that WA
   await cluster.node(0).etcdctl('put', KEY, 'now');
   const body = { key: btoa('large'), value: Buffer.alloc(MIB).toString('base64') };
   for (let count = 0; count < 70; count += 1)
-    await askGateway(cluster.node(0).clientUrl, {}, 'kv/put', { body });
+    await callGateway(cluster.node(0).clientUrl, {}, 'kv/put', { body });
   const { survivor, others, assertNothingLost } = await failDuringWrites(cluster.nodes);
   const [joiner = assert.fail()] = others;
   assert.ok(
@@ -122,11 +124,11 @@ test('--join does not take the copy on which the WAL is applied, also if that WA
     const isReplaying = async () =>
       (await readJournal(survivor.data))?.phase === 'replay' &&
       existsSync(join(survivor.manifests, 'etcd.yaml'));
-    await until('the copy is in place', isReplaying);
+    await waitUntil('the copy is in place', isReplaying);
   }
   survivor.resume();
   await survivor.untilHealthy();
-  await using terminal = await typeOn(joiner, '--join', survivor.peerUrl, '--yes');
+  await using terminal = await startInteractiveRestore(joiner, '--join', survivor.peerUrl, '--yes');
   await terminal.expect(/waiting: no restored etcd runs/);
   joiner.resume();
   await restoreOn(survivor, 0, '--from-member', '--yes');

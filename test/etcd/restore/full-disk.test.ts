@@ -7,7 +7,7 @@ import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { etcdutl } from '../../support/tools/tools.ts';
 import { MIB } from '../../support/util/units.ts';
-import { ALL, type FakeNode, startFakeNode } from './fake-node.ts';
+import { STATIC_PODS, type FakeNode, startFakeNode } from './fake-node.ts';
 import { runRestore } from './run-restore.ts';
 
 /** etcd's data are on a small disk of their own, which others fill, too. */
@@ -61,7 +61,7 @@ test('a disk that fills up while the data is built gets its space back, and the 
   assert.match(stderr, /no space left on device\. Nothing was changed\..* the same command again/);
   const left = await readdir(join(node.data, 'restore'));
   assert.ok(!left.some((name) => name.startsWith('unfinished')), left.join());
-  assert.deepEqual(node.running(), ALL);
+  assert.deepEqual(node.running(), STATIC_PODS);
   await node.etcdctl('put', KEY, 'still');
 
   await rm(program);
@@ -75,11 +75,11 @@ test('--undo goes back on a disk without a free byte', async () => {
   await using started = await startNode();
   const { node, file, run } = started;
   assertCommandEnded(await run(file, '--replace-healthy'), 0);
-  await node.untilRunning(...ALL);
+  await node.untilRunning(...STATIC_PODS);
   await resize(node.data, await usedBytes(node.data));
   await assert.rejects(writeFile(join(node.data, 'more'), 'more'), { code: 'ENOSPC' });
   assertCommandEnded(await run('--undo'), 0);
-  await node.untilRunning(...ALL);
+  await node.untilRunning(...STATIC_PODS);
   assert.equal(await valueOf(node), 'now');
 });
 

@@ -19,7 +19,7 @@ import { plainEnv } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { etcdBinary } from '../../support/tools/tools.ts';
 import { pause } from '../../../src/util/async.ts';
-import { ALL, startFakeNode } from './fake-node.ts';
+import { STATIC_PODS, startFakeNode } from './fake-node.ts';
 import { createHost, formatPod, writeHostFiles } from './host-files.ts';
 import { runRestore } from './run-restore.ts';
 
@@ -179,7 +179,7 @@ test('a node with a proxy on a virtual IP, IPv6, a symlinked parent and k3s left
     [['--undo'], 'now'],
   ] as const) {
     assertCommandEnded(await runRestore(out.path, [...args, '--yes', '--root', node.root], {}), 0);
-    await node.untilRunning(...ALL);
+    await node.untilRunning(...STATIC_PODS);
     assert.equal((await node.etcdctl('get', 'key', '--print-value-only')).trim(), value);
   }
   assert.deepEqual(await readdir(join(node.root, 'srv')), ['link']);

@@ -3,7 +3,7 @@ import { copyFile, mkdir, readdir, readFile, rm, stat, truncate, writeFile } fro
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type AgeKey, ageKey } from '../../support/backups/age.ts';
+import { type AgeKey, createAgeKey } from '../../support/backups/age.ts';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
@@ -11,7 +11,7 @@ import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import { runRestore, startRestore } from './run-restore.ts';
-import { startPrinted } from './start-printed.ts';
+import { runPrintedCommand } from './printed-command.ts';
 
 let backedUp: BackedUpCluster;
 let out: Scratch;
@@ -22,7 +22,7 @@ let encrypted: string;
 before(async () => {
   backedUp = await startBackedUpCluster();
   out = await scratchFolder('restore');
-  key = await ageKey(out.path, 'key');
+  key = await createAgeKey(out.path, 'key');
   await fill(backedUp.cluster, { keys: 200, valueBytes: 10_000, overwrites: 2, compressible: true });
   await backedUp.cluster.etcdctl('put', 'kept', 'as-it-was');
   name = await backedUp.backUp();
@@ -54,7 +54,7 @@ describe('restore --into', () => {
     const { stdout } = assertCommandEnded(await run([name, '--into', folder, '--yes']), 0);
     assert.deepEqual(await readdir(folder), ['member']);
     assert.equal((await stat(folder)).mode & 0o777, 0o700);
-    await using etcd = await startPrinted(stdout, out.path);
+    await using etcd = await runPrintedCommand(stdout, out.path);
     assert.match(await etcd.etcdctl('get', 'kept', '--print-value-only'), /^as-it-was$/m);
     const old = Number((await backedUp.cluster.status())[0]?.revision);
     assert.ok(old > 0 && (await etcd.revision()) > old, 'no client can remember a later revision');
@@ -67,7 +67,7 @@ describe('restore --into', () => {
     assertCommandEnded(await run([file, '--into', join(out.path, 'saved')], {}), 0);
     const stored = join(backedUp.folder, name);
     const { stdout } = assertCommandEnded(await run([stored, '--into', join(out.path, 'stored')], {}), 0);
-    await using etcd = await startPrinted(stdout, out.path);
+    await using etcd = await runPrintedCommand(stdout, out.path);
     assert.match(await etcd.etcdctl('get', 'kept', '--print-value-only'), /^as-it-was$/m);
   });
 
@@ -89,7 +89,7 @@ describe('restore --into', () => {
       const file = join(out.path, `${version}.db`);
       await cluster.etcdctl('snapshot', 'save', file);
       const { stdout } = assertCommandEnded(await run([file, '--into', join(out.path, version)], {}), 0);
-      await using etcd = await startPrinted(stdout, out.path, version);
+      await using etcd = await runPrintedCommand(stdout, out.path, version);
       assert.match(await etcd.etcdctl('get', 'kept', '--print-value-only'), new RegExp(`^${version}$`, 'm'));
     });
   }
@@ -102,7 +102,7 @@ describe('restore --into', () => {
         await run([source, '--into', join(out.path, `round-${round}`)]),
         0,
       );
-      await using etcd = await startPrinted(stdout, out.path);
+      await using etcd = await runPrintedCommand(stdout, out.path);
       const revision = await etcd.revision();
       assert.ok(
         revision > previous && Math.abs(revision - Date.now()) < 10 ** 8,
@@ -129,7 +129,7 @@ describe('restore --into', () => {
       0,
     );
     assert.match(stderr, /the alarm NOSPACE and CORRUPT, .* run: etcdctl alarm disarm/);
-    await using etcd = await startPrinted(stdout, out.path);
+    await using etcd = await runPrintedCommand(stdout, out.path);
     await assert.rejects(etcd.etcdctl('put', 'key', 'value'), /space exceeded|corrupt/);
     await etcd.etcdctl('alarm', 'disarm');
     await etcd.etcdctl('put', 'key', 'value');

@@ -3,8 +3,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
-import { askGateway } from '../../support/etcd/gateway.ts';
-import { ALL, type FakeNode, startFakeCluster } from './fake-node.ts';
+import { callGateway } from '../../support/etcd/gateway.ts';
+import { STATIC_PODS, type FakeNode, startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
   backUp,
@@ -15,8 +15,8 @@ import {
   readStatus,
   restoreOn,
   restorePaused,
-  typeOn,
-  YES,
+  startInteractiveRestore,
+  CONFIRM_PROMPT,
 } from './operator.ts';
 
 /** Three nodes: one is restored, and the others join. The tests build on each other. */
@@ -34,9 +34,9 @@ before(async () => {
 after(() => cluster[Symbol.asyncDispose]());
 
 async function raiseAlarm({ clientUrl }: FakeNode, alarm: string): Promise<void> {
-  const { header } = await askGateway(clientUrl, {}, 'maintenance/status');
+  const { header } = await callGateway(clientUrl, {}, 'maintenance/status');
   const body = { action: 'ACTIVATE', alarm, memberID: Object(header).member_id };
-  await askGateway(clientUrl, {}, 'maintenance/alarm', { body });
+  await callGateway(clientUrl, {}, 'maintenance/alarm', { body });
 }
 
 test('on the one broken node, restore refuses a backup, and proposes to rejoin', async () => {
@@ -45,7 +45,7 @@ test('on the one broken node, restore refuses a backup, and proposes to rejoin',
   await writeFile(join(broken.data, 'member/snap/db'), 'damaged');
   broken.resume();
   assert.match(await restoreOn(broken, 5, 'latest', '--yes'), /only this member is not.*restore --join/);
-  await using terminal = await typeOn(broken);
+  await using terminal = await startInteractiveRestore(broken);
   await terminal.answer(/Proposed: --join, because .* only this member is broken[^]*Type yes:/, 'yes');
   assert.match(await terminal.expectExit(0), /verified: .*one write[^]*restored cp-1: it is a voting member/);
   await assertOneCluster(cluster.nodes, 'now');
@@ -72,9 +72,9 @@ test('a broken member rejoins a full cluster, which cannot be defragmented witho
 test('a member that the CORRUPT alarm names is replaced, and its alarm is cleared', async () => {
   const corrupt = cluster.node(1);
   await raiseAlarm(corrupt, 'CORRUPT');
-  await using other = await typeOn(cluster.node(0));
+  await using other = await startInteractiveRestore(cluster.node(0));
   assert.match(await other.expectExit(5), /CORRUPT alarm is raised for cp-2/);
-  await using terminal = await typeOn(corrupt);
+  await using terminal = await startInteractiveRestore(corrupt);
   await terminal.answer(/Proposed: --join, because the CORRUPT alarm[^]*Type yes:/, 'yes');
   await terminal.expectExit(0);
   await assertOneCluster(cluster.nodes, 'now');
@@ -83,17 +83,17 @@ test('a member that the CORRUPT alarm names is replaced, and its alarm is cleare
 test('a healthy cluster goes back with three commands, although the joins start first', async () => {
   const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   const old = await readStatus(first);
-  await using early = await typeOn(second, '--join');
-  await early.answer(YES, 'yes');
+  await using early = await startInteractiveRestore(second, '--join');
+  await early.answer(CONFIRM_PROMPT, 'yes');
   await early.expect(/waiting: etcd on this node is healthy, so it keeps running until a restore begins/);
-  assert.deepEqual(second.running(), ALL);
-  await using restoring = await typeOn(first, '--replace-healthy');
+  assert.deepEqual(second.running(), STATIC_PODS);
+  await using restoring = await startInteractiveRestore(first, '--replace-healthy');
   await restoring.answer(new RegExp(`1 +${backup}[^]*Type its number`), '');
   await restoring.answer(/Kubelets and operators do not[^]*Type yes:/, 'yes');
   await restoring.expect(/waiting: etcd still runs on the old data of .* run etcd-upkeep restore --join 127/);
   await restoring.expectExit(0);
   await early.expectExit(0);
-  await using late = await typeOn(third);
+  await using late = await startInteractiveRestore(third);
   await late.answer(/Proposed: --join[^]*Type yes:/, 'yes');
   await late.expectExit(0);
   for (const node of cluster.nodes) {

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
 import { assertCommandEnded } from '../../support/process/run-command.ts';
-import { until } from '../../support/util/until.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
 import { assertOneCluster, KEY, restoreOn } from './operator.ts';
 import { failDuringWrites } from './quorum-loss.ts';
-import { killAfter, startRestore } from './run-restore.ts';
+import { killAfterRenames, startRestore } from './run-restore.ts';
 
 /** `--join` and `--from-member` are killed after each of their steps, and then completed or undone. */
 
@@ -35,8 +35,8 @@ async function killAtEveryStep(
 async function runAndKill(node: FakeNode, step: number, args: string[]): Promise<boolean> {
   let isOver = false;
   const isStopped = async () => isOver || (await readdir(node.manifests)).length === 0;
-  const resumed = until('the control plane is stopped', isStopped).then(() => !isOver && node.resume());
-  const result = await killAfter(step, node.root, [...args, '--root', node.root]);
+  const resumed = waitUntil('the control plane is stopped', isStopped).then(() => !isOver && node.resume());
+  const result = await killAfterRenames(step, node.root, [...args, '--root', node.root]);
   isOver = true;
   await resumed;
   if (result.signal === null) assertCommandEnded(result, 0);
@@ -46,7 +46,7 @@ async function runAndKill(node: FakeNode, step: number, args: string[]): Promise
 async function complete(node: FakeNode, args: string[]): Promise<void> {
   const phase = (await readJournal(node.data))?.phase;
   const isEarly = phase === 'stop';
-  const resumed = until(
+  const resumed = waitUntil(
     'the phase stop is over',
     async () => !isEarly || (await readJournal(node.data))?.phase !== 'stop',
   );
@@ -92,7 +92,7 @@ test('restore --join can be killed after any rename', async (t) => {
 /** The old data cannot get ready here, so the command is ended once that data is back. */
 async function undo(node: FakeNode): Promise<void> {
   await using _ = await startRestore(node.root, ['--undo', '--yes', '--root', node.root], {});
-  await until('the old data is back', async () => (await readJournal(node.data)) === undefined);
+  await waitUntil('the old data is back', async () => (await readJournal(node.data)) === undefined);
 }
 
 test('restore --from-member can be killed after any rename', async (t) => {

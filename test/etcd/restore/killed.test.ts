@@ -6,8 +6,8 @@ import { readJournal } from '../../../src/restore/journal.ts';
 import { mapConcurrently } from '../../../src/util/async.ts';
 import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { ALL, type FakeNode, startFakeNode } from './fake-node.ts';
-import { killAfter, runRestore } from './run-restore.ts';
+import { STATIC_PODS, type FakeNode, startFakeNode } from './fake-node.ts';
+import { killAfterRenames, runRestore } from './run-restore.ts';
 
 const KEY = '/registry/configmaps/default/one';
 const AT_ONCE = 5;
@@ -25,7 +25,7 @@ async function killEverywhere(work: (node: FakeNode, restore: Run, renames: numb
     await node.etcdctl('snapshot', 'save', file);
     await node.etcdctl('put', KEY, 'now');
     const args = [file, '--yes', '--replace-healthy', '--root', node.root];
-    const killed = await killAfter(renames, out.path, args);
+    const killed = await killAfterRenames(renames, out.path, args);
     if (killed.signal === null) {
       assertCommandEnded(killed, 0);
       completed = completed === 0 ? renames : Math.min(completed, renames);
@@ -47,7 +47,7 @@ test('if a restore is killed after any rename, the same command completes it', a
   const renames = await killEverywhere(async (node, restore, after) => {
     // After the last one nothing was left to do but to say so.
     if ((await readJournal(node.data))?.phase !== 'done') assertCommandEnded(await restore(), 0);
-    await node.untilRunning(...ALL);
+    await node.untilRunning(...STATIC_PODS);
     await node.untilHealthy();
     assert.equal(await valueOf(node), 'then', `after ${after} renames`);
     const names = (await readdir(node.data)).toSorted();
@@ -59,7 +59,7 @@ test('if a restore is killed after any rename, the same command completes it', a
 test('if a restore is killed after any rename, --undo brings the old data back unchanged', async () => {
   await killEverywhere(async (node, restore, after) => {
     assertCommandEnded(await restore('--undo'), 0);
-    await node.untilRunning(...ALL);
+    await node.untilRunning(...STATIC_PODS);
     await node.untilHealthy();
     assert.equal(await valueOf(node), 'now', `after ${after} renames`);
     if (node.left.length > 0) assert.equal(node.started.at(-1), node.left[0], `after ${after} renames`);

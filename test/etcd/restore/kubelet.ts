@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parse } from 'yaml';
 import { endProcess, guardProcess } from '../../support/process/process-guard.ts';
 import { plainEnv } from '../../support/process/run-program.ts';
-import { until } from '../../support/util/until.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 
 const POLL_MS = 20;
 /** Keeps an etcd that crashes at its start from using a whole CPU. */
@@ -45,7 +45,7 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
     }
     if (performance.now() < nextStart) return;
     nextStart = performance.now() + BACKOFF_MS;
-    started.push(await hashOf(member));
+    started.push(await hashDirectory(member));
     if (looks) pods.set(name, startProcess([etcd.program, ...own], join(root, 'etcd.log')));
   }
 
@@ -55,7 +55,7 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
     for (const [name, pod] of pods) {
       if (wanted.includes(name) || !pod.runs()) continue;
       await pod.end();
-      if (name === 'etcd') left.push(await hashOf(member));
+      if (name === 'etcd') left.push(await hashDirectory(member));
     }
     for (const name of wanted) if (looks && !pods.get(name)?.runs()) await start(name).catch(() => undefined); // it was moved meanwhile
   }
@@ -68,7 +68,7 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
   })();
 
   const untilRunning = (...names: string[]): Promise<void> =>
-    until(`only ${names.join(', ')} run`, () => running().join() === names.toSorted().join());
+    waitUntil(`only ${names.join(', ')} run`, () => running().join() === names.toSorted().join());
   async function pause(signal?: NodeJS.Signals): Promise<void> {
     looks = false;
     const endAll = () => Promise.all([...pods.values()].map((pod) => pod.end(signal)));
@@ -132,7 +132,7 @@ async function startServer(args: string[]): Promise<Pod> {
 }
 
 /** A hash of every name and byte below a folder. */
-async function hashOf(folder: string): Promise<string> {
+async function hashDirectory(folder: string): Promise<string> {
   const hash = createHash('sha256');
   const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => []);
   for (const path of entries.map((entry) => join(entry.parentPath, entry.name)).toSorted()) {

@@ -6,7 +6,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { runRestore } from './run-restore.ts';
-import { startPrinted } from './start-printed.ts';
+import { runPrintedCommand } from './printed-command.ts';
 
 const DEAD = '/registry/masterleases/192.0.2.7';
 const SECONDS = 5;
@@ -23,7 +23,7 @@ test('an API server that no longer exists leaves the restored data when its leas
     await runRestore(out.path, [file, '--into', join(out.path, 'new')], {}),
     0,
   );
-  await using etcd = await startPrinted(stdout, out.path);
+  await using etcd = await runPrintedCommand(stdout, out.path);
   assert.match(await etcd.etcdctl('get', DEAD, '--print-value-only'), /address/);
   const began = performance.now();
   while ((await etcd.etcdctl('get', DEAD)) !== '') {

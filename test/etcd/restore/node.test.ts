@@ -22,8 +22,8 @@ import { runJob } from '../../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import type { EtcdVersion } from '../../support/tools/tools.ts';
-import { wrongClock } from '../../support/process/wrong-clock.ts';
-import { ALL, type FakeNode, startFakeNode } from './fake-node.ts';
+import { shiftClock } from '../../support/process/fake-clock.ts';
+import { STATIC_PODS, type FakeNode, startFakeNode } from './fake-node.ts';
 import { backUp } from './operator.ts';
 import { runRestore } from './run-restore.ts';
 
@@ -59,7 +59,7 @@ const run = (...args: string[]) => runRestore(out.path, [...args, '--root', node
 async function assertRefused(code: number, words: RegExp, ...args: string[]): Promise<void> {
   const { stderr } = assertCommandEnded(await run(...args), code);
   assert.match(stderr, words);
-  assert.deepEqual(node.running(), ALL);
+  assert.deepEqual(node.running(), STATIC_PODS);
   assert.deepEqual(await readdir(node.data), ['member'], 'nothing is left');
 }
 
@@ -125,7 +125,7 @@ test('the plan shows what will be gone and what comes back, and waits for a yes'
 
 test('the plan says that the newest backup of this node is old', async () => {
   const job = await runJob({
-    ...(await wrongClock(-30)),
+    ...(await shiftClock(-30)),
     ETCDCTL_ENDPOINTS: node.clientUrl,
     BACKUP_STORE: `file://${node.root}/var/backups/etcd-upkeep`,
     CLUSTER_NAME: 'prod',
@@ -152,7 +152,7 @@ test('a node is restored with the owner and mode of the old data, and accepted a
   await chmod(old, 0o750);
   const { stdout, seconds } = assertCommandEnded(await run(file, '--replace-healthy', '--yes'), 0);
   t.diagnostic(`restored in ${seconds.toFixed(1)} s`);
-  await node.untilRunning(...ALL);
+  await node.untilRunning(...STATIC_PODS);
   assert.match(await node.etcdctl('get', `${CONFIG_MAPS}/deleted`), /then/);
   assert.match(await node.etcdctl('get', `${CONFIG_MAPS}/changed`), /then/);
   const [, kept = ''] = /The old data is in \/var\/lib\/etcd\/(\S+)\. /.exec(stdout) ?? [];
@@ -172,7 +172,7 @@ test('controllers start only when the operator accepts, and another backup is re
   const other = assertCommandEnded(await run(join(out.path, 'other.db')), 5);
   assert.match(other.stderr, /a restore of .*saved\.db is not finished/);
   assertCommandEnded(await run('--accept'), 0);
-  await node.untilRunning(...ALL);
+  await node.untilRunning(...STATIC_PODS);
 });
 
 /** As an operator who answers yes, but does not accept yet. */

@@ -3,14 +3,14 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
-import { until } from '../../support/util/until.ts';
-import { ALL, type FakeNode } from './fake-node.ts';
+import { waitUntil } from '../../support/util/wait.ts';
+import { STATIC_PODS, type FakeNode } from './fake-node.ts';
 import { runRestore, startInTerminal } from './run-restore.ts';
 
 /** What an operator does on fake nodes, and what is checked afterwards. */
 
 export const KEY = '/registry/configmaps/default/one';
-export const YES = /Type yes:/;
+export const CONFIRM_PROMPT = /Type yes:/;
 
 /** Runs `restore` on a node without a terminal, and asserts its exit code. @returns both output streams */
 export async function restoreOn(node: FakeNode, code: number, ...args: string[]): Promise<string> {
@@ -19,11 +19,11 @@ export async function restoreOn(node: FakeNode, code: number, ...args: string[])
   return `${stderr}${stdout}`;
 }
 
-export const typeOn = (node: FakeNode, ...args: string[]) =>
+export const startInteractiveRestore = (node: FakeNode, ...args: string[]) =>
   startInTerminal(node.root, [...args, '--root', node.root]);
 
 /** The environment of the chart's job on this node. */
-export const nodeStore = ({ root }: FakeNode) => ({
+export const buildNodeEnv = ({ root }: FakeNode) => ({
   BACKUP_STORE: `file://${root}/var/backups/etcd-upkeep`,
   CLUSTER_NAME: 'prod',
 });
@@ -33,7 +33,7 @@ export async function backUp(node: FakeNode, env: Record<string, string> = {}): 
   const quiet = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false', LOCK_TTL: '5s' };
   const { report, stdout } = await runJob({
     ETCDCTL_ENDPOINTS: node.clientUrl,
-    ...nodeStore(node),
+    ...buildNodeEnv(node),
     ...quiet,
     ...env,
   });
@@ -58,7 +58,7 @@ export async function readStatus(node: FakeNode): Promise<{ clusterId: string; r
 export async function assertOneCluster(nodes: readonly FakeNode[], value: string): Promise<void> {
   const [first = assert.fail()] = nodes;
   for (const node of nodes) {
-    await node.untilRunning(...ALL);
+    await node.untilRunning(...STATIC_PODS);
     await node.untilHealthy();
   }
   await first.etcdctl('put', 'test', 'write');
@@ -85,7 +85,7 @@ export async function loseDisk(node: FakeNode): Promise<void> {
 
 /** Lets a paused node run again once the restore has moved its manifests away, so that etcd does not start before. */
 export async function resumeWhenStopped(node: FakeNode): Promise<void> {
-  await until('the control plane is stopped', async () => (await readdir(node.manifests)).length === 0);
+  await waitUntil('the control plane is stopped', async () => (await readdir(node.manifests)).length === 0);
   node.resume();
 }
 

@@ -5,7 +5,7 @@ import { join, relative } from 'node:path';
 import { test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
 import { sha256 } from '../../support/util/chunks.ts';
-import { mountRecorded, statesIn, WITH_FUSE } from '../../support/stores/mount-refusing.ts';
+import { mountRecorded, listRecordedStates, WITH_FUSE } from '../../support/stores/mount-refusing.ts';
 import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { startFakeNode } from './fake-node.ts';
@@ -55,7 +55,7 @@ test(
       assert.equal((await node.etcdctl('get', 'key', '--print-value-only')).trim(), 'then');
       await node.pause();
     }
-    const all = await statesIn(states);
+    const all = await listRecordedStates(states);
     const old = await filesIn(join(all[0] ?? '', 'member'));
     const built = all.map((state) => join(state, 'restore/new/member'));
     const restored = await filesIn(built.findLast((folder) => existsSync(folder)) ?? '');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { readMemberData } from '../../../src/restore/data/member-data.ts';
-import { askGateway } from '../../support/etcd/gateway.ts';
+import { callGateway } from '../../support/etcd/gateway.ts';
 import type { FakeNode } from './fake-node.ts';
 
 const PREFIX = '/registry/configmaps/writes/';
@@ -20,7 +20,7 @@ export async function failDuringWrites(nodes: readonly FakeNode[]) {
   const acknowledged = 50;
   for (let index = 0; index < acknowledged; index += 1) {
     const key = Buffer.from(`${PREFIX}${index}`).toString('base64');
-    await askGateway(survivor.clientUrl, {}, 'kv/put', { body: { key, value: key } });
+    await callGateway(survivor.clientUrl, {}, 'kv/put', { body: { key, value: key } });
   }
   await Promise.all(nodes.map((node) => node.pause('SIGKILL')));
   const { data } = await readMemberData(join(survivor.data, 'member'));

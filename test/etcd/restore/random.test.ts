@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readMemberData } from '../../../src/restore/data/member-data.ts';
 import { readJournal } from '../../../src/restore/journal.ts';
-import { askGateway } from '../../support/etcd/gateway.ts';
-import { seeded } from '../../support/util/random.ts';
-import { until } from '../../support/util/until.ts';
+import { callGateway } from '../../support/etcd/gateway.ts';
+import { createRandom } from '../../support/util/random.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
 import { assertOneCluster, KEY, restoreOn, saveSnapshot } from './operator.ts';
 import { startRestore } from './run-restore.ts';
@@ -28,7 +28,7 @@ async function writeEverywhere(nodes: readonly FakeNode[]): Promise<Set<string>>
   const body = { key: btoa('/registry/leases/writer'), value: '' };
   const ids = await Promise.all(
     nodes.map(({ clientUrl }) =>
-      askGateway(clientUrl, {}, 'kv/put', { body, timeoutMs: 700 }).then(
+      callGateway(clientUrl, {}, 'kv/put', { body, timeoutMs: 700 }).then(
         ({ header }) => [BigInt(Object(header).cluster_id).toString(16)],
         () => [],
       ),
@@ -47,7 +47,7 @@ async function listDataDirectories({ data }: FakeNode): Promise<number[]> {
 
 for (const seed of SEEDS)
   test(`a random restore scenario with seed ${seed}`, async (t) => {
-    const random = seeded(seed);
+    const random = createRandom(seed);
     await using cluster = await startFakeCluster(3);
     const { nodes } = cluster;
     await cluster.node(0).etcdctl('put', KEY, 'then');
@@ -145,7 +145,7 @@ for (const seed of SEEDS)
         [undefined, 'done', 'restart'].includes((await readJournal(node.data))?.phase);
       if (await isOver()) continue;
       await using _undoing = await startRestore(node.root, ['--undo', '--yes', '--root', node.root], {});
-      await until(`${node.name} is undone`, isOver);
+      await waitUntil(`${node.name} is undone`, isOver);
     }
     const members = nodes.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
     const output = await restoreOn(cluster.node(0), 0, file, '--yes', '--initial-cluster', members);

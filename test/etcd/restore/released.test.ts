@@ -8,8 +8,8 @@ import { runJob } from '../../support/process/run-job.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
-import { assertOneCluster, KEY, restoreOn, saveSnapshot, typeOn } from './operator.ts';
-import { binFolder } from './run-restore.ts';
+import { assertOneCluster, KEY, restoreOn, saveSnapshot, startInteractiveRestore } from './operator.ts';
+import { createBinDirectory } from './run-restore.ts';
 
 /** A restore of three nodes that the release 5b24b2d began is finished or undone. The tests build on each other. */
 
@@ -35,7 +35,7 @@ before(async () => {
 after(() => stack.disposeAsync());
 
 async function runReleased(node: FakeNode, code: number, ...args: string[]): Promise<string> {
-  const env = { PATH: `${await binFolder(node.root)}:${process.env.PATH}` };
+  const env = { PATH: `${await createBinDirectory(node.root)}:${process.env.PATH}` };
   const result = await runJob(env, { script, args: ['restore', ...args, '--root', node.root] });
   return assertCommandEnded(result, code).stdout;
 }
@@ -64,7 +64,7 @@ test('all nodes were prepared by the release: they start, and go back', async ()
 test('each node was restored on its own by the release: --start names the cause, and --undo goes back', async () => {
   for (const node of cluster.nodes) await begin(node);
   {
-    await using first = await typeOn(cluster.node(0), '--start');
+    await using first = await startInteractiveRestore(cluster.node(0), '--start');
     await first.expect(/waiting for etcd: it needs a majority .* restored separately/);
     assert.match(await restoreOn(cluster.node(1), 5, '--start'), /cp-1 \(\S+\).* restored separately/);
   }

@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { until } from '../../support/util/until.ts';
-import { ALL, startFakeCluster } from './fake-node.ts';
+import { waitUntil } from '../../support/util/wait.ts';
+import { STATIC_PODS, startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
   forgetPeers,
@@ -39,7 +39,7 @@ const startAll = (...more: string[]) =>
 
 test('--join does not stop a healthy member while no restore is in progress', async () => {
   assert.match(await restoreOn(cluster.node(1), 5, '--join', '--yes'), /is healthy.*Nothing was changed/);
-  assert.deepEqual(cluster.node(1).running(), ALL);
+  assert.deepEqual(cluster.node(1).running(), STATIC_PODS);
 });
 
 test('a ticket that is incomplete, or whose restore was undone, stops nothing', async () => {
@@ -49,7 +49,7 @@ test('a ticket that is incomplete, or whose restore was undone, stops nothing', 
   await restoreOn(first, 0, '--undo');
   assert.match(await restoreOn(second, 5, '--ticket', undone, '--yes'), /no node has stopped/);
   assert.match(await restoreOn(second, 2, '--start'), /no restore on this node/);
-  assert.deepEqual(second.running(), ALL);
+  assert.deepEqual(second.running(), STATIC_PODS);
 });
 
 test('all nodes stop, and start as one new cluster with equal data', async () => {
@@ -128,7 +128,7 @@ test('with one node empty and two damaged, --undo leads to another restore', asy
     await using _undoing = await startRestore(node.root, ['--undo', '--root', node.root], {});
     // It then waits for an etcd that cannot start.
     const isBack = () => existsSync(join(node.manifests, 'kube-scheduler.yaml'));
-    await until('the old data is back', isBack);
+    await waitUntil('the old data is back', isBack);
   }
   await restoreAll('--yes');
   for (const node of cluster.nodes) assert.equal(await readKey(node), 'then');

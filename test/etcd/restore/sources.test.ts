@@ -6,7 +6,7 @@ import { after, before, describe, test } from 'node:test';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { findSnapshot, listRestorableBackups } from '../../../src/restore/source/find.ts';
 import { storeSnapshot } from '../../../src/restore/source/store-snapshot.ts';
-import { type AgeKey, ageEncrypt, ageKey } from '../../support/backups/age.ts';
+import { type AgeKey, encryptWithAge, createAgeKey } from '../../support/backups/age.ts';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { installMissing } from '../../support/tools/debian.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
@@ -17,7 +17,7 @@ import { runProgram } from '../../support/process/run-program.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import { createContext } from './command-context.ts';
 import { runRestore } from './run-restore.ts';
-import { startPrinted } from './start-printed.ts';
+import { runPrintedCommand } from './printed-command.ts';
 
 let backedUp: BackedUpCluster;
 let out: Scratch;
@@ -36,7 +36,7 @@ before(async () => {
   await installMissing('this test', { zip: '/usr/bin/zip' });
   backedUp = await startBackedUpCluster();
   out = await scratchFolder('restore');
-  key = await ageKey(out.path, 'key');
+  key = await createAgeKey(out.path, 'key');
   await fill(backedUp.cluster, { keys: 50, valueBytes: 10_000, overwrites: 2, compressible: true });
   await backedUp.cluster.etcdctl('put', 'kept', 'value');
   plain = await backedUp.backUp();
@@ -91,8 +91,8 @@ describe('restore FILE', () => {
       gzip,
       zstd,
       ...zips,
-      await ageEncrypt(saved, key),
-      await ageEncrypt(gzip, key),
+      await encryptWithAge(saved, key),
+      await encryptWithAge(gzip, key),
     ]) {
       const { bytes, unchecked } = await fetchFile(path, { BACKUP_AGE_IDENTITY_FILE: key.file });
       assert.ok(bytes.equals(original), path);
@@ -125,7 +125,7 @@ describe('restore FILE', () => {
         0,
       );
       assert.match(stderr, /not checked: the database has no checksum/);
-      await using etcd = await startPrinted(stdout, out.path, version);
+      await using etcd = await runPrintedCommand(stdout, out.path, version);
       assert.match(await etcd.etcdctl('get', 'kept', '--print-value-only'), /^last$/m);
     });
 
@@ -150,7 +150,7 @@ describe('restore FILE', () => {
     const backup = await readFile(join(backedUp.folder, plain));
     const ciphertext = await readFile(join(backedUp.folder, encrypted));
     const identity = { BACKUP_AGE_IDENTITY_FILE: key.file };
-    const other = { BACKUP_AGE_IDENTITY_FILE: (await ageKey(out.path, 'other')).file };
+    const other = { BACKUP_AGE_IDENTITY_FILE: (await createAgeKey(out.path, 'other')).file };
     const stored = await readFile(await zip('-0', live));
     const cases: [string, RegExp, Record<string, string>?][] = [
       [await save(''), /not an etcd database/],

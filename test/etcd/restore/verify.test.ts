@@ -3,24 +3,24 @@ import { mkdir, readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Etcd3 } from 'etcd3';
-import { jsonOf } from '../../support/process/run-command.ts';
-import { askGateway } from '../../support/etcd/gateway.ts';
+import { runJson } from '../../support/process/run-command.ts';
+import { callGateway } from '../../support/etcd/gateway.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { MIB } from '../../support/util/units.ts';
-import { until } from '../../support/util/until.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 import { type FakeNode, startFakeNode } from './fake-node.ts';
 import {
   assertOneCluster,
   backUp,
   KEY,
   loseDisk,
-  nodeStore,
+  buildNodeEnv,
   readKey,
   readStatus,
   restoreOn,
   saveSnapshot,
-  typeOn,
-  YES,
+  startInteractiveRestore,
+  CONFIRM_PROMPT,
 } from './operator.ts';
 
 /** What a restore of one node checks before it reports success. */
@@ -30,7 +30,7 @@ const SURE = ['--replace-healthy', '--yes'];
 async function fillUntilFull(node: FakeNode, nameKey: (index: number) => string): Promise<void> {
   const value = Buffer.alloc(MIB / 2).toString('base64');
   const put = (index: number) =>
-    askGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(nameKey(index)), value } }).then(
+    callGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(nameKey(index)), value } }).then(
       () => true,
       () => false,
     );
@@ -133,13 +133,13 @@ test('the same command takes over from one that waits at a prompt, and --before 
   await node.etcdctl('put', KEY, 'then');
   const older = await backUp(node);
   const second = Math.ceil(Date.now() / 1000) * 1000;
-  await until('the next second', () => Date.now() > second);
+  await waitUntil('the next second', () => Date.now() > second);
   await node.etcdctl('put', KEY, 'now');
   await backUp(node);
   assert.match(await restoreOn(node, 4, '--before', '2020-01-01', ...SURE), /no backup from before 2020/);
   const args = ['--before', new Date(second).toISOString(), '--replace-healthy'];
-  await using dropped = await typeOn(node, ...args);
-  await dropped.expect(YES);
+  await using dropped = await startInteractiveRestore(node, ...args);
+  await dropped.expect(CONFIRM_PROMPT);
   assert.match(await restoreOn(node, 0, ...args, '--yes'), new RegExp(`^restored ${older}`, 'm'));
   assert.match(await dropped.expectExit(6), /has taken over/);
   await assertOneCluster([node], 'then');
@@ -150,7 +150,7 @@ test('a single member that lost its data and started empty is restored without -
   await node.etcdctl('put', KEY, 'first');
   await node.etcdctl('put', KEY, 'then');
   const good = await backUp(node);
-  await using refused = await typeOn(node);
+  await using refused = await startInteractiveRestore(node);
   assert.match(await refused.expectExit(5), /is healthy/);
   await loseDisk(node);
   node.resume();
@@ -158,9 +158,9 @@ test('a single member that lost its data and started empty is restored without -
   // Runs go on, so the newest backup is one of the empty cluster.
   await backUp(node);
   assert.match(await restoreOn(node, 2, 'latest', '--replace-healthy'), new RegExp(`warning: .*${good}`));
-  await using terminal = await typeOn(node);
+  await using terminal = await startInteractiveRestore(node);
   await terminal.answer(/it has lost its data[^]*Type its number or name \[2\]/, '');
-  await terminal.answer(YES, 'yes');
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
   await terminal.expectExit(0);
   assert.equal(await readKey(node), 'then');
 });
@@ -174,7 +174,7 @@ test('a restore of a much smaller backup is not a loss of data', async () => {
   await backUp(node);
   await restoreOn(node, 0, small, '--replace-healthy', '--yes');
   await backUp(node);
-  const { backups } = await jsonOf(['list'], nodeStore(node));
+  const { backups } = await runJson(['list'], buildNodeEnv(node));
   assert.deepEqual(
     backups.map(({ held }: { held?: string }) => held),
     [undefined, undefined],

@@ -7,7 +7,7 @@ import { Connection } from '../../../src/etcd/client/connection.ts';
 import { openSnapshot } from '../../../src/etcd/snapshot/snapshot.ts';
 import { viewBytes } from '../../../src/util/streams.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
-import { never } from '../../support/stores/file-store.ts';
+import { neverAbort } from '../../support/stores/file-store.ts';
 import { deleteAll, fill } from '../../support/etcd/fill.ts';
 
 const MIB = 2 ** 20;
@@ -16,9 +16,9 @@ const TRAILER_BYTES = 32;
 /** Takes a snapshot, and compares all reports of its size. */
 async function assertSizesFit(cluster: Cluster, state: string): Promise<void> {
   const { etcd } = loadConfig(cluster.env);
-  const connection = new Connection(cluster.endpoints, etcd, never());
+  const connection = new Connection(cluster.endpoints, etcd, neverAbort());
   try {
-    const snapshot = await openSnapshot(connection, await cluster.member(0).status(), never());
+    const snapshot = await openSnapshot(connection, await cluster.member(0).status(), neverAbort());
     const { announcedBytes, status } = snapshot;
     const head = createMetaReader();
     let came = 0;

@@ -2,10 +2,15 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { BASES, type BaseName } from '../../support/bolt/bases.ts';
-import { withChecksum } from '../../support/bolt/file.ts';
-import { makeDatabase, type Recipe, startJudge, type Verdict } from '../../support/bolt/maker.ts';
-import { treeOf } from '../../support/bolt/tree.ts';
+import { SMALL_RECIPES, type RecipeName } from '../../support/bolt/recipes.ts';
+import { appendChecksum } from '../../support/bolt/file.ts';
+import {
+  createDatabase,
+  type Recipe,
+  startReferenceChecker,
+  type Verdict,
+} from '../../support/bolt/maker.ts';
+import { parseTree } from '../../support/bolt/tree.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -17,12 +22,12 @@ const sum = ({ keys }: Verdict): number => Object.values(keys).reduce((all, coun
 
 test('etcdutl 3.6 and 3.5 accept every base database, and their counts match those of the maker', async (t) => {
   await using folder = await scratchFolder('made');
-  for (const [name, recipe] of Object.entries<Recipe>(BASES)) {
+  for (const [name, recipe] of Object.entries<Recipe>(SMALL_RECIPES)) {
     await t.test(name, async () => {
-      const { file, holds } = await makeDatabase(recipe);
+      const { file, holds } = await createDatabase(recipe);
       assert.deepEqual([holds.structure, holds.values], [[], []]);
       const path = join(folder.path, name);
-      await writeFile(path, withChecksum(file));
+      await writeFile(path, appendChecksum(file));
       // 3.6 counts keys that exist, 3.5 every key of every bucket.
       const status = async (version: '3.5' | '3.6'): Promise<{ revision: number; totalKey: number }> =>
         JSON.parse(await runProgram(await etcdutl(version), ['snapshot', 'status', path, '-w', 'json']));
@@ -35,12 +40,12 @@ test('etcdutl 3.6 and 3.5 accept every base database, and their counts match tho
 
 test('etcd runs on the restored base databases', async (t) => {
   await using folder = await scratchFolder('made');
-  const restored: BaseName[] = ['deep', 'halfCompacted', 'freelist'];
+  const restored: RecipeName[] = ['deep', 'halfCompacted', 'freelist'];
   for (const name of restored) {
     await t.test(name, async () => {
-      const { file, holds } = await makeDatabase(BASES[name]);
+      const { file, holds } = await createDatabase(SMALL_RECIPES[name]);
       const path = join(folder.path, name);
-      await writeFile(path, withChecksum(file));
+      await writeFile(path, appendChecksum(file));
       await using cluster = await restoreSnapshot(path);
       const [member] = cluster.members;
       assert.equal((await member?.status())?.revision, holds.revision);
@@ -49,11 +54,11 @@ test('etcd runs on the restored base databases', async (t) => {
 });
 
 test('the same recipe gives the same database content', async () => {
-  const [one, other] = [await makeDatabase(BASES.usual), await makeDatabase(BASES.usual)];
+  const [one, other] = [await createDatabase(SMALL_RECIPES.usual), await createDatabase(SMALL_RECIPES.usual)];
   assert.deepEqual(one.holds, other.holds);
 });
 
-const treeIn = async (name: BaseName) => treeOf((await makeDatabase(BASES[name])).file);
+const treeIn = async (name: RecipeName) => parseTree((await createDatabase(SMALL_RECIPES[name])).file);
 
 test('each base database has the structure that it is meant to test', async () => {
   const deep = await treeIn('deep');
@@ -74,9 +79,9 @@ test('each base database has the structure that it is meant to test', async () =
 });
 
 test('the bbolt checker gives its reason, and continues after a file that crashes it', async () => {
-  await using judge = await startJudge();
-  const { file, holds } = await makeDatabase(BASES.usual);
-  const { live, pageSize } = treeOf(file);
+  await using judge = await startReferenceChecker();
+  const { file, holds } = await createDatabase(SMALL_RECIPES.usual);
+  const { live, pageSize } = parseTree(file);
   const branch = live.find(({ isLeaf }) => !isLeaf);
   assert.ok(branch?.elements[1]);
   const cycle = Buffer.from(file);

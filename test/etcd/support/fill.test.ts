@@ -7,7 +7,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { deleteAll, fill, fillRevisions } from '../../support/etcd/fill.ts';
 import { readKeys } from '../../support/etcd/read-keys.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { settledSize } from '../../support/etcd/settled-size.ts';
+import { waitForStableSize } from '../../support/etcd/stable-size.ts';
 
 test('fill writes live keys and history', async () => {
   await using cluster = await startCluster({ tls: true });
@@ -15,7 +15,7 @@ test('fill writes live keys and history', async () => {
   const all = await readKeys(cluster, '/registry/');
   assert.equal(all.size, 300);
   assert.ok([...all.values()].every(({ version, value }) => version === 4 && value.length === 10_000));
-  const size = await settledSize(cluster); // what etcd has not committed yet does not count
+  const size = await waitForStableSize(cluster); // what etcd has not committed yet does not count
   assert.ok(size > 4 * 300 * 10_000, `${size} bytes`);
 
   await deleteAll(cluster);

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { generatedDatabase } from '../../support/bolt/generated-database.ts';
+import { generateDatabase } from '../../support/bolt/generated-database.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { etcdutl } from '../../support/tools/tools.ts';
@@ -13,7 +13,7 @@ const KEYS = 1000;
 
 test('etcd accepts a generated database', async () => {
   await using folder = await scratchFolder('generated');
-  const database = generatedDatabase(BYTES, KEYS);
+  const database = generateDatabase(BYTES, KEYS);
   const file = join(folder.path, 'generated.db');
   const hash = createHash('sha256');
   {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { changeReader } from '../../random/member-logs.ts';
+import { createChangeReader } from '../../random/member-logs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 
 test('a compaction that a new member replays is not a new change', async () => {
   await using cluster = await startCluster();
-  const readChanges = changeReader();
+  const readChanges = createChangeReader();
   const compactions = async () =>
     (await readChanges(cluster.members)).map(({ member, revision }) => `${member} ${revision}`).toSorted();
   for (const value of ['a', 'b', 'c']) await cluster.etcdctl('put', 'key', value);

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { ageKey } from '../../support/backups/age.ts';
+import { createAgeKey } from '../../support/backups/age.ts';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { startPushgateway } from '../../support/tools/pushgateway.ts';
@@ -13,18 +13,18 @@ import { type JobResult, runJob } from '../../support/process/run-job.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { startS3 } from '../../support/stores/s3-server.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
-import { type Built, builtBundle } from './built.ts';
+import { type Bundle, buildBundle } from './build-bundle.ts';
 
 /** Each command loads code of its own: what the bundle does with it is what the sources do. */
 
 const stack = new AsyncDisposableStack();
-let built: Built;
+let built: Bundle;
 let backedUp: BackedUpCluster;
 let out: Scratch;
 let names: string[];
 
 before(async () => {
-  built = stack.use(await builtBundle());
+  built = stack.use(await buildBundle());
   out = stack.use(await scratchFolder('out'));
   backedUp = stack.use(await startBackedUpCluster());
   await fill(backedUp.cluster, { keys: 50, valueBytes: 1000, prefix: '/registry/secrets/' });
@@ -122,7 +122,7 @@ test('the bundled browse reports what is missing', async () => {
 test('the bundle writes an encrypted backup to a bucket, and its metrics to both sinks', async () => {
   await using s3 = await startS3();
   await using gateway = await startPushgateway();
-  const key = await ageKey(out.path, 'key');
+  const key = await createAgeKey(out.path, 'key');
   const textfile = join(out.path, 'etcd.prom');
   const store = {
     ...s3.env(),

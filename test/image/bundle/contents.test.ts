@@ -11,15 +11,15 @@ import { runJob } from '../../support/process/run-job.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { findLicense } from '../find-license.ts';
-import { type Built, builtBundle } from './built.ts';
+import { type Bundle, buildBundle } from './build-bundle.ts';
 
 const NATIVE = /^node_modules\/@node-rs\/crc32/;
 const MAX_BYTES = 6 * 2 ** 20;
 
-let built: Built;
+let built: Bundle;
 
 before(async () => {
-  built = await builtBundle();
+  built = await buildBundle();
 });
 after(() => built[Symbol.asyncDispose]());
 

@@ -1,9 +1,9 @@
 import { after } from 'node:test';
-import { testWholeRun } from '../../support/run/full-run.ts';
-import { builtBundle } from './built.ts';
+import { testFullRun } from '../../support/run/full-run.ts';
+import { buildBundle } from './build-bundle.ts';
 
-const built = await builtBundle();
+const built = await buildBundle();
 after(() => built[Symbol.asyncDispose]());
 process.env.JOB_SCRIPT = built.main;
 
-testWholeRun({ version: '3.6', size: 1, security: 'TLS' });
+testFullRun({ version: '3.6', size: 1, security: 'TLS' });

@@ -4,7 +4,7 @@ import type { Member } from '../../support/etcd/member.ts';
 import { restoreInto } from '../../support/etcd/restore-data.ts';
 import type { EtcdVersion } from '../../support/tools/tools.ts';
 import type { Fault } from '../fault.ts';
-import { callGateway, runningMembers, type Testbed } from '../testbed.ts';
+import { callMember, listRunningMembers, type Testbed } from '../testbed.ts';
 
 const NEXT = new Map<EtcdVersion, EtcdVersion>([
   ['3.5', '3.6'],
@@ -35,7 +35,7 @@ export async function removeMember(testbed: Testbed, member: Member): Promise<vo
 
 /** Tries one member after another, because a learner refuses, and an election can lose the request. */
 async function requestRemoval(testbed: Testbed, { id, name }: Member): Promise<void> {
-  const others = runningMembers(testbed).filter((member) => !testbed.strays.has(member));
+  const others = listRunningMembers(testbed).filter((member) => !testbed.strays.has(member));
   let cause: unknown;
   for (const other of [...others, ...others]) {
     try {
@@ -52,21 +52,21 @@ async function requestRemoval(testbed: Testbed, { id, name }: Member): Promise<v
 export const MEMBER_FAULTS: Record<string, Fault> = {
   'member stopped': {
     async begin({ testbed }, random) {
-      const member = random.pick(runningMembers(testbed));
+      const member = random.pick(listRunningMembers(testbed));
       await member.stop();
       return () => startAgain(member);
     },
   },
   'member killed': {
     async begin({ testbed }, random) {
-      const member = random.pick(runningMembers(testbed));
+      const member = random.pick(listRunningMembers(testbed));
       await member.kill();
       return () => startAgain(member);
     },
   },
   'member paused': {
     async begin({ testbed }, random) {
-      const member = random.pick(runningMembers(testbed));
+      const member = random.pick(listRunningMembers(testbed));
       await member.pause();
       return () => member.resume();
     },
@@ -74,7 +74,7 @@ export const MEMBER_FAULTS: Record<string, Fault> = {
   'member upgraded': {
     fits: ({ version, failPoints }) => version !== '3.7' && !failPoints,
     async begin({ testbed }, random) {
-      const member = random.pick(runningMembers(testbed));
+      const member = random.pick(listRunningMembers(testbed));
       const version = getNextVersion(member);
       if (version === undefined || testbed.cluster.members.some((other) => other.version !== member.version))
         return;
@@ -96,13 +96,13 @@ export const MEMBER_FAULTS: Record<string, Fault> = {
   'member removed': {
     changesMembers: true,
     fits: hasSeveralMembers,
-    begin: ({ testbed }, random) => removeMember(testbed, random.pick(runningMembers(testbed))),
+    begin: ({ testbed }, random) => removeMember(testbed, random.pick(listRunningMembers(testbed))),
   },
   'member restored alone': {
     changesMembers: true,
     fits: hasSeveralMembers,
     async begin({ testbed }, random) {
-      const member = random.pick(runningMembers(testbed));
+      const member = random.pick(listRunningMembers(testbed));
       const file = join(testbed.cluster.folder, 'restored.db');
       await member.etcdctl('snapshot', 'save', file);
       testbed.strays.add(member);
@@ -119,8 +119,8 @@ export const MEMBER_FAULTS: Record<string, Fault> = {
     fits: hasSeveralMembers,
     async begin({ testbed }, random) {
       const leader = await testbed.cluster.leader();
-      const target = random.pick(runningMembers(testbed).filter((member) => member !== leader));
-      await callGateway(testbed, leader, 'maintenance/transfer-leadership', {
+      const target = random.pick(listRunningMembers(testbed).filter((member) => member !== leader));
+      await callMember(testbed, leader, 'maintenance/transfer-leadership', {
         targetID: BigInt(`0x${target.id}`).toString(),
       });
     },

@@ -1,4 +1,4 @@
-import type { LostAnswer } from '../../support/proxies/call-proxy.ts';
+import type { LostResponse } from '../../support/proxies/call-proxy.ts';
 import type { Fault } from '../fault.ts';
 
 /** The calls whose lost responses matter most, because they change something. */
@@ -21,7 +21,7 @@ export const RESPONSE_FAULTS: Record<string, Fault> = {
     fits: ({ callsSeen }) => callsSeen,
     begin({ testbed }, random) {
       const method = random.pick(METHODS);
-      const how = random.pick<LostAnswer>(['cut', 'cancel', 'goaway']);
+      const how = random.pick<LostResponse>(['cut', 'cancel', 'goaway']);
       let left = random.pick([1, 1, 1, 2, 5]);
       for (const proxy of testbed.calls.values())
         proxy.before(method, () => {

@@ -7,12 +7,14 @@ import type { Attempt, Fault } from '../fault.ts';
 import { CLUSTER } from '../shape.ts';
 import type { FolderStorage } from '../storage.ts';
 
-const inFolder = (begin: (storage: FolderStorage) => ReturnType<Fault['begin']>): Fault => ({
+const defineDirectoryFault = (begin: (storage: FolderStorage) => ReturnType<Fault['begin']>): Fault => ({
   fits: ({ store }) => store === 'folder',
   begin: ({ testbed }) => (testbed.storage.kind === 'folder' ? begin(testbed.storage) : undefined),
 });
 
-const inBucket = (begin: (storage: BucketStorage, random: Random) => ReturnType<Fault['begin']>): Fault => ({
+const defineBucketFault = (
+  begin: (storage: BucketStorage, random: Random) => ReturnType<Fault['begin']>,
+): Fault => ({
   fits: ({ store }) => store !== 'folder',
   begin: ({ testbed }: Attempt, random) =>
     testbed.storage.kind === 'folder' ? undefined : begin(testbed.storage, random),
@@ -23,23 +25,23 @@ const toRequests = (
   part: number,
   faultFor: (request: BucketRequest, random: Random, storage: BucketStorage) => RequestFault | undefined,
 ) =>
-  inBucket((storage, random) => {
+  defineBucketFault((storage, random) => {
     storage.fail((request) => (random.next() < part ? faultFor(request, random, storage) : undefined));
     return () => storage.fail();
   });
 
 export const STORE_FAULTS: Record<string, Fault> = {
-  'disk of the store full': inFolder(async ({ mount }) => {
+  'disk of the store full': defineDirectoryFault(async ({ mount }) => {
     const ballast = join(mount.path, 'ballast');
     const { bavail, bsize } = await statfs(mount.path);
     await writeFile(ballast, Buffer.alloc(bavail * bsize)).catch(() => undefined); // the run was faster
     return () => rm(ballast, { force: true });
   }),
-  'store read-only': inFolder(async ({ mount }) => {
+  'store read-only': defineDirectoryFault(async ({ mount }) => {
     await mount.remount('ro').catch(() => undefined); // refused while a file is being written
     return () => mount.remount('rw');
   }),
-  'store gone': inFolder(async ({ folder, mount }) => {
+  'store gone': defineDirectoryFault(async ({ folder, mount }) => {
     const away = `${folder}.away`;
     await rename(folder, away).catch(() => undefined); // no run has made it yet
     return async () => {
@@ -52,7 +54,7 @@ export const STORE_FAULTS: Record<string, Fault> = {
       await rm(away, { recursive: true, force: true });
     };
   }),
-  'store down': inBucket((storage) => storage.stop()),
+  'store down': defineBucketFault((storage) => storage.stop()),
   'store slow': toRequests(1, (_, random) => ({ kind: 'delay', ms: random.below(400) })),
   'store busy': toRequests(0.6, (_request, _random, { busy }) => busy),
   'store cut in the middle': toRequests(0.6, (_, random) => ({

@@ -1,9 +1,9 @@
 import { startAzure } from '../../support/stores/azure-server.ts';
 import type { Fault } from '../../support/proxies/fault-proxy.ts';
-import { conformance, type Root } from '../conformance.ts';
+import { testConformance, type Root } from '../conformance.ts';
 import { openAzure } from './setup.ts';
 
-conformance('Azure Blob Storage', startRoot);
+testConformance('Azure Blob Storage', startRoot);
 
 const FOLDER = 'etcd/prod/';
 

@@ -8,7 +8,7 @@ import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { openAzureStore } from '../../../src/storage/azure/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { type AzureServer, CONTAINER, startAzure } from '../../support/stores/azure-server.ts';
-import { never, refusedAs } from '../../support/stores/file-store.ts';
+import { neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { loadX509 } from '../../support/tls/x509.ts';
 import { startTokenMock, type TokenMock } from '../cloud-tokens.ts';
@@ -42,7 +42,7 @@ describe('the credentials for Azure Blob Storage', () => {
   function open(credentials: AzureCredentials): Store {
     const access = { endpoint: `${server.proxy.url}/devstoreaccount1`, credentials };
     const config = { ...parseAzureStore(`azblob://${CONTAINER}`), access };
-    return openAzureStore({ config, cluster: 'prod', signal: never() });
+    return openAzureStore({ config, cluster: 'prod', signal: neverAbort() });
   }
 
   const sent = () => server.proxy.requests.map(({ headers }) => headers.authorization);
@@ -139,12 +139,12 @@ describe('the credentials for Azure Blob Storage', () => {
     mock.answers = [refusal('invalid_client', 'AADSTS7000222: expired\r\nTrace ID: 1')];
     await assert.rejects(
       store.list(),
-      refusedAs('access', /does not accept the secret or the token .*expired\)/),
+      isStoreError('access', /does not accept the secret or the token .*expired\)/),
     );
     mock.answers = [refusal('invalid_request', 'AADSTS700213: No matching federated identity record found')];
     await assert.rejects(
       store.list(),
-      refusedAs('access', /no federated credential of the identity matches/),
+      isStoreError('access', /no federated credential of the identity matches/),
     );
     assert.deepEqual(sent(), []);
   });
@@ -153,7 +153,7 @@ describe('the credentials for Azure Blob Storage', () => {
     server.proxy.reset();
     const key = Buffer.alloc(64, 'wrong');
     const store = open({ kind: 'key', account: 'devstoreaccount1', key });
-    await assert.rejects(store.prepare(), refusedAs('access', /does not accept the credentials/));
+    await assert.rejects(store.prepare(), isStoreError('access', /does not accept the credentials/));
     assert.deepEqual(await server.names(), []);
   });
 });

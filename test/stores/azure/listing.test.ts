@@ -1,7 +1,7 @@
-import { listing } from '../cloud-listing.ts';
+import { testListing } from '../cloud-listing.ts';
 import { openAzure } from './setup.ts';
 
-listing('Azure Blob Storage', {
+testListing('Azure Blob Storage', {
   type: 'application/xml',
   write: ({ names = [], size, next }) => {
     const length = size === undefined ? '' : `<Content-Length>${size}</Content-Length>`;

@@ -3,7 +3,7 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { RetainedError, type Store } from '../../../src/storage/store.ts';
 import { type AzureServer, startAzure } from '../../support/stores/azure-server.ts';
 import type { Fault } from '../../support/proxies/fault-proxy.ts';
-import { collect, failsWith, NAME, refusedAs } from '../../support/stores/file-store.ts';
+import { collect, isBackupFailure, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import { openAzure } from './setup.ts';
 
 const refusal = (status: number, code: string): Fault => ({ kind: 'answer', status, code });
@@ -24,7 +24,7 @@ describe('what Azure Blob Storage refuses', () => {
 
   test('a missing Azure container is reported', async () => {
     const other = openAzure(server.proxy.url, { container: 'other' });
-    await assert.rejects(other.prepare(), refusedAs('no-store', /the container does not exist/));
+    await assert.rejects(other.prepare(), isStoreError('no-store', /the container does not exist/));
   });
 
   for (const [headers, why, until] of [
@@ -45,7 +45,7 @@ describe('what Azure Blob Storage refuses', () => {
       await assert.rejects(store.remove(NAME), (error) => {
         assert.ok(error instanceof RetainedError);
         assert.deepEqual(error.until, until && new Date(until));
-        return failsWith(why)(error);
+        return isBackupFailure(why)(error);
       });
     });
   }
@@ -80,8 +80,8 @@ describe('what Azure Blob Storage refuses', () => {
 
   test("a web server's 404 does not count as a missing blob", async () => {
     server.proxy.fail(() => ({ kind: 'page', status: 404 }));
-    await assert.rejects(store.readText(NAME), refusedAs('not-a-store'));
-    await assert.rejects(store.remove(NAME), refusedAs('not-a-store'));
+    await assert.rejects(store.readText(NAME), isStoreError('not-a-store'));
+    await assert.rejects(store.remove(NAME), isStoreError('not-a-store'));
   });
 
   test('a blob that changes while it is read is refused', async () => {
@@ -90,7 +90,7 @@ describe('what Azure Blob Storage refuses', () => {
       if (operation !== 'read') return undefined;
       return count === 0 ? { kind: 'cut', at: 2_000_000 } : refusal(412, 'ConditionNotMet');
     });
-    await assert.rejects(collect(store.read(NAME)), refusedAs('changed'));
+    await assert.rejects(collect(store.read(NAME)), isStoreError('changed'));
   });
 
   test('a blob whose response was lost is stored once, and is recognised as ours', async () => {
@@ -109,7 +109,7 @@ describe('what Azure Blob Storage refuses', () => {
       await server.put(`etcd/prod/${NAME}`, 'another');
       return refusal(400, 'InvalidBlockList');
     });
-    await assert.rejects(file.flush(), refusedAs('taken', /another program wrote a blob with this name/));
+    await assert.rejects(file.flush(), isStoreError('taken', /another program wrote a blob with this name/));
     await file.discard();
     assert.equal(await store.readText(NAME), 'another');
   });
@@ -120,7 +120,7 @@ describe('what Azure Blob Storage refuses', () => {
         ? { kind: 'change', headers: { 'content-length': '3' } }
         : undefined,
     );
-    await assert.rejects(store.writeText(NAME, 'text'), refusedAs('damaged', /stored 3 of 4 bytes/));
+    await assert.rejects(store.writeText(NAME, 'text'), isStoreError('damaged', /stored 3 of 4 bytes/));
     assert.deepEqual(await server.names(), []);
   });
 });

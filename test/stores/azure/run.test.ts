@@ -2,11 +2,11 @@ import {
   ACCOUNT_KEY,
   type AzureRequest,
   CONTAINER,
-  connectionTo,
+  buildConnectionString,
   startAzure,
 } from '../../support/stores/azure-server.ts';
 import type { Fault, FaultRule } from '../../support/proxies/fault-proxy.ts';
-import { cloudRuns } from '../cloud-runs.ts';
+import { testCloudRuns } from '../cloud-runs.ts';
 
 const refusal = (status: number, code: string): Fault => ({ kind: 'answer', status, code });
 
@@ -18,7 +18,7 @@ const at =
 
 const DENIED = refusal(403, 'AuthorizationPermissionMismatch');
 
-cloudRuns<AzureRequest>('Azure Blob Storage', {
+testCloudRuns<AzureRequest>('Azure Blob Storage', {
   root: `azblob://${CONTAINER}`,
   start: startAzure,
   isPart: ({ operation }) => operation === 'block',
@@ -61,7 +61,7 @@ cloudRuns<AzureRequest>('Azure Blob Storage', {
     'a proxy that cannot be reached': {
       rule: () => undefined,
       env: {
-        AZURE_STORAGE_CONNECTION_STRING: connectionTo('http://azure.test:80'),
+        AZURE_STORAGE_CONNECTION_STRING: buildConnectionString('http://azure.test:80'),
         HTTP_PROXY: 'http://127.0.0.1:9',
       },
       says: /the proxy in HTTP_PROXY could not be reached/,

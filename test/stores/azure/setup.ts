@@ -2,8 +2,8 @@ import { parseConnectionString } from '../../../src/config/stores/azure-parsers.
 import { parseAzureStore } from '../../../src/config/stores/azure-store.ts';
 import { openAzureStore } from '../../../src/storage/azure/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { CONTAINER, connectionTo } from '../../support/stores/azure-server.ts';
-import { never } from '../../support/stores/file-store.ts';
+import { CONTAINER, buildConnectionString } from '../../support/stores/azure-server.ts';
+import { neverAbort } from '../../support/stores/file-store.ts';
 
 interface OpenOptions {
   cluster?: string;
@@ -14,11 +14,11 @@ interface OpenOptions {
 /** A store for the cluster `prod` below `etcd/`, by an emulator at that URL. */
 export function openAzure(
   url: string,
-  { cluster = 'prod', container = CONTAINER, signal = never() }: OpenOptions = {},
+  { cluster = 'prod', container = CONTAINER, signal = neverAbort() }: OpenOptions = {},
 ): Store {
   const config = {
     ...parseAzureStore(`azblob://${container}/etcd`),
-    access: parseConnectionString(connectionTo(url)),
+    access: parseConnectionString(buildConnectionString(url)),
   };
   return openAzureStore({ config, cluster, signal });
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path/posix';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { formatLocation } from '../../../src/config/stores/store.ts';
 import { Failure, toExitCode } from '../../../src/errors.ts';
-import { conformance } from '../conformance.ts';
+import { testConformance } from '../conformance.ts';
 import { openRoot } from './root.ts';
 
 /** `npm run test:bucket -- URL` runs the conformance suite against a real bucket, with the credentials of a run. */
@@ -23,7 +23,7 @@ try {
   // Reports a missing bucket or permission once, instead of in every test.
   await root.open().prepare();
   console.log(`Testing in ${location}. If you interrupt the tests, delete that prefix.`);
-  conformance(location, async () => root);
+  testConformance(location, async () => root);
 } catch (error) {
   if (!(error instanceof Failure)) throw error;
   console.error(error.message);

@@ -7,8 +7,8 @@ import type { ObjectStoreOptions } from '../../../src/storage/object-store/store
 import { createS3Client } from '../../../src/storage/s3/client.ts';
 import { openS3Store } from '../../../src/storage/s3/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { never } from '../../support/stores/file-store.ts';
-import { anyName, HOUR_MS, namesIn, type Root } from '../conformance/root.ts';
+import { neverAbort } from '../../support/stores/file-store.ts';
+import { acceptAnyName, HOUR_MS, listNames, type Root } from '../conformance/root.ts';
 
 type Bucket = Exclude<StoreConfig, { kind: 'file' }>;
 
@@ -27,7 +27,7 @@ export function openRoot(config: Bucket): Root {
   const toKey = (path: string) => join(config.prefix, String(testNumber), path);
 
   const openDirectory = (key: string) =>
-    openBucket({ config: { ...config, prefix: dirname(key) }, cluster: basename(key), signal: never() });
+    openBucket({ config: { ...config, prefix: dirname(key) }, cluster: basename(key), signal: neverAbort() });
 
   async function listUploads(): Promise<string[]> {
     const Prefix = toKey('prod/');
@@ -38,21 +38,21 @@ export function openRoot(config: Bucket): Root {
   async function clear(): Promise<void> {
     for (const key of usedDirectories) {
       const store = openDirectory(key);
-      for (const name of await namesIn(store)) await store.purge?.(name);
-      await store.removeLeftovers(-HOUR_MS, anyName);
+      for (const name of await listNames(store)) await store.purge?.(name);
+      await store.removeLeftovers(-HOUR_MS, acceptAnyName);
       usedDirectories.delete(key);
     }
     testNumber += 1;
   }
 
   return {
-    open({ cluster = 'prod', signal = never(), ...clock } = {}) {
+    open({ cluster = 'prod', signal = neverAbort(), ...clock } = {}) {
       const store = openBucket({ config: { ...config, prefix: toKey('') }, cluster, signal, ...clock });
       usedDirectories.add(toKey(cluster));
       return store;
     },
     remains: async () =>
-      [...(await namesIn(openDirectory(toKey('prod')))), ...(await listUploads())].toSorted(),
+      [...(await listNames(openDirectory(toKey('prod')))), ...(await listUploads())].toSorted(),
     async put(path, content) {
       const directory = dirname(toKey(path));
       usedDirectories.add(directory);

@@ -7,13 +7,13 @@ import { toManifestName, toReleaseName } from '../../../src/backup/catalog.ts';
 import { runRestore } from '../../etcd/restore/run-restore.ts';
 import { startAzure } from '../../support/stores/azure-server.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { forCopy } from '../../support/stores/copy-variables.ts';
-import { backupNameOf, runWithStore, storeOfDays } from '../../support/backups/kept-backups.ts';
+import { toCopyEnv } from '../../support/stores/copy-variables.ts';
+import { getBackupName, runWithStore, createDatedStore } from '../../support/backups/dated-store.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { startS3Proxy } from '../../support/proxies/s3-proxy.ts';
@@ -23,7 +23,7 @@ import { scratchFolder } from '../../support/util/scratch-folder.ts';
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
 const cluster = stack.use(await startCluster());
-const { store: source, earlier } = await storeOfDays(cluster, 1, 2, 3, 4, 5);
+const { store: source, earlier } = await createDatedStore(cluster, 1, 2, 3, 4, 5);
 stack.use(source);
 const [dataOnly = '', outdated = '', held = '', foreign = '', legacy = ''] = earlier;
 const readManifest = (name: string) => readFile(join(source.path, 'prod', toManifestName(name)), 'utf8');
@@ -102,7 +102,7 @@ for (const [title, bucket] of [
       CLUSTER_NAME: 'prod',
       BACKUP_STORE: source.path,
       BACKUP_COPY_STORE: bucket.url,
-      ...forCopy(bucket.env),
+      ...toCopyEnv(bucket.env),
     };
     const archive = async (...names: string[]) => {
       for (const name of names) await bucket.setArchived(name, true);
@@ -113,7 +113,7 @@ for (const [title, bucket] of [
       assertCommandEnded(await runCommand(['copy'], asCopy), 0);
       await bucket.put(toManifestName(legacy), await readManifest(legacy));
       await archive(...earlier, ...[outdated, held, foreign, legacy].map(toManifestName));
-      const { backups } = await jsonOf(['list'], env);
+      const { backups } = await runJson(['list'], env);
       const expected = earlier.map((name) => ({ name, complete: true, archived: true }));
       assert.partialDeepStrictEqual(backups, expected);
       assert.match(backups[2].held, /^before the upgrade/);
@@ -138,12 +138,12 @@ for (const [title, bucket] of [
         env,
       );
       assert.match(assertCommandEnded(restored, 4).stderr, bucket.advice);
-      const { backups } = await jsonOf(['verify', 'all'], env, 4);
+      const { backups } = await runJson(['verify', 'all'], env, 4);
       assert.partialDeepStrictEqual(
         backups,
         earlier.map((name) => ({ name, notVerified: true, archived: true })),
       );
-      const { failed } = await jsonOf(['copy'], { ...env, BACKUP_COPY_STORE: scratch.path }, 4);
+      const { failed } = await runJson(['copy'], { ...env, BACKUP_COPY_STORE: scratch.path }, 4);
       assert.equal(failed.length, earlier.length);
       for (const { problem } of failed) assert.match(problem, bucket.advice);
     });
@@ -151,7 +151,7 @@ for (const [title, bucket] of [
     test("archived backups are pruned, unless they are held, another cluster's or unknown", async () => {
       const result = await runWithStore(cluster, source, { ...env, BACKUP_KEEP_LAST: '1' });
       const { warnings } = assertRunEnded(result, 0, 'nothing-needed');
-      newest = backupNameOf(result);
+      newest = getBackupName(result);
       const kept = [legacy, foreign, held, newest].flatMap((name) => [
         `prod/${name}`,
         `prod/${toManifestName(name)}`,
@@ -167,7 +167,7 @@ for (const [title, bucket] of [
       assertCommandEnded(await runCommand(['release', held], env), 0);
       await archive(toReleaseName(held), newest, toManifestName(newest));
       const withCopy = { ...env, BACKUP_COPY_STORE: source.path };
-      assert.deepEqual((await jsonOf(['copy', held], withCopy)).present, [held]);
+      assert.deepEqual((await runJson(['copy', held], withCopy)).present, [held]);
       // Fails if the release did not arrive.
       await rm(join(source.path, 'prod', toReleaseName(held)));
       assertCommandEnded(await runCommand(['delete', held, '--yes'], env), 0);
@@ -177,8 +177,8 @@ for (const [title, bucket] of [
       await using scratch = await scratchFolder('archived');
       const file = join(scratch.path, 'db');
       for (const name of [newest, toManifestName(newest)]) await bucket.setArchived(name, false);
-      assert.equal((await jsonOf(['list'], env)).backups[0].archived, undefined);
-      const { manifest } = await jsonOf(['fetch', 'latest', file], env);
+      assert.equal((await runJson(['list'], env)).backups[0].archived, undefined);
+      const { manifest } = await runJson(['fetch', 'latest', file], env);
       await rm(file);
       await bucket.put(toManifestName(newest), JSON.stringify(manifest));
       await archive(toManifestName(newest));

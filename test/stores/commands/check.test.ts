@@ -6,7 +6,7 @@ import {
   PutObjectLockConfigurationCommand,
 } from '@aws-sdk/client-s3';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { startS3Proxy } from '../../support/proxies/s3-proxy.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
@@ -66,7 +66,7 @@ test('missing credentials and a line break in a key are named', async () => {
     2,
     /^failed configuration: AWS_SECRET_ACCESS_KEY /,
   );
-  const { code, stdout } = await tell(['check'], {
+  const { code, stdout } = await runInProcess(['check'], {
     ...env,
     AWS_ACCESS_KEY_ID: '',
     AWS_SECRET_ACCESS_KEY: '',
@@ -98,7 +98,7 @@ test('a store that may not delete fails only if retention needs that, and its pr
   await assertCheck(env, 5, /^failed store delete: .*s3:DeleteObject.*The probe .* remains$/);
   assert.match(await assertCheck({ ...env, BACKUP_KEEP_LAST: '0' }, 0), /ok store delete: not allowed/);
   assert.equal((await server.keys()).length, 2);
-  const { stdout } = await tell(['list', '-o', 'json'], { ...env, CLUSTER_NAME: '' });
+  const { stdout } = await runInProcess(['list', '-o', 'json'], { ...env, CLUSTER_NAME: '' });
   assert.deepEqual(JSON.parse(stdout), { backups: [] });
 });
 

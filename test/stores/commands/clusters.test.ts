@@ -3,7 +3,7 @@ import { cp, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { RELEASED_STORE } from '../../support/backups/released-store.ts';
-import { assertCommandRefused, jsonOf } from '../../support/process/run-command.ts';
+import { assertCommandRefused, runJson } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 test('a directory without a backup is not a cluster', async () => {
@@ -22,7 +22,7 @@ test('a directory without a backup is not a cluster', async () => {
   await assertCommandRefused(['list'], env, 0, /there is no backup of any cluster in the store/);
   await cp(RELEASED_STORE, scratch.path, { recursive: true });
   for (const command of ['list', 'history', 'usage', 'verify'])
-    assert.equal((await jsonOf([command], env, command === 'verify' ? 2 : 0)).cluster, 'prod');
+    assert.equal((await runJson([command], env, command === 'verify' ? 2 : 0)).cluster, 'prod');
   const words = /no backup in .*\/other, but .*prod: check/;
   await assertCommandRefused(['list'], { ...env, CLUSTER_NAME: 'other' }, 0, words);
 });

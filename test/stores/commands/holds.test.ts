@@ -5,31 +5,31 @@ import { join } from 'node:path';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
 import { parseBackupName, toReleaseName } from '../../../src/backup/catalog.ts';
 import {
-  DAY,
-  inventedManifest,
+  DAY_MS,
+  fakeManifest,
   type ManifestChanges,
-  putInvented,
-} from '../../support/backups/invented-manifests.ts';
+  putFakeBackups,
+} from '../../support/backups/fake-manifests.ts';
 import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { runOnTerminal } from '../../support/process/on-terminal.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { type S3Server, startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 
 const HOLD = 'before 1.37';
 const NOW = Date.now();
 
-const ago = (days: number): number => NOW - days * DAY;
+const ago = (days: number): number => NOW - days * DAY_MS;
 
 /** Newest first: the third one is held. The last two are of other months. */
 const BACKUPS = [0.5, 1.5, 2.5, 40, 80].map((days, index) =>
-  inventedManifest({ at: ago(days), revision: 900 - index, ...(index === 2 && { hold: HOLD }) }),
+  fakeManifest({ at: ago(days), revision: 900 - index, ...(index === 2 && { hold: HOLD }) }),
 );
 const [NEWEST = '', SECOND = '', HELD = '', OLDER = '', OLDEST = ''] = BACKUPS.map(({ name }) => name);
 const filesOf = (...names: string[]): string[] => names.flatMap((name) => [name, `${name}.json`]).toSorted();
@@ -43,11 +43,11 @@ interface Place extends AsyncDisposable {
 async function folder(...more: ManifestChanges[]): Promise<Place & { path: string }> {
   const scratch = await scratchFolder('holds');
   const path = join(scratch.path, 'prod');
-  await putInvented(path, [...BACKUPS, ...more.map(inventedManifest)]);
+  await putFakeBackups(path, [...BACKUPS, ...more.map(fakeManifest)]);
   return {
     path,
     env: { BACKUP_STORE: `file://${scratch.path}` },
-    files: () => filesBelow(path),
+    files: () => listFiles(path),
     [Symbol.asyncDispose]: scratch[Symbol.asyncDispose],
   };
 }
@@ -77,7 +77,7 @@ for (const [kind, open] of [['a folder', folder] as const, ['a bucket', () => bu
     await using place = await open();
     const { env } = place;
     const heldIn = async () =>
-      (await jsonOf(['list'], env)).backups.flatMap(({ name, held }: { name: string; held?: string }) =>
+      (await runJson(['list'], env)).backups.flatMap(({ name, held }: { name: string; held?: string }) =>
         held === undefined ? [] : [[name, held]],
       );
     assert.deepEqual(await heldIn(), [[HELD, HOLD]]);
@@ -234,7 +234,7 @@ describe('delete', () => {
 test('a store that cannot be written is named by release and delete', async () => {
   await using scratch = await scratchFolder('read-only');
   await using mount = await mountTmpfs(join(scratch.path, 'store'), 'size=1m');
-  await putInvented(join(mount.path, 'prod'), BACKUPS);
+  await putFakeBackups(join(mount.path, 'prod'), BACKUPS);
   await mount.remount('ro');
   const env = { BACKUP_STORE: `file://${mount.path}` };
   const words = /the file system is read-only .*Mount the volume of the store read-write/;

@@ -7,7 +7,7 @@ import { ENCRYPTED, PLAIN, RELEASED_IDENTITY, RELEASED_STORE } from '../../suppo
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -29,7 +29,7 @@ describe('an encrypted backup without its key is not verified, and not called da
 
   test('verify ends with 2 for an encrypted backup without its key', async () => {
     for (const env of environments) {
-      const { backups } = await jsonOf(['verify', 'all'], env, 2);
+      const { backups } = await runJson(['verify', 'all'], env, 2);
       const [encrypted, ...others] = backups;
       assert.deepEqual([encrypted.name, encrypted.whole, encrypted.notVerified], [ENCRYPTED, false, true]);
       assert.match(encrypted.problem, words);
@@ -57,15 +57,15 @@ describe('an encrypted backup without its key is not verified, and not called da
   test('list, usage and history need no key for an encrypted backup', async () => {
     const { stderr } = assertCommandEnded(await runCommand(['list'], STORE), 0);
     assert.match(stderr, /1 is encrypted: .*BACKUP_AGE_IDENTITY_FILE/);
-    assert.equal((await jsonOf(['usage', ENCRYPTED], STORE)).source, 'manifest');
-    assert.equal((await jsonOf(['history'], STORE)).nights.length, 3);
+    assert.equal((await runJson(['usage', ENCRYPTED], STORE)).source, 'manifest');
+    assert.equal((await runJson(['history'], STORE)).nights.length, 3);
   });
 
   test('verify ends with 4 for a damaged backup beside one without its key', async () => {
     await using damaged = await scratchFolder('damaged');
     await cp(RELEASED_STORE, damaged.path, { recursive: true });
     await truncate(join(damaged.path, 'prod', PLAIN), 100);
-    const { backups } = await jsonOf(['verify', 'all'], { BACKUP_STORE: `file://${damaged.path}` }, 4);
+    const { backups } = await runJson(['verify', 'all'], { BACKUP_STORE: `file://${damaged.path}` }, 4);
     assert.deepEqual(
       backups.map(({ whole, notVerified }: Record<string, unknown>) => [whole, notVerified]),
       [
@@ -88,7 +88,7 @@ describe('an encrypted backup without its key is not verified, and not called da
     );
     await writeFile(path, changed, 'latin1');
     const env = { BACKUP_STORE: `file://${damaged.path}`, BACKUP_AGE_IDENTITY_FILE: RELEASED_IDENTITY };
-    const { backups } = await jsonOf(['verify', ENCRYPTED], env, 4);
+    const { backups } = await runJson(['verify', ENCRYPTED], env, 4);
     assert.match(backups[0].problem, /its age header was damaged in the store/);
   });
 });

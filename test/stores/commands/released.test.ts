@@ -10,7 +10,7 @@ import {
   RELEASED_STORE,
   ZSTD,
 } from '../../support/backups/released-store.ts';
-import { assertCommandEnded, jsonOf, runCommand } from '../../support/process/run-command.ts';
+import { assertCommandEnded, runJson, runCommand } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 // The store in test/support/released was written by an earlier release. Whatever it wrote has to stay readable.
@@ -21,7 +21,7 @@ const ALL = [ENCRYPTED, ZSTD, PLAIN];
 const namesIn = (backups: { name: string }[]): string[] => backups.map(({ name }) => name);
 
 test('list shows every backup of an earlier release as complete', async () => {
-  const { cluster, backups } = await jsonOf(['list'], ENV);
+  const { cluster, backups } = await runJson(['list'], ENV);
   assert.equal(cluster, 'prod');
   assert.deepEqual(namesIn(backups), ALL);
   for (const { name, complete, clusterId, rawBytes } of backups)
@@ -51,7 +51,7 @@ test('list -o wide has the columns of the first release, in their order, before 
 });
 
 test('verify finds each backup of an earlier release intact', async () => {
-  const { backups } = await jsonOf(['verify', 'all'], ENV);
+  const { backups } = await runJson(['verify', 'all'], ENV);
   assert.deepEqual(namesIn(backups), ALL);
   for (const { name, whole, structureChecked } of backups)
     assert.deepEqual([whole, structureChecked], [true, true], name);
@@ -61,7 +61,7 @@ test('fetch writes the snapshot of a backup of an earlier release', async () => 
   await using out = await scratchFolder('released');
   for (const name of ALL) {
     const file = join(out.path, name);
-    const { manifest } = await jsonOf(['fetch', name, file], ENV);
+    const { manifest } = await runJson(['fetch', name, file], ENV);
     const snapshot = await readFile(file);
     assert.equal(snapshot.length, manifest.raw.size + 32, name);
     assert.equal(hash('sha256', snapshot.subarray(0, -32)), manifest.raw.sha256, name);
@@ -71,7 +71,7 @@ test('fetch writes the snapshot of a backup of an earlier release', async () => 
 test('usage counts the content of each backup of an earlier release', async () => {
   const counted = await Promise.all(
     ALL.map(async (name) => {
-      const { total } = await jsonOf(['usage', name], ENV);
+      const { total } = await runJson(['usage', name], ENV);
       return [total.keys, total.revisions, total.liveBytes, total.historyBytes];
     }),
   );
@@ -83,14 +83,14 @@ test('usage counts the content of each backup of an earlier release', async () =
 });
 
 test('diff compares two backups of an earlier release', async () => {
-  const { created, changed, deleted } = await jsonOf(['diff', PLAIN, ENCRYPTED], ENV);
+  const { created, changed, deleted } = await runJson(['diff', PLAIN, ENCRYPTED], ENV);
   assert.deepEqual(created, ['/registry/configmaps/default/three']);
   assert.deepEqual(changed, ['/registry/configmaps/default/one']);
   assert.deepEqual(deleted, ['/registry/configmaps/default/two']);
 });
 
 test('history shows the runs of an earlier release', async () => {
-  const { nights, backups, leftOut } = await jsonOf(['history'], ENV);
+  const { nights, backups, leftOut } = await runJson(['history'], ENV);
   assert.deepEqual(namesIn(nights), ALL.toReversed());
   assert.deepEqual([backups, leftOut], [3, []]);
 });

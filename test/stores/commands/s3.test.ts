@@ -11,7 +11,7 @@ import { assertRunEnded } from '../../support/run/assertions.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
@@ -50,13 +50,13 @@ async function backUp(prefix: string, name: string): Promise<string> {
 test('backups in a bucket are listed, verified and fetched as from a directory', async () => {
   const name = await backUp('alone', 'prod');
   await using out = await scratchFolder('out');
-  const listed = await jsonOf(['list'], envFor('alone'));
+  const listed = await runJson(['list'], envFor('alone'));
   assert.equal(listed.cluster, 'prod');
   assert.equal(listed.backups[0].name, name);
   assert.ok(listed.backups[0].rawBytes > 0);
-  assert.equal((await jsonOf(['verify'], envFor('alone'))).backups[0].whole, true);
+  assert.equal((await runJson(['verify'], envFor('alone'))).backups[0].whole, true);
   const file = join(out.path, 'snapshot.db');
-  await jsonOf(['fetch', 'latest', file], envFor('alone'));
+  await runJson(['fetch', 'latest', file], envFor('alone'));
   assert.deepEqual(await readdir(out.path), ['snapshot.db']);
 });
 
@@ -69,7 +69,7 @@ test('several clusters in one bucket are named, and an empty bucket is reported'
     2,
     /2 clusters: set CLUSTER_NAME to one of blue, green/,
   );
-  assert.equal((await jsonOf(['list'], { ...envFor('shared'), CLUSTER_NAME: 'green' })).backups.length, 1);
+  assert.equal((await runJson(['list'], { ...envFor('shared'), CLUSTER_NAME: 'green' })).backups.length, 1);
   await assertCommandRefused(
     ['list'],
     { ...envFor('shared'), CLUSTER_NAME: 'red' },
@@ -101,7 +101,7 @@ test('commands accept an S3 server that sends chunked responses', async () => {
     operation === 'GetObject' ? { kind: 'change', headers: { 'content-length': undefined } } : undefined,
   );
   await backUp('chunked', 'prod');
-  const { backups } = await jsonOf(['verify'], envFor('chunked'));
+  const { backups } = await runJson(['verify'], envFor('chunked'));
   assert.equal(backups[0].whole, true);
   proxy.reset();
 });
@@ -118,7 +118,7 @@ test('a long list costs a bounded number of requests', async () => {
     }
   }
   proxy.reset();
-  assert.equal((await jsonOf(['list'], { ...envFor('long'), CLUSTER_NAME: 'prod' })).backups.length, 600);
+  assert.equal((await runJson(['list'], { ...envFor('long'), CLUSTER_NAME: 'prod' })).backups.length, 600);
   const lists = proxy.requests.filter(({ operation }) => operation.startsWith('List')).length;
   assert.ok(lists <= 3, `${lists} listings`);
   assert.ok(proxy.requests.length <= lists + 400, `${proxy.requests.length} requests`);

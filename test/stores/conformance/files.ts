@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { viewBytes, copyBytes } from '../../../src/util/streams.ts';
-import { collect, MIB, NAME, refusedAs } from '../../support/stores/file-store.ts';
-import { type Given, write } from './root.ts';
+import { collect, MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { type Fixture, write } from './root.ts';
 
-export function writing(given: Given): void {
+export function testWrites(given: Fixture): void {
   describe('a file', () => {
     test('a stored file appears under its name only when it is published, with all its bytes', async () => {
       const { store } = given();
@@ -13,7 +13,7 @@ export function writing(given: Given): void {
       const pending = await store.create(NAME);
       await pending.write(content);
       assert.deepEqual(await store.list(), []);
-      await assert.rejects(collect(store.read(NAME)), refusedAs('not-found'));
+      await assert.rejects(collect(store.read(NAME)), isStoreError('not-found'));
       await pending.flush();
       assert.ok((await collect(pending.read())).equals(content));
       await pending.publish();
@@ -77,7 +77,7 @@ export function writing(given: Given): void {
         await second.flush();
         await second.publish();
       };
-      await assert.rejects(publishSecond, refusedAs('taken', /the name is taken/));
+      await assert.rejects(publishSecond, isStoreError('taken', /the name is taken/));
       await second.discard();
       assert.deepEqual(await root.remains(), [NAME]);
       assert.equal(await store.readText(NAME), 'first');
@@ -98,7 +98,7 @@ export function writing(given: Given): void {
       const { store } = given();
       await assert.rejects(
         collect(store.read('none')),
-        refusedAs('not-found', /could not read .*none: it does not exist/),
+        isStoreError('not-found', /could not read .*none: it does not exist/),
       );
     });
 
@@ -112,7 +112,7 @@ export function writing(given: Given): void {
   });
 }
 
-export function discarding(given: Given): void {
+export function testDiscards(given: Fixture): void {
   describe('discard', () => {
     for (const until of ['created', 'written', 'flushed', 'published'] as const) {
       test(`discard leaves nothing of a file that was ${until}, however often`, async () => {

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { Store } from '../../../src/storage/store.ts';
-import { collect, NAME, refusedAs } from '../../support/stores/file-store.ts';
-import { anyName, type Given, HOUR_MS, namesIn, type Root } from './root.ts';
+import { collect, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { acceptAnyName, type Fixture, HOUR_MS, listNames, type Root } from './root.ts';
 
 const NO_NAMES = ['', '.', '..', '../outside', '/etc/passwd', 'a/b', 'nul\0'];
 
-export function names(given: Given): void {
+export function testNames(given: Fixture): void {
   describe('names', () => {
     test("every operation refuses a name that could lead out of the cluster's directory", async () => {
       const { root, store } = given();
       await root.put('outside', 'of another');
-      const refused = refusedAs('invalid-name', /is not a plain file name/);
+      const refused = isStoreError('invalid-name', /is not a plain file name/);
       for (const name of NO_NAMES) {
         await assert.rejects(store.create(name), refused);
         await assert.rejects(store.writeText(name, 'text'), refused);
@@ -52,7 +52,7 @@ export function names(given: Given): void {
         await other.prepare();
         await other.writeText(NAME, other.location);
       }
-      assert.deepEqual(await namesIn(store), []);
+      assert.deepEqual(await listNames(store), []);
       assert.equal(await store.readText(NAME), undefined);
       await store.writeText(NAME, 'ours');
       await store.remove(NAME);
@@ -63,7 +63,7 @@ export function names(given: Given): void {
       const store = given().root.open({ cluster: 'never' });
       assert.deepEqual(await store.list(), []);
       await store.remove(NAME);
-      assert.deepEqual(await store.removeLeftovers(0, anyName), []);
+      assert.deepEqual(await store.removeLeftovers(0, acceptAnyName), []);
     });
   });
 }
@@ -73,7 +73,7 @@ const later = (root: Root, ms: number): Store => root.open({ now: () => Date.now
 
 const NO_LEFTOVERS = 'the service removes them by itself';
 
-export function leftovers(given: Given): void {
+export function testLeftovers(given: Fixture): void {
   describe('leftovers of a killed run', () => {
     test('a leftover of a killed run is not listed, and is removed once it is old enough', async (context) => {
       const { root, store } = given();
@@ -82,10 +82,10 @@ export function leftovers(given: Given): void {
       const [leftover = '', ...others] = await root.remains();
       assert.ok(leftover.includes(NAME) && others.length === 0);
       assert.deepEqual(await store.list(), []);
-      assert.deepEqual(await store.removeLeftovers(HOUR_MS, anyName), []);
-      assert.deepEqual(await later(root, -24 * HOUR_MS).removeLeftovers(HOUR_MS, anyName), []);
+      assert.deepEqual(await store.removeLeftovers(HOUR_MS, acceptAnyName), []);
+      assert.deepEqual(await later(root, -24 * HOUR_MS).removeLeftovers(HOUR_MS, acceptAnyName), []);
       assert.deepEqual(await root.remains(), [leftover]);
-      const [removed = ''] = await later(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, anyName);
+      const [removed = ''] = await later(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, acceptAnyName);
       assert.ok(removed.includes(NAME), removed);
       assert.deepEqual(await root.remains(), []);
     });
@@ -109,14 +109,14 @@ export function leftovers(given: Given): void {
       if (root.leave === undefined) return context.skip(NO_LEFTOVERS);
       await root.leave(NAME);
       const other = root.open({ cluster: 'pro', now: () => Date.now() + 2 * HOUR_MS });
-      assert.deepEqual(await other.removeLeftovers(HOUR_MS, anyName), []);
+      assert.deepEqual(await other.removeLeftovers(HOUR_MS, acceptAnyName), []);
       assert.equal((await root.remains()).length, 1);
     });
 
     test('removeLeftovers removes nothing but leftovers', async () => {
       const { root, store } = given();
       await store.writeText(NAME, 'text');
-      assert.deepEqual(await later(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, anyName), []);
+      assert.deepEqual(await later(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, acceptAnyName), []);
       assert.deepEqual(await root.remains(), [NAME]);
     });
   });

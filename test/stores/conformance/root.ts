@@ -20,10 +20,10 @@ export interface Root extends AsyncDisposable {
 }
 
 /** What the test at hand has: a root that holds nothing, and a store in it that is prepared. */
-export type Given = () => { root: Root; store: Store };
+export type Fixture = () => { root: Root; store: Store };
 
 export const HOUR_MS = 60 * 60 * 1000;
-export const anyName = (): boolean => true;
+export const acceptAnyName = (): boolean => true;
 
 /** Writes and publishes a file. */
 export async function write(store: Store, name: string, bytes: Uint8Array): Promise<void> {
@@ -33,5 +33,5 @@ export async function write(store: Store, name: string, bytes: Uint8Array): Prom
   await pending.publish();
 }
 
-export const namesIn = async (store: Store): Promise<string[]> =>
+export const listNames = async (store: Store): Promise<string[]> =>
   (await store.list()).map(({ name }) => name);

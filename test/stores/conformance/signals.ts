@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
 import type { Store } from '../../../src/storage/store.ts';
 import { collect, MIB, NAME } from '../../support/stores/file-store.ts';
-import { anyName, type Given, namesIn, write } from './root.ts';
+import { acceptAnyName, type Fixture, listNames, write } from './root.ts';
 
 /** Everything that a store can be asked for. */
 const CALLS: [name: string, call: (store: Store) => Promise<unknown>][] = [
@@ -15,10 +15,10 @@ const CALLS: [name: string, call: (store: Store) => Promise<unknown>][] = [
   ['read', (store) => collect(store.read(NAME))],
   ['readText', (store) => store.readText(NAME)],
   ['remove', (store) => store.remove(NAME)],
-  ['removeLeftovers', (store) => store.removeLeftovers(0, anyName)],
+  ['removeLeftovers', (store) => store.removeLeftovers(0, acceptAnyName)],
 ];
 
-export function signals(given: Given): void {
+export function testSignals(given: Fixture): void {
   const reason = new Error('that is enough');
 
   describe('the signal', () => {
@@ -86,7 +86,7 @@ export function signals(given: Given): void {
       await bounded.writeText(NAME, 'text');
       inner.abort(reason);
       await assert.rejects(bounded.list(), reason);
-      assert.deepEqual(await namesIn(store), [NAME]);
+      assert.deepEqual(await listNames(store), [NAME]);
       assert.equal(await other.readText(NAME), 'text');
       const last = new Error('for all of them');
       outer.abort(last);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { MIB, refusedAs } from '../../support/stores/file-store.ts';
-import { type Given, write } from './root.ts';
+import { MIB, isStoreError } from '../../support/stores/file-store.ts';
+import { type Fixture, write } from './root.ts';
 
-export function texts(given: Given): void {
+export function testSmallFiles(given: Fixture): void {
   describe('a text file', () => {
     test('a text file is written completely, and read back', async () => {
       const { root, store } = given();
@@ -22,7 +22,7 @@ export function texts(given: Given): void {
     test('a text file never overwrites another', async () => {
       const { root, store } = given();
       await store.writeText('text.json', 'first');
-      await assert.rejects(store.writeText('text.json', 'second'), refusedAs('taken'));
+      await assert.rejects(store.writeText('text.json', 'second'), isStoreError('taken'));
       assert.equal(await store.readText('text.json'), 'first');
       assert.deepEqual(await root.remains(), ['text.json']);
     });
@@ -32,7 +32,7 @@ export function texts(given: Given): void {
       await write(store, 'largest', Buffer.alloc(MIB, 'x'));
       assert.equal((await store.readText('largest'))?.length, MIB);
       await write(store, 'larger', Buffer.alloc(MIB + 1, 'x'));
-      await assert.rejects(store.readText('larger'), refusedAs('too-large', /too large for a manifest/));
+      await assert.rejects(store.readText('larger'), isStoreError('too-large', /too large for a manifest/));
     });
   });
 }

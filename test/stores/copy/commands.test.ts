@@ -3,9 +3,9 @@ import { cp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, afterEach, before, beforeEach, describe, test } from 'node:test';
 import { CONTAINER, startAzure } from '../../support/stores/azure-server.ts';
-import { forCopy } from '../../support/stores/copy-variables.ts';
+import { toCopyEnv } from '../../support/stores/copy-variables.ts';
 import { BUCKET, startGcs } from '../../support/stores/gcs-server.ts';
-import { inventedManifest, putInvented } from '../../support/backups/invented-manifests.ts';
+import { fakeManifest, putFakeBackups } from '../../support/backups/fake-manifests.ts';
 import {
   ENCRYPTED,
   PLAIN,
@@ -16,12 +16,12 @@ import {
 import {
   assertCommandEnded,
   assertCommandRefused,
-  jsonOf,
+  runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
 import { type S3Server, startS3 } from '../../support/stores/s3-server.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 import { flipMiddleBit } from '../../support/backups/three-backups.ts';
 import { etcdutl } from '../../support/tools/tools.ts';
 
@@ -39,14 +39,14 @@ const PLACES: Record<string, () => Promise<Place>> = {
     const scratch = await scratchFolder('copies');
     return {
       env: { BACKUP_COPY_STORE: `file://${scratch.path}` },
-      files: () => filesBelow(scratch.path),
+      files: () => listFiles(scratch.path),
       [Symbol.asyncDispose]: scratch[Symbol.asyncDispose],
     };
   },
   'an S3 bucket': async () => {
     const server = await startS3();
     return {
-      env: { ...forCopy(server.env()), BACKUP_COPY_STORE: `s3://${server.bucket}?forcePathStyle=true` },
+      env: { ...toCopyEnv(server.env()), BACKUP_COPY_STORE: `s3://${server.bucket}?forcePathStyle=true` },
       files: () => server.keys(),
       [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
     };
@@ -54,7 +54,7 @@ const PLACES: Record<string, () => Promise<Place>> = {
   'Google Cloud Storage': async () => {
     const server = await startGcs();
     return {
-      env: { ...forCopy(server.env), BACKUP_COPY_STORE: `gs://${BUCKET}` },
+      env: { ...toCopyEnv(server.env), BACKUP_COPY_STORE: `gs://${BUCKET}` },
       files: () => server.names(),
       [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
     };
@@ -62,7 +62,7 @@ const PLACES: Record<string, () => Promise<Place>> = {
   'Azure Blob Storage': async () => {
     const server = await startAzure();
     return {
-      env: { ...forCopy(server.env), BACKUP_COPY_STORE: `azblob://${CONTAINER}` },
+      env: { ...toCopyEnv(server.env), BACKUP_COPY_STORE: `azblob://${CONTAINER}` },
       files: () => server.names(),
       [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
     };
@@ -73,17 +73,17 @@ for (const [where, start] of Object.entries(PLACES)) {
   test(`backups are copied to ${where} without a key, and are intact there`, async () => {
     await using place = await start();
     const env = { ...place.env, BACKUP_STORE: `file://${RELEASED_STORE}` };
-    const first = await jsonOf(['copy'], env);
+    const first = await runJson(['copy'], env);
     assert.deepEqual([first.copied, first.present, first.failed, first.backups], [ALL, [], [], 3]);
-    assert.deepEqual(await place.files(), await filesBelow(RELEASED_STORE));
-    const { backups } = await jsonOf(['verify', 'all', '--store', 'copy'], { ...env, ...KEY });
+    assert.deepEqual(await place.files(), await listFiles(RELEASED_STORE));
+    const { backups } = await runJson(['verify', 'all', '--store', 'copy'], { ...env, ...KEY });
     assert.deepEqual(
       backups.map(({ name, whole }: { name: string; whole: boolean }) => [name, whole]),
       ALL.map((name) => [name, true]),
     );
-    const second = await jsonOf(['copy'], env);
+    const second = await runJson(['copy'], env);
     assert.deepEqual([second.copied, second.present, second.failed], [[], ALL, []]);
-    assert.deepEqual(await place.files(), await filesBelow(RELEASED_STORE));
+    assert.deepEqual(await place.files(), await listFiles(RELEASED_STORE));
   });
 }
 
@@ -119,7 +119,7 @@ describe('with two directories', () => {
 
   test('the last line of copy says how many backups are there, and whether one is missing', async () => {
     assert.match(await lastLine(0, PLAIN), /: 1, of which 1 were copied now\. 2 of 3 in .* are missing/);
-    await putInvented(join(second.path, 'prod'), [inventedManifest({ at: Date.now() - 1000 })]);
+    await putFakeBackups(join(second.path, 'prod'), [fakeManifest({ at: Date.now() - 1000 })]);
     assert.match(await lastLine(0), /: 4, of which 2 were copied now\. All backups of .* are there/);
     await rm(inFirst(`${PLAIN}.json`));
     assert.match(
@@ -137,7 +137,7 @@ describe('with two directories', () => {
   test('copy takes names, each once, and latest', async () => {
     assert.equal(await copy(PLAIN, 'latest', PLAIN), `${PLAIN} copied\n${ENCRYPTED} copied\n`);
     assert.deepEqual(
-      await filesBelow(second.path),
+      await listFiles(second.path),
       [PLAIN, ENCRYPTED].flatMap((name) => [`prod/${name}`, `prod/${name}.json`]),
     );
     await assertCommandRefused(['copy', 'tomorrow'], env, 2, /is not the name of a backup/);
@@ -157,7 +157,7 @@ describe('with two directories', () => {
     assert.equal(result.stdout, `${ENCRYPTED} copied\n${PLAIN} copied\n`);
     assert.match(result.stderr, new RegExp(`^${ZSTD} was not copied, .* is damaged in .*SHA-256`, 'm'));
     assert.match(result.stderr, /could not copy 1 of 3 backups.*: 2, of which 2 were copied now/);
-    assert.equal((await filesBelow(second.path)).length, 4, 'nothing is left of it');
+    assert.equal((await listFiles(second.path)).length, 4, 'nothing is left of it');
   });
 
   test('copy overwrites no copy that differs', async () => {
@@ -183,7 +183,7 @@ describe('with two directories', () => {
     const link = join(second.path, 'link');
     await symlink(first.path, link);
     await assertCommandRefused(['copy'], { ...env, BACKUP_COPY_STORE: link }, 4, /is the same location as/);
-    assert.deepEqual(await filesBelow(first.path), await filesBelow(RELEASED_STORE));
+    assert.deepEqual(await listFiles(first.path), await listFiles(RELEASED_STORE));
   });
 
   test('every reading command reads the copy', async () => {
@@ -191,14 +191,14 @@ describe('with two directories', () => {
     await rm(first.path, { recursive: true });
     const from = ['--store', 'copy'];
     const location = join(second.path, 'prod');
-    const listed = await jsonOf(['list', ...from], env);
+    const listed = await runJson(['list', ...from], env);
     assert.deepEqual([listed.store, listed.backups.length], [location, 3]);
-    assert.equal((await jsonOf(['history', ...from], env)).store, location);
-    assert.equal((await jsonOf(['usage', ZSTD, ...from], env)).store, location);
-    assert.equal((await jsonOf(['verify', ...from], env)).store, location);
-    assert.deepEqual((await jsonOf(['diff', PLAIN, ENCRYPTED, ...from], env)).created.length, 1);
+    assert.equal((await runJson(['history', ...from], env)).store, location);
+    assert.equal((await runJson(['usage', ZSTD, ...from], env)).store, location);
+    assert.equal((await runJson(['verify', ...from], env)).store, location);
+    assert.deepEqual((await runJson(['diff', PLAIN, ENCRYPTED, ...from], env)).created.length, 1);
     const file = join(second.path, 'snapshot.db');
-    assert.equal((await jsonOf(['fetch', ZSTD, file, ...from], env)).store, location);
+    assert.equal((await runJson(['fetch', ZSTD, file, ...from], env)).store, location);
     const drill = await runCommand(['drill', ZSTD, ...from], {
       ...env,
       ETCDCTL_ENDPOINTS: 'http://127.0.0.1:9',
@@ -238,7 +238,7 @@ describe('with two directories', () => {
     }
     assert.equal(await copy('latest'), '', 'commands that change a store stay in the first one');
     await writeFile(inSecond(`${ENCRYPTED}.json`), '{');
-    assert.equal((await jsonOf(['fetch', 'latest', `${file}.1`], env)).manifest.name, ZSTD);
+    assert.equal((await runJson(['fetch', 'latest', `${file}.1`], env)).manifest.name, ZSTD);
   });
 
   test('latest comes from the first store, with a warning, if the second one cannot be read', async () => {
@@ -280,8 +280,8 @@ describe('with two directories', () => {
   });
 
   test('release and delete change one store, and copy carries a release over', async () => {
-    const held = inventedManifest({ at: Date.now() - 1000, hold: 'before 1.37' });
-    for (const { path } of [first, second]) await putInvented(join(path, 'prod'), [held]);
+    const held = fakeManifest({ at: Date.now() - 1000, hold: 'before 1.37' });
+    for (const { path } of [first, second]) await putFakeBackups(join(path, 'prod'), [held]);
     await copy();
     assertCommandEnded(await runCommand(['release', held.name], env), 0);
     await assertCommandRefused(['delete', '--yes', '--store', 'copy', held.name], env, 4, /it is held/);
@@ -291,7 +291,7 @@ describe('with two directories', () => {
       await readFile(inFirst(`${held.name}.released.json`)),
     );
     assertCommandEnded(await runCommand(['delete', '--yes', '--store', 'copy', PLAIN], env), 0);
-    assert.ok((await filesBelow(first.path)).includes(`prod/${PLAIN}`));
+    assert.ok((await listFiles(first.path)).includes(`prod/${PLAIN}`));
   });
 });
 
@@ -306,7 +306,7 @@ describe('a second store that is wrong', () => {
   test('an invalid second store is named by its own variables', async () => {
     const store = {
       ...ENV,
-      ...forCopy(server.env()),
+      ...toCopyEnv(server.env()),
       BACKUP_COPY_STORE: `s3://${server.bucket}?forcePathStyle=true`,
     };
     const wrongKey = { ...store, BACKUP_COPY_AWS_SECRET_ACCESS_KEY: 'wrong' };
@@ -351,6 +351,6 @@ describe('a second store that is wrong', () => {
       BACKUP_COPY_AWS_ENDPOINT_URL: url,
       BACKUP_COPY_AWS_REGION: 'us-east-1',
     };
-    assert.deepEqual((await jsonOf(['copy', 'latest'], env)).copied, [ENCRYPTED]);
+    assert.deepEqual((await runJson(['copy', 'latest'], env)).copied, [ENCRYPTED]);
   });
 });

@@ -5,13 +5,13 @@ import { after, test } from 'node:test';
 import { startAzure } from '../../support/stores/azure-server.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { forCopy } from '../../support/stores/copy-variables.ts';
+import { toCopyEnv } from '../../support/stores/copy-variables.ts';
 import { startGcs } from '../../support/stores/gcs-server.ts';
-import { assertCommandEnded, jsonOf, runCommand } from '../../support/process/run-command.ts';
+import { assertCommandEnded, runJson, runCommand } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { onlyBackup } from '../../support/backups/stored-backup.ts';
+import { readSingleBackup } from '../../support/backups/stored-backup.ts';
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
@@ -44,7 +44,7 @@ async function createSource() {
     DEFRAG_ENABLED: 'false',
   });
   assertCommandEnded(result, 0);
-  const { file, manifest } = await onlyBackup(join(folder.path, 'source'));
+  const { file, manifest } = await readSingleBackup(join(folder.path, 'source'));
   return { name: manifest.name, bytes: await readFile(file) };
 }
 
@@ -61,9 +61,9 @@ for (const from of ORDER) {
         BACKUP_STORE: KINDS[from].toUrl(from === 'file' ? 'source' : 'from-file'),
         ...KINDS[from].env,
         BACKUP_COPY_STORE: KINDS[to].toUrl(`from-${from}`),
-        ...forCopy(KINDS[to].env),
+        ...toCopyEnv(KINDS[to].env),
       };
-      const { copied, warnings = [] } = await jsonOf(['copy'], env);
+      const { copied, warnings = [] } = await runJson(['copy'], env);
       assert.deepEqual(copied, [source.name]);
       assert.match(warnings.join(), from === to && to !== 'file' ? /^both stores are / : /^$/);
       const file = join(folder.path, `${from}-${to}.db`);

@@ -7,16 +7,16 @@ import type { Report } from '../../../src/run/report.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { assertNoSecret, BACKUP_ONLY } from '../../support/stores/etcd-and-s3.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { forCopy } from '../../support/stores/copy-variables.ts';
+import { toCopyEnv } from '../../support/stores/copy-variables.ts';
 import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
-import { jsonOf } from '../../support/process/run-command.ts';
+import { runJson } from '../../support/process/run-command.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { type FaultRule, type S3Proxy, startS3Proxy } from '../../support/proxies/s3-proxy.ts';
-import { awsEnv, type S3Server, startS3 } from '../../support/stores/s3-server.ts';
+import { buildAwsEnv, type S3Server, startS3 } from '../../support/stores/s3-server.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
-import { until } from '../../support/util/until.ts';
-import { filesBelow } from '../../support/backups/stored-backup.ts';
+import { waitUntil } from '../../support/util/wait.ts';
+import { listFiles } from '../../support/backups/stored-backup.ts';
 
 /** Runs the job with a folder as its store and a bucket for the copies. */
 describe('a run with a second store', () => {
@@ -43,7 +43,7 @@ describe('a run with a second store', () => {
 
   /** Without a second store. */
   const NO_COPY = Object.fromEntries(
-    Object.keys({ ...forCopy(awsEnv('')), BACKUP_COPY_STORE: '' })
+    Object.keys({ ...toCopyEnv(buildAwsEnv('')), BACKUP_COPY_STORE: '' })
       .filter((name) => name.startsWith('BACKUP_COPY_'))
       .map((name) => [name, '']),
   );
@@ -54,7 +54,7 @@ describe('a run with a second store', () => {
     CLUSTER_NAME: 'prod',
     BACKUP_STORE: `file://${store.path}`,
     BACKUP_COPY_STORE: `s3://${server.bucket}/copies?forcePathStyle=true`,
-    ...forCopy(server.env(proxy.url)),
+    ...toCopyEnv(server.env(proxy.url)),
     ...extra,
   });
 
@@ -72,7 +72,7 @@ describe('a run with a second store', () => {
     if (rule) proxy.fail(rule);
     const report = await run(extra);
     assert.equal(report.copy?.status, 'failed');
-    assert.equal((await filesBelow(store.path)).length, 2, 'the backup is in the first store');
+    assert.equal((await listFiles(store.path)).length, 2, 'the backup is in the first store');
     const { reason } = report.copy;
     assert.ok(
       report.warnings.some((warning) => warning.includes(reason)),
@@ -89,7 +89,7 @@ describe('a run with a second store', () => {
       { copied: report.copy.copied, missing: report.copy.missing, backups: report.copy.backups },
       { copied: 1, missing: 0, backups: 1 },
     );
-    assert.deepEqual(await copies(), await filesBelow(store.path));
+    assert.deepEqual(await copies(), await listFiles(store.path));
     assert.deepEqual(await server.uploads(), []);
   });
 
@@ -102,7 +102,7 @@ describe('a run with a second store', () => {
     assert.match(reason, /^could not list .* could not be reached.*BACKUP_COPY_AWS_ENDPOINT_URL_S3/);
     const { copy } = await run();
     assert.deepEqual([copy?.status, copy?.copied, copy?.missing, copy?.backups], ['done', 2, 0, 2]);
-    assert.deepEqual(await copies(), await filesBelow(store.path));
+    assert.deepEqual(await copies(), await listFiles(store.path));
   });
 
   test('a run with a second store names the key that the second store refuses', async () => {
@@ -127,13 +127,13 @@ describe('a run with a second store', () => {
     await using mount = await mountTmpfs(join(scratch.path, 'copies'), 'size=4m');
     const reason = await failed(undefined, { BACKUP_COPY_STORE: `file://${mount.path}` });
     assert.match(reason, /could not write .*no space|is full|ENOSPC/i);
-    assert.deepEqual(await filesBelow(mount.path), []);
+    assert.deepEqual(await listFiles(mount.path), []);
   });
 
   test('a run with a second store keeps neither the cluster nor another run waiting', async () => {
     proxy.fail(({ operation }) => (operation === 'UploadPart' ? { kind: 'hang' } : undefined));
     await using copying = await startJob(env());
-    await until('it uploads', () => proxy.requests.some(({ operation }) => operation === 'UploadPart'));
+    await waitUntil('it uploads', () => proxy.requests.some(({ operation }) => operation === 'UploadPart'));
     await run(NO_COPY);
     copying.kill('SIGTERM');
     const report = assertRunEnded(await copying.finished, 0, 'nothing-needed');
@@ -146,7 +146,7 @@ describe('a run with a second store', () => {
       operation === 'UploadPart' && count > 0 ? { kind: 'hang' } : undefined,
     );
     await using killed = await startJob(env());
-    await until(
+    await waitUntil(
       'it uploads the second part',
       () => proxy.requests.filter(({ operation }) => operation === 'UploadPart').length > 1,
     );
@@ -155,7 +155,7 @@ describe('a run with a second store', () => {
     assert.equal((await server.uploads()).length, 1);
     proxy.reset();
     assert.equal((await run()).copy?.copied, 2);
-    assert.deepEqual(await copies(), await filesBelow(store.path));
+    assert.deepEqual(await copies(), await listFiles(store.path));
     assert.deepEqual(await server.uploads(), []);
   });
 
@@ -168,12 +168,12 @@ describe('a run with a second store', () => {
       return { kind: 'delay', ms: 500 };
     });
     await using job = await startJob(env());
-    await until('it starts to copy', () => isCopying);
+    await waitUntil('it starts to copy', () => isCopying);
     job.kill('SIGSTOP');
-    const { copied } = await jsonOf(['copy'], env()).finally(() => job.kill('SIGCONT'));
+    const { copied } = await runJson(['copy'], env()).finally(() => job.kill('SIGCONT'));
     const { backup, copy, warnings } = assertRunEnded(await job.finished, 0, 'nothing-needed');
     assert.deepEqual([copied, copy?.status, copy?.backups, warnings], [[backup?.name], 'done', 1, []]);
-    assert.deepEqual(await copies(), await filesBelow(store.path));
+    assert.deepEqual(await copies(), await listFiles(store.path));
   });
 
   test('a run with a second store keeps in the second store what its own rules keep, and held backups', async () => {
@@ -188,7 +188,7 @@ describe('a run with a second store', () => {
       await copies(),
       [held, last].flatMap((name) => [`prod/${name}`, `prod/${name}.json`]),
     );
-    assert.equal((await filesBelow(store.path)).length, 8);
+    assert.equal((await listFiles(store.path)).length, 8);
   });
 
   test('a run with a second store deletes nothing in a second store that is the first one under another name', async () => {
@@ -198,6 +198,6 @@ describe('a run with a second store', () => {
     await run(NO_COPY);
     const report = await run({ BACKUP_COPY_STORE: `file://${alias}`, BACKUP_COPY_KEEP_LAST: '1' });
     assert.match(report.copy?.reason ?? '', /is the same location as .* Set BACKUP_COPY_STORE/);
-    assert.equal((await filesBelow(store.path)).length, 4);
+    assert.equal((await listFiles(store.path)).length, 4);
   });
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { forCopy } from '../../support/stores/copy-variables.ts';
+import { toCopyEnv } from '../../support/stores/copy-variables.ts';
 import { RELEASED_IDENTITY, RELEASED_STORE } from '../../support/backups/released-store.ts';
 import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
 import { startS3Proxy } from '../../support/proxies/s3-proxy.ts';
@@ -20,7 +20,7 @@ test('fetch latest reads the other store if either one does not respond', async 
   }
   const [first, second] = await Promise.all([
     fetchLatest('1.db', { ...access, BACKUP_STORE: silent, BACKUP_COPY_STORE: RELEASED_STORE }),
-    fetchLatest('2.db', { ...forCopy(access), BACKUP_STORE: RELEASED_STORE, BACKUP_COPY_STORE: silent }),
+    fetchLatest('2.db', { ...toCopyEnv(access), BACKUP_STORE: RELEASED_STORE, BACKUP_COPY_STORE: silent }),
   ]);
   assert.match(first, /read from the second store, .*, because the store did not respond within 30 s/);
   assert.match(second, /the second store may have a newer backup.*did not respond within 30 s/);

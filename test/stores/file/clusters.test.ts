@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { findRepository } from '../../../src/repository/open.ts';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
-import { failsWith, never } from '../../support/stores/file-store.ts';
-import { asOrdinaryUser } from '../../support/stores/mount-tmpfs.ts';
+import { isBackupFailure, neverAbort } from '../../support/stores/file-store.ts';
+import { runAsNonRoot } from '../../support/stores/mount-tmpfs.ts';
 import { RELEASED_STORE } from '../../support/backups/released-store.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
@@ -16,11 +16,11 @@ test('an unreadable directory is named, and counts as a cluster only if there is
   await mkdir(folder('lost+found'), { mode: 0o700 });
   const notes: string[] = [];
   const find = () =>
-    asOrdinaryUser(() =>
+    runAsNonRoot(() =>
       findRepository(loadStoreSettings({ BACKUP_STORE: `file://${scratch.path}` }), {
         env: {},
         note: (text) => notes.push(text),
-        signal: never(),
+        signal: neverAbort(),
       }),
     );
 
@@ -31,7 +31,7 @@ test('an unreadable directory is named, and counts as a cluster only if there is
   );
 
   await mkdir(folder('closed'), { mode: 0o700 });
-  await assert.rejects(find(), failsWith(/could not list .*\/closed: permission denied/));
+  await assert.rejects(find(), isBackupFailure(/could not list .*\/closed: permission denied/));
   notes.length = 0;
 
   await cp(RELEASED_STORE, scratch.path, { recursive: true });

@@ -1,11 +1,11 @@
 import { chmod, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { fileStore, MIB } from '../../support/stores/file-store.ts';
-import { asOrdinaryUser, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
+import { openFileStore, MIB } from '../../support/stores/file-store.ts';
+import { runAsNonRoot, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { conformance, type Root } from '../conformance.ts';
+import { testConformance, type Root } from '../conformance.ts';
 
-conformance('a folder', startRoot);
+testConformance('a folder', startRoot);
 
 /** A small disk of its own, so that it can be full. */
 async function startRoot(): Promise<Root> {
@@ -24,11 +24,11 @@ async function startRoot(): Promise<Root> {
 
   async function forbidden(work: () => Promise<void>): Promise<void> {
     for (const one of [scratch.path, path, folder]) await chmod(one, 0o755);
-    await asOrdinaryUser(work);
+    await runAsNonRoot(work);
   }
 
   return {
-    open: (options = {}) => fileStore({ directory: path, cluster: 'prod', ...options }),
+    open: (options = {}) => openFileStore({ directory: path, cluster: 'prod', ...options }),
     remains: async () => (await readdir(folder)).toSorted(),
     put: async (below, content) => {
       await mkdir(dirname(join(path, below)), { recursive: true });

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { failsWith, fileStore, MIB, NAME, refusedAs } from '../../support/stores/file-store.ts';
+import { isBackupFailure, openFileStore, MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import { type Mount, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
-import { assertNothingOpenBelow, newStore } from '../../support/stores/scratch-store.ts';
+import { assertNoOpenFiles, createStore } from '../../support/stores/scratch-store.ts';
 
 /** Uses up the disk's bytes. */
 async function fill(disk: Mount): Promise<void> {
@@ -22,7 +22,7 @@ async function fillInodes(disk: Mount): Promise<void> {
 }
 
 describe('a full disk', () => {
-  const full = refusedAs(
+  const full = isStoreError(
     'no-space',
     /no space or no inodes left/,
     /ENOSPC/,
@@ -30,7 +30,7 @@ describe('a full disk', () => {
   );
 
   test('a full disk is detected before anything is read from etcd', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=256k');
     await fill(disk);
     await assert.rejects(place.store.prepare(), full);
@@ -40,18 +40,18 @@ describe('a full disk', () => {
   });
 
   test('a full disk is reported if the directory cannot be created', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'nr_inodes=5');
     await fillInodes(disk);
     await assert.rejects(
       place.store.prepare(),
-      failsWith(/could not create the directory .*\/disk\/prod: no space/),
+      isBackupFailure(/could not create the directory .*\/disk\/prod: no space/),
     );
     await assert.rejects(place.store.prepare(), full);
   });
 
   test('a full disk is reported if the temporary file cannot be created', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'nr_inodes=5');
     await place.store.prepare();
     await fillInodes(disk);
@@ -60,7 +60,7 @@ describe('a full disk', () => {
   });
 
   test('discarding frees all space after the disk fills up during a write', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using _disk = await mountTmpfs(place.directory, 'size=2560k');
     await place.store.prepare();
     const before = await place.store.readFreeBytes();
@@ -71,11 +71,11 @@ describe('a full disk', () => {
     await pending.discard();
     assert.deepEqual(await readdir(place.folder), []);
     assert.equal(await place.store.readFreeBytes(), before);
-    await assertNothingOpenBelow(place.folder);
+    await assertNoOpenFiles(place.folder);
   });
 
   test('a file is renamed if a full disk has no room for a link', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'nr_inodes=8');
     await place.store.prepare();
     const pending = await place.store.create(NAME);
@@ -83,27 +83,27 @@ describe('a full disk', () => {
     await fillInodes(disk); // a second name needs one on a tmpfs
     await pending.publish();
     assert.deepEqual(await readdir(place.folder), [NAME]);
-    await assertNothingOpenBelow(place.folder);
+    await assertNoOpenFiles(place.folder);
   });
 
   test('a manifest on a full disk is complete or absent', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=256k');
     await place.store.prepare();
     await fill(disk);
     await assert.rejects(place.store.writeText(`${NAME}.json`, 'text'), full);
     assert.deepEqual(await readdir(place.folder), []);
-    await assertNothingOpenBelow(place.folder);
+    await assertNoOpenFiles(place.folder);
   });
 
   test('leftovers and old backups can be removed from a full disk', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=256k');
     await place.store.prepare();
     await place.store.writeText(NAME, 'old');
     await writeFile(join(place.folder, '.x.etcd-upkeep-0123456789abcdef.part'), Buffer.alloc(100_000));
     await fill(disk);
-    const later = fileStore({ directory: disk.path, cluster: 'prod', now: () => Date.now() + 5000 });
+    const later = openFileStore({ directory: disk.path, cluster: 'prod', now: () => Date.now() + 5000 });
     assert.equal((await later.removeLeftovers(1000, () => true)).length, 1);
     await later.prepare();
     await later.remove(NAME);
@@ -112,7 +112,7 @@ describe('a full disk', () => {
 
 describe('free space', () => {
   test('free space is what the file system reports, with and without the directory', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=1m');
     assert.equal(await place.store.readFreeBytes(), MIB);
     await place.store.prepare();
@@ -121,7 +121,7 @@ describe('free space', () => {
   });
 
   test('free space is unknown if the file system has no size', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using _disk = await mountTmpfs(place.directory, 'size=0');
     assert.equal(await place.store.readFreeBytes(), undefined);
   });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { sha256 } from '../../support/util/chunks.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { mountRecorded, statesIn, WITH_FUSE } from '../../support/stores/mount-refusing.ts';
+import { mountRecorded, listRecordedStates, WITH_FUSE } from '../../support/stores/mount-refusing.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
@@ -46,7 +46,7 @@ test('after a power failure each backup is intact, and there is always one', WIT
     }
   }
   const found = [];
-  for (const state of await statesIn(states))
+  for (const state of await listRecordedStates(states))
     found.push(await backupsIn(join(state, 'power')).catch((error) => assert.fail(`${state}: ${error}`)));
   const first = found.findIndex((names) => names.length > 0);
   assert.ok(first > 3, `${found.length} states`);

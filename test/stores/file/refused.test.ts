@@ -4,15 +4,21 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { toFileError } from '../../../src/storage/file/system.ts';
 import { StoreError, type StoreErrorCode } from '../../../src/storage/store.ts';
-import { collect, failsWith, fileStore, NAME, refusedAs } from '../../support/stores/file-store.ts';
-import { asOrdinaryUser, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
-import { newStore, readyStore } from '../../support/stores/scratch-store.ts';
+import {
+  collect,
+  isBackupFailure,
+  openFileStore,
+  NAME,
+  isStoreError,
+} from '../../support/stores/file-store.ts';
+import { runAsNonRoot, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
+import { createStore, createPreparedStore } from '../../support/stores/scratch-store.ts';
 
 describe('a store that cannot be written', () => {
   test('a read-only file store is refused, with and without its directory', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=1m');
-    const readOnly = refusedAs(
+    const readOnly = isStoreError(
       'read-only',
       /the file system is read-only/,
       /EROFS/,
@@ -28,27 +34,27 @@ describe('a store that cannot be written', () => {
     await assert.rejects(place.store.create(NAME), readOnly);
     await assert.rejects(
       place.store.remove(NAME),
-      refusedAs('read-only', /could not remove .*: the file system is read-only/),
+      isStoreError('read-only', /could not remove .*: the file system is read-only/),
     );
     assert.equal(await place.store.readText(NAME), 'text');
   });
 
   test('a root below a read-only file system is reported as not mounted', async () => {
-    await using place = await newStore('disk');
+    await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=1m');
     await disk.remount('ro');
-    const store = fileStore({ directory: join(disk.path, 'backups', 'etcd'), cluster: 'prod' });
+    const store = openFileStore({ directory: join(disk.path, 'backups', 'etcd'), cluster: 'prod' });
     await assert.rejects(
       store.prepare(),
-      failsWith(/could not create the directory .*\/backups\/etcd: .* read-only/),
+      isBackupFailure(/could not create the directory .*\/backups\/etcd: .* read-only/),
     );
   });
 
   test('a file store that this user may not write is refused', async () => {
-    await using place = await readyStore('root');
+    await using place = await createPreparedStore('root');
     await chmod(place.directory, 0o700);
-    await asOrdinaryUser(async () => {
-      const denied = refusedAs(
+    await runAsNonRoot(async () => {
+      const denied = isStoreError(
         'access',
         /permission denied/,
         /EACCES/,
@@ -56,82 +62,82 @@ describe('a store that cannot be written', () => {
       );
       await assert.rejects(place.store.prepare(), denied);
       await assert.rejects(place.store.create(NAME), denied);
-      await assert.rejects(place.store.list(), failsWith(/permission denied/));
+      await assert.rejects(place.store.list(), isBackupFailure(/permission denied/));
     });
   });
 
   test('a file store that is only readable is detected by a real write', async () => {
-    await using place = await newStore('root');
+    await using place = await createStore('root');
     await place.store.prepare();
     for (const path of [join(place.directory, '..'), place.directory, place.folder]) await chmod(path, 0o755);
-    await asOrdinaryUser(async () => {
+    await runAsNonRoot(async () => {
       await assert.rejects(
         place.store.prepare(),
-        refusedAs('access', /could not create .*\.part: permission denied/),
+        isStoreError('access', /could not create .*\.part: permission denied/),
       );
     });
   });
 
   test('a store whose root, or a part of its path, is a file is refused', async () => {
-    await using place = await newStore();
+    await using place = await createStore();
     await writeFile(join(place.directory, 'file'), '');
-    const root = fileStore({ directory: join(place.directory, 'file'), cluster: 'prod' });
-    await assert.rejects(root.prepare(), refusedAs('not-a-folder', /\/file is a file, not a directory/));
-    await assert.rejects(root.list(), refusedAs('not-a-folder', /part of this path is a file/));
-    const below = fileStore({ directory: join(place.directory, 'file', 'root'), cluster: 'prod' });
+    const root = openFileStore({ directory: join(place.directory, 'file'), cluster: 'prod' });
+    await assert.rejects(root.prepare(), isStoreError('not-a-folder', /\/file is a file, not a directory/));
+    await assert.rejects(root.list(), isStoreError('not-a-folder', /part of this path is a file/));
+    const below = openFileStore({ directory: join(place.directory, 'file', 'root'), cluster: 'prod' });
     await assert.rejects(
       below.prepare(),
-      refusedAs('not-a-folder', /part of this path is a file/, /Move that file away/),
+      isStoreError('not-a-folder', /part of this path is a file/, /Move that file away/),
     );
   });
 
   test("a file in place of the cluster's directory is refused", async () => {
-    await using place = await newStore();
+    await using place = await createStore();
     await writeFile(place.folder, 'of another');
-    const blocked = refusedAs('not-a-folder', /\/prod is a file, not a directory/, /Move that file away/);
+    const blocked = isStoreError('not-a-folder', /\/prod is a file, not a directory/, /Move that file away/);
     await assert.rejects(place.store.prepare(), blocked);
     await assert.rejects(place.store.create(NAME), blocked);
     await assert.rejects(place.store.list(), blocked);
   });
 
   test("a dangling link as the store's root is refused", async () => {
-    await using place = await newStore();
+    await using place = await createStore();
     await symlink('nowhere', join(place.directory, 'backups'));
-    const store = fileStore({ directory: join(place.directory, 'backups'), cluster: 'prod' });
-    await assert.rejects(store.prepare(), refusedAs('not-found', /it does not exist/, /mount the volume/));
+    const store = openFileStore({ directory: join(place.directory, 'backups'), cluster: 'prod' });
+    await assert.rejects(store.prepare(), isStoreError('not-found', /it does not exist/, /mount the volume/));
     assert.deepEqual(await readdir(place.directory), ['backups']);
   });
 
   test('a directory that is gone after prepare is not created again, because the volume may be gone', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await rm(place.folder, { recursive: true });
-    await assert.rejects(place.store.create(NAME), refusedAs('not-found', /it does not exist/));
+    await assert.rejects(place.store.create(NAME), isStoreError('not-found', /it does not exist/));
     assert.deepEqual(await readdir(place.directory), []);
   });
 
   test('a file name that is too long is refused', async () => {
-    await using place = await newStore();
-    const store = fileStore({ directory: place.directory, cluster: 'c'.repeat(256) });
+    await using place = await createStore();
+    const store = openFileStore({ directory: place.directory, cluster: 'c'.repeat(256) });
     await assert.rejects(
       store.prepare(),
-      refusedAs('invalid-name', /the name is too long/, /Shorten CLUSTER_NAME/),
+      isStoreError('invalid-name', /the name is too long/, /Shorten CLUSTER_NAME/),
     );
   });
 });
 
 test('without hard links a file is still published, and never overwrites another', async () => {
-  await using place = await readyStore();
+  await using place = await createPreparedStore();
   const pending = await place.store.create(NAME);
   const second = await place.store.create(NAME);
   await pending.write(Buffer.from('first'));
   // Nobody may link to another user's file (fs.protected_hardlinks), but rename it in a directory open to all.
   for (const path of [place.directory, place.folder]) await chmod(path, 0o777);
-  await asOrdinaryUser(async () => {
+  await runAsNonRoot(async () => {
     const [temporary = ''] = await readdir(place.folder);
     const refusal = { code: 'EPERM' };
     await assert.rejects(link(join(place.folder, temporary), join(place.folder, 'link')), refusal);
     await pending.publish();
-    await assert.rejects(second.publish(), refusedAs('taken', /could not publish .*: the name is taken/));
+    await assert.rejects(second.publish(), isStoreError('taken', /could not publish .*: the name is taken/));
     await second.discard();
   });
   assert.deepEqual(await readdir(place.folder), [NAME]);
@@ -141,12 +147,12 @@ test('without hard links a file is still published, and never overwrites another
 });
 
 test("another user's directory that the job's group may write is used unchanged", async () => {
-  await using place = await newStore();
+  await using place = await createStore();
   await mkdir(place.folder);
   await chown(place.folder, 1234, 65_534);
   await chmod(place.folder, 0o2777); // as fsGroup leaves it
   await chmod(place.directory, 0o755);
-  await asOrdinaryUser(async () => {
+  await runAsNonRoot(async () => {
     await place.store.prepare();
     const pending = await place.store.create(NAME);
     await pending.write(Buffer.from('bytes'));
@@ -171,7 +177,7 @@ describe('errors of the operating system', () => {
         syscall: 'write',
       });
       const error = toFileError('write', '/backups/prod/x', cause);
-      refusedAs(code, /^could not write \/backups\/prod\/x: /, words)(error);
+      isStoreError(code, /^could not write \/backups\/prod\/x: /, words)(error);
       assert.ok(error instanceof StoreError);
       assert.equal(error.cause, cause);
       assert.equal(error.message.split(cause.message).length, 2, 'the words of the system, once');

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { fileStore, NAME, refusedAs } from '../../support/stores/file-store.ts';
+import { openFileStore, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import { mountRefusing, type Refusals, WITH_FUSE } from '../../support/stores/mount-refusing.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
@@ -15,7 +15,7 @@ async function startShare(refusals: Refusals) {
   stack.use(await mountRefusing(folder, directory, refusals));
   const end = stack.move();
   return {
-    store: fileStore({ directory, cluster: 'prod' }),
+    store: openFileStore({ directory, cluster: 'prod' }),
     folder: join(folder, 'prod'),
     [Symbol.asyncDispose]: () => end.disposeAsync(),
   };
@@ -44,7 +44,10 @@ describe('a backup is published, and never over another file, on a share', () =>
       const [first, second] = [await store.create(NAME), await store.create(NAME)];
       await first.write(Buffer.from('first'));
       await first.publish();
-      await assert.rejects(second.publish(), refusedAs('taken', /could not publish .*: the name is taken/));
+      await assert.rejects(
+        second.publish(),
+        isStoreError('taken', /could not publish .*: the name is taken/),
+      );
       await second.discard();
       assert.deepEqual(await readdir(folder), [NAME]);
       assert.equal(await store.readText(NAME), 'first');
@@ -58,7 +61,7 @@ test('a share that cannot publish files is detected before the snapshot', WITH_F
   await using share = await startShare({ link: 'EACCES', rename: 'EACCES' });
   await assert.rejects(
     share.store.prepare(),
-    refusedAs('access', /could not publish .*: permission denied .*rename/, /Give the job's user/),
+    isStoreError('access', /could not publish .*: permission denied .*rename/, /Give the job's user/),
   );
   assert.deepEqual(await readdir(share.folder), []);
 });

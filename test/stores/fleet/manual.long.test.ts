@@ -7,7 +7,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { putCluster } from '../../support/fleet/clusters.ts';
 import { readExample } from '../../support/fleet/manual.ts';
 import { startApiServer } from '../../support/kubernetes/apiserver.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { actionlint } from '../../support/tools/tools.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -16,9 +16,9 @@ import { scratchFolder } from '../../support/util/scratch-folder.ts';
 async function assertChecksFleet(args: string[], store: string): Promise<void> {
   const env = { BACKUP_STORE: `file://${store}` };
   await putCluster(store, 'prod', 1);
-  assert.equal((await tell(args, env)).code, 5);
+  assert.equal((await runInProcess(args, env)).code, 5);
   await putCluster(store, 'edge', 1);
-  assert.equal((await tell(args, env)).code, 0);
+  assert.equal((await runInProcess(args, env)).code, 0);
 }
 
 test("the manual's CronJob is valid in a restricted namespace, and its arguments work", async () => {

@@ -9,13 +9,13 @@ import { read } from '../../support/docs/pages.ts';
 import { putCluster } from '../../support/fleet/clusters.ts';
 import { MAX_AGE, runFleet } from '../../support/fleet/command.ts';
 import { MANUAL, readExample } from '../../support/fleet/manual.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
 import { startPrometheus } from '../../support/tools/prometheus.ts';
 import { startPushgateway } from '../../support/tools/pushgateway.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { until } from '../../support/util/until.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 
 const listMetrics = (text: string): string[] => [...new Set(text.match(/etcd_upkeep_fleet_\w+/g))].toSorted();
 
@@ -41,7 +41,7 @@ test("the metrics fill the dashboard's table and fire the manual's alerts, and n
     rules: parse(readExample('alerts.yaml')),
   });
   const waitForAlert = (expected: string) =>
-    until(expected, async () => {
+    waitUntil(expected, async () => {
       const alerts = await prometheus.alerts();
       return alerts.map(({ annotations }) => annotations['summary']).join() === expected;
     });
@@ -66,7 +66,7 @@ test("the metrics fill the dashboard's table and fire the manual's alerts, and n
   await runFleet(env, 0, ...MAX_AGE);
   assert.doesNotMatch(await readSinks(), /cluster="odd/);
   await rm(store, { recursive: true });
-  assert.equal((await tell(['fleet', ...MAX_AGE], env)).code, 4);
+  assert.equal((await runInProcess(['fleet', ...MAX_AGE], env)).code, 4);
   assert.doesNotMatch(await readSinks(), /fleet_.*cluster="prod"/);
   assert.match(await readSinks(), /fleet_.*cluster="lab"/);
   assert.ok((await readSinks()).includes(ofRun));
@@ -91,8 +91,8 @@ test('the heartbeat reports every result, and the webhook every problem', async 
   };
   await runFleet(env, 0, '--max-age', '2d');
   await runFleet(env, 5, ...MAX_AGE);
-  await tell(['fleet'], { ...env, BACKUP_STORE: 'file:///no/such/store' });
-  await tell(['fleet', '--expect-file', '/no/such/file'], env);
+  await runInProcess(['fleet'], { ...env, BACKUP_STORE: 'file:///no/such/store' });
+  await runInProcess(['fleet', '--expect-file', '/no/such/file'], env);
   assert.deepEqual(paths, ['/ping', '/ping/fail', '/ping/fail', '/ping/fail']);
   const messages = chat.take();
   assert.deepEqual(

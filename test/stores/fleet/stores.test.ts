@@ -2,21 +2,21 @@ import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
 import { mapConcurrently } from '../../../src/util/async.ts';
-import { HOUR, inventCluster, listFiles } from '../../support/fleet/clusters.ts';
+import { HOUR_MS, fakeClusterHistory, toStoreFiles } from '../../support/fleet/clusters.ts';
 import { MAX_AGE, runFleet } from '../../support/fleet/command.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { runOnTerminal } from '../../support/process/on-terminal.ts';
 import { startJob } from '../../support/process/run-job.ts';
 import type { Fault } from '../../support/proxies/fault-proxy.ts';
 import { type S3Proxy, startS3Proxy } from '../../support/proxies/s3-proxy.ts';
 import { CONTAINER, startAzure } from '../../support/stores/azure-server.ts';
-import { forCopy } from '../../support/stores/copy-variables.ts';
+import { toCopyEnv } from '../../support/stores/copy-variables.ts';
 import { startGcs } from '../../support/stores/gcs-server.ts';
 import { ACCESS_KEY, BUCKET, type S3Server, startS3 } from '../../support/stores/s3-server.ts';
 
 const FILES: [path: string, content: string][] = [
-  ...listFiles(inventCluster('prod', { newest: Date.now() - HOUR, count: 2 })),
-  ...listFiles(inventCluster('prod-2', { newest: Date.now() - 30 * HOUR })),
+  ...toStoreFiles(fakeClusterHistory('prod', { newest: Date.now() - HOUR_MS, count: 2 })),
+  ...toStoreFiles(fakeClusterHistory('prod-2', { newest: Date.now() - 30 * HOUR_MS })),
   ['notes/text', 'not a cluster'],
 ];
 const ROWS = ['prod-2 stale', 'prod ok'];
@@ -71,7 +71,7 @@ describe('fleet on S3', () => {
 
   test("--store copy reads the second store, and never sends it the first store's key", async () => {
     const first = { AWS_ACCESS_KEY_ID: 'FIRST', AWS_SECRET_ACCESS_KEY: 'of-the-first-store' };
-    const both = { ...forCopy(server.env(proxy.url)), ...first, BACKUP_COPY_STORE: STORE };
+    const both = { ...toCopyEnv(server.env(proxy.url)), ...first, BACKUP_COPY_STORE: STORE };
     assert.deepEqual((await runFleet(both, 5, ...MAX_AGE, '--store', 'copy')).rows, ROWS);
     assertOnlyRead();
     assert.ok(proxy.requests.every(({ headers }) => headers.authorization?.includes(ACCESS_KEY)));
@@ -119,7 +119,7 @@ describe('fleet on S3', () => {
 
   test('200 clusters are fresh although the store returns 503 for 2 s', async () => {
     const files = Array.from({ length: 200 }, (_, index) =>
-      listFiles(inventCluster(`c${index}`, { newest: Date.now() - HOUR })),
+      toStoreFiles(fakeClusterHistory(`c${index}`, { newest: Date.now() - HOUR_MS })),
     );
     await mapConcurrently(files.flat(), 8, ([path, Body]) =>
       server.client.send(new PutObjectCommand({ Bucket: BUCKET, Key: `many/${path}`, Body })),
@@ -142,7 +142,7 @@ describe('fleet on S3', () => {
 
   test('without the complete list of clusters there is no result', async () => {
     proxy.fail(() => DENIED);
-    const { code, stdout } = await tell(['fleet', ...MAX_AGE], env);
+    const { code, stdout } = await runInProcess(['fleet', ...MAX_AGE], env);
     assert.deepEqual([code, stdout], [4, '']);
   });
 

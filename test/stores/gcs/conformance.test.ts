@@ -1,9 +1,9 @@
 import type { Fault } from '../../support/proxies/fault-proxy.ts';
 import { startGcs } from '../../support/stores/gcs-server.ts';
-import { conformance, type Root } from '../conformance.ts';
+import { testConformance, type Root } from '../conformance.ts';
 import { openGcs } from './setup.ts';
 
-conformance('Google Cloud Storage', startRoot);
+testConformance('Google Cloud Storage', startRoot);
 
 const FOLDER = 'etcd/prod/';
 

@@ -9,7 +9,7 @@ import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { openGcsStore } from '../../../src/storage/gcs/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { startFaultProxy } from '../../support/proxies/fault-proxy.ts';
-import { never, refusedAs } from '../../support/stores/file-store.ts';
+import { neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import { BUCKET, type GcsServer, startGcs } from '../../support/stores/gcs-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { startTokenMock, type TokenMock } from '../cloud-tokens.ts';
@@ -39,7 +39,7 @@ describe('the credentials for Google Cloud Storage', () => {
     return openGcsStore({
       config: { ...parseGcsStore(`gs://${BUCKET}`), access },
       cluster: 'prod',
-      signal: never(),
+      signal: neverAbort(),
     });
   }
 
@@ -177,16 +177,19 @@ describe('the credentials for Google Cloud Storage', () => {
   test('refused Google credentials are reported as such, and the bucket gets no request', async () => {
     const machine = open({ kind: 'metadata', host: mock.host });
     mock.answers = [{ status: 404, body: {} }];
-    await assert.rejects(machine.list(), refusedAs('access', /this pod or machine has no service account/));
+    await assert.rejects(
+      machine.list(),
+      isStoreError('access', /this pod or machine has no service account/),
+    );
     const user = { type: 'authorized_user', client_id: 'i', client_secret: 's', refresh_token: 'r' };
     mock.answers = [{ status: 400, body: { error: 'invalid_grant', error_description: 'Token revoked' } }];
     const store = await openWithKey({ ...user, token_uri: `http://${mock.host}/token` });
     await assert.rejects(
       store.list(),
-      refusedAs('access', /does not accept the key or the token .*Token revoked/),
+      isStoreError('access', /does not accept the key or the token .*Token revoked/),
     );
     mock.answers = [{ status: 200, body: { hello: 'world' } }];
-    await assert.rejects(machine.list(), refusedAs('not-a-store', /its response has no token/));
+    await assert.rejects(machine.list(), isStoreError('not-a-store', /its response has no token/));
     assert.deepEqual(sent(), []);
   });
 });

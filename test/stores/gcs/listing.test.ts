@@ -1,7 +1,7 @@
-import { listing } from '../cloud-listing.ts';
+import { testListing } from '../cloud-listing.ts';
 import { openGcs } from './setup.ts';
 
-listing('Google Cloud Storage', {
+testListing('Google Cloud Storage', {
   type: 'application/json',
   write: ({ names = [], size, next }) =>
     JSON.stringify({

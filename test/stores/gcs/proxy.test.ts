@@ -7,7 +7,7 @@ import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { openStore } from '../../../src/storage/open.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { never, refusedAs } from '../../support/stores/file-store.ts';
+import { neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { BUCKET } from '../../support/stores/gcs-server.ts';
 import { PROXY_PASSWORD, startHttpProxy } from '../../support/proxies/http-proxy.ts';
@@ -37,7 +37,7 @@ async function open(env: Record<string, string>): Promise<Store> {
     STORAGE_EMULATOR_HOST: `https://gcs.test:${port}`,
     ...env,
   });
-  return openStore(store, 'prod', never());
+  return openStore(store, 'prod', neverAbort());
 }
 
 describe('Google Cloud Storage behind a proxy', () => {
@@ -46,7 +46,7 @@ describe('Google Cloud Storage behind a proxy', () => {
     const store = await open({ HTTPS_PROXY: proxy.url });
     await assert.rejects(
       store.list(),
-      refusedAs('unreachable', /certificate is not trusted.*NODE_EXTRA_CA_CERTS/),
+      isStoreError('unreachable', /certificate is not trusted.*NODE_EXTRA_CA_CERTS/),
     );
   });
 
@@ -64,7 +64,7 @@ describe('Google Cloud Storage behind a proxy', () => {
     const store = await open({ HTTPS_PROXY: proxy.url.replace(encodeURIComponent(PROXY_PASSWORD), 'wrong') });
     await assert.rejects(
       store.list(),
-      refusedAs('unreachable', /proxy in HTTPS_PROXY refused the connection.*407/),
+      isStoreError('unreachable', /proxy in HTTPS_PROXY refused the connection.*407/),
     );
   });
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { RetainedError, type Store } from '../../../src/storage/store.ts';
-import { collect, failsWith, NAME, refusedAs } from '../../support/stores/file-store.ts';
+import { collect, isBackupFailure, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import type { Fault } from '../../support/proxies/fault-proxy.ts';
 import { type GcsServer, startGcs } from '../../support/stores/gcs-server.ts';
 import { openGcs } from './setup.ts';
@@ -35,9 +35,9 @@ describe('what Google Cloud Storage refuses', () => {
   after(() => server[Symbol.asyncDispose]());
 
   test('a missing bucket in Google Cloud Storage is reported', async () => {
-    await assert.rejects(openGcs(server.proxy.url, { bucket: 'other' }).prepare(), refusedAs('no-store'));
+    await assert.rejects(openGcs(server.proxy.url, { bucket: 'other' }).prepare(), isStoreError('no-store'));
     server.proxy.fail(() => refusal(404, 'notFound', 'The specified bucket does not exist.'));
-    await assert.rejects(store.prepare(), refusedAs('no-store', /the bucket does not exist/));
+    await assert.rejects(store.prepare(), isStoreError('no-store', /the bucket does not exist/));
   });
 
   for (const [fields, why, until] of [
@@ -57,21 +57,21 @@ describe('what Google Cloud Storage refuses', () => {
       await assert.rejects(store.remove(NAME), (error) => {
         assert.ok(error instanceof RetainedError);
         assert.deepEqual(error.until, until && new Date(until));
-        return failsWith(why)(error);
+        return isBackupFailure(why)(error);
       });
     });
   }
 
   test("a web server's 404 does not count as a missing Google object", async () => {
     server.proxy.fail(() => ({ kind: 'page', status: 404 }));
-    await assert.rejects(store.readText(NAME), refusedAs('not-a-store'));
-    await assert.rejects(store.remove(NAME), refusedAs('not-a-store'));
+    await assert.rejects(store.readText(NAME), isStoreError('not-a-store'));
+    await assert.rejects(store.remove(NAME), isStoreError('not-a-store'));
   });
 
   test('a web page or a redirect in place of a Google object is refused', async () => {
     for (const status of [200, 302]) {
       server.proxy.fail(() => ({ kind: 'page', status }));
-      await assert.rejects(collect(store.read(NAME)), refusedAs('not-a-store'));
+      await assert.rejects(collect(store.read(NAME)), isStoreError('not-a-store'));
     }
   });
 
@@ -87,14 +87,14 @@ describe('what Google Cloud Storage refuses', () => {
       if (operation !== 'read') return undefined;
       return count === 0 ? { kind: 'cut', at: 2_000_000 } : refusal(412, 'conditionNotMet');
     });
-    await assert.rejects(collect(store.read(NAME)), refusedAs('changed'));
+    await assert.rejects(collect(store.read(NAME)), isStoreError('changed'));
   });
 
   test('Google Cloud Storage content that differs from what was sent is refused', async () => {
     server.proxy.fail(({ operation }) => {
       return operation === 'put' ? { kind: 'change', body: withOtherChecksum } : undefined;
     });
-    await assert.rejects(store.writeText(NAME, 'text'), refusedAs('damaged', /stored different data/));
+    await assert.rejects(store.writeText(NAME, 'text'), isStoreError('damaged', /stored different data/));
     assert.deepEqual(await server.names(), []);
   });
 });

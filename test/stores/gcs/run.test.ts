@@ -1,6 +1,6 @@
 import type { Fault, FaultRule } from '../../support/proxies/fault-proxy.ts';
 import { BUCKET, type GcsRequest, startGcs } from '../../support/stores/gcs-server.ts';
-import { cloudRuns } from '../cloud-runs.ts';
+import { testCloudRuns } from '../cloud-runs.ts';
 
 const refusal = (status: number, code: string): Fault => ({ kind: 'answer', status, code });
 
@@ -10,7 +10,7 @@ const at =
   (request) =>
     request.operation === operation && request.count >= from && request.count < to ? fault : undefined;
 
-cloudRuns<GcsRequest>('Google Cloud Storage', {
+testCloudRuns<GcsRequest>('Google Cloud Storage', {
   root: `gs://${BUCKET}`,
   start: startGcs,
   isPart: ({ operation }) => operation === 'part',

@@ -4,7 +4,7 @@ import { crc32c } from '@node-rs/crc32';
 import { freePort } from '../../support/util/free-port.ts';
 
 /** What the service does with a part; `Content-Range` and the headers are as they came. */
-export type OnPart = (part: { count: number; isLast: boolean }) => PartFault | undefined;
+export type PartHandler = (part: { count: number; isLast: boolean }) => PartFault | undefined;
 
 export type PartFault =
   /** Keeps only so many bytes of it, and says so or loses the answer. */
@@ -24,7 +24,7 @@ export interface SessionServer extends AsyncDisposable {
   readonly objects: Map<string, Buffer>;
   /** Sessions that were begun and neither completed nor ended. */
   readonly open: () => number;
-  onPart: OnPart;
+  onPart: PartHandler;
 }
 
 interface Session {
@@ -41,7 +41,7 @@ export async function startSessionServer(): Promise<SessionServer> {
   const objects = new Map<string, Buffer>();
   const resources = new Map<string, object>();
   const completed = new Map<string, object>();
-  const self = { url, objects, open: () => sessions.size, onPart: (() => undefined) as OnPart };
+  const self = { url, objects, open: () => sessions.size, onPart: (() => undefined) as PartHandler };
 
   function complete(id: string, { name, metadata, content }: Session): object {
     const crc = Buffer.alloc(4);

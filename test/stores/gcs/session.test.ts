@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import type { PendingFile } from '../../../src/storage/store.ts';
-import { MIB, NAME, refusedAs } from '../../support/stores/file-store.ts';
+import { MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import { openGcs } from './setup.ts';
-import { type OnPart, type SessionServer, startSessionServer } from './session-server.ts';
+import { type PartHandler, type SessionServer, startSessionServer } from './session-server.ts';
 
 const PATH = `etcd/prod/${NAME}`;
 const KEPT = 3 * 2 ** 18;
@@ -20,7 +20,7 @@ describe('a resumable upload', () => {
   });
   after(() => server[Symbol.asyncDispose]());
 
-  async function written(onPart: OnPart): Promise<{ pending: PendingFile; content: Buffer }> {
+  async function written(onPart: PartHandler): Promise<{ pending: PendingFile; content: Buffer }> {
     server.onPart = onPart;
     const content = randomBytes(20 * MIB);
     const pending = await openGcs(server.url).create(NAME);
@@ -28,7 +28,7 @@ describe('a resumable upload', () => {
     return { pending, content };
   }
 
-  const recovers: Record<string, OnPart> = {
+  const recovers: Record<string, PartHandler> = {
     'only a piece of a part was kept': ({ count }) =>
       count === 1 ? { kept: KEPT, answer: 'tells' } : undefined,
     'nothing of the first part was kept': ({ count }) =>
@@ -52,23 +52,23 @@ describe('a resumable upload', () => {
 
   test('a resumable upload fails when the session is gone', async () => {
     const { pending } = await written(({ isLast }) => (isLast ? 'gone' : undefined));
-    await assert.rejects(pending.flush(), refusedAs('not-found', /unfinished upload/));
+    await assert.rejects(pending.flush(), isStoreError('not-found', /unfinished upload/));
     await pending.discard();
     assert.equal(server.open(), 0);
   });
 
   test('a resumable upload fails when the service keeps nothing of it', async () => {
     const { pending } = await written(({ isLast }) => (isLast ? { kept: 0, answer: 'tells' } : undefined));
-    await assert.rejects(pending.flush(), refusedAs('not-a-store', /it does not store the data/));
+    await assert.rejects(pending.flush(), isStoreError('not-a-store', /it does not store the data/));
     await pending.discard();
     assert.equal(server.open(), 0);
   });
 
   test('a resumable upload leaves what another program put there meanwhile', async () => {
     const { pending } = await written(({ isLast }) => (isLast ? 'taken' : undefined));
-    await assert.rejects(pending.flush(), refusedAs('taken'));
+    await assert.rejects(pending.flush(), isStoreError('taken'));
     await pending.discard();
-    await assert.rejects(openGcs(server.url).writeText(NAME, 'text'), refusedAs('taken'));
+    await assert.rejects(openGcs(server.url).writeText(NAME, 'text'), isStoreError('taken'));
   });
 
   test('a resumable upload is cancelled when it is discarded', async () => {

@@ -1,7 +1,7 @@
 import { parseGcsStore } from '../../../src/config/stores/gcs-store.ts';
 import { openGcsStore } from '../../../src/storage/gcs/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { never } from '../../support/stores/file-store.ts';
+import { neverAbort } from '../../support/stores/file-store.ts';
 import { BUCKET } from '../../support/stores/gcs-server.ts';
 
 interface OpenOptions {
@@ -13,7 +13,7 @@ interface OpenOptions {
 /** A store for the cluster `prod` below `etcd/`, by an emulator at that URL. */
 export function openGcs(
   url: string,
-  { cluster = 'prod', bucket = BUCKET, signal = never() }: OpenOptions = {},
+  { cluster = 'prod', bucket = BUCKET, signal = neverAbort() }: OpenOptions = {},
 ): Store {
   const access = { endpoint: url, credentials: { kind: 'none' } } as const;
   return openGcsStore({ config: { ...parseGcsStore(`gs://${bucket}/etcd`), access }, cluster, signal });

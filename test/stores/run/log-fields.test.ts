@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { EAGER } from '../../support/stores/etcd-and-s3.ts';
+import { LOW_THRESHOLDS } from '../../support/stores/etcd-and-s3.ts';
 import { connectEtcd } from '../../support/etcd/client.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
-import { conflictsIn } from '../../support/run/field-types.ts';
+import { findTypeConflicts } from '../../support/run/field-types.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { type JobResult, runJob } from '../../support/process/run-job.ts';
@@ -30,7 +30,7 @@ describe('the log lines of all kinds of runs', () => {
   async function run(extra: Record<string, string>): Promise<JobResult> {
     const result = await runJob({
       ...cluster.env,
-      ...EAGER,
+      ...LOW_THRESHOLDS,
       CLUSTER_NAME: 'prod',
       BACKUP_STORE: `file://${store.path}`,
       BACKUP_KEEP_LAST: '1',
@@ -70,7 +70,7 @@ describe('the log lines of all kinds of runs', () => {
   });
 
   test('log lines have one type for each field', () => {
-    assert.deepEqual(conflictsIn(results.flatMap(({ lines }) => lines)), []);
+    assert.deepEqual(findTypeConflicts(results.flatMap(({ lines }) => lines)), []);
   });
 
   test('log lines are shorter than 16 KiB, and the report says what was shortened', () => {

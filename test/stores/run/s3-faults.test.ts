@@ -5,7 +5,7 @@ import { BACKUP_ONLY, startEtcdAndS3, waitFor } from '../../support/stores/etcd-
 import { freePort } from '../../support/util/free-port.ts';
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
-import { awsEnv } from '../../support/stores/s3-server.ts';
+import { buildAwsEnv } from '../../support/stores/s3-server.ts';
 
 // Each has a cluster and a server of its own: most of the time they wait for retries and limits.
 describe('a backup to S3', { concurrency: 3 }, () => {
@@ -59,7 +59,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
   test('a backup to S3 fails when the server is down from the start', async () => {
     await using both = await startEtcdAndS3();
     const url = `http://127.0.0.1:${await freePort()}`;
-    const reason = await both.refused(undefined, awsEnv(url));
+    const reason = await both.assertRunFails(undefined, buildAwsEnv(url));
     assert.match(reason, /could not list s3:\/\/backups\/etcd\/prod\/.*ECONNREFUSED.*AWS_ENDPOINT_URL_S3/);
   });
 
@@ -67,7 +67,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
     await using both = await startEtcdAndS3();
     const timeoutMs = 10_000;
     let old = 0;
-    const reason = await both.refused(async ({ part }) => {
+    const reason = await both.assertRunFails(async ({ part }) => {
       if (part !== 3) return undefined;
       old ||= Date.now() + timeoutMs;
       await both.server.kill();
@@ -88,9 +88,12 @@ describe('a backup to S3', { concurrency: 3 }, () => {
   test('a backup to S3 fails within BACKUP_TIMEOUT when the server is slow', async () => {
     await using both = await startEtcdAndS3();
     const began = Date.now();
-    const reason = await both.refused(({ part }) => (part ? { kind: 'delay', ms: 3_000 } : undefined), {
-      BACKUP_TIMEOUT: '5s',
-    });
+    const reason = await both.assertRunFails(
+      ({ part }) => (part ? { kind: 'delay', ms: 3_000 } : undefined),
+      {
+        BACKUP_TIMEOUT: '5s',
+      },
+    );
     assert.match(reason, /longer than BACKUP_TIMEOUT \(5 s\)/);
     assert.ok(Date.now() - began < 12_000);
   });
@@ -105,7 +108,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
   ]) {
     test(`a backup to S3 fails within BACKUP_TIMEOUT when the server stops responding to ${hanging}`, async () => {
       await using both = await startEtcdAndS3();
-      const reason = await both.refused(
+      const reason = await both.assertRunFails(
         ({ operation }) => (operation === hanging ? { kind: 'hang' } : undefined),
         { BACKUP_TIMEOUT: '4s' },
       );
@@ -115,7 +118,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
 
   test('a backup to S3 succeeds when the server responds with 500 for a while', async () => {
     await using both = await startEtcdAndS3();
-    await both.done(({ count, operation }) =>
+    await both.assertRunRecovers(({ count, operation }) =>
       count < 3 && operation !== 'ListMultipartUploads'
         ? { kind: 'answer', status: 500, code: 'InternalError' }
         : undefined,
@@ -124,7 +127,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
 
   test('a backup to S3 fails when the server keeps responding with 500', async () => {
     await using both = await startEtcdAndS3();
-    const reason = await both.refused(({ operation }) =>
+    const reason = await both.assertRunFails(({ operation }) =>
       operation === 'UploadPart' ? { kind: 'answer', status: 500, code: 'InternalError' } : undefined,
     );
     assert.match(reason, /the server failed or is overloaded \(InternalError, .*tried 9 times\)/);
@@ -132,7 +135,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
 
   test('a backup to S3 fails when only the manifest is refused, and takes the data away', async () => {
     await using both = await startEtcdAndS3();
-    const reason = await both.refused(({ operation, key }) =>
+    const reason = await both.assertRunFails(({ operation, key }) =>
       operation === 'PutObject' && key.endsWith('.json')
         ? { kind: 'answer', status: 403, code: 'AccessDenied' }
         : undefined,
@@ -149,7 +152,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
       both.proxy.reset();
       await both.server.clear();
       let faults = 0;
-      await both.done((request) => {
+      await both.assertRunRecovers((request) => {
         if (request.operation !== operation || (request.part !== undefined && request.part < 5))
           return undefined;
         return faults++ < 2 ? { kind: 'reset' } : undefined;
@@ -160,18 +163,18 @@ describe('a backup to S3', { concurrency: 3 }, () => {
 
   test('a backup to S3 fails when the connection is reset at the last part each time', async () => {
     await using both = await startEtcdAndS3();
-    const reason = await both.refused(({ part }) => (part === 5 ? { kind: 'reset' } : undefined));
+    const reason = await both.assertRunFails(({ part }) => (part === 5 ? { kind: 'reset' } : undefined));
     assert.match(reason, /connection broke/);
   });
 
   test('a backup to S3 succeeds when the read-back is cut once, and fails when it always is', async () => {
     await using both = await startEtcdAndS3();
-    await both.done(({ operation, count }) =>
+    await both.assertRunRecovers(({ operation, count }) =>
       operation === 'GetObject' && count < 2 ? { kind: 'cut', at: 3_000_000 } : undefined,
     );
     both.proxy.reset();
     await both.server.clear();
-    const reason = await both.refused(({ operation }) =>
+    const reason = await both.assertRunFails(({ operation }) =>
       operation === 'GetObject' ? { kind: 'cut', at: 1000 } : undefined,
     );
     assert.match(reason, /could not read s3:.*connection broke/);

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { parseManifest } from '../../../src/backup/manifest.ts';
-import { assertUntouched, tracesOf } from '../../support/etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../../support/etcd/cluster-state.ts';
 import {
   assertNoSecret,
   BACKUP_ONLY,
-  EAGER,
+  LOW_THRESHOLDS,
   type EtcdAndS3,
   startEtcdAndS3,
   waitFor,
@@ -90,7 +90,7 @@ describe('a backup to S3', () => {
 
   for (const compression of ['none', 'zstd']) {
     test(`a backup to S3 fails when one bit reads back differently (${compression})`, async () => {
-      const reason = await both.refused(
+      const reason = await both.assertRunFails(
         ({ operation }) => (operation === 'GetObject' ? { kind: 'flip', at: 2_000_000 } : undefined),
         { BACKUP_COMPRESSION: compression },
       );
@@ -99,9 +99,9 @@ describe('a backup to S3', () => {
   }
 
   test('a backup to S3 leaves nothing behind when it is interrupted', async () => {
-    const traces = await tracesOf(cluster);
+    const traces = await captureState(cluster);
     proxy.fail(({ part }) => (part === 3 ? { kind: 'hang' } : undefined));
-    await using job = await startJob(env({ ...EAGER, BACKUP_COMPRESSION: 'none' }));
+    await using job = await startJob(env({ ...LOW_THRESHOLDS, BACKUP_COMPRESSION: 'none' }));
     await waitFor(() => proxy.requests.some(({ part }) => part === 3));
     job.kill('SIGTERM');
     assertRunEnded(await job.finished, 143, 'aborted');

@@ -5,9 +5,9 @@ import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { openS3Store } from '../../../src/storage/s3/store.ts';
 import { createCaFiles } from '../../support/tls/ca-files.ts';
-import { NAME, never } from '../../support/stores/file-store.ts';
+import { NAME, neverAbort } from '../../support/stores/file-store.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
-import { awsEnv, startS3, withEnv } from '../../support/stores/s3-server.ts';
+import { buildAwsEnv, startS3, withEnv } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 const folder = await scratchFolder('ca-bundle');
@@ -17,11 +17,11 @@ after(() => folder[Symbol.asyncDispose]());
 for (const { name, path, server } of files) {
   test(`a store is written with ${name} in AWS_CA_BUNDLE`, async () => {
     await using s3 = await startS3({ tls: server });
-    using _ = withEnv(awsEnv(s3.url, { AWS_CA_BUNDLE: path }));
+    using _ = withEnv(buildAwsEnv(s3.url, { AWS_CA_BUNDLE: path }));
     const env = { ...process.env, BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true' };
     const { store: config } = loadStoreSettings(env);
     if (config.kind !== 's3') throw new Error('it is no bucket');
-    const store = openS3Store({ config, cluster: 'prod', signal: never() });
+    const store = openS3Store({ config, cluster: 'prod', signal: neverAbort() });
     await store.prepare();
     const pending = await store.create(NAME);
     await pending.write(Buffer.alloc(20 * 2 ** 20));
@@ -33,7 +33,7 @@ const listCopy = (env: Record<string, string>) => {
   const copy = { BACKUP_COPY_STORE: 's3://backups/copy?forcePathStyle=true', ...env };
   const config = loadStoreSettings({ ...process.env, ...copy }).copy()?.config;
   assert.ok(config?.kind === 's3');
-  return openS3Store({ config, cluster: 'prod', signal: never() }).list();
+  return openS3Store({ config, cluster: 'prod', signal: neverAbort() }).list();
 };
 
 test('a second store with its own endpoint trusts the inherited bundle and the public CAs', async () => {
@@ -46,7 +46,7 @@ test('a second store with its own endpoint trusts the inherited bundle and the p
   const defaults = getCACertificates('default');
   setDefaultCACertificates([...defaults, await readFile(publicCa.ca, 'utf8')]);
   using _defaults = { [Symbol.dispose]: () => setDefaultCACertificates(defaults) };
-  using _ = withEnv(awsEnv(cloud.url, { AWS_CA_BUNDLE: privateCa.ca }));
+  using _ = withEnv(buildAwsEnv(cloud.url, { AWS_CA_BUNDLE: privateCa.ca }));
   for (const { url } of [cloud, internal])
     assert.deepEqual(await listCopy({ BACKUP_COPY_AWS_ENDPOINT_URL: url }), []);
   // The bundle still replaces the public CAs for the endpoint that it was set for.

@@ -4,7 +4,7 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { collect, MIB } from '../../support/stores/file-store.ts';
 import type { FaultRule } from '../../support/proxies/s3-proxy.ts';
 import { withEnv } from '../../support/stores/s3-server.ts';
-import { type S3Place, startPlace } from './setup.ts';
+import { type S3Fixture, startS3Fixture } from './setup.ts';
 
 /** S3 refuses it for every bucket with object lock. The servers that tests can run do not insist on it. */
 const insistOnChecksum: FaultRule = ({ operation, headers }) => {
@@ -19,10 +19,10 @@ const insistOnChecksum: FaultRule = ({ operation, headers }) => {
 };
 
 describe('a bucket with object lock takes a backup', () => {
-  let place: S3Place;
+  let place: S3Fixture;
 
   before(async () => {
-    place = await startPlace({ versioning: true });
+    place = await startS3Fixture({ versioning: true });
   });
   beforeEach(() => place.proxy.reset());
   after(() => place[Symbol.asyncDispose]());

@@ -3,10 +3,10 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { CreateMultipartUploadCommand, PutObjectCommand } from '@aws-sdk/client-s3';
 import { parseS3Store } from '../../../src/config/stores/s3-store.ts';
 import { listClusters } from '../../../src/storage/open.ts';
-import { never, refusedAs } from '../../support/stores/file-store.ts';
+import { neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import type { Fault } from '../../support/proxies/s3-proxy.ts';
 import { BUCKET } from '../../support/stores/s3-server.ts';
-import { operations, type S3Place, startPlace } from './setup.ts';
+import { listOperations, type S3Fixture, startS3Fixture } from './setup.ts';
 
 /** A page of S3's takes a thousand. */
 const NAMES = Array.from({ length: 1_500 }, (_, index) => String(index).padStart(5, '0'));
@@ -32,17 +32,22 @@ const swapped = (text: string): string => text.replace(/>etcd\/prod\/00007</, '>
 const emptied = (text: string): string => text.replaceAll(/<Contents>.*<\/Contents>/gs, '');
 const clusters = async () => {
   const store = parseS3Store(`s3://${BUCKET}/etcd?forcePathStyle=true`);
-  return (await listClusters(store, () => true, never())).names;
+  return (await listClusters(store, () => true, neverAbort())).names;
 };
 
 const incomplete = (why: RegExp) =>
-  refusedAs('incomplete', /could not list s3:\/\/backups\/etcd\/prod\/ completely/, why, /Check the server/);
+  isStoreError(
+    'incomplete',
+    /could not list s3:\/\/backups\/etcd\/prod\/ completely/,
+    why,
+    /Check the server/,
+  );
 
 describe('an S3 listing is complete or fails', () => {
-  let place: S3Place;
+  let place: S3Fixture;
 
   before(async () => {
-    place = await startPlace();
+    place = await startS3Fixture();
     for (let from = 0; from < NAMES.length; from += 50) {
       await Promise.all(NAMES.slice(from, from + 50).map((name) => put(`etcd/prod/${name}`)));
     }
@@ -59,7 +64,7 @@ describe('an S3 listing is complete or fails', () => {
   test('an S3 listing without a token continues after the last key if the keys are in order', async () => {
     place.proxy.fail(pages(withoutToken));
     assert.deepEqual(await listed(), NAMES);
-    assert.deepEqual(operations(place), ['ListObjectsV2', 'ListObjectsV2']);
+    assert.deepEqual(listOperations(place), ['ListObjectsV2', 'ListObjectsV2']);
   });
 
   test('an S3 listing without a token fails if the keys are not in order', async () => {
@@ -88,14 +93,14 @@ describe('an S3 listing is complete or fails', () => {
       place.proxy.fail(pages((text) => text.replace(/<IsTruncated>\w+<\/IsTruncated>/, said)));
       await assert.rejects(
         place.store.list(),
-        refusedAs('not-a-store', /its listing does not indicate whether there are more pages/),
+        isStoreError('not-a-store', /its listing does not indicate whether there are more pages/),
       );
     }
   });
 
   test('an S3 listing fails if the same page arrives with a new token each time', async () => {
-    place.proxy.fail(pages((text) => endless(text, operations(place).length)));
-    await assert.rejects(clusters(), refusedAs('incomplete', /101 pages in a row/));
+    place.proxy.fail(pages((text) => endless(text, listOperations(place).length)));
+    await assert.rejects(clusters(), isStoreError('incomplete', /101 pages in a row/));
   });
 
   test('an S3 listing fails if the server refers to the same page again', async () => {
@@ -113,7 +118,7 @@ describe('an S3 listing is complete or fails', () => {
     place.proxy.fail(pages((text, count) => endless(emptied(text), count)));
     await assert.rejects(
       place.open({ cluster: 'other' }).list(),
-      refusedAs('incomplete', /101 pages in a row/),
+      isStoreError('incomplete', /101 pages in a row/),
     );
   });
 
@@ -123,7 +128,7 @@ describe('an S3 listing is complete or fails', () => {
       pages((text, count) => (count === 1 ? truncated(text).replace('</IsTruncated>', `$&${more}`) : text)),
     );
     assert.deepEqual(await listed(), NAMES);
-    assert.equal(operations(place).length, 3);
+    assert.equal(listOperations(place).length, 3);
   });
 
   test('an S3 listing fails if it has keys of another prefix', async () => {
@@ -140,15 +145,15 @@ describe('an S3 listing is complete or fails', () => {
 
   test('an S3 listing fails if its response is truncated', async () => {
     place.proxy.fail(pages((text) => text.slice(0, text.length / 2)));
-    await assert.rejects(place.store.list(), refusedAs('not-a-store', /its response cannot be read/));
+    await assert.rejects(place.store.list(), isStoreError('not-a-store', /its response cannot be read/));
   });
 
   test('the list of clusters in S3 is complete or fails', async () => {
     assert.deepEqual(await clusters(), ['other', 'prod']);
     place.proxy.fail(pages((text) => truncated(withoutToken(text))));
-    await assert.rejects(clusters(), refusedAs('incomplete'));
+    await assert.rejects(clusters(), isStoreError('incomplete'));
     place.proxy.fail(pages((text) => text.replaceAll('<Prefix>etcd/', '<Prefix>elsewhere/')));
-    await assert.rejects(clusters(), refusedAs('incomplete', /from another prefix/));
+    await assert.rejects(clusters(), isStoreError('incomplete', /from another prefix/));
   });
 
   test("the list of unfinished S3 uploads follows the server's markers, and is complete or fails", async () => {
@@ -160,7 +165,7 @@ describe('an S3 listing is complete or fails', () => {
     await begin('one');
     const rest = () => later.removeLeftovers(0, (name) => name === 'never');
     place.proxy.fail(pages(truncated, 'ListMultipartUploads'));
-    await assert.rejects(rest(), refusedAs('incomplete', /more unfinished uploads.*next page/));
+    await assert.rejects(rest(), isStoreError('incomplete', /more unfinished uploads.*next page/));
     place.proxy.fail(
       pages(
         (text) =>
@@ -170,7 +175,7 @@ describe('an S3 listing is complete or fails', () => {
         'ListMultipartUploads',
       ),
     );
-    await assert.rejects(rest(), refusedAs('incomplete', /back to an earlier page/));
+    await assert.rejects(rest(), isStoreError('incomplete', /back to an earlier page/));
     place.proxy.reset();
     assert.deepEqual(await later.removeLeftovers(0, (name) => name === 'one'), ['one']);
   });

@@ -1,9 +1,9 @@
 import { CreateMultipartUploadCommand, PutObjectCommand } from '@aws-sdk/client-s3';
 import type { Fault } from '../../support/proxies/s3-proxy.ts';
-import { conformance, type Root } from '../conformance.ts';
-import { startPlace } from './setup.ts';
+import { testConformance, type Root } from '../conformance.ts';
+import { startS3Fixture } from './setup.ts';
 
-conformance('S3', startRoot);
+testConformance('S3', startRoot);
 
 const FOLDER = 'etcd/prod/';
 const inFolder = (keys: string[]): string[] =>
@@ -11,7 +11,7 @@ const inFolder = (keys: string[]): string[] =>
 
 /** What is written through the store goes through a proxy, which can answer in the server's place. */
 async function startRoot(): Promise<Root> {
-  const place = await startPlace();
+  const place = await startS3Fixture();
   const { server, proxy } = place;
 
   const answering = (fault: Fault) => async (work: () => Promise<void>) => {

@@ -3,10 +3,10 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
 import { parseS3Store } from '../../../src/config/stores/s3-store.ts';
 import { listClusters } from '../../../src/storage/open.ts';
-import { collect, MIB, NAME, never, refusedAs } from '../../support/stores/file-store.ts';
+import { collect, MIB, NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import type { Fault } from '../../support/proxies/s3-proxy.ts';
 import { BUCKET } from '../../support/stores/s3-server.ts';
-import { KEY, operations, type S3Place, startPlace } from './setup.ts';
+import { KEY, listOperations, type S3Fixture, startS3Fixture } from './setup.ts';
 
 /** What a console, a portal or a proxy says to everything. */
 const PAGES: Record<string, Extract<Fault, { kind: 'page' }>> = {
@@ -21,13 +21,13 @@ const PAGES: Record<string, Extract<Fault, { kind: 'page' }>> = {
   'that there is no such page': { kind: 'page', status: 404 },
 };
 
-const foreign = refusedAs('not-a-store', /does not speak S3/, /AWS_ENDPOINT_URL_S3/);
+const foreign = isStoreError('not-a-store', /does not speak S3/, /AWS_ENDPOINT_URL_S3/);
 
 describe('a server that is not S3', () => {
-  let place: S3Place;
+  let place: S3Fixture;
 
   before(async () => {
-    place = await startPlace();
+    place = await startS3Fixture();
   });
   beforeEach(async () => {
     place.proxy.reset();
@@ -52,7 +52,7 @@ describe('a server that is not S3', () => {
         foreign,
       );
       await assert.rejects(
-        listClusters(parseS3Store(`s3://${BUCKET}?forcePathStyle=true`), () => true, never()),
+        listClusters(parseS3Store(`s3://${BUCKET}?forcePathStyle=true`), () => true, neverAbort()),
         foreign,
       );
     });
@@ -65,7 +65,7 @@ describe('a server that is not S3', () => {
       await assert.rejects(pending.write(Buffer.alloc(6 * MIB)), foreign);
       await pending.discard();
       await assert.rejects(store.prepare(), foreign);
-      assert.ok(!operations(place).includes('DeleteObject'));
+      assert.ok(!listOperations(place).includes('DeleteObject'));
       assert.deepEqual(await server.keys(), [KEY]);
     });
 
@@ -99,9 +99,9 @@ describe('a server that is not S3', () => {
           ? { kind: 'change', body: (text) => text.replace(/<UploadId>.*<\/UploadId>/, id) }
           : undefined,
       );
-      await assert.rejects(store.prepare(), refusedAs('not-a-store', /without an ID/));
+      await assert.rejects(store.prepare(), isStoreError('not-a-store', /without an ID/));
     }
-    assert.ok(!operations(place).includes('DeleteObject'));
+    assert.ok(!listOperations(place).includes('DeleteObject'));
     assert.deepEqual(await server.keys(), ['etcd/prod/.etcd-upkeep-probe']);
   });
 
@@ -150,7 +150,7 @@ describe('a server that is not S3', () => {
     const { store, server } = place;
     answering('UploadPart', { kind: 'change', headers: { etag: undefined } });
     const pending = await store.create(NAME);
-    await assert.rejects(pending.write(Buffer.alloc(21 * MIB)), refusedAs('not-a-store', /no ETag/));
+    await assert.rejects(pending.write(Buffer.alloc(21 * MIB)), isStoreError('not-a-store', /no ETag/));
     await pending.discard();
     assert.deepEqual(await server.uploads(), []);
     answering('PutObject', { kind: 'change', headers: { etag: undefined } });
@@ -168,7 +168,7 @@ describe('a server that is not S3', () => {
       });
       const pending = await place.store.create(NAME);
       await pending.write(Buffer.alloc(6 * MIB));
-      await assert.rejects(pending.flush(), refusedAs('unreachable', /InternalError/));
+      await assert.rejects(pending.flush(), isStoreError('unreachable', /InternalError/));
       await pending.discard();
       assert.deepEqual(await place.server.uploads(), []);
     }

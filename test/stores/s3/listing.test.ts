@@ -4,15 +4,15 @@ import { CreateMultipartUploadCommand, PutObjectCommand } from '@aws-sdk/client-
 import { isBackupFile } from '../../../src/backup/catalog.ts';
 import { parseS3Store } from '../../../src/config/stores/s3-store.ts';
 import { listClusters } from '../../../src/storage/open.ts';
-import { NAME, never, refusedAs } from '../../support/stores/file-store.ts';
+import { NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import { BUCKET } from '../../support/stores/s3-server.ts';
-import { KEY, operations, type S3Place, startPlace } from './setup.ts';
+import { KEY, listOperations, type S3Fixture, startS3Fixture } from './setup.ts';
 
 describe('a bucket', () => {
-  let place: S3Place;
+  let place: S3Fixture;
 
   before(async () => {
-    place = await startPlace();
+    place = await startS3Fixture();
   });
   beforeEach(() => place.proxy.reset());
   after(() => place[Symbol.asyncDispose]());
@@ -47,8 +47,8 @@ describe('a bucket', () => {
     assert.deepEqual(await clustersBelow('/b/etcd'), ['a']);
     assert.deepEqual(await clustersBelow('/none'), []);
     await assert.rejects(
-      listClusters(parseS3Store('s3://nowhere?forcePathStyle=true'), () => true, never()),
-      refusedAs('no-store', /the bucket does not exist/),
+      listClusters(parseS3Store('s3://nowhere?forcePathStyle=true'), () => true, neverAbort()),
+      isStoreError('no-store', /the bucket does not exist/),
     );
   });
 
@@ -69,7 +69,7 @@ describe('a bucket', () => {
         : undefined,
     );
     const store = parseS3Store(`s3://${BUCKET}/partly?forcePathStyle=true`);
-    const { names, unreadable } = await listClusters(store, isBackupFile, never());
+    const { names, unreadable } = await listClusters(store, isBackupFile, neverAbort());
     assert.deepEqual(names, ['open']);
     assert.deepEqual(
       unreadable.map(({ name }) => name),
@@ -88,13 +88,17 @@ describe('a bucket', () => {
       (await store.list()).map(({ name }) => name),
       names,
     );
-    assert.deepEqual(operations(place), ['ListObjectsV2', 'ListObjectsV2', 'ListObjectsV2']);
+    assert.deepEqual(listOperations(place), ['ListObjectsV2', 'ListObjectsV2', 'ListObjectsV2']);
   });
 
   test('prepare leaves an S3 bucket unchanged', async () => {
     const keys = await place.server.keys();
     await place.store.prepare();
-    assert.deepEqual(operations(place), ['ListObjectsV2', 'CreateMultipartUpload', 'AbortMultipartUpload']);
+    assert.deepEqual(listOperations(place), [
+      'ListObjectsV2',
+      'CreateMultipartUpload',
+      'AbortMultipartUpload',
+    ]);
     assert.deepEqual(await place.server.keys(), keys);
     assert.deepEqual(await place.server.uploads(), []);
   });
@@ -139,5 +143,5 @@ describe('a bucket', () => {
 
 async function clustersBelow(path: string, isBackup: (name: string) => boolean = () => true) {
   const store = parseS3Store(`s3://${BUCKET}${path}?forcePathStyle=true`);
-  return (await listClusters(store, isBackup, never())).names;
+  return (await listClusters(store, isBackup, neverAbort())).names;
 }

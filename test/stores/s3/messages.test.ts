@@ -4,12 +4,12 @@ import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { openS3Store } from '../../../src/storage/s3/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import type { StoreErrorCode } from '../../../src/storage/store.ts';
-import { NAME, never, refusedAs } from '../../support/stores/file-store.ts';
+import { NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import { type CertificateOptions, createAuthority } from '../../support/tls/pki.ts';
 import type { Fault } from '../../support/proxies/s3-proxy.ts';
 import { startS3, withEnv } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { type S3Place, startPlace } from './setup.ts';
+import { type S3Fixture, startS3Fixture } from './setup.ts';
 
 /** A store as a command opens it: by what the environment says. */
 function open(): Store {
@@ -18,7 +18,7 @@ function open(): Store {
     BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true',
   });
   assert.ok(store.kind === 's3');
-  return openS3Store({ config: store, cluster: 'prod', signal: never() });
+  return openS3Store({ config: store, cluster: 'prod', signal: neverAbort() });
 }
 
 const NGINX =
@@ -38,9 +38,9 @@ const page = (
 });
 
 describe('a response that is not in the format of S3', () => {
-  let place: S3Place;
+  let place: S3Fixture;
   before(async () => {
-    place = await startPlace();
+    place = await startS3Fixture();
   });
   beforeEach(() => place.proxy.reset());
   after(() => place[Symbol.asyncDispose]());
@@ -115,7 +115,7 @@ describe('a response that is not in the format of S3', () => {
       place.proxy.fail(() => fault);
       await assert.rejects(open().prepare(), (error: unknown) => {
         assert.doesNotMatch(String(error), never_);
-        return refusedAs(code, words)(error);
+        return isStoreError(code, words)(error);
       });
     });
   }
@@ -134,8 +134,8 @@ describe('a response that is not in the format of S3', () => {
         : undefined,
     );
     const helps = /does not support part.*NotImplemented.*AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED.*R2/;
-    await assert.rejects(open().prepare(), refusedAs('not-implemented', helps));
-    await assert.rejects(open().writeText('text', 'x'), refusedAs('not-implemented', helps));
+    await assert.rejects(open().prepare(), isStoreError('not-implemented', helps));
+    await assert.rejects(open().writeText('text', 'x'), isStoreError('not-implemented', helps));
     using _ = withEnv({ AWS_REQUEST_CHECKSUM_CALCULATION: 'WHEN_REQUIRED' });
     await open().prepare();
     await open().writeText('text', 'x');
@@ -153,7 +153,7 @@ describe('a response that is not in the format of S3', () => {
     );
     await assert.rejects(open().list(), (error: unknown) => {
       assert.doesNotMatch(String(error), /checksum/i);
-      return refusedAs('not-implemented', /does not support this request/)(error);
+      return isStoreError('not-implemented', /does not support this request/)(error);
     });
   });
 
@@ -165,7 +165,7 @@ describe('a response that is not in the format of S3', () => {
     );
     await assert.rejects(
       open().prepare(),
-      refusedAs('other', /InvalidArgument.*AWS_REQUEST_CHECKSUM_CALCULATION/),
+      isStoreError('other', /InvalidArgument.*AWS_REQUEST_CHECKSUM_CALCULATION/),
     );
   });
 });
@@ -189,7 +189,7 @@ describe('a certificate of the server that is of its CA', () => {
       using _ = withEnv({ ...server.env(), AWS_CA_BUNDLE: authority.ca });
       await assert.rejects(open().prepare(), (error: unknown) => {
         assert.doesNotMatch(String(error), /AWS_CA_BUNDLE/);
-        return refusedAs('unreachable', words)(error);
+        return isStoreError('unreachable', words)(error);
       });
     });
   }

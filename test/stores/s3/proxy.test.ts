@@ -6,11 +6,16 @@ import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { openS3Store } from '../../../src/storage/s3/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { NAME, never, refusedAs } from '../../support/stores/file-store.ts';
+import { NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import { freePort } from '../../support/util/free-port.ts';
-import { inPieces, PROXY_PASSWORD, startHttpProxy, withoutEnd } from '../../support/proxies/http-proxy.ts';
+import {
+  respondByteByByte,
+  PROXY_PASSWORD,
+  startHttpProxy,
+  respondEndlessly,
+} from '../../support/proxies/http-proxy.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
-import { awsEnv, type S3Server, startS3, withEnv } from '../../support/stores/s3-server.ts';
+import { buildAwsEnv, type S3Server, startS3, withEnv } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 const folder = await scratchFolder('proxy');
@@ -37,7 +42,7 @@ async function withStore(env: Record<string, string>, use: (store: Store) => Pro
     BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true',
   });
   assert.ok(store.kind === 's3');
-  await use(openS3Store({ config: store, cluster: 'prod', signal: never() }));
+  await use(openS3Store({ config: store, cluster: 'prod', signal: neverAbort() }));
 }
 
 const writes = async (store: Store): Promise<void> => {
@@ -52,40 +57,46 @@ const writes = async (store: Store): Promise<void> => {
 describe('a store behind a proxy', () => {
   test('S3 is reached through a proxy over http, with a password', async () => {
     await using proxy = await startHttpProxy({ auth: true });
-    await withStore(awsEnv(named(plain), { HTTP_PROXY: proxy.url }), writes);
+    await withStore(buildAwsEnv(named(plain), { HTTP_PROXY: proxy.url }), writes);
     assert.ok(proxy.asked.every((asked) => / http:\/\/s3\.test:\d+\/backups/.test(asked)));
     assert.ok(proxy.asked.length > 3);
   });
 
   test('S3 is reached through a proxy over https, with the CA in AWS_CA_BUNDLE', async () => {
     await using proxy = await startHttpProxy({ auth: true });
-    const env = awsEnv(named(secure), { https_proxy: proxy.url, AWS_CA_BUNDLE: authority.ca });
+    const env = buildAwsEnv(named(secure), { https_proxy: proxy.url, AWS_CA_BUNDLE: authority.ca });
     await withStore(env, writes);
     assert.match(proxy.asked[0] ?? '', /^CONNECT s3\.test:\d+$/);
     await withStore({ ...env, AWS_CA_BUNDLE: '' }, (store) =>
-      assert.rejects(store.prepare(), refusedAs('unreachable', /certificate is not trusted.*AWS_CA_BUNDLE/)),
+      assert.rejects(
+        store.prepare(),
+        isStoreError('unreachable', /certificate is not trusted.*AWS_CA_BUNDLE/),
+      ),
     );
   });
 
   for (const [scheme, tls] of [['http'], ['https', certificate]] as const) {
     test(`S3 is reached through an ${scheme}:// proxy that opens the tunnel byte by byte`, async () => {
-      await using proxy = await startHttpProxy({ opens: inPieces, tls });
+      await using proxy = await startHttpProxy({ opens: respondByteByByte, tls });
       const warnings: Error[] = [];
       const listen = (warning: Error) => void warnings.push(warning);
       process.on('warning', listen);
-      await withStore(awsEnv(named(secure), { HTTPS_PROXY: proxy.url, AWS_CA_BUNDLE: authority.ca }), writes);
+      await withStore(
+        buildAwsEnv(named(secure), { HTTPS_PROXY: proxy.url, AWS_CA_BUNDLE: authority.ca }),
+        writes,
+      );
       process.off('warning', listen);
       assert.deepEqual(warnings, []);
     });
 
     test(`an endless response of an ${scheme}:// proxy in front of S3 is refused`, async () => {
-      await using proxy = await startHttpProxy({ opens: withoutEnd, tls });
+      await using proxy = await startHttpProxy({ opens: respondEndlessly, tls });
       await withStore(
-        awsEnv(named(secure), { HTTPS_PROXY: proxy.url, AWS_CA_BUNDLE: authority.ca }),
+        buildAwsEnv(named(secure), { HTTPS_PROXY: proxy.url, AWS_CA_BUNDLE: authority.ca }),
         (store) =>
           assert.rejects(
             store.prepare(),
-            refusedAs('unreachable', /proxy in HTTPS_PROXY refused the connection/),
+            isStoreError('unreachable', /proxy in HTTPS_PROXY refused the connection/),
           ),
       );
     });
@@ -93,11 +104,11 @@ describe('a store behind a proxy', () => {
 
   test('S3 is reached without the proxy if it is in NO_PROXY or on loopback', async () => {
     const env = { HTTP_PROXY: `http://127.0.0.1:${await freePort()}` };
-    await withStore(awsEnv(plain.url, env), writes);
-    await withStore(awsEnv('http://s3.invalid', { ...env, NO_PROXY: 'invalid' }), (store) =>
+    await withStore(buildAwsEnv(plain.url, env), writes);
+    await withStore(buildAwsEnv('http://s3.invalid', { ...env, NO_PROXY: 'invalid' }), (store) =>
       assert.rejects(
         store.prepare(),
-        refusedAs('unreachable', /host name cannot be resolved|DNS did not return/),
+        isStoreError('unreachable', /host name cannot be resolved|DNS did not return/),
       ),
     );
   });
@@ -112,10 +123,10 @@ describe('a store behind a proxy', () => {
         ...base,
         [variable]: `http://me:${encodeURIComponent(PROXY_PASSWORD)}@127.0.0.1:${await freePort()}`,
       };
-      await withStore(awsEnv(named(server), dead), (store) =>
+      await withStore(buildAwsEnv(named(server), dead), (store) =>
         assert.rejects(store.prepare(), (error: unknown) => {
           assert.ok(!String(error).includes('pass'), String(error));
-          return refusedAs(
+          return isStoreError(
             'unreachable',
             new RegExp(
               `could not list s3://backups/.*the proxy in ${variable} could not be reached \\(ECONNREFUSED\\).*NO_PROXY`,
@@ -124,15 +135,15 @@ describe('a store behind a proxy', () => {
         }),
       );
       const nameless = { ...base, [variable]: 'http://proxy.invalid:3128' };
-      await withStore(awsEnv(named(server), nameless), (store) =>
+      await withStore(buildAwsEnv(named(server), nameless), (store) =>
         assert.rejects(
           store.prepare(),
-          refusedAs('unreachable', new RegExp(`the proxy in ${variable} could not be reached`)),
+          isStoreError('unreachable', new RegExp(`the proxy in ${variable} could not be reached`)),
         ),
       );
       await using proxy = await startHttpProxy({ auth: true });
       const wrong = { ...base, [variable]: proxy.url.replace('me:', 'you:') };
-      await withStore(awsEnv(named(server), wrong), (store) =>
+      await withStore(buildAwsEnv(named(server), wrong), (store) =>
         assert.rejects(store.prepare(), (error: unknown) => {
           assert.ok(!String(error).includes('pass%2F'), String(error));
           assert.match(String(error), /proxy .*(requires a user and a password).*407/);
@@ -158,8 +169,8 @@ describe('a store behind a proxy', () => {
       AWS_WEB_IDENTITY_TOKEN_FILE: token,
       AWS_ENDPOINT_URL_STS: `http://sts.test:${await freePort()}`,
     };
-    await withStore(awsEnv(named(plain), role), (store) =>
-      assert.rejects(store.prepare(), refusedAs('unreachable', /credentials server.*STS/)),
+    await withStore(buildAwsEnv(named(plain), role), (store) =>
+      assert.rejects(store.prepare(), isStoreError('unreachable', /credentials server.*STS/)),
     );
     assert.match(proxy.asked[0] ?? '', /^POST http:\/\/sts\.test:/);
     const before = proxy.asked.length;
@@ -168,8 +179,11 @@ describe('a store behind a proxy', () => {
       AWS_EC2_METADATA_DISABLED: 'false',
       AWS_EC2_METADATA_SERVICE_ENDPOINT: 'http://metadata.invalid',
     };
-    await withStore(awsEnv(named(plain), metadata), (store) =>
-      assert.rejects(store.prepare(), refusedAs('access', /metadata service of this machine returned none/)),
+    await withStore(buildAwsEnv(named(plain), metadata), (store) =>
+      assert.rejects(
+        store.prepare(),
+        isStoreError('access', /metadata service of this machine returned none/),
+      ),
     );
     assert.equal(proxy.asked.length, before);
   });
@@ -185,15 +199,18 @@ describe('a store behind a proxy', () => {
       AWS_ENDPOINT_URL_STS: 'https://sts.test',
       HTTPS_PROXY: `http://127.0.0.1:${await freePort()}`,
     };
-    await withStore(awsEnv(named(secure), role), (store) =>
+    await withStore(buildAwsEnv(named(secure), role), (store) =>
       assert.rejects(
         store.prepare(),
-        refusedAs('unreachable', /credentials for the bucket.*the proxy in HTTPS_PROXY could not be reached/),
+        isStoreError(
+          'unreachable',
+          /credentials for the bucket.*the proxy in HTTPS_PROXY could not be reached/,
+        ),
       ),
     );
   });
 });
 
 test('AWS_DEFAULT_REGION is the region where AWS_REGION is not set', async () => {
-  await withStore(awsEnv(plain.url, { AWS_REGION: '', AWS_DEFAULT_REGION: 'us-east-1' }), writes);
+  await withStore(buildAwsEnv(plain.url, { AWS_REGION: '', AWS_DEFAULT_REGION: 'us-east-1' }), writes);
 });

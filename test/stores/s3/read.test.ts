@@ -2,19 +2,19 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
-import { collect, MIB, NAME, refusedAs } from '../../support/stores/file-store.ts';
+import { collect, MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import type { Fault, S3Request } from '../../support/proxies/s3-proxy.ts';
-import { type S3Place, startPlace } from './setup.ts';
+import { type S3Fixture, startS3Fixture } from './setup.ts';
 
 const chunked = ({ operation }: S3Request): Fault | undefined =>
   operation === 'GetObject' ? { kind: 'change', headers: { 'content-length': undefined } } : undefined;
 
 describe('reading', () => {
-  let place: S3Place;
+  let place: S3Fixture;
   const content = randomBytes(6 * MIB + 3);
 
   before(async () => {
-    place = await startPlace();
+    place = await startS3Fixture();
     const pending = await place.store.create(NAME);
     await pending.write(content);
     await pending.flush();
@@ -47,7 +47,7 @@ describe('reading', () => {
     place.proxy.fail(({ operation }) => (operation === 'GetObject' ? { kind: 'cut', at: 10 } : undefined));
     await assert.rejects(
       collect(place.store.read(NAME)),
-      refusedAs('unreachable', /could not read s3:\/\/backups\/etcd\/prod\/2026.*connection broke/),
+      isStoreError('unreachable', /could not read s3:\/\/backups\/etcd\/prod\/2026.*connection broke/),
     );
     assert.equal(gets().length, 6);
   });
@@ -63,7 +63,7 @@ describe('reading', () => {
     });
     await assert.rejects(
       collect(store.read('changing')),
-      refusedAs('changed', /it was modified concurrently/),
+      isStoreError('changed', /it was modified concurrently/),
     );
     await store.remove('changing');
   });
@@ -105,7 +105,7 @@ describe('reading', () => {
   ] as const) {
     test(`an S3 download refuses a response that ${what}`, async () => {
       place.proxy.fail(() => ({ kind: 'change', headers }));
-      await assert.rejects(collect(place.store.read(NAME)), refusedAs('other', words, /Check the server/));
+      await assert.rejects(collect(place.store.read(NAME)), isStoreError('other', words, /Check the server/));
     });
   }
 
@@ -119,7 +119,7 @@ describe('reading', () => {
         if (operation !== 'GetObject') return undefined;
         return count === 0 ? { kind: 'cut', at: 1_500_000 } : { kind: 'change', headers };
       });
-      await assert.rejects(collect(place.store.read(NAME)), refusedAs('other', words));
+      await assert.rejects(collect(place.store.read(NAME)), isStoreError('other', words));
     });
   }
 
@@ -128,7 +128,7 @@ describe('reading', () => {
     await pending.write(Buffer.from('short'));
     await pending.flush();
     place.proxy.fail(() => ({ kind: 'change', body: (text) => `${text}${'x'.repeat(MIB)}` }));
-    await assert.rejects(collect(pending.read()), refusedAs('damaged', /longer than what was written/));
+    await assert.rejects(collect(pending.read()), isStoreError('damaged', /longer than what was written/));
     place.proxy.reset();
     await pending.discard();
   });
@@ -145,7 +145,7 @@ describe('reading', () => {
     proxy.fail(({ operation }) => (operation === 'GetObject' ? { kind: 'flip', at: 0 } : undefined));
     await assert.rejects(
       store.writeText('text.json', '{}'),
-      refusedAs('damaged', /text\.json reads back differently/, /cannot be trusted/),
+      isStoreError('damaged', /text\.json reads back differently/, /cannot be trusted/),
     );
     assert.ok(!(await server.keys()).includes('etcd/prod/text.json'));
   });

@@ -6,19 +6,19 @@ import { parseS3Store } from '../../../src/config/stores/s3-store.ts';
 import { toExitCode } from '../../../src/errors.ts';
 import { openS3Store } from '../../../src/storage/s3/store.ts';
 import type { StoreErrorCode } from '../../../src/storage/store.ts';
-import { NAME, never, refusedAs } from '../../support/stores/file-store.ts';
+import { NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
-import { ACCESS_KEY, awsEnv, SECRET_KEY, startS3, withEnv } from '../../support/stores/s3-server.ts';
+import { ACCESS_KEY, buildAwsEnv, SECRET_KEY, startS3, withEnv } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { type S3Place, startPlace } from './setup.ts';
+import { type S3Fixture, startS3Fixture } from './setup.ts';
 
 const open = (url = 's3://backups/etcd?forcePathStyle=true') =>
-  openS3Store({ config: parseS3Store(url), cluster: 'prod', signal: never() });
+  openS3Store({ config: parseS3Store(url), cluster: 'prod', signal: neverAbort() });
 
 /** Checks the code and the words, and that nothing of the credentials is among them. */
 const says = (code: StoreErrorCode, ...words: RegExp[]) => {
-  const fits = refusedAs(code, ...words);
+  const fits = isStoreError(code, ...words);
   return (error: unknown): true => {
     for (const secret of [ACCESS_KEY, SECRET_KEY]) assert.ok(!String(error).includes(secret), String(error));
     return fits(error);
@@ -26,10 +26,10 @@ const says = (code: StoreErrorCode, ...words: RegExp[]) => {
 };
 
 describe('a server that refuses', () => {
-  let place: S3Place;
+  let place: S3Fixture;
 
   before(async () => {
-    place = await startPlace();
+    place = await startS3Fixture();
   });
   beforeEach(() => place.proxy.reset());
   after(() => place[Symbol.asyncDispose]());
@@ -136,7 +136,7 @@ describe('a server that refuses', () => {
 
 describe('an endpoint', () => {
   test('an S3 endpoint that refuses the connection is reported', async () => {
-    using _ = withEnv(awsEnv(`http://127.0.0.1:${await freePort()}`));
+    using _ = withEnv(buildAwsEnv(`http://127.0.0.1:${await freePort()}`));
     await assert.rejects(
       open().prepare(),
       says('unreachable', /could not be reached.*ECONNREFUSED.*AWS_ENDPOINT_URL_S3/),
@@ -144,7 +144,7 @@ describe('an endpoint', () => {
   });
 
   test('an S3 endpoint with an unknown host name is reported', async () => {
-    using _ = withEnv(awsEnv('http://no-such-host.invalid'));
+    using _ = withEnv(buildAwsEnv('http://no-such-host.invalid'));
     await assert.rejects(
       open('s3://backups/etcd').prepare(),
       says('unreachable', /host name cannot be resolved|DNS did not return/, /DNS/),
@@ -157,17 +157,19 @@ describe('an endpoint', () => {
     await once(server, 'listening');
     const address = server.address();
     const port = typeof address === 'object' ? address?.port : 0;
-    using _ = withEnv(awsEnv(`http://127.0.0.1:${port}`));
+    using _ = withEnv(buildAwsEnv(`http://127.0.0.1:${port}`));
     await assert.rejects(open().prepare(), says('not-a-store', /could not list.*does not speak S3/));
     server.close();
     server.closeAllConnections();
   });
 
   test('missing AWS credentials or a missing region are reported', async () => {
-    using _ = withEnv(awsEnv('http://127.0.0.1:1', { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }));
+    using _ = withEnv(
+      buildAwsEnv('http://127.0.0.1:1', { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }),
+    );
     await assert.rejects(open().prepare(), says('access', /no credentials were found/, /AWS_ACCESS_KEY_ID/));
     for (const AWS_REGION of ['', undefined]) {
-      using __ = withEnv({ ...awsEnv('http://127.0.0.1:1'), AWS_REGION });
+      using __ = withEnv({ ...buildAwsEnv('http://127.0.0.1:1'), AWS_REGION });
       await assert.rejects(open().prepare(), (error: unknown) => {
         assert.equal(toExitCode(error), 2);
         assert.match(String(error), /no region is set.*AWS_REGION/);
@@ -185,16 +187,16 @@ describe('an endpoint', () => {
       open().prepare(),
       says('unreachable', /certificate is not trusted.*NODE_EXTRA_CA_CERTS/),
     );
-    using __ = withEnv(awsEnv(server.url.replace('https', 'http')));
+    using __ = withEnv(buildAwsEnv(server.url.replace('https', 'http')));
     await assert.rejects(open().prepare(), says('unreachable', /could not list/));
-    using ___ = withEnv(awsEnv((await httpServer()).replace('http', 'https')));
+    using ___ = withEnv(buildAwsEnv((await httpServer()).replace('http', 'https')));
     await assert.rejects(open().prepare(), says('unreachable', /the server does not speak TLS/));
   });
 });
 
 describe('the settings of a store', () => {
   test('the settings of an S3 store apply to single-request and multipart uploads', async () => {
-    await using place = await startPlace();
+    await using place = await startS3Fixture();
     const store = place.open({ query: '&tag.team=infra&tag.a%20b=c%2Bd' });
     for (const bytes of [1, 6 * 2 ** 20]) {
       const pending = await store.create(`${NAME}.${bytes}`);
@@ -212,7 +214,7 @@ describe('the settings of a store', () => {
   });
 
   test('the object lock of an S3 store applies to multipart uploads, too', async () => {
-    await using place = await startPlace({ versioning: true });
+    await using place = await startS3Fixture({ versioning: true });
     const store = place.open({ query: '&objectLockMode=GOVERNANCE&objectLockDays=3' });
     await store.prepare();
     const { GetObjectRetentionCommand } = await import('@aws-sdk/client-s3');

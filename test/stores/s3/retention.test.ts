@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { PutObjectLegalHoldCommand } from '@aws-sdk/client-s3';
 import { RetainedError } from '../../../src/storage/store.ts';
-import { refusedAs } from '../../support/stores/file-store.ts';
-import { type S3Place, startPlace } from './setup.ts';
+import { isStoreError } from '../../support/stores/file-store.ts';
+import { type S3Fixture, startS3Fixture } from './setup.ts';
 
 describe('a bucket that locks objects', () => {
-  let place: S3Place;
+  let place: S3Fixture;
   before(async () => {
-    place = await startPlace({ objectLock: true });
+    place = await startS3Fixture({ objectLock: true });
   });
   beforeEach(() => place.proxy.reset());
   after(() => place[Symbol.asyncDispose]());
@@ -24,7 +24,7 @@ describe('a bucket that locks objects', () => {
         const words = new RegExp(
           `prod/${mode} is kept by the bucket until 2031-05-01 00:00:00 \\(object lock, ${mode}\\)`,
         );
-        return refusedAs('retained', words)(error);
+        return isStoreError('retained', words)(error);
       });
       assert.equal(await store.readText(mode), 'text');
     });
@@ -38,7 +38,7 @@ describe('a bucket that locks objects', () => {
     );
     await assert.rejects(
       place.store.remove('held'),
-      refusedAs('retained', /legal hold.*the hold is released/),
+      isStoreError('retained', /legal hold.*the hold is released/),
     );
   });
 
@@ -49,16 +49,16 @@ describe('a bucket that locks objects', () => {
     );
     await assert.rejects(
       place.store.remove('plain'),
-      refusedAs('access', /Allow s3:DeleteObject.*object lock.*s3:GetObjectRetention/),
+      isStoreError('access', /Allow s3:DeleteObject.*object lock.*s3:GetObjectRetention/),
     );
     place.proxy.fail(() => ({ kind: 'answer', status: 403, code: 'AccessDenied' }));
     await assert.rejects(
       place.store.remove('plain'),
-      refusedAs('access', /Allow s3:DeleteObject.*object lock.*s3:GetObjectRetention/),
+      isStoreError('access', /Allow s3:DeleteObject.*object lock.*s3:GetObjectRetention/),
     );
     place.proxy.fail(({ operation }) =>
       operation === 'DeleteObject' ? { kind: 'answer', status: 400, code: 'InvalidRequest' } : undefined,
     );
-    await assert.rejects(place.store.remove('plain'), refusedAs('other', /InvalidRequest/));
+    await assert.rejects(place.store.remove('plain'), isStoreError('other', /InvalidRequest/));
   });
 });

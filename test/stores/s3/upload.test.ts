@@ -4,14 +4,14 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HeadObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
 import { waitFor } from '../../support/stores/etcd-and-s3.ts';
-import { collect, MIB, NAME, refusedAs } from '../../support/stores/file-store.ts';
-import { KEY, operations, type S3Place, startPlace } from './setup.ts';
+import { collect, MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { KEY, listOperations, type S3Fixture, startS3Fixture } from './setup.ts';
 
 describe('an upload', () => {
-  let place: S3Place;
+  let place: S3Fixture;
 
   before(async () => {
-    place = await startPlace();
+    place = await startS3Fixture();
   });
   beforeEach(async () => {
     place.proxy.reset();
@@ -60,8 +60,8 @@ describe('an upload', () => {
       const pending = await place.store.create(NAME);
       await pending.write(content);
       await pending.flush();
-      assert.equal(operations(place).filter((name) => name === 'UploadPart').length, parts);
-      assert.equal(operations(place).includes('PutObject'), parts === 0);
+      assert.equal(listOperations(place).filter((name) => name === 'UploadPart').length, parts);
+      assert.equal(listOperations(place).includes('PutObject'), parts === 0);
       assert.ok((await collect(pending.read())).equals(content));
       await pending.discard();
       await assertEmpty();
@@ -91,9 +91,9 @@ describe('an upload', () => {
   test('an S3 upload that S3 would end after hours is refused before it begins', async () => {
     await assert.rejects(
       place.store.create(NAME, 6 * 2 ** 40),
-      refusedAs('too-large', /the snapshot has 6.0 TiB/),
+      isStoreError('too-large', /the snapshot has 6.0 TiB/),
     );
-    assert.deepEqual(operations(place), []);
+    assert.deepEqual(listOperations(place), []);
   });
 
   test('an S3 upload carries a checksum of each part', async () => {
@@ -120,7 +120,7 @@ describe('an upload', () => {
       await first.write(Buffer.alloc(bytes, '1'));
       await second.write(Buffer.alloc(bytes, '2'));
       await first.flush();
-      await assert.rejects(second.flush(), refusedAs('taken', /the name is taken/));
+      await assert.rejects(second.flush(), isStoreError('taken', /the name is taken/));
       await second.discard();
       assert.ok((await collect(store.read(name))).equals(Buffer.alloc(bytes, '1')));
       assert.deepEqual(await server.uploads(), []);
@@ -140,7 +140,7 @@ describe('an upload', () => {
         await server.client.send(new PutObjectCommand(other));
         return undefined;
       });
-      await assert.rejects(pending.flush(), refusedAs('taken', /the name is taken.*PreconditionFailed/));
+      await assert.rejects(pending.flush(), isStoreError('taken', /the name is taken.*PreconditionFailed/));
       await pending.discard();
       assert.equal((await collect(store.read(name))).toString(), 'of another');
       assert.deepEqual(await server.uploads(), []);
@@ -151,7 +151,7 @@ describe('an upload', () => {
     const { store, proxy } = place;
     await store.writeText(NAME, 'first');
     proxy.fail(() => ({ kind: 'without', header: 'if-none-match' }));
-    await assert.rejects(store.writeText(NAME, 'second'), refusedAs('taken', /the name is taken/));
+    await assert.rejects(store.writeText(NAME, 'second'), isStoreError('taken', /the name is taken/));
     assert.equal(await store.readText(NAME), 'first');
   });
 
@@ -213,7 +213,7 @@ describe('an upload', () => {
         for (let count = 0; count < 40; count += 1) await pending.write(Buffer.alloc(MIB));
         await pending.flush();
       },
-      refusedAs('no-space', /no space left/, /keep fewer backups/),
+      isStoreError('no-space', /no space left/, /keep fewer backups/),
     );
     await pending.discard();
     await assertEmpty();

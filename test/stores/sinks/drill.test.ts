@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type DrillFigures, pushDrill } from '../../../src/drill/metrics.ts';
-import { drilled } from '../../support/backups/drill-report.ts';
+import { buildDrillReport } from '../../support/backups/drill-report.ts';
 import { type Pushgateway, startPushgateway } from '../../support/tools/pushgateway.ts';
 
 let gateway: Pushgateway;
@@ -27,7 +27,7 @@ async function seriesOf(name: string): Promise<Record<string, number>> {
 }
 
 test("a drill's result is pushed to its own group, and a failed drill keeps the last success", async () => {
-  assert.equal(await tell(drilled()), undefined);
+  assert.equal(await tell(buildDrillReport()), undefined);
   assert.deepEqual(await seriesOf('drill_last_exit_code'), { '': 0 });
   assert.deepEqual(await seriesOf('drill_way_back_seconds'), { '': 5.5 });
   assert.deepEqual(await seriesOf('drill_stored_objects'), { secrets: 5, configmaps: 7, orphans: 3 });
@@ -58,8 +58,8 @@ test('drill metrics list resources with unreadable objects first', async () => {
 
 test('an unreachable Pushgateway is reported after a drill, without a long wait', async () => {
   assert.match(
-    (await tell(drilled(), 'http://127.0.0.1:1')) ?? '',
+    (await tell(buildDrillReport(), 'http://127.0.0.1:1')) ?? '',
     /^could not report this drill to METRICS_PUSHGATEWAY_URL: 127\.0\.0\.1:1 could not be reached/,
   );
-  assert.equal(await pushDrill(drilled(), 'prod', {}, signal), undefined);
+  assert.equal(await pushDrill(buildDrillReport(), 'prod', {}, signal), undefined);
 });

@@ -10,7 +10,7 @@ import { RUN_METRICS } from '../../../src/run/metrics.ts';
 import { pushMetrics, writeTextfile } from '../../../src/sinks/prometheus.ts';
 import { type Pushgateway, startPushgateway } from '../../support/tools/pushgateway.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
-import { fullUsage, usageOf } from '../../support/bolt/usage.ts';
+import { buildLargestUsage, buildUsage } from '../../support/bolt/usage.ts';
 
 const NOW = new Date('2026-03-04T01:00:00Z');
 
@@ -31,9 +31,9 @@ const seriesIn = (text: string): string[] =>
     .toSorted();
 
 test('usage metrics report live data and history for at most 51 resources', async () => {
-  const few = seriesIn(await registryFor(usageOf({ pods: [500, 20], events: [0, 7] })).metrics());
+  const few = seriesIn(await registryFor(buildUsage({ pods: [500, 20], events: [0, 7] })).metrics());
   assert.deepEqual(few, ['events history 7', 'events live 0', 'pods history 20', 'pods live 500']);
-  const many = seriesIn(await registryFor(fullUsage(80)).metrics());
+  const many = seriesIn(await registryFor(buildLargestUsage(80)).metrics());
   assert.equal(many.length, 51 * 2);
   assert.ok(many.includes('other live 12345') && many.includes('other history 678'), many.join('\n'));
 });
@@ -64,11 +64,11 @@ describe('the metrics of a deleted resource', () => {
   };
   for (const [where, tell] of Object.entries(ways)) {
     test(`the metrics of a deleted resource disappear: ${where}`, async () => {
-      assert.equal(seriesIn(await tell(usageOf({ pods: [5, 1], jobs: [3, 0] }))).length, 4);
+      assert.equal(seriesIn(await tell(buildUsage({ pods: [5, 1], jobs: [3, 0] }))).length, 4);
       const pods = ['pods history 2', 'pods live 6'];
-      assert.deepEqual(seriesIn(await tell(usageOf({ pods: [6, 2] }))), pods);
+      assert.deepEqual(seriesIn(await tell(buildUsage({ pods: [6, 2] }))), pods);
       assert.deepEqual(seriesIn(await tell()), pods, 'a run that did not look keeps what the last one saw');
-      assert.deepEqual(seriesIn(await tell(usageOf({}))), ['other history 0', 'other live 0']);
+      assert.deepEqual(seriesIn(await tell(buildUsage({}))), ['other history 0', 'other live 0']);
     });
   }
 });

@@ -11,7 +11,7 @@ export interface AgeKey {
   recipient: string;
 }
 
-export async function ageKey(folder: string, name: string): Promise<AgeKey> {
+export async function createAgeKey(folder: string, name: string): Promise<AgeKey> {
   const file = join(folder, name);
   const keygen = await age('age-keygen');
   await runProgram(keygen, ['-o', file]);
@@ -19,21 +19,21 @@ export async function ageKey(folder: string, name: string): Promise<AgeKey> {
 }
 
 /** The secret key itself, `AGE-SECRET-KEY-1...`. */
-export async function ageIdentity({ file }: AgeKey): Promise<string> {
+export async function readAgeIdentity({ file }: AgeKey): Promise<string> {
   const [identity] = /^AGE-SECRET-KEY-1.*$/m.exec(await readFile(file, 'utf8')) ?? [];
   if (identity === undefined) throw new Error(`${file} holds no identity`);
   return identity;
 }
 
 /** Decrypts with the age command and returns the new file's path. Rejects if age refuses the file. */
-export async function ageDecrypt(file: string, key: AgeKey): Promise<string> {
+export async function decryptWithAge(file: string, key: AgeKey): Promise<string> {
   const plain = file.replace(/\.age$/, '');
   await runProgram(await age(), ['--decrypt', '--identity', key.file, '--output', plain, file]);
   return plain;
 }
 
 /** Encrypts with the age command and returns the new file's path. */
-export async function ageEncrypt(file: string, ...keys: AgeKey[]): Promise<string> {
+export async function encryptWithAge(file: string, ...keys: AgeKey[]): Promise<string> {
   const recipients = keys.flatMap(({ recipient }) => ['--recipient', recipient]);
   await runProgram(await age(), ['--encrypt', ...recipients, '--output', `${file}.age`, file]);
   return `${file}.age`;

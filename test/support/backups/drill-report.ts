@@ -1,7 +1,7 @@
 import type { DrillFigures } from '../../../src/drill/metrics.ts';
 
 /** The figures of a successful drill with an API server. */
-export const drilled = (): DrillFigures => ({
+export const buildDrillReport = (): DrillFigures => ({
   exitCode: 0,
   wayBackSeconds: 5.5,
   resources: [

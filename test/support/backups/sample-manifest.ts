@@ -5,7 +5,7 @@ import type { Store } from '../../../src/storage/store.ts';
 export const CLUSTER = { name: 'prod', id: '5cb4cc4d2c7d2c3a' };
 
 /** A manifest with every field set. */
-export function sampleManifest(changes: Partial<Manifest> = {}): Manifest {
+export function buildManifest(changes: Partial<Manifest> = {}): Manifest {
   return {
     format: 1,
     name: '20260305T021500Z-4711.db.zst',
@@ -31,7 +31,7 @@ export function sampleManifest(changes: Partial<Manifest> = {}): Manifest {
 }
 
 /** The manifest fields that must match a backup of that name. */
-export function agreeingWith(
+export function deriveNameFields(
   name: string,
 ): Pick<Manifest, 'name' | 'revision' | 'startedAt' | 'compression' | 'encryption'> {
   const named = parseBackupName(name);
@@ -44,6 +44,6 @@ export function agreeingWith(
 /** Puts a data file of five bytes and a manifest of that size into the store. */
 export async function putBackup(store: Store, name: string, changes: Partial<Manifest> = {}): Promise<void> {
   await store.writeText(name, 'bytes');
-  const manifest = sampleManifest({ ...agreeingWith(name), ...changes });
+  const manifest = buildManifest({ ...deriveNameFields(name), ...changes });
   await store.writeText(toManifestName(name), formatManifest(manifest));
 }

@@ -13,7 +13,7 @@ export interface StoredBackup {
 }
 
 /** Every file below a directory, relative to it and sorted. Empty if the directory does not exist. */
-export async function filesBelow(folder: string): Promise<string[]> {
+export async function listFiles(folder: string): Promise<string[]> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => []);
   return entries
     .filter((entry) => !entry.isDirectory())
@@ -22,8 +22,8 @@ export async function filesBelow(folder: string): Promise<string[]> {
 }
 
 /** The one backup below a store's root. Fails when there is none, a second one, or any other file. */
-export async function onlyBackup(root: string): Promise<StoredBackup> {
-  const files = await filesBelow(root);
+export async function readSingleBackup(root: string): Promise<StoredBackup> {
+  const files = await listFiles(root);
   const [data = '', manifestFile = ''] = files;
   assert.equal(files.length, 2, `one backup and its manifest, not: ${files.join(', ') || 'nothing'}`);
   assert.equal(manifestFile, `${data}.json`);

@@ -21,7 +21,11 @@ function startHashing(structure: HashOptions['structure'], at: HashPoint) {
 }
 
 /** Computes HashKV with src/bolt. `ranks` gives the order in which the leaves are visited. */
-export function hashOf(database: WalkedDatabase, at: HashPoint, ranks?: readonly number[]): ComputedHash {
+export function computeHashKv(
+  database: WalkedDatabase,
+  at: HashPoint,
+  ranks?: readonly number[],
+): ComputedHash {
   const structure = { leaves: new Uint32Array(database.leaves.length), keys: database.entries };
   const { reader, visitor } = startHashing(structure, at);
   database.visit(visitor, ranks);
@@ -29,7 +33,7 @@ export function hashOf(database: WalkedDatabase, at: HashPoint, ranks?: readonly
 }
 
 /** Computes HashKV as a run does: the file is streamed twice, in chunks of the given size. */
-export function hashOfStream(file: Buffer, at: HashPoint, chunkBytes: number): ComputedHash {
+export function streamHashKv(file: Buffer, at: HashPoint, chunkBytes: number): ComputedHash {
   const chunks = Array.from({ length: Math.ceil(file.length / chunkBytes) }, (_, index) =>
     file.subarray(index * chunkBytes, (index + 1) * chunkBytes),
   );

@@ -33,7 +33,7 @@ const LEAF_FLAG = 2;
  * The smallest database file that bbolt opens, as its `Tx.WriteTo` writes one: two meta pages of one transaction, no
  * free list, an empty leaf as the root, and unreachable pages, which count as free.
  */
-export function boltFile({
+export function buildBoltFile({
   pages,
   pageBytes = 512,
   content,
@@ -65,7 +65,7 @@ export function boltFile({
 }
 
 /** The snapshot that etcd sends for a database file: its bytes and their SHA-256. */
-export const withChecksum = (file: Buffer): Buffer =>
+export const appendChecksum = (file: Buffer): Buffer =>
   Buffer.concat([file, createHash('sha256').update(file).digest()]);
 
 export function fnv1a(bytes: Buffer): bigint {

@@ -2,16 +2,16 @@ import { isDeepStrictEqual } from 'node:util';
 import { NotADatabase } from '../../../src/bolt/file/layout.ts';
 import { createLeafReader } from '../../../src/bolt/leaves.ts';
 import { type Structure, type StructureCheck, createStructureReader } from '../../../src/bolt/structure.ts';
-import type { Judge, Verdict } from './maker.ts';
-import { mutated } from './mutations.ts';
-import { type Tree, treeOf } from './tree.ts';
-import { type Random, seeded } from '../util/random.ts';
+import type { ReferenceChecker, Verdict } from './maker.ts';
+import { mutate } from './mutations.ts';
+import { type Tree, parseTree } from './tree.ts';
+import { type Random, createRandom } from '../util/random.ts';
 
 /** The result of the reader, or its early rejection of a file that is not a database. */
-export type Said = StructureCheck | { kind: 'no-database' };
+export type ReadResult = StructureCheck | { kind: 'no-database' };
 
 /** Runs the reader on the file, in chunks of at most the given sizes. Rethrows every error except NotADatabase. */
-export function readIn(file: Buffer, chunkSize: (left: number) => number): Said {
+export function readInChunks(file: Buffer, chunkSize: (left: number) => number): ReadResult {
   const reader = createStructureReader();
   try {
     for (let at = 0; at < file.length; ) {
@@ -26,7 +26,7 @@ export function readIn(file: Buffer, chunkSize: (left: number) => number): Said 
   return reader.check();
 }
 
-export const readWhole = (file: Buffer): Said => readIn(file, (left) => left);
+export const readAtOnce = (file: Buffer): ReadResult => readInChunks(file, (left) => left);
 
 /** Counts the entries in a second pass. Returns undefined if the reader reports that some were missing. */
 export function countEntries(structure: Structure, file: Buffer): number | undefined {
@@ -36,10 +36,10 @@ export function countEntries(structure: Structure, file: Buffer): number | undef
   return reader.end() === 'all' ? entries : undefined;
 }
 
-export interface Fuzzed {
+export interface FuzzResult {
   tried: number;
   /** Counts by result of the reader: a damage code, or the kind of result. */
-  said: Record<string, number>;
+  outcomes: Record<string, number>;
   /** The violations that were found, each with the seed of its mutation. */
   failures: Failure[];
 }
@@ -54,7 +54,7 @@ export interface Failure {
 
 export interface FuzzOptions {
   bases: ReadonlyMap<string, Buffer>;
-  judge: Judge;
+  judge: ReferenceChecker;
   seed: number;
   count: number;
   /** Stops after this many failures, because one is enough to investigate. */
@@ -73,23 +73,23 @@ interface Base {
  * Mutates valid databases at random. The reader must never throw, must give the same result for any chunking, and must
  * accept nothing that bbolt or etcd refuses. A second pass must tolerate other bytes than the first one read.
  */
-export async function fuzz(options: FuzzOptions): Promise<Fuzzed> {
+export async function fuzz(options: FuzzOptions): Promise<FuzzResult> {
   const { seed, count, maxFailures = 10, onProgress } = options;
   const bases = [...options.bases].map(([name, file]): Base => {
-    const said = readWhole(file);
-    if (said.kind !== 'intact') throw new Error(`${name} is said to be ${JSON.stringify(said)}`);
-    return { name, tree: treeOf(file), structure: said.structure };
+    const result = readAtOnce(file);
+    if (result.kind !== 'intact') throw new Error(`${name} is reported as ${JSON.stringify(result)}`);
+    return { name, tree: parseTree(file), structure: result.structure };
   });
-  const fuzzed: Fuzzed = { tried: 0, said: {}, failures: [] };
+  const fuzzed: FuzzResult = { tried: 0, outcomes: {}, failures: [] };
   for (let index = 0; index < count && fuzzed.failures.length < maxFailures; index += 1) {
-    const random = seeded(seed + index);
+    const random = createRandom(seed + index);
     const base = random.pick(bases);
-    const { file, done } = mutated(random, base.tree);
+    const { file, done } = mutate(random, base.tree);
     const fail = (why: string) =>
       fuzzed.failures.push({ seed: seed + index, base: base.name, done, why, file: Buffer.from(file) });
     try {
       const { word, why } = await checkMutation(random, base, file, options);
-      fuzzed.said[word] = (fuzzed.said[word] ?? 0) + 1;
+      fuzzed.outcomes[word] = (fuzzed.outcomes[word] ?? 0) + 1;
       if (why !== undefined) fail(why);
     } catch (error) {
       fail(error instanceof Error ? (error.stack ?? error.message) : String(error));
@@ -106,18 +106,18 @@ async function checkMutation(
   file: Buffer,
   { judge, onAccepted }: FuzzOptions,
 ): Promise<{ word: string; why?: string }> {
-  const said = readWhole(file);
-  const word = said.kind === 'damaged' ? said.damage.code : said.kind;
+  const result = readAtOnce(file);
+  const word = result.kind === 'damaged' ? result.damage.code : result.kind;
   const largest = random.pick([1, 7, 100, 1000, 40_000]);
   if (random.below(largest === 1 ? 50 : 4) === 0) {
-    const again = readIn(file, () => random.below(largest) + 1);
-    if (!isDeepStrictEqual(said, again))
-      return { word, why: `in pieces of ${largest}: ${JSON.stringify([said, again])}` };
+    const again = readInChunks(file, () => random.below(largest) + 1);
+    if (!isDeepStrictEqual(result, again))
+      return { word, why: `in chunks of ${largest}: ${JSON.stringify([result, again])}` };
   }
   countEntries(structure, file);
-  if (said.kind !== 'intact') return { word };
+  if (result.kind !== 'intact') return { word };
   const verdict = await judge.judge(file);
-  const why = findDifference(said.structure, verdict, countEntries(said.structure, file));
+  const why = findDifference(result.structure, verdict, countEntries(result.structure, file));
   if (why === undefined) onAccepted?.(file, verdict);
   return { word, ...(why !== undefined && { why }) };
 }

@@ -1,9 +1,9 @@
-import { boltFile, META } from './file.ts';
+import { buildBoltFile, META } from './file.ts';
 import {
   type BranchElement,
-  branchKeys,
-  bucketAt,
-  inlineBucket,
+  countBranchKeys,
+  encodeBucket,
+  encodeInlineBucket,
   type LeafElement,
   writeBranch,
   writeLeaf,
@@ -40,7 +40,7 @@ const LARGE_VALUE_BYTES = OVERFLOW_PAGES * PAGE_BYTES;
 const STRIDE = 1_000_003;
 const FIRST_REVISION = 2;
 const REVISION_BYTES = 17;
-const FANOUT = branchKeys(PAGE_BYTES, REVISION_BYTES);
+const FANOUT = countBranchKeys(PAGE_BYTES, REVISION_BYTES);
 const RESOURCES = ['configmaps', 'events', 'pods', 'secrets'];
 const NAMESPACES = 250;
 
@@ -59,7 +59,7 @@ interface Level {
 }
 
 /** @param about the approximate size in bytes; the file has at least two groups, all complete */
-export function generatedDatabase(about: number, keys: number): GeneratedDatabase {
+export function generateDatabase(about: number, keys: number): GeneratedDatabase {
   const groups = Math.max(2, Math.ceil(about / (GROUP_PAGES * PAGE_BYTES)));
   const leaves = groups * LEAVES_IN_GROUP;
   const revisions = leaves * ENTRIES_IN_LEAF;
@@ -132,21 +132,21 @@ function locateGroups(groups: number): Uint32Array {
 
 /** The two meta pages and the root. As in etcd, all buckets but one are inline. */
 function buildHead(pages: number): Buffer {
-  const head = boltFile({
+  const head = buildBoltFile({
     pages: FIRST_GROUP,
     pageBytes: PAGE_BYTES,
     change: (meta) => void meta.writeBigUInt64LE(BigInt(pages), META.pages),
   });
   writeLeaf(head.subarray(ROOT * PAGE_BYTES), ROOT, [
     ...['alarm', 'auth', 'authRoles', 'authUsers', 'cluster'].map((name) => buildBucket(name)),
-    buildBucket('key', bucketAt(pages - 1)),
+    buildBucket('key', encodeBucket(pages - 1)),
     ...['lease', 'members', 'members_removed'].map((name) => buildBucket(name)),
-    buildBucket('meta', inlineBucket(IN_META)),
+    buildBucket('meta', encodeInlineBucket(IN_META)),
   ]);
   return head;
 }
 
-const buildBucket = (name: string, value = inlineBucket([])): LeafElement => ({
+const buildBucket = (name: string, value = encodeInlineBucket([])): LeafElement => ({
   key: Buffer.from(name),
   value,
   isBucket: true,

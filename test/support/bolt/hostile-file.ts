@@ -1,5 +1,5 @@
-import { boltFile, META } from './file.ts';
-import { HEAD } from './tree.ts';
+import { buildBoltFile, META } from './file.ts';
+import { HEADER } from './tree.ts';
 
 /** A file that is generated as it is read, because it is too large to store. */
 export interface HostileFile {
@@ -7,7 +7,7 @@ export interface HostileFile {
   /** The real number of pages. */
   pages: number;
   /** The number of pages that the meta pages claim; `pages` by default. */
-  saidPages?: number;
+  claimedPages?: number;
   root?: number;
   /** Writes one page, other than a meta page, into a zeroed buffer. */
   page?: (bytes: Buffer, id: number) => void;
@@ -16,18 +16,18 @@ export interface HostileFile {
 const CHUNK_BYTES = 2 ** 18;
 
 /** Yields the file in chunks. Each chunk is valid only until the next one. */
-export function* piecesOf({
+export function* generateChunks({
   pageSize,
   pages,
-  saidPages = pages,
+  claimedPages = pages,
   root = 2,
   page,
 }: HostileFile): Generator<Buffer> {
   const change = (meta: Buffer): void => {
-    meta.writeBigUInt64LE(BigInt(saidPages), META.pages);
+    meta.writeBigUInt64LE(BigInt(claimedPages), META.pages);
     meta.writeBigUInt64LE(BigInt(root), META.root);
   };
-  yield boltFile({ pages: 3, pageBytes: pageSize, change }).subarray(0, 2 * pageSize);
+  yield buildBoltFile({ pages: 3, pageBytes: pageSize, change }).subarray(0, 2 * pageSize);
   const chunk = Buffer.alloc(CHUNK_BYTES);
   const perChunk = CHUNK_BYTES / pageSize;
   for (let first = 2; first < pages; first += perChunk) {
@@ -40,10 +40,10 @@ export function* piecesOf({
 }
 
 export function writeHead(page: Buffer, id: number, flags: number, count: number, overflow = 0): void {
-  page.writeBigUInt64LE(BigInt(id), HEAD.id);
-  page.writeUInt16LE(flags, HEAD.flags);
-  page.writeUInt16LE(count, HEAD.count);
-  page.writeUInt32LE(overflow, HEAD.overflow);
+  page.writeBigUInt64LE(BigInt(id), HEADER.id);
+  page.writeUInt16LE(flags, HEADER.flags);
+  page.writeUInt16LE(count, HEADER.count);
+  page.writeUInt32LE(overflow, HEADER.overflow);
 }
 
 /** Writes the element table of a branch, followed by its keys. */
@@ -79,7 +79,7 @@ export function writeLeaf(
   });
 }
 
-export function revisionKey(main: number): Buffer {
+export function encodeRevision(main: number): Buffer {
   const key = Buffer.alloc(17);
   key.writeBigUInt64BE(BigInt(main));
   key.write('_', 8);

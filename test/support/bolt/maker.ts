@@ -65,7 +65,7 @@ export interface Verdict {
 }
 
 /** Creates a snapshot as etcd sends it, without the trailing checksum. */
-export async function makeDatabase(recipe: Recipe): Promise<{ file: Buffer; holds: Verdict }> {
+export async function createDatabase(recipe: Recipe): Promise<{ file: Buffer; holds: Verdict }> {
   await using folder = await scratchFolder('bolt');
   const path = join(folder.path, 'made.db');
   const input = JSON.stringify(recipe);
@@ -75,13 +75,13 @@ export async function makeDatabase(recipe: Recipe): Promise<{ file: Buffer; hold
   return { file: await readFile(path), holds };
 }
 
-export interface Judge extends AsyncDisposable {
+export interface ReferenceChecker extends AsyncDisposable {
   /** Checks one database at a time. If bbolt crashes on it, the panic message is the reason for the refusal. */
   judge(file: Buffer): Promise<Verdict>;
 }
 
 /** Starts a process that checks one database after another. A small one takes a millisecond. */
-export async function startJudge(): Promise<Judge> {
+export async function startReferenceChecker(): Promise<ReferenceChecker> {
   const folder = await scratchFolder('judge');
   const binary = await boltMaker();
   let running: Running | undefined;

@@ -1,5 +1,5 @@
 import { fnv1a, META } from './file.ts';
-import { HEAD, IN_BRANCH, IN_LEAF, type Page, type Tree } from './tree.ts';
+import { HEADER, BRANCH_FIELDS, LEAF_FIELDS, type Page, type Tree } from './tree.ts';
 import type { Random } from '../util/random.ts';
 
 /**
@@ -84,10 +84,10 @@ const flipAnywhere: Mutation = (random, file) => {
 const changeHead: Mutation = (random, file, tree) => {
   const { at } = random.pick(tree.live);
   const [offset, bits] = random.pick<[number, 16 | 32 | 64]>([
-    [HEAD.id, 64],
-    [HEAD.flags, 16],
-    [HEAD.count, 16],
-    [HEAD.overflow, 32],
+    [HEADER.id, 64],
+    [HEADER.flags, 16],
+    [HEADER.count, 16],
+    [HEADER.overflow, 32],
   ]);
   changeField(random, file, tree, at + offset, bits);
 };
@@ -97,11 +97,11 @@ const changeElement: Mutation = (random, file, tree) => {
   const element = pickElement(random, page);
   if (element === undefined) return;
   const [offset, bits] = page.isLeaf
-    ? ([random.pick(Object.values(IN_LEAF)), 32] as const)
+    ? ([random.pick(Object.values(LEAF_FIELDS)), 32] as const)
     : random.pick<[number, 32 | 64]>([
-        [IN_BRANCH.position, 32],
-        [IN_BRANCH.keyLength, 32],
-        [IN_BRANCH.child, 64],
+        [BRANCH_FIELDS.position, 32],
+        [BRANCH_FIELDS.keyLength, 32],
+        [BRANCH_FIELDS.child, 64],
       ]);
   changeField(random, file, tree, element.at + offset, bits);
 };
@@ -113,8 +113,8 @@ const moveBetweenKeyAndValue: Mutation = (random, file, tree) => {
   if (element === undefined) return;
   const by = random.pick([-18, -1, 1, 2]);
   if (element.keyLength + by < 0 || element.valueLength - by < 0) return;
-  file.writeUInt32LE(element.keyLength + by, element.at + IN_LEAF.keyLength);
-  file.writeUInt32LE(element.valueLength - by, element.at + IN_LEAF.valueLength);
+  file.writeUInt32LE(element.keyLength + by, element.at + LEAF_FIELDS.keyLength);
+  file.writeUInt32LE(element.valueLength - by, element.at + LEAF_FIELDS.valueLength);
 };
 
 const changeKey: Mutation = (random, file, tree) => {
@@ -138,7 +138,7 @@ const redirectChild: Mutation = (random, file, tree) => {
   const element = branches.length === 0 ? undefined : pickElement(random, random.pick(branches));
   if (element === undefined) return;
   const child = random.pick([random.pick(tree.live).id, random.below(countPages(tree))]);
-  file.writeBigUInt64LE(BigInt(child), element.at + IN_BRANCH.child);
+  file.writeBigUInt64LE(BigInt(child), element.at + BRANCH_FIELDS.child);
 };
 
 const redirectBucket: Mutation = (random, file, tree) => {
@@ -186,7 +186,7 @@ const copyBytes: Mutation = (random, file) => {
 const changeFreelist: Mutation = (random, file, tree) => {
   if (tree.freelist === undefined) return;
   const at = tree.freelist * tree.pageSize;
-  const entry = at + 16 + 8 * random.below(file.readUInt16LE(at + HEAD.count) + 1);
+  const entry = at + 16 + 8 * random.below(file.readUInt16LE(at + HEADER.count) + 1);
   file.writeBigUInt64LE(
     random.pick([pickBoundaryValue(random, tree, 64), BigInt(random.pick(tree.live).id)]),
     entry,
@@ -230,7 +230,7 @@ const WEIGHED = Object.entries(MUTATIONS).flatMap(([name, { weight, mutate }]) =
 );
 
 /** Returns a mutated copy of a valid database. One in twenty is also truncated. */
-export function mutated(random: Random, tree: Tree): Mutated {
+export function mutate(random: Random, tree: Tree): Mutated {
   const file = Buffer.from(tree.file);
   const times = random.pick([1, 1, 1, 1, 2, 3]);
   const done: string[] = [];

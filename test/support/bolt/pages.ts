@@ -19,11 +19,11 @@ export interface BranchElement {
 }
 
 /** How many keys of one length fit into a branch page. */
-export const branchKeys = (pageBytes: number, keyBytes: number): number =>
+export const countBranchKeys = (pageBytes: number, keyBytes: number): number =>
   Math.floor((pageBytes - PAGE_HEADER_BYTES) / (ELEMENT_BYTES + keyBytes));
 
 /** Writes a page's own header. */
-export function writeHead(page: Buffer, id: number, flags: number, count: number, overflow = 0): void {
+export function writeHeader(page: Buffer, id: number, flags: number, count: number, overflow = 0): void {
   page.writeUInt32LE(id % 2 ** 32, 0);
   page.writeUInt32LE(Math.floor(id / 2 ** 32), 4);
   page.writeUInt16LE(flags, 8);
@@ -32,11 +32,11 @@ export function writeHead(page: Buffer, id: number, flags: number, count: number
 }
 
 /** Writes an unreachable page that a reader must not trust: a leaf whose overflow claims all following pages. */
-export const writeStale = (page: Buffer, id: number): void => writeHead(page, id, LEAF, 9, 2 ** 31);
+export const writeStale = (page: Buffer, id: number): void => writeHeader(page, id, LEAF, 9, 2 ** 31);
 
 /** Writes a leaf, with its overflow pages, into a zeroed buffer. */
 export function writeLeaf(page: Buffer, id: number, elements: readonly LeafElement[], overflow = 0): void {
-  writeHead(page, id, LEAF, elements.length, overflow);
+  writeHeader(page, id, LEAF, elements.length, overflow);
   let at = PAGE_HEADER_BYTES;
   let data = at + elements.length * ELEMENT_BYTES;
   for (const { key, value, zeros = 0, isBucket = false } of elements) {
@@ -53,7 +53,7 @@ export function writeLeaf(page: Buffer, id: number, elements: readonly LeafEleme
 
 /** Writes a branch page into a zeroed buffer. */
 export function writeBranch(page: Buffer, id: number, elements: readonly BranchElement[]): void {
-  writeHead(page, id, BRANCH, elements.length);
+  writeHeader(page, id, BRANCH, elements.length);
   let at = PAGE_HEADER_BYTES;
   let data = at + elements.length * ELEMENT_BYTES;
   for (const { key, page: child } of elements) {
@@ -66,16 +66,16 @@ export function writeBranch(page: Buffer, id: number, elements: readonly BranchE
 }
 
 /** The value that a parent stores for a bucket with its own root page. */
-export function bucketAt(root: number): Buffer {
+export function encodeBucket(root: number): Buffer {
   const bucket = Buffer.alloc(16);
   bucket.writeBigUInt64LE(BigInt(root));
   return bucket;
 }
 
 /** A small bucket, which lies in its parent's page. */
-export function inlineBucket(elements: readonly LeafElement[]): Buffer {
+export function encodeInlineBucket(elements: readonly LeafElement[]): Buffer {
   const bytes = elements.reduce((sum, { key, value }) => sum + ELEMENT_BYTES + key.length + value.length, 0);
   const page = Buffer.alloc(PAGE_HEADER_BYTES + bytes);
   writeLeaf(page, 0, elements);
-  return Buffer.concat([bucketAt(0), page]);
+  return Buffer.concat([encodeBucket(0), page]);
 }

@@ -9,10 +9,10 @@ export const FREELIST = 16;
 const NO_FREELIST = 0xffff_ffff_ffff_ffffn;
 
 /** The offsets of the fields in a page header. */
-export const HEAD = { id: 0, flags: 8, count: 10, overflow: 12 };
+export const HEADER = { id: 0, flags: 8, count: 10, overflow: 12 };
 /** The offsets of the fields in an element. */
-export const IN_BRANCH = { position: 0, keyLength: 4, child: 8 };
-export const IN_LEAF = { flags: 0, position: 4, keyLength: 8, valueLength: 12 };
+export const BRANCH_FIELDS = { position: 0, keyLength: 4, child: 8 };
+export const LEAF_FIELDS = { flags: 0, position: 4, keyLength: 8, valueLength: 12 };
 
 export interface Element {
   /** The file offset of the 16-byte element. `keyAt` and `valueAt` are those of its key and, in a leaf, its value. */
@@ -51,7 +51,7 @@ export interface Tree {
   freelist?: number;
 }
 
-export function treeOf(file: Buffer): Tree {
+export function parseTree(file: Buffer): Tree {
   const pageSize = file.readUInt32LE(24);
   const pages = file.length / pageSize;
   const live: Page[] = [];
@@ -61,7 +61,7 @@ export function treeOf(file: Buffer): Tree {
   visit(tree, Number(file.readBigUInt64LE(32)), '', []);
   const reached = new Set([0, 1]);
   const reach = (id: number): void => {
-    for (let page = id; page <= id + file.readUInt32LE(id * pageSize + HEAD.overflow); page += 1)
+    for (let page = id; page <= id + file.readUInt32LE(id * pageSize + HEADER.overflow); page += 1)
       reached.add(page);
   };
   for (const page of live) reach(page.id);
@@ -88,16 +88,16 @@ function visitBucket(tree: Tree, page: Page, { keyAt, keyLength, valueAt }: Elem
 }
 
 function pageAt(file: Buffer, id: number, at: number, bucket: string, above: number[]): Page {
-  const isLeaf = file.readUInt16LE(at + HEAD.flags) === LEAF;
-  const elements = Array.from({ length: file.readUInt16LE(at + HEAD.count) }, (_, index) =>
+  const isLeaf = file.readUInt16LE(at + HEADER.flags) === LEAF;
+  const elements = Array.from({ length: file.readUInt16LE(at + HEADER.count) }, (_, index) =>
     elementAt(file, isLeaf, at + PAGE_HEADER_BYTES + index * ELEMENT_BYTES),
   );
-  const overflow = file.readUInt32LE(at + HEAD.overflow);
+  const overflow = file.readUInt32LE(at + HEADER.overflow);
   return { id, at, isLeaf, overflow, bucket, inline: false, above, elements };
 }
 
 function elementAt(file: Buffer, isLeaf: boolean, at: number): Element {
-  const fields = isLeaf ? IN_LEAF : IN_BRANCH;
+  const fields = isLeaf ? LEAF_FIELDS : BRANCH_FIELDS;
   const keyAt = at + file.readUInt32LE(at + fields.position);
   const keyLength = file.readUInt32LE(at + fields.keyLength);
   return {
@@ -105,26 +105,26 @@ function elementAt(file: Buffer, isLeaf: boolean, at: number): Element {
     keyAt,
     keyLength,
     valueAt: keyAt + keyLength,
-    valueLength: isLeaf ? file.readUInt32LE(at + IN_LEAF.valueLength) : 0,
-    child: isLeaf ? 0 : Number(file.readBigUInt64LE(at + IN_BRANCH.child)),
+    valueLength: isLeaf ? file.readUInt32LE(at + LEAF_FIELDS.valueLength) : 0,
+    child: isLeaf ? 0 : Number(file.readBigUInt64LE(at + BRANCH_FIELDS.child)),
     isBucket: isLeaf && (file.readUInt32LE(at) & 1) === 1,
   };
 }
 
 /** The pages of that kind in a bucket, in key order, excluding inline pages. */
-export function pagesOf(tree: Tree, bucket: string, kind: 'leaf' | 'branch'): Page[] {
+export function listPages(tree: Tree, bucket: string, kind: 'leaf' | 'branch'): Page[] {
   return tree.live.filter(
     (page) => page.bucket === bucket && !page.inline && page.isLeaf === (kind === 'leaf'),
   );
 }
 
 /** Finds the element with that key in a bucket. */
-export function elementOf(tree: Tree, bucket: string, key: string): { page: Page; element: Element } {
+export function findElement(tree: Tree, bucket: string, key: string): { page: Page; element: Element } {
   for (const page of tree.live)
     if (page.bucket === bucket && page.isLeaf)
-      for (const element of page.elements) if (keyOf(tree, element) === key) return { page, element };
+      for (const element of page.elements) if (readKey(tree, element) === key) return { page, element };
   throw new Error(`no key ${key} in the bucket ${bucket}`);
 }
 
-export const keyOf = ({ file }: Tree, { keyAt, keyLength }: Element): string =>
+export const readKey = ({ file }: Tree, { keyAt, keyLength }: Element): string =>
   file.toString('latin1', keyAt, keyAt + keyLength);

@@ -17,7 +17,7 @@ const sum = (all: readonly UsageFigures[]): UsageFigures => ({
 });
 
 /** The usage of a database with these resources, all in one namespace. */
-export function usageOf(sizes: Readonly<Record<string, Sizes>>, keys: readonly string[] = []): Usage {
+export function buildUsage(sizes: Readonly<Record<string, Sizes>>, keys: readonly string[] = []): Usage {
   const resources = Object.entries(sizes).map(([resource, of]) => ({ resource, ...toFigures(of) }));
   const total = sum(resources);
   return {
@@ -32,7 +32,7 @@ export function usageOf(sizes: Readonly<Record<string, Sizes>>, keys: readonly s
 const formatName = (prefix: string, index: number): string => `${prefix}${index}.example.com`;
 
 /** The largest usage that a manifest can hold, with keys of length `bytes`. */
-export function fullUsage(bytes: number, seed = 0): Usage {
+export function buildLargestUsage(bytes: number, seed = 0): Usage {
   const sizes = Array.from({ length: 50 }, (_, index): [string, Sizes] => [
     formatName('kind', index),
     [(50 - index) * 1_000_003 + seed * 1000, (50 - index) * 90_001, 1000 + index],
@@ -40,7 +40,7 @@ export function fullUsage(bytes: number, seed = 0): Usage {
   const keys = Array.from({ length: 50 }, (_, index) =>
     formatName('/registry/kind', index).padEnd(bytes, 'x'),
   );
-  const usage = usageOf({ ...Object.fromEntries(sizes), other: [12_345, 678, 9] }, keys);
+  const usage = buildUsage({ ...Object.fromEntries(sizes), other: [12_345, 678, 9] }, keys);
   const namespaces = sizes.map(([, of], index) => ({
     namespace: formatName('team', index),
     ...toFigures(of),

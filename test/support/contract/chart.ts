@@ -1,6 +1,6 @@
 import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { CHART, envIn, render } from '../kubernetes/chart.ts';
+import { CHART, getEnv, render } from '../kubernetes/chart.ts';
 import { type Scratch, scratchFolder } from '../util/scratch-folder.ts';
 import type { Contract } from './contract.ts';
 
@@ -13,7 +13,7 @@ export async function observeChart(chart: string, files: Contract['valuesFiles']
     return [
       // The name of a first Job ends in a hash of its pod.
       ...manifests.map(({ kind, metadata }) => `${kind} ${metadata.name.replace(/-first-\w+$/, '-first')}`),
-      ...Object.entries(envIn(manifests)).map(([name, value]) => `${name}=${value}`),
+      ...Object.entries(getEnv(manifests)).map(([name, value]) => `${name}=${value}`),
       ...Array.from(JSON.stringify(manifests).matchAll(/"alert":"(\w+)"/g), ([, name]) => `alert ${name}`),
     ];
   };

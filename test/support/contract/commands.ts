@@ -2,10 +2,10 @@ import { copyFile, readdir, readFile, symlink, writeFile } from 'node:fs/promise
 import { join } from 'node:path';
 import { startFakeNode } from '../../etcd/restore/fake-node.ts';
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
-import { askGateway } from '../etcd/gateway.ts';
+import { callGateway } from '../etcd/gateway.ts';
 import { fill } from '../etcd/fill.ts';
 import { freePort } from '../util/free-port.ts';
-import { hundredManifests, putInvented } from '../backups/invented-manifests.ts';
+import { fakeHundredNights, putFakeBackups } from '../backups/fake-manifests.ts';
 import { RELEASED_RECIPIENT } from '../backups/released-store.ts';
 import { startPushgateway } from '../tools/pushgateway.ts';
 import { restoreSnapshot } from '../etcd/restored-cluster.ts';
@@ -14,7 +14,7 @@ import { scratchFolder } from '../util/scratch-folder.ts';
 import { startTcpProxy } from '../proxies/tcp-proxy.ts';
 import { etcdutl } from '../tools/tools.ts';
 import { MIB } from '../util/units.ts';
-import { until } from '../util/until.ts';
+import { waitUntil } from '../util/wait.ts';
 import { listCommands, listFields } from './contract.ts';
 import { Observer } from './observer.ts';
 
@@ -97,7 +97,7 @@ async function observeBackups(testbed: Testbed): Promise<void> {
   ])
     await observer.run(String(args[0]), [...args, ...AS_JSON], env);
   // A forecast needs backups of several days.
-  await putInvented(join(directory, 'past/prod'), hundredManifests(Date.now()));
+  await putFakeBackups(join(directory, 'past/prod'), fakeHundredNights(Date.now()));
   const past = { BACKUP_STORE: `file://${directory}/past` };
   for (const command of ['history', 'list'])
     await observer.run(`long ${command}`, [command, ...AS_JSON], past);
@@ -176,7 +176,7 @@ async function observeFailures({ observer, cluster, directory, env }: Testbed): 
     await using silent = await startTcpProxy(cluster.member(0).clientUrl);
     silent.hang();
     await using job = await observer.start(['run'], { ETCDCTL_ENDPOINTS: silent.url });
-    await until('a connection', () => silent.connections > 0);
+    await waitUntil('a connection', () => silent.connections > 0);
     job.kill(signal);
     observer.add(signal, [`exits with ${(await job.finished).code}`]);
   }
@@ -192,7 +192,7 @@ async function observeFullCluster({ observer, cluster, directory, env, commands 
     await observer.run('quiet guard', ['guard'], env);
     const [{ memberId } = { memberId: '' }] = await cluster.status();
     const alarm = { action: 'ACTIVATE', alarm: 'NOSPACE', memberID: BigInt(`0x${memberId}`).toString() };
-    await askGateway(cluster.member(0).clientUrl, cluster.access, 'maintenance/alarm', { body: alarm });
+    await callGateway(cluster.member(0).clientUrl, cluster.access, 'maintenance/alarm', { body: alarm });
     // The guard of the member with the lowest ID starts at once.
     const [first] = cluster.members.toSorted((a, b) => Number(BigInt(`0x${a.id}`) - BigInt(`0x${b.id}`)));
     await observer.run('rescue', ['guard'], { ...env, ETCDCTL_ENDPOINTS: String(first?.clientUrl) });

@@ -5,7 +5,7 @@ import { parse } from 'yaml';
 import { REPOSITORY } from '../util/repository.ts';
 import { runJob } from '../process/run-job.ts';
 import { runProgram } from '../process/run-program.ts';
-import { say } from '../util/print.ts';
+import { printStatus } from '../util/print.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { observeChart } from './chart.ts';
 import { observeCommands } from './commands.ts';
@@ -31,21 +31,21 @@ for (const file of globSync('{ci,presets}/*.yaml', { cwd: join(root, 'chart') })
 const contract: Contract = {
   variables: await listVariables(),
   help: await readHelp(),
-  commands: await keepRepeatable(recordCommands),
-  kubernetes: await keepRepeatable(() => observeKubernetes(script)),
+  commands: await keepStableFacts(recordCommands),
+  kubernetes: await keepStableFacts(() => observeKubernetes(script)),
   chart: await observeChart(join(root, 'chart'), valuesFiles),
   values: await readValues('values.yaml'),
   valuesFiles,
 };
 await writeFile(join(target, 'contract.json'), `${JSON.stringify(contract, undefined, 2)}\n`);
-say(`recorded ${target}`);
+printStatus(`recorded ${target}`);
 
 async function readValues(file: string): Promise<object> {
   return parse(await readFile(join(root, 'chart', file), 'utf8'));
 }
 
 /** Leaves out facts that depend on timing. */
-async function keepRepeatable(observe: () => Promise<string[]>): Promise<string[]> {
+async function keepStableFacts(observe: () => Promise<string[]>): Promise<string[]> {
   const [first, second, third] = [await observe(), await observe(), await observe()];
   return first.filter((fact) => second.includes(fact) && third.includes(fact));
 }

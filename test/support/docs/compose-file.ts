@@ -21,10 +21,10 @@ export interface Service {
   depends_on?: Record<string, { condition: string }>;
 }
 
-export const text = await readFile(join(REPOSITORY, 'docs/browse/compose.yaml'), 'utf8');
-const file: { services: Record<string, Service> } = parse(text, { merge: true });
-export const { services } = file;
+export const COMPOSE_TEXT = await readFile(join(REPOSITORY, 'docs/browse/compose.yaml'), 'utf8');
+const file: { services: Record<string, Service> } = parse(COMPOSE_TEXT, { merge: true });
+export const { services: SERVICES } = file;
 
 /** Expands variables as Compose does when none is set. */
-export const withDefaults = (value: string): string =>
+export const expandDefaults = (value: string): string =>
   value.replaceAll(/\$\{\w+:-([^}]*)\}/g, '$1').replaceAll(/\$\{\w+:\+([^}]*)\}/g, '$1');

@@ -3,27 +3,27 @@ import { dirname, join, normalize } from 'node:path';
 
 /** Reads the documents as GitHub renders them: the anchors of their headings, and the targets of their links. */
 
-export const ROOT = join(import.meta.dirname, '../../..');
+export const REPOSITORY = join(import.meta.dirname, '../../..');
 const REPOSITORY_URL = 'https://github.com/etcd-upkeep/etcd-upkeep';
 /** Pages that GitHub generates, and the identity of the workflow that signs releases. */
 const GITHUB_PAGES = ['/issues/new/choose', '/security/advisories/new', '/.github/workflows/release.yaml'];
 
-export const PAGES = globSync(['*.md', 'docs/**/*.md', 'chart/*.md', '.github/*.md'], { cwd: ROOT });
+export const PAGES = globSync(['*.md', 'docs/**/*.md', 'chart/*.md', '.github/*.md'], { cwd: REPOSITORY });
 /** The files that pages link to instead of showing a long block. */
-export const EXAMPLES = globSync('docs/{examples,browse}/**/*.*', { cwd: ROOT });
+export const EXAMPLES = globSync('docs/{examples,browse}/**/*.*', { cwd: REPOSITORY });
 /** Other files that may refer to a page: program output, chart notes, issue forms and image labels. */
-export const SPEAKING = globSync(
+export const REFERRING_FILES = globSync(
   ['src/**/*.ts', 'chart/**/*.{yaml,yml,txt,tpl,gotmpl}', '.github/**/*.{yaml,yml}', 'Dockerfile', '*.json'],
-  { cwd: ROOT, exclude: (name) => name === 'package-lock.json' },
+  { cwd: REPOSITORY, exclude: (name) => name === 'package-lock.json' },
 ).concat(EXAMPLES);
 
-export const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+export const read = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8');
 
 /** Removes code blocks, in which `#` starts a comment and brackets are not links. */
 const stripCodeBlocks = (text: string): string => text.replaceAll(/^ *```[^]*?^ *```$/gm, '');
 
 /** The anchors by GitHub's rule: lowercase, no punctuation, hyphens for spaces, and a number after a duplicate. */
-export function anchorsOf(text: string): Set<string> {
+export function listAnchors(text: string): Set<string> {
   const anchors = new Set<string>();
   for (const [, heading = ''] of stripCodeBlocks(text).matchAll(/^#{1,6} +(.+?)[ #]*$/gm)) {
     const shown = heading.replaceAll(/\[([^\]]*)\]\([^)]*\)/g, '$1').toLowerCase();
@@ -36,21 +36,22 @@ export function anchorsOf(text: string): Set<string> {
 }
 
 /** The targets of all links and images of a page. */
-export const linksOf = (text: string): string[] =>
+export const listLinks = (text: string): string[] =>
   Array.from(stripCodeBlocks(text).matchAll(/\]\(\s*([^()\s]+)[^()]*\)/g), ([, target = '']) => target);
 
 /** The paths that follow the repository's URL anywhere in a string. */
-export const siteLinksOf = (text: string): string[] =>
+export const listRepositoryLinks = (text: string): string[] =>
   Array.from(
     text.matchAll(/https:\/\/github\.com\/etcd-upkeep\/etcd-upkeep(?![\w.-]*\w)([/#][\w./#-]*)?/g),
     ([, rest = '']) => `${REPOSITORY_URL}${rest.replace(/\.$/, '')}`,
   );
 
 /** The pages of `docs/` that a string mentions. */
-export const mentionsOf = (text: string): string[] => text.match(/(?<![\w/])docs\/[\w/-]+\.md/g) ?? [];
+export const listMentionedPages = (text: string): string[] =>
+  text.match(/(?<![\w/])docs\/[\w/-]+\.md/g) ?? [];
 
 /** Returns why a link in that file is broken, or undefined. Links to other sites are not followed. */
-export function problemOf(link: string, from: string): string | undefined {
+export function checkLink(link: string, from: string): string | undefined {
   if (link.startsWith(REPOSITORY_URL)) return checkRepositoryLink(link.slice(REPOSITORY_URL.length));
   if (/^[a-z]+:/.test(link)) return undefined;
   const [path = '', anchor] = link.split('#');
@@ -64,7 +65,7 @@ function checkRepositoryLink(rest: string): string | undefined {
 }
 
 function checkTarget(path: string, anchor?: string): string | undefined {
-  if (path.startsWith('..') || !existsSync(join(ROOT, path))) return `there is no ${path}`;
-  if (anchor === undefined || anchorsOf(read(path)).has(anchor)) return undefined;
+  if (path.startsWith('..') || !existsSync(join(REPOSITORY, path))) return `there is no ${path}`;
+  if (anchor === undefined || listAnchors(read(path)).has(anchor)) return undefined;
   return `${path} has no heading #${anchor}`;
 }

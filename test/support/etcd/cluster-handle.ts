@@ -2,12 +2,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type ClusterLayout,
   type ClusterPki,
-  initialCluster,
-  memberAddress,
-  memberAt,
+  formatInitialCluster,
+  allocateAddress,
+  defineMember,
 } from './cluster-layout.ts';
 import type { Member } from './member.ts';
-import { type Access, accessEnv, parseEtcdctlJson, runEtcdctl } from './etcdctl.ts';
+import { type Access, buildEtcdctlEnv, parseEtcdctlJson, runEtcdctl } from './etcdctl.ts';
 import type { MemberStatus } from './member-status.ts';
 import type { EtcdVersion } from '../tools/tools.ts';
 
@@ -79,9 +79,12 @@ export function createCluster(
   async function addMember(options: AddMemberOptions = {}): Promise<Member> {
     const { learner = false, start = true, version = '3.6' } = options;
     const index = Math.max(...members.map((member) => member.index)) + 1; // others may have been removed
-    const address = await memberAddress(layout, index);
-    const joining = { initialCluster: initialCluster([...members, address]), state: 'existing' } as const;
-    const member = memberAt(layout, address, version, joining);
+    const address = await allocateAddress(layout, index);
+    const joining = {
+      initialCluster: formatInitialCluster([...members, address]),
+      state: 'existing',
+    } as const;
+    const member = defineMember(layout, address, version, joining);
     const kind = learner ? ['--learner'] : [];
     const response = await etcdctl('member', 'add', address.name, `--peer-urls=${address.peerUrl}`, ...kind);
     member.id = /Member\s+([0-9a-f]+) added/.exec(response)?.[1] ?? '';
@@ -106,7 +109,7 @@ export function createCluster(
       return advertised().join(',');
     },
     get env() {
-      return accessEnv(advertised(), layout.access);
+      return buildEtcdctlEnv(advertised(), layout.access);
     },
     member(index) {
       const found = members[index];

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { etcdFlags } from './flags.ts';
+import { buildEtcdFlags } from './flags.ts';
 import { createMember, type Member } from './member.ts';
 import { type Access, type EtcdAuth, runEtcdctl } from './etcdctl.ts';
 import { freePort } from '../util/free-port.ts';
@@ -61,7 +61,7 @@ async function createPki(folder: string, host?: string): Promise<ClusterPki> {
   return { folder, authority, ca: authority.ca, server, client };
 }
 
-export async function memberAddress(layout: ClusterLayout, index: number): Promise<MemberAddress> {
+export async function allocateAddress(layout: ClusterLayout, index: number): Promise<MemberAddress> {
   const scheme = layout.pki ? 'https' : 'http';
   const { host = '127.0.0.1', clientPort } = layout.options;
   const fixed = index === 0 ? clientPort : undefined;
@@ -83,12 +83,12 @@ export async function memberAddress(layout: ClusterLayout, index: number): Promi
 }
 
 /** The value of `--initial-cluster`. */
-export function initialCluster(addresses: { name: string; peerUrl: string }[]): string {
+export function formatInitialCluster(addresses: { name: string; peerUrl: string }[]): string {
   return addresses.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
 }
 
 /** Describes the member at an address, without starting it. */
-export function memberAt(
+export function defineMember(
   layout: ClusterLayout,
   address: MemberAddress,
   version: EtcdVersion,
@@ -102,7 +102,7 @@ export function memberAt(
     version,
     access: layout.access,
     flags: (now) =>
-      etcdFlags(now, address, {
+      buildEtcdFlags(now, address, {
         ...joining,
         token,
         extra,

@@ -11,11 +11,11 @@ interface MemberChanges extends Partial<Omit<Member, 'status'>> {
 }
 
 /** A member's ID as the builders here give it: its name in hexadecimal. */
-export const idOf = (name: string): string => Buffer.from(name).toString('hex');
+export const toMemberId = (name: string): string => Buffer.from(name).toString('hex');
 
 /** A healthy voting member of 3.6 with half a gibibyte, of which a tenth could be reclaimed. */
-export function member(name: string, { status, ...changes }: MemberChanges = {}): Member {
-  const id = idOf(name);
+export function fakeMember(name: string, { status, ...changes }: MemberChanges = {}): Member {
+  const id = toMemberId(name);
   const url = `https://${name}.example:2379`;
   return {
     id,
@@ -34,7 +34,7 @@ function healthy(memberId: string): MemberStatus {
     version: '3.6.16',
     dbSize: 500 * MIB,
     dbSizeInUse: 450 * MIB,
-    leaderId: idOf('a'),
+    leaderId: toMemberId('a'),
     isLearner: false,
     revision: 50_000,
     raftTerm: 4,
@@ -45,7 +45,7 @@ function healthy(memberId: string): MemberStatus {
 }
 
 /** A member that was added and never started: it has no name, no URLs and no status. */
-export const unstarted = (id: string): Member => ({
+export const fakeUnstartedMember = (id: string): Member => ({
   id,
   name: '',
   learner: false,
@@ -54,16 +54,18 @@ export const unstarted = (id: string): Member => ({
 });
 
 /** Three healthy members with `a` as the leader. Each of `others` replaces the member of its name, or is added. */
-export function threeMembers(
+export function fakeThreeMembers(
   others: readonly Member[] = [],
   changes: Partial<ClusterStatus> = {},
 ): ClusterStatus {
-  const three = ['a', 'b', 'c'].map((name) => others.find((other) => other.name === name) ?? member(name));
-  return clusterOf([...three, ...others.filter((other) => !three.includes(other))], changes);
+  const three = ['a', 'b', 'c'].map(
+    (name) => others.find((other) => other.name === name) ?? fakeMember(name),
+  );
+  return fakeCluster([...three, ...others.filter((other) => !three.includes(other))], changes);
 }
 
 /** A cluster of exactly these members. The first is the leader. */
-export function clusterOf(members: readonly Member[], changes: Partial<ClusterStatus> = {}): ClusterStatus {
+export function fakeCluster(members: readonly Member[], changes: Partial<ClusterStatus> = {}): ClusterStatus {
   const leaderId = members[0]?.id;
   return {
     id: 'c1',
@@ -81,18 +83,18 @@ export function clusterOf(members: readonly Member[], changes: Partial<ClusterSt
   };
 }
 
-export function withoutLeader({ leaderId: _leader, ...view }: ClusterStatus): ClusterStatus {
+export function removeLeader({ leaderId: _leader, ...view }: ClusterStatus): ClusterStatus {
   return view;
 }
 
 /** A hash mismatch in which the members of `majority` agree. Without arguments, there is no majority. */
-export const mismatch = (...majority: string[]): Extract<HashAgreement, { kind: 'mismatch' }> => ({
+export const fakeHashMismatch = (...majority: string[]): Extract<HashAgreement, { kind: 'mismatch' }> => ({
   kind: 'mismatch',
   byMember: {},
-  majority: majority.map(idOf),
+  majority: majority.map(toMemberId),
   message: 'the members do not have the same data',
 });
 
 /** The default policy of a run, with these variables applied. */
-export const policyOf = (env: Environment = {}) =>
+export const loadPolicy = (env: Environment = {}) =>
   loadConfig({ ETCDCTL_ENDPOINTS: 'http://127.0.0.1:2379', ...env });

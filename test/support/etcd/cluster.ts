@@ -1,12 +1,12 @@
 import { type Cluster, createCluster } from './cluster-handle.ts';
 import {
   type ClusterOptions,
-  initialCluster,
-  memberAddress,
-  memberAt,
+  formatInitialCluster,
+  allocateAddress,
+  defineMember,
   prepareLayout,
 } from './cluster-layout.ts';
-import { askGateway } from './gateway.ts';
+import { callGateway } from './gateway.ts';
 import type { Member } from './member.ts';
 import type { Access, EtcdAuth } from './etcdctl.ts';
 import { restoreInto } from './restore-data.ts';
@@ -29,14 +29,14 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   try {
     const layout = await prepareLayout(folder.path, options);
     const indexes = Array.from({ length: options.size ?? 1 }, (_, index) => index);
-    const addresses = await Promise.all(indexes.map((index) => memberAddress(layout, index)));
-    const joining = { initialCluster: initialCluster(addresses), state: 'new' } as const;
+    const addresses = await Promise.all(indexes.map((index) => allocateAddress(layout, index)));
+    const joining = { initialCluster: formatInitialCluster(addresses), state: 'new' } as const;
     for (const address of addresses) {
       const version = getVersion(options, address.index);
       if (options.snapshot) {
         await restoreInto(options.snapshot, version, { ...address, ...joining, token: layout.token });
       }
-      members.push(memberAt(layout, address, version, joining));
+      members.push(defineMember(layout, address, version, joining));
     }
     await Promise.all(members.map((member) => member.start()));
     if (options.snapshot) layout.access.auth = options.auth; // the snapshot has authentication on
@@ -61,8 +61,8 @@ async function enableAuth(
   access: Access,
   { user, password }: EtcdAuth,
 ): Promise<void> {
-  await askGateway(clientUrl, access, 'auth/user/add', { body: { name: user, password } });
-  await askGateway(clientUrl, access, 'auth/role/add', { body: { name: 'root' } });
-  await askGateway(clientUrl, access, 'auth/user/grant', { body: { user, role: 'root' } });
-  await askGateway(clientUrl, access, 'auth/enable');
+  await callGateway(clientUrl, access, 'auth/user/add', { body: { name: user, password } });
+  await callGateway(clientUrl, access, 'auth/role/add', { body: { name: 'root' } });
+  await callGateway(clientUrl, access, 'auth/user/grant', { body: { user, role: 'root' } });
+  await callGateway(clientUrl, access, 'auth/enable');
 }

@@ -3,7 +3,7 @@ import type { ProxiedCluster } from '../proxies/proxied-cluster.ts';
 import { type JobResult, runJob } from '../process/run-job.ts';
 
 /** The key in which kube-apiserver keeps the revision of its last compaction. */
-export const KUBE_KEY = 'compact_rev_key';
+export const COMPACT_REV_KEY = 'compact_rev_key';
 
 /** Runs the job with that COMPACTION_RETENTION, in revisions, and without a defragmentation. */
 export function runCompaction(
@@ -16,11 +16,11 @@ export function runCompaction(
 }
 
 /** The current revision, as the first member reports it. */
-export const revisionNow = async (cluster: Cluster): Promise<number> =>
+export const readRevision = async (cluster: Cluster): Promise<number> =>
   (await cluster.member(0).status()).revision;
 
-/** The value and the revisions of `KUBE_KEY`, without the header that changes with every response. */
-export async function readKubeKey(cluster: Cluster): Promise<string> {
-  const fields = await cluster.etcdctl('get', KUBE_KEY, '-w', 'fields');
+/** The value and the revisions of `COMPACT_REV_KEY`, without the header that changes with every response. */
+export async function readCompactRevKey(cluster: Cluster): Promise<string> {
+  const fields = await cluster.etcdctl('get', COMPACT_REV_KEY, '-w', 'fields');
   return fields.replace(/^"(Revision|RaftTerm|MemberID|ClusterID)".*$/gm, '');
 }

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import type { Report } from '../../../src/run/report.ts';
-import { assertUntouched, tracesOf } from './cluster-traces.ts';
+import { assertUntouched, captureState } from './cluster-state.ts';
 import type { Cluster } from './cluster.ts';
 import { read } from '../docs/pages.ts';
 import { assertRunEnded, assertSteps } from '../run/assertions.ts';
 import { runJob } from '../process/run-job.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
-import { onlyBackup, restoreBackup } from '../backups/stored-backup.ts';
+import { readSingleBackup, restoreBackup } from '../backups/stored-backup.ts';
 
 /** Settings with which a run compacts and defragments everything if the cluster is healthy. */
 export const DEGRADED_SETTINGS = {
@@ -27,7 +27,7 @@ export async function assertOnlyBackedUp(
   extra: Record<string, string> = {},
 ): Promise<Report> {
   await using store = await scratchFolder('store');
-  const before = await tracesOf(cluster);
+  const before = await captureState(cluster);
   const result = await runJob({
     ...cluster.env,
     ...DEGRADED_SETTINGS,
@@ -45,7 +45,7 @@ export async function assertOnlyBackedUp(
   assert.equal(report.problems.length, 1, report.problems.join('; '));
   assert.match(report.problems[0] ?? '', problem);
   assertManualExplains(report.problems[0] ?? '');
-  const backup = await onlyBackup(store.path);
+  const backup = await readSingleBackup(store.path);
   assert.deepEqual(backup.manifest.problems, report.problems);
   await assertUntouched(cluster, before, { locked: true });
   await using restored = await restoreBackup(backup);

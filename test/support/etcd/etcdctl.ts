@@ -16,7 +16,7 @@ export interface Access {
 }
 
 /** etcdctl's variables, which are also those of the job under test. */
-export function accessEnv(urls: string[], access: Access): Record<string, string> {
+export function buildEtcdctlEnv(urls: string[], access: Access): Record<string, string> {
   const { tls, auth } = access;
   return {
     ETCDCTL_ENDPOINTS: urls.join(','),
@@ -36,7 +36,7 @@ export async function runEtcdctl(
   input?: string,
 ): Promise<string> {
   const env = plainEnv({
-    ...accessEnv(urls, access),
+    ...buildEtcdctlEnv(urls, access),
     ETCDCTL_DIAL_TIMEOUT: '10s',
     ETCDCTL_COMMAND_TIMEOUT: '60s',
   });

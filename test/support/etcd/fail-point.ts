@@ -1,14 +1,14 @@
 import type { Member } from './member.ts';
 
 /** The message that a member logs when it dies at a fail point. */
-export const DEATH = 'as the test wants it';
+export const FAIL_POINT_MESSAGE = 'as the test wants it';
 
 /** Makes a member of a cluster with `failPoints` die when it next comes to a point (`gofail:` in etcd's source). */
-export const dieAt = (member: Member, point: string): Promise<void> =>
-  send(member, point, { method: 'PUT', body: `panic("${DEATH}")` });
+export const enableFailPoint = (member: Member, point: string): Promise<void> =>
+  send(member, point, { method: 'PUT', body: `panic("${FAIL_POINT_MESSAGE}")` });
 
 /** Disables the fail point again. */
-export const surviveAt = (member: Member, point: string): Promise<void> =>
+export const disableFailPoint = (member: Member, point: string): Promise<void> =>
   send(member, point, { method: 'DELETE' });
 
 async function send({ name, failUrl }: Member, point: string, init: RequestInit): Promise<void> {

@@ -1,6 +1,6 @@
 import { loadConfig } from '../../../src/config/config.ts';
 import { Connection } from '../../../src/etcd/client/connection.ts';
-import { type FakeAnswers, type FakeEtcd, startFakeEtcd } from './fake-etcd.ts';
+import { type FakeResponses, type FakeEtcd, startFakeEtcd } from './fake-etcd.ts';
 
 export interface FakeMember extends AsyncDisposable {
   readonly connection: Connection;
@@ -9,7 +9,7 @@ export interface FakeMember extends AsyncDisposable {
 
 /** Connects to a fake server that sends these responses. */
 export async function connectFake(
-  responses: FakeAnswers,
+  responses: FakeResponses,
   env: Record<string, string> = {},
   signal: AbortSignal = new AbortController().signal,
 ): Promise<FakeMember> {

@@ -38,14 +38,14 @@ export interface FakeEtcd extends AsyncDisposable {
   readonly calls: readonly string[];
 }
 
-export interface FakeAnswers {
+export interface FakeResponses {
   unary?: Record<string, Unary>;
   streams?: Record<string, Stream>;
 }
 
 /** @param credentials the TLS credentials; plaintext by default */
 export async function startFakeEtcd(
-  { unary = {}, streams = {} }: FakeAnswers,
+  { unary = {}, streams = {} }: FakeResponses,
   credentials?: ServerCredentials,
 ): Promise<FakeEtcd> {
   const server = new Server({ 'grpc.max_send_message_length': -1 });

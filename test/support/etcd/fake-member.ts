@@ -3,7 +3,7 @@ import { ServerCredentials } from '@grpc/grpc-js';
 import type { ClusterPki } from './cluster-layout.ts';
 import { type FakeEtcd, type Message, startFakeEtcd } from './fake-etcd.ts';
 
-export interface Listed {
+export interface ListedMember {
   /** The member ID, decimal. */
   ID: string;
   name?: string;
@@ -14,7 +14,7 @@ export interface Listed {
 export interface FakeMemberOptions {
   /** The ID of the fake member itself, decimal; 1 by default. */
   id?: string;
-  members: readonly Listed[];
+  members: readonly ListedMember[];
   pki?: ClusterPki | undefined;
   applied?: number;
 }

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Etcd3 } from 'etcd3';
 import type { Cluster } from './cluster-handle.ts';
 import { connectEtcd } from './client.ts';
-import { openConnection, shortField } from './raw-grpc.ts';
+import { openConnection, encodeField } from './raw-grpc.ts';
 
 export interface FillOptions {
   prefix?: string;
@@ -26,14 +26,14 @@ const PUTS_IN_FLIGHT = 256;
 export async function fill(cluster: Cluster, options: FillOptions): Promise<void> {
   const { prefix = DEFAULT_PREFIX, keys, valueBytes, overwrites = 0, compressible = false } = options;
   const perBatch = Math.max(1, Math.min(MAX_BATCH_KEYS, Math.floor(MAX_BATCH_BYTES / (valueBytes + 100))));
-  const value = compressible ? textOf : randomBytes;
+  const value = compressible ? generateText : randomBytes;
   const batches = Math.ceil(keys / perBatch);
   await withClient(cluster, (client) =>
-    inParallel(batches * (overwrites + 1), BATCHES_IN_FLIGHT, async (number) => {
+    runInParallel(batches * (overwrites + 1), BATCHES_IN_FLIGHT, async (number) => {
       const first = (number % batches) * perBatch;
       const count = Math.min(perBatch, keys - first);
       const success = Array.from({ length: count }, (_, index) => ({
-        request_put: { key: Buffer.from(keyAt(prefix, first + index)), value: value(valueBytes) },
+        request_put: { key: Buffer.from(formatKey(prefix, first + index)), value: value(valueBytes) },
       }));
       await client.kv.txn({ compare: [], success, failure: [] });
     }),
@@ -48,8 +48,8 @@ export async function fillRevisions(
 ): Promise<void> {
   const leader = await cluster.leader();
   using connection = await openConnection(leader.clientUrl, cluster.access);
-  await inParallel(revisions, PUTS_IN_FLIGHT, (number) => {
-    const put = [shortField(1, keyAt(prefix, number % keys)), shortField(2, String(number))];
+  await runInParallel(revisions, PUTS_IN_FLIGHT, (number) => {
+    const put = [encodeField(1, formatKey(prefix, number % keys)), encodeField(2, String(number))];
     return connection.call('/etcdserverpb.KV/Put', Buffer.concat(put));
   });
 }
@@ -68,7 +68,7 @@ async function withClient<T>(cluster: Cluster, use: (client: Etcd3) => Promise<T
   }
 }
 
-export async function inParallel(
+export async function runInParallel(
   count: number,
   workers: number,
   work: (number: number) => Promise<void>,
@@ -80,12 +80,12 @@ export async function inParallel(
   await Promise.all(Array.from({ length: Math.min(workers, count) }, worker));
 }
 
-function keyAt(prefix: string, number: number): string {
+function formatKey(prefix: string, number: number): string {
   return `${prefix}${String(number).padStart(6, '0')}`;
 }
 
 /** Compressible text. About a tenth of it is random, so that no two values are the same. */
-export function textOf(bytes: number): Buffer {
+export function generateText(bytes: number): Buffer {
   const unique = randomBytes(Math.ceil(bytes / 20)).toString('hex');
   const text = `{"apiVersion":"v1","kind":"ConfigMap","metadata":{"namespace":"default","uid":"${unique}"},"data":{`;
   return Buffer.alloc(

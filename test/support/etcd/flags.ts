@@ -21,7 +21,7 @@ type Addresses = Pick<
 >;
 
 /** The command line of one member. `extra` comes last, so that it wins. */
-export function etcdFlags(version: EtcdVersion, member: Addresses, options: FlagOptions): string[] {
+export function buildEtcdFlags(version: EtcdVersion, member: Addresses, options: FlagOptions): string[] {
   const { tls } = options;
   return [
     `--name=${member.name}`,

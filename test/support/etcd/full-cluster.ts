@@ -7,7 +7,7 @@ import { MIB } from '../util/units.ts';
 /** The quota of a full cluster, in bytes. */
 export const QUOTA = 16 * MIB;
 /** Thresholds for so small a database, set so that only the quota rule selects a member. */
-export const BY_QUOTA = { DEFRAG_MIN_FRAGMENTATION: '1', DEFRAG_MIN_RECLAIM: '1Mi' };
+export const QUOTA_RULE_ONLY = { DEFRAG_MIN_FRAGMENTATION: '1', DEFRAG_MIN_RECLAIM: '1Mi' };
 
 /** What is written again and again until the quota is reached: by default mostly history. */
 const MOSTLY_HISTORY = { keys: 4, overwrites: 200 };
@@ -18,12 +18,12 @@ export async function startFullCluster(
   data = MOSTLY_HISTORY,
 ): Promise<ProxiedCluster> {
   const proxied = await startProxiedCluster({ quotaBytes: QUOTA, ...options });
-  await fillUp(proxied, data);
+  await fillToQuota(proxied, data);
   return proxied;
 }
 
 /** Writes until the cluster refuses writes because its quota is reached. */
-export async function fillUp({ cluster }: ProxiedCluster, data = MOSTLY_HISTORY): Promise<void> {
+export async function fillToQuota({ cluster }: ProxiedCluster, data = MOSTLY_HISTORY): Promise<void> {
   // etcd checks the size of its last commit, so a first round in flight may still pass.
   const filling = async (): Promise<void> => {
     for (;;) await fill(cluster, { ...data, valueBytes: 65_536 });

@@ -1,8 +1,8 @@
 import type { Access } from './etcdctl.ts';
-import { type HttpAnswer, request } from '../util/http-request.ts';
+import { type HttpResponse, request } from '../util/http-request.ts';
 
 /** A JSON response of etcd. 64-bit numbers are strings, and zeros are omitted. */
-export type Answer = Record<string, unknown>;
+export type GatewayResponse = Record<string, unknown>;
 
 const DEFAULT_TIMEOUT_MS = 10_000;
 
@@ -13,14 +13,14 @@ const DEFAULT_TIMEOUT_MS = 10_000;
 const tokens = new WeakMap<object, string>();
 
 /** One call through etcd's JSON gateway, with the password's token where there is one. Throws with etcd's message. */
-export async function askGateway(
+export async function callGateway(
   clientUrl: string,
   access: Access,
   path: string,
   { body = {}, timeoutMs = DEFAULT_TIMEOUT_MS }: { body?: object; timeoutMs?: number | undefined } = {},
-): Promise<Answer> {
+): Promise<GatewayResponse> {
   const send = async () => {
-    const token = await tokenOf(clientUrl, access, timeoutMs);
+    const token = await getToken(clientUrl, access, timeoutMs);
     const headers = token === undefined ? {} : { authorization: token };
     return post(`${clientUrl}/v3/${path}`, access, body, timeoutMs, headers);
   };
@@ -33,7 +33,7 @@ export async function askGateway(
 }
 
 /** The token for the password, or undefined where there is none. Needs a quorum the first time. */
-export async function tokenOf(
+export async function getToken(
   clientUrl: string,
   access: Access,
   timeoutMs = DEFAULT_TIMEOUT_MS,
@@ -55,11 +55,11 @@ function post(
   body: object,
   timeoutMs: number,
   headers = {},
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   return request(url, { tls: access.gatewayTls, headers, body: JSON.stringify(body), timeoutMs });
 }
 
-function parse(clientUrl: string, path: string, response: HttpAnswer): Answer {
+function parse(clientUrl: string, path: string, response: HttpResponse): GatewayResponse {
   if (response.status !== 200) throw new Error(`${path} of ${clientUrl}: ${response.text.trim()}`);
   return Object(JSON.parse(response.text));
 }

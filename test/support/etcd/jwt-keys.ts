@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Creates a key pair in the directory, and returns the etcd flag that signs tokens with it. */
-export function jwtFlag(folder: string): string {
+export function createJwtFlag(folder: string): string {
   const { publicKey, privateKey } = generateKeyPairSync('rsa', {
     modulusLength: 2048,
     publicKeyEncoding: { type: 'spki', format: 'pem' },

@@ -9,16 +9,16 @@ export interface KeyChanges {
 }
 
 /** Keys that diff omits by default. An API server renews the last three kinds on its own, at any moment. */
-export const SHORT_LIVED = /^\/registry\/(events|leases|masterleases|peerserverleases)\//;
+export const EPHEMERAL_KEYS = /^\/registry\/(events|leases|masterleases|peerserverleases)\//;
 
 /** Every key of a cluster but the run's own lock, as of a revision. */
-export async function keysAt(cluster: Cluster, revision: number): Promise<Map<string, StoredValue>> {
+export async function readKeysAt(cluster: Cluster, revision: number): Promise<Map<string, StoredValue>> {
   const keys = await readKeys(cluster, '', revision);
   keys.delete('etcd-upkeep/lock');
   return keys;
 }
 
-export function changesBetween(
+export function diffKeys(
   before: ReadonlyMap<string, StoredValue>,
   after: ReadonlyMap<string, StoredValue>,
 ): KeyChanges {

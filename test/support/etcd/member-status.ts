@@ -1,4 +1,4 @@
-import { type Answer, askGateway } from './gateway.ts';
+import { type GatewayResponse, callGateway } from './gateway.ts';
 import type { Access } from './etcdctl.ts';
 
 /** A member's own Status response. Sizes are bytes, and IDs are hexadecimal as etcdctl prints them. */
@@ -26,8 +26,8 @@ export async function readStatus(
   access: Access,
   timeoutMs?: number,
 ): Promise<MemberStatus> {
-  const body = await askGateway(clientUrl, access, 'maintenance/status', { timeoutMs });
-  const header: Answer = Object(body.header);
+  const body = await callGateway(clientUrl, access, 'maintenance/status', { timeoutMs });
+  const header: GatewayResponse = Object(body.header);
   return {
     clusterId: hex(header.cluster_id),
     memberId: hex(header.member_id),

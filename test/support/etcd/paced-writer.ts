@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
 import type { Cluster } from './cluster-handle.ts';
 import { connectEtcd } from './client.ts';
-import { inParallel } from './fill.ts';
+import { runInParallel } from './fill.ts';
 
 const KEYS = 64;
 const VALUE_BYTES = 8000;
@@ -46,6 +46,6 @@ export async function writeSteadily(cluster: Cluster, pace: Pace): Promise<numbe
 }
 
 const putMany = (client: Etcd3, count: number): Promise<void> =>
-  inParallel(count, IN_FLIGHT, async (number) => {
+  runInParallel(count, IN_FLIGHT, async (number) => {
     await client.put(`/registry/configmaps/default/${number % KEYS}`).value(randomBytes(VALUE_BYTES));
   });

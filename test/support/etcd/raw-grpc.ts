@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { connect, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
-import { tokenOf } from './gateway.ts';
+import { getToken } from './gateway.ts';
 import type { Access } from './etcdctl.ts';
 
 export interface Connection extends Disposable {
@@ -23,7 +23,7 @@ export async function openConnection(clientUrl: string, access: Access): Promise
     }),
   });
   session.on('error', () => {}); // every open call rejects
-  const token = await tokenOf(clientUrl, access);
+  const token = await getToken(clientUrl, access);
   const headers: OutgoingHttpHeaders = {
     ':method': 'POST',
     'content-type': 'application/grpc',
@@ -62,7 +62,7 @@ function frame(message: Buffer): Buffer {
 }
 
 /** Encodes a protobuf bytes field, for field numbers below 16 and fewer than 128 bytes. */
-export function shortField(number: number, value: string): Buffer {
+export function encodeField(number: number, value: string): Buffer {
   const bytes = Buffer.from(value);
   if (bytes.length > 127) throw new Error(`a field of ${bytes.length} bytes needs a longer length`);
   return Buffer.concat([Buffer.from([(number << 3) | 2, bytes.length]), bytes]);

@@ -16,9 +16,9 @@ export interface RefusingServer extends AsyncDisposable {
 const proto = fileURLToPath(new URL('../proto/rpc.proto', import.meta.resolve('etcd3')));
 
 /** The Range key that makes the server fail with this status and message. */
-export const refusalKey = (code: number, message: string): string => JSON.stringify({ code, message });
+export const buildRefusalKey = (code: number, message: string): string => JSON.stringify({ code, message });
 /** The key that never gets a response. */
-export const SILENCE = 'silence';
+export const NO_RESPONSE_KEY = 'silence';
 
 /** A gRPC server with etcd's KV service that refuses each Range with the status which its key asks for. */
 export async function startRefusingServer(
@@ -40,7 +40,7 @@ const isService = (found: object | undefined): found is ServiceDefinition =>
 
 function range({ request }: ServerUnaryCall<{ key: Buffer }, never>, respond: sendUnaryData<never>): void {
   const key = request.key.toString();
-  if (key === SILENCE) return;
+  if (key === NO_RESPONSE_KEY) return;
   const { code = status.UNKNOWN, message = key } = JSON.parse(key);
   respond({ code, details: message });
 }

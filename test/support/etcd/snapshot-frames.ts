@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { loadSync, type MethodDefinition } from '@grpc/proto-loader';
-import { shortField } from './raw-grpc.ts';
+import { encodeField } from './raw-grpc.ts';
 
 /** One message of etcd's snapshot stream, with the names of its API. */
 export interface SnapshotMessage {
@@ -27,16 +27,16 @@ function isMethod(found: unknown): found is MethodDefinition<object, SnapshotMes
 /** The message as it goes over the wire, without gRPC's header. */
 export function encodeMessage({ version, ...message }: SnapshotMessage): Buffer {
   const known = responseSerialize(message);
-  return version === undefined ? known : Buffer.concat([known, shortField(VERSION_FIELD, version)]);
+  return version === undefined ? known : Buffer.concat([known, encodeField(VERSION_FIELD, version)]);
 }
 
 /** Adds the gRPC frame header to a message: the compression flag and the length. */
-export function frame(message: Buffer, flag = 0): Buffer {
+export function encodeFrame(message: Buffer, flag = 0): Buffer {
   const header = Buffer.alloc(5);
   header.writeUInt8(flag);
   header.writeUInt32BE(message.length, 1);
   return Buffer.concat([header, message]);
 }
 
-export const frames = (...messages: SnapshotMessage[]): Buffer =>
-  Buffer.concat(messages.map((message) => frame(encodeMessage(message))));
+export const encodeFrames = (...messages: SnapshotMessage[]): Buffer =>
+  Buffer.concat(messages.map((message) => encodeFrame(encodeMessage(message))));

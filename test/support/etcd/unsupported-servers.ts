@@ -6,7 +6,7 @@ import { plainEnv } from '../process/run-program.ts';
 import { etcd33, kine } from '../tools/tools.ts';
 import { freePort } from '../util/free-port.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
-import { until } from '../util/until.ts';
+import { waitUntil } from '../util/wait.ts';
 
 /** A server with etcd's API that `startCluster` cannot start. */
 export interface Server extends AsyncDisposable {
@@ -48,7 +48,7 @@ async function startServer(
   const child = spawn(binary, listFlags(url, folder.path), { stdio: 'ignore', env: plainEnv() });
   guardProcess(child);
   const etcdctl = (...args: string[]) => runEtcdctl([url], {}, args);
-  await until(`${binary} responds`, () =>
+  await waitUntil(`${binary} responds`, () =>
     etcdctl('get', '/registry/health').then(
       () => true,
       () => false,

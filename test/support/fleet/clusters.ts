@@ -2,14 +2,14 @@ import { join } from 'node:path';
 import { toManifestName } from '../../../src/backup/catalog.ts';
 import { formatManifest, type Manifest } from '../../../src/backup/manifest.ts';
 import {
-  DAY,
-  inventedManifest,
+  DAY_MS,
+  fakeManifest,
   type ManifestChanges,
   MIB,
-  putInvented,
-} from '../backups/invented-manifests.ts';
+  putFakeBackups,
+} from '../backups/fake-manifests.ts';
 
-export const HOUR = DAY / 24;
+export const HOUR_MS = DAY_MS / 24;
 export const QUOTA = 1024 * MIB;
 
 export interface ClusterHistory {
@@ -23,13 +23,13 @@ export interface ClusterHistory {
 }
 
 /** The manifests of a cluster's daily backups, newest first. */
-export function inventCluster(
+export function fakeClusterHistory(
   name: string,
   { newest, count = 1, inUse = () => 100, changes }: ClusterHistory,
 ): Manifest[] {
   return Array.from({ length: count }, (_, days) => {
-    const at = newest - days * DAY;
-    return inventedManifest({
+    const at = newest - days * DAY_MS;
+    return fakeManifest({
       at,
       cluster: { name, id: '5cb4cc4d2c7d2c3a' },
       revision: Math.floor(at / 1000),
@@ -47,13 +47,13 @@ export async function putCluster(
   hours: number,
   history: Partial<ClusterHistory> = {},
 ): Promise<Manifest[]> {
-  const manifests = inventCluster(name, { newest: Date.now() - hours * HOUR, ...history });
-  await putInvented(join(store, name), manifests);
+  const manifests = fakeClusterHistory(name, { newest: Date.now() - hours * HOUR_MS, ...history });
+  await putFakeBackups(join(store, name), manifests);
   return manifests;
 }
 
 /** The files of these backups, by their path in the store. */
-export const listFiles = (manifests: readonly Manifest[]): [path: string, content: string][] =>
+export const toStoreFiles = (manifests: readonly Manifest[]): [path: string, content: string][] =>
   manifests.flatMap((manifest) => [
     [`${manifest.cluster.name}/${manifest.name}`, 'x'.repeat(manifest.stored.size)],
     [`${manifest.cluster.name}/${toManifestName(manifest.name)}`, formatManifest(manifest)],

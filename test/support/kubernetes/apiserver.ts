@@ -4,11 +4,11 @@ import type { Cluster } from '../etcd/cluster-handle.ts';
 import { freePort } from '../util/free-port.ts';
 import { request } from '../util/http-request.ts';
 import { type Authority, createAuthority } from '../tls/pki.ts';
-import { plainEnv, runProgram, SHORT_LIVED } from '../process/run-program.ts';
+import { plainEnv, runProgram, RELAXED_GC } from '../process/run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { type KubernetesVersion, kubernetes } from '../tools/tools.ts';
 import { startComponent } from './component.ts';
-import { apiServerFlags } from './flags.ts';
+import { buildApiServerFlags } from './flags.ts';
 import { writeKubeconfig } from './kubeconfig.ts';
 
 export interface ApiServerOptions {
@@ -87,7 +87,7 @@ export async function startApiServer({
     tokens,
     kubeletClient: admin,
   };
-  const flags = [...apiServerFlags(settings), ...extraArgs];
+  const flags = [...buildApiServerFlags(settings), ...extraArgs];
   const component = stack.use(startComponent('kube-apiserver', [program, ...flags], folder, ownEnv));
   await component.waitUntil('ready', async () => {
     const { status } = await request(`${url}/readyz`, { tls: { ca: authority.ca, ...admin } });
@@ -95,7 +95,7 @@ export async function startApiServer({
   });
 
   // kubectl's cache and settings lie in the home directory.
-  const env = plainEnv({ ...SHORT_LIVED, HOME: join(folder, 'home'), KUBECONFIG: kubeconfig });
+  const env = plainEnv({ ...RELAXED_GC, HOME: join(folder, 'home'), KUBECONFIG: kubeconfig });
   await mkdir(join(folder, 'home'));
   const owned = stack.move();
   return {

@@ -10,7 +10,7 @@ const POLL_MS = 100;
 
 /** A control group in every hierarchy of the machine. It is removed, with all below it, when its scope ends. */
 export async function createCgroup(name: string): Promise<AsyncDisposable> {
-  const folders = await cgroupFolders(name);
+  const folders = await listCgroupPaths(name);
   for (const folder of folders) {
     guardCgroup(folder);
     await mkdir(folder, { recursive: true });
@@ -21,7 +21,7 @@ export async function createCgroup(name: string): Promise<AsyncDisposable> {
 /** Removes what is left of a control group. Throws if it still has a process after 10 s. */
 export async function removeCgroup(name: string): Promise<void> {
   const deadline = Date.now() + REMOVE_TIMEOUT_MS;
-  for (const folder of await cgroupFolders(name)) {
+  for (const folder of await listCgroupPaths(name)) {
     let failure: unknown;
     while (existsSync(folder)) {
       if (Date.now() > deadline) throw new Error(`${folder} cannot be removed`, { cause: failure });
@@ -37,7 +37,7 @@ export async function removeCgroup(name: string): Promise<void> {
 }
 
 /** Where a group of that name is or would be: version 1 has a hierarchy for each controller. */
-export async function cgroupFolders(name: string): Promise<string[]> {
+export async function listCgroupPaths(name: string): Promise<string[]> {
   const mounts = (await readFile('/proc/mounts', 'utf8')).split('\n').map((line) => line.split(' '));
   return mounts.flatMap(([, point = '', type = '']) => (/^cgroup2?$/.test(type) ? [join(point, name)] : []));
 }

@@ -2,14 +2,14 @@ import { readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { REPOSITORY } from '../util/repository.ts';
-import { plainEnv, runProgram, SHORT_LIVED } from '../process/run-program.ts';
+import { plainEnv, runProgram, RELAXED_GC } from '../process/run-program.ts';
 import { type HelmVersion, helm } from '../tools/tools.ts';
 
 export const CHART = join(REPOSITORY, 'chart');
 export const HELM_VERSIONS: readonly HelmVersion[] = ['4.3', '3.19'];
 
 /** Skips OpenAPI validation, which is half of helm's work, in tests that are about something else. */
-export const UNCHECKED = '--disable-openapi-validation';
+export const SKIP_OPENAPI = '--disable-openapi-validation';
 
 export interface RenderOptions {
   helm?: HelmVersion;
@@ -76,7 +76,7 @@ export interface Container {
 }
 
 /** The values files that come with the chart, one for each shape that is supported. */
-export async function valuesFiles(): Promise<string[]> {
+export async function listValuesFiles(): Promise<string[]> {
   const folders = ['ci', 'presets'];
   const files = await Promise.all(
     folders.map(async (folder) =>
@@ -86,7 +86,7 @@ export async function valuesFiles(): Promise<string[]> {
   return files.flat();
 }
 
-export const nameOf = (file: string): string => basename(file, '.yaml');
+export const getValuesName = (file: string): string => basename(file, '.yaml');
 
 /** Runs helm with values on its stdin. Throws with helm's message if it refuses them. */
 export async function runHelm(
@@ -96,7 +96,7 @@ export async function runHelm(
   const files = file === undefined ? [] : ['--values', file];
   const skip = withoutSchema ? ['--skip-schema-validation'] : [];
   const args = [...command, ...skip, ...files, '--values', '-', ...set.map((value) => `--set=${value}`)];
-  return runProgram(await helm(version), args, { input: JSON.stringify(values), env: plainEnv(SHORT_LIVED) });
+  return runProgram(await helm(version), args, { input: JSON.stringify(values), env: plainEnv(RELAXED_GC) });
 }
 
 /** What `helm install` would send to the cluster, as text. */
@@ -120,20 +120,20 @@ export type Component = 'backup' | 'guard' | 'drill' | 'browse';
 
 /** The CronJob that runs the job, or of another component. */
 export async function renderCronJob(options: RenderOptions = {}, component?: Component): Promise<CronJob> {
-  return cronJobIn(await render(options), component);
+  return getCronJob(await render(options), component);
 }
 
 /** Renders the pods of the run and the drill. The values must enable the drill. */
 export async function renderPods(options: RenderOptions): Promise<{ run: PodSpec; drill: PodSpec }> {
-  return podsIn(await render(options));
+  return getPods(await render(options));
 }
 
-export function podsIn(manifests: Manifest[]): { run: PodSpec; drill: PodSpec } {
-  const [run, drill] = [cronJobIn(manifests), cronJobIn(manifests, 'drill')];
+export function getPods(manifests: Manifest[]): { run: PodSpec; drill: PodSpec } {
+  const [run, drill] = [getCronJob(manifests), getCronJob(manifests, 'drill')];
   return { run: run.spec.jobTemplate.spec.template.spec, drill: drill.spec.jobTemplate.spec.template.spec };
 }
 
-export function cronJobIn(manifests: Manifest[], component?: Component): CronJob {
+export function getCronJob(manifests: Manifest[], component?: Component): CronJob {
   const found = manifests
     .filter(isCronJob)
     .find(({ metadata }) => metadata.labels['app.kubernetes.io/component'] === component);
@@ -150,7 +150,7 @@ export function isJob(manifest: Manifest): manifest is Job {
 }
 
 /** The containers of a pod, in start order. */
-export const containersOf = ({ initContainers = [], containers }: PodSpec): Container[] => [
+export const listContainers = ({ initContainers = [], containers }: PodSpec): Container[] => [
   ...initContainers,
   ...containers,
 ];
@@ -161,10 +161,10 @@ export async function renderPod(options: RenderOptions = {}): Promise<PodSpec> {
 
 /** The variables that a run gets as plain text. */
 export async function renderEnv(options: RenderOptions = {}): Promise<Record<string, string>> {
-  return envIn(await render(options));
+  return getEnv(await render(options));
 }
 
-export function envIn(manifests: Manifest[], component?: Component): Record<string, string> {
-  const [{ env }] = cronJobIn(manifests, component).spec.jobTemplate.spec.template.spec.containers;
+export function getEnv(manifests: Manifest[], component?: Component): Record<string, string> {
+  const [{ env }] = getCronJob(manifests, component).spec.jobTemplate.spec.template.spec.containers;
   return Object.fromEntries(env.flatMap(({ name, value }) => (value === undefined ? [] : [[name, value]])));
 }

@@ -8,7 +8,7 @@ import { plainEnv } from '../process/run-program.ts';
 
 const START_TIMEOUT_MS = 180_000;
 const POLL_MS = 100;
-const LONGEST_POLL_MS = 3000;
+const MAX_POLL_MS = 3000;
 const LOG_TAIL_LINES = 25;
 
 /** A program that runs until its scope ends. */
@@ -56,7 +56,7 @@ export function startComponent(
         last = String(error); // not ready yet; reported at the deadline
       }
       // A check can start kubectl. On a busy machine that must not starve the program that it waits for.
-      await sleep(Math.min(LONGEST_POLL_MS, POLL_MS + 2 * (Date.now() - checkedAt)));
+      await sleep(Math.min(MAX_POLL_MS, POLL_MS + 2 * (Date.now() - checkedAt)));
     }
     throw new Error(`${name} runs, but not ${what} within ${START_TIMEOUT_MS} ms: ${last}\n${await log()}`);
   }

@@ -7,7 +7,7 @@ import type { ControlPlanePki } from './kubeadm-files.ts';
 import { writeKubeconfig } from './kubeconfig.ts';
 import { startKubelet } from './kubelet.ts';
 import type { Host } from './network.ts';
-import { privateSite } from './private.ts';
+import { readSandbox } from './sandbox.ts';
 import { API_PORT } from './static-pods.ts';
 
 /** What the nodes of one control plane have in common. */
@@ -27,7 +27,7 @@ export async function startControlPlaneNode(
 ): Promise<AsyncDisposable> {
   await using stack = new AsyncDisposableStack();
   const { name, address, folder, machine } = host;
-  const { archives, pause } = privateSite();
+  const { archives, pause } = readSandbox();
   const containerd = stack.use(
     await startContainerd(machine, join(folder, 'containerd'), { archives, pause }),
   );

@@ -11,7 +11,7 @@ import { startControlPlaneNode } from './control-plane-node.ts';
 import { CONTROL_PLANE } from './kubeadm.ts';
 import { type ControlPlanePki, writeKubeadmFiles } from './kubeadm-files.ts';
 import type { Host, Network } from './network.ts';
-import { privateSite } from './private.ts';
+import { readSandbox } from './sandbox.ts';
 import { API_PORT, writeStaticPods } from './static-pods.ts';
 
 export interface ControlPlaneOptions {
@@ -47,7 +47,7 @@ export async function startControlPlane(
   options: ControlPlaneOptions,
 ): Promise<ControlPlane> {
   await using stack = new AsyncDisposableStack();
-  const { cgroup } = privateSite();
+  const { cgroup } = readSandbox();
   const folder = options.folder ?? stack.use(await scratchFolder('control-plane')).path;
   const pki = await createPki(folder, options);
   const names = Array.from({ length: options.size }, (_, index) => ({

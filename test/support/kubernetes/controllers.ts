@@ -2,7 +2,7 @@ import { freePort } from '../util/free-port.ts';
 import { kubernetes } from '../tools/tools.ts';
 import type { ApiServer } from './apiserver.ts';
 import { startComponent } from './component.ts';
-import { controllerManagerFlags } from './flags.ts';
+import { buildControllerManagerFlags } from './flags.ts';
 
 /** Starts kube-controller-manager and kube-scheduler without waiting for them. Tests wait for their effects. */
 export async function startControllers(api: ApiServer): Promise<AsyncDisposable> {
@@ -14,7 +14,7 @@ export async function startControllers(api: ApiServer): Promise<AsyncDisposable>
     '--leader-elect=false',
   ];
   const manager = 'kube-controller-manager';
-  const more = controllerManagerFlags({ tokenKey: api.tokenKey, ca: api.authority.ca });
+  const more = buildControllerManagerFlags({ tokenKey: api.tokenKey, ca: api.authority.ca });
   stack.use(
     startComponent(
       manager,

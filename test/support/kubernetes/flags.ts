@@ -18,7 +18,7 @@ export interface ApiServerSettings {
   kubeletClient: KeyPair;
 }
 
-export function apiServerFlags(settings: ApiServerSettings): string[] {
+export function buildApiServerFlags(settings: ApiServerSettings): string[] {
   const { etcd, bind, advertise, port, ca, serving, tokens, kubeletClient } = settings;
   return [
     `--etcd-servers=${etcd.endpoints}`,
@@ -54,7 +54,7 @@ export interface ControllerManagerSettings {
   ca: string;
 }
 
-export function controllerManagerFlags({ tokenKey, ca }: ControllerManagerSettings): string[] {
+export function buildControllerManagerFlags({ tokenKey, ca }: ControllerManagerSettings): string[] {
   return [
     `--service-account-private-key-file=${tokenKey}`,
     `--root-ca-file=${ca}`,

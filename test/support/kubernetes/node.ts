@@ -14,7 +14,7 @@ import { startControllers } from './controllers.ts';
 import { CONTROL_PLANE, writeEtcdPki } from './kubeadm.ts';
 import { startKubelet } from './kubelet.ts';
 import { startMachine } from './machine.ts';
-import { privateSite } from './private.ts';
+import { readSandbox } from './sandbox.ts';
 
 export interface NodeOptions {
   /** Options for the etcd of Kubernetes, which is one member with TLS on port 2379. */
@@ -56,7 +56,7 @@ const NAME = 'control-plane-1';
 /** Starts the node and waits until pods can run. Only one at a time, and only under `npm run test:e2e`. */
 export async function startNode(options: NodeOptions = {}): Promise<Node> {
   await using stack = new AsyncDisposableStack();
-  const { cgroup, address, archives: common, kubeApiServer, pause } = privateSite();
+  const { cgroup, address, archives: common, kubeApiServer, pause } = readSandbox();
   const archives = options.kubeApiServerImage ? [...common, kubeApiServer] : common;
   const { path: folder } = stack.use(await scratchFolder('node'));
   const kubernetes = join(folder, 'kubernetes');

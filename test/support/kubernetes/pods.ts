@@ -4,7 +4,7 @@ import type { ApiServer } from './apiserver.ts';
 type Kubectl = Pick<ApiServer, 'kubectl' | 'kubectlWithInput'>;
 
 /** How a pod of one container ended. */
-export interface PodEnd {
+export interface FinishedPod {
   phase: 'Succeeded' | 'Failed';
   exitCode: number;
   /** The termination message. */
@@ -22,7 +22,7 @@ export async function apply(api: Kubectl, ...objects: object[]): Promise<void> {
 }
 
 /** Waits until the pod has ended. Throws with what `kubectl describe` shows when that takes over two minutes. */
-export async function podEnd(api: Kubectl, namespace: string, name: string): Promise<PodEnd> {
+export async function waitForPod(api: Kubectl, namespace: string, name: string): Promise<FinishedPod> {
   const kubectl = (...args: string[]) => api.kubectl(`--namespace=${namespace}`, ...args);
   const deadline = Date.now() + TIMEOUT_MS;
   while (Date.now() < deadline) {

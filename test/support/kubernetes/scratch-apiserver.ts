@@ -6,7 +6,7 @@ import { renderPods } from './chart.ts';
 import type { Cluster } from '../etcd/cluster-handle.ts';
 import { freePort } from '../util/free-port.ts';
 import { runJob } from '../process/run-job.ts';
-import { plainEnv, runProgram, SHORT_LIVED } from '../process/run-program.ts';
+import { plainEnv, runProgram, RELAXED_GC } from '../process/run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { type KubernetesVersion, kubernetes } from '../tools/tools.ts';
 import { type Command, type Component, startComponent } from './component.ts';
@@ -56,7 +56,7 @@ export async function startScratchApiServer(options: ScratchApiServerOptions): P
   const component = stack.use(startComponent('kube-apiserver', command, scratch));
 
   const kubeconfig = join(folder, 'kubeconfig');
-  const env = plainEnv({ ...SHORT_LIVED, HOME: scratch, KUBECONFIG: kubeconfig });
+  const env = plainEnv({ ...RELAXED_GC, HOME: scratch, KUBECONFIG: kubeconfig });
   const kubectl = await kubernetes('kubectl');
   const run = (...args: string[]) => runProgram(kubectl, args, { env, timeoutMs: KUBECTL_TIMEOUT_MS });
   if (wait) await component.waitUntil('ready', async () => (await run('get', '--raw', READY)) === 'ok');

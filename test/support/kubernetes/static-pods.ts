@@ -2,7 +2,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { type KubernetesProgram, kubernetes } from '../tools/tools.ts';
-import { apiServerFlags, controllerManagerFlags } from './flags.ts';
+import { buildApiServerFlags, buildControllerManagerFlags } from './flags.ts';
 
 /**
  * kubeadm's static pods of one control-plane node, with its names, paths and flags. They have no probes or resource
@@ -44,7 +44,7 @@ export async function writeStaticPods(folder: string, pods: StaticPods): Promise
     'kube-controller-manager': await program('kube-controller-manager', pods, [
       '--kubeconfig=/etc/kubernetes/controller-manager.conf',
       ...ELECTION,
-      ...controllerManagerFlags({ tokenKey: `${PKI}/sa.key`, ca: `${PKI}/ca.crt` }),
+      ...buildControllerManagerFlags({ tokenKey: `${PKI}/sa.key`, ca: `${PKI}/ca.crt` }),
     ]),
     'kube-scheduler': await program('kube-scheduler', pods, [
       '--kubeconfig=/etc/kubernetes/scheduler.conf',
@@ -90,7 +90,7 @@ function etcdContainer(
 
 function apiServer({ address, etcd }: StaticPods): string[] {
   const pair = (name: string) => ({ cert: `${PKI}/${name}.crt`, key: `${PKI}/${name}.key` });
-  return apiServerFlags({
+  return buildApiServerFlags({
     etcd: {
       endpoints: 'endpoints' in etcd ? etcd.endpoints : 'https://127.0.0.1:2379',
       tls: { ca: `${PKI}/etcd/ca.crt`, ...pair('apiserver-etcd-client') },

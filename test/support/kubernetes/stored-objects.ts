@@ -1,6 +1,6 @@
 import type { Cluster } from '../etcd/cluster-handle.ts';
 
-export interface Stored {
+export interface StoredObject {
   apiVersion: string;
   kind: string;
   metadata: { name: string; namespace?: string };
@@ -13,17 +13,17 @@ const WHEN = '2026-01-01T00:00:00Z';
  * Writes an object directly into etcd, for objects that an API server would refuse or act on at once. API servers read
  * JSON even if they write protobuf.
  */
-export async function store(etcd: Cluster, key: string, object: Stored): Promise<void> {
+export async function putObject(etcd: Cluster, key: string, object: StoredObject): Promise<void> {
   const own = { uid: crypto.randomUUID(), creationTimestamp: WHEN };
   const text = JSON.stringify({ ...object, metadata: { ...object.metadata, ...own } });
   await etcd.etcdctlWithInput(text, 'put', `/registry/${key}`);
 }
 
 /** An APIService that another server implements: its key and the object. */
-export function apiServiceOf(
+export function buildApiService(
   group: string,
   service: { namespace: string; name: string; port: number },
-): [key: string, object: Stored] {
+): [key: string, object: StoredObject] {
   const metadata = { name: `v1.${group}` };
   const spec = {
     group,
@@ -40,12 +40,12 @@ export function apiServiceOf(
 }
 
 /** A CRD with versions v1 and v2 and a conversion webhook. v2 is the storage version. */
-export function definitionOf(resource: {
+export function buildCrd(resource: {
   group: string;
   plural: string;
   kind: string;
   converter: string;
-}): [key: string, object: Stored] {
+}): [key: string, object: StoredObject] {
   const { group, plural, kind, converter } = resource;
   const metadata = { name: `${plural}.${group}` };
   const names = { plural, singular: kind.toLowerCase(), kind, listKind: `${kind}List` };

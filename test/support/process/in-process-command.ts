@@ -2,7 +2,7 @@ import packageJson from '../../../package.json' with { type: 'json' };
 import { main } from '../../../src/cli.ts';
 import { withEnv } from '../stores/s3-server.ts';
 
-export interface Told {
+export interface CommandResult {
   code: number | null;
   stdout: string;
   stderr: string;
@@ -12,7 +12,7 @@ export interface Told {
  * Runs a command in this process, which takes a tenth of the time of a child process. Do not use it for `run`, which
  * logs directly to standard output. Run one at a time: the AWS SDK reads its variables from this process.
  */
-export async function tell(args: string[], env: Record<string, string> = {}): Promise<Told> {
+export async function runInProcess(args: string[], env: Record<string, string> = {}): Promise<CommandResult> {
   using _ = withEnv(Object.fromEntries(Object.entries(env).filter(([name]) => name.startsWith('AWS_'))));
   const output = { stdout: '', stderr: '' };
   const code = await main({

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { jobScript } from './run-job.ts';
+import { getJobScript } from './run-job.ts';
 import { REPOSITORY } from '../util/repository.ts';
 import { plainEnv } from './run-program.ts';
 
@@ -13,7 +13,7 @@ export function runOnTerminal(
   typed: string,
   columns = 0,
 ): Promise<{ code: number; shown: string }> {
-  const command = [process.execPath, jobScript(), ...args].map((word) => `'${word}'`).join(' ');
+  const command = [process.execPath, getJobScript(), ...args].map((word) => `'${word}'`).join(' ');
   return new Promise((resolve, reject) => {
     const script = execFile(
       'script',

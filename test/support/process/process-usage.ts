@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 export interface ProcessUsage {
   peakRssBytes: number;
   /** The CPU time in user and system mode. */
-  processorSeconds: number;
+  cpuSeconds: number;
 }
 
 /** Linux reports CPU times to programs in ticks of 10 ms. */
@@ -13,7 +13,7 @@ const USER_TICKS = 11;
 const SYSTEM_TICKS = 12;
 
 /** Reads the usage from /proc. Returns undefined on other systems, or if the process is gone. */
-export function usageOf(pid: number | undefined): ProcessUsage | undefined {
+export function readProcessUsage(pid: number | undefined): ProcessUsage | undefined {
   try {
     const kib = /^VmHWM:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
     if (kib === undefined) return undefined; // it has ended, and its memory is gone
@@ -21,7 +21,7 @@ export function usageOf(pid: number | undefined): ProcessUsage | undefined {
     // The process name, in parentheses, may contain any character.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     const ticks = Number(fields[USER_TICKS]) + Number(fields[SYSTEM_TICKS]);
-    return { peakRssBytes: Number(kib) * 1024, processorSeconds: ticks / TICKS_IN_SECOND };
+    return { peakRssBytes: Number(kib) * 1024, cpuSeconds: ticks / TICKS_IN_SECOND };
   } catch {
     return undefined;
   }

@@ -12,7 +12,7 @@ export function assertCommandEnded(result: JobResult, code: number): JobResult {
 }
 
 /** The one JSON document on standard output; fails where there is anything else. */
-export async function jsonOf(args: string[], env: Record<string, string>, code = 0) {
+export async function runJson(args: string[], env: Record<string, string>, code = 0) {
   const { stdout } = assertCommandEnded(await runCommand([...args, '-o', 'json'], env), code);
   return JSON.parse(stdout);
 }

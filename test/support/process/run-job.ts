@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { endProcess, guardProcess } from './process-guard.ts';
-import { type ProcessUsage, usageOf } from './process-usage.ts';
+import { type ProcessUsage, readProcessUsage } from './process-usage.ts';
 import { REPOSITORY } from '../util/repository.ts';
 import { plainEnv } from './run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
@@ -34,7 +34,7 @@ export interface JobResult {
   terminationMessage: string | undefined;
   /** The peak resident memory, sampled every 20 ms. Linux only. */
   peakRssBytes: number | undefined;
-  processorSeconds: number | undefined;
+  cpuSeconds: number | undefined;
   /** The wall time from start to exit. */
   seconds: number;
 }
@@ -53,7 +53,7 @@ const LINE_TIMEOUT_MS = 30_000;
 const POLL_MS = 20;
 
 /** The script that runs as the job: the sources, or JOB_SCRIPT, such as the bundle (`dist/lib/main.js`). */
-export const jobScript = (): string => process.env.JOB_SCRIPT ?? 'src/main.ts';
+export const getJobScript = (): string => process.env.JOB_SCRIPT ?? 'src/main.ts';
 
 /** Runs the job to its end, whatever its exit code. Its environment is `env`, with PATH, HOME and a compile cache. */
 export async function runJob(env: Record<string, string>, options: JobOptions = {}): Promise<JobResult> {
@@ -62,11 +62,13 @@ export async function runJob(env: Record<string, string>, options: JobOptions = 
 }
 
 export async function startJob(env: Record<string, string>, options: JobOptions = {}): Promise<Job> {
-  const { args = [], timeoutMs = MAX_RUN_MS, nodeArgs = [], script = jobScript() } = options;
+  const { args = [], timeoutMs = MAX_RUN_MS, nodeArgs = [], script = getJobScript() } = options;
   const scratch = await scratchFolder('job');
   const terminationLog = env.TERMINATION_LOG ?? join(scratch.path, 'termination-log');
   // The image uses a compile cache too.
-  const compileCache = script === jobScript() && { NODE_COMPILE_CACHE: join(REPOSITORY, '.cache/compile') };
+  const compileCache = script === getJobScript() && {
+    NODE_COMPILE_CACHE: join(REPOSITORY, '.cache/compile'),
+  };
   const began = performance.now();
   const child = spawn(process.execPath, [...nodeArgs, script, ...args], {
     cwd: REPOSITORY,
@@ -97,7 +99,7 @@ export async function startJob(env: Record<string, string>, options: JobOptions 
       child.kill('SIGKILL');
     }, timeoutMs);
     const sampler = setInterval(() => {
-      usage = usageOf(child.pid) ?? usage;
+      usage = readProcessUsage(child.pid) ?? usage;
     }, POLL_MS);
     await once(child, 'close');
     const seconds = (performance.now() - began) / 1000;
@@ -109,8 +111,8 @@ export async function startJob(env: Record<string, string>, options: JobOptions 
     if (tooLong) throw new Error(`the job ran for more than ${timeoutMs} ms and was killed\n${log()}`);
     const report = lines.find(({ msg }) => msg === 'report');
     const { exitCode: code, signalCode: signal } = child;
-    const { peakRssBytes, processorSeconds } = usage ?? {};
-    const cost = { seconds, peakRssBytes, processorSeconds };
+    const { peakRssBytes, cpuSeconds } = usage ?? {};
+    const cost = { seconds, peakRssBytes, cpuSeconds };
     return { code, signal, lines, stdout, stderr, report, terminationMessage, ...cost };
   }
 

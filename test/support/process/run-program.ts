@@ -38,7 +38,7 @@ export function runProgram(file: string, args: string[], options: RunOptions = {
  * For helm, kubectl and the Go compiler, which run for a second, thousands of times. Letting the heap grow fivefold
  * before a garbage collection saves a fifth of their CPU time.
  */
-export const SHORT_LIVED = { GOGC: '400' };
+export const RELAXED_GC = { GOGC: '400' };
 
 /** The part of this process's environment that children inherit: nothing that affects etcd, etcdctl or the job. */
 export function plainEnv(extra: Record<string, string> = {}): Record<string, string> {
@@ -47,7 +47,7 @@ export function plainEnv(extra: Record<string, string> = {}): Record<string, str
 }
 
 /** This process's proxies, for programs that download something. */
-export function proxyEnv(): Record<string, string> {
+export function getProxyEnv(): Record<string, string> {
   const proxies = Object.entries(process.env).flatMap(([name, value]) =>
     /_proxy$/i.test(name) && value !== undefined ? [[name, value]] : [],
   );

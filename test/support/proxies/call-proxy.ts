@@ -23,10 +23,10 @@ export interface GrpcStatus {
  * The ways to lose the response to a call that reaches the member: cut the connection, cancel the call, or send GOAWAY,
  * as etcd's gRPC server does to a client that pings too often.
  */
-export type LostAnswer = 'cut' | 'cancel' | 'goaway';
+export type LostResponse = 'cut' | 'cancel' | 'goaway';
 
 /** Responds to a call instead of the member. */
-export type Answering = (stream: ServerHttp2Stream) => void;
+export type Responder = (stream: ServerHttp2Stream) => void;
 
 /** Runs when a call has arrived, before it is forwarded. Its return value decides the response. */
 export type CallHook = (
@@ -34,7 +34,7 @@ export type CallHook = (
   headers: IncomingHttpHeaders,
 ) => Promise<Instead | void> | Instead | void;
 
-type Instead = GrpcStatus | LostAnswer | Answering;
+type Instead = GrpcStatus | LostResponse | Responder;
 
 /**
  * A plaintext proxy in front of one member that recognizes gRPC calls. Use it to act at the moment when a certain call
@@ -148,7 +148,7 @@ function respondWith(stream: ServerHttp2Stream, { code, message }: GrpcStatus): 
 async function loseResponse(
   call: ClientHttp2Stream,
   stream: ServerHttp2Stream,
-  how: LostAnswer,
+  how: LostResponse,
 ): Promise<void> {
   call.on('error', () => {}); // it ends with its connection
   call.resume();

@@ -2,7 +2,7 @@
  * For `TcpProxy.tamper`: flips one bit once, `offset` bytes after the start of the first `marker`. The byte must follow
  * the marker, and may be in a later chunk.
  */
-export function flipAfter(marker: Buffer, offset: number): (data: Buffer) => void {
+export function flipBitAfter(marker: Buffer, offset: number): (data: Buffer) => void {
   let matched = 0;
   let left: number | undefined;
   let done = false;

@@ -30,7 +30,7 @@ async function openImmediately(client: Duplex): Promise<void> {
 }
 
 /** Sends the response to CONNECT byte by byte. */
-export async function inPieces(client: Duplex): Promise<void> {
+export async function respondByteByByte(client: Duplex): Promise<void> {
   for (const byte of OPEN) {
     client.write(byte);
     await sleep(2);
@@ -38,7 +38,7 @@ export async function inPieces(client: Duplex): Promise<void> {
 }
 
 /** Sends a response to CONNECT that never ends. */
-export async function withoutEnd(client: Duplex): Promise<void> {
+export async function respondEndlessly(client: Duplex): Promise<void> {
   for (;;) {
     if (client.destroyed) throw new Error('nobody listens any more');
     if (!client.write('x-more: 1\r\n'.repeat(100))) await sleep(1);

@@ -3,7 +3,7 @@ import { type CallHook, type CallProxy, startCallProxy } from './call-proxy.ts';
 import type { ClusterOptions } from '../etcd/cluster-layout.ts';
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
 import { type Scratch, scratchFolder } from '../util/scratch-folder.ts';
-import { within } from '../util/timeout.ts';
+import { awaitOrTimeOut } from '../util/timeout.ts';
 
 type MemberHook = (memberName: string, ...call: Parameters<CallHook>) => ReturnType<CallHook>;
 
@@ -64,7 +64,7 @@ export async function startProxiedCluster(options: ClusterOptions = {}): Promise
   }
 }
 
-export interface Held {
+export interface HeldCalls {
   /** Resolves when such a call has arrived; rejects when none has after a minute, say because the job failed. */
   reached(): Promise<void>;
   /** Forwards the held calls. */
@@ -72,12 +72,12 @@ export interface Held {
 }
 
 /** Holds every call of that method at every member, before it gets there, until it is released. */
-export function holdCalls(proxied: ProxiedCluster, method: string): Held {
+export function holdCalls(proxied: ProxiedCluster, method: string): HeldCalls {
   const arrived = Promise.withResolvers<void>();
   const released = Promise.withResolvers<void>();
   proxied.before(method, () => {
     arrived.resolve();
     return released.promise;
   });
-  return { reached: () => within(arrived.promise, `a call of ${method}`), release: released.resolve };
+  return { reached: () => awaitOrTimeOut(arrived.promise, `a call of ${method}`), release: released.resolve };
 }

@@ -3,14 +3,14 @@ import { createServer, type Socket } from 'node:net';
 import { freePort } from '../util/free-port.ts';
 
 /** A port that accepts and counts connections, records what it receives, and never responds. */
-export interface Trap extends AsyncDisposable {
+export interface SilentServer extends AsyncDisposable {
   readonly address: string;
   readonly connections: () => number;
   /** All that was sent here. */
   readonly bytes: () => Buffer;
 }
 
-export async function startTrap(): Promise<Trap> {
+export async function startSilentServer(): Promise<SilentServer> {
   const sockets = new Set<Socket>();
   const chunks: Buffer[] = [];
   let connections = 0;

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import type { StepName } from '../../../src/run/plan/steps.ts';
 import type { Report } from '../../../src/run/report.ts';
 import type { JobResult } from '../process/run-job.ts';
-import { reportOf } from './report.ts';
+import { getReport } from './report.ts';
 
 /** Asserts the exit code and the outcome of a run. The failure message has all of its output. */
 export function assertRunEnded(result: JobResult, code: number, outcome: Report['outcome']): Report {
   const { stdout, stderr } = result;
   assert.equal(result.code, code, `${stdout}\n${stderr}`);
   assertOnlyLogLines(result);
-  const report = reportOf(result);
+  const report = getReport(result);
   assertReport(report, code, outcome);
   return report;
 }

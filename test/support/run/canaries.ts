@@ -11,13 +11,13 @@ export interface Canary {
   readonly variable: string;
 }
 
-export const canaryFor = (variable: string, more = ''): Canary => ({
+export const createCanary = (variable: string, more = ''): Canary => ({
   value: `c4N${randomBytes(9).toString('hex')}${more}`,
   variable,
 });
 
 /** Starts a server that refuses every request and echoes its URL, headers and body. */
-export async function startEcho(status: number, told: (all: string) => string) {
+export async function startEchoServer(status: number, formatBody: (all: string) => string) {
   const bodies: string[] = [];
   const server = createServer((request, response) => {
     let body = '';
@@ -27,7 +27,7 @@ export async function startEcho(status: number, told: (all: string) => string) {
     request.on('end', () => {
       bodies.push(body);
       const all = `${request.url} ${JSON.stringify(request.headers)}`;
-      response.writeHead(status, { 'content-type': 'application/xml' }).end(told(all));
+      response.writeHead(status, { 'content-type': 'application/xml' }).end(formatBody(all));
     });
   });
   const port = await freePort();
@@ -60,7 +60,7 @@ function readable({ stdout, stderr, terminationMessage = '' }: Output, more: rea
   return [texts, plain, unescaped, texts.replaceAll(/\s/g, ''), ...decoded].join('\n');
 }
 
-export function assertNotTold(
+export function assertNoLeak(
   result: Output,
   canaries: readonly Canary[],
   more: readonly string[] = [],
@@ -70,12 +70,12 @@ export function assertNotTold(
     // Half of a secret also counts as a leak.
     const half = value.slice(0, Math.ceil(value.length / 2));
     const at = all.indexOf(half);
-    assert.equal(at, -1, `${variable} was told: ...${all.slice(Math.max(0, at - 300), at + 100)}`);
+    assert.equal(at, -1, `${variable} leaked: ...${all.slice(Math.max(0, at - 300), at + 100)}`);
   }
 }
 
 /** Ways to mistype a URL that contains a password. */
-export const MALFORMED: readonly (readonly [string, (secret: string) => string])[] = [
+export const MALFORMED_URLS: readonly (readonly [string, (secret: string) => string])[] = [
   ['nothing wrong', (secret) => `http://user:${secret}@127.0.0.1:1/path`],
   ['no scheme', (secret) => `user:${secret}@127.0.0.1:1`],
   ['one slash', (secret) => `https:/user:${secret}@127.0.0.1:1`],
@@ -88,7 +88,7 @@ export const MALFORMED: readonly (readonly [string, (secret: string) => string])
   ['a blank within', (secret) => `https://user:${secret} @127.0.0.1:1`],
   ['a line break', (secret) => `https://user:${secret}@127.0.0.1:1\n`],
   ['a broken line', (secret) => `https://user:${secret.slice(0, 10)}\n${secret.slice(10)}@127.0.0.1:1`],
-  ['said twice', (secret) => `https://user:${secret}@ahttps://user:${secret}@a`],
+  ['written twice', (secret) => `https://user:${secret}@ahttps://user:${secret}@a`],
   ['another @', (secret) => `https://user:p@${secret}@127.0.0.1:1`],
   ['a slash in it', (secret) => `https://user:p/${secret}@127.0.0.1:1`],
   ['no host', (secret) => `https://user:${secret}`],
@@ -114,11 +114,11 @@ const ADDRESSES = [
 const SECRETS = ['ETCDCTL_PASSWORD', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN', 'ETCDCTL_PASSWORDS'];
 
 /** An environment in which every URL is mistyped in that way and holds a secret, plus other secrets. */
-export function malformedEnv(written: (secret: string) => string): {
+export function buildMalformedEnv(written: (secret: string) => string): {
   env: Record<string, string>;
   canaries: Canary[];
 } {
-  const canaries = [...ADDRESSES, ...SECRETS].map((variable) => canaryFor(variable));
+  const canaries = [...ADDRESSES, ...SECRETS].map((variable) => createCanary(variable));
   const secrets = canaries.map(({ variable, value }) => [
     variable,
     ADDRESSES.includes(variable) ? written(value) : value,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Finding } from '../../../src/check/finding.ts';
-import { tell } from '../process/in-process-command.ts';
+import { runInProcess } from '../process/in-process-command.ts';
 
 /** The lines of `check` that are not `ok` or `skipped`, each as its status, name and message. */
 export type Expected = readonly RegExp[];
@@ -11,7 +11,7 @@ export async function assertCheck(
   code: number,
   ...expected: Expected
 ): Promise<string> {
-  const result = await tell(['check', '-o', 'json'], env);
+  const result = await runInProcess(['check', '-o', 'json'], env);
   assert.equal(result.stderr, '');
   const { checks, exitCode }: { checks: Finding[]; exitCode: number } = JSON.parse(result.stdout);
   const lines = checks.map(({ status, name, message }) => `${status} ${name}: ${message}`);

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { assertUntouched, tracesOf } from '../etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../etcd/cluster-state.ts';
 import type { Cluster } from '../etcd/cluster.ts';
 import { assertRunEnded, assertSteps } from './assertions.ts';
 import { type Job, type JobResult, type LogLine, startJob } from '../process/run-job.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
-import { filesBelow } from '../backups/stored-backup.ts';
+import { listFiles } from '../backups/stored-backup.ts';
 
 /** Settings with which a run that continues after a failed backup compacts and defragments, so that a test sees it. */
-export const EAGER = {
+export const LOW_THRESHOLDS = {
   COMPACTION_RETENTION: '1',
   DEFRAG_WAIT: '0s',
   DEFRAG_MIN_DB_SIZE: '1Mi',
@@ -33,10 +33,10 @@ export async function assertBackupFails(
   repair: () => Promise<void> = async () => {},
 ): Promise<FailedBackup> {
   await using store = await scratchFolder('store');
-  const traces = await tracesOf(cluster);
+  const traces = await captureState(cluster);
   await using job = await startJob({
     ...cluster.env,
-    ...EAGER,
+    ...LOW_THRESHOLDS,
     ETCDCTL_DIAL_TIMEOUT: '3s',
     ETCDCTL_COMMAND_TIMEOUT: '6s',
     BACKUP_STORE: `file://${store.path}`,
@@ -52,11 +52,11 @@ export async function assertBackupFails(
     defragment: 'skipped',
     disarm: 'skipped',
   });
-  assert.deepEqual(await filesBelow(store.path), []);
+  assert.deepEqual(await listFiles(store.path), []);
   await repair();
   await assertUntouched(cluster, traces, { locked: true });
   return { result, reason: report.steps.backup.reason, ms: report.steps.backup.durationMs };
 }
 
 /** Whether the line says that the run retries the backup from another member. */
-export const isSecondTry = ({ msg }: LogLine): boolean => msg === 'backup broke off, begun once more';
+export const isBackupRetry = ({ msg }: LogLine): boolean => msg === 'backup broke off, begun once more';

@@ -4,7 +4,7 @@ import type { LogLine } from '../process/run-job.ts';
  * Returns the fields that have more than one type, as OpenSearch and Elasticsearch see them: a dot in a name opens an object,
  * and a list has the type of its items.
  */
-export function conflictsIn(lines: readonly LogLine[]): string[] {
+export function findTypeConflicts(lines: readonly LogLine[]): string[] {
   const types = new Map<string, Set<string>>();
   for (const [path, type] of lines.flatMap((line) => listTypes(line, ''))) {
     types.set(path, (types.get(path) ?? new Set()).add(type));

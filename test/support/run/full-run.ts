@@ -3,15 +3,15 @@ import { stat } from 'node:fs/promises';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterOptions } from '../etcd/cluster-layout.ts';
-import { assertUntouched, tracesOf } from '../etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
 import { fill } from '../etcd/fill.ts';
 import { readKeys } from '../etcd/read-keys.ts';
 import { assertRunEnded, assertSteps } from './assertions.ts';
 import { runJob, startJob } from '../process/run-job.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
-import { settledSize } from '../etcd/settled-size.ts';
-import { filesBelow, onlyBackup, restoreBackup } from '../backups/stored-backup.ts';
+import { waitForStableSize } from '../etcd/stable-size.ts';
+import { listFiles, readSingleBackup, restoreBackup } from '../backups/stored-backup.ts';
 import type { EtcdVersion } from '../tools/tools.ts';
 
 export interface Shape {
@@ -39,7 +39,7 @@ const ENV = {
 };
 
 /** Defines the tests of a complete run, which are the same for a cluster of any shape. */
-export function testWholeRun({ version, size, security }: Shape): void {
+export function testFullRun({ version, size, security }: Shape): void {
   const auth = security === 'a password' ? { user: 'root', password: 'pass word' } : undefined;
   const options: ClusterOptions = { version, size, tls: security === 'TLS', ...(auth && { auth }) };
 
@@ -52,7 +52,7 @@ export function testWholeRun({ version, size, security }: Shape): void {
     before(async () => {
       cluster = await startCluster(options);
       await fill(cluster, { keys: KEYS, valueBytes: VALUE_BYTES, overwrites: OVERWRITES });
-      await settledSize(cluster);
+      await waitForStableSize(cluster);
     });
 
     after(() => cluster[Symbol.asyncDispose]());
@@ -60,12 +60,12 @@ export function testWholeRun({ version, size, security }: Shape): void {
     if (auth) {
       test('a wrong password is reported, and nothing is changed', async () => {
         await using store = await scratchFolder('store');
-        const traces = await tracesOf(cluster);
+        const traces = await captureState(cluster);
         const env = { BACKUP_STORE: `file://${store.path}`, ETCDCTL_PASSWORD: 'not this' };
         const report = assertRunEnded(await runJob({ ...cluster.env, ...ENV, ...env }), 2, 'failed');
         assert.match(report.error ?? '', /authentication failed, invalid user ID or password/);
         assert.ok(!JSON.stringify(report).includes('not this'), 'the password is in the report');
-        assert.deepEqual(await filesBelow(store.path), []);
+        assert.deepEqual(await listFiles(store.path), []);
         await assertUntouched(cluster, traces);
       });
     }
@@ -73,14 +73,14 @@ export function testWholeRun({ version, size, security }: Shape): void {
     test('a run does nothing while another run holds the lock', async () => {
       await using store = await scratchFolder('store');
       await using other = await holdLock(cluster);
-      const traces = await tracesOf(cluster);
+      const traces = await captureState(cluster);
       const result = await runJob({ ...cluster.env, ...ENV, BACKUP_STORE: `file://${store.path}` });
       assertSteps(assertRunEnded(result, 6, 'busy'), {
         lock: 'refused',
         backup: 'skipped',
         compact: 'skipped',
       });
-      assert.deepEqual(await filesBelow(store.path), []);
+      assert.deepEqual(await listFiles(store.path), []);
       await other.end();
       await assertUntouched(cluster, traces, { locked: true });
     });
@@ -139,7 +139,7 @@ export function testWholeRun({ version, size, security }: Shape): void {
       }
       assert.ok(report.reclaimedBytes > size * KEYS * VALUE_BYTES);
 
-      const backup = await onlyBackup(store.path);
+      const backup = await readSingleBackup(store.path);
       assert.equal((await stat(backup.file)).mode & 0o777, 0o600);
       assert.equal(backup.manifest.cluster.name, 'prod');
       if (size > 1) assert.notEqual(backup.manifest.member.id, leader.id, 'a follower serves the snapshot');

@@ -11,7 +11,7 @@ export async function assertUnlocked(cluster: Cluster): Promise<void> {
 }
 
 /** The decimal ID of the lease of the lock key, or undefined if there is no key. */
-export async function lockLease(cluster: Cluster): Promise<string | undefined> {
+export async function readLockLease(cluster: Cluster): Promise<string | undefined> {
   const { kvs } = Object(await cluster.etcdctlJson('get', LOCK_KEY));
   return Array.isArray(kvs) ? String(kvs[0].lease) : undefined;
 }

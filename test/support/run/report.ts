@@ -6,8 +6,8 @@ import type { JobResult } from '../process/run-job.ts';
 export const isAboutTinyRetention = (warning: unknown): boolean =>
   /revisions, not hours/.test(String(warning));
 
-/** The job's report with its type. Throws with everything the job said when it wrote none. */
-export function reportOf({ code, report, stdout, stderr }: JobResult): Report {
+/** The job's report with its type. Throws with all of its output if it wrote none. */
+export function getReport({ code, report, stdout, stderr }: JobResult): Report {
   if (report === undefined || !isReport(report))
     throw new Error(`the job ended with ${code} and no report\n${stdout}\n${stderr}`);
   return { ...report, warnings: report.warnings.filter((warning) => !isAboutTinyRetention(warning)) };
@@ -16,7 +16,7 @@ export function reportOf({ code, report, stdout, stderr }: JobResult): Report {
 /** Other fields are not checked here: a missing one fails the test that reads it. */
 const isReport = (line: object): line is Report => 'outcome' in line && 'exitCode' in line && 'steps' in line;
 
-export function memberOf(report: Report, name: string): MemberReport {
+export function getMember(report: Report, name: string): MemberReport {
   const found = report.members.find((member) => member.name === name);
   assert.ok(found, `${name} is not in the report`);
   return found;

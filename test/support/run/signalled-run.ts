@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { STEP_NAMES, type StepName } from '../../../src/run/plan/steps.ts';
 import type { Report } from '../../../src/run/report.ts';
-import { withMessage } from './log-lines.ts';
+import { hasMessage } from './log-lines.ts';
 import { assertRunEnded, assertSteps } from './assertions.ts';
 import type { Job } from '../process/run-job.ts';
 
@@ -19,7 +19,7 @@ export async function assertEndsPromptly(job: Job, signal: keyof typeof CODES): 
   assert.ok(took < PROMPT_MS, `it took ${Math.round(took)} ms\n${result.stdout}`);
   assert.equal(report.error, `ended by ${signal}`);
   assert.deepEqual(JSON.parse(result.terminationMessage ?? '{}').outcome, 'aborted');
-  assert.ok(result.lines.some(withMessage('ending the run')));
+  assert.ok(result.lines.some(hasMessage('ending the run')));
   return report;
 }
 

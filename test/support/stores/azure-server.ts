@@ -5,7 +5,7 @@ import { createAzureAuthorizer } from '../../../src/storage/azure/credentials.ts
 import { findXmlElements, findXmlText } from '../../../src/storage/azure/xml.ts';
 import type { RestRequest } from '../../../src/storage/rest/requests.ts';
 import { createAgents } from '../../../src/util/http.ts';
-import { never } from './file-store.ts';
+import { neverAbort } from './file-store.ts';
 import { type FaultProxy, startFaultProxy } from '../proxies/fault-proxy.ts';
 import { freePort } from '../util/free-port.ts';
 import { endProcess, guardProcess } from '../process/process-guard.ts';
@@ -38,7 +38,7 @@ export interface AzureServer extends AsyncDisposable {
 }
 
 /** The connection string for an emulator at that URL. */
-export const connectionTo = (url: string, key = ACCOUNT_KEY): string =>
+export const buildConnectionString = (url: string, key = ACCOUNT_KEY): string =>
   `AccountName=${ACCOUNT};AccountKey=${key};BlobEndpoint=${url}/${ACCOUNT}`;
 
 export async function startAzure(): Promise<AzureServer> {
@@ -57,12 +57,12 @@ export async function startAzure(): Promise<AzureServer> {
     stack.defer(() => endProcess(child, 'SIGKILL'));
     await waitForServer(url);
     const proxy = stack.use(await startFaultProxy(url, DIALECT));
-    const access = parseConnectionString(connectionTo(url));
+    const access = parseConnectionString(buildConnectionString(url));
     const authorizer = createAzureAuthorizer(access, createAgents(undefined));
 
     async function callApi(method: RestRequest['method'], path: string, more: Partial<RestRequest> = {}) {
       const request = { method, url: new URL(`${access.endpoint}/${CONTAINER}${path}`), ...more };
-      const headers = { ...request.headers, ...(await authorizer.getHeaders(request, never())) };
+      const headers = { ...request.headers, ...(await authorizer.getHeaders(request, neverAbort())) };
       const response = await fetch(request.url, { method, headers, body: request.body ?? null });
       const body = Buffer.from(await response.arrayBuffer());
       if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${body.toString()}`);
@@ -79,7 +79,7 @@ export async function startAzure(): Promise<AzureServer> {
     await callApi('PUT', '?restype=container');
     return {
       proxy,
-      env: { AZURE_STORAGE_CONNECTION_STRING: connectionTo(proxy.url) },
+      env: { AZURE_STORAGE_CONNECTION_STRING: buildConnectionString(proxy.url) },
       names,
       put: async (name, content) => {
         await callApi('PUT', `/${name}`, {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { assertUntouched, tracesOf } from '../etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
-import { EAGER } from './etcd-and-s3.ts';
+import { LOW_THRESHOLDS } from './etcd-and-s3.ts';
 import type { FaultProxy, FaultRule } from '../proxies/fault-proxy.ts';
 import { fill } from '../etcd/fill.ts';
 import { assertRunEnded, assertSteps } from '../run/assertions.ts';
@@ -29,9 +29,13 @@ export interface EtcdAndCloud<Request> extends AsyncDisposable {
    * Runs the job on a store that fails: exit 4, nothing in the store, and the cluster unchanged. Returns the reason.
    * @param secrets values that no output may contain
    */
-  refused(rule: FaultRule<Request>, extra?: Record<string, string>, secrets?: string[]): Promise<string>;
+  assertRunFails(
+    rule: FaultRule<Request>,
+    extra?: Record<string, string>,
+    secrets?: string[],
+  ): Promise<string>;
   /** Runs the job on a store that recovers. */
-  done(rule: FaultRule<Request>): Promise<void>;
+  assertRunRecovers(rule: FaultRule<Request>): Promise<void>;
 }
 
 export async function startEtcdAndCloud<Request>(
@@ -50,10 +54,14 @@ export async function startEtcdAndCloud<Request>(
     ...extra,
   });
 
-  async function refused(rule: FaultRule<Request>, extra = {}, secrets: string[] = []): Promise<string> {
-    const traces = await tracesOf(cluster);
+  async function assertRunFails(
+    rule: FaultRule<Request>,
+    extra = {},
+    secrets: string[] = [],
+  ): Promise<string> {
+    const traces = await captureState(cluster);
     server.proxy.fail(rule);
-    const result = await runJob(env({ ...EAGER, BACKUP_COMPRESSION: 'none', ...extra }));
+    const result = await runJob(env({ ...LOW_THRESHOLDS, BACKUP_COMPRESSION: 'none', ...extra }));
     const report = assertRunEnded(result, 4, 'failed');
     assertSteps(report, { backup: ['failed', /Nothing was changed in the cluster$/], compact: 'skipped' });
     assertShowsNone(result, secrets);
@@ -63,7 +71,7 @@ export async function startEtcdAndCloud<Request>(
     return report.steps.backup.reason;
   }
 
-  async function done(rule: FaultRule<Request>): Promise<void> {
+  async function assertRunRecovers(rule: FaultRule<Request>): Promise<void> {
     server.proxy.fail(rule);
     const only = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false', BACKUP_COMPRESSION: 'none' };
     assertRunEnded(await runJob(env(only)), 0, 'nothing-needed');
@@ -72,7 +80,14 @@ export async function startEtcdAndCloud<Request>(
   }
 
   const started = stack.move();
-  return { cluster, server, env, refused, done, [Symbol.asyncDispose]: () => started.disposeAsync() };
+  return {
+    cluster,
+    server,
+    env,
+    assertRunFails,
+    assertRunRecovers,
+    [Symbol.asyncDispose]: () => started.disposeAsync(),
+  };
 }
 
 function assertShowsNone({ stdout, stderr, terminationMessage = '' }: JobResult, secrets: string[]): void {

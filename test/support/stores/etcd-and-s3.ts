@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertUntouched, tracesOf } from '../etcd/cluster-traces.ts';
+import { assertUntouched, captureState } from '../etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
 import { fill } from '../etcd/fill.ts';
 import { assertRunEnded, assertSteps } from '../run/assertions.ts';
@@ -9,7 +9,7 @@ import { type FaultRule, type S3Proxy, startS3Proxy } from '../proxies/s3-proxy.
 import { ACCESS_KEY, type S3Server, SECRET_KEY, startS3 } from './s3-server.ts';
 
 /** Settings with which a run that ignored a store failure would compact and defragment. */
-export const EAGER = {
+export const LOW_THRESHOLDS = {
   COMPACTION_RETENTION: '1',
   DEFRAG_WAIT: '0s',
   DEFRAG_MIN_DB_SIZE: '1Mi',
@@ -27,9 +27,9 @@ export interface EtcdAndS3 extends AsyncDisposable {
   /** The job's environment. */
   readonly env: (extra?: Record<string, string>) => Record<string, string>;
   /** Runs the job on a store that fails: exit 4, nothing in the bucket, and the cluster as it was. Returns the reason. */
-  refused(rule: FaultRule | undefined, extra?: Record<string, string>): Promise<string>;
+  assertRunFails(rule: FaultRule | undefined, extra?: Record<string, string>): Promise<string>;
   /** Runs the job on a store that recovers. */
-  done(rule: FaultRule): Promise<void>;
+  assertRunRecovers(rule: FaultRule): Promise<void>;
 }
 
 export async function startEtcdAndS3(): Promise<EtcdAndS3> {
@@ -46,10 +46,13 @@ export async function startEtcdAndS3(): Promise<EtcdAndS3> {
     ...extra,
   });
 
-  async function refused(rule: FaultRule | undefined, extra: Record<string, string> = {}): Promise<string> {
-    const traces = await tracesOf(cluster);
+  async function assertRunFails(
+    rule: FaultRule | undefined,
+    extra: Record<string, string> = {},
+  ): Promise<string> {
+    const traces = await captureState(cluster);
     if (rule) proxy.fail(rule);
-    const result = await runJob(env({ ...EAGER, BACKUP_COMPRESSION: 'none', ...extra }));
+    const result = await runJob(env({ ...LOW_THRESHOLDS, BACKUP_COMPRESSION: 'none', ...extra }));
     const report = assertRunEnded(result, 4, 'failed');
     assertSteps(report, {
       backup: ['failed', /Nothing was changed in the cluster$/],
@@ -67,7 +70,7 @@ export async function startEtcdAndS3(): Promise<EtcdAndS3> {
     return report.steps.backup.reason;
   }
 
-  async function done(rule: FaultRule): Promise<void> {
+  async function assertRunRecovers(rule: FaultRule): Promise<void> {
     proxy.fail(rule);
     const result = await runJob(env({ ...BACKUP_ONLY, BACKUP_COMPRESSION: 'none' }));
     assertRunEnded(result, 0, 'nothing-needed');
@@ -76,7 +79,15 @@ export async function startEtcdAndS3(): Promise<EtcdAndS3> {
   }
 
   const started = stack.move();
-  return { cluster, server, proxy, env, refused, done, [Symbol.asyncDispose]: () => started.disposeAsync() };
+  return {
+    cluster,
+    server,
+    proxy,
+    env,
+    assertRunFails,
+    assertRunRecovers,
+    [Symbol.asyncDispose]: () => started.disposeAsync(),
+  };
 }
 
 export async function waitFor(condition: () => boolean): Promise<void> {

@@ -9,14 +9,15 @@ export const NAME = '20260305T021500Z-4711.db.zst';
 export const MIB = 2 ** 20;
 
 /** A signal that is never aborted. */
-export const never = (): AbortSignal => new AbortController().signal;
+export const neverAbort = (): AbortSignal => new AbortController().signal;
 
 /** A file store that is never aborted, unless a signal is given. */
-export const fileStore = (options: Omit<FileStoreOptions, 'signal'> & { signal?: AbortSignal }): FileStore =>
-  new FileStore({ signal: never(), ...options });
+export const openFileStore = (
+  options: Omit<FileStoreOptions, 'signal'> & { signal?: AbortSignal },
+): FileStore => new FileStore({ signal: neverAbort(), ...options });
 
 /** Wraps a store and overrides some of its methods. */
-export function replaced(store: Store, methods: Partial<Store>): Store {
+export function overrideMethods(store: Store, methods: Partial<Store>): Store {
   return new Proxy(store, {
     get(target, name) {
       if (Reflect.has(methods, name)) return Reflect.get(methods, name);
@@ -34,7 +35,7 @@ export async function collect(chunks: Chunks): Promise<Buffer> {
 }
 
 /** Checks for a failure of the backup (exit code 4) whose message says all of this. */
-export function failsWith(...words: RegExp[]): (error: unknown) => true {
+export function isBackupFailure(...words: RegExp[]): (error: unknown) => true {
   return (error) => {
     assert.ok(error instanceof Failure, String(error));
     assert.equal(toExitCode(error), 4);
@@ -44,10 +45,10 @@ export function failsWith(...words: RegExp[]): (error: unknown) => true {
 }
 
 /** Checks for a store error with this code, whose message matches all patterns. */
-export function refusedAs(code: StoreErrorCode, ...words: RegExp[]): (error: unknown) => true {
+export function isStoreError(code: StoreErrorCode, ...words: RegExp[]): (error: unknown) => true {
   return (error) => {
     assert.ok(error instanceof StoreError, String(error));
     assert.equal(error.code, code, error.message);
-    return failsWith(...words)(error);
+    return isBackupFailure(...words)(error);
   };
 }

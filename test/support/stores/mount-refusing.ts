@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { needsMoreThanNode } from '../tools/unit-tier.ts';
+import { assertNotUnitTier } from '../tools/unit-tier.ts';
 import { fuseFolder } from '../tools/tools.ts';
 
 /** Options for a test that mounts with FUSE, which not every machine has. */
@@ -30,14 +30,14 @@ export const mountRecorded = (folder: string, path: string, states: string): Pro
   mount(folder, path, [`states=${states}`]);
 
 /** The directories that `mountRecorded` made, in order. */
-export const statesIn = async (states: string): Promise<string[]> =>
+export const listRecordedStates = async (states: string): Promise<string[]> =>
   (await readdir(states))
     .filter((name) => !name.startsWith('.'))
     .toSorted()
     .map((name) => join(states, name));
 
 async function mount(folder: string, path: string, args: string[]): Promise<AsyncDisposable> {
-  needsMoreThanNode('a FUSE mount');
+  assertNotUnitTier('a FUSE mount');
   await mkdir(path, { recursive: true });
   // It unmounts when its stdin ends: at disposal, and also when the test process is killed.
   const child = spawn(await fuseFolder(), [folder, path, ...args], {

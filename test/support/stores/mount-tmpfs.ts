@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir } from 'node:fs/promises';
-import { needsMoreThanNode } from '../tools/unit-tier.ts';
+import { assertNotUnitTier } from '../tools/unit-tier.ts';
 import { runProgram } from '../process/run-program.ts';
 
 export interface Mount extends AsyncDisposable {
@@ -15,7 +15,7 @@ const KEEPER = `trap '' INT TERM HUP; cat >/dev/null; umount -l "$0"`;
 
 /** Mounts a new tmpfs at `path` (say with `size=64k,nr_inodes=10`). Needs root, as the tests of full disks do. */
 export async function mountTmpfs(path: string, options: string): Promise<Mount> {
-  needsMoreThanNode('a small tmpfs');
+  assertNotUnitTier('a small tmpfs');
   await mkdir(path, { recursive: true });
   try {
     await runProgram('mount', ['-t', 'tmpfs', '-o', options, 'etcd-upkeep-test', path]);
@@ -45,8 +45,8 @@ export async function mountTmpfs(path: string, options: string): Promise<Mount> 
 const OTHER_USER = 65_534;
 
 /** Runs `work` as an ordinary user, because modes do not bind root. Nothing else may run at the same time. */
-export async function asOrdinaryUser<T>(work: () => Promise<T>): Promise<T> {
-  needsMoreThanNode('another user');
+export async function runAsNonRoot<T>(work: () => Promise<T>): Promise<T> {
+  assertNotUnitTier('another user');
   if (process.seteuid === undefined || process.getuid?.() !== 0) {
     throw new Error('tests of permissions become another user: run them as root, on Linux');
   }

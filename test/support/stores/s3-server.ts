@@ -144,7 +144,7 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
     get pid() {
       return child && child.exitCode === null && child.signalCode === null ? child.pid : undefined;
     },
-    env: (at = url) => awsEnv(at),
+    env: (at = url) => buildAwsEnv(at),
     keys,
     uploads: async () => (await unfinished()).map(({ Key = '' }) => Key).toSorted(),
     clear,
@@ -155,7 +155,7 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
 }
 
 /** The `AWS_*` variables of a job that finds its S3 server at that URL. */
-export function awsEnv(url: string, extra: Record<string, string> = {}): Record<string, string> {
+export function buildAwsEnv(url: string, extra: Record<string, string> = {}): Record<string, string> {
   return {
     ...ISOLATED_ENV,
     AWS_ENDPOINT_URL_S3: url,

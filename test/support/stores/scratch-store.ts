@@ -3,10 +3,10 @@ import { readdir, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Store } from '../../../src/storage/store.ts';
-import { fileStore } from './file-store.ts';
+import { openFileStore } from './file-store.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 
-export interface Place extends AsyncDisposable {
+export interface ScratchStore extends AsyncDisposable {
   store: Store;
   /** The store's root. */
   directory: string;
@@ -15,25 +15,25 @@ export interface Place extends AsyncDisposable {
 }
 
 /** An unprepared store whose root is a scratch directory, or a directory below it that does not exist yet. */
-export async function newStore(below = ''): Promise<Place> {
+export async function createStore(below = ''): Promise<ScratchStore> {
   const scratch = await scratchFolder('file-store');
   const directory = join(scratch.path, below);
   return {
-    store: fileStore({ directory, cluster: 'prod' }),
+    store: openFileStore({ directory, cluster: 'prod' }),
     directory,
     folder: join(directory, 'prod'),
     [Symbol.asyncDispose]: scratch[Symbol.asyncDispose],
   };
 }
 
-export async function readyStore(below?: string): Promise<Place> {
-  const place = await newStore(below);
+export async function createPreparedStore(below?: string): Promise<ScratchStore> {
+  const place = await createStore(below);
   await place.store.prepare();
   return place;
 }
 
 /** What this process has open below a directory. */
-export async function openBelow(folder: string): Promise<string[]> {
+export async function listOpenFiles(folder: string): Promise<string[]> {
   const numbers = await readdir('/proc/self/fd');
   const targets = await Promise.all(
     numbers.map((number) => readlink(`/proc/self/fd/${number}`).catch(() => '')),
@@ -42,8 +42,8 @@ export async function openBelow(folder: string): Promise<string[]> {
 }
 
 /** A stream closes its file in the background. */
-export async function assertNothingOpenBelow(folder: string): Promise<void> {
-  for (let attempts = 0; attempts < 100 && (await openBelow(folder)).length > 0; attempts += 1)
+export async function assertNoOpenFiles(folder: string): Promise<void> {
+  for (let attempts = 0; attempts < 100 && (await listOpenFiles(folder)).length > 0; attempts += 1)
     await wait(10);
-  assert.deepEqual(await openBelow(folder), []);
+  assert.deepEqual(await listOpenFiles(folder), []);
 }

@@ -3,16 +3,16 @@ import { type CatalogEntry, listBackupFiles, readCatalog } from '../../../src/ba
 import { validateBackup, validateManifest } from '../../../src/backup/validate.ts';
 import type { Manifest } from '../../../src/backup/manifest.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { fileStore } from './file-store.ts';
+import { openFileStore } from './file-store.ts';
 import { CLUSTER } from '../backups/sample-manifest.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 
 export const FIRST = '20260301T021500Z-100.db.zst';
 export const SECOND = '20260302T021500Z-200.db';
 
-export async function emptyStore() {
+export async function createEmptyStore() {
   const scratch = await scratchFolder('catalog');
-  const store = fileStore({ directory: scratch.path, cluster: CLUSTER.name });
+  const store = openFileStore({ directory: scratch.path, cluster: CLUSTER.name });
   await store.prepare();
   return {
     store,

@@ -3,8 +3,8 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { unpackPackage } from './debian.ts';
 import { guardFolder } from '../process/process-guard.ts';
-import { runProgram, SHORT_LIVED } from '../process/run-program.ts';
-import { say } from '../util/print.ts';
+import { runProgram, RELAXED_GC } from '../process/run-program.ts';
+import { printStatus } from '../util/print.ts';
 import type { Tool } from './tool-list.ts';
 
 const BUILD_TIMEOUT_MS = 60 * 60_000;
@@ -40,7 +40,7 @@ async function build(tool: Tool, work: string): Promise<string> {
 const goEnv = (): Record<string, string> => ({
   ...inheritedEnv(),
   CGO_ENABLED: '0',
-  ...SHORT_LIVED,
+  ...RELAXED_GC,
   GOFLAGS: `${process.env['GOFLAGS'] ?? ''} -buildvcs=false -gcflags=all=-dwarf=false`,
 });
 
@@ -65,16 +65,16 @@ async function installFromCondaForge(
       timeoutMs: BUILD_TIMEOUT_MS,
     });
   } catch {
-    say(`could not get ${name} ${version} with micromamba`);
+    printStatus(`could not get ${name} ${version} with micromamba`);
     return undefined;
   }
-  say(`took ${name} ${version} from conda-forge`);
+  printStatus(`took ${name} ${version} from conda-forge`);
   return join(prefix, 'bin', name);
 }
 
 /** Builds a tool from a directory of the repository, whose go.mod pins its dependencies. */
 async function buildFolder({ name }: Tool, folder: string, work: string): Promise<string> {
-  say(`building ${name} (a few seconds, once)`);
+  printStatus(`building ${name} (a few seconds, once)`);
   const binary = join(work, 'binary');
   await runProgram('go', ['build', '-ldflags=-s -w', '-o', binary, '.'], {
     cwd: folder,
@@ -87,7 +87,7 @@ async function buildFolder({ name }: Tool, folder: string, work: string): Promis
 /** Every tool has a module of its own, so that none decides on the versions of another's dependencies. */
 async function buildGo(tool: Tool, work: string): Promise<string> {
   const takes = tool.takes ? `about ${tool.takes}, once` : 'once';
-  say(`building ${tool.name} ${tool.version} (${takes})`);
+  printStatus(`building ${tool.name} ${tool.version} (${takes})`);
   const go = (...args: string[]) =>
     runProgram('go', args, { cwd: work, env: goEnv(), timeoutMs: BUILD_TIMEOUT_MS });
   await go('mod', 'init', 'tool');
@@ -137,7 +137,7 @@ async function enableFailPoints(go: Go, tool: Tool, work: string): Promise<void>
 }
 
 async function installNpm({ name, version }: Tool, wanted: string, work: string): Promise<string> {
-  say(`installing ${name} ${version} from npm (about 20 s, once)`);
+  printStatus(`installing ${name} ${version} from npm (about 20 s, once)`);
   const folder = join(work, 'package');
   const quiet = ['--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error'];
   await runProgram('npm', ['install', `--prefix=${folder}`, ...quiet, `${wanted}@${version}`], {
@@ -148,7 +148,7 @@ async function installNpm({ name, version }: Tool, wanted: string, work: string)
 }
 
 async function unpackDebian({ name, version }: Tool, wanted: string, work: string): Promise<string> {
-  say(`unpacking ${name} ${version} from the package ${wanted}`);
+  printStatus(`unpacking ${name} ${version} from the package ${wanted}`);
   await unpackPackage(wanted, work);
   return join(work, 'usr/bin', name);
 }

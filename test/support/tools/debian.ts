@@ -1,19 +1,19 @@
 import { access } from 'node:fs/promises';
-import { needsMoreThanNode } from './unit-tier.ts';
-import { plainEnv, proxyEnv, runProgram } from '../process/run-program.ts';
-import { say } from '../util/print.ts';
+import { assertNotUnitTier } from './unit-tier.ts';
+import { plainEnv, getProxyEnv, runProgram } from '../process/run-program.ts';
+import { printStatus } from '../util/print.ts';
 
 const TIMEOUT_MS = 15 * 60_000;
 
 /** Installs the packages that are missing. `packages`: each one's name, and a file that it installs. */
 export async function installMissing(who: string, packages: Record<string, string>): Promise<void> {
-  needsMoreThanNode(Object.keys(packages).join(', '));
+  assertNotUnitTier(Object.keys(packages).join(', '));
   const missing: string[] = [];
   for (const [name, file] of Object.entries(packages)) {
     await access(file).catch(() => missing.push(name));
   }
   if (missing.length === 0) return;
-  say(`installing ${missing.join(', ')} (about half a minute, once)`);
+  printStatus(`installing ${missing.join(', ')} (about half a minute, once)`);
   try {
     await aptGet(['update']);
     await aptGet(['install', '--yes', '--no-install-recommends', ...missing]);
@@ -34,7 +34,7 @@ export async function unpackPackage(name: string, folder: string): Promise<void>
 
 /** apt-get fails if another one is running, and several processes prepare tools at once. So they take turns. */
 function aptGet(args: string[], cwd = '/'): Promise<string> {
-  const env = plainEnv({ ...proxyEnv(), DEBIAN_FRONTEND: 'noninteractive' });
+  const env = plainEnv({ ...getProxyEnv(), DEBIAN_FRONTEND: 'noninteractive' });
   return runProgram('flock', ['--close', '/var/lib/apt', 'apt-get', ...args], {
     cwd,
     env,

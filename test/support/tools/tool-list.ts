@@ -15,7 +15,7 @@ export interface Tool {
   /** The required version. `3.6` matches any 3.6.x. */
   version: string;
   /** The arguments that make it print its version. Without any, Go reads the version that it built into the program. */
-  ask: string[];
+  versionArgs: string[];
   /** The Go package that it is built from. */
   package: string;
   /** The Go variables that its version is written into, where a plain build leaves it out. */
@@ -36,17 +36,17 @@ export interface Tool {
   folder?: string;
 }
 
-export function etcdTool(version: EtcdVersion): Tool {
+export function defineEtcd(version: EtcdVersion): Tool {
   const debian = version === '3.4' ? { debian: 'etcd-server' } : {};
   const source = { package: 'go.etcd.io/etcd/server/v3', takes: '2 minutes' };
-  return { name: 'etcd', version, ask: ['--version'], ...source, ...debian };
+  return { name: 'etcd', version, versionArgs: ['--version'], ...source, ...debian };
 }
 
 /** Too old to be maintained. It has no Go module that builds, so it needs micromamba. */
 export const ETCD_3_3: Tool = {
   name: 'etcd',
   version: '3.3',
-  ask: ['--version'],
+  versionArgs: ['--version'],
   package: '',
   conda: 'etcd',
 };
@@ -55,29 +55,35 @@ export const ETCD_3_3: Tool = {
 export const KINE: Tool = {
   name: 'kine',
   version: '0.17',
-  ask: [],
+  versionArgs: [],
   package: 'github.com/k3s-io/kine',
   takes: '5 minutes',
 };
 
 /** An etcd that can be made to die at a point in its own code. */
-export const FAILING_ETCD: Tool = { ...etcdTool('3.6'), name: 'etcd-failing', failPoints: true };
+export const FAILING_ETCD: Tool = { ...defineEtcd('3.6'), name: 'etcd-failing', failPoints: true };
 
-export function etcdctlTool(version: EtcdVersion): Tool {
+export function defineEtcdctl(version: EtcdVersion): Tool {
   const debian = version === '3.4' ? { debian: 'etcd-client' } : {};
-  return { name: 'etcdctl', version, ask: ['version'], package: 'go.etcd.io/etcd/etcdctl/v3', ...debian };
+  return {
+    name: 'etcdctl',
+    version,
+    versionArgs: ['version'],
+    package: 'go.etcd.io/etcd/etcdctl/v3',
+    ...debian,
+  };
 }
 
-export function etcdutlTool(version: Exclude<EtcdVersion, '3.4'>): Tool {
-  return { name: 'etcdutl', version, ask: ['version'], package: 'go.etcd.io/etcd/etcdutl/v3' };
+export function defineEtcdutl(version: Exclude<EtcdVersion, '3.4'>): Tool {
+  return { name: 'etcdutl', version, versionArgs: ['version'], package: 'go.etcd.io/etcd/etcdutl/v3' };
 }
 
-export function helmTool(version: HelmVersion): Tool {
+export function defineHelm(version: HelmVersion): Tool {
   const module = `helm.sh/helm/v${version.split('.')[0]}`;
   return {
     name: 'helm',
     version,
-    ask: ['version'],
+    versionArgs: ['version'],
     package: `${module}/cmd/helm`,
     stamps: [`${module}/internal/version.version`],
     takes: '4 minutes',
@@ -88,7 +94,7 @@ export function helmTool(version: HelmVersion): Tool {
 export const HELM_DOCS: Tool = {
   name: 'helm-docs',
   version: '1.14',
-  ask: ['--version'],
+  versionArgs: ['--version'],
   package: 'github.com/norwoodj/helm-docs/cmd/helm-docs',
   stamps: ['main.version'],
   conda: 'helm-docs',
@@ -97,7 +103,7 @@ export const HELM_DOCS: Tool = {
 export const ACTIONLINT: Tool = {
   name: 'actionlint',
   version: '1.7',
-  ask: ['-version'],
+  versionArgs: ['-version'],
   package: 'github.com/rhysd/actionlint/cmd/actionlint',
   stamps: ['github.com/rhysd/actionlint.version'],
   conda: 'actionlint',
@@ -107,7 +113,7 @@ export const ACTIONLINT: Tool = {
 export const VERSITYGW: Tool = {
   name: 'versitygw',
   version: '1.8',
-  ask: ['--version'],
+  versionArgs: ['--version'],
   package: 'github.com/versity/versitygw/cmd/versitygw',
   stamps: ['main.Version'],
   takes: '2 minutes',
@@ -117,7 +123,7 @@ export const VERSITYGW: Tool = {
 export const FAKE_GCS: Tool = {
   name: 'fake-gcs-server',
   version: '1.56',
-  ask: [],
+  versionArgs: [],
   package: 'github.com/fsouza/fake-gcs-server',
   takes: '1 minute',
 };
@@ -126,7 +132,7 @@ export const FAKE_GCS: Tool = {
 export const AZURITE: Tool = {
   name: 'azurite-blob',
   version: '3.37',
-  ask: ['--version'],
+  versionArgs: ['--version'],
   package: '',
   npm: 'azurite',
 };
@@ -135,7 +141,7 @@ export const AZURITE: Tool = {
 export const DOCKER_COMPOSE: Tool = {
   name: 'docker-compose',
   version: '5.0',
-  ask: ['version'],
+  versionArgs: ['version'],
   package: 'github.com/docker/compose/v5/cmd',
   stamps: ['github.com/docker/compose/v5/internal.Version'],
   takes: '2 minutes',
@@ -145,7 +151,7 @@ export const DOCKER_COMPOSE: Tool = {
 export const PROMETHEUS: Tool = {
   name: 'prometheus',
   version: '2.42',
-  ask: ['--version'],
+  versionArgs: ['--version'],
   package: '',
   debian: 'prometheus',
 };
@@ -153,14 +159,14 @@ export const PROMTOOL: Tool = { ...PROMETHEUS, name: 'promtool' };
 export const PUSHGATEWAY: Tool = {
   name: 'prometheus-pushgateway',
   version: '1.5',
-  ask: ['--version'],
+  versionArgs: ['--version'],
   package: '',
   debian: 'prometheus-pushgateway',
 };
 
-export function ageTool(name: 'age' | 'age-keygen'): Tool {
+export function defineAge(name: 'age' | 'age-keygen'): Tool {
   const stamps = ['main.Version'];
-  return { name, version: '1.3', ask: ['--version'], package: `filippo.io/age/cmd/${name}`, stamps };
+  return { name, version: '1.3', versionArgs: ['--version'], package: `filippo.io/age/cmd/${name}`, stamps };
 }
 
 export type KubernetesProgram =
@@ -170,7 +176,7 @@ export type KubernetesProgram =
   | 'kubelet'
   | 'kubectl';
 
-export function kubernetesTool(
+export function defineKubernetes(
   name: KubernetesProgram,
   version: KubernetesVersion = KUBERNETES_VERSION,
 ): Tool {
@@ -179,7 +185,7 @@ export function kubernetesTool(
   return {
     name,
     version,
-    ask: name === 'kubectl' ? ['version', '--client'] : ['--version'],
+    versionArgs: name === 'kubectl' ? ['version', '--client'] : ['--version'],
     package: `k8s.io/kubernetes/cmd/${name}`,
     stamps: [`${variable}.gitVersion`, `${variable}.gitMajor=${major}`, `${variable}.gitMinor=${minor}`],
     takes: name === 'kube-apiserver' ? '5 minutes' : '1 minute',

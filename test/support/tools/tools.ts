@@ -3,28 +3,28 @@ import { access, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readEtcdVersion } from '../../../build/notices/update-etcdutl.ts';
 import { buildTool } from './build-tool.ts';
-import { needsMoreThanNode } from './unit-tier.ts';
+import { assertNotUnitTier } from './unit-tier.ts';
 import { REPOSITORY } from '../util/repository.ts';
 import { plainEnv, runProgram } from '../process/run-program.ts';
 import {
   ACTIONLINT,
   AZURITE,
-  ageTool,
+  defineAge,
   DOCKER_COMPOSE,
   ETCD_3_3,
   type EtcdVersion,
-  etcdctlTool,
-  etcdTool,
-  etcdutlTool,
+  defineEtcdctl,
+  defineEtcd,
+  defineEtcdutl,
   FAILING_ETCD,
   FAKE_GCS,
   HELM_DOCS,
   type HelmVersion,
-  helmTool,
+  defineHelm,
   KINE,
   type KubernetesProgram,
   type KubernetesVersion,
-  kubernetesTool,
+  defineKubernetes,
   PROMETHEUS,
   PROMTOOL,
   PUSHGATEWAY,
@@ -40,7 +40,7 @@ const found = new Map<string, Promise<string>>();
 
 /** The path of the etcd server of that version. */
 export function etcdBinary(version: EtcdVersion): Promise<string> {
-  return findTool(etcdTool(version));
+  return findTool(defineEtcd(version));
 }
 
 /** The server with its own fail points, which it serves at the address in GOFAIL_HTTP. */
@@ -59,21 +59,21 @@ export function kine(): Promise<string> {
 }
 
 export function etcdctl(version: EtcdVersion = '3.6'): Promise<string> {
-  return findTool(etcdctlTool(version));
+  return findTool(defineEtcdctl(version));
 }
 
 /** The path of etcdutl. etcd 3.4 has none, and uses `etcdctl snapshot restore`. */
 export function etcdutl(version: Exclude<EtcdVersion, '3.4'> = '3.6'): Promise<string> {
-  return findTool(etcdutlTool(version));
+  return findTool(defineEtcdutl(version));
 }
 
 /** The path of etcdutl in the exact version that the image has. */
 export function imageEtcdutl(): Promise<string> {
-  return findTool({ ...etcdutlTool('3.6'), version: readEtcdVersion() });
+  return findTool({ ...defineEtcdutl('3.6'), version: readEtcdVersion() });
 }
 
 export function helm(version: HelmVersion = '4.3'): Promise<string> {
-  return findTool(helmTool(version));
+  return findTool(defineHelm(version));
 }
 
 export function helmDocs(): Promise<string> {
@@ -98,7 +98,7 @@ export function azurite(): Promise<string> {
 
 /** age or age-keygen, the standard commands. */
 export function age(name: 'age' | 'age-keygen' = 'age'): Promise<string> {
-  return findTool(ageTool(name));
+  return findTool(defineAge(name));
 }
 
 export function dockerCompose(): Promise<string> {
@@ -118,7 +118,7 @@ export function pushgateway(): Promise<string> {
 }
 
 export function kubernetes(program: KubernetesProgram, version?: KubernetesVersion): Promise<string> {
-  return findTool(kubernetesTool(program, version));
+  return findTool(defineKubernetes(program, version));
 }
 
 /** The tests' own generator of bbolt databases. */
@@ -129,19 +129,20 @@ export const fuseFolder = (): Promise<string> => findOwnTool('fuse-folder', 'sto
 
 /** Has no version except its source, so that each change of it is built again. */
 function findOwnTool(name: string, directory: string): Promise<string> {
-  const known = found.get(name) ?? builtFrom(name, join(REPOSITORY, 'test/support', directory));
+  const known = found.get(name) ?? buildFromSource(name, join(REPOSITORY, 'test/support', directory));
   found.set(name, known);
   return known;
 }
 
-async function builtFrom(name: string, folder: string): Promise<string> {
-  needsMoreThanNode(name);
+async function buildFromSource(name: string, folder: string): Promise<string> {
+  assertNotUnitTier(name);
   const hash = createHash('sha256');
   for (const file of (await readdir(folder)).toSorted())
     hash.update(`${file}\0`).update(await readFile(join(folder, file)));
   const version = hash.digest('hex').slice(0, 12);
   const cached = join(CACHE, `${name}-${version}`);
-  if (!(await exists(cached))) await buildTool({ name, version, ask: [], package: '', folder }, cached);
+  if (!(await exists(cached)))
+    await buildTool({ name, version, versionArgs: [], package: '', folder }, cached);
   return cached;
 }
 
@@ -157,7 +158,7 @@ function findTool(wanted: Tool): Promise<string> {
 }
 
 async function find(wanted: Tool, key: string): Promise<string> {
-  needsMoreThanNode(wanted.name);
+  assertNotUnitTier(wanted.name);
   const variable = `${key.toUpperCase().replaceAll(/[-.]/g, '_')}_BIN`;
   const named = process.env[variable];
   if (named) {
@@ -184,7 +185,10 @@ async function find(wanted: Tool, key: string): Promise<string> {
 const fits = (given: string | undefined, { version }: Tool): boolean => `${given}.`.startsWith(`${version}.`);
 
 /** The version of a binary (`3.6.16`), or undefined where it is missing or does not run. */
-async function readVersion(path: string, { ask, package: name }: Tool): Promise<string | undefined> {
+async function readVersion(
+  path: string,
+  { versionArgs: ask, package: name }: Tool,
+): Promise<string | undefined> {
   if (ask.length === 0) {
     const modules = await runProgram('go', ['version', '-m', path], { env: plainEnv() }).catch(() => '');
     return new RegExp(`\\s${name}\\s+v(\\d+\\.\\d+\\.\\d+)`).exec(modules)?.[1];

@@ -1,13 +1,13 @@
 import { createHash, randomBytes, randomInt } from 'node:crypto';
 import { type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
-import { boltFile, PAGE_HEADER_BYTES, withChecksum } from '../bolt/file.ts';
+import { buildBoltFile, PAGE_HEADER_BYTES, appendChecksum } from '../bolt/file.ts';
 
-export async function* streamOf(...chunks: Buffer[]): AsyncGenerator<BorrowedChunk, void> {
+export async function* toStream(...chunks: Buffer[]): AsyncGenerator<BorrowedChunk, void> {
   yield* chunks.map(toBorrowedChunk);
 }
 
 /** Splits the bytes into chunks of random sizes, including empty ones. */
-export function inParts(bytes: Buffer, largest: number): Buffer[] {
+export function splitRandomly(bytes: Buffer, largest: number): Buffer[] {
   const parts: Buffer[] = [];
   for (let at = 0; at < bytes.length; ) {
     const size = randomInt(0, largest + 1);
@@ -18,21 +18,21 @@ export function inParts(bytes: Buffer, largest: number): Buffer[] {
 }
 
 /** The bytes cut in two, in many places. */
-export const cutInTwo = (bytes: Buffer): Buffer[][] =>
-  placesIn(bytes.length + 1).map((at) => [bytes.subarray(0, at), bytes.subarray(at)]);
+export const splitInTwo = (bytes: Buffer): Buffer[][] =>
+  sampleOffsets(bytes.length + 1).map((at) => [bytes.subarray(0, at), bytes.subarray(at)]);
 
 /** Every byte of the first and last 64, where headers and checksums are, and every 17th in between. */
-export const placesIn = (length: number): number[] =>
+export const sampleOffsets = (length: number): number[] =>
   Array.from({ length }, (_, at) => at).filter((at) => at < 64 || at >= length - 64 || at % 17 === 0);
 
-export function flipped(bytes: Buffer, bit: number): Buffer {
+export function flipBit(bytes: Buffer, bit: number): Buffer {
   const damaged = Buffer.from(bytes);
   damaged.writeUInt8(damaged.readUInt8(bit >> 3) ^ (1 << (bit & 7)), bit >> 3);
   return damaged;
 }
 
 /** Half noise, half zeros: it can be compressed, but not to nothing. */
-export function halfNoise(size: number): Buffer {
+export function generateCompressible(size: number): Buffer {
   const bytes = Buffer.alloc(size);
   randomBytes(Math.ceil(size / 2)).copy(bytes);
   return bytes;
@@ -41,5 +41,7 @@ export function halfNoise(size: number): Buffer {
 export const sha256 = (bytes: Buffer): Buffer => createHash('sha256').update(bytes).digest();
 
 /** A snapshot as etcd sends it: a database with one page per sector, and its SHA-256. */
-export const snapshotOf = (sectors: number): Buffer =>
-  withChecksum(boltFile({ pages: sectors, content: halfNoise((sectors - 2) * 512 - PAGE_HEADER_BYTES) }));
+export const fakeSnapshot = (sectors: number): Buffer =>
+  appendChecksum(
+    buildBoltFile({ pages: sectors, content: generateCompressible((sectors - 2) * 512 - PAGE_HEADER_BYTES) }),
+  );

@@ -16,13 +16,13 @@ export interface HttpOptions {
   timeoutMs?: number;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   status: number;
   text: string;
 }
 
 /** Sends one request over its own connection. Throws if no complete response arrives in time (default 10 s). */
-export async function request(url: string, options: HttpOptions): Promise<HttpAnswer> {
+export async function request(url: string, options: HttpOptions): Promise<HttpResponse> {
   const { tls, body, headers = {}, timeoutMs = 10_000 } = options;
   const signal = AbortSignal.timeout(timeoutMs);
   const files = tls && {

@@ -5,10 +5,10 @@ export interface Random {
   /** An integer in [0, end). */
   below: (end: number) => number;
   pick<T>(list: readonly T[]): T;
-  shuffled<T>(list: readonly T[]): T[];
+  shuffle<T>(list: readonly T[]): T[];
 }
 
-export function seeded(seed: number): Random {
+export function createRandom(seed: number): Random {
   let state = seed >>> 0;
   /** mulberry32 */
   function next(): number {
@@ -26,7 +26,7 @@ export function seeded(seed: number): Random {
       if (picked === undefined) throw new Error('nothing to pick from');
       return picked;
     },
-    shuffled: (list) =>
+    shuffle: (list) =>
       list
         .map((one) => ({ one, at: next() }))
         .toSorted((a, b) => a.at - b.at)

@@ -7,10 +7,10 @@ import { readBackup } from '../../../src/backup/read.ts';
 import { formatError } from '../../../src/errors.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { type Chunks, type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
-import { streamOf } from '../../support/util/chunks.ts';
-import { failsWith, MIB, never, replaced } from '../../support/stores/file-store.ts';
-import { sampleManifest } from '../../support/backups/sample-manifest.ts';
-import { emptyStore } from '../../support/stores/small-store.ts';
+import { toStream } from '../../support/util/chunks.ts';
+import { isBackupFailure, MIB, neverAbort, overrideMethods } from '../../support/stores/file-store.ts';
+import { buildManifest } from '../../support/backups/sample-manifest.ts';
+import { createEmptyStore } from '../../support/stores/small-store.ts';
 
 /** Hostile files that the reader of backups must withstand. */
 
@@ -22,18 +22,18 @@ async function refused(
   stored: () => Chunks,
   changes: Partial<Manifest>,
 ): Promise<{ written: number; message: string }> {
-  await using place = await emptyStore();
-  const store: Store = replaced(place.store, { read: stored });
+  await using place = await createEmptyStore();
+  const store: Store = overrideMethods(place.store, { read: stored });
   let written = 0;
   const sink = async (chunks: Chunks): Promise<void> => {
     for await (const chunk of chunks) written += chunk.length;
   };
-  const manifest = sampleManifest({ raw: { size: RAW, sha256: 'a'.repeat(64) }, ...changes });
-  const given = { store, manifest, identities: [IDENTITY], signal: never(), sink };
+  const manifest = buildManifest({ raw: { size: RAW, sha256: 'a'.repeat(64) }, ...changes });
+  const given = { store, manifest, identities: [IDENTITY], signal: neverAbort(), sink };
   try {
     await readBackup({ ...given, checkStructure: true, onRead: () => undefined });
   } catch (error) {
-    failsWith(/./)(error);
+    isBackupFailure(/./)(error);
     return { written, message: formatError(error) };
   }
   return assert.fail('it was taken for a backup');
@@ -43,7 +43,7 @@ describe('a decompression bomb', () => {
   test('a decompression bomb yields no more bytes than its manifest states', async () => {
     const bomb = zstdCompressSync(Buffer.alloc(64 * MIB));
     assert.ok(bomb.length < 20_000, `${bomb.length}`);
-    const { written, message } = await refused(() => streamOf(bomb), {
+    const { written, message } = await refused(() => toStream(bomb), {
       stored: { size: bomb.length, sha256: 'b'.repeat(64) },
     });
     assert.ok(written <= RAW + 32, `${written} bytes were written`);
@@ -53,7 +53,7 @@ describe('a decompression bomb', () => {
   test('a decompression bomb in many zstd frames yields no more bytes than its manifest states', async () => {
     const frame = zstdCompressSync(Buffer.alloc(1000));
     const bomb = Buffer.concat(Array.from({ length: 1000 }, () => frame));
-    const { written } = await refused(() => streamOf(bomb), {
+    const { written } = await refused(() => toStream(bomb), {
       stored: { size: bomb.length, sha256: 'b'.repeat(64) },
     });
     assert.ok(written <= RAW + 32, `${written} bytes were written`);
@@ -63,7 +63,7 @@ describe('a decompression bomb', () => {
     const params = { [constants.ZSTD_c_windowLog]: 27, [constants.ZSTD_c_enableLongDistanceMatching]: 1 };
     const wide = zstdCompressSync(Buffer.concat([randomBytes(20 * MIB)]), { params });
     const size = wide.length;
-    const { message } = await refused(() => streamOf(...splitIntoChunks(wide)), {
+    const { message } = await refused(() => toStream(...splitIntoChunks(wide)), {
       stored: { size, sha256: 'b'.repeat(64) },
       raw: { size: 20 * MIB - 32, sha256: 'a'.repeat(64) },
     });

@@ -5,13 +5,13 @@ import { test } from 'node:test';
 import { listBackupFiles, toManifestName } from '../../../src/backup/catalog.ts';
 import { removeBackups } from '../../../src/backup/prune.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { fileStore } from '../../support/stores/file-store.ts';
+import { openFileStore } from '../../support/stores/file-store.ts';
 import { CLUSTER, putBackup } from '../../support/backups/sample-manifest.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { emptyStore, FIRST, readBackups, SECOND } from '../../support/stores/small-store.ts';
+import { createEmptyStore, FIRST, readBackups, SECOND } from '../../support/stores/small-store.ts';
 
 test('backups are pairs of a data file and a manifest of this cluster', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   await putBackup(place.store, FIRST);
   await putBackup(place.store, SECOND, { compression: 'none' });
   const { backups, remnants, ignored } = await readBackups(place.store, CLUSTER);
@@ -45,7 +45,7 @@ test('backups are pairs of a data file and a manifest of this cluster', async ()
 });
 
 test('the catalog lists a backup of a later version with an unknown compression and encryption', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   const name = '20260301T021500Z-100.db.gz.age';
   await putBackup(place.store, name, { compression: 'gzip', encryption: { recipients: ['age1x'] } });
   const { backups } = await readBackups(place.store, CLUSTER);
@@ -57,7 +57,7 @@ test('the catalog lists a backup of a later version with an unknown compression 
 
 test('the catalog of an unused store is empty', async () => {
   await using scratch = await scratchFolder('catalog');
-  const store = fileStore({ directory: join(scratch.path, 'missing'), cluster: CLUSTER.name });
+  const store = openFileStore({ directory: join(scratch.path, 'missing'), cluster: CLUSTER.name });
   assert.deepEqual(await readBackups(store, CLUSTER), { backups: [], remnants: [], ignored: [] });
 });
 
@@ -129,7 +129,7 @@ const NOT_OURS: {
 
 for (const { what, make, reason } of NOT_OURS) {
   test(`the catalog reports this, and does not count it as a backup: ${what}`, async () => {
-    await using place = await emptyStore();
+    await using place = await createEmptyStore();
     await putBackup(place.store, FIRST);
     await make(place);
     const { backups, remnants, ignored } = await readBackups(place.store, CLUSTER);
@@ -147,7 +147,7 @@ for (const { what, make, reason } of NOT_OURS) {
 }
 
 test('the catalog ignores other file names, and links and directories with the name of a backup', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   await putBackup(place.store, FIRST);
   await writeFile(join(place.folder, 'notes.txt'), 'mine');
   await writeFile(join(place.folder, 'notes.json'), '{}');
@@ -159,7 +159,7 @@ test('the catalog ignores other file names, and links and directories with the n
 });
 
 test('our own manifest without a data file is a remnant that a later run can remove', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   await putBackup(place.store, FIRST);
   await place.store.remove(FIRST); // as far as a removal came before the pod was killed
   const { backups, remnants, ignored } = await readBackups(place.store, CLUSTER);
@@ -174,7 +174,7 @@ test('our own manifest without a data file is a remnant that a later run can rem
 });
 
 test("another cluster's manifest without a data file is not our remnant", async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   await putBackup(place.store, FIRST, { cluster: { ...CLUSTER, id: 'cafe' } });
   await place.store.remove(FIRST);
   const { remnants, ignored } = await readBackups(place.store, CLUSTER);

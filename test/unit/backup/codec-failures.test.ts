@@ -4,22 +4,22 @@ import { describe, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
 import { decode, encode } from '../../../src/backup/codec.ts';
 import { type Chunks, type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
-import { streamOf } from '../../support/util/chunks.ts';
-import { MIB, never } from '../../support/stores/file-store.ts';
-import { BOTH_WAYS, type Codec, drain, type Form, through } from './forms.ts';
+import { toStream } from '../../support/util/chunks.ts';
+import { MIB, neverAbort } from '../../support/stores/file-store.ts';
+import { CODECS, type Codec, drain, type Format, applyCodec } from './formats.ts';
 
 /** Long enough that not everything has passed before the first of it comes out. */
 const SAMPLE = randomBytes(3 * MIB);
 
 /** What the codec is fed in the tests below, in parts of 64 KiB. */
-async function input(codec: Codec, form: Form): Promise<Buffer[]> {
-  const bytes = codec === decode ? await through(encode, form, SAMPLE) : SAMPLE;
+async function input(codec: Codec, form: Format): Promise<Buffer[]> {
+  const bytes = codec === decode ? await applyCodec(encode, form, SAMPLE) : SAMPLE;
   return Array.from({ length: Math.ceil(bytes.length / 65_536) }, (_, at) =>
     bytes.subarray(at * 65_536, (at + 1) * 65_536),
   );
 }
 
-for (const [name, codec, form] of BOTH_WAYS) {
+for (const [name, codec, form] of CODECS) {
   describe(`${name} reports failures immediately, and releases everything`, async () => {
     const chunks = await input(codec, form);
 
@@ -30,7 +30,7 @@ for (const [name, codec, form] of BOTH_WAYS) {
           yield* chunks.slice(0, at).map(toBorrowedChunk);
           throw broken;
         }
-        await assert.rejects(codec(failing(), form, drain, never()), (error) => error === broken);
+        await assert.rejects(codec(failing(), form, drain, neverAbort()), (error) => error === broken);
       });
     }
 
@@ -53,7 +53,7 @@ for (const [name, codec, form] of BOTH_WAYS) {
           }
           throw full;
         };
-        await assert.rejects(codec(source(), form, sink, never()), (error) => error === full);
+        await assert.rejects(codec(source(), form, sink, neverAbort()), (error) => error === full);
         // The source closes only after its pending chunk has arrived, and decrypting age's header takes a while.
         if (begun) await closed.promise;
         assert.ok(begun || when !== 'at the last'); // the first chunk may be age's header, for which no source is asked
@@ -73,12 +73,12 @@ for (const [name, codec, form] of BOTH_WAYS) {
         await hung.promise;
         throw full;
       };
-      await assert.rejects(codec(hanging(), form, sink, never()), (error) => error === full);
+      await assert.rejects(codec(hanging(), form, sink, neverAbort()), (error) => error === full);
     });
 
     test(`${name} does not read the source if the signal is already aborted`, async () => {
       const reason = new Error('ended');
-      const source = streamOf(...chunks);
+      const source = toStream(...chunks);
       const ended = codec(source, form, drain, AbortSignal.abort(reason));
       await assert.rejects(ended, (error) => error === reason);
       assert.equal((await source.next()).value, chunks[0]);
@@ -124,13 +124,13 @@ for (const [name, codec, form] of BOTH_WAYS) {
           written += 1;
         }
       };
-      await assert.rejects(codec(streamOf(...chunks), form, sink, end.signal), (error) => error === reason);
+      await assert.rejects(codec(toStream(...chunks), form, sink, end.signal), (error) => error === reason);
       assert.deepEqual([writes, written], [1, 1]);
     });
 
     test(`${name} ignores an abort after it has finished`, async () => {
       const end = new AbortController();
-      await codec(streamOf(...chunks), form, drain, end.signal);
+      await codec(toStream(...chunks), form, drain, end.signal);
       end.abort(new Error('ended'));
     });
   });

@@ -11,9 +11,15 @@ import {
   type BorrowedChunk,
   toBorrowedChunk,
 } from '../../../src/util/streams.ts';
-import { cutInTwo, flipped, halfNoise, inParts, streamOf } from '../../support/util/chunks.ts';
-import { failsWith, MIB, never } from '../../support/stores/file-store.ts';
-import { type Codec, FORMS, type Form, NONE, through, ZSTD } from './forms.ts';
+import {
+  splitInTwo,
+  flipBit,
+  generateCompressible,
+  splitRandomly,
+  toStream,
+} from '../../support/util/chunks.ts';
+import { isBackupFailure, MIB, neverAbort } from '../../support/stores/file-store.ts';
+import { type Codec, FORMATS, type Format, NONE, applyCodec, ZSTD } from './formats.ts';
 
 /** Yields the bytes in two alternating buffers, which is the least that the stores and the snapshot stream guarantee. */
 async function* overwriting(bytes: Buffer, size: number): AsyncGenerator<BorrowedChunk, void> {
@@ -26,7 +32,7 @@ async function* overwriting(bytes: Buffer, size: number): AsyncGenerator<Borrowe
 }
 
 /** Collects the output like a backup's sink, which still writes one chunk when it requests the next. */
-async function oneBehind(codec: Codec, form: Form, source: Chunks): Promise<Buffer> {
+async function oneBehind(codec: Codec, form: Format, source: Chunks): Promise<Buffer> {
   const written: Buffer[] = [];
   const sink = async (chunks: Chunks) => {
     let writing = Promise.resolve();
@@ -36,39 +42,39 @@ async function oneBehind(codec: Codec, form: Form, source: Chunks): Promise<Buff
     }
     await writing;
   };
-  await codec(source, form, sink, never());
+  await codec(source, form, sink, neverAbort());
   return Buffer.concat(written);
 }
 
-for (const [name, form] of FORMS) {
+for (const [name, form] of FORMATS) {
   describe(`encoding and decoding with ${name}`, () => {
     for (const size of [0, 1, 2, 3, 15, 16, 17, 31, 32, 33, 40, MIB - 1, MIB, MIB + 1]) {
       test(`${name} round-trips ${size} bytes`, async () => {
-        for (const bytes of [Buffer.alloc(size), halfNoise(size)]) {
-          const stored = await through(encode, form, bytes);
-          assert.ok((await through(decode, form, stored)).equals(bytes));
+        for (const bytes of [Buffer.alloc(size), generateCompressible(size)]) {
+          const stored = await applyCodec(encode, form, bytes);
+          assert.ok((await applyCodec(decode, form, stored)).equals(bytes));
         }
       });
     }
 
     test(`${name} round-trips wherever the stream is split`, async () => {
-      const bytes = halfNoise(60);
-      const stored = await through(encode, form, bytes);
-      for (const parts of cutInTwo(bytes)) {
-        const again = await through(encode, form, ...parts);
-        assert.deepEqual(await through(decode, form, again), bytes);
+      const bytes = generateCompressible(60);
+      const stored = await applyCodec(encode, form, bytes);
+      for (const parts of splitInTwo(bytes)) {
+        const again = await applyCodec(encode, form, ...parts);
+        assert.deepEqual(await applyCodec(decode, form, again), bytes);
       }
-      for (const parts of cutInTwo(stored)) {
-        assert.deepEqual(await through(decode, form, ...parts), bytes);
+      for (const parts of splitInTwo(stored)) {
+        assert.deepEqual(await applyCodec(decode, form, ...parts), bytes);
       }
       const single = Array.from(stored, (byte) => Buffer.from([byte]));
-      assert.deepEqual(await through(decode, form, ...single), bytes);
+      assert.deepEqual(await applyCodec(decode, form, ...single), bytes);
     });
 
     test(`${name} round-trips in chunks of random sizes`, async () => {
-      const bytes = halfNoise(3 * MIB + 17);
-      const stored = await through(encode, form, ...inParts(bytes, 300_000));
-      assert.ok((await through(decode, form, ...inParts(stored, 300_000))).equals(bytes));
+      const bytes = generateCompressible(3 * MIB + 17);
+      const stored = await applyCodec(encode, form, ...splitRandomly(bytes, 300_000));
+      assert.ok((await applyCodec(decode, form, ...splitRandomly(stored, 300_000))).equals(bytes));
     });
 
     for (const size of [10, 1_000, 65_536, MIB]) {
@@ -96,7 +102,7 @@ for (const [name, form] of FORMS) {
           taken += chunk.length;
         }
       };
-      await encode(endless(), form, slow, never());
+      await encode(endless(), form, slow, neverAbort());
       assert.ok(taken >= 12 * MIB);
       assert.ok(most <= 4, `${most} MiB were held`);
     });
@@ -109,43 +115,46 @@ test('without compression, encode passes chunks through without copying them', a
   const sink = async (source: Chunks) => {
     for await (const chunk of source) passed.push(viewBytes(chunk));
   };
-  await encode(streamOf(...chunks), NONE, sink, never());
+  await encode(toStream(...chunks), NONE, sink, neverAbort());
   assert.equal(passed.length, 2);
   assert.ok(passed.every((chunk, at) => chunk === chunks[at]));
 });
 
 test('our zstd files are compatible with other zstd implementations, in both directions', async () => {
-  const bytes = halfNoise(2 * MIB + 3);
-  const stored = await through(encode, ZSTD, bytes);
+  const bytes = generateCompressible(2 * MIB + 3);
+  const stored = await applyCodec(encode, ZSTD, bytes);
   assert.ok(stored.length < 0.6 * bytes.length);
   assert.ok(zstdDecompressSync(stored).equals(bytes));
   assert.equal(stored.readUInt8(4) & 4, 4, 'and it has the checksum by which `zstd -t` finds damage');
-  assert.ok((await through(decode, ZSTD, zstdCompressSync(bytes))).equals(bytes));
+  assert.ok((await applyCodec(decode, ZSTD, zstdCompressSync(bytes))).equals(bytes));
 });
 
 describe('a damaged zstd file', () => {
-  const bytes = halfNoise(300);
+  const bytes = generateCompressible(300);
 
   test('decode refuses a file that is truncated anywhere, in chunks of any size', async () => {
-    const stored = await through(encode, ZSTD, bytes);
+    const stored = await applyCodec(encode, ZSTD, bytes);
     for (let length = 0; length < stored.length; length += 1) {
       const cut = stored.subarray(0, length);
       await assert.rejects(
-        through(decode, ZSTD, cut),
-        failsWith(/cannot be decompressed/, /truncated or damaged/),
+        applyCodec(decode, ZSTD, cut),
+        isBackupFailure(/cannot be decompressed/, /truncated or damaged/),
       );
-      await assert.rejects(through(decode, ZSTD, ...inParts(cut, 50)), failsWith(/cannot be decompressed/));
+      await assert.rejects(
+        applyCodec(decode, ZSTD, ...splitRandomly(cut, 50)),
+        isBackupFailure(/cannot be decompressed/),
+      );
     }
   });
 
   test('decode refuses a file with a flipped bit, or yields the same data', async () => {
-    const stored = await through(encode, ZSTD, bytes);
+    const stored = await applyCodec(encode, ZSTD, bytes);
     let refused = 0;
     for (let bit = 0; bit < stored.length * 8; bit += 1) {
       try {
-        assert.deepEqual(await through(decode, ZSTD, flipped(stored, bit)), bytes, `bit ${bit}`);
+        assert.deepEqual(await applyCodec(decode, ZSTD, flipBit(stored, bit)), bytes, `bit ${bit}`);
       } catch (error) {
-        failsWith(/cannot be decompressed/)(error);
+        isBackupFailure(/cannot be decompressed/)(error);
         refused += 1;
       }
     }
@@ -154,7 +163,7 @@ describe('a damaged zstd file', () => {
 
   test('decode refuses a file that is not zstd', async () => {
     for (const other of [Buffer.from('<html>'), Buffer.alloc(600), randomBytes(600), bytes]) {
-      await assert.rejects(through(decode, ZSTD, other), failsWith(/cannot be decompressed \(.+\)/));
+      await assert.rejects(applyCodec(decode, ZSTD, other), isBackupFailure(/cannot be decompressed \(.+\)/));
     }
   });
 });

@@ -9,7 +9,7 @@ import {
   createFingerprint,
 } from '../../../src/backup/digest.ts';
 import { type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
-import { inParts, sha256 } from '../../support/util/chunks.ts';
+import { splitRandomly, sha256 } from '../../support/util/chunks.ts';
 
 const MIB = 2 ** 20;
 const bytes = randomBytes(5 * MIB + 7);
@@ -18,7 +18,7 @@ const bytes = randomBytes(5 * MIB + 7);
 async function* borrow(all: Buffer, size: number): AsyncGenerator<BorrowedChunk, void> {
   const ring = [0, 1].map(() => Buffer.alloc(size));
   let turn = 0;
-  for (const part of inParts(all, size)) {
+  for (const part of splitRandomly(all, size)) {
     const buffer = ring[turn++ % 2] ?? Buffer.alloc(0);
     yield toBorrowedChunk(buffer.subarray(0, part.copy(buffer)));
   }
@@ -46,7 +46,7 @@ for (const [where, inThread] of [
 
 function computeFingerprint(all: Buffer, size: number) {
   const print = createFingerprint();
-  for (const part of inParts(all, size)) print.add(toBorrowedChunk(part));
+  for (const part of splitRandomly(all, size)) print.add(toBorrowedChunk(part));
   return print.end();
 }
 

@@ -6,32 +6,32 @@ import { toManifestDigests, toWrittenDigests } from '../../../src/backup/fingerp
 import { verifyStored } from '../../../src/backup/verify.ts';
 import { readBackup } from '../../../src/backup/read.ts';
 import { writeSnapshot } from '../../../src/backup/write.ts';
-import { flipped, placesIn, snapshotOf, streamOf } from '../../support/util/chunks.ts';
-import { failsWith, never } from '../../support/stores/file-store.ts';
-import { readyStore } from '../../support/stores/scratch-store.ts';
-import { agreeingWith, sampleManifest } from '../../support/backups/sample-manifest.ts';
-import { type Form, NONE, ZSTD } from './forms.ts';
+import { flipBit, sampleOffsets, fakeSnapshot, toStream } from '../../support/util/chunks.ts';
+import { isBackupFailure, neverAbort } from '../../support/stores/file-store.ts';
+import { createPreparedStore } from '../../support/stores/scratch-store.ts';
+import { deriveNameFields, buildManifest } from '../../support/backups/sample-manifest.ts';
+import { type Format, NONE, ZSTD } from './formats.ts';
 
 /** Stores a snapshot as a run does. */
-async function stored(encoding: Form, name: string) {
-  const place = await readyStore();
+async function stored(encoding: Format, name: string) {
+  const place = await createPreparedStore();
   const pending = await place.store.create(name);
-  const snapshot = snapshotOf(3);
-  const written = await writeSnapshot(streamOf(snapshot), encoding, pending, {
+  const snapshot = fakeSnapshot(3);
+  const written = await writeSnapshot(toStream(snapshot), encoding, pending, {
     announcedBytes: snapshot.length - 32,
-    signal: never(),
+    signal: neverAbort(),
     onChunk: () => undefined,
   });
   await pending.flush();
-  const proved = await verifyStored(pending, { ...encoding, ...written }, never());
+  const proved = await verifyStored(pending, { ...encoding, ...written }, neverAbort());
   await pending.publish();
-  const manifest = sampleManifest({ ...agreeingWith(name), ...toManifestDigests(written, proved.stored) });
+  const manifest = buildManifest({ ...deriveNameFields(name), ...toManifestDigests(written, proved.stored) });
   const read = (changes = {}) =>
     readBackup({
       store: place.store,
       manifest: { ...manifest, ...changes },
       identities: [],
-      signal: never(),
+      signal: neverAbort(),
       onRead: () => undefined,
       checkStructure: false,
     });
@@ -55,9 +55,9 @@ for (const [form, encoding, name] of [
       const { place, path, read } = await stored(encoding, name);
       await using _ = place;
       const file = await readFile(path);
-      for (const at of placesIn(file.length)) {
-        await writeFile(path, flipped(file, at * 8 + (at % 8)));
-        await assert.rejects(read(), failsWith(/./), `byte ${at}`);
+      for (const at of sampleOffsets(file.length)) {
+        await writeFile(path, flipBit(file, at * 8 + (at % 8)));
+        await assert.rejects(read(), isBackupFailure(/./), `byte ${at}`);
       }
     });
 
@@ -73,7 +73,11 @@ for (const [form, encoding, name] of [
         { fingerprints: { ...fingerprints, snapshot: '0'.repeat(32) } },
         { fingerprints: { ...fingerprints, crc32: fingerprints.crc32 ^ 1 } },
       ])
-        await assert.rejects(read(change), failsWith(/differs from its manifest/), JSON.stringify(change));
+        await assert.rejects(
+          read(change),
+          isBackupFailure(/differs from its manifest/),
+          JSON.stringify(change),
+        );
       // Then the hashes decide.
       await read({ fingerprints: { ...fingerprints, key: otherKey } });
       await read({ fingerprints: { ...fingerprints, hashes: '0'.repeat(32) } });

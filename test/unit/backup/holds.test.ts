@@ -5,7 +5,16 @@ import { describe, test } from 'node:test';
 import { listBackupFiles, toManifestName, readCatalog, toReleaseName } from '../../../src/backup/catalog.ts';
 import { LIMITS, removeBackups } from '../../../src/backup/prune.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
-import { backupsIn, find, hoursAgo, NOW, namesOf, placeOf, put, upTo } from './counted-store.ts';
+import {
+  listBackups,
+  findOutdatedBackups,
+  hoursAgo,
+  NOW,
+  listNames,
+  createHourlyStore,
+  putBackup,
+  range,
+} from './counting-store.ts';
 
 const HOLD = 'before 1.37';
 
@@ -21,16 +30,22 @@ const CASES: {
   keep: Partial<KeepPolicy>;
   removed: number[];
 }[] = [
-  { what: 'of any age stays', hours: upTo(5), held: [3, 4], keep: { last: 1 }, removed: [2, 1] },
+  { what: 'of any age stays', hours: range(5), held: [3, 4], keep: { last: 1 }, removed: [2, 1] },
   {
     what: 'goes once it is released',
-    hours: upTo(4),
+    hours: range(4),
     held: [3, 2],
     released: [3],
     keep: { last: 1 },
     removed: [3, 1],
   },
-  { what: 'takes no place among the last', hours: upTo(7), held: [1, 2], keep: { last: 3 }, removed: [6, 5] },
+  {
+    what: 'takes no place among the last',
+    hours: range(7),
+    held: [1, 2],
+    keep: { last: 3 },
+    removed: [6, 5],
+  },
   {
     what: 'of today leaves the only other one of yesterday',
     hours: [0, 1, 5, 30],
@@ -47,14 +62,14 @@ const CASES: {
   },
   {
     what: 'does not count as the oldest',
-    hours: upTo(4),
+    hours: range(4),
     held: [3],
     keep: { last: 1, monthly: 12 },
     removed: [1],
   },
   {
     what: 'takes no place if it was released',
-    hours: upTo(4),
+    hours: range(4),
     held: [1],
     released: [1],
     keep: { last: 2 },
@@ -65,92 +80,92 @@ const CASES: {
 describe('a held backup', () => {
   for (const { what, hours, held, released = [], keep, removed } of CASES) {
     test(what, async () => {
-      await using place = await placeOf(hours);
-      for (const hour of held) put(place.folder, hoursAgo(hour), { hold: HOLD });
+      await using place = await createHourlyStore(hours);
+      for (const hour of held) putBackup(place.folder, hoursAgo(hour), { hold: HOLD });
       for (const hour of released) await release(place.folder, hour);
-      const outdated = await find(place, keep);
-      assert.deepEqual(namesOf(outdated.remove), removed.map(hoursAgo));
+      const outdated = await findOutdatedBackups(place, keep);
+      assert.deepEqual(listNames(outdated.remove), removed.map(hoursAgo));
       assert.deepEqual([outdated.kept, outdated.ignored], [hours.length - removed.length, []]);
       const stillHeld = held.filter((hour) => !released.includes(hour));
-      assert.deepEqual(namesOf(outdated.held).toSorted(), stillHeld.map(hoursAgo).toSorted());
+      assert.deepEqual(listNames(outdated.held).toSorted(), stillHeld.map(hoursAgo).toSorted());
       for (const { reason } of outdated.held) assert.equal(reason, HOLD);
     });
   }
 
   test("a run's own held backup does not count in any retention rule", async () => {
-    await using place = await placeOf(upTo(4));
-    const { remove, kept, held } = await find(place, { last: 1 }, LIMITS, NOW, HOLD);
-    assert.deepEqual(namesOf(remove), [3, 2].map(hoursAgo));
+    await using place = await createHourlyStore(range(4));
+    const { remove, kept, held } = await findOutdatedBackups(place, { last: 1 }, LIMITS, NOW, HOLD);
+    assert.deepEqual(listNames(remove), [3, 2].map(hoursAgo));
     assert.deepEqual([kept, held], [2, [{ name: hoursAgo(0), reason: HOLD }]]);
   });
 
   test('a held backup without a data file is reported, and keeps its manifest until it is released', async () => {
-    await using place = await placeOf(upTo(3));
-    put(place.folder, hoursAgo(2), { hold: HOLD });
+    await using place = await createHourlyStore(range(3));
+    putBackup(place.folder, hoursAgo(2), { hold: HOLD });
     await rm(join(place.folder, hoursAgo(2)));
-    const { remove, kept, held, ignored } = await find(place, { last: 2 });
+    const { remove, kept, held, ignored } = await findOutdatedBackups(place, { last: 2 });
     assert.deepEqual([remove, kept, held], [[], 2, []]);
     const reason = 'its data file is missing (held: before 1.37)';
     assert.deepEqual(ignored, [{ name: toManifestName(hoursAgo(2)), reason }]);
     await release(place.folder, 2);
-    const files = (await find(place, { last: 2 })).remove.flatMap(listBackupFiles);
+    const files = (await findOutdatedBackups(place, { last: 2 })).remove.flatMap(listBackupFiles);
     assert.deepEqual(files, [toManifestName(hoursAgo(2)), toReleaseName(hoursAgo(2))]);
   });
 });
 
 describe('a release file', () => {
   test('a release file is removed with its backup', async () => {
-    await using place = await placeOf(upTo(2));
-    put(place.folder, hoursAgo(1), { hold: HOLD });
+    await using place = await createHourlyStore(range(2));
+    putBackup(place.folder, hoursAgo(1), { hold: HOLD });
     await release(place.folder, 1);
-    const { remove } = await find(place, { last: 1 });
+    const { remove } = await findOutdatedBackups(place, { last: 1 });
     assert.deepEqual(await removeBackups(place.store, remove), { removed: [hoursAgo(1)], failures: [] });
     const left = (await place.store.list()).map(({ name }) => name);
     assert.deepEqual(left, [hoursAgo(0), toManifestName(hoursAgo(0))]);
   });
 
   test('a release file is not a backup, and is removed if it is alone', async () => {
-    await using place = await placeOf([0]);
+    await using place = await createHourlyStore([0]);
     await release(place.folder, 0);
     await release(place.folder, 1);
-    assert.deepEqual(namesOf(await readCatalog(place.store)), [hoursAgo(0)]);
-    const { remove, kept, ignored, stale } = await find(place, { last: 1 });
+    assert.deepEqual(listNames(await readCatalog(place.store)), [hoursAgo(0)]);
+    const { remove, kept, ignored, stale } = await findOutdatedBackups(place, { last: 1 });
     assert.deepEqual([remove, kept, ignored], [[], 1, []]);
     assert.deepEqual(stale.flatMap(listBackupFiles), [toReleaseName(hoursAgo(1))]);
   });
 
   test('a release file does not make a backup with an unusable manifest removable', async () => {
-    await using place = await placeOf(upTo(3));
+    await using place = await createHourlyStore(range(3));
     await writeFile(join(place.folder, toManifestName(hoursAgo(2))), '{');
     await release(place.folder, 2);
-    const { remove, ignored } = await find(place, { last: 2 });
-    assert.deepEqual([remove, namesOf(ignored)], [[], [hoursAgo(2)]]);
+    const { remove, ignored } = await findOutdatedBackups(place, { last: 2 });
+    assert.deepEqual([remove, listNames(ignored)], [[], [hoursAgo(2)]]);
   });
 });
 
 describe('many held backups', () => {
   test('retention skips consecutive held backups in a few steps, and reads no manifest twice', async () => {
-    await using place = await placeOf(upTo(600));
-    for (let hour = 1; hour <= 400; hour += 1) put(place.folder, hoursAgo(hour), { hold: HOLD });
-    const { remove, kept, held } = await find(place, { last: 3 });
+    await using place = await createHourlyStore(range(600));
+    for (let hour = 1; hour <= 400; hour += 1) putBackup(place.folder, hoursAgo(hour), { hold: HOLD });
+    const { remove, kept, held } = await findOutdatedBackups(place, { last: 3 });
     assert.deepEqual([remove.length, kept, held.length], [600 - 403, 403, 400]);
     assert.equal(place.calls.list, 1);
     assert.equal(new Set(place.read).size, place.read.length);
   });
 
   test('many held backups do not prevent the removal of others', async () => {
-    await using place = await placeOf(upTo(100));
-    for (let hour = 20; hour < 90; hour += 1) put(place.folder, hoursAgo(hour), { hold: HOLD });
+    await using place = await createHourlyStore(range(100));
+    for (let hour = 20; hour < 90; hour += 1) putBackup(place.folder, hoursAgo(hour), { hold: HOLD });
     const limits = { ...LIMITS, removals: 10 };
-    for (let run = 0; run < 100 && (await backupsIn(place)).length > 71; run += 1)
-      await removeBackups(place.store, (await find(place, { last: 1 }, limits)).remove);
-    assert.deepEqual(await backupsIn(place), [0, ...upTo(90).slice(20)].map(hoursAgo).toSorted());
+    for (let run = 0; run < 100 && (await listBackups(place)).length > 71; run += 1)
+      await removeBackups(place.store, (await findOutdatedBackups(place, { last: 1 }, limits)).remove);
+    assert.deepEqual(await listBackups(place), [0, ...range(90).slice(20)].map(hoursAgo).toSorted());
   });
 
   test('many held backups cause no reads of manifests that no rule needs', async () => {
-    await using place = await placeOf(upTo(900));
-    for (const hour of [700, 701, 702]) put(place.folder, hoursAgo(hour), { hold: HOLD });
-    const { left } = await find(place, { last: 5 }, { ...LIMITS, removals: 20 });
+    await using place = await createHourlyStore(range(900));
+    for (const hour of [700, 701, 702]) putBackup(place.folder, hoursAgo(hour), { hold: HOLD });
+    const { left } = await findOutdatedBackups(place, { last: 5 }, { ...LIMITS, removals: 20 });
     assert.ok(left > 800, `${left} left`);
     assert.ok(place.calls.readText <= 4 + 20 + 3, `${place.calls.readText} manifests were read`);
   });

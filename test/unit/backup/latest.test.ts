@@ -3,9 +3,9 @@ import { describe, test } from 'node:test';
 import { formatBackupName, type CatalogEntry, readCatalog } from '../../../src/backup/catalog.ts';
 import { findLatest } from '../../../src/backup/validate.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { replaced } from '../../support/stores/file-store.ts';
+import { overrideMethods } from '../../support/stores/file-store.ts';
 import { CLUSTER, putBackup } from '../../support/backups/sample-manifest.ts';
-import { emptyStore } from '../../support/stores/small-store.ts';
+import { createEmptyStore } from '../../support/stores/small-store.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -33,7 +33,7 @@ const getLatestName = (latest: Awaited<ReturnType<typeof findLatestBackup>>): st
 
 describe('the latest backup', () => {
   test('findLatest returns the newest backup, and skips nothing', async () => {
-    await using place = await emptyStore();
+    await using place = await createEmptyStore();
     await putAll(place.store, { 3: CLUSTER.id, 2: CLUSTER.id, 1: CLUSTER.id });
     const latest = await findLatestBackup(place.store);
     assert.equal(getLatestName(latest), nameOf(1));
@@ -41,7 +41,7 @@ describe('the latest backup', () => {
   });
 
   test('findLatest skips a backup without a manifest', async () => {
-    await using place = await emptyStore();
+    await using place = await createEmptyStore();
     await putAll(place.store, { 3: CLUSTER.id });
     await place.store.writeText(nameOf(1), 'without a manifest');
     const latest = await findLatestBackup(place.store);
@@ -54,7 +54,7 @@ describe('the latest backup', () => {
   });
 
   test('findLatest accepts a backup dated up to ten minutes in the future', async () => {
-    await using place = await emptyStore();
+    await using place = await createEmptyStore();
     await putAll(place.store, { 3: CLUSTER.id, [-9 / 60]: CLUSTER.id, [-11 / 60]: CLUSTER.id });
     const latest = await findLatestBackup(place.store);
     assert.equal(getLatestName(latest), nameOf(-9 / 60));
@@ -66,7 +66,7 @@ describe('the latest backup', () => {
   });
 
   test('findLatest finds nothing if all backups are dated in the future', async () => {
-    await using place = await emptyStore();
+    await using place = await createEmptyStore();
     await putAll(place.store, { [-3]: CLUSTER.id });
     assert.equal((await findLatestBackup(place.store)).kind, 'none');
   });
@@ -86,13 +86,13 @@ describe('findLatest among 10,000 backups', () => {
 
   /** Looks for the latest, and counts the manifests that were read for it. */
   async function countReads(text: (name: string) => Promise<string | undefined>) {
-    await using place = await emptyStore();
+    await using place = await createEmptyStore();
     let reads = 0;
     const readText = (name: string): Promise<string | undefined> => {
       reads += 1;
       return text(name);
     };
-    const store = replaced(place.store, { readText });
+    const store = overrideMethods(place.store, { readText });
     const latest = await findLatest({ store, cluster: CLUSTER.name }, entries, NOW);
     return { latest, reads };
   }
@@ -104,7 +104,7 @@ describe('findLatest among 10,000 backups', () => {
   });
 
   test('findLatest skips 10,000 manifests without data files, and finds the good backup before them', async () => {
-    await using place = await emptyStore();
+    await using place = await createEmptyStore();
     await putBackup(place.store, nameOf(60_000));
     const alone = entries.map((entry) => ({ ...entry, storedSize: undefined }));
     const repository = { store: place.store, cluster: CLUSTER.name };
@@ -113,7 +113,7 @@ describe('findLatest among 10,000 backups', () => {
   });
 
   test('findLatest reads only the newest of 10,000 good backups', async () => {
-    await using place = await emptyStore();
+    await using place = await createEmptyStore();
     for (let hours = 0; hours < 60; hours += 1) await putBackup(place.store, nameOf(hours));
     const { latest, reads } = await countReads((name) => place.store.readText(name));
     assert.equal(getLatestName(latest), nameOf(0));

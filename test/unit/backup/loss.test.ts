@@ -4,11 +4,11 @@ import { readCatalog } from '../../../src/backup/catalog.ts';
 import { describeLoss, findPrevious } from '../../../src/backup/loss.ts';
 import type { Manifest } from '../../../src/backup/manifest.ts';
 import { StoreError } from '../../../src/storage/store.ts';
-import { CLUSTER, putBackup, sampleManifest } from '../../support/backups/sample-manifest.ts';
-import { fileStore } from '../../support/stores/file-store.ts';
+import { CLUSTER, putBackup, buildManifest } from '../../support/backups/sample-manifest.ts';
+import { openFileStore } from '../../support/stores/file-store.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
-const BEFORE = sampleManifest({ keys: 5000, keysWithoutLease: 600, revision: 9000, raftAppliedIndex: 9500 });
+const BEFORE = buildManifest({ keys: 5000, keysWithoutLease: 600, revision: 9000, raftAppliedIndex: 9500 });
 const LATER = { revision: 9100, raftAppliedIndex: 9700 };
 const CLOCK = Date.parse(BEFORE.startedAt);
 const RESTORED = { revision: CLOCK - 5000, raftAppliedIndex: 20 };
@@ -90,7 +90,7 @@ for (const [name, isLoss, before, after, threshold = 0.5] of CASES)
 
 test('the previous backup is the newest earlier one of the same ID that was compared itself', async (t) => {
   await using folder = await scratchFolder('store');
-  const store = fileStore({ directory: folder.path, cluster: CLUSTER.name });
+  const store = openFileStore({ directory: folder.path, cluster: CLUSTER.name });
   await store.prepare();
   const find = async () =>
     (await findPrevious({ store, cluster: CLUSTER.name }, await readCatalog(store), BEFORE, true))?.entry

@@ -3,10 +3,10 @@ import { describe, test } from 'node:test';
 import { MAX_STRING_LENGTH } from '../../../src/backup/fields.ts';
 import { formatManifest, parseManifest } from '../../../src/backup/manifest.ts';
 import { sumFigures } from '../../../src/bolt/usage/usage.ts';
-import { sampleManifest } from '../../support/backups/sample-manifest.ts';
+import { buildManifest } from '../../support/backups/sample-manifest.ts';
 
 test('parseManifest reads what formatManifest wrote', () => {
-  const manifest = sampleManifest();
+  const manifest = buildManifest();
   assert.deepEqual(parseManifest(formatManifest(manifest)), { ok: true, value: manifest });
 });
 
@@ -19,29 +19,29 @@ test('the usage in a manifest round-trips with any key', () => {
     largest: [{ key: `/registry/pods/${'x'.repeat(1009)}`, bytes: 2 ** 33 }],
     mostRevised: [{ key: '\u0000\u001b[2J\u202e\udcff', revisions: 3 }],
   };
-  const manifest = sampleManifest({ usage });
+  const manifest = buildManifest({ usage });
   assert.deepEqual(parseManifest(formatManifest(manifest)), { ok: true, value: manifest });
 });
 
 test('the optional fields of a manifest may be missing', () => {
-  const { hashKV: _hash, node: _node, ...manifest } = sampleManifest();
+  const { hashKV: _hash, node: _node, ...manifest } = buildManifest();
   assert.deepEqual(parseManifest(formatManifest(manifest)), { ok: true, value: manifest });
 });
 
 test('a manifest is indented, and ends with a line feed', () => {
-  const text = formatManifest(sampleManifest());
+  const text = formatManifest(buildManifest());
   assert.match(text, /^\{\n {2}"format": 1,\n/);
   assert.ok(text.endsWith('}\n'));
 });
 
 test('parseManifest accepts fields of a later version', () => {
-  const text = JSON.stringify({ ...sampleManifest(), drilledAt: '2027-01-01T00:00:00Z' });
-  assert.deepEqual(parseManifest(text), { ok: true, value: sampleManifest() });
+  const text = JSON.stringify({ ...buildManifest(), drilledAt: '2027-01-01T00:00:00Z' });
+  assert.deepEqual(parseManifest(text), { ok: true, value: buildManifest() });
 });
 
 /** The sample with the field at `path` set to `value`, or left out. */
 function changed(path: string, value?: unknown): string {
-  const manifest: Record<string, unknown> = { ...sampleManifest() };
+  const manifest: Record<string, unknown> = { ...buildManifest() };
   const [first = '', second] = path.split('.');
   if (second === undefined) manifest[first] = value;
   else manifest[first] = { ...Object(manifest[first]), [second]: value };
@@ -90,7 +90,7 @@ for (const [path, value, problem] of BROKEN) {
 }
 
 test('parseManifest refuses anything but a JSON object', () => {
-  const cut = formatManifest(sampleManifest()).slice(0, 100);
+  const cut = formatManifest(buildManifest()).slice(0, 100);
   for (const text of ['', 'bytes', cut, '\0\0\0']) {
     assert.deepEqual(parseManifest(text), { ok: false, problem: 'it is not JSON' });
   }
@@ -100,7 +100,7 @@ test('parseManifest refuses anything but a JSON object', () => {
 });
 
 test('names from Object.prototype are not manifest fields', () => {
-  const { name: _name, ...rest } = sampleManifest();
+  const { name: _name, ...rest } = buildManifest();
   const text = JSON.stringify(rest).replace('{', '{"__proto__":{"name":"20260305T021500Z-4711.db.zst"},');
   assert.deepEqual(parseManifest(text), { ok: false, problem: '"name" is missing' });
 });
@@ -109,7 +109,7 @@ test('parseManifest accepts a compression that this version cannot read', () => 
   const compression = 'gzip';
   assert.deepEqual(parseManifest(changed('compression', compression)), {
     ok: true,
-    value: sampleManifest({ compression }),
+    value: buildManifest({ compression }),
   });
 });
 
@@ -141,7 +141,7 @@ describe('an oversized manifest', () => {
   }
 
   test('formatManifest truncates oversized fields, so that the manifest can be read again', () => {
-    const manifest = sampleManifest({
+    const manifest = buildManifest({
       member: { id: '1', name: long },
       etcdVersion: long,
       node: long,
@@ -169,7 +169,7 @@ describe('an oversized manifest', () => {
         largest: sixty.map((at) => ({ key: name(at), bytes: at })),
         mostRevised: sixty.map((at) => ({ key: name(at), revisions: at })),
       };
-      const text = formatManifest(sampleManifest({ usage }));
+      const text = formatManifest(buildManifest({ usage }));
       assert.ok(Buffer.byteLength(text) < 2 ** 18, `${Buffer.byteLength(text)} bytes`);
       const read = parseManifest(text);
       assert.ok(read.ok, JSON.stringify(read));

@@ -5,12 +5,12 @@ import { test } from 'node:test';
 import { toManifestName } from '../../../src/backup/catalog.ts';
 import { removeBackups } from '../../../src/backup/prune.ts';
 import { Interrupted } from '../../../src/errors.ts';
-import { replaced } from '../../support/stores/file-store.ts';
+import { overrideMethods } from '../../support/stores/file-store.ts';
 import { CLUSTER, putBackup } from '../../support/backups/sample-manifest.ts';
-import { emptyStore, FIRST, readBackups, SECOND } from '../../support/stores/small-store.ts';
+import { createEmptyStore, FIRST, readBackups, SECOND } from '../../support/stores/small-store.ts';
 
 test('pruning removes what it is given and nothing else', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   await putBackup(place.store, FIRST);
   await putBackup(place.store, SECOND);
   await writeFile(join(place.folder, 'notes.txt'), 'mine');
@@ -23,7 +23,7 @@ test('pruning removes what it is given and nothing else', async () => {
 });
 
 test('a backup that cannot be removed keeps its manifest, is reported, and does not block the others', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   await putBackup(place.store, FIRST);
   await putBackup(place.store, SECOND);
   const { backups } = await readBackups(place.store, CLUSTER);
@@ -40,7 +40,7 @@ test('a backup that cannot be removed keeps its manifest, is reported, and does 
 });
 
 test('a backup that is already gone counts as removed', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   await putBackup(place.store, FIRST);
   const { backups } = await readBackups(place.store, CLUSTER);
   await removeBackups(place.store, backups);
@@ -48,11 +48,11 @@ test('a backup that is already gone counts as removed', async () => {
 });
 
 test('an aborted run stops pruning immediately', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   await putBackup(place.store, FIRST);
   await putBackup(place.store, SECOND);
   const { backups } = await readBackups(place.store, CLUSTER);
   const end = new Interrupted('SIGTERM');
-  const ending = replaced(place.store, { remove: () => Promise.reject(end) });
+  const ending = overrideMethods(place.store, { remove: () => Promise.reject(end) });
   await assert.rejects(removeBackups(ending, backups), end);
 });

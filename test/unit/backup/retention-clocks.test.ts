@@ -4,13 +4,13 @@ import { describe, test } from 'node:test';
 import type { CatalogEntry } from '../../../src/backup/catalog.ts';
 import { selectForRemoval, selectRemnants } from '../../../src/backup/retention.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
-import { backup, daysUpTo, NONE, namesOf, select, times } from './dated.ts';
+import { fakeBackup, fakeDailyBackups, KEEP_NONE, listNames, select, listTimes } from './dated-backups.ts';
 
-const week = () => daysUpTo('2026-03-08', 7);
+const week = () => fakeDailyBackups('2026-03-08', 7);
 
 /** One run: its backup is made and the policy applied, by a clock that may be wrong. */
 function night(store: CatalogEntry[], clock: string, keep: Partial<KeepPolicy>) {
-  const own = backup(clock);
+  const own = fakeBackup(clock);
   const all = [...store, own];
   const selection = select(all, keep, { now: own.at, own: own.name });
   return { own, selection, left: selection.kept };
@@ -21,16 +21,20 @@ describe('retention with wrong clocks', () => {
     const backups = week();
     const { selection, own } = night(backups, '2026-03-05T12:00', { last: 2 });
     const later = backups.slice(4);
-    assert.deepEqual(selection.future, namesOf(later));
+    assert.deepEqual(selection.future, listNames(later));
     assert.ok(later.every((one) => selection.kept.includes(one) && !selection.counted.includes(one.name)));
-    assert.deepEqual(times(selection.remove), ['2026-03-02T11:00', '2026-03-03T11:00', '2026-03-04T11:00']);
+    assert.deepEqual(listTimes(selection.remove), [
+      '2026-03-02T11:00',
+      '2026-03-03T11:00',
+      '2026-03-04T11:00',
+    ]);
     assert.ok(selection.kept.includes(own));
   });
 
   test('a clock that was a day ahead once costs no real day its backup', () => {
     const wrong = night(week(), '2026-03-10T11:00', { last: 7 }); // it is the 9th
     assert.deepEqual(
-      times(wrong.selection.remove),
+      listTimes(wrong.selection.remove),
       ['2026-03-02T11:00'],
       'as the right clock would have done',
     );
@@ -44,7 +48,7 @@ describe('retention with wrong clocks', () => {
 
   test("with a clock that is a day behind, newer backups and the run's own backup stay", () => {
     const { selection, own } = night(week(), '2026-03-07T12:00', { last: 3 });
-    assert.deepEqual(times(selection.kept), [
+    assert.deepEqual(listTimes(selection.kept), [
       '2026-03-06T11:00',
       '2026-03-07T11:00',
       '2026-03-07T12:00',
@@ -69,7 +73,7 @@ describe('retention with wrong clocks', () => {
     const own = backups[6]?.name ?? '';
     const selection = select(backups, { last: 1 }, { now: new Date('2026-03-05T12:00Z'), own });
     assert.deepEqual(selection.counted, [own]);
-    assert.ok(namesOf(selection.kept).includes(own));
+    assert.ok(listNames(selection.kept).includes(own));
     assert.ok(!selection.future.includes(own));
   });
 
@@ -85,17 +89,17 @@ describe('retention with wrong clocks', () => {
 /** Backups of the last sixty days, at noon and at midnight. */
 const some = (count: number) =>
   Array.from({ length: count }, () =>
-    backup(new Date(Date.UTC(2026, 2, 10) - randomInt(120) * 12 * 3_600_000).toISOString().slice(0, 16)),
+    fakeBackup(new Date(Date.UTC(2026, 2, 10) - randomInt(120) * 12 * 3_600_000).toISOString().slice(0, 16)),
   );
 
 describe('remnants', () => {
-  const retention = { keep: { ...NONE, last: 3 }, now: new Date('2026-03-09T00:00Z'), own: '' };
+  const retention = { keep: { ...KEEP_NONE, last: 3 }, now: new Date('2026-03-09T00:00Z'), own: '' };
 
   test('a remnant is removed only if its backup would be, and displaces no backup', () => {
-    const backups = daysUpTo('2026-03-08', 3);
-    const old = backup('2026-03-01');
-    const recent = backup('2026-03-08T12:00');
-    const future = backup('2026-03-10');
+    const backups = fakeDailyBackups('2026-03-08', 3);
+    const old = fakeBackup('2026-03-01');
+    const recent = fakeBackup('2026-03-08T12:00');
+    const future = fakeBackup('2026-03-10');
     assert.deepEqual(selectRemnants(backups, [old, recent, future], retention), [old]);
     assert.deepEqual(selectForRemoval(backups, retention).remove, []);
   });
@@ -111,16 +115,19 @@ describe('remnants', () => {
     for (let round = 0; round < 200; round += 1) {
       const backups = some(randomInt(30));
       const remnants = some(10);
-      const keep = { ...NONE, ...rules[round % rules.length] };
+      const keep = { ...KEEP_NONE, ...rules[round % rules.length] };
       const expected = remnants.filter((one) =>
         selectForRemoval([...backups, one], { ...retention, keep }).remove.includes(one),
       );
-      assert.deepEqual(namesOf(selectRemnants(backups, remnants, { ...retention, keep })), namesOf(expected));
+      assert.deepEqual(
+        listNames(selectRemnants(backups, remnants, { ...retention, keep })),
+        listNames(expected),
+      );
     }
   });
 
   test('remnants are kept if all rules are 0', () => {
-    const remnants = [backup('2026-03-01')];
-    assert.deepEqual(selectRemnants([], remnants, { ...retention, keep: NONE }), []);
+    const remnants = [fakeBackup('2026-03-01')];
+    assert.deepEqual(selectRemnants([], remnants, { ...retention, keep: KEEP_NONE }), []);
   });
 });

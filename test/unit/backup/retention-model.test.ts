@@ -4,9 +4,9 @@ import { parseBackupName } from '../../../src/backup/catalog.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
 import { FileStore } from '../../../src/storage/file/store.ts';
 import { StoreError } from '../../../src/storage/store.ts';
-import { type Random, seeded } from '../../support/util/random.ts';
+import { type Random, createRandom } from '../../support/util/random.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { RetentionSite } from './retention-setup.ts';
+import { RetentionFixture } from './retention-setup.ts';
 
 const MINUTE = 60_000;
 const DAY = 24 * 60 * MINUTE;
@@ -15,11 +15,11 @@ const MAX_RESCUES = 3;
 const SEEDS = Number(process.env.RETENTION_SEEDS ?? 8);
 const EVENTS = 40;
 
-async function startSite(t: TestContext, rules: Record<string, string>): Promise<RetentionSite> {
+async function startSite(t: TestContext, rules: Record<string, string>): Promise<RetentionFixture> {
   t.mock.timers.enable({ apis: ['Date'], now: Date.parse('2026-12-20T02:17:00Z') });
   const scratch = await scratchFolder('retention', '/dev/shm');
   t.after(() => scratch[Symbol.asyncDispose]());
-  return new RetentionSite(scratch.path, rules);
+  return new RetentionFixture(scratch.path, rules);
 }
 
 function toMonday(name: string): string {
@@ -54,7 +54,7 @@ function drawRules(random: Random, prefix: string): Record<string, string> {
 
 for (let seed = 1; seed <= SEEDS; seed += 1) {
   test(`any sequence of events loses no backup that is to be kept, and both stores stay bounded: seed ${seed}`, async (t) => {
-    const random = seeded(seed);
+    const random = createRandom(seed);
     const site = await startSite(t, {
       ...drawRules(random, 'BACKUP_KEEP_'),
       ...drawRules(random, 'BACKUP_COPY_KEEP_'),
@@ -158,7 +158,7 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
 
 for (let seed = 1; seed <= SEEDS / 2; seed += 1) {
   test(`each store keeps its last backup from before a loss, and at most four of them: seed ${seed}`, async (t) => {
-    const random = seeded(seed);
+    const random = createRandom(seed);
     const site = await startSite(t, {
       ...drawRules(random, 'BACKUP_KEEP_'),
       ...drawRules(random, 'BACKUP_COPY_KEEP_'),

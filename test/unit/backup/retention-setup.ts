@@ -11,8 +11,8 @@ import { compareWithPrevious } from '../../../src/run/steps/backup/compare.ts';
 import { copyToSecondStore } from '../../../src/run/steps/copy.ts';
 import { RunRecorder } from '../../../src/run/recorder.ts';
 import { prune } from '../../../src/run/steps/prune.ts';
-import { fileStore, never } from '../../support/stores/file-store.ts';
-import { agreeingWith, CLUSTER, sampleManifest } from '../../support/backups/sample-manifest.ts';
+import { openFileStore, neverAbort } from '../../support/stores/file-store.ts';
+import { deriveNameFields, CLUSTER, buildManifest } from '../../support/backups/sample-manifest.ts';
 
 const DATA = 'bytes';
 const STORED = { size: DATA.length, sha256: createHash('sha256').update(DATA).digest('hex') };
@@ -24,7 +24,7 @@ const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 const partial = (value: object): never => value as never;
 
 /** Nodes with a first store each, and a shared second store. Runs the job's own code for pruning, releasing and copying. */
-export class RetentionSite {
+export class RetentionFixture {
   isCopyDown = false;
   isFull = false;
   revision = 0;
@@ -63,8 +63,8 @@ export class RetentionSite {
   async run(node: string, kind: Pick<Manifest, 'hold' | 'rescue'> = {}): Promise<string> {
     this.revision += 1;
     const name = formatBackupName({ at: new Date(), revision: this.revision, compression: 'zstd' });
-    const manifest = sampleManifest({
-      ...agreeingWith(name),
+    const manifest = buildManifest({
+      ...deriveNameFields(name),
       stored: STORED,
       keysWithoutLease: this.keys,
       ...kind,
@@ -75,8 +75,8 @@ export class RetentionSite {
     const cluster = { alarms, leaderId: '1', hashes: { kind: 'agreed' } };
     const config = this.config(node);
     const recorder = new RunRecorder('0.0.0', new Date(), partial(log));
-    const context = { log, recorder, signal: never(), isRescue: kind.rescue === true };
-    const store = fileStore({ directory: join(this.root, node), cluster: CLUSTER.name });
+    const context = { log, recorder, signal: neverAbort(), isRescue: kind.rescue === true };
+    const store = openFileStore({ directory: join(this.root, node), cluster: CLUSTER.name });
     const run = {
       ...context,
       config,
@@ -103,7 +103,13 @@ export class RetentionSite {
   copy = (node: string) => copyCommand(partial({ names: [] }), this.context(node));
 
   private context(node: string): Parameters<typeof releaseBackups>[1] {
-    return partial({ env: this.env(node), signal: never(), print: ignore, note: ignore, version: '0.0.0' });
+    return partial({
+      env: this.env(node),
+      signal: neverAbort(),
+      print: ignore,
+      note: ignore,
+      version: '0.0.0',
+    });
   }
 
   private env(node: string): Record<string, string> {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { loadConfig } from '../../../src/config/config.ts';
-import { backup, daysUpTo, keptOf, namesOf, select } from './dated.ts';
+import { fakeBackup, fakeDailyBackups, listKeptTimes, listNames, select } from './dated-backups.ts';
 
 test('by default seven runs by hand in an afternoon do not delete the backups of the week before', () => {
-  const week = daysUpTo('2026-03-04', 7);
-  const byHand = Array.from({ length: 7 }, (_, index) => backup(`2026-03-05T15:1${index}`));
+  const week = fakeDailyBackups('2026-03-04', 7);
+  const byHand = Array.from({ length: 7 }, (_, index) => fakeBackup(`2026-03-05T15:1${index}`));
   const { keep } = loadConfig({}).backup;
-  assert.deepEqual(keptOf([...week, ...byHand], keep), [
+  assert.deepEqual(listKeptTimes([...week, ...byHand], keep), [
     '2026-02-26T11:00', // the first of two weeks, and the rule on weeks wants four
     ...['27', '28'].map((day) => `2026-02-${day}T11:00`),
     ...['01', '02', '03', '04'].map((day) => `2026-03-${day}T11:00`),
@@ -17,24 +17,24 @@ test('by default seven runs by hand in an afternoon do not delete the backups of
 
 describe('the retention rules', () => {
   test('the rule last keeps the newest backups, however close together', () => {
-    const backups = ['2026-03-05T02:15', '2026-03-05T02:16', '2026-03-05T02:17'].map(backup);
-    assert.deepEqual(keptOf(backups, { last: 2 }), ['2026-03-05T02:16', '2026-03-05T02:17']);
+    const backups = ['2026-03-05T02:15', '2026-03-05T02:16', '2026-03-05T02:17'].map(fakeBackup);
+    assert.deepEqual(listKeptTimes(backups, { last: 2 }), ['2026-03-05T02:16', '2026-03-05T02:17']);
   });
 
   test('the rule daily keeps the newest backup of a day, and does not count days without one', () => {
     const backups = ['2026-03-01T01:00', '2026-03-01T23:59', '2026-03-04T00:00', '2026-03-04T12:00'].map(
-      backup,
+      fakeBackup,
     );
-    assert.deepEqual(keptOf([backup('2026-02-01T00:00'), ...backups], { daily: 2 }), [
+    assert.deepEqual(listKeptTimes([fakeBackup('2026-02-01T00:00'), ...backups], { daily: 2 }), [
       '2026-03-01T23:59',
       '2026-03-04T12:00',
     ]);
   });
 
   test('with backups on twelve Sundays, daily 4 keeps the last four', () => {
-    const sundays = daysUpTo('2019-11-17', 78).filter(({ at }) => at.getUTCDay() === 0);
+    const sundays = fakeDailyBackups('2019-11-17', 78).filter(({ at }) => at.getUTCDay() === 0);
     assert.equal(sundays.length, 12);
-    assert.deepEqual(keptOf(sundays, { daily: 4 }), [
+    assert.deepEqual(listKeptTimes(sundays, { daily: 4 }), [
       '2019-10-27T11:00',
       '2019-11-03T11:00',
       '2019-11-10T11:00',
@@ -43,8 +43,8 @@ describe('the retention rules', () => {
   });
 
   test('with years of daily backups, daily 7, weekly 5 and monthly 12 keep what any of them keeps', () => {
-    const backups = daysUpTo('2026-03-04', 1200); // a Wednesday
-    const kept = keptOf(backups, { daily: 7, weekly: 5, monthly: 12 });
+    const backups = fakeDailyBackups('2026-03-04', 1200); // a Wednesday
+    const kept = listKeptTimes(backups, { daily: 7, weekly: 5, monthly: 12 });
     const days = [
       '2026-02-26',
       '2026-02-27',
@@ -66,9 +66,9 @@ describe('the retention rules', () => {
   test('retention weeks run from Monday to Sunday over New Year: 2020 has a week 53', () => {
     // Monday 28 December 2020 to Sunday 3 January 2021 is one ISO week.
     const backups = ['2020-12-27', '2020-12-28', '2020-12-31', '2021-01-01', '2021-01-03', '2021-01-04'].map(
-      backup,
+      fakeBackup,
     );
-    assert.deepEqual(keptOf([backup('2020-12-01'), ...backups], { weekly: 3 }), [
+    assert.deepEqual(listKeptTimes([fakeBackup('2020-12-01'), ...backups], { weekly: 3 }), [
       '2020-12-27T11:00',
       '2021-01-03T11:00',
       '2021-01-04T11:00',
@@ -77,23 +77,23 @@ describe('the retention rules', () => {
 
   test('the last days of December may be in retention week 1 of the next year', () => {
     // Monday 30 December 2024 belongs to week 1 of 2025; so does Sunday 5 January.
-    const backups = ['2024-12-29', '2024-12-30', '2025-01-05'].map(backup);
-    assert.deepEqual(keptOf([backup('2024-12-01'), ...backups], { weekly: 2 }), [
+    const backups = ['2024-12-29', '2024-12-30', '2025-01-05'].map(fakeBackup);
+    assert.deepEqual(listKeptTimes([fakeBackup('2024-12-01'), ...backups], { weekly: 2 }), [
       '2024-12-29T11:00',
       '2025-01-05T11:00',
     ]);
   });
 
   test('the same week number in different years is two retention weeks', () => {
-    const backups = ['2025-01-01', '2025-03-05', '2026-03-04'].map(backup); // both in a week 10
-    assert.deepEqual(keptOf(backups, { weekly: 2 }), ['2025-03-05T11:00', '2026-03-04T11:00']);
+    const backups = ['2025-01-01', '2025-03-05', '2026-03-04'].map(fakeBackup); // both in a week 10
+    assert.deepEqual(listKeptTimes(backups, { weekly: 2 }), ['2025-03-05T11:00', '2026-03-04T11:00']);
   });
 
   test('retention months are divided at midnight UTC, and differ between years', () => {
     const backups = ['2025-02-10T00:00', '2026-01-31T23:59', '2026-02-01T00:00', '2026-02-28T23:59'].map(
-      backup,
+      fakeBackup,
     );
-    assert.deepEqual(keptOf([backup('2025-01-01T00:00'), ...backups], { monthly: 3 }), [
+    assert.deepEqual(listKeptTimes([fakeBackup('2025-01-01T00:00'), ...backups], { monthly: 3 }), [
       '2025-02-10T00:00',
       '2026-01-31T23:59',
       '2026-02-28T23:59',
@@ -101,17 +101,17 @@ describe('the retention rules', () => {
   });
 
   test('a retention rule that has not found enough backups keeps the oldest one too', () => {
-    const backups = ['2026-03-01T01:00', '2026-03-01T02:00', '2026-03-01T03:00'].map(backup);
-    assert.deepEqual(keptOf(backups, { daily: 2 }), ['2026-03-01T01:00', '2026-03-01T03:00']);
-    assert.deepEqual(keptOf(backups, { daily: 1 }), ['2026-03-01T03:00']);
+    const backups = ['2026-03-01T01:00', '2026-03-01T02:00', '2026-03-01T03:00'].map(fakeBackup);
+    assert.deepEqual(listKeptTimes(backups, { daily: 2 }), ['2026-03-01T01:00', '2026-03-01T03:00']);
+    assert.deepEqual(listKeptTimes(backups, { daily: 1 }), ['2026-03-01T03:00']);
   });
 
   test('retention keeps everything if all rules are 0', () => {
-    assert.equal(keptOf(daysUpTo('2026-03-04', 40), {}).length, 40);
+    assert.equal(listKeptTimes(fakeDailyBackups('2026-03-04', 40), {}).length, 40);
   });
 
   test('retention counts a backup once however many rules keep it, and removes the oldest first', () => {
-    const backups = daysUpTo('2026-03-04', 5);
+    const backups = fakeDailyBackups('2026-03-04', 5);
     const own = backups[4]?.name ?? '';
     const { kept, counted, remove, future } = select(
       backups,
@@ -119,21 +119,24 @@ describe('the retention rules', () => {
       { now: new Date('2026-03-04T12:00Z'), own },
     );
     assert.deepEqual(kept, backups.slice(3));
-    assert.deepEqual(counted, namesOf(kept));
+    assert.deepEqual(counted, listNames(kept));
     assert.deepEqual(remove, backups.slice(0, 3));
     assert.deepEqual(future, []);
   });
 
   test('retention does not depend on the order of the list, and does not change the list', () => {
-    const backups = daysUpTo('2026-03-04', 20);
+    const backups = fakeDailyBackups('2026-03-04', 20);
     const shuffled = backups.toSorted((a, b) => a.name.slice(6).localeCompare(b.name.slice(6)));
     const before = [...shuffled];
-    assert.deepEqual(keptOf(shuffled, { daily: 3, weekly: 2 }), keptOf(backups, { daily: 3, weekly: 2 }));
+    assert.deepEqual(
+      listKeptTimes(shuffled, { daily: 3, weekly: 2 }),
+      listKeptTimes(backups, { daily: 3, weekly: 2 }),
+    );
     assert.deepEqual(shuffled, before);
   });
 
   test('of two backups of the same second, the one with the higher revision is newer', () => {
-    const [first, second] = [backup('2026-03-05T02:15', 99), backup('2026-03-05T02:15', 100)];
+    const [first, second] = [fakeBackup('2026-03-05T02:15', 99), fakeBackup('2026-03-05T02:15', 100)];
     const { remove } = select([second, first], { last: 1 }, { now: second.at });
     assert.deepEqual(remove, [first]);
   });

@@ -7,10 +7,21 @@ import { type Bounds, digestStored, verifyStored } from '../../../src/backup/ver
 import { writeSnapshot } from '../../../src/backup/write.ts';
 import type { PendingFile } from '../../../src/storage/store.ts';
 import { type Chunks, type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
-import { flipped, inParts, placesIn, sha256, snapshotOf, streamOf } from '../../support/util/chunks.ts';
-import { collect, failsWith, MIB, NAME, never } from '../../support/stores/file-store.ts';
-import { assertNothingOpenBelow, type Place, readyStore } from '../../support/stores/scratch-store.ts';
-import { FORMS, type Form, NONE, ZSTD } from './forms.ts';
+import {
+  flipBit,
+  splitRandomly,
+  sampleOffsets,
+  sha256,
+  fakeSnapshot,
+  toStream,
+} from '../../support/util/chunks.ts';
+import { collect, isBackupFailure, MIB, NAME, neverAbort } from '../../support/stores/file-store.ts';
+import {
+  assertNoOpenFiles,
+  type ScratchStore,
+  createPreparedStore,
+} from '../../support/stores/scratch-store.ts';
+import { FORMATS, type Format, NONE, ZSTD } from './formats.ts';
 
 /** No bounds. */
 const ANY: Bounds = {
@@ -22,7 +33,7 @@ const ANY: Bounds = {
 const hex = (bytes: Buffer): string => bytes.toString('hex');
 
 interface Stored {
-  place: Place;
+  place: ScratchStore;
   pending: PendingFile;
   /** The path of the file until it is published. */
   path: string;
@@ -30,12 +41,12 @@ interface Stored {
 }
 
 /** Writes the snapshot to a real store, as a backup does, and stops before the read-back. */
-async function store(snapshot: Buffer, encoding: Form): Promise<Stored> {
-  const place = await readyStore();
+async function store(snapshot: Buffer, encoding: Format): Promise<Stored> {
+  const place = await createPreparedStore();
   const pending = await place.store.create(NAME);
-  const written = await writeSnapshot(streamOf(...inParts(snapshot, 2 * MIB)), encoding, pending, {
+  const written = await writeSnapshot(toStream(...splitRandomly(snapshot, 2 * MIB)), encoding, pending, {
     announcedBytes: snapshot.length - 32,
-    signal: never(),
+    signal: neverAbort(),
     onChunk: () => undefined,
   });
   await pending.flush();
@@ -44,22 +55,22 @@ async function store(snapshot: Buffer, encoding: Form): Promise<Stored> {
 }
 
 // Reading back without compression is no different where it is encrypted.
-for (const [form, encoding] of FORMS.filter(([name]) => name !== 'none and age')) {
+for (const [form, encoding] of FORMATS.filter(([name]) => name !== 'none and age')) {
   describe(`a backup that is stored with ${form}`, () => {
-    const snapshot = snapshotOf(3);
+    const snapshot = fakeSnapshot(3);
 
     for (const sectors of [3, 4, 2047, 2048, 5000]) {
       test(`read-back verifies a backup of ${sectors} sectors (${form})`, async () => {
-        const { place, pending, path, written } = await store(snapshotOf(sectors), encoding);
+        const { place, pending, path, written } = await store(fakeSnapshot(sectors), encoding);
         await using _ = place;
         const file = await readFile(path);
         for (const time of ['first', 'second']) {
-          const { proof, stored } = await verifyStored(pending, written, never());
+          const { proof, stored } = await verifyStored(pending, written, neverAbort());
           assert.ok(proof, time);
           assert.deepEqual(stored, { size: file.length, sha256: hex(sha256(file)) });
         }
         await pending.discard();
-        await assertNothingOpenBelow(place.folder);
+        await assertNoOpenFiles(place.folder);
       });
     }
 
@@ -67,21 +78,29 @@ for (const [form, encoding] of FORMS.filter(([name]) => name !== 'none and age')
       const { place, pending, path, written } = await store(snapshot, encoding);
       await using _ = place;
       const file = await readFile(path);
-      for (const at of placesIn(file.length)) {
-        await writeFile(path, flipped(file, at * 8 + (at % 8)));
-        await assert.rejects(verifyStored(pending, written, never()), failsWith(/./), `byte ${at}`);
+      for (const at of sampleOffsets(file.length)) {
+        await writeFile(path, flipBit(file, at * 8 + (at % 8)));
+        await assert.rejects(
+          verifyStored(pending, written, neverAbort()),
+          isBackupFailure(/./),
+          `byte ${at}`,
+        );
       }
       await writeFile(path, file);
-      assert.ok(await verifyStored(pending, written, never()), 'the file itself is whole');
+      assert.ok(await verifyStored(pending, written, neverAbort()), 'the file itself is whole');
       await pending.discard();
     });
 
     test(`read-back refuses a file that is truncated anywhere (${form})`, async () => {
       const { place, pending, path, written } = await store(snapshot, encoding);
       await using _ = place;
-      for (const length of placesIn(written.stored.size).toReversed()) {
+      for (const length of sampleOffsets(written.stored.size).toReversed()) {
         await truncate(path, length);
-        await assert.rejects(verifyStored(pending, written, never()), failsWith(/./), `${length} bytes`);
+        await assert.rejects(
+          verifyStored(pending, written, neverAbort()),
+          isBackupFailure(/./),
+          `${length} bytes`,
+        );
       }
       await pending.discard();
     });
@@ -108,7 +127,7 @@ for (const [form, encoding] of FORMS.filter(([name]) => name !== 'none and age')
         const { place, pending, path, written } = await store(snapshot, encoding);
         await using _ = place;
         await writeFile(path, await of(await readFile(path)));
-        await assert.rejects(verifyStored(pending, written, never()), failsWith(refusal));
+        await assert.rejects(verifyStored(pending, written, neverAbort()), isBackupFailure(refusal));
         await pending.discard();
       });
     }
@@ -124,8 +143,8 @@ for (const [form, encoding] of FORMS.filter(([name]) => name !== 'none and age')
       ];
       for (const claim of wrong) {
         await assert.rejects(
-          verifyStored(pending, claim, never()),
-          failsWith(/reads back differently/, /The store damages data/),
+          verifyStored(pending, claim, neverAbort()),
+          isBackupFailure(/reads back differently/, /The store damages data/),
         );
       }
       await pending.discard();
@@ -136,14 +155,14 @@ for (const [form, encoding] of FORMS.filter(([name]) => name !== 'none and age')
       await using _ = place;
       await unlink(path);
       await assert.rejects(
-        verifyStored(pending, written, never()),
-        failsWith(/could not read .*it does not exist/),
+        verifyStored(pending, written, neverAbort()),
+        isBackupFailure(/could not read .*it does not exist/),
       );
       await pending.discard();
     });
 
     test(`an aborted read-back verifies nothing, and closes the file (${form})`, async () => {
-      const { place, pending, written } = await store(snapshotOf(8_000), encoding);
+      const { place, pending, written } = await store(fakeSnapshot(8_000), encoding);
       await using _ = place;
       const end = new AbortController();
       const reason = new Error('ended');
@@ -151,59 +170,59 @@ for (const [form, encoding] of FORMS.filter(([name]) => name !== 'none and age')
       setImmediate(() => end.abort(reason));
       await assert.rejects(proving, (error) => error === reason);
       await pending.discard();
-      await assertNothingOpenBelow(place.folder);
+      await assertNoOpenFiles(place.folder);
     });
   });
 }
 
-async function another(encoding: Form): Promise<Buffer> {
+async function another(encoding: Format): Promise<Buffer> {
   let stored: Buffer = Buffer.alloc(0);
   const sink = async (chunks: Chunks) => {
     stored = await collect(chunks);
   };
-  await encode(streamOf(snapshotOf(3)), encoding, sink, never());
+  await encode(toStream(fakeSnapshot(3)), encoding, sink, neverAbort());
   return stored;
 }
 
 describe('digestStored', () => {
   test('digestStored returns the digests for the manifest', async () => {
-    const snapshot = snapshotOf(3);
-    const { stored, raw } = await digestStored(streamOf(snapshot), NONE, ANY, never());
+    const snapshot = fakeSnapshot(3);
+    const { stored, raw } = await digestStored(toStream(snapshot), NONE, ANY, neverAbort());
     assert.deepEqual(stored, { size: snapshot.length, sha256: hex(sha256(snapshot)) });
     assert.deepEqual(raw, { size: 1536, sha256: hex(snapshot.subarray(-32)) });
   });
 
   test('digestStored blames the store for damage, and not a member', async () => {
-    const damaged = flipped(snapshotOf(3), 99);
+    const damaged = flipBit(fakeSnapshot(3), 99);
     await assert.rejects(
-      digestStored(streamOf(damaged), NONE, ANY, never()),
-      failsWith(/^the snapshot does not match etcd's own checksum: it was damaged in the store$/),
+      digestStored(toStream(damaged), NONE, ANY, neverAbort()),
+      isBackupFailure(/^the snapshot does not match etcd's own checksum: it was damaged in the store$/),
     );
     await assert.rejects(
-      digestStored(streamOf(damaged), ZSTD, ANY, never()),
-      failsWith(/^the stored bytes cannot be decompressed \(.*\): .* in the store$/),
+      digestStored(toStream(damaged), ZSTD, ANY, neverAbort()),
+      isBackupFailure(/^the stored bytes cannot be decompressed \(.*\): .* in the store$/),
     );
   });
 
   test('digestStored accepts any intact snapshot: only the manifest identifies the correct one', async () => {
     const stored = await another(ZSTD);
     const behind = Buffer.concat([stored, Buffer.from('x')]);
-    const found = await digestStored(streamOf(behind), ZSTD, ANY, never());
+    const found = await digestStored(toStream(behind), ZSTD, ANY, neverAbort());
     assert.equal(found.stored.size, stored.length + 1, 'what zstd passes over is in the digest all the same');
   });
 
   test('digestStored passes a read error on unchanged', async () => {
     const broken = new Error('the share went away');
     async function* failing(): AsyncGenerator<BorrowedChunk, void> {
-      yield toBorrowedChunk(snapshotOf(3).subarray(0, 99));
+      yield toBorrowedChunk(fakeSnapshot(3).subarray(0, 99));
       throw broken;
     }
     for (const encoding of [NONE, ZSTD]) {
-      const reading = digestStored(failing(), encoding, ANY, never());
+      const reading = digestStored(failing(), encoding, ANY, neverAbort());
       await assert.rejects(reading, encoding === NONE ? (error) => error === broken : isBrokenOrUndecodable);
     }
     function isBrokenOrUndecodable(error: unknown): boolean {
-      return error === broken || failsWith(/cannot be decompressed/)(error);
+      return error === broken || isBackupFailure(/cannot be decompressed/)(error);
     }
   });
 });

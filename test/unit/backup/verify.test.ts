@@ -3,30 +3,31 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { createSnapshotVerifier } from '../../../src/backup/verify.ts';
 import { viewBytes, type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
-import { boltFile, META, withChecksum } from '../../support/bolt/file.ts';
+import { buildBoltFile, META, appendChecksum } from '../../support/bolt/file.ts';
 import {
-  cutInTwo,
-  flipped,
-  inParts,
-  placesIn,
+  splitInTwo,
+  flipBit,
+  splitRandomly,
+  sampleOffsets,
   sha256,
-  snapshotOf,
-  streamOf,
+  fakeSnapshot,
+  toStream,
 } from '../../support/util/chunks.ts';
-import { failsWith, MIB } from '../../support/stores/file-store.ts';
+import { isBackupFailure, MIB } from '../../support/stores/file-store.ts';
 
-const NOT_INTACT = failsWith(/the snapshot is incomplete \(.* \d+ bytes\)/);
-const NO_DATABASE = failsWith(/the snapshot is not an etcd database: /);
-const DAMAGED = failsWith(/the snapshot does not match etcd's own checksum/);
+const NOT_INTACT = isBackupFailure(/the snapshot is incomplete \(.* \d+ bytes\)/);
+const NO_DATABASE = isBackupFailure(/the snapshot is not an etcd database: /);
+const DAMAGED = isBackupFailure(/the snapshot does not match etcd's own checksum/);
 
-const SHORTER = failsWith(
+const SHORTER = isBackupFailure(
   /the snapshot is incomplete \(it has \d+ bytes, and its database (?:says|ends within)/,
 );
 
 /** The first pages of a database that says it has more, with the checksum of what is there. */
 const cutFile = (pages: number, left: number): Buffer =>
-  withChecksum(boltFile({ pages }).subarray(0, left * 512));
-const longerFile = (): Buffer => withChecksum(Buffer.concat([boltFile({ pages: 3 }), Buffer.alloc(512)]));
+  appendChecksum(buildBoltFile({ pages }).subarray(0, left * 512));
+const longerFile = (): Buffer =>
+  appendChecksum(Buffer.concat([buildBoltFile({ pages: 3 }), Buffer.alloc(512)]));
 const withoutSector = (snapshot: Buffer, sector: number): Buffer =>
   Buffer.concat([snapshot.subarray(0, sector * 512), snapshot.subarray((sector + 1) * 512)]);
 const hex = (bytes: Buffer): string => bytes.toString('hex');
@@ -35,7 +36,7 @@ const hex = (bytes: Buffer): string => bytes.toString('hex');
 async function watched(...chunks: Buffer[]) {
   const proof = createSnapshotVerifier();
   const passed: Buffer[] = [];
-  for await (const chunk of proof.verify(streamOf(...chunks))) passed.push(viewBytes(chunk));
+  for await (const chunk of proof.verify(toStream(...chunks))) passed.push(viewBytes(chunk));
   return { proof, passed };
 }
 
@@ -47,12 +48,12 @@ function assertVerified({ proof, passed }: Awaited<ReturnType<typeof watched>>, 
 }
 
 describe('the snapshot verifier', () => {
-  const small = snapshotOf(3);
+  const small = fakeSnapshot(3);
 
   test('a snapshot is verified in one chunk', async () => assertVerified(await watched(small), small));
 
   test('a snapshot is verified when it is split in two anywhere', async () => {
-    for (const parts of cutInTwo(small)) assertVerified(await watched(...parts), small);
+    for (const parts of splitInTwo(small)) assertVerified(await watched(...parts), small);
   });
 
   test('a snapshot is verified byte by byte', async () => {
@@ -61,14 +62,14 @@ describe('the snapshot verifier', () => {
 
   test('a snapshot is verified in random chunks, including empty ones', async () => {
     for (let round = 0; round < 50; round += 1) {
-      const snapshot = snapshotOf(randomInt(3, 8));
-      assertVerified(await watched(...inParts(snapshot, randomInt(1, 200))), snapshot);
+      const snapshot = fakeSnapshot(randomInt(3, 8));
+      assertVerified(await watched(...splitRandomly(snapshot, randomInt(1, 200))), snapshot);
     }
   });
 
   test('a snapshot is verified in chunks of 1 MiB, with a last chunk of any size', async () => {
     for (const sectors of [2048, 2049, 4095, 4096]) {
-      const snapshot = snapshotOf(sectors);
+      const snapshot = fakeSnapshot(sectors);
       assertVerified(await watched(snapshot.subarray(0, MIB), snapshot.subarray(MIB)), snapshot);
     }
   });
@@ -81,7 +82,7 @@ describe('the snapshot verifier', () => {
 
   test('a snapshot is verified although each chunk is overwritten when the next is requested', async () => {
     async function* reusing(): AsyncGenerator<BorrowedChunk, void> {
-      for (const part of inParts(small, 90)) {
+      for (const part of splitRandomly(small, 90)) {
         const chunk = Buffer.from(part);
         yield toBorrowedChunk(chunk);
         chunk.fill(0xee);
@@ -96,21 +97,21 @@ describe('the snapshot verifier', () => {
   const META_COUNT = 10;
 
   test('a snapshot is refused when a bit is flipped anywhere', async () => {
-    for (const byte of placesIn(small.length)) {
+    for (const byte of sampleOffsets(small.length)) {
       const bit = byte * 8 + (byte % 8);
       const at = byte % 512;
       const isRead = (at >= META.magic && at < META.checksum + 8) || at < META_COUNT;
       const inMeta = bit < 2 * 512 * 8 && isRead;
-      await assert.rejects(watched(flipped(small, bit)), inMeta ? NO_DATABASE : DAMAGED, `bit ${bit}`);
+      await assert.rejects(watched(flipBit(small, bit)), inMeta ? NO_DATABASE : DAMAGED, `bit ${bit}`);
     }
   });
 
   test('a snapshot is refused when it is truncated anywhere', async () => {
-    const snapshot = snapshotOf(4);
-    for (const length of [...placesIn(snapshot.length), 512 + 32, 1024 + 32]) {
+    const snapshot = fakeSnapshot(4);
+    for (const length of [...sampleOffsets(snapshot.length), 512 + 32, 1024 + 32]) {
       const refusal = length > 32 && length % 512 === 32 ? DAMAGED : NOT_INTACT;
       await assert.rejects(
-        watched(...inParts(snapshot.subarray(0, length), 400)),
+        watched(...splitRandomly(snapshot.subarray(0, length), 400)),
         refusal,
         `${length} bytes`,
       );
@@ -120,15 +121,15 @@ describe('the snapshot verifier', () => {
   const rows: [name: string, bytes: Buffer, refusal: (error: unknown) => true][] = [
     ['it is empty', Buffer.alloc(0), NOT_INTACT],
     ['it is a checksum of nothing', sha256(Buffer.alloc(0)), NOT_INTACT],
-    ['it has no checksum', snapshotOf(4).subarray(0, -32), NOT_INTACT],
-    ['something follows', Buffer.concat([snapshotOf(3), Buffer.from([0])]), NOT_INTACT],
-    ['it comes twice', Buffer.concat([snapshotOf(3), snapshotOf(3)]), NOT_INTACT],
-    ['its first sector is missing', snapshotOf(4).subarray(512), NO_DATABASE],
-    ['its last sector is missing', withoutSector(snapshotOf(5), 4), DAMAGED],
+    ['it has no checksum', fakeSnapshot(4).subarray(0, -32), NOT_INTACT],
+    ['something follows', Buffer.concat([fakeSnapshot(3), Buffer.from([0])]), NOT_INTACT],
+    ['it comes twice', Buffer.concat([fakeSnapshot(3), fakeSnapshot(3)]), NOT_INTACT],
+    ['its first sector is missing', fakeSnapshot(4).subarray(512), NO_DATABASE],
+    ['its last sector is missing', withoutSector(fakeSnapshot(5), 4), DAMAGED],
     ['it is noise of the right size', randomBytes(544), NO_DATABASE],
     ['it is all zeros', Buffer.alloc(544), NO_DATABASE],
-    ['it is zeros and their checksum', withChecksum(Buffer.alloc(512)), NO_DATABASE],
-    ['it is an empty file and its checksum', withChecksum(Buffer.alloc(0)), NOT_INTACT],
+    ['it is zeros and their checksum', appendChecksum(Buffer.alloc(512)), NO_DATABASE],
+    ['it is an empty file and its checksum', appendChecksum(Buffer.alloc(0)), NOT_INTACT],
     ['its pages end before the database does, by a checksum that fits', cutFile(5, 4), SHORTER],
     ['its database ends before its pages do, by a checksum that fits', longerFile(), SHORTER],
     ['it ends within its second page, by a checksum that fits', cutFile(3, 1), SHORTER],

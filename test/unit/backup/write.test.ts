@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { WrongSnapshot } from '../../../src/backup/verify.ts';
 import { checkAnnouncedSize, writeSnapshot } from '../../../src/backup/write.ts';
-import { inParts, snapshotOf, streamOf } from '../../support/util/chunks.ts';
-import { collect, failsWith, MIB, NAME, never } from '../../support/stores/file-store.ts';
-import { readyStore } from '../../support/stores/scratch-store.ts';
-import { NONE } from './forms.ts';
+import { splitRandomly, fakeSnapshot, toStream } from '../../support/util/chunks.ts';
+import { collect, isBackupFailure, MIB, NAME, neverAbort } from '../../support/stores/file-store.ts';
+import { createPreparedStore } from '../../support/stores/scratch-store.ts';
+import { NONE } from './formats.ts';
 
 describe('checkAnnouncedSize', () => {
   const GIB = 1024 * MIB;
@@ -30,10 +30,10 @@ describe('checkAnnouncedSize', () => {
 
 /** Writes a snapshot with this announced size, and reports how many bytes reached the store. */
 async function write(announcedBytes: number, bytes: Buffer) {
-  await using place = await readyStore();
+  await using place = await createPreparedStore();
   const pending = await place.store.create(NAME);
-  const writing = { announcedBytes, signal: never(), onChunk: () => undefined };
-  const error: unknown = await writeSnapshot(streamOf(...inParts(bytes, 9_000)), NONE, pending, writing)
+  const writing = { announcedBytes, signal: neverAbort(), onChunk: () => undefined };
+  const error: unknown = await writeSnapshot(toStream(...splitRandomly(bytes, 9_000)), NONE, pending, writing)
     .then(() => undefined)
     .catch((thrown: unknown) => thrown);
   await pending.flush();
@@ -43,7 +43,7 @@ async function write(announcedBytes: number, bytes: Buffer) {
 }
 
 describe('writeSnapshot and the announced size', () => {
-  const snapshot = snapshotOf(4000);
+  const snapshot = fakeSnapshot(4000);
   const size = snapshot.length - 32;
 
   test('writeSnapshot stores a snapshot of the announced size', async () => {
@@ -55,13 +55,13 @@ describe('writeSnapshot and the announced size', () => {
   test('writeSnapshot refuses a snapshot that is shorter than announced', async () => {
     const { error } = await write(size + 512, snapshot);
     assert.ok(error instanceof WrongSnapshot);
-    failsWith(/the snapshot ends after 2048000 of the 2048512 bytes that the member announced/)(error);
+    isBackupFailure(/the snapshot ends after 2048000 of the 2048512 bytes that the member announced/)(error);
   });
 
   test('writeSnapshot refuses a longer snapshot immediately, and stores no extra byte', async () => {
     const { error, stored } = await write(MIB, snapshot);
     assert.ok(error instanceof WrongSnapshot);
-    failsWith(/the snapshot is longer than the 1048576 bytes that the member announced/)(error);
+    isBackupFailure(/the snapshot is longer than the 1048576 bytes that the member announced/)(error);
     assert.ok(stored.length <= MIB + 32 && stored.length > MIB - 10_000, `${stored.length} bytes`);
   });
 });

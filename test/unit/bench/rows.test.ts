@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compare, measurePairs, median } from '../../bench/pairs.ts';
-import { secondsRow, comparisonRow, figureRow, formatTable } from '../../bench/rows.ts';
+import { buildSecondsRow, buildComparisonRow, buildFigureRow, formatTable } from '../../bench/rows.ts';
 
 test('the median of an even count is the mean of the two middle values', () => {
   assert.equal(median([9, 1, 5]), 5);
@@ -30,24 +30,26 @@ test('the ratio is the median of the pairs, with the lowest and the highest', ()
 });
 
 test('a missing measurement appears as NaN', () => {
-  assert.equal(comparisonRow('it', [Number.NaN], [1])[3], 'NaN (NaN to NaN)');
-  assert.equal(comparisonRow('it', [1, 2], [1])[3], 'NaN (NaN to NaN)');
+  assert.equal(buildComparisonRow('it', [Number.NaN], [1])[3], 'NaN (NaN to NaN)');
+  assert.equal(buildComparisonRow('it', [1, 2], [1])[3], 'NaN (NaN to NaN)');
 });
 
 test('benchmark rows include the time per GiB', () => {
   const half = 2 ** 29;
-  assert.deepEqual(comparisonRow('it', [1, 3, 2], [4, 4, 4], half), [
+  assert.deepEqual(buildComparisonRow('it', [1, 3, 2], [4, 4, 4], half), [
     'it',
     '2.00 s',
     '4.00 s',
     '0.50 (0.25 to 0.75)',
     '4.00 s / 8.00 s',
   ]);
-  assert.deepEqual(secondsRow('it', [1, 3, 2], half), ['it', '2.00 s', '', '', '4.00 s']);
+  assert.deepEqual(buildSecondsRow('it', [1, 3, 2], half), ['it', '2.00 s', '', '', '4.00 s']);
 });
 
 test('every row of the table has all of its columns', () => {
-  const lines = formatTable([figureRow('peak', '100 MiB'), comparisonRow('it', [1], [2])]).split('\n');
+  const lines = formatTable([buildFigureRow('peak', '100 MiB'), buildComparisonRow('it', [1], [2])]).split(
+    '\n',
+  );
   assert.equal(lines.length, 4);
   for (const line of lines) assert.equal(line.split('|').length, 7, line);
 });

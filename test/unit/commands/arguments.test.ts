@@ -5,7 +5,7 @@ import { COMMANDS } from '../../../src/cli.ts';
 import { parseInvocation } from '../../../src/cli/arguments.ts';
 import { loadCommands } from '../../../src/cli/command.ts';
 import { toExitCode } from '../../../src/errors.ts';
-import { type Told, tell } from '../../support/process/in-process-command.ts';
+import { type CommandResult, runInProcess } from '../../support/process/in-process-command.ts';
 
 async function parse([name = '', ...args]: string[], table = COMMANDS) {
   const invocation = await parseInvocation(table, name, args);
@@ -120,8 +120,8 @@ test('an option name has the same type and short form in every command', async (
 });
 
 /** Runs a command, and asserts its exit code. */
-async function runExpecting(code: number, ...call: Parameters<typeof tell>): Promise<Told> {
-  const result = await tell(...call);
+async function runExpecting(code: number, ...call: Parameters<typeof runInProcess>): Promise<CommandResult> {
+  const result = await runInProcess(...call);
   assert.equal(result.code, code, result.stderr);
   return result;
 }

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { freePort } from '../../support/util/free-port.ts';
 import { runJob } from '../../support/process/run-job.ts';
-import { awsEnv } from '../../support/stores/s3-server.ts';
+import { buildAwsEnv } from '../../support/stores/s3-server.ts';
 
 const nobody = `http://127.0.0.1:${await freePort()}`;
 
 const CASES: Record<string, Record<string, string>> = {
-  AWS_ACCESS_KEY_ID: { ...awsEnv(nobody), BACKUP_STORE: 's3://backups/etcd' },
+  AWS_ACCESS_KEY_ID: { ...buildAwsEnv(nobody), BACKUP_STORE: 's3://backups/etcd' },
   STORAGE_EMULATOR_HOST: { STORAGE_EMULATOR_HOST: nobody, BACKUP_STORE: 'gs://backups/etcd' },
   AZURE_STORAGE_SAS_TOKEN: {
     AZURE_STORAGE_ACCOUNT: 'backups',

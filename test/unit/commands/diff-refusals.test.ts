@@ -7,14 +7,14 @@ import {
   tooManyKeysError,
 } from '../../../src/commands/diff.ts';
 import { toExitCode } from '../../../src/errors.ts';
-import { sampleManifest } from '../../support/backups/sample-manifest.ts';
+import { buildManifest } from '../../support/backups/sample-manifest.ts';
 
 const NIGHT = '2026-11-21T02:17:00.000Z';
 const NEXT = '2026-11-22T02:17:00.000Z';
 
 /** Creates the manifest of a backup of one cluster. */
 const createManifest = (startedAt: string, revision: number, raftTerm = 3, id = '5cb4cc4d2c7d2c3a') =>
-  sampleManifest({ name: `${revision}.db`, startedAt, revision, raftTerm, cluster: { name: 'prod', id } });
+  buildManifest({ name: `${revision}.db`, startedAt, revision, raftTerm, cluster: { name: 'prod', id } });
 
 describe('the comparison of manifests in diff', () => {
   const first = createManifest(NIGHT, 1000);

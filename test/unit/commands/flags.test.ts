@@ -7,7 +7,7 @@ import { findCommand, parseInvocation } from '../../../src/cli/arguments.ts';
 import { COMMAND_FLAGS } from '../../../src/cli/flags.ts';
 import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { locateRelease } from '../../support/contract/contract.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 const STORE = join(locateRelease('5b24b2d'), 'store');
@@ -88,7 +88,7 @@ test('--store selects one store, and the second one is not a fallback for it', a
   await using empty = await scratchFolder('empty');
   const env = { BACKUP_STORE: empty.path, BACKUP_COPY_STORE: STORE };
   const fetch = async (file: string, ...flags: string[]) =>
-    (await tell(['fetch', 'latest', join(empty.path, file), ...flags], env)).code;
+    (await runInProcess(['fetch', 'latest', join(empty.path, file), ...flags], env)).code;
   assert.equal(await fetch('a', '--store', 'first'), 4);
   assert.equal(await fetch('b', '--store', empty.path), 4);
   assert.equal(await fetch('c'), 0);
@@ -101,20 +101,23 @@ test('delete changes nothing with --dry-run, and warns that it ignores DRY_RUN',
   await using store = await scratchFolder('store');
   await cp(STORE, store.path, { recursive: true });
   const before = await readdir(store.path, { recursive: true });
-  const { backups } = JSON.parse((await tell(['list', '--store', store.path, '-o', 'json'])).stdout);
+  const { backups } = JSON.parse((await runInProcess(['list', '--store', store.path, '-o', 'json'])).stdout);
   const args = ['delete', backups.at(-1).name, '--store', store.path];
-  assert.equal((await tell([...args, '--yes', '--dry-run'])).code, 2);
-  assert.match((await tell(args, { DRY_RUN: 'true' })).stderr, /delete has no dry run and ignores it/);
+  assert.equal((await runInProcess([...args, '--yes', '--dry-run'])).code, 2);
+  assert.match(
+    (await runInProcess(args, { DRY_RUN: 'true' })).stderr,
+    /delete has no dry run and ignores it/,
+  );
   assert.deepEqual(await readdir(store.path, { recursive: true }), before);
 });
 
 test('an error about a value names the flag, and the variable if that was used', async () => {
   const env = { ETCDCTL_CACERT: '/missing/ca.crt' };
-  const { code, stderr } = await tell(['status', '--endpoints=ftp://a:1', '--cluster', 'a/b'], env);
+  const { code, stderr } = await runInProcess(['status', '--endpoints=ftp://a:1', '--cluster', 'a/b'], env);
   assert.equal(code, 2);
   for (const name of ['--endpoints', '--cluster', 'ETCDCTL_CACERT'])
     assert.match(stderr, new RegExp(`^${name} `, 'm'));
-  assert.match((await tell(['list', '--store', 'ftp://a'])).stderr, /^--store is "ftp:\/\/a"/m);
+  assert.match((await runInProcess(['list', '--store', 'ftp://a'])).stderr, /^--store is "ftp:\/\/a"/m);
 });
 
 test('no error shows a password from the command line', async () => {
@@ -125,14 +128,14 @@ test('no error shows a password from the command line', async () => {
     ['list', '--store=s3://bucket?secretKey=hunter2222', '--cluster=a/hunter2222'],
     ['s3://id:hunter2222@bucket'],
   ]) {
-    const { code, stdout, stderr } = await tell(args, { AWS_EC2_METADATA_DISABLED: 'true' });
+    const { code, stdout, stderr } = await runInProcess(args, { AWS_EC2_METADATA_DISABLED: 'true' });
     assert.equal(code, 2, stderr);
     assert.doesNotMatch(stdout + stderr, /hunter/);
   }
 });
 
 test('help variables describes every variable, with its default', async () => {
-  const { stdout } = await tell(['help', 'variables']);
+  const { stdout } = await runInProcess(['help', 'variables']);
   for (const [name, variable] of Object.entries<{ parse: unknown; default?: string }>(OWN_VARIABLES)) {
     const heading = variable.default === undefined ? name : `${name}=${variable.default}`;
     assert.ok(

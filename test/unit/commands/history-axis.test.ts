@@ -3,10 +3,10 @@ import { describe, test } from 'node:test';
 import { buildTimeline } from '../../../src/history/html/plot.ts';
 import { formatSparkline } from '../../../src/history/table.ts';
 import { toHistoryRuns } from '../../../src/history/runs.ts';
-import { DAY, inventedManifest } from '../../support/backups/invented-manifests.ts';
-import { daily, NOW } from '../history/daily.ts';
+import { DAY_MS, fakeManifest } from '../../support/backups/fake-manifests.ts';
+import { fakeDailyRuns, NOW } from '../history/daily-runs.ts';
 
-const HOUR = DAY / 24;
+const HOUR = DAY_MS / 24;
 
 describe('a sparkline', () => {
   test('a sparkline is scaled from the minimum to the maximum, and marks what is missing', () => {
@@ -24,34 +24,34 @@ describe('a sparkline', () => {
 
 describe('the time axis', () => {
   test('the time axis is to scale, but one wrong clock does not compress the other runs', () => {
-    const { positions } = buildTimeline(daily(11), 0.1);
+    const { positions } = buildTimeline(fakeDailyRuns(11), 0.1);
     assert.deepEqual(
       positions.map((position) => Math.round(position * 10)),
       [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10],
     );
-    const wrong = buildTimeline(daily(11, { 0: { at: 0, revision: 1 } }), 0.1).positions;
+    const wrong = buildTimeline(fakeDailyRuns(11, { 0: { at: 0, revision: 1 } }), 0.1).positions;
     assert.equal(wrong[0], 0);
     assert.ok((wrong[1] ?? 1) < 0.4, `${wrong[1]}`);
   });
 
   test('the time axis centres a single run, or two runs with the same time', () => {
-    assert.deepEqual(buildTimeline(daily(1), 0.1).positions, [0.5]);
-    assert.deepEqual(buildTimeline(daily(2, { 0: { at: NOW - DAY } }), 0.1).positions, [0.5, 0.5]);
+    assert.deepEqual(buildTimeline(fakeDailyRuns(1), 0.1).positions, [0.5]);
+    assert.deepEqual(buildTimeline(fakeDailyRuns(2, { 0: { at: NOW - DAY_MS } }), 0.1).positions, [0.5, 0.5]);
   });
 
   test('the time axis labels only the dates that fit, always the newest, and each year once', () => {
-    const { dates } = buildTimeline(daily(100), 0.15);
+    const { dates } = buildTimeline(fakeDailyRuns(100), 0.15);
     assert.ok(dates.length >= 5 && dates.length <= 7, String(dates.length));
     assert.deepEqual(dates.at(-1), { position: 1, label: '21 Nov' });
     assert.match(dates[0]?.label ?? '', /^\d+ \w+ 2026$/);
     const hours = toHistoryRuns(
-      [1, 2, 3].map((ago) => inventedManifest({ at: NOW - ago * HOUR })),
+      [1, 2, 3].map((ago) => fakeManifest({ at: NOW - ago * HOUR })),
       NOW,
     );
     const times = (runs: typeof hours) => buildTimeline(runs, 0.15).dates.map(({ label }) => label);
     assert.deepEqual(times(hours), ['22 Nov 2026 05:00', '06:00', '07:00']);
     const seconds = toHistoryRuns(
-      [12, 8, 4].map((ago) => inventedManifest({ at: NOW - ago * 1000 })),
+      [12, 8, 4].map((ago) => fakeManifest({ at: NOW - ago * 1000 })),
       NOW,
     );
     assert.deepEqual(times(seconds), ['22 Nov 2026 07:59:48', '07:59:52', '07:59:56']);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { freePort } from '../../support/util/free-port.ts';
 import { runJob } from '../../support/process/run-job.ts';
-import { awsEnv } from '../../support/stores/s3-server.ts';
+import { buildAwsEnv } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 // The AWS SDK warns through `console.warn`, in two lines, that a token and its file are both set.
@@ -14,7 +14,7 @@ test('the console output of a library goes through the print functions', async (
   await writeFile(token, 'one');
   const url = `http://127.0.0.1:${await freePort()}`;
   const env = {
-    ...awsEnv(url, { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }),
+    ...buildAwsEnv(url, { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }),
     AWS_CONTAINER_CREDENTIALS_FULL_URI: url,
     AWS_CONTAINER_AUTHORIZATION_TOKEN: 'other',
     AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: token,

@@ -1,29 +1,29 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { DAY, inventedManifest, putInvented } from '../../support/backups/invented-manifests.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { DAY_MS, fakeManifest, putFakeBackups } from '../../support/backups/fake-manifests.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 const store = await scratchFolder('store');
 after(() => store[Symbol.asyncDispose]());
 const noon = Date.parse('2026-01-15T12:00:00Z');
 const manifests = [
-  inventedManifest({ at: Date.now() + 9 * DAY }),
-  inventedManifest({ at: noon + 1000, rescue: true }),
-  inventedManifest({ at: noon }),
-  inventedManifest({ at: noon - 1000 }),
-  inventedManifest({ at: noon - DAY, hold: 'before the upgrade' }),
-  inventedManifest({ at: noon - 2 * DAY }),
-  inventedManifest({ at: noon - 3 * DAY }),
+  fakeManifest({ at: Date.now() + 9 * DAY_MS }),
+  fakeManifest({ at: noon + 1000, rescue: true }),
+  fakeManifest({ at: noon }),
+  fakeManifest({ at: noon - 1000 }),
+  fakeManifest({ at: noon - DAY_MS, hold: 'before the upgrade' }),
+  fakeManifest({ at: noon - 2 * DAY_MS }),
+  fakeManifest({ at: noon - 3 * DAY_MS }),
 ];
 const cluster = manifests[0]?.cluster ?? assert.fail();
-manifests.push(inventedManifest({ at: noon - 4 * DAY, cluster: { ...cluster, id: 'abc' } }));
-await putInvented(join(store.path, cluster.name), manifests);
+manifests.push(fakeManifest({ at: noon - 4 * DAY_MS, cluster: { ...cluster, id: 'abc' } }));
+await putFakeBackups(join(store.path, cluster.name), manifests);
 const url = `file://${store.path}`;
 
 async function listKeptBy(env: Record<string, string>, ...args: string[]): Promise<string> {
-  const { code, stdout } = await tell(['list', '-o', 'wide', ...args], { BACKUP_STORE: url, ...env });
+  const { code, stdout } = await runInProcess(['list', '-o', 'wide', ...args], { BACKUP_STORE: url, ...env });
   assert.equal(code, 0);
   const [head = '', ...rows] = stdout.split('\n').slice(0, manifests.length + 1);
   return rows.map((row) => row.slice(head.indexOf('KEPT BY'))).join(' ');

@@ -7,7 +7,7 @@ import { COMMANDS } from '../../../src/cli.ts';
 import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { type EndSignal, toExitCode, Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
 import { MAY_HAVE_BEEN_DONE } from '../../../src/etcd/errors.ts';
-import { EXAMPLES, PAGES, ROOT, read } from '../../support/docs/pages.ts';
+import { EXAMPLES, PAGES, REPOSITORY, read } from '../../support/docs/pages.ts';
 
 /** Checks that the pages agree with the source. */
 
@@ -33,7 +33,7 @@ const listCodeSpans = (cell: string): string[] =>
 const sortUnique = (values: Iterable<string>): string[] => [...new Set(values)].toSorted();
 
 test('README.md fits on a few screens', () => {
-  assert.ok(statSync(join(ROOT, 'README.md')).size <= 6000);
+  assert.ok(statSync(join(REPOSITORY, 'README.md')).size <= 6000);
 });
 
 test('every variable is in docs/configuration.md with its default, and no other', () => {
@@ -122,7 +122,7 @@ test('every message that docs/troubleshooting.md quotes is in the source', () =>
     /\n(## Exit codes 2 and 3[^\n]*\n[^]*)\n## NOSPACE/.exec(read('docs/troubleshooting.md')) ?? [];
   const quoted = Array.from(tables.matchAll(/^\| (.+?) \|/gm), ([, cell = '']) => listCodeSpans(cell)).flat();
   assert.ok(quoted.length > 50);
-  const source = globSync('src/**/*.ts', { cwd: ROOT }).map(read).join('\n');
+  const source = globSync('src/**/*.ts', { cwd: REPOSITORY }).map(read).join('\n');
   const messages = source.replaceAll(/\\(['"`])/g, '$1').replaceAll(/['"`]\s*\+\s*['"`]/g, '');
   assert.deepEqual(
     quoted.flatMap((message) => message.split('...')).filter((part) => !messages.includes(part.trim())),
@@ -136,13 +136,13 @@ test('every source file that a page names exists, unless the page marks it as ne
       read(page)
         .replaceAll(/^.*\(new\).*$/gm, '')
         .match(/(?<=`)(?:src|test|chart|\.ci|\.github)\/[\w./-]+(?=`)/g) ?? [];
-    return named.filter((path) => !existsSync(join(ROOT, path))).map((path) => `${page}: ${path}`);
+    return named.filter((path) => !existsSync(join(REPOSITORY, path))).map((path) => `${page}: ${path}`);
   });
   assert.deepEqual(missing, []);
 });
 
 test('all pages together are smaller than 210 KB', () => {
-  const bytes = PAGES.reduce((sum, page) => sum + statSync(join(ROOT, page)).size, 0);
+  const bytes = PAGES.reduce((sum, page) => sum + statSync(join(REPOSITORY, page)).size, 0);
   assert.ok(bytes < 210_000, `${bytes} bytes`);
 });
 

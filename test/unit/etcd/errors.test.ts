@@ -13,8 +13,8 @@ import { freePort } from '../../support/util/free-port.ts';
 import { type Authority, createAuthority, type KeyPair } from '../../support/tls/pki.ts';
 import {
   type RefusingServer,
-  refusalKey,
-  SILENCE,
+  buildRefusalKey,
+  NO_RESPONSE_KEY,
   startRefusingServer,
 } from '../../support/etcd/refusing-grpc-server.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -32,7 +32,7 @@ async function thrown(url: string, key: string, tls: Tls = {}): Promise<unknown>
   try {
     await connection.call(
       (options) => connection.rpc.range({ key: Buffer.from(key) }, options),
-      key === SILENCE ? 100 : 10_000,
+      key === NO_RESPONSE_KEY ? 100 : 10_000,
     );
   } catch (error) {
     return error;
@@ -93,7 +93,7 @@ describe('errors from etcd', () => {
   for (const [number, says, code] of rows) {
     test(`the gRPC error ${number}, ${says}, has the code ${code}`, async () => {
       const error = toEtcdError(
-        await thrown(`http://127.0.0.1:${server.port}`, refusalKey(status[number], says)),
+        await thrown(`http://127.0.0.1:${server.port}`, buildRefusalKey(status[number], says)),
       );
       assert.equal(error.code, code);
       assert.equal(error.message, says);
@@ -102,7 +102,7 @@ describe('errors from etcd', () => {
   }
 
   test('no response before the deadline has the code timeout', async () => {
-    const error = toEtcdError(await thrown(`http://127.0.0.1:${server.port}`, SILENCE));
+    const error = toEtcdError(await thrown(`http://127.0.0.1:${server.port}`, NO_RESPONSE_KEY));
     assert.equal(error.code, 'timeout');
     assert.match(error.message, /^Deadline exceeded: no response within/);
   });

@@ -5,10 +5,10 @@ import { type TestContext, test } from 'node:test';
 import { formatManifest } from '../../../src/backup/manifest.ts';
 import { inspectCluster } from '../../../src/fleet/cluster.ts';
 import { openStore } from '../../../src/storage/open.ts';
-import { DAY } from '../../support/backups/invented-manifests.ts';
-import { HOUR, inventCluster, putCluster } from '../../support/fleet/clusters.ts';
+import { DAY_MS } from '../../support/backups/fake-manifests.ts';
+import { HOUR_MS, fakeClusterHistory, putCluster } from '../../support/fleet/clusters.ts';
 import { MAX_AGE, runFleet } from '../../support/fleet/command.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
@@ -25,7 +25,7 @@ test('the table has a row for each cluster, worst first, and --max-age names the
   await putCluster(store, 'filling', 4, { count: 7, inUse: (days) => 524 - 50 * days });
   await putCluster(store, 'late', 27);
   await putCluster(store, 'retired', 24 * 90);
-  const { code, stdout, stderr } = await tell(['fleet', ...MAX_AGE, '--expect', 'calm,new'], env);
+  const { code, stdout, stderr } = await runInProcess(['fleet', ...MAX_AGE, '--expect', 'calm,new'], env);
   assert.equal(
     stdout,
     `CLUSTER  STATUS   AGE  BACKUPS  STORED  ETCD    QUOTA   FULL IN
@@ -93,7 +93,7 @@ test('a store without clusters does not pass --max-age, and other directories ar
   assert.deepEqual((await runFleet(env, 0)).clusters, []);
   assert.match((await runFleet(env, 5, ...MAX_AGE)).stderr, /no backup of any cluster .* Check BACKUP_STORE/);
   assert.deepEqual((await runFleet(env, 5, '--expect', 'README')).rows, ['README unreadable']);
-  assert.equal((await tell(['fleet', ...MAX_AGE], { BACKUP_STORE: `file://${store}/typo` })).code, 4);
+  assert.equal((await runInProcess(['fleet', ...MAX_AGE], { BACKUP_STORE: `file://${store}/typo` })).code, 4);
 });
 
 const withId = (name: string, id: string) => ({ changes: { cluster: { name, id } } });
@@ -112,7 +112,7 @@ test('one cluster cannot hide the failure of another with the same name, but a r
 test('the forecast is that of history; a large fleet has estimates for the clusters with the most time left', async (t) => {
   const { store, env } = await createStore(t);
   const compare = async (name: string) => {
-    const { stdout } = await tell(['history', '-o', 'json'], { ...env, CLUSTER_NAME: name });
+    const { stdout } = await runInProcess(['history', '-o', 'json'], { ...env, CLUSTER_NAME: name });
     return [(await runFleet(env, 0)).find(name), JSON.parse(stdout).forecast.days] as const;
   };
   await putCluster(store, 'noisy', 1, { count: 40, inUse: (days) => 900 - 20 * days + ((days * 31) % 17) });
@@ -131,9 +131,9 @@ test('the forecast is that of history; a large fleet has estimates for the clust
 
 test('an estimate is not misled by a size that rises every hour and falls every night', async (t) => {
   const { store, env } = await createStore(t);
-  const midnight = Math.floor(Date.now() / DAY) * DAY - DAY;
+  const midnight = Math.floor(Date.now() / DAY_MS) * DAY_MS - DAY_MS;
   for (let hours = -1; hours < 7 * 24; hours += 1) {
-    const newest = midnight - hours * HOUR;
+    const newest = midnight - hours * HOUR_MS;
     const inUse = () => 300 - 10 * Math.ceil(hours / 24) + 15 * new Date(newest).getUTCHours();
     if (hours < 24 || hours % 24 === 1) await putCluster(store, 'hourly', 0, { newest, inUse });
   }
@@ -160,7 +160,7 @@ test('--expect-file accepts what editors save, and refuses a list that is empty 
     assert.deepEqual(rows, ['dev missing', 'edge missing', 'lab missing', 'prod ok']);
   }
   const assertRefused = async (args: string[], message: RegExp) => {
-    const { code, stderr } = await tell(['fleet', ...args], env);
+    const { code, stderr } = await runInProcess(['fleet', ...args], env);
     assert.match(stderr, message);
     assert.equal(code, 2);
   };
@@ -177,7 +177,7 @@ test('names from the store cannot control the terminal or add a row', async (t) 
   const { store, env } = await createStore(t);
   const name = 'a\u001B[2J\nprod  ok"\\';
   await putCluster(store, name, 30, { changes: { etcdVersion: '\u202E3.6\n' } });
-  const { stdout, stderr } = await tell(['fleet', ...MAX_AGE], env);
+  const { stdout, stderr } = await runInProcess(['fleet', ...MAX_AGE], env);
   assert.deepEqual([stdout.split('\n').length, stderr.split('\n').length], [3, 2]);
   assert.doesNotMatch(`${stdout}${stderr}`.replaceAll('\n', ''), /[\p{Cc}\p{Cf}]/u);
   assert.deepEqual((await runFleet(env, 0)).rows, [`${name} ok`]);
@@ -186,7 +186,7 @@ test('names from the store cannot control the terminal or add a row', async (t) 
 test('it reads the stores of released versions, and encrypted backups without a key', async () => {
   for (const path of ['store', '5b24b2d/store']) {
     const env = { BACKUP_STORE: `file://${join(REPOSITORY, 'test/support/released', path)}` };
-    const { backups } = JSON.parse((await tell(['list', '-o', 'json'], env)).stdout);
+    const { backups } = JSON.parse((await runInProcess(['list', '-o', 'json'], env)).stdout);
     const row = (await runFleet(env, 0)).find('prod');
     assert.deepEqual([row.newest?.name, row.backups, row.warnings], [backups[0].name, backups.length, []]);
   }
@@ -195,7 +195,7 @@ test('it reads the stores of released versions, and encrypted backups without a 
 test('a directory full of damaged manifests has no backup', async (t) => {
   const { store, env } = await createStore(t);
   await mkdir(join(store, 'prod'));
-  for (const manifest of inventCluster('prod', { newest: Date.now() - HOUR, count: 120 })) {
+  for (const manifest of fakeClusterHistory('prod', { newest: Date.now() - HOUR_MS, count: 120 })) {
     await writeFile(join(store, 'prod', manifest.name), '');
     await writeFile(join(store, 'prod', `${manifest.name}.json`), formatManifest(manifest));
   }

@@ -5,24 +5,30 @@ import type { ClusterStatus, Quota } from '../../../src/etcd/types.ts';
 import { estimateFreed, decideRescue, decideOnProbe, type PastBackup } from '../../../src/guard/decide.ts';
 import { findFullestMember } from '../../../src/run/plan/quota.ts';
 import { findProblems } from '../../../src/run/plan/health.ts';
-import { clusterOf, idOf, member, policyOf, threeMembers } from '../../support/etcd/cluster-status.ts';
+import {
+  fakeCluster,
+  toMemberId,
+  fakeMember,
+  loadPolicy,
+  fakeThreeMembers,
+} from '../../support/etcd/cluster-status.ts';
 import { MIB } from '../../support/util/units.ts';
 
 const QUOTA = 1000 * MIB;
 const known = { kind: 'known', bytes: QUOTA } as const;
-const quotas = Object.fromEntries(['a', 'b', 'c'].map((name) => [idOf(name), known]));
+const quotas = Object.fromEntries(['a', 'b', 'c'].map((name) => [toMemberId(name), known]));
 
 /** Three members, of which `b` takes this part of its quota. */
 const filled = (usage: number, changes: Partial<ClusterStatus> = {}): ClusterStatus =>
-  threeMembers([member('b', { status: { dbSize: usage * QUOTA, dbSizeInUse: usage * QUOTA } })], {
+  fakeThreeMembers([fakeMember('b', { status: { dbSize: usage * QUOTA, dbSizeInUse: usage * QUOTA } })], {
     quotas,
     ...changes,
   });
 
-const nospace = { alarms: [{ memberId: idOf('b'), type: 'NOSPACE' }] } as const;
+const nospace = { alarms: [{ memberId: toMemberId('b'), type: 'NOSPACE' }] } as const;
 const assumed = { quotas: {} };
 const none: Quota = { kind: 'none' };
-const unlimited = { quotas: Object.fromEntries(['a', 'b', 'c'].map((name) => [idOf(name), none])) };
+const unlimited = { quotas: Object.fromEntries(['a', 'b', 'c'].map((name) => [toMemberId(name), none])) };
 
 describe('a guard check', () => {
   const rows: [
@@ -55,7 +61,7 @@ describe('a guard check', () => {
   ];
   for (const [name, view, env, kind, reason] of rows) {
     test(`a guard check ${name}`, () => {
-      const decision = decideOnProbe({ lock: undefined, ...view }, policyOf(env));
+      const decision = decideOnProbe({ lock: undefined, ...view }, loadPolicy(env));
       assert.equal(decision.kind, kind);
       assert.match('reason' in decision ? decision.reason : '', reason);
     });
@@ -76,7 +82,7 @@ const past: PastBackup = {
 };
 
 function fullestIn(view: ClusterStatus) {
-  const fullest = findFullestMember(view, policyOf());
+  const fullest = findFullestMember(view, loadPolicy());
   assert.ok(fullest);
   return fullest;
 }
@@ -113,7 +119,7 @@ const whole = (mib: number) => ({ bytes: mib * MIB, includesHistory: true, basis
 describe('the guard above the threshold', () => {
   const MINUTE = 60_000;
   const unknown = { bytes: 0, includesHistory: false, basis: 'x' };
-  const alone = clusterOf([member('b', { status: { dbSize: 0.95 * QUOTA } })], { quotas });
+  const alone = fakeCluster([fakeMember('b', { status: { dbSize: 0.95 * QUOTA } })], { quotas });
   const silent = filled(0.85, {});
   const sick = {
     ...silent,
@@ -169,7 +175,7 @@ describe('the guard above the threshold', () => {
     test(`the guard above the threshold: ${name}`, () => {
       const sinceRescueMs = minutesAgo && minutesAgo * MINUTE;
       const facts = { fullest: fullestIn(view), estimate, sinceRescueMs };
-      const decision = decideRescue(view, policyOf(), findProblems(view), facts);
+      const decision = decideRescue(view, loadPolicy(), findProblems(view), facts);
       assert.equal(decision.kind, kind);
       assert.match(decision.reason, reason);
     });
@@ -178,7 +184,7 @@ describe('the guard above the threshold', () => {
   test('no run is repeated above 90 % if nothing was written since the last rescue', () => {
     const view = filled(0.95);
     const facts = { fullest: fullestIn(view), estimate: whole(500), isUnchanged: true };
-    assert.deepEqual(decideRescue(view, policyOf(), [], facts), {
+    assert.deepEqual(decideRescue(view, loadPolicy(), [], facts), {
       kind: 'warn',
       reason: 'no client has written since the last run that the guard started',
     });
@@ -186,7 +192,7 @@ describe('the guard above the threshold', () => {
 
   test('no run starts that would refuse to defragment', () => {
     const view = filled(0.95, { downgrade: { kind: 'enabled' } });
-    const decision = decideRescue(view, policyOf(), [], { fullest: fullestIn(view), estimate: whole(500) });
+    const decision = decideRescue(view, loadPolicy(), [], { fullest: fullestIn(view), estimate: whole(500) });
     assert.equal(decision.kind, 'warn');
     assert.match(decision.reason, /a downgrade is enabled/);
   });

@@ -2,19 +2,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { buildTimeline } from '../../../src/history/html/plot.ts';
 import { computeResourceSizes, findLargestResource, toHistoryRuns } from '../../../src/history/runs.ts';
-import { DAY, inventedManifest } from '../../support/backups/invented-manifests.ts';
-import { usageOf } from '../../support/bolt/usage.ts';
-import { daily, NOW } from './daily.ts';
+import { DAY_MS, fakeManifest } from '../../support/backups/fake-manifests.ts';
+import { buildUsage } from '../../support/bolt/usage.ts';
+import { fakeDailyRuns, NOW } from './daily-runs.ts';
 
-const HOUR = DAY / 24;
-const START = NOW - 100 * DAY;
+const HOUR = DAY_MS / 24;
+const START = NOW - 100 * DAY_MS;
 
 /** A cluster with 2,400 revisions and 2,400 more live bytes a day, whose history is compacted each midnight. */
 const toRuns = (times: readonly number[], now: number) =>
   toHistoryRuns(
     times.map((at) => {
       const revision = Math.round(((at - START) / HOUR) * 100);
-      return inventedManifest({ at, revision, usage: usageOf({ pods: [revision, (at % DAY) * 10] }) });
+      return fakeManifest({ at, revision, usage: buildUsage({ pods: [revision, (at % DAY_MS) * 10] }) });
     }),
     now,
   );
@@ -23,7 +23,7 @@ const toRuns = (times: readonly number[], now: number) =>
 function listKept(now: number, ageDays: number): number[] {
   const all = Array.from({ length: ageDays * 24 }, (_, back) => now - back * HOUR - (back % 2) * 3000);
   const keepNewest = (count: number, getPeriod: (day: number) => number): number[] => {
-    const periods = Map.groupBy(all, (at) => getPeriod(Math.floor(at / DAY)));
+    const periods = Map.groupBy(all, (at) => getPeriod(Math.floor(at / DAY_MS)));
     return [...[...periods.values()].map(([at = 0]) => at), ...all.slice(-1)].slice(0, count);
   };
   const weekly = keepNewest(4, (day) => Math.floor((day + 3) / 7));
@@ -33,7 +33,7 @@ function listKept(now: number, ageDays: number): number[] {
 test('hourly, daily and weekly backups have no gap, and all have their revisions per day', () => {
   for (let weekday = 0; weekday < 7; weekday += 1)
     for (const ageDays of [9, 12, 16, 20, 60]) {
-      const now = NOW + weekday * DAY + HOUR / 2;
+      const now = NOW + weekday * DAY_MS + HOUR / 2;
       const runs = toRuns(listKept(now, ageDays), now);
       assert.deepEqual(
         runs.filter(({ gapDays }) => gapDays !== undefined),
@@ -45,10 +45,10 @@ test('hourly, daily and weekly backups have no gap, and all have their revisions
 });
 
 test('the switch from nightly to hourly backups is not a gap', () => {
-  const midnight = Math.floor(NOW / DAY) * DAY;
-  const nightly = [9, 8, 7, 6, 5, 4, 3].map((days) => midnight - days * DAY + 2 * HOUR);
-  const hourly = Array.from({ length: 24 }, (_, hour) => midnight - DAY + hour * HOUR);
-  const runs = toRuns([...nightly, midnight - DAY - HOUR, ...hourly], midnight);
+  const midnight = Math.floor(NOW / DAY_MS) * DAY_MS;
+  const nightly = [9, 8, 7, 6, 5, 4, 3].map((days) => midnight - days * DAY_MS + 2 * HOUR);
+  const hourly = Array.from({ length: 24 }, (_, hour) => midnight - DAY_MS + hour * HOUR);
+  const runs = toRuns([...nightly, midnight - DAY_MS - HOUR, ...hourly], midnight);
   assert.deepEqual(
     runs.flatMap(({ gapDays }) => gapDays ?? []),
     [],
@@ -64,32 +64,32 @@ test('backups every 15 minutes have revisions per day', () => {
 });
 
 test('an outage among mixed backups is a gap, and is drawn wider than a day', () => {
-  const kept = listKept(NOW - 5 * DAY, 60);
+  const kept = listKept(NOW - 5 * DAY_MS, 60);
   const runs = toRuns([...kept, NOW - HOUR, NOW], NOW);
   assert.deepEqual(
     runs.flatMap(({ gapDays }) => gapDays ?? []),
     [5],
   );
   const { positions } = buildTimeline(runs, 0.1);
-  const days = (NOW - Math.min(...kept)) / DAY;
+  const days = (NOW - Math.min(...kept)) / DAY_MS;
   assert.ok((positions.at(-2) ?? 0) - (positions.at(-3) ?? 0) > 3 / days);
 });
 
 test('growth between two times of day ignores the history that the nightly run removes', () => {
-  const runs = toRuns([NOW - 2 * DAY - 9 * HOUR, NOW - HOUR, NOW], NOW);
+  const runs = toRuns([NOW - 2 * DAY_MS - 9 * HOUR, NOW - HOUR, NOW], NOW);
   assert.deepEqual(findLargestResource(runs)?.growth, { liveBytes: 5700, seconds: 57 * 3600 });
 });
 
 /** A usage with only other keys. */
 function withPrefixes(sizes: Record<string, [number, number]>) {
-  const { total, resources, ...rest } = usageOf(sizes);
+  const { total, resources, ...rest } = buildUsage(sizes);
   const prefixes = resources.map(({ resource, ...figures }) => ({ prefix: resource, ...figures }));
   return { usage: { ...rest, total, resources: [{ resource: '(other keys)', ...total }], prefixes } };
 }
 
 test('history shows prefixes, and their growth since the first manifest that has prefixes', () => {
-  const runs = daily(3, {
-    0: { usage: usageOf({ '(other keys)': [50, 0] }) },
+  const runs = fakeDailyRuns(3, {
+    0: { usage: buildUsage({ '(other keys)': [50, 0] }) },
     1: withPrefixes({ '/app/a/': [40, 0], '/app/b/': [20, 0] }),
     2: withPrefixes({ '/app/': [100, 0] }),
   });

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { formatBackupName, toManifestName, readCatalog } from '../../../src/backup/catalog.ts';
 import { readRecentManifests } from '../../../src/backup/forecast.ts';
-import { replaced } from '../../support/stores/file-store.ts';
+import { overrideMethods } from '../../support/stores/file-store.ts';
 import { CLUSTER, putBackup } from '../../support/backups/sample-manifest.ts';
-import { emptyStore } from '../../support/stores/small-store.ts';
-import { fullUsage } from '../../support/bolt/usage.ts';
+import { createEmptyStore } from '../../support/stores/small-store.ts';
+import { buildLargestUsage } from '../../support/bolt/usage.ts';
 
 const HOUR = 3_600_000;
 const NOW = Date.UTC(2026, 10, 22, 8);
@@ -15,7 +15,7 @@ const formatName = (hours: number): string =>
   formatBackupName({ at: new Date(NOW - hours * HOUR), revision: 100_000 - hours, compression: 'zstd' });
 
 test('history skips a manifest that is too large, broken or misnamed, and reads the next one', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   for (const hours of [1, 2, 3, 4, 5]) await putBackup(place.store, formatName(hours));
   await truncate(join(place.folder, toManifestName(formatName(1))), 2 ** 20 + 1);
   await truncate(join(place.folder, toManifestName(formatName(2))), 100);
@@ -35,8 +35,8 @@ test('history skips a manifest that is too large, broken or misnamed, and reads 
 });
 
 test('history keeps no key and no namespace from the usage data', async () => {
-  await using place = await emptyStore();
-  const usage = fullUsage(1024);
+  await using place = await createEmptyStore();
+  const usage = buildLargestUsage(1024);
   await putBackup(place.store, formatName(1), { usage });
   await putBackup(place.store, formatName(2));
   const { store } = place;
@@ -52,9 +52,9 @@ test('history keeps no key and no namespace from the usage data', async () => {
 });
 
 test('history reads only a hundred of 10,000 invalid manifests', async () => {
-  await using place = await emptyStore();
+  await using place = await createEmptyStore();
   let reads = 0;
-  const store = replaced(place.store, {
+  const store = overrideMethods(place.store, {
     list: () =>
       Promise.resolve(
         Array.from({ length: 10_000 }, (_, hours) => formatName(hours)).flatMap((name) =>

@@ -2,20 +2,20 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { listNotes, toHistoryRuns } from '../../../src/history/runs.ts';
 import {
-  DAY,
-  hundredManifests,
-  inventedManifest,
+  DAY_MS,
+  fakeHundredNights,
+  fakeManifest,
   type ManifestChanges,
   MIB,
-} from '../../support/backups/invented-manifests.ts';
-import { daily, NOW } from './daily.ts';
+} from '../../support/backups/fake-manifests.ts';
+import { fakeDailyRuns, NOW } from './daily-runs.ts';
 
 const SECOND = 1000;
 
 describe('history runs', () => {
   test('history runs are sorted by time, with the revisions since the previous run', () => {
     const manifests = [3, 1, 2].map((day) =>
-      inventedManifest({ at: NOW - day * DAY, revision: 10_000 - day * 100 }),
+      fakeManifest({ at: NOW - day * DAY_MS, revision: 10_000 - day * 100 }),
     );
     const runs = toHistoryRuns(manifests, NOW);
     assert.deepEqual(
@@ -34,7 +34,7 @@ describe('history runs', () => {
   });
 
   test('history runs report duration, throughput and quota, and omit what an older manifest lacks', () => {
-    const [old, recent] = daily(2, {
+    const [old, recent] = fakeDailyRuns(2, {
       1: { seconds: 8, rawBytes: 400 * MIB, database: { inUse: 100 * MIB, quota: 800 * MIB } },
     });
     assert.ok(old && recent);
@@ -45,7 +45,7 @@ describe('history runs', () => {
   });
 
   test('missing history runs are a gap, whose revisions are averaged', () => {
-    const runs = daily(6, { 0: { at: NOW - 16 * DAY }, 1: { at: NOW - 15 * DAY } });
+    const runs = fakeDailyRuns(6, { 0: { at: NOW - 16 * DAY_MS }, 1: { at: NOW - 15 * DAY_MS } });
     assert.deepEqual(
       runs.map(({ gapDays }) => gapDays),
       [undefined, undefined, 11, undefined, undefined, undefined],
@@ -57,7 +57,7 @@ describe('history runs', () => {
   test('history runs have no gap if a run was late or manual, or if older backups were pruned', () => {
     const ages = [150, 120, 90, 60, 30, 21, 14, 7, 6, 5, 4, 4 - 5 / 1440, 3 - 3 / 24, 2, 1];
     const runs = toHistoryRuns(
-      ages.map((age, run) => inventedManifest({ at: NOW - age * DAY, revision: 1000 + run })),
+      ages.map((age, run) => fakeManifest({ at: NOW - age * DAY_MS, revision: 1000 + run })),
       NOW,
     );
     assert.deepEqual(
@@ -67,7 +67,7 @@ describe('history runs', () => {
   });
 
   test('history runs less than an hour apart have no revisions per day', () => {
-    const [, second] = daily(2, { 0: { at: NOW - DAY - 60 * SECOND } });
+    const [, second] = fakeDailyRuns(2, { 0: { at: NOW - DAY_MS - 60 * SECOND } });
     assert.ok(second);
     assert.equal(second.revisionsSince, 1000);
     assert.ok(!('revisionsPerDay' in second));
@@ -85,14 +85,14 @@ describe('history runs', () => {
   ];
   for (const [what, change, words] of restarts) {
     test(`history runs restart after ${what}`, () => {
-      const run = daily(4, { 3: change })[3];
+      const run = fakeDailyRuns(4, { 3: change })[3];
       assert.match(run?.restart ?? '', words);
       assert.ok(run && !('revisionsSince' in run) && !('revisionsPerDay' in run));
     });
   }
 
   test('history runs dated in the future come last, and are not compared with other runs', () => {
-    const runs = daily(4, { 1: { at: NOW + 300 * DAY } });
+    const runs = fakeDailyRuns(4, { 1: { at: NOW + 300 * DAY_MS } });
     assert.deepEqual(
       runs.map(({ revision, future }) => [revision, future]),
       [
@@ -108,14 +108,14 @@ describe('history runs', () => {
 
   for (const seconds of [-3600, 300 * 24 * 3600]) {
     test(`a history run has no duration if the clock was changed by ${seconds} s during the backup`, () => {
-      const run = daily(2, { 1: { seconds } })[1];
+      const run = fakeDailyRuns(2, { 1: { seconds } })[1];
       assert.ok(run && !('seconds' in run) && !('bytesPerSecond' in run));
       assert.match(run.clock ?? '', /the clock was changed/);
     });
   }
 
   test('a hundred mixed history runs have no negative or impossible value', () => {
-    const runs = toHistoryRuns(hundredManifests(NOW), NOW);
+    const runs = toHistoryRuns(fakeHundredNights(NOW), NOW);
     assert.equal(runs.length, 100);
     const rates = runs.flatMap(({ revisionsPerDay }) => revisionsPerDay ?? []);
     assert.equal(rates.length, 94, 'all but the first, three restarts, one by hand, one in the future');

@@ -12,7 +12,12 @@ import {
   formatTerminationMessage,
   writeTerminationMessage,
 } from '../../../src/run/table.ts';
-import { idOf, member, threeMembers, unstarted } from '../../support/etcd/cluster-status.ts';
+import {
+  toMemberId,
+  fakeMember,
+  fakeThreeMembers,
+  fakeUnstartedMember,
+} from '../../support/etcd/cluster-status.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { MIB } from '../../support/util/units.ts';
@@ -34,7 +39,7 @@ const failed: StepReport = { status: 'failed', reason: 'it broke', durationMs: 1
 const backup = {
   name: '20260304T010000Z-9007199254740991.db.zst.age',
   store: 'file:///backups',
-  member: { id: idOf('a'), name: 'a' },
+  member: { id: toMemberId('a'), name: 'a' },
   revision: Number.MAX_SAFE_INTEGER,
   rawBytes: 1,
   storedBytes: 1,
@@ -129,13 +134,13 @@ describe('the steps', () => {
 
 describe('the members', () => {
   test('the reclaimed space is the sum over members that shrank; a member that grew is not subtracted', () => {
-    const view = threeMembers();
+    const view = fakeThreeMembers();
     const report = reportFor({
       clusterStatus: view,
       membersAfter: [
-        member('a', { status: { dbSize: 100 * MIB } }),
-        member('b', { status: { dbSize: 700 * MIB } }),
-        member('c', { status: null }), // not seen again: nothing is claimed
+        fakeMember('a', { status: { dbSize: 100 * MIB } }),
+        fakeMember('b', { status: { dbSize: 700 * MIB } }),
+        fakeMember('c', { status: null }), // not seen again: nothing is claimed
       ],
     });
     assert.equal(report.reclaimedBytes, 400 * MIB);
@@ -149,11 +154,11 @@ describe('the members', () => {
   test('a member that is unavailable for over a minute causes a warning that names the liveness probe', () => {
     const outcome = { defragmented: true, reason: 'defragmented' };
     const report = reportFor({
-      clusterStatus: threeMembers(),
+      clusterStatus: fakeThreeMembers(),
       warnings: ['something else'],
       members: new Map([
-        [idOf('a'), { ...outcome, unavailableSeconds: 60 }],
-        [idOf('b'), { ...outcome, unavailableSeconds: 60.1 }],
+        [toMemberId('a'), { ...outcome, unavailableSeconds: 60 }],
+        [toMemberId('b'), { ...outcome, unavailableSeconds: 60.1 }],
       ]),
     });
     const [a, b, c] = report.members;
@@ -164,8 +169,8 @@ describe('the members', () => {
   });
 
   test('the report gives the role of a learner, an unresponsive member and one that never started', () => {
-    const silent = member('b', { status: null, problem: 'it does not answer' });
-    const view = threeMembers([silent, member('d', { learner: true }), unstarted('e5')]);
+    const silent = fakeMember('b', { status: null, problem: 'it does not answer' });
+    const view = fakeThreeMembers([silent, fakeMember('d', { learner: true }), fakeUnstartedMember('e5')]);
     const { members } = reportFor({ clusterStatus: view });
     assert.deepEqual(
       members.map(({ name, role }) => [name, role]),
@@ -260,12 +265,12 @@ describe('the table', () => {
   test('the report table has a row for each member, and the outcome of the run', () => {
     const text = formatReportTable(
       reportFor({
-        clusterStatus: threeMembers([
-          member('b', { name: 'a-much-longer-name', status: null, problem: 'it does not answer' }),
+        clusterStatus: fakeThreeMembers([
+          fakeMember('b', { name: 'a-much-longer-name', status: null, problem: 'it does not answer' }),
         ]),
-        membersAfter: [member('a', { status: { dbSize: 100 * MIB, dbSizeInUse: 90 * MIB } })],
+        membersAfter: [fakeMember('a', { status: { dbSize: 100 * MIB, dbSizeInUse: 90 * MIB } })],
         members: new Map([
-          [idOf('a'), { defragmented: true, reason: 'defragmented', unavailableSeconds: 1.2 }],
+          [toMemberId('a'), { defragmented: true, reason: 'defragmented', unavailableSeconds: 1.2 }],
         ]),
         steps: { defragment: done() },
         backup,
@@ -285,7 +290,7 @@ describe('the table', () => {
 
   test('the report table fits a terminal of 80 columns', () => {
     const name = 'ip-10-0-113-17.eu-central-1.compute.internal';
-    const clusterStatus = threeMembers([member('b', { name })]);
+    const clusterStatus = fakeThreeMembers([fakeMember('b', { name })]);
     const lines = formatReportTable(reportFor({ clusterStatus }), 80).split('\n');
     assert.ok(lines.includes(name));
     assert.deepEqual(

@@ -3,9 +3,15 @@ import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { assertNotTold, canaryFor, MALFORMED, malformedEnv, startEcho } from '../../support/run/canaries.ts';
+import {
+  assertNoLeak,
+  createCanary,
+  MALFORMED_URLS,
+  buildMalformedEnv,
+  startEchoServer,
+} from '../../support/run/canaries.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
-import { tell } from '../../support/process/in-process-command.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
 
 /** An S3 error response with the key ID first, because the reported text is truncated. */
 const refusalOf = (all: string): string =>
@@ -21,23 +27,23 @@ describe('no secret is revealed', () => {
   });
   after(() => scratch[Symbol.asyncDispose]());
 
-  for (const [what, written] of MALFORMED) {
+  for (const [what, written] of MALFORMED_URLS) {
     test(`no secret is revealed from addresses with ${what}`, async () => {
-      const { env, canaries } = malformedEnv(written);
+      const { env, canaries } = buildMalformedEnv(written);
       for (const command of ['status', 'list']) {
-        const result = await tell([command], env);
+        const result = await runInProcess([command], env);
         assert.equal(result.code, 2);
         assert.notEqual(result.stderr, '');
-        assertNotTold(result, canaries);
+        assertNoLeak(result, canaries);
       }
     });
   }
 
   test('no secret is revealed if an S3 server echoes the request', async () => {
-    await using server = await startEcho(403, refusalOf);
-    const id = canaryFor('AWS_ACCESS_KEY_ID');
-    const secret = canaryFor('AWS_SECRET_ACCESS_KEY', '/+"<&');
-    const token = canaryFor('AWS_SESSION_TOKEN', randomBytes(40).toString('hex'));
+    await using server = await startEchoServer(403, refusalOf);
+    const id = createCanary('AWS_ACCESS_KEY_ID');
+    const secret = createCanary('AWS_SECRET_ACCESS_KEY', '/+"<&');
+    const token = createCanary('AWS_SESSION_TOKEN', randomBytes(40).toString('hex'));
     const env = {
       BACKUP_STORE: 's3://bucket/prefix?forcePathStyle=true',
       CLUSTER_NAME: 'prod',
@@ -48,17 +54,17 @@ describe('no secret is revealed', () => {
       AWS_SESSION_TOKEN: token.value,
     };
     for (const command of ['list', 'verify', 'history']) {
-      const result = await tell([command], env);
+      const result = await runInProcess([command], env);
       assert.equal(result.code, 4, result.stderr);
       assert.match(result.stderr, /AccessDenied/);
-      assertNotTold(result, [id, secret, token]);
+      assertNoLeak(result, [id, secret, token]);
     }
   });
 
   test('no secret of a shared credentials file is revealed if an S3 server echoes the request', async () => {
-    const id = canaryFor('the ID in the file');
-    const secret = canaryFor('the key in the file', '/+');
-    const token = canaryFor('the token in the file', randomBytes(40).toString('hex'));
+    const id = createCanary('the ID in the file');
+    const secret = createCanary('the key in the file', '/+');
+    const token = createCanary('the token in the file', randomBytes(40).toString('hex'));
     const file = join(scratch.path, 'credentials');
     await writeFile(
       file,
@@ -66,7 +72,7 @@ describe('no secret is revealed', () => {
     );
     const named = `<Error><Code>${id.value}</Code><Message>${secret.value}</Message></Error>`;
     for (const told of [refusalOf, () => named]) {
-      await using server = await startEcho(403, told);
+      await using server = await startEchoServer(403, told);
       const env = {
         BACKUP_STORE: 's3://bucket/prefix?forcePathStyle=true',
         CLUSTER_NAME: 'prod',
@@ -75,10 +81,10 @@ describe('no secret is revealed', () => {
         AWS_SHARED_CREDENTIALS_FILE: file,
       };
       for (const command of ['list', 'verify', 'history']) {
-        const result = await tell([command], env);
+        const result = await runInProcess([command], env);
         assert.equal(result.code, 4, result.stderr);
         assert.match(result.stderr, /access denied \(.*\*\*\*/);
-        assertNotTold(result, [id, secret, token]);
+        assertNoLeak(result, [id, secret, token]);
       }
     }
   });
@@ -88,7 +94,7 @@ describe('no secret is revealed', () => {
     const token = { value: `eyJ${head}.${body}.${signature}`, variable: 'AWS_WEB_IDENTITY_TOKEN_FILE' };
     const file = join(scratch.path, 'web-identity');
     await writeFile(file, token.value);
-    await using sts = await startEcho(
+    await using sts = await startEchoServer(
       400,
       () =>
         `<ErrorResponse><Error><Code>InvalidIdentityToken</Code><Message>no: ${token.value}</Message></Error></ErrorResponse>`,
@@ -101,9 +107,9 @@ describe('no secret is revealed', () => {
       AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/x',
       AWS_WEB_IDENTITY_TOKEN_FILE: file,
     };
-    const result = await tell(['list'], env);
+    const result = await runInProcess(['list'], env);
     assert.equal(result.code, 4, result.stderr);
     assert.match(result.stderr, /STS does not accept the token/);
-    assertNotTold(result, [token]);
+    assertNoLeak(result, [token]);
   });
 });

@@ -6,7 +6,7 @@ import { describe, test } from 'node:test';
 import { type Report, buildReport } from '../../../src/run/report.ts';
 import { createRunState } from '../../../src/run/state.ts';
 import { sendHeartbeat } from '../../../src/sinks/heartbeat.ts';
-import { usageOf } from '../../support/bolt/usage.ts';
+import { buildUsage } from '../../support/bolt/usage.ts';
 
 const NOW = new Date('2026-03-04T01:00:00Z');
 const REPORT = buildReport(createRunState('1.2.3', NOW), NOW);
@@ -41,7 +41,7 @@ async function receivedAt(url: string, report: Report): Promise<Received[]> {
 }
 
 test('a heartbeat has the usage by resource, without keys or namespaces', async () => {
-  const usage = usageOf({ secrets: [500, 20] }, ['/registry/secrets/default/payment']);
+  const usage = buildUsage({ secrets: [500, 20] }, ['/registry/secrets/default/payment']);
   const report = { ...REPORT, usage };
   const [{ body } = { body: '' }] = await receivedAt('http://monitor/ping', report);
   const { total, resources } = usage;

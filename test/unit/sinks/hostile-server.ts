@@ -9,9 +9,9 @@ export interface HostileServer extends AsyncDisposable {
   sent(): number;
 }
 
-export type Answer = (write: (bytes: string | Buffer) => Promise<void>) => Promise<void>;
+export type Responder = (write: (bytes: string | Buffer) => Promise<void>) => Promise<void>;
 
-export async function startHostileServer(answer: Answer): Promise<HostileServer> {
+export async function startHostileServer(answer: Responder): Promise<HostileServer> {
   const sockets = new Set<Socket>();
   let gone = 0;
   const server = createServer((socket) => {
@@ -49,16 +49,16 @@ async function send(socket: Socket, bytes: string | Buffer): Promise<void> {
 const MIB = Buffer.alloc(2 ** 20, 'x');
 
 /** Sends that response head, and then an endless body. */
-export const endless =
-  (head: string): Answer =>
+export const respondEndlessly =
+  (head: string): Responder =>
   async (write) => {
     await write(`${head}\r\n\r\n`);
     for (;;) await write(MIB);
   };
 
 /** The same bytes again and again, with a pause in between. */
-export const again =
-  (bytes: string, pauseMs = 0): Answer =>
+export const respondRepeatedly =
+  (bytes: string, pauseMs = 0): Responder =>
   async (write) => {
     for (;;) {
       await write(bytes);

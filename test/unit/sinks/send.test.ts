@@ -4,11 +4,11 @@ import { gzipSync } from 'node:zlib';
 import { formatError } from '../../../src/errors.ts';
 import { post } from '../../../src/sinks/send.ts';
 import { MIB } from '../../support/util/units.ts';
-import { type Answer, again, endless, startHostileServer } from './hostile-server.ts';
+import { type Responder, respondRepeatedly, respondEndlessly, startHostileServer } from './hostile-server.ts';
 
 /** The bytes that a server may send before the client closes: the kernel's buffers on both sides hold several MiB. */
-const MOST_SENT = 32 * MIB;
-const MOST_GROWN = 96 * MIB;
+const MAX_SENT_BYTES = 32 * MIB;
+const MAX_GROWTH_BYTES = 96 * MIB;
 
 interface Sent {
   /** Undefined if the request was accepted. */
@@ -19,7 +19,7 @@ interface Sent {
 }
 
 /** Posts to a misbehaving server, for at most four seconds. */
-async function postTo(answer: Answer, signal = AbortSignal.timeout(4_000)): Promise<Sent> {
+async function postTo(answer: Responder, signal = AbortSignal.timeout(4_000)): Promise<Sent> {
   await using server = await startHostileServer(answer);
   const before = process.memoryUsage.rss();
   const began = performance.now();
@@ -41,8 +41,8 @@ async function postTo(answer: Answer, signal = AbortSignal.timeout(4_000)): Prom
 }
 
 function assertBounded({ sentBytes, grownBytes }: Sent): void {
-  assert.ok(sentBytes < MOST_SENT, `${sentBytes} bytes were sent`);
-  assert.ok(grownBytes < MOST_GROWN, `the process grew by ${grownBytes} bytes`);
+  assert.ok(sentBytes < MAX_SENT_BYTES, `${sentBytes} bytes were sent`);
+  assert.ok(grownBytes < MAX_GROWTH_BYTES, `the process grew by ${grownBytes} bytes`);
 }
 
 /** Decompresses to a gigabyte, because concatenated gzip files form one stream. */
@@ -52,7 +52,7 @@ const bomb = Buffer.concat(Array.from({ length: 64 }, () => packed));
 describe('a sink', () => {
   for (const head of ['HTTP/1.1 400 No', 'HTTP/1.1 302 Elsewhere\r\nlocation: http://other.example/']) {
     test(`an endless ${head.slice(9, 12)} response from a sink is not read to its end`, async () => {
-      const sent = await postTo(endless(head));
+      const sent = await postTo(respondEndlessly(head));
       assert.match(sent.error ?? '', /returned 400: xxx|redirects to other\.example/);
       assert.ok(sent.seconds < 2, `${sent.seconds} s`);
       assertBounded(sent);
@@ -60,7 +60,7 @@ describe('a sink', () => {
   }
 
   test('an endless 200 response from a sink counts as success', async () => {
-    const sent = await postTo(endless('HTTP/1.1 200 OK'));
+    const sent = await postTo(respondEndlessly('HTTP/1.1 200 OK'));
     assert.equal(sent.error, undefined);
     assert.ok(sent.seconds < 2, `${sent.seconds} s`);
     assertBounded(sent);
@@ -82,7 +82,7 @@ describe('a sink', () => {
   test('a slow error response from a sink does not exceed the timeout', async () => {
     const sent = await postTo(async (write) => {
       await write('HTTP/1.1 400 No\r\n\r\n');
-      await again('x', 100)(write);
+      await respondRepeatedly('x', 100)(write);
     }, AbortSignal.timeout(1_000));
     assert.match(sent.error ?? '', /returned 400/);
     assert.ok(sent.seconds < 2, `${sent.seconds} s`);
@@ -96,7 +96,7 @@ describe('a sink', () => {
       const sent = await postTo(async (write) => {
         await write('HTTP/1.1 103 Early Hints\r\n');
         if (what !== 'headers') await write('\r\n');
-        await again(text.repeat(1000))(write);
+        await respondRepeatedly(text.repeat(1000))(write);
       });
       assert.match(sent.error ?? '', problem);
       assertBounded(sent);

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Api } from '../api.ts';
 import type { WriterContext, Step } from '../context.ts';
-import { digest, hex, labels, many, name, uid, word } from '../text.ts';
+import { fakeDigest, fakeHex, buildLabels, repeat, fakeName, fakeUid, fakeWord } from '../text.ts';
 
 const GROUP = 'example.com';
 const PLURAL = 'applications';
@@ -11,7 +11,7 @@ const RESOURCES = 20;
 const POLL_MS = 100;
 
 /** Creates the CRDs, and waits until they are served. */
-export async function defineCustom(api: Api): Promise<void> {
+export async function createCrds(api: Api): Promise<void> {
   const open = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true };
   const schema = { openAPIV3Schema: { type: 'object', properties: { spec: open, status: open } } };
   await api.create('/apis/apiextensions.k8s.io/v1/customresourcedefinitions', 'kubectl-create', {
@@ -29,18 +29,18 @@ export async function defineCustom(api: Api): Promise<void> {
 }
 
 /** Writes custom resources, which are JSON in etcd. The spec is written once, and the status repeatedly. */
-export function custom({ api, random, namespace, time }: WriterContext): Step {
+export function createCustomResourceStep({ api, random, namespace, time }: WriterContext): Step {
   const path = `/apis/${GROUP}/v1/namespaces/${namespace}/${PLURAL}`;
   const all: string[] = [];
   return async function reconcile() {
     if (all.length < OBJECTS) {
-      const app = `${name(random)}-${all.length}`;
+      const app = `${fakeName(random)}-${all.length}`;
       await api.create(path, 'argocd', {
         apiVersion: `${GROUP}/v1`,
         kind: 'Application',
-        metadata: { name: app, labels: labels(app), finalizers: [`${GROUP}/finalizer`] },
+        metadata: { name: app, labels: buildLabels(app), finalizers: [`${GROUP}/finalizer`] },
         spec: {
-          source: { repoURL: `https://git.example.com/${name(random)}.git`, path: word(random) },
+          source: { repoURL: `https://git.example.com/${fakeName(random)}.git`, path: fakeWord(random) },
           project: 'default',
         },
       });
@@ -49,13 +49,13 @@ export function custom({ api, random, namespace, time }: WriterContext): Step {
     }
     const status = {
       reconciledAt: time(),
-      sync: { status: random.pick(['Synced', 'OutOfSync']), revision: hex(random, 40) },
-      resources: many(RESOURCES, () => ({
+      sync: { status: random.pick(['Synced', 'OutOfSync']), revision: fakeHex(random, 40) },
+      resources: repeat(RESOURCES, () => ({
         kind: random.pick(['Deployment', 'Service', 'ConfigMap']),
         namespace,
-        name: name(random),
-        uid: uid(random),
-        digest: digest(random),
+        name: fakeName(random),
+        uid: fakeUid(random),
+        digest: fakeDigest(random),
         health: { status: 'Healthy' },
       })),
     };

@@ -1,10 +1,10 @@
 import type { WriterContext, Step } from '../context.ts';
-import { address, hex, image, name, suffix, uid } from '../text.ts';
+import { fakeAddress, fakeHex, fakeImage, fakeName, fakeSuffix, fakeUid } from '../text.ts';
 
 const OPEN = 50;
 
 /** Writes Events: each is created once, and some have their count increased. etcd removes them with their leases. */
-export function events({ api, random, namespace, nodes, time }: WriterContext): Step {
+export function createEventStep({ api, random, namespace, nodes, time }: WriterContext): Step {
   const path = `/api/v1/namespaces/${namespace}/events`;
   const open: { event: string; count: number }[] = [];
   return async function tell() {
@@ -14,25 +14,25 @@ export function events({ api, random, namespace, nodes, time }: WriterContext): 
       const patch = { count: again.count, lastTimestamp: time() };
       return api.change(`${path}/${again.event}`, 'kubelet', 'strategic', patch);
     }
-    const pod = `${name(random)}-${suffix(random, 10)}-${suffix(random)}`;
-    const event = `${pod}.${hex(random, 16)}`;
+    const pod = `${fakeName(random)}-${fakeSuffix(random, 10)}-${fakeSuffix(random)}`;
+    const event = `${pod}.${fakeHex(random, 16)}`;
     const [type, reason, message] = random.pick([
       [
         'Normal',
         'Pulled',
-        `Successfully pulled image "${image(random)}" in ${random.below(9000)}ms. Image size: ${random.below(9e8)} bytes.`,
+        `Successfully pulled image "${fakeImage(random)}" in ${random.below(9000)}ms. Image size: ${random.below(9e8)} bytes.`,
       ],
       ['Normal', 'Scheduled', `Successfully assigned ${namespace}/${pod} to ${random.pick(nodes)}`],
-      ['Normal', 'Created', `Created container: ${name(random)}`],
+      ['Normal', 'Created', `Created container: ${fakeName(random)}`],
       [
         'Warning',
         'Unhealthy',
-        `Readiness probe failed: Get "http://${address(random)}:8080/readyz": context deadline exceeded`,
+        `Readiness probe failed: Get "http://${fakeAddress(random)}:8080/readyz": context deadline exceeded`,
       ],
       [
         'Warning',
         'BackOff',
-        `Back-off restarting failed container app in pod ${pod}_${namespace}(${uid(random)})`,
+        `Back-off restarting failed container app in pod ${pod}_${namespace}(${fakeUid(random)})`,
       ],
     ] as const);
     const at = time();
@@ -45,7 +45,7 @@ export function events({ api, random, namespace, nodes, time }: WriterContext): 
         kind: 'Pod',
         name: pod,
         namespace,
-        uid: uid(random),
+        uid: fakeUid(random),
         fieldPath: 'spec.containers{app}',
       },
       type,

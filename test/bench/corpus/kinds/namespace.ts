@@ -1,5 +1,5 @@
 import type { WriterContext } from '../context.ts';
-import { labels, many, name, pem, word } from '../text.ts';
+import { buildLabels, repeat, fakeName, fakePem, fakeWord } from '../text.ts';
 
 const ACCOUNTS = 6;
 
@@ -10,7 +10,7 @@ export async function createNamespace({ api, random, namespace }: WriterContext)
     kind: 'Namespace',
     metadata: {
       name: namespace,
-      labels: { team: word(random), 'pod-security.kubernetes.io/enforce': 'baseline' },
+      labels: { team: fakeWord(random), 'pod-security.kubernetes.io/enforce': 'baseline' },
     },
   });
   const path = `/api/v1/namespaces/${namespace}`;
@@ -18,10 +18,10 @@ export async function createNamespace({ api, random, namespace }: WriterContext)
     apiVersion: 'v1',
     kind: 'ConfigMap',
     metadata: { name: 'kube-root-ca.crt' },
-    data: { 'ca.crt': pem(random) },
+    data: { 'ca.crt': fakePem(random) },
   });
-  for (const account of ['default', ...many(ACCOUNTS, (index) => `${name(random)}-${index}`)]) {
-    const metadata = { name: account, labels: labels(account) };
+  for (const account of ['default', ...repeat(ACCOUNTS, (index) => `${fakeName(random)}-${index}`)]) {
+    const metadata = { name: account, labels: buildLabels(account) };
     await api.create(`${path}/serviceaccounts`, 'helm', {
       apiVersion: 'v1',
       kind: 'ServiceAccount',
@@ -36,8 +36,8 @@ async function grant(
   account: string,
 ) {
   const path = `/apis/rbac.authorization.k8s.io/v1/namespaces/${namespace}`;
-  const metadata = { name: account, labels: labels(account) };
-  const resources = ['pods', 'configmaps', 'secrets', 'events', word(random)];
+  const metadata = { name: account, labels: buildLabels(account) };
+  const resources = ['pods', 'configmaps', 'secrets', 'events', fakeWord(random)];
   await api.create(`${path}/roles`, 'helm', {
     apiVersion: 'rbac.authorization.k8s.io/v1',
     kind: 'Role',

@@ -1,20 +1,20 @@
 import type { Random } from '../../../support/util/random.ts';
 import type { Json } from '../api.ts';
 import type { WriterContext, Step } from '../context.ts';
-import { address, digest, image, many, uid } from '../text.ts';
+import { fakeAddress, fakeDigest, fakeImage, repeat, fakeUid } from '../text.ts';
 
 const IMAGES = 50;
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
 
 /** Writes node heartbeats, which are small and the most frequent write of an idle cluster. */
-export const leases = ({ api, random, ownNodes, time }: WriterContext): Step =>
+export const createLeaseStep = ({ api, random, ownNodes, time }: WriterContext): Step =>
   async function renew() {
     const patch = { spec: { renewTime: time().replace('Z', `.${100_000 + random.below(900_000)}Z`) } };
     await api.change(`${LEASES}/${random.pick(ownNodes)}`, 'kubelet', 'merge', patch);
   };
 
 /** Writes the status of nodes with their image lists, one of the largest objects that is written regularly. */
-export const nodeStatus = ({ api, random, ownNodes, time }: WriterContext): Step =>
+export const createNodeStatusStep = ({ api, random, ownNodes, time }: WriterContext): Step =>
   async function report() {
     const status = {
       conditions: conditions(time()),
@@ -44,7 +44,7 @@ export async function createNode({ api, random, time }: WriterContext, node: str
     },
     spec: {
       podCIDR: `10.${random.below(200)}.${random.below(200)}.0/24`,
-      providerID: `cloud:///${uid(random)}`,
+      providerID: `cloud:///${fakeUid(random)}`,
     },
   });
   await api.change(`/api/v1/nodes/${node}/status`, 'kubelet', 'strategic', {
@@ -61,30 +61,30 @@ export async function createNode({ api, random, time }: WriterContext, node: str
 function buildStatus(random: Random, time: string): Json {
   const resources = { cpu: '8', memory: '32519480Ki', pods: '110', 'ephemeral-storage': '101430960Ki' };
   return {
-    addresses: [{ type: 'InternalIP', address: address(random) }],
+    addresses: [{ type: 'InternalIP', address: fakeAddress(random) }],
     capacity: resources,
     allocatable: resources,
     conditions: conditions(time),
     images: images(random),
     nodeInfo: {
       architecture: 'amd64',
-      bootID: uid(random),
+      bootID: fakeUid(random),
       containerRuntimeVersion: 'containerd://2.1.4',
       kernelVersion: '6.8.0-1031-cloud',
       kubeProxyVersion: '',
       kubeletVersion: 'v1.36.3',
-      machineID: uid(random),
+      machineID: fakeUid(random),
       operatingSystem: 'linux',
       osImage: 'Debian GNU/Linux 12 (bookworm)',
-      systemUUID: uid(random),
+      systemUUID: fakeUid(random),
     },
   };
 }
 
 const images = (random: Random): Json[] =>
-  many(IMAGES, () => {
-    const tagged = image(random);
-    const names = [`${tagged.split(':')[0]}@${digest(random)}`, tagged];
+  repeat(IMAGES, () => {
+    const tagged = fakeImage(random);
+    const names = [`${tagged.split(':')[0]}@${fakeDigest(random)}`, tagged];
     return { names, sizeBytes: 10_000_000 + random.below(900_000_000) };
   });
 

@@ -1,6 +1,6 @@
 import type { Random } from '../../../support/util/random.ts';
 import type { Json } from '../api.ts';
-import { image, labels, many, name, suffix, uid, word } from '../text.ts';
+import { fakeImage, buildLabels, repeat, fakeName, fakeSuffix, fakeUid, fakeWord } from '../text.ts';
 
 /** A pod as a controller creates it, from the template of its workload. */
 export function buildPod(random: Random, pod: string, app: string): Json {
@@ -10,9 +10,9 @@ export function buildPod(random: Random, pod: string, app: string): Json {
     kind: 'Pod',
     metadata: {
       name: pod,
-      labels: { ...labels(app), 'pod-template-hash': replicaSet.split('-').at(-1) },
+      labels: { ...buildLabels(app), 'pod-template-hash': replicaSet.split('-').at(-1) },
       annotations: {
-        'checksum/config': uid(random),
+        'checksum/config': fakeUid(random),
         'prometheus.io/scrape': 'true',
         'prometheus.io/port': '9090',
       },
@@ -21,23 +21,23 @@ export function buildPod(random: Random, pod: string, app: string): Json {
           apiVersion: 'apps/v1',
           kind: 'ReplicaSet',
           name: replicaSet,
-          uid: uid(random),
+          uid: fakeUid(random),
           controller: true,
           blockOwnerDeletion: true,
         },
       ],
     },
-    spec: podSpec(random, app),
+    spec: buildPodSpec(random, app),
   };
 }
 
-export function podSpec(random: Random, app: string): Json {
+export function buildPodSpec(random: Random, app: string): Json {
   return {
     containers: [container(random, app), container(random, 'proxy')],
     initContainers: [
       {
         name: 'migrate',
-        image: image(random),
+        image: fakeImage(random),
         command: ['/bin/sh', '-c', `exec /app/${app} migrate --wait`],
       },
     ],
@@ -47,7 +47,7 @@ export function podSpec(random: Random, app: string): Json {
           {
             weight: 100,
             podAffinityTerm: {
-              labelSelector: { matchLabels: labels(app) },
+              labelSelector: { matchLabels: buildLabels(app) },
               topologyKey: 'topology.kubernetes.io/zone',
             },
           },
@@ -68,12 +68,12 @@ export function podSpec(random: Random, app: string): Json {
 function container(random: Random, own: string): Json {
   return {
     name: own,
-    image: image(random),
+    image: fakeImage(random),
     args: ['--config=/etc/app/config.yaml', `--log-level=${random.pick(['info', 'debug', 'warn'])}`],
     env: [
-      ...many(8, (index) => ({
-        name: `${word(random)}_${word(random)}_${index}`.toUpperCase(),
-        value: `http://${name(random)}.${word(random)}.svc:8080/${suffix(random)}`,
+      ...repeat(8, (index) => ({
+        name: `${fakeWord(random)}_${fakeWord(random)}_${index}`.toUpperCase(),
+        value: `http://${fakeName(random)}.${fakeWord(random)}.svc:8080/${fakeSuffix(random)}`,
       })),
       { name: 'POD_NAME', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } },
       { name: 'PASSWORD', valueFrom: { secretKeyRef: { name: `${own}-credentials`, key: 'password' } } },

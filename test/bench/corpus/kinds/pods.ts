@@ -1,6 +1,6 @@
 import type { Json } from '../api.ts';
 import type { WriterContext, Step } from '../context.ts';
-import { address, digest, hex, image, name, suffix } from '../text.ts';
+import { fakeAddress, fakeDigest, fakeHex, fakeImage, fakeName, fakeSuffix } from '../text.ts';
 import { buildPod } from './pod.ts';
 
 /** The number of pods per writer. */
@@ -24,7 +24,7 @@ interface Pod {
 }
 
 /** Pods that come and go: written by a controller, the scheduler, a network plugin and the kubelet, as in a cluster. */
-export function pods(context: WriterContext): Step {
+export function createPodStep(context: WriterContext): Step {
   const { random } = context;
   const all: Pod[] = [];
   return async function live() {
@@ -35,17 +35,17 @@ export function pods(context: WriterContext): Step {
 }
 
 async function create({ api, random, namespace, time }: WriterContext): Promise<Pod> {
-  const app = name(random);
-  const pod = `${app}-${suffix(random, 10)}-${suffix(random)}`;
+  const app = fakeName(random);
+  const pod = `${app}-${fakeSuffix(random, 10)}-${fakeSuffix(random)}`;
   const path = `/api/v1/namespaces/${namespace}/pods`;
   await api.create(path, 'kube-controller-manager', buildPod(random, pod, app));
   const containers = [app, 'proxy'].map((container) => ({
     name: container,
-    image: image(random),
-    imageID: `registry.example.com/${container}@${digest(random)}`,
-    containerID: `containerd://${hex(random, 64)}`,
+    image: fakeImage(random),
+    imageID: `registry.example.com/${container}@${fakeDigest(random)}`,
+    containerID: `containerd://${fakeHex(random, 64)}`,
   }));
-  const addresses = { ip: address(random), hostIP: address(random) };
+  const addresses = { ip: fakeAddress(random), hostIP: fakeAddress(random) };
   return { path: `${path}/${pod}`, app, ...addresses, containers, next: 0, restarts: 0, started: time() };
 }
 
@@ -76,7 +76,7 @@ async function write(context: WriterContext, pod: Pod, stage: Stage): Promise<vo
     }
     case 'annotate': {
       const annotations = {
-        'cni.projectcalico.org/containerID': hex(random, 64),
+        'cni.projectcalico.org/containerID': fakeHex(random, 64),
         'cni.projectcalico.org/podIP': `${ip}/32`,
         'cni.projectcalico.org/podIPs': `${ip}/32`,
       };

@@ -1,8 +1,17 @@
 import { gzipSync } from 'node:zlib';
 import type { Random } from '../../../support/util/random.ts';
 import type { WriterContext, Step } from '../context.ts';
-import { image, labels, many, name, noise, pem, suffix, word } from '../text.ts';
-import { podSpec } from './pod.ts';
+import {
+  fakeImage,
+  buildLabels,
+  repeat,
+  fakeName,
+  fakeBytes,
+  fakePem,
+  fakeSuffix,
+  fakeWord,
+} from '../text.ts';
+import { buildPodSpec } from './pod.ts';
 
 /** The number of small Secrets per writer. */
 const SMALL = 15;
@@ -11,9 +20,9 @@ const REVISIONS_KEPT = 5;
 const MANIFESTS = 40;
 
 /** Writes Secrets: incompressible passwords and certificates, and Helm releases, which are already compressed. */
-export function secrets(context: WriterContext): Step {
+export function createSecretStep(context: WriterContext): Step {
   const { random } = context;
-  const releases = many(RELEASES, () => ({ release: name(random), revision: 0 }));
+  const releases = repeat(RELEASES, () => ({ release: fakeName(random), revision: 0 }));
   return async function keep() {
     return random.below(6) === 0 ? upgrade(context, random.pick(releases)) : rotate(context);
   };
@@ -27,13 +36,20 @@ async function rotate(context: WriterContext): Promise<void> {
   const number = random.below(SMALL);
   const certificate = number % 2 === 0;
   const data: Record<string, string> = certificate
-    ? { 'tls.crt': base64(pem(random) + pem(random)), 'tls.key': base64(pem(random, 'PRIVATE KEY')) }
-    : { user: base64(word(random)), password: base64(suffix(random, 32)), key: base64(noise(random, 64)) };
+    ? {
+        'tls.crt': base64(fakePem(random) + fakePem(random)),
+        'tls.key': base64(fakePem(random, 'PRIVATE KEY')),
+      }
+    : {
+        user: base64(fakeWord(random)),
+        password: base64(fakeSuffix(random, 32)),
+        key: base64(fakeBytes(random, 64)),
+      };
   await api.change(`${getPath(context)}/credentials-${number}`, 'cert-manager', 'apply', {
     apiVersion: 'v1',
     kind: 'Secret',
     type: certificate ? 'kubernetes.io/tls' : 'Opaque',
-    metadata: { name: `credentials-${number}`, labels: labels('credentials') },
+    metadata: { name: `credentials-${number}`, labels: buildLabels('credentials') },
     data,
   });
 }
@@ -61,8 +77,8 @@ const release = (random: Random, app: string): string =>
   JSON.stringify({
     name: app,
     info: { status: 'deployed', description: 'Upgrade complete' },
-    chart: { metadata: { name: app, version: `1.${random.below(40)}.0`, appVersion: image(random) } },
-    manifest: many(MANIFESTS, () =>
-      JSON.stringify({ kind: 'Deployment', spec: podSpec(random, name(random)) }),
+    chart: { metadata: { name: app, version: `1.${random.below(40)}.0`, appVersion: fakeImage(random) } },
+    manifest: repeat(MANIFESTS, () =>
+      JSON.stringify({ kind: 'Deployment', spec: buildPodSpec(random, fakeName(random)) }),
     ).join('\n---\n'),
   });

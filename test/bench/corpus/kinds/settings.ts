@@ -1,6 +1,6 @@
 import type { Random } from '../../../support/util/random.ts';
 import type { WriterContext, Step } from '../context.ts';
-import { address, image, labels, many, name, suffix, word } from '../text.ts';
+import { fakeAddress, fakeImage, buildLabels, repeat, fakeName, fakeSuffix, fakeWord } from '../text.ts';
 
 /** The number of small ConfigMaps per writer. */
 const SMALL = 12;
@@ -8,13 +8,13 @@ const LARGE = 3;
 const PANELS = 40;
 
 /** Writes ConfigMaps: configuration files, a few large dashboards, and one with the state of a controller. */
-export function configMaps({ api, random, namespace, time }: WriterContext): Step {
+export function createConfigMapStep({ api, random, namespace, time }: WriterContext): Step {
   const path = `/api/v1/namespaces/${namespace}/configmaps`;
   const apply = (map: string, data: Record<string, string>) =>
     api.change(`${path}/${map}`, 'helm', 'apply', {
       apiVersion: 'v1',
       kind: 'ConfigMap',
-      metadata: { name: map, labels: labels(map.replace(/-\d+$/, '')) },
+      metadata: { name: map, labels: buildLabels(map.replace(/-\d+$/, '')) },
       data,
     });
   return async function configure() {
@@ -28,33 +28,38 @@ export function configMaps({ api, random, namespace, time }: WriterContext): Ste
 }
 
 const properties = (random: Random, lines = 60): string =>
-  many(lines, () => `${word(random)}.${word(random)}.${word(random)} = ${value(random)}\n`).join('');
+  repeat(
+    lines,
+    () => `${fakeWord(random)}.${fakeWord(random)}.${fakeWord(random)} = ${value(random)}\n`,
+  ).join('');
 
 const value = (random: Random): string =>
   random.pick([
     () => String(random.below(65_536)),
-    () => `http://${name(random)}.${word(random)}.svc:${8000 + random.below(999)}/${word(random)}`,
+    () =>
+      `http://${fakeName(random)}.${fakeWord(random)}.svc:${8000 + random.below(999)}/${fakeWord(random)}`,
     () => random.pick(['true', 'false']),
     () => `${random.below(120)}s`,
-    () => address(random),
-    () => image(random),
-    () => `# ${word(random)} the ${word(random)} of each ${word(random)}, see ${name(random)}`,
+    () => fakeAddress(random),
+    () => fakeImage(random),
+    () =>
+      `# ${fakeWord(random)} the ${fakeWord(random)} of each ${fakeWord(random)}, see ${fakeName(random)}`,
   ])();
 
 const dashboard = (random: Random): string =>
   JSON.stringify(
     {
-      title: name(random),
-      uid: suffix(random, 9),
-      panels: many(PANELS, (id) => ({
+      title: fakeName(random),
+      uid: fakeSuffix(random, 9),
+      panels: repeat(PANELS, (id) => ({
         id,
         type: random.pick(['timeseries', 'stat', 'gauge', 'table']),
-        title: `${word(random)} ${word(random)} by ${word(random)}`,
+        title: `${fakeWord(random)} ${fakeWord(random)} by ${fakeWord(random)}`,
         gridPos: { h: 8, w: 12, x: (id % 2) * 12, y: Math.floor(id / 2) * 8 },
         datasource: { type: 'prometheus', uid: '${datasource}' },
-        targets: many(3, () => ({
-          expr: `sum(rate(${word(random)}_${word(random)}_total{namespace="$namespace",job="${name(random)}"}[5m])) by (${word(random)})`,
-          legendFormat: `{{${word(random)}}}`,
+        targets: repeat(3, () => ({
+          expr: `sum(rate(${fakeWord(random)}_${fakeWord(random)}_total{namespace="$namespace",job="${fakeName(random)}"}[5m])) by (${fakeWord(random)})`,
+          legendFormat: `{{${fakeWord(random)}}}`,
         })),
         fieldConfig: {
           defaults: { unit: random.pick(['s', 'bytes', 'reqps']), thresholds: { mode: 'absolute' } },

@@ -1,7 +1,7 @@
 import type { Json } from '../api.ts';
 import type { WriterContext, Step } from '../context.ts';
-import { address, labels, many, name, suffix, uid } from '../text.ts';
-import { podSpec } from './pod.ts';
+import { fakeAddress, buildLabels, repeat, fakeName, fakeSuffix, fakeUid } from '../text.ts';
+import { buildPodSpec } from './pod.ts';
 
 /** The number of Deployments per writer. */
 const DEPLOYMENTS = 6;
@@ -14,12 +14,12 @@ interface Deployment {
 }
 
 /** Applies, scales and rolls Deployments, with their ReplicaSets and the endpoints of their Services. */
-export function workloads(context: WriterContext): Step {
+export function createWorkloadStep(context: WriterContext): Step {
   const { random } = context;
   const all: Deployment[] = [];
   return async function roll() {
     if (all.length < DEPLOYMENTS) {
-      const deployment = { app: `${name(random)}-${suffix(random, 3)}`, replicaSets: [] };
+      const deployment = { app: `${fakeName(random)}-${fakeSuffix(random, 3)}`, replicaSets: [] };
       all.push(deployment);
       await apply(context, deployment);
       await createSlice(context, deployment);
@@ -47,7 +47,7 @@ async function apply(context: WriterContext, { app }: Deployment): Promise<void>
     kind: 'Deployment',
     metadata: {
       name: app,
-      labels: labels(app),
+      labels: buildLabels(app),
       annotations: { 'argocd.argoproj.io/tracking-id': `apps:${app}` },
     },
     spec: { revisionHistoryLimit: REPLICA_SETS_KEPT, ...buildSpec(context, app) },
@@ -57,22 +57,28 @@ async function apply(context: WriterContext, { app }: Deployment): Promise<void>
 
 const buildSpec = ({ random }: WriterContext, app: string): Json => ({
   replicas: 1 + random.below(8),
-  selector: { matchLabels: labels(app) },
-  template: { metadata: { labels: labels(app) }, spec: podSpec(random, app) },
+  selector: { matchLabels: buildLabels(app) },
+  template: { metadata: { labels: buildLabels(app) }, spec: buildPodSpec(random, app) },
 });
 
 async function replicaSet(context: WriterContext, { app, replicaSets }: Deployment): Promise<void> {
   const { api, random } = context;
   const path = getPath(context, 'replicasets');
-  const created = `${app}-${suffix(random, 10)}`;
-  const owner = { apiVersion: 'apps/v1', kind: 'Deployment', name: app, uid: uid(random), controller: true };
+  const created = `${app}-${fakeSuffix(random, 10)}`;
+  const owner = {
+    apiVersion: 'apps/v1',
+    kind: 'Deployment',
+    name: app,
+    uid: fakeUid(random),
+    controller: true,
+  };
   replicaSets.push(created);
   await api.create(path, 'kube-controller-manager', {
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',
     metadata: {
       name: created,
-      labels: labels(app),
+      labels: buildLabels(app),
       annotations: { 'deployment.kubernetes.io/revision': String(replicaSets.length) },
       ownerReferences: [owner],
     },
@@ -107,7 +113,7 @@ const createSlice = (context: WriterContext, { app }: Deployment): Promise<void>
   context.api.create(getSlicesPath(context), 'kube-controller-manager', {
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',
-    metadata: { name: app, labels: { ...labels(app), 'kubernetes.io/service-name': app } },
+    metadata: { name: app, labels: { ...buildLabels(app), 'kubernetes.io/service-name': app } },
     addressType: 'IPv4',
     endpoints: [],
     ports: [{ name: 'http', port: 8080, protocol: 'TCP' }],
@@ -116,11 +122,11 @@ const createSlice = (context: WriterContext, { app }: Deployment): Promise<void>
 async function endpoints(context: WriterContext, { app }: Deployment): Promise<void> {
   const { api, random, nodes } = context;
   const ready = random.below(8) !== 0;
-  const found = many(1 + random.below(MAX_ENDPOINTS), () => ({
-    addresses: [address(random)],
+  const found = repeat(1 + random.below(MAX_ENDPOINTS), () => ({
+    addresses: [fakeAddress(random)],
     conditions: { ready, serving: ready, terminating: false },
     nodeName: random.pick(nodes),
-    targetRef: { kind: 'Pod', name: `${app}-${suffix(random)}`, uid: uid(random) },
+    targetRef: { kind: 'Pod', name: `${app}-${fakeSuffix(random)}`, uid: fakeUid(random) },
     zone: 'eu-1a',
   }));
   await api.change(`${getSlicesPath(context)}/${app}`, 'kube-controller-manager', 'merge', {

@@ -9,9 +9,15 @@ import { decryptWith, createEncryption } from '../../../../src/backup/age.ts';
 import { type Layer, MissingKey } from '../../../../src/backup/codec.ts';
 import { Failure } from '../../../../src/errors.ts';
 import { copyBytes } from '../../../../src/util/streams.ts';
-import { type AgeKey, ageDecrypt, ageEncrypt, ageIdentity, ageKey } from '../../../support/backups/age.ts';
-import { inParts, streamOf } from '../../../support/util/chunks.ts';
-import { collect, failsWith, MIB } from '../../../support/stores/file-store.ts';
+import {
+  type AgeKey,
+  decryptWithAge,
+  encryptWithAge,
+  readAgeIdentity,
+  createAgeKey,
+} from '../../../support/backups/age.ts';
+import { splitRandomly, toStream } from '../../../support/util/chunks.ts';
+import { collect, isBackupFailure, MIB } from '../../../support/stores/file-store.ts';
 import { type Scratch, scratchFolder } from '../../../support/util/scratch-folder.ts';
 
 const CHUNK = 65_536;
@@ -26,14 +32,14 @@ let stranger: AgeKey;
 
 before(async () => {
   scratch = await scratchFolder('age');
-  key = await ageKey(scratch.path, 'key');
-  second = await ageKey(scratch.path, 'second');
-  stranger = await ageKey(scratch.path, 'stranger');
+  key = await createAgeKey(scratch.path, 'key');
+  second = await createAgeKey(scratch.path, 'second');
+  stranger = await createAgeKey(scratch.path, 'stranger');
 });
 
 after(() => scratch[Symbol.asyncDispose]());
 
-const through = (layer: Layer, ...chunks: Buffer[]): Promise<Buffer> => collect(layer(streamOf(...chunks)));
+const through = (layer: Layer, ...chunks: Buffer[]): Promise<Buffer> => collect(layer(toStream(...chunks)));
 
 const readPayload = (file: Buffer): number => file.indexOf('\n', file.indexOf('\n--- ') + 1) + 1;
 
@@ -43,10 +49,10 @@ describe('age encryption', () => {
     for (const size of SIZES) {
       const bytes = randomBytes(size);
       const file = join(scratch.path, `encrypted-${size}.age`);
-      await writeFile(file, await through(encrypt, ...inParts(bytes, 100_000)));
+      await writeFile(file, await through(encrypt, ...splitRandomly(bytes, 100_000)));
       for (const one of [key, second])
-        assert.ok((await readFile(await ageDecrypt(file, one))).equals(bytes), `${size}`);
-      await assert.rejects(ageDecrypt(file, stranger), /no identity matched/);
+        assert.ok((await readFile(await decryptWithAge(file, one))).equals(bytes), `${size}`);
+      await assert.rejects(decryptWithAge(file, stranger), /no identity matched/);
     }
   });
 
@@ -54,9 +60,9 @@ describe('age encryption', () => {
     const { encrypt, decrypt } = await createEncryption([key.recipient]);
     for (const size of SIZES) {
       const bytes = randomBytes(size);
-      const encrypted = await through(encrypt, ...inParts(bytes, 100_000));
-      assert.ok((await through(decrypt, ...inParts(encrypted, 100_000))).equals(bytes));
-      const identities = [await ageIdentity(stranger), await ageIdentity(key)];
+      const encrypted = await through(encrypt, ...splitRandomly(bytes, 100_000));
+      assert.ok((await through(decrypt, ...splitRandomly(encrypted, 100_000))).equals(bytes));
+      const identities = [await readAgeIdentity(stranger), await readAgeIdentity(key)];
       assert.ok((await through(decryptWith(identities, []), encrypted)).equals(bytes));
     }
   });
@@ -77,7 +83,10 @@ describe('age encryption', () => {
     const [one, two] = [await through(encrypt, Buffer.alloc(99)), await through(encrypt, Buffer.alloc(99))];
     assert.notDeepEqual(one.subarray(readPayload(one) + 16), two.subarray(readPayload(two) + 16));
     const other = await createEncryption([key.recipient]);
-    await assert.rejects(through(other.decrypt, one), failsWith(/the key of this run does not decrypt it/));
+    await assert.rejects(
+      through(other.decrypt, one),
+      isBackupFailure(/the key of this run does not decrypt it/),
+    );
   });
 });
 
@@ -87,10 +96,10 @@ describe('age decryption', () => {
       const bytes = randomBytes(size);
       const file = join(scratch.path, `plain-${size}`);
       await writeFile(file, bytes);
-      const encrypted = await readFile(await ageEncrypt(file, stranger, key));
+      const encrypted = await readFile(await encryptWithAge(file, stranger, key));
       const decrypted = await through(
-        decryptWith([await ageIdentity(key)], []),
-        ...inParts(encrypted, 100_000),
+        decryptWith([await readAgeIdentity(key)], []),
+        ...splitRandomly(encrypted, 100_000),
       );
       assert.ok(decrypted.equals(bytes), `${size}`);
     }
@@ -141,7 +150,7 @@ describe('a damaged encrypted file', () => {
     return {
       decrypt,
       file,
-      operator: decryptWith([await ageIdentity(key)], [key.recipient]),
+      operator: decryptWith([await readAgeIdentity(key)], [key.recipient]),
       start: readPayload(file) + 16,
     };
   }
@@ -158,9 +167,13 @@ describe('a damaged encrypted file', () => {
       for (const layer of [decrypt, operator]) {
         const out: Buffer[] = [];
         const reading = (async () => {
-          for await (const chunk of layer(streamOf(damaged))) out.push(copyBytes(chunk));
+          for await (const chunk of layer(toStream(damaged))) out.push(copyBytes(chunk));
         })();
-        await assert.rejects(reading, failsWith(/^the stored file cannot be decrypted: /), `byte ${at}`);
+        await assert.rejects(
+          reading,
+          isBackupFailure(/^the stored file cannot be decrypted: /),
+          `byte ${at}`,
+        );
         const passed = Buffer.concat(out);
         assert.ok(passed.equals(bytes.subarray(0, passed.length)), `byte ${at}`);
       }
@@ -174,7 +187,7 @@ describe('a damaged encrypted file', () => {
     for (const end of [...ends, ...between, file.length - 1]) {
       await assert.rejects(
         through(decrypt, file.subarray(0, end)),
-        failsWith(/^the stored file cannot be decrypted: .*truncated or damaged/),
+        isBackupFailure(/^the stored file cannot be decrypted: .*truncated or damaged/),
         `${end} bytes`,
       );
     }
@@ -197,7 +210,7 @@ describe('a damaged encrypted file', () => {
       [head, one, two, last, Buffer.from([0])],
     ];
     for (const parts of others)
-      await assert.rejects(through(decrypt, ...parts), failsWith(/chunk \d .*was changed/));
+      await assert.rejects(through(decrypt, ...parts), isBackupFailure(/chunk \d .*was changed/));
     assert.ok((await through(decrypt, head, one, two, last)).equals(bytes));
   });
 
@@ -209,9 +222,9 @@ describe('a damaged encrypted file', () => {
       randomBytes(2 * MIB),
       Buffer.alloc(3 * MIB),
     ]) {
-      await assert.rejects(through(operator, other), failsWith(/does not begin with an age header/));
+      await assert.rejects(through(operator, other), isBackupFailure(/does not begin with an age header/));
     }
-    const [one, two] = [await ageIdentity(stranger), await ageIdentity(second)];
+    const [one, two] = [await readAgeIdentity(stranger), await readAgeIdentity(second)];
     const { recipient } = key;
     await assert.rejects(through(decryptWith([one], [recipient]), file), (error) => {
       assert.ok(error instanceof MissingKey);
@@ -228,7 +241,7 @@ describe('a damaged encrypted file', () => {
     // Its key should fit, so the header is not what was written.
     await assert.rejects(
       through(decryptWith([one], [stranger.recipient]), file),
-      failsWith(/its age header was damaged/),
+      isBackupFailure(/its age header was damaged/),
     );
   });
 });

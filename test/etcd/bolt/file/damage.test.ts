@@ -1,30 +1,31 @@
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
-import { BASES, type BaseName } from '../../../support/bolt/bases.ts';
+import { SMALL_RECIPES, type RecipeName } from '../../../support/bolt/recipes.ts';
 import { DAMAGES } from '../../../support/bolt/damage/table.ts';
-import { readIn, readWhole } from '../../../support/bolt/fuzz.ts';
-import { makeDatabase } from '../../../support/bolt/maker.ts';
-import { treeOf } from '../../../support/bolt/tree.ts';
+import { readInChunks, readAtOnce } from '../../../support/bolt/fuzz.ts';
+import { createDatabase } from '../../../support/bolt/maker.ts';
+import { parseTree } from '../../../support/bolt/tree.ts';
 
 /** Every kind of damage to a live page must be found, and the correct page named. */
 
 const files = new Map<string, Buffer>();
 before(async () => {
-  for (const [name, recipe] of Object.entries(BASES)) files.set(name, (await makeDatabase(recipe)).file);
+  for (const [name, recipe] of Object.entries(SMALL_RECIPES))
+    files.set(name, (await createDatabase(recipe)).file);
 });
 
-const buildTree = (base: BaseName) => treeOf(Buffer.from(files.get(base) ?? ''));
+const buildTree = (base: RecipeName) => parseTree(Buffer.from(files.get(base) ?? ''));
 
 for (const [what, damages] of Object.entries(DAMAGES)) {
   describe(`${what}:`, () => {
     for (const { name, base = 'deep', damage } of damages)
       test(name, () => {
         const tree = buildTree(base);
-        assert.equal(readWhole(tree.file).kind, 'intact');
+        assert.equal(readAtOnce(tree.file).kind, 'intact');
         const found = damage(tree);
-        assert.deepEqual(readWhole(tree.file), { kind: 'damaged', damage: found });
+        assert.deepEqual(readAtOnce(tree.file), { kind: 'damaged', damage: found });
         assert.deepEqual(
-          readIn(tree.file, () => 300),
+          readInChunks(tree.file, () => 300),
           { kind: 'damaged', damage: found },
         );
       });

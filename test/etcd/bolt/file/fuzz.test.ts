@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
-import { BASES, LARGER } from '../../../support/bolt/bases.ts';
-import { withChecksum } from '../../../support/bolt/file.ts';
-import { countEntries, fuzz, readIn, readWhole } from '../../../support/bolt/fuzz.ts';
-import { makeDatabase, startJudge, type Verdict } from '../../../support/bolt/maker.ts';
+import { SMALL_RECIPES, LARGE_RECIPES } from '../../../support/bolt/recipes.ts';
+import { appendChecksum } from '../../../support/bolt/file.ts';
+import { countEntries, fuzz, readInChunks, readAtOnce } from '../../../support/bolt/fuzz.ts';
+import { createDatabase, startReferenceChecker, type Verdict } from '../../../support/bolt/maker.ts';
 import { restoreSnapshot } from '../../../support/etcd/restored-cluster.ts';
 import { scratchFolder } from '../../../support/util/scratch-folder.ts';
 
@@ -18,8 +18,8 @@ const STARTED = 3;
 const bases = new Map<string, Buffer>();
 const holds = new Map<string, Verdict>();
 before(async () => {
-  for (const [name, recipe] of Object.entries(BASES)) {
-    const made = await makeDatabase(recipe);
+  for (const [name, recipe] of Object.entries(SMALL_RECIPES)) {
+    const made = await createDatabase(recipe);
     bases.set(name, made.file);
     holds.set(name, made.holds);
   }
@@ -27,12 +27,12 @@ before(async () => {
 
 test("the structure check accepts an intact database in chunks of any size, and with a snapshot's trailer", () => {
   for (const [name, file] of bases) {
-    const whole = readWhole(file);
+    const whole = readAtOnce(file);
     assert.equal(whole.kind, 'intact', name);
-    const snapshot = withChecksum(file);
+    const snapshot = appendChecksum(file);
     for (const length of [...(file.length < 10_000 ? [1] : []), 31, 511, 512, 4095, 65_536])
       assert.deepEqual(
-        readIn(snapshot, () => length),
+        readInChunks(snapshot, () => length),
         whole,
         `${name} in chunks of ${length}`,
       );
@@ -46,13 +46,13 @@ test("the structure check accepts an intact database in chunks of any size, and 
 });
 
 test('the structure check accepts larger intact databases', async (t) => {
-  for (const [name, recipe] of Object.entries(LARGER))
+  for (const [name, recipe] of Object.entries(LARGE_RECIPES))
     await t.test(name, async () => {
-      const { file, holds: wanted } = await makeDatabase(recipe);
-      const whole = readWhole(file);
+      const { file, holds: wanted } = await createDatabase(recipe);
+      const whole = readAtOnce(file);
       assert.equal(whole.kind, 'intact');
       assert.deepEqual(
-        readIn(file, () => 9000),
+        readInChunks(file, () => 9000),
         whole,
       );
       assert.equal(whole.structure.revision, Math.max(wanted.revision, wanted.scheduled, wanted.finished));
@@ -63,18 +63,18 @@ test('the structure check accepts larger intact databases', async (t) => {
 test('the structure check finds a database damaged wherever it is truncated', () => {
   for (const [name, file] of bases)
     for (let length = file.length - 1; length > 0; length -= Math.ceil(file.length / 97)) {
-      const said = readWhole(file.subarray(0, length));
+      const said = readAtOnce(file.subarray(0, length));
       assert.ok(said.kind === 'damaged' && said.damage.code === 'missing', `${name}, ${length}`);
     }
 });
 
 test(`the structure check of ${COUNT} mutated databases never crashes, and accepts none that bbolt or etcd refuses`, async (t) => {
-  await using judge = await startJudge();
+  await using judge = await startReferenceChecker();
   await using folder = await scratchFolder('fuzz');
   const seed = Date.now() % 2 ** 31;
   t.diagnostic(`seed ${seed}`);
   const accepted: Buffer[] = [];
-  const { failures, said } = await fuzz({
+  const { failures, outcomes: said } = await fuzz({
     bases,
     judge,
     seed,
@@ -96,7 +96,7 @@ test(`the structure check of ${COUNT} mutated databases never crashes, and accep
       `etcd runs on a mutated database that the structure check accepted (${index + 1})`,
       async () => {
         const path = join(folder.path, `${index}.db`);
-        await writeFile(path, withChecksum(file));
+        await writeFile(path, appendChecksum(file));
         await using cluster = await restoreSnapshot(path);
         const [member] = cluster.members;
         assert.ok(((await member?.status())?.revision ?? 0) > 0);

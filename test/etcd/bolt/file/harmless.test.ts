@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
-import { BASES } from '../../../support/bolt/bases.ts';
-import { countEntries, readIn, readWhole } from '../../../support/bolt/fuzz.ts';
-import { makeDatabase, startJudge, type Verdict } from '../../../support/bolt/maker.ts';
-import { BRANCH, HEAD, LEAF, type Tree, treeOf } from '../../../support/bolt/tree.ts';
-import { seeded } from '../../../support/util/random.ts';
+import { SMALL_RECIPES } from '../../../support/bolt/recipes.ts';
+import { countEntries, readInChunks, readAtOnce } from '../../../support/bolt/fuzz.ts';
+import { createDatabase, startReferenceChecker, type Verdict } from '../../../support/bolt/maker.ts';
+import { BRANCH, HEADER, LEAF, type Tree, parseTree } from '../../../support/bolt/tree.ts';
+import { createRandom } from '../../../support/util/random.ts';
 
 /** Unreachable pages may contain anything: etcd's own files have many of them. */
 
 const bases = new Map<string, { file: Buffer; holds: Verdict }>();
 before(async () => {
-  for (const [name, recipe] of Object.entries(BASES)) bases.set(name, await makeDatabase(recipe));
+  for (const [name, recipe] of Object.entries(SMALL_RECIPES)) bases.set(name, await createDatabase(recipe));
 });
 
 function writeHead(
@@ -21,10 +21,10 @@ function writeHead(
   overflow: number,
 ): void {
   const at = page * pageSize;
-  file.writeBigUInt64LE(BigInt(page), at + HEAD.id);
-  file.writeUInt16LE(flags, at + HEAD.flags);
-  file.writeUInt16LE(count, at + HEAD.count);
-  file.writeUInt32LE(overflow, at + HEAD.overflow);
+  file.writeBigUInt64LE(BigInt(page), at + HEADER.id);
+  file.writeUInt16LE(flags, at + HEADER.flags);
+  file.writeUInt16LE(count, at + HEADER.count);
+  file.writeUInt32LE(overflow, at + HEADER.overflow);
 }
 
 const atStale = (tree: Tree, change: (page: number, at: number) => void): void =>
@@ -43,7 +43,7 @@ function withinValues(tree: Tree): number[] {
   );
 }
 
-const random = seeded(7);
+const random = createRandom(7);
 const HARMLESS: Record<string, (tree: Tree) => void> = {
   'stale pages of zeros': (tree) => atStale(tree, (_, at) => tree.file.fill(0, at, at + tree.pageSize)),
   'stale pages of noise': (tree) =>
@@ -103,16 +103,16 @@ const HARMLESS: Record<string, (tree: Tree) => void> = {
 
 for (const [what, change] of Object.entries(HARMLESS)) {
   describe(`the structure check accepts ${what}`, () => {
-    for (const name of Object.keys(BASES))
+    for (const name of Object.keys(SMALL_RECIPES))
       test(name, () => {
         const base = bases.get(name);
-        const tree = treeOf(Buffer.from(base?.file ?? ''));
-        const intact = readWhole(tree.file);
+        const tree = parseTree(Buffer.from(base?.file ?? ''));
+        const intact = readAtOnce(tree.file);
         assert.equal(intact.kind, 'intact');
         change(tree);
-        assert.deepEqual(readWhole(tree.file), intact);
+        assert.deepEqual(readAtOnce(tree.file), intact);
         assert.deepEqual(
-          readIn(tree.file, () => random.below(3000) + 1),
+          readInChunks(tree.file, () => random.below(3000) + 1),
           intact,
         );
         assert.equal(countEntries(intact.structure, tree.file), base?.holds.keys.key ?? 0);
@@ -121,17 +121,17 @@ for (const [what, change] of Object.entries(HARMLESS)) {
 }
 
 test('bbolt also accepts the harmless test databases', async () => {
-  await using judge = await startJudge();
+  await using judge = await startReferenceChecker();
   for (const [name, { file, holds }] of bases)
     for (const [what, change] of Object.entries(HARMLESS)) {
-      const tree = treeOf(Buffer.from(file));
+      const tree = parseTree(Buffer.from(file));
       change(tree);
       assert.deepEqual(await judge.judge(tree.file), holds, `${name}: ${what}`);
     }
 });
 
 test('the harmless test databases contain stale pages, and pages inside values', () => {
-  const tree = treeOf(bases.get('deep')?.file ?? Buffer.alloc(0));
+  const tree = parseTree(bases.get('deep')?.file ?? Buffer.alloc(0));
   assert.ok(tree.stale.length > 10, `${tree.stale.length}`);
   assert.ok(withinValues(tree).length > 2, `${withinValues(tree).length}`);
 });

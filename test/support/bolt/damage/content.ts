@@ -1,37 +1,37 @@
-import { elementOf, HEAD, IN_LEAF, pagesOf, type Tree } from '../tree.ts';
-import { bucketElement, byteOf, type Damage, inLeaf, leafOf, nth } from './parts.ts';
+import { findElement, HEADER, LEAF_FIELDS, listPages, type Tree } from '../tree.ts';
+import { findBucket, damageByte, type Damage, damageLeaf, findLeaf, getNth } from './parts.ts';
 
-export const VALUES: Damage[] = [
-  inLeaf(
+export const VALUE_DAMAGES: Damage[] = [
+  damageLeaf(
     'a KeyValue begins with no field',
     'no-key-value',
-    byteOf(({ valueAt }) => valueAt, 0),
+    damageByte(({ valueAt }) => valueAt, 0),
   ),
-  inLeaf(
+  damageLeaf(
     'the key of a KeyValue has no bytes but a number',
     'no-key-value',
-    byteOf(({ valueAt }) => valueAt, 0x08),
+    damageByte(({ valueAt }) => valueAt, 0x08),
   ),
-  inLeaf(
+  damageLeaf(
     'the key of a KeyValue is longer than all of it',
     'no-key-value',
-    byteOf(({ valueAt }) => valueAt + 1, 0x7f),
+    damageByte(({ valueAt }) => valueAt + 1, 0x7f),
   ),
-  inLeaf(
+  damageLeaf(
     'a KeyValue begins with the end of a group',
     'no-key-value',
-    byteOf(({ valueAt }) => valueAt, 0x0c),
+    damageByte(({ valueAt }) => valueAt, 0x0c),
   ),
   {
     name: 'a KeyValue is bad behind the first page of its leaf',
     damage(tree) {
-      const page = nth(
-        pagesOf(tree, 'key', 'leaf').filter(({ at, elements }) =>
+      const page = getNth(
+        listPages(tree, 'key', 'leaf').filter(({ at, elements }) =>
           elements.some(({ keyAt }) => keyAt > at + tree.pageSize),
         ),
         0,
       );
-      const element = nth(
+      const element = getNth(
         page.elements.filter(({ keyAt }) => keyAt > page.at + tree.pageSize),
         0,
       );
@@ -52,8 +52,8 @@ export const VALUES: Damage[] = [
       base: 'wide',
       damage(tree) {
         const filled = tree.live.filter(({ bucket: its, elements }) => its === bucket && elements.length > 0);
-        const page = nth(filled, -1); // a branch comes before its leaves
-        const element = nth(page.elements, -1); // keeps the key order
+        const page = getNth(filled, -1); // a branch comes before its leaves
+        const element = getNth(page.elements, -1); // keeps the key order
         tree.file.writeUInt8(byte, bucket === 'lease' ? element.valueAt : element.keyAt);
         return { code, ...(!page.inline && { page: page.id }), bucket };
       },
@@ -63,11 +63,11 @@ export const VALUES: Damage[] = [
 
 /** Renames the key of an element in one of etcd's buckets, in place. */
 const rename = (tree: Tree, bucket: string, key: string, otherwise: string): void => {
-  const { element } = elementOf(tree, bucket, key);
+  const { element } = findElement(tree, bucket, key);
   tree.file.write(otherwise, element.keyAt, 'latin1');
 };
 
-export const BUCKETS: Damage[] = [
+export const BUCKET_DAMAGES: Damage[] = [
   ...[
     'alarm',
     'auth',
@@ -85,7 +85,7 @@ export const BUCKETS: Damage[] = [
       base: 'usual', // its root is a single leaf, so no branch records its first key
       damage(tree) {
         // Changes only the last letter, which keeps the key order.
-        const { keyAt, keyLength } = bucketElement(tree, bucket);
+        const { keyAt, keyLength } = findBucket(tree, bucket);
         const last = keyAt + keyLength - 1;
         const by = bucket === 'auth' || bucket === 'members' ? -1 : 1;
         tree.file.writeUInt8(tree.file.readUInt8(last) + by, last);
@@ -96,18 +96,18 @@ export const BUCKETS: Damage[] = [
   {
     name: 'the root has an element that is no bucket',
     damage(tree) {
-      const { page, element } = elementOf(tree, '', 'key');
-      tree.file.writeUInt32LE(0, element.at + IN_LEAF.flags);
+      const { page, element } = findElement(tree, '', 'key');
+      tree.file.writeUInt32LE(0, element.at + LEAF_FIELDS.flags);
       return { code: 'element-kind', page: page.id };
     },
   },
   {
     name: 'the head of a bucket is too short',
     damage(tree) {
-      const element = bucketElement(tree, 'key');
+      const element = findBucket(tree, 'key');
       // Moves the boundary between key and value by one byte, without moving any data.
-      tree.file.writeUInt32LE(element.keyLength + 1, element.at + IN_LEAF.keyLength);
-      tree.file.writeUInt32LE(element.valueLength - 1, element.at + IN_LEAF.valueLength);
+      tree.file.writeUInt32LE(element.keyLength + 1, element.at + LEAF_FIELDS.keyLength);
+      tree.file.writeUInt32LE(element.valueLength - 1, element.at + LEAF_FIELDS.valueLength);
       const name = tree.file.toString('utf8', element.keyAt, element.valueAt + 1);
       return { code: 'bucket', bucket: name };
     },
@@ -116,11 +116,11 @@ export const BUCKETS: Damage[] = [
     (field): Damage => ({
       name: `the ${field} of an inline bucket's page are wrong`,
       damage(tree) {
-        const page = nth(
+        const page = getNth(
           tree.live.filter(({ inline, elements }) => inline && elements.length > 0),
           0,
         );
-        tree.file.writeUInt8(7, page.at + HEAD[field]);
+        tree.file.writeUInt8(7, page.at + HEADER[field]);
         return { code: field === 'count' ? 'element' : 'bucket', bucket: page.bucket };
       },
     }),
@@ -128,11 +128,11 @@ export const BUCKETS: Damage[] = [
   {
     name: 'an inline bucket is cut off before its page',
     damage(tree) {
-      const { bucket } = nth(
+      const { bucket } = getNth(
         tree.live.filter(({ inline, elements }) => inline && elements.length === 0),
         0,
       );
-      tree.file.writeBigUInt64LE(1n, bucketElement(tree, bucket).valueAt);
+      tree.file.writeBigUInt64LE(1n, findBucket(tree, bucket).valueAt);
       return { code: 'outside', page: 1, bucket };
     },
   },
@@ -140,8 +140,8 @@ export const BUCKETS: Damage[] = [
     name: 'a bucket lies within a bucket',
     base: 'tiny',
     damage(tree) {
-      const { page, element } = elementOf(tree, 'meta', 'term');
-      tree.file.writeUInt32LE(1, element.at + IN_LEAF.flags);
+      const { page, element } = findElement(tree, 'meta', 'term');
+      tree.file.writeUInt32LE(1, element.at + LEAF_FIELDS.flags);
       return { code: 'element-kind', page: page.id, bucket: 'meta' };
     },
   },
@@ -155,18 +155,18 @@ export const BUCKETS: Damage[] = [
   {
     name: 'the consistent_index has 7 bytes',
     damage(tree) {
-      const { element } = elementOf(tree, 'meta', 'consistent_index');
-      tree.file.writeUInt32LE(element.keyLength + 1, element.at + IN_LEAF.keyLength);
-      tree.file.writeUInt32LE(element.valueLength - 1, element.at + IN_LEAF.valueLength);
+      const { element } = findElement(tree, 'meta', 'consistent_index');
+      tree.file.writeUInt32LE(element.keyLength + 1, element.at + LEAF_FIELDS.keyLength);
+      tree.file.writeUInt32LE(element.valueLength - 1, element.at + LEAF_FIELDS.valueLength);
       return { code: 'no-consistent-index', bucket: 'meta' };
     },
   },
   {
     name: 'the term has 7 bytes',
     damage(tree) {
-      const { element } = elementOf(tree, 'meta', 'term');
+      const { element } = findElement(tree, 'meta', 'term');
       // This is the last element of its page, so nothing follows it.
-      tree.file.writeUInt32LE(element.valueLength - 1, element.at + IN_LEAF.valueLength);
+      tree.file.writeUInt32LE(element.valueLength - 1, element.at + LEAF_FIELDS.valueLength);
       return { code: 'no-term', bucket: 'meta' };
     },
   },
@@ -174,7 +174,7 @@ export const BUCKETS: Damage[] = [
     (name): Damage => ({
       name: `${name} is no revision`,
       damage(tree) {
-        const { element } = elementOf(tree, 'meta', name);
+        const { element } = findElement(tree, 'meta', name);
         tree.file.writeUInt8(0, element.valueAt + 8);
         return { code: 'no-compact-revision', bucket: 'meta' };
       },
@@ -182,12 +182,12 @@ export const BUCKETS: Damage[] = [
   ),
 ];
 
-export const FREELISTS: Damage[] = [
+export const FREELIST_DAMAGES: Damage[] = [
   {
     name: 'the list of free pages has one that is used',
     base: 'freelist',
     damage(tree) {
-      const { id } = leafOf(tree);
+      const { id } = findLeaf(tree);
       tree.file.writeBigUInt64LE(BigInt(id), (tree.freelist ?? 0) * tree.pageSize + 16);
       return { code: 'free-and-used', page: id, bucket: 'key' };
     },
@@ -216,7 +216,7 @@ export const FREELISTS: Damage[] = [
     base: 'freelist',
     damage(tree) {
       const page = tree.freelist ?? 0;
-      tree.file.writeUInt16LE(0xfffe, page * tree.pageSize + HEAD.count);
+      tree.file.writeUInt16LE(0xfffe, page * tree.pageSize + HEADER.count);
       return { code: 'freelist', page };
     },
   },
@@ -225,9 +225,9 @@ export const FREELISTS: Damage[] = [
     base: 'freelist',
     damage(tree) {
       const page = (tree.freelist ?? 0) * tree.pageSize;
-      const count = tree.file.readUInt16LE(page + HEAD.count) - 1;
+      const count = tree.file.readUInt16LE(page + HEADER.count) - 1;
       const lost = Number(tree.file.readBigUInt64LE(page + 16 + 8 * count));
-      tree.file.writeUInt16LE(count, page + HEAD.count);
+      tree.file.writeUInt16LE(count, page + HEADER.count);
       return { code: 'lost', page: lost };
     },
   },

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Api } from '../../../bench/corpus/api.ts';
-import { clock } from '../../../bench/corpus/context.ts';
-import { writer } from '../../../bench/corpus/writer.ts';
-import { seeded } from '../../../support/util/random.ts';
+import { createClock } from '../../../bench/corpus/context.ts';
+import { createWriter } from '../../../bench/corpus/writer.ts';
+import { createRandom } from '../../../support/util/random.ts';
 
 const WRITES = 3000;
 
@@ -27,9 +27,16 @@ async function written(seed: number): Promise<Written[]> {
     serves: async () => true,
     [Symbol.dispose]: () => undefined,
   };
-  const random = seeded(seed);
-  const context = { api, random, namespace: 'team', nodes: ['a', 'b'], ownNodes: ['a'], time: clock(random) };
-  const write = writer(context);
+  const random = createRandom(seed);
+  const context = {
+    api,
+    random,
+    namespace: 'team',
+    nodes: ['a', 'b'],
+    ownNodes: ['a'],
+    time: createClock(random),
+  };
+  const write = createWriter(context);
   for (let number = 0; number < WRITES; number += 1) await write();
   return all;
 }

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { createComparison, TooManyKeys } from '../../../../src/bolt/diff.ts';
 import type { Entry } from '../../../../src/bolt/leaves.ts';
-import { type Random, seeded } from '../../../support/util/random.ts';
-import { compacted, entriesOf, stateAt, type Write, writeOn } from './invented-history.ts';
+import { type Random, createRandom } from '../../../support/util/random.ts';
+import { compactHistory, toEntries, getStateAt, type Write, extendHistory } from './fake-history.ts';
 
 /** A database as it was backed up. */
 interface Backup {
@@ -36,9 +36,9 @@ function computeDifference(
     maxBytes,
   });
   const newerVisitor = compare.visitNewer(0);
-  for (const entry of entriesOf(newer.writes)) newerVisitor.entry(entry);
+  for (const entry of toEntries(newer.writes)) newerVisitor.entry(entry);
   const olderVisitor = compare.visitOlder(0);
-  for (const entry of entriesOf(older.writes)) olderVisitor.entry(entry);
+  for (const entry of toEntries(older.writes)) olderVisitor.entry(entry);
   return compare.getDifference({ older: older.compacted, newer: newer.compacted });
 }
 
@@ -228,15 +228,15 @@ test('memory that a database holds during a diff counts towards the limit', () =
   });
   assert.throws(() => compare.visitNewer(2 ** 20 + 1), TooManyKeys);
   const few = compare.visitNewer(2 ** 20 - 1000);
-  const [entry = assert.fail()] = entriesOf([put('a', 2)]);
+  const [entry = assert.fail()] = toEntries([put('a', 2)]);
   assert.throws(() => few.entry(entry), TooManyKeys);
   compare.visitOlder(0).entry(entry);
 });
 
 /** Computes the expected difference from the two states alone. */
 function computeExpected(older: readonly Write[], newer: readonly Write[], [o, n]: [number, number]) {
-  const before = stateAt(older, o);
-  const after = stateAt(newer, n);
+  const before = getStateAt(older, o);
+  const after = getStateAt(newer, n);
   const names = [...before.keys(), ...after.keys()].toSorted();
   const keysThat = (is: (key: string) => boolean) => [...new Set(names.filter(is))];
   return {
@@ -254,17 +254,17 @@ function backUp(history: readonly Write[], leastCompacted: number, random: Rando
   const last = history.at(-1)?.main ?? 1;
   const revision = Math.max(leastCompacted, last - random.below(3));
   const to = leastCompacted + random.below(revision - leastCompacted + 1);
-  const writes = compacted(history, to, random.next() < 0.5 ? 1 : random.next(), random);
-  return { revision, compacted: to, writes: random.shuffled(writes) };
+  const writes = compactHistory(history, to, random.next() < 0.5 ? 1 : random.next(), random);
+  return { revision, compacted: to, writes: random.shuffle(writes) };
 }
 
 test('diff is correct for thousands of histories, in any order and at every stage of a compaction', () => {
   for (let seed = 1; seed <= 3000; seed += 1) {
-    const random = seeded(seed);
+    const random = createRandom(seed);
     const keys = 2 + random.below(12);
-    const past = writeOn([], 1 + random.below(20), keys, random);
+    const past = extendHistory([], 1 + random.below(20), keys, random);
     const older = backUp(past, 0, random);
-    const history = writeOn(past, random.below(20), keys, random);
+    const history = extendHistory(past, random.below(20), keys, random);
     const newer = backUp(history, older.compacted, random);
     if (newer.revision < older.revision) continue;
     const expected = computeExpected(history, history, [older.revision, newer.revision]);
@@ -275,12 +275,12 @@ test('diff is correct for thousands of histories, in any order and at every stag
 test('diff either detects diverging histories, or compares the two states correctly', () => {
   let parted = 0;
   for (let seed = 1; seed <= 3000; seed += 1) {
-    const random = seeded(seed);
+    const random = createRandom(seed);
     const keys = 2 + random.below(12);
-    const past = writeOn([], 1 + random.below(10), keys, random);
-    const lost = writeOn(past, 1 + random.below(10), keys, random);
+    const past = extendHistory([], 1 + random.below(10), keys, random);
+    const lost = extendHistory(past, 1 + random.below(10), keys, random);
     const older = backUp(lost, 0, random);
-    const history = writeOn(past, 1 + random.below(30), keys, random);
+    const history = extendHistory(past, 1 + random.below(30), keys, random);
     const newer = backUp(history, random.below(5), random);
     if (newer.revision < older.revision) continue;
     const found = computeDifference(older, newer);

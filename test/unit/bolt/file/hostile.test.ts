@@ -4,8 +4,8 @@ import { type StructureCheck, createStructureReader } from '../../../../src/bolt
 import { BRANCH, LEAF } from '../../../support/bolt/tree.ts';
 import {
   type HostileFile,
-  piecesOf,
-  revisionKey,
+  generateChunks,
+  encodeRevision,
   writeBranch,
   writeHead,
   writeLeaf,
@@ -19,8 +19,8 @@ import { MIB } from '../../../support/util/units.ts';
 
 /** The reader's own bound, what it takes while a page comes, and what V8 has not given back yet. */
 const LIMIT_BYTES = 16 * MIB;
-const MOST_BYTES = 4 * LIMIT_BYTES;
-const MOST_MS_PER_MIB = 150;
+const MAX_BYTES = 4 * LIMIT_BYTES;
+const MAX_MS_PER_MIB = 150;
 
 function used(): number {
   const { heapUsed, external } = process.memoryUsage();
@@ -39,7 +39,7 @@ function judged(file: HostileFile): { judgement: StructureCheck; bytes: number; 
     ms += performance.now() - begun;
     return result;
   };
-  for (const chunk of piecesOf(file)) {
+  for (const chunk of generateChunks(file)) {
     timed(() => reader.take(chunk));
     most = Math.max(most, used());
   }
@@ -57,7 +57,7 @@ noBucket.writeUInt16LE(2, 24);
  * wherever it begins: in fields of two bytes, `create_revision` again and again.
  */
 function writeEndless(page: Buffer, id: number, pages: number, isLeaf: boolean): void {
-  const key = revisionKey(id);
+  const key = encodeRevision(id);
   const begin = 32 + key.length;
   const valueLength = (pages - id) * page.length - begin;
   writeLeaf(page, isLeaf ? id : 0, [{ key, value: Buffer.alloc(0), valueLength }], pages - 1 - id);
@@ -110,7 +110,7 @@ const ROWS: Record<string, { file: HostileFile; is: StructureCheck['kind'] | Reg
         // All of it one field of the value, whose length is written in four bytes.
         const rest = valueLength - 5;
         const value = Buffer.of(0x2a, rest | 0x80, (rest >> 7) | 0x80, (rest >> 14) | 0x80, rest >> 21);
-        const elements = [1, 2].map((main) => ({ key: revisionKey(main), value, valueLength }));
+        const elements = [1, 2].map((main) => ({ key: encodeRevision(main), value, valueLength }));
         writeLeaf(page, id, elements, SMALL_PAGES.pages - 1 - id);
         page.writeUInt32LE(valueLength + 17 + 16, 36); // the second key, behind the first one's value
         page.writeUInt32LE(0, 44);
@@ -126,7 +126,7 @@ const ROWS: Record<string, { file: HostileFile; is: StructureCheck['kind'] | Reg
     file: {
       ...SMALL_PAGES,
       pages: 20_002,
-      page: (page, id) => writeBranch(page, id, [{ key: revisionKey(1), child: id + 1 }]),
+      page: (page, id) => writeBranch(page, id, [{ key: encodeRevision(1), child: id + 1 }]),
     },
     is: /too-deep/,
   },
@@ -134,7 +134,7 @@ const ROWS: Record<string, { file: HostileFile; is: StructureCheck['kind'] | Reg
     file: {
       ...SMALL_PAGES,
       pages: 20_002,
-      page: (page, id) => writeBranch(page, id, [{ key: revisionKey(id), child: id + 1 }]),
+      page: (page, id) => writeBranch(page, id, [{ key: encodeRevision(id), child: id + 1 }]),
     },
     is: /out-of-place/,
   },
@@ -145,7 +145,7 @@ const ROWS: Record<string, { file: HostileFile; is: StructureCheck['kind'] | Reg
         writeBranch(
           page,
           id,
-          Array.from({ length: 123 }, (_, index) => ({ key: revisionKey(index), child: 3 })),
+          Array.from({ length: 123 }, (_, index) => ({ key: encodeRevision(index), child: 3 })),
         ),
     },
     is: /.*/,
@@ -183,11 +183,11 @@ const ROWS: Record<string, { file: HostileFile; is: StructureCheck['kind'] | Reg
     is: 'not-checked',
   },
   '16 TiB by its own word': {
-    file: { ...FILE, pages: 100, saidPages: 2 ** 32 },
+    file: { ...FILE, pages: 100, claimedPages: 2 ** 32 },
     is: /.*/,
   },
   'the most pages that there can be': {
-    file: { ...FILE, pages: 100, saidPages: 2 ** 41 - 1 },
+    file: { ...FILE, pages: 100, claimedPages: 2 ** 41 - 1 },
     is: /.*/,
   },
 };
@@ -200,8 +200,8 @@ describe('the structure check of a hostile file is fast and uses bounded memory'
       t.diagnostic(`${said}, ${Math.round(ms)} ms, ${(bytes / MIB).toFixed(1)} MiB`);
       if (typeof is === 'string') assert.equal(judgement.kind, is, said);
       else assert.match(said, is);
-      assert.ok(bytes < MOST_BYTES, `${bytes} bytes`);
+      assert.ok(bytes < MAX_BYTES, `${bytes} bytes`);
       const mebibytes = (file.pages * file.pageSize) / MIB;
-      assert.ok(ms < 1000 + MOST_MS_PER_MIB * mebibytes, `${ms} ms for ${mebibytes} MiB`);
+      assert.ok(ms < 1000 + MAX_MS_PER_MIB * mebibytes, `${ms} ms for ${mebibytes} MiB`);
     });
 });

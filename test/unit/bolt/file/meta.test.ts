@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { createMetaReader, NotADatabase } from '../../../../src/bolt/file/layout.ts';
-import { type BoltOptions, boltFile, META } from '../../../support/bolt/file.ts';
+import { type BoltOptions, buildBoltFile, META } from '../../../support/bolt/file.ts';
 
 /** What the file says of its own length, read in these parts. */
 function readSize(...parts: Buffer[]): number | undefined {
@@ -28,14 +28,14 @@ describe('the meta pages of a database', () => {
   for (const pageBytes of [512, 1024, 4096, 16_384, 65_536]) {
     for (const bigEndian of [false, true]) {
       test(`the meta pages give the size with pages of ${pageBytes} bytes, written by a ${bigEndian ? 'big' : 'little'} endian machine`, () => {
-        const file = boltFile({ pages: 3, pageBytes, bigEndian });
+        const file = buildBoltFile({ pages: 3, pageBytes, bigEndian });
         assert.equal(readSize(file), file.length);
       });
     }
   }
 
   test('the size is known as soon as both meta pages have arrived, in chunks of any size', () => {
-    const file = boltFile({ pages: 5, pageBytes: 4096 });
+    const file = buildBoltFile({ pages: 5, pageBytes: 4096 });
     const end = 4096 + META.checksum + 8;
     const head = createMetaReader();
     for (let at = 0; at < end; ) {
@@ -52,7 +52,7 @@ describe('the meta pages of a database', () => {
   test('the size in the meta pages may exceed 32 bits', () => {
     const pages = 2n ** 33n + 3n;
     const change = (meta: Buffer) => void meta.writeBigUInt64LE(pages, META.pages);
-    assert.equal(readSize(boltFile({ pages: 3, change })), Number(pages) * 512);
+    assert.equal(readSize(buildBoltFile({ pages: 3, change })), Number(pages) * 512);
   });
 });
 
@@ -83,10 +83,10 @@ describe('files that are not a database', () => {
       /not those of a snapshot/,
     ],
   ];
-  for (const [name, options, why] of rows) test(name, () => refuses(boltFile(options), why));
+  for (const [name, options, why] of rows) test(name, () => refuses(buildBoltFile(options), why));
 
   test('a file without its second meta page is not a database', () => {
-    const file = boltFile({ pages: 3 });
+    const file = buildBoltFile({ pages: 3 });
     refuses(Buffer.concat([file.subarray(0, 512), Buffer.alloc(1024)]), /magic number/);
   });
 
@@ -94,7 +94,7 @@ describe('files that are not a database', () => {
     for (const page of [0, 512])
       for (let at = page + META.magic; at < page + META.checksum + 8; at += 1)
         for (let bit = 0; bit < 8; bit += 1) {
-          const file = boltFile({ pages: 3 });
+          const file = buildBoltFile({ pages: 3 });
           file.writeUInt8(file.readUInt8(at) ^ (1 << bit), at);
           refuses(file, /magic number|format|checksum/);
         }
@@ -107,7 +107,7 @@ describe('files that are not a database', () => {
       [8, 2],
       [520, 0x14],
     ] as const) {
-      const file = boltFile({ pages: 3 });
+      const file = buildBoltFile({ pages: 3 });
       file.writeUInt8(value, at);
       refuses(file, /wrong type/);
     }

@@ -3,7 +3,7 @@ import { describe, test } from 'node:test';
 import { type ComputedHash, computeCrc, createHashKVReader } from '../../../../src/bolt/hash.ts';
 import { createMemoryBudget, createKeyIds, withKeyIds } from '../../../../src/bolt/keys.ts';
 import type { Entry } from '../../../../src/bolt/leaves.ts';
-import { type Random, seeded } from '../../../support/util/random.ts';
+import { type Random, createRandom } from '../../../support/util/random.ts';
 
 /** A revision of a key, and the bytes of both its own key and its value. */
 interface Written extends Pick<Entry, 'main' | 'sub' | 'isTombstone'> {
@@ -103,7 +103,7 @@ describe('the computed HashKV', () => {
   test('the computed HashKV equals that of etcd at any revision, for any leaf order and any compaction progress', () => {
     let compared = 0;
     for (let seed = 1; seed <= 300; seed += 1) {
-      const random = seeded(seed);
+      const random = createRandom(seed);
       const all = randomHistory(random);
       const last = all.at(-1)?.main ?? 0;
       const compactRevision = random.next() < 0.2 ? -1 : random.below(last + 1);
@@ -113,7 +113,7 @@ describe('the computed HashKV', () => {
       const keep = keptAt(all, compactRevision);
       const left = all.filter((it) => it.main > reached || keep.has(it));
       const found = computed(left, revision, compactRevision, {
-        shuffle: (ranks) => random.shuffled(ranks),
+        shuffle: (ranks) => random.shuffle(ranks),
         perLeaf: 1 + random.below(9),
       });
       if (keptAt(all, revision).size === 0 && compactRevision > 0) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { counted, type Revision } from './revisions.ts';
+import { countRevisions, type Revision } from './revisions.ts';
 
 const pod = (name: string | number): string => `/registry/pods/shop/${name}`;
 
@@ -11,7 +11,7 @@ describe('the top keys of the usage', () => {
       (_, at): Revision => ({ key: pod(at), main: at + 2, bytes: at }),
     );
     const largest = Array.from({ length: 50 }, (_, at) => ({ key: pod(39_999 - at), bytes: 39_999 - at }));
-    for (const one of [all, all.toReversed()]) assert.deepEqual(counted(one)?.largest, largest);
+    for (const one of [all, all.toReversed()]) assert.deepEqual(countRevisions(one)?.largest, largest);
   });
 
   test('the largest keys are ranked by their current values, not by earlier ones', () => {
@@ -31,7 +31,7 @@ describe('the top keys of the usage', () => {
       [had, small, gone],
       [small, gone, had],
     ])
-      assert.deepEqual(counted(order.flat())?.largest, largest);
+      assert.deepEqual(countRevisions(order.flat())?.largest, largest);
   });
 
   test('the most revised keys are exact, however few revisions of each arrive together', () => {
@@ -47,7 +47,7 @@ describe('the top keys of the usage', () => {
       [all, more],
       [more, all],
     ])
-      assert.deepEqual(counted(order.flat())?.mostRevised, most);
+      assert.deepEqual(countRevisions(order.flat())?.mostRevised, most);
   });
 
   test('long keys are found among the top keys, with truncated names', () => {
@@ -59,7 +59,7 @@ describe('the top keys of the usage', () => {
         bytes: at,
       }),
     );
-    const [first] = counted(all)?.largest ?? [];
+    const [first] = countRevisions(all)?.largest ?? [];
     assert.equal(first?.bytes, 3999);
     assert.equal(first?.key.length, 1024);
     assert.match(first?.key ?? '', /^\/registry\/pods\/shop\/03999x+\.\.\.$/);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { seeded } from '../../../support/util/random.ts';
-import { counted, countingIn, MIB, plainTotal, type Revision } from './revisions.ts';
+import { createRandom } from '../../../support/util/random.ts';
+import { countRevisions, createCounting, MIB, computeReferenceTotal, type Revision } from './revisions.ts';
 
 const HISTORY: Revision[] = [
   { key: '/registry/pods/shop/web-0', main: 2, bytes: 100 },
@@ -17,7 +17,7 @@ const HISTORY: Revision[] = [
 
 describe('usage', () => {
   test('usage is reported by resource, by namespace and by key', () => {
-    assert.deepEqual(counted(HISTORY), {
+    assert.deepEqual(countRevisions(HISTORY), {
       total: { keys: 6, revisions: 9, liveBytes: 187, historyBytes: 400 },
       resources: [
         { resource: 'pods', keys: 1, revisions: 4, liveBytes: 120, historyBytes: 400 },
@@ -62,7 +62,10 @@ describe('usage', () => {
       { key: '', main: 10, bytes: 9 },
     ];
     const revision = 10;
-    assert.deepEqual(counted([...HISTORY, ...others], { revision }), counted(HISTORY, { revision }));
+    assert.deepEqual(
+      countRevisions([...HISTORY, ...others], { revision }),
+      countRevisions(HISTORY, { revision }),
+    );
   });
 
   test('the usage of a recreated key, or of one changed twice in a transaction, is that of its last value', () => {
@@ -75,7 +78,7 @@ describe('usage', () => {
       { key, main: 5, sub: 1, bytes: 3 },
     ];
     for (const one of [all, all.toReversed()]) {
-      const usage = counted(one);
+      const usage = countRevisions(one);
       assert.deepEqual(usage?.total, { keys: 1, revisions: 5, liveBytes: 3, historyBytes: 12 });
       assert.deepEqual([usage?.largest, usage?.mostRevised], [[{ key, bytes: 3 }], [{ key, revisions: 5 }]]);
     }
@@ -87,7 +90,7 @@ describe('usage', () => {
       main: at + 2,
       bytes: 2 ** 30,
     }));
-    assert.deepEqual(counted(all)?.total, {
+    assert.deepEqual(countRevisions(all)?.total, {
       keys: 1,
       revisions: 9,
       liveBytes: 2 ** 30,
@@ -100,7 +103,7 @@ describe('usage', () => {
       { key: '/k8s/pods/shop/web', main: 2, bytes: 1 },
       { key: '/registry/pods/a/b', main: 3, bytes: 1 },
     ];
-    const usage = counted(all, { objectPrefix: '/k8s/' });
+    const usage = countRevisions(all, { objectPrefix: '/k8s/' });
     assert.deepEqual(
       usage?.resources.map(({ resource }) => resource),
       ['(other keys)', 'pods'],
@@ -127,23 +130,24 @@ test('a key segment is a namespace only if another segment follows', () => {
     ['cert-manager.io/certificates/shop/tls', 'shop'],
   ];
   for (const [key, namespace] of spaces) {
-    const usage = counted([{ key: `/registry/${key}`, main: 2, bytes: 1 }]);
+    const usage = countRevisions([{ key: `/registry/${key}`, main: 2, bytes: 1 }]);
     assert.equal(usage?.namespaces[0]?.namespace, namespace, key);
   }
 });
 
 test('usage counts revisions correctly in any order', () => {
-  const random = seeded(7);
+  const random = createRandom(7);
   const history = Array.from({ length: 30_000 }, (_, at): Revision => {
     const number = Math.floor(random.next() ** 2 * 9000);
     const bytes = random.next() < 0.1 ? undefined : random.below(5000);
     return { key: `/registry/pods/ns-${number % 70}/pod-${number}`, main: 2 + at, sub: 0, bytes };
   });
-  const inOrder = counted(history);
-  assert.deepEqual(inOrder?.total, plainTotal(history));
+  const inOrder = countRevisions(history);
+  assert.deepEqual(inOrder?.total, computeReferenceTotal(history));
   assert.equal(inOrder?.namespaces.length, 51);
-  for (const seed of [1, 2, 3]) assert.deepEqual(counted(seeded(seed).shuffled(history)), inOrder);
-  assert.deepEqual(counted(history.toReversed()), inOrder);
+  for (const seed of [1, 2, 3])
+    assert.deepEqual(countRevisions(createRandom(seed).shuffle(history)), inOrder);
+  assert.deepEqual(countRevisions(history.toReversed()), inOrder);
 });
 
 const many = (count: number): Revision[] =>
@@ -151,13 +155,13 @@ const many = (count: number): Revision[] =>
 
 describe('the memory of the usage counter', () => {
   test('usage is undefined if there is not enough memory', () => {
-    assert.equal(counted(many(1), { maxBytes: 1 * MIB }), undefined);
-    assert.equal(counted(many(1), { maxBytes: 6 * MIB })?.total.keys, 1);
-    assert.equal(counted(many(200_000), { maxBytes: 6 * MIB }), undefined);
+    assert.equal(countRevisions(many(1), { maxBytes: 1 * MIB }), undefined);
+    assert.equal(countRevisions(many(1), { maxBytes: 6 * MIB })?.total.keys, 1);
+    assert.equal(countRevisions(many(200_000), { maxBytes: 6 * MIB }), undefined);
   });
 
   test('a usage counter that gives up releases its memory', () => {
-    const counting = countingIn({ maxBytes: 6 * MIB });
+    const counting = createCounting({ maxBytes: 6 * MIB });
     for (const one of many(200_000)) counting.see(one);
     assert.equal(counting.usage(), undefined);
     // The numbers of the keys alone.
@@ -165,7 +169,7 @@ describe('the memory of the usage counter', () => {
   });
 
   test('usage takes about 40 bytes per key, including growth', () => {
-    const counter = countingIn({ maxBytes: 128 * MIB });
+    const counter = createCounting({ maxBytes: 128 * MIB });
     const before = counter.takenBytes();
     for (const one of many(200_000)) counter.see(one);
     const each = (counter.takenBytes() - before) / 200_000;
@@ -179,7 +183,7 @@ describe('the memory of the usage counter', () => {
       main: at + 2,
       bytes: 1,
     }));
-    const counter = countingIn({ maxBytes: 128 * MIB });
+    const counter = createCounting({ maxBytes: 128 * MIB });
     for (const one of all) counter.see(one);
     assert.ok(counter.takenBytes() < 16 * MIB);
     const usage = counter.usage(100_000);

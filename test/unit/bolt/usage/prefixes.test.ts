@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { listGroups, sumFigures } from '../../../../src/bolt/usage/usage.ts';
 import { groupChanges } from '../../../../src/history/changes.ts';
-import { counted, countingIn, MIB } from './revisions.ts';
+import { countRevisions, createCounting, MIB } from './revisions.ts';
 
 const hash = (at: number): string => createHash('md5').update(String(at)).digest('hex');
 const toLetters = (at: number): string =>
@@ -54,7 +54,8 @@ for (const [application, layout] of Object.entries(LAYOUTS))
     );
     const expected = Object.fromEntries(Object.keys(layout).map((prefix) => [prefix, 400]));
     for (const order of [keys, keys.toReversed()]) {
-      const usage = counted(order.map((key, at) => ({ key, main: at + 2, bytes: 10 }))) ?? assert.fail();
+      const usage =
+        countRevisions(order.map((key, at) => ({ key, main: at + 2, bytes: 10 }))) ?? assert.fail();
       assert.deepEqual(
         Object.fromEntries(listGroups(usage).map((one) => [one.resource, one.keys])),
         expected,
@@ -74,12 +75,12 @@ for (const [application, layout] of Object.entries(LAYOUTS))
 
 test('a custom Kubernetes prefix is recognized by its resources', () => {
   const keys = ['/tenant-7/pods/shop/web', '/tenant-7/namespaces/shop', '/app/pods/x'];
-  const usage = counted(keys.map((key, at) => ({ key, main: at + 2, bytes: 1 })));
+  const usage = countRevisions(keys.map((key, at) => ({ key, main: at + 2, bytes: 1 })));
   assert.deepEqual(usage?.kubernetesPrefixes, ['/tenant-7/']);
 });
 
 test('a heavy prefix is found after countless distinct ones, in bounded memory', () => {
-  const counting = countingIn({ maxBytes: 128 * MIB });
+  const counting = createCounting({ maxBytes: 128 * MIB });
   let main = 1;
   for (let at = 0; at < 100_000; at += 1) {
     const key = at % 2 === 0 ? `${toLetters(at)}/a/b/c/d` : Buffer.from(hash(at), 'hex');

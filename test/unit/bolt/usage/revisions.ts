@@ -19,7 +19,7 @@ export interface Revision {
 export const MIB = 2 ** 20;
 
 /** Converts a revision to an entry whose key lies among other bytes. */
-function entryOf({ key, main, sub = 0, bytes }: Revision): Entry {
+function toEntry({ key, main, sub = 0, bytes }: Revision): Entry {
   const name = Buffer.from(key);
   return {
     main,
@@ -40,30 +40,30 @@ interface Counting extends Pick<Partial<UsageCounterOptions>, 'revision' | 'obje
 }
 
 /** Creates a counter, a visitor that adds key IDs, and their shared memory budget. */
-export function countingIn({ maxBytes = 64 * MIB, revision = 2 ** 50, ...options }: Counting = {}) {
+export function createCounting({ maxBytes = 64 * MIB, revision = 2 ** 50, ...options }: Counting = {}) {
   const budget: MemoryBudget = createMemoryBudget(maxBytes);
   const keyIds = createKeyIds(budget, 2 ** 19);
   const counter = createUsageCounter({ revision, keyIds, budget, ...options });
   const visitor = withKeyIds(keyIds, [counter]);
   return {
-    see: (one: Revision): void => visitor.entry(entryOf(one)),
+    see: (one: Revision): void => visitor.entry(toEntry(one)),
     usage: (named?: number): Usage | undefined => counter.getUsage(named),
     takenBytes: (): number => budget.getReserved(),
   };
 }
 
 /** Counts them in this order. */
-export function counted(
+export function countRevisions(
   revisions: Iterable<Revision>,
   { named, ...options }: Counting & { named?: number } = {},
 ): Usage | undefined {
-  const counting = countingIn(options);
+  const counting = createCounting(options);
   for (const revision of revisions) counting.see(revision);
   return counting.usage(named);
 }
 
 /** The total, counted the plain way. */
-export function plainTotal(revisions: readonly Revision[]): UsageFigures {
+export function computeReferenceTotal(revisions: readonly Revision[]): UsageFigures {
   const newest = new Map<string, Revision>();
   let all = 0;
   for (const one of revisions) {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseStatusAlarms } from '../../../../src/etcd/client/alarms.ts';
 import type { Alarm } from '../../../../src/etcd/types.ts';
-import { member } from '../../../support/etcd/cluster-status.ts';
+import { fakeMember } from '../../../support/etcd/cluster-status.ts';
 
 /** As Status formats them: 3.6 with a trailing space, 3.7 without. Newer protobuf may double spaces. */
 const rows: [text: string, alarms: Alarm[]][] = [
@@ -14,7 +14,7 @@ const rows: [text: string, alarms: Alarm[]][] = [
 
 for (const [text, alarms] of rows) {
   test(`the status error ${JSON.stringify(text)} is parsed as ${alarms.length} alarms`, () => {
-    const { status } = member('m0');
+    const { status } = fakeMember('m0');
     assert.ok(status);
     assert.deepEqual(parseStatusAlarms({ ...status, errors: [text] }), alarms);
   });

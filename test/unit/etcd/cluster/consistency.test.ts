@@ -5,13 +5,13 @@ import { type HashPolicy, compareMemberHashes } from '../../../../src/etcd/clust
 import { discover } from '../../../../src/etcd/cluster/discover.ts';
 import { readMembers } from '../../../../src/etcd/cluster/members.ts';
 import type { HashAgreement } from '../../../../src/etcd/types.ts';
-import { type Listed, startFakeMember } from '../../../support/etcd/fake-member.ts';
+import { type ListedMember, startFakeMember } from '../../../support/etcd/fake-member.ts';
 
-const LEARNER: Listed = { ID: '2', name: 'learner', isLearner: true };
-const SECOND: Listed = { ID: '2', name: 'second' };
+const LEARNER: ListedMember = { ID: '2', name: 'learner', isLearner: true };
+const SECOND: ListedMember = { ID: '2', name: 'second' };
 
 /** Compares hashes with this second member. Also returns whether the first member's hash was requested. */
-async function ask(other: Listed, policy: HashPolicy): Promise<[HashAgreement, wasAsked: boolean]> {
+async function ask(other: ListedMember, policy: HashPolicy): Promise<[HashAgreement, wasAsked: boolean]> {
   await using member = await startFakeMember({ members: [{ ID: '1', name: 'first' }, other] });
   const { etcd } = loadConfig({ ETCDCTL_ENDPOINTS: member.url });
   using client = await discover(etcd, new AbortController().signal);

@@ -4,9 +4,9 @@ import { loadConfig } from '../../../../src/config/config.ts';
 import { Failure } from '../../../../src/errors.ts';
 import { type ClusterClient, discover } from '../../../../src/etcd/cluster/discover.ts';
 import { type ClusterPki, prepareLayout } from '../../../support/etcd/cluster-layout.ts';
-import { type Listed, startFakeMember } from '../../../support/etcd/fake-member.ts';
+import { type ListedMember, startFakeMember } from '../../../support/etcd/fake-member.ts';
 import { freePort } from '../../../support/util/free-port.ts';
-import { startTrap } from '../../../support/proxies/silent-server.ts';
+import { startSilentServer } from '../../../support/proxies/silent-server.ts';
 import { scratchFolder } from '../../../support/util/scratch-folder.ts';
 
 const folder = await scratchFolder('pki');
@@ -31,13 +31,14 @@ async function secondsOf<T>(work: Promise<T>): Promise<[T, number]> {
   return [result, (performance.now() - begin) / 1000];
 }
 
-const listed = (id: number, ...clientURLs: string[]): Listed => ({
+const listed = (id: number, ...clientURLs: string[]): ListedMember => ({
   ID: String(id),
   name: `m${id}`,
   clientURLs,
 });
-const unstarted = (id: number): Listed => ({ ID: String(id) });
-const others = (count: number): Listed[] => Array.from({ length: count }, (_, index) => unstarted(index + 2));
+const unstarted = (id: number): ListedMember => ({ ID: String(id) });
+const others = (count: number): ListedMember[] =>
+  Array.from({ length: count }, (_, index) => unstarted(index + 2));
 
 const failure = (pattern: RegExp) => (error: unknown) =>
   error instanceof Failure && error.kind === 'unreachable' && pattern.test(error.message);
@@ -55,7 +56,7 @@ describe('an advertised address, with https endpoints', () => {
     for (const env of [{}, password]) {
       const how = env === password ? 'with a password' : 'without a password';
       test(`${what}: nothing is sent to the advertised address in plaintext, ${how}`, async () => {
-        await using trap = await startTrap();
+        await using trap = await startSilentServer();
         const members = [listed(1), listed(2, spell(trap.address))];
         await using member = await startFakeMember({ members, pki });
         using client = await find(member.url, { pki, env });
@@ -69,7 +70,7 @@ describe('an advertised address, with https endpoints', () => {
 });
 
 test('a dead address that is listed eight times costs one timeout, also across members and spellings', async () => {
-  await using trap = await startTrap();
+  await using trap = await startSilentServer();
   const dead = [`http://${trap.address}`, `http://${trap.address}/`, `HTTP://${trap.address}`, trap.address];
   const members = [listed(1, ...dead, ...dead), listed(2, ...dead), listed(3, ...dead)];
   await using member = await startFakeMember({ members });
@@ -83,7 +84,7 @@ test('a dead address that is listed eight times costs one timeout, also across m
 test('discovery of four hundred members at dead addresses takes a bounded time, and reports the rest', async () => {
   await using traps = new AsyncDisposableStack();
   const dead: string[] = [];
-  for (let count = 0; count < 80; count += 1) dead.push(traps.use(await startTrap()).address);
+  for (let count = 0; count < 80; count += 1) dead.push(traps.use(await startSilentServer()).address);
   const silent = Array.from({ length: 399 }, (_, index) =>
     listed(index + 2, `http://${dead[index % 80]}`, `http://${dead[(index + 1) % 80]}`),
   );

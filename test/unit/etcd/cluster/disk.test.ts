@@ -3,7 +3,7 @@ import { chmod, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { findDisk, findLocalMember, parseWalIdentity } from '../../../../src/etcd/cluster/disk.ts';
-import { member } from '../../../support/etcd/cluster-status.ts';
+import { fakeMember } from '../../../support/etcd/cluster-status.ts';
 import { scratchFolder } from '../../../support/util/scratch-folder.ts';
 
 /** The first 96 bytes of a WAL that etcd 3.7 wrote; 3.4 writes the same. */
@@ -35,7 +35,7 @@ async function dataDir(path: string, log = LOG): Promise<string> {
 }
 
 describe('ETCD_DATA_DIR', () => {
-  const client = { id: OWNER.clusterId, members: [{ ...member('a'), id: OWNER.memberId }] };
+  const client = { id: OWNER.clusterId, members: [{ ...fakeMember('a'), id: OWNER.memberId }] };
 
   test('ETCD_DATA_DIR gives the free space of one member', async () => {
     await using folder = await scratchFolder('data');
@@ -53,7 +53,7 @@ describe('ETCD_DATA_DIR', () => {
     assert.equal(await findDisk(path, client, []), undefined);
     await writeFile(join(path, 'member', 'snap', 'db'), '');
     assert.equal((await findDisk(path, client, []))?.memberId, OWNER.memberId);
-    const unowned = await findDisk(path, { ...client, members: [member('a'), member('b')] }, []);
+    const unowned = await findDisk(path, { ...client, members: [fakeMember('a'), fakeMember('b')] }, []);
     assert.ok(unowned && unowned.free > 0 && unowned.memberId === undefined);
   });
 
@@ -76,7 +76,7 @@ describe('ETCD_DATA_DIR', () => {
     const path = await dataDir(folder.path);
     const wrong: [path: string, members: typeof client, why: RegExp][] = [
       [path, { ...client, id: 'c1' }, /it belongs to member cc4ac920d46ff089 of cluster a511a62ef3d4eb6a/],
-      [path, { ...client, members: [member('b')] }, /it belongs to member cc4ac920d46ff089/],
+      [path, { ...client, members: [fakeMember('b')] }, /it belongs to member cc4ac920d46ff089/],
       [join(path, 'none'), client, /ENOENT/],
       [`${path}\0`, client, /null bytes/],
     ];

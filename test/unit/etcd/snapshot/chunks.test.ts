@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { readSnapshotChunks } from '../../../../src/etcd/snapshot/chunks.ts';
 import { loadConfig } from '../../../../src/config/config.ts';
 import { GrpcSession } from '../../../../src/etcd/grpc/session.ts';
-import { encodeMessage, frame } from '../../../support/etcd/snapshot-frames.ts';
+import { encodeMessage, encodeFrame } from '../../../support/etcd/snapshot-frames.ts';
 
 const MIB = 2 ** 20;
 /** The size of etcd's blobs. */
@@ -20,7 +20,7 @@ async function serve(bytes: Buffer): Promise<AsyncDisposable & { session: GrpcSe
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
     for (let at = 0; at < bytes.length; at += BLOB_BYTES) {
       const blob = bytes.subarray(at, at + BLOB_BYTES);
-      stream.write(frame(encodeMessage({ remaining_bytes: bytes.length - at - blob.length, blob })));
+      stream.write(encodeFrame(encodeMessage({ remaining_bytes: bytes.length - at - blob.length, blob })));
     }
     stream.end();
   });

@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { randomBytes, randomInt } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { BlobReader } from '../../../../src/etcd/snapshot/chunks.ts';
-import { encodeMessage, frame, frames, type SnapshotMessage } from '../../../support/etcd/snapshot-frames.ts';
+import {
+  encodeMessage,
+  encodeFrame,
+  encodeFrames,
+  type SnapshotMessage,
+} from '../../../support/etcd/snapshot-frames.ts';
 
 const HEADER = {
   cluster_id: '6681237894',
@@ -22,7 +27,7 @@ function snapshot(...blobs: Buffer[]): Buffer {
     const header = index === 0 && { header: HEADER };
     return { ...header, remaining_bytes: remaining, blob, version: '3.6.0' };
   });
-  return frames(...messages);
+  return encodeFrames(...messages);
 }
 
 /** The bytes of the blobs in `parts`, fed one after another. */
@@ -94,13 +99,16 @@ describe('BlobReader', () => {
 
 describe('BlobReader skips other fields', () => {
   const blob = Buffer.from('blob');
-  const around = (field: Buffer) => frame(Buffer.concat([field, encodeMessage({ blob }), field]));
+  const around = (field: Buffer) => encodeFrame(Buffer.concat([field, encodeMessage({ blob }), field]));
   const rows: [name: string, stream: Buffer][] = [
-    ['a version, as newer servers send it', frames({ version: '3.6.0', blob })],
-    ['a message with nothing in it', Buffer.concat([frames({}), frames({ blob }), frames({})])],
+    ['a version, as newer servers send it', encodeFrames({ version: '3.6.0', blob })],
+    [
+      'a message with nothing in it',
+      Buffer.concat([encodeFrames({}), encodeFrames({ blob }), encodeFrames({})]),
+    ],
     [
       'a message with all but a blob',
-      Buffer.concat([frames({ header: HEADER, version: '3.6.0' }), frames({ blob })]),
+      Buffer.concat([encodeFrames({ header: HEADER, version: '3.6.0' }), encodeFrames({ blob })]),
     ],
     ['an unknown number (field 15)', around(Buffer.from([0x78, 0xff, 0xff, 0x01]))],
     [
@@ -140,13 +148,13 @@ describe('the announced snapshot size', () => {
   });
 
   test('the announced size is that of the blob if nothing remains, because a server omits zeros', () => {
-    assert.equal(announcedBy(frames({ blob: Buffer.alloc(20) })), 20);
+    assert.equal(announcedBy(encodeFrames({ blob: Buffer.alloc(20) })), 20);
   });
 
   test('the announced size may exceed 32 bits', () => {
     const remaining = 2 ** 40 + 1;
     assert.equal(
-      announcedBy(frames({ remaining_bytes: String(remaining), blob: Buffer.alloc(9) })),
+      announcedBy(encodeFrames({ remaining_bytes: String(remaining), blob: Buffer.alloc(9) })),
       remaining + 9,
     );
   });
@@ -154,13 +162,13 @@ describe('the announced snapshot size', () => {
   test('the announced size comes from the first message only', () => {
     const blob = Buffer.alloc(10);
     const messages = [20, 500, 2 ** 40, 0].map((remaining_bytes) => ({ remaining_bytes, blob }));
-    assert.equal(announcedBy(frames(...messages)), 30);
+    assert.equal(announcedBy(encodeFrames(...messages)), 30);
   });
 
   test('the announced size is that of the blob if the remaining bytes follow it', () => {
     const [head = 0, ...number] = encodeMessage({ remaining_bytes: 300 });
     const behind = Buffer.concat([encodeMessage({ blob: Buffer.alloc(10) }), Buffer.from([head, ...number])]);
-    assert.equal(announcedBy(frame(behind)), 10);
+    assert.equal(announcedBy(encodeFrame(behind)), 10);
   });
 
   test('the announced size is 0 before any data has arrived', () =>
@@ -170,37 +178,37 @@ describe('the announced snapshot size', () => {
 describe('BlobReader refuses an invalid stream', () => {
   const message = encodeMessage({ remaining_bytes: 300, blob: Buffer.alloc(10) });
   // Of `remaining_bytes` the message has the tag and the first byte of two; the second one lies outside.
-  const cutShort = frame(message);
+  const cutShort = encodeFrame(message);
   cutShort.writeUInt32BE(2, 1);
   const rows: [name: string, stream: Buffer, why: RegExp][] = [
-    ['a compressed message', frame(message, 1), /is compressed, which was not requested/],
-    ['a 64-bit field', frame(Buffer.from([0x09, 1, 2, 3, 4, 5, 6, 7, 8])), /unexpected wire type 1/],
-    ['a 32-bit field', frame(Buffer.from([0x0d, 1, 2, 3, 4])), /unexpected wire type 5/],
-    ['a group', frame(Buffer.from([0x0b, 0x00, 0x0c])), /unexpected wire type 3/],
+    ['a compressed message', encodeFrame(message, 1), /is compressed, which was not requested/],
+    ['a 64-bit field', encodeFrame(Buffer.from([0x09, 1, 2, 3, 4, 5, 6, 7, 8])), /unexpected wire type 1/],
+    ['a 32-bit field', encodeFrame(Buffer.from([0x0d, 1, 2, 3, 4])), /unexpected wire type 5/],
+    ['a group', encodeFrame(Buffer.from([0x0b, 0x00, 0x0c])), /unexpected wire type 3/],
     [
       'a blob longer than its message',
-      frame(Buffer.from([0x1a, 0x05, 1, 2, 3, 4])),
+      encodeFrame(Buffer.from([0x1a, 0x05, 1, 2, 3, 4])),
       /longer than its message/,
     ],
     [
       'a blob longer than anything',
-      frame(Buffer.from([0x1a, ...Array(9).fill(0xff), 0x01, 1])),
+      encodeFrame(Buffer.from([0x1a, ...Array(9).fill(0xff), 0x01, 1])),
       /longer than its/,
     ],
     ['a number that ends behind its message', cutShort, /longer than its message/],
     [
       'a tag that ends behind its message',
-      Buffer.concat([frame(Buffer.from([0x90])), frames({})]),
+      Buffer.concat([encodeFrame(Buffer.from([0x90])), encodeFrames({})]),
       /longer than its/,
     ],
     [
       'a number that never ends',
-      frame(Buffer.alloc(60, 0xff)),
+      encodeFrame(Buffer.alloc(60, 0xff)),
       /a field in the snapshot stream is not terminated/,
     ],
     ...['9007199254740992', '18446744073709551615'].map((remaining): (typeof rows)[number] => [
       `an announcement of ${remaining} bytes`,
-      frames({ remaining_bytes: remaining, blob: Buffer.alloc(9) }),
+      encodeFrames({ remaining_bytes: remaining, blob: Buffer.alloc(9) }),
       /bytes are announced in the snapshot stream/,
     ]),
     ['text', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), /is compressed, which was not requested/],

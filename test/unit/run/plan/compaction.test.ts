@@ -3,14 +3,19 @@ import { describe, test } from 'node:test';
 import type { Environment } from '../../../../src/config/environment.ts';
 import type { ClusterStatus } from '../../../../src/etcd/types.ts';
 import { createPlan } from '../../../../src/run/plan/plan.ts';
-import { idOf, member, policyOf, threeMembers } from '../../../support/etcd/cluster-status.ts';
+import {
+  toMemberId,
+  fakeMember,
+  loadPolicy,
+  fakeThreeMembers,
+} from '../../../support/etcd/cluster-status.ts';
 import { MIB } from '../../../support/util/units.ts';
 
 /** kube-apiserver compacted to `value` at `modRevision`. */
 const keyed = (value: number, modRevision: number, revision = 50_000): ClusterStatus =>
-  threeMembers([], { compactRevKey: { kind: 'known', value, modRevision }, revision });
+  fakeThreeMembers([], { compactRevKey: { kind: 'known', value, modRevision }, revision });
 
-const retention = (revisions: number) => policyOf({ COMPACTION_RETENTION: String(revisions) });
+const retention = (revisions: number) => loadPolicy({ COMPACTION_RETENTION: String(revisions) });
 const planned = (view: ClusterStatus, revisions: number) =>
   createPlan(view, retention(revisions)).steps.compact;
 
@@ -18,7 +23,7 @@ describe('the compaction window', () => {
   const own = 'COMPACTION_RETENTION';
   const kubernetes = 'kube-apiserver';
   const rows: [name: string, view: ClusterStatus, revisions: number, window: number, from: string][] = [
-    ['is COMPACTION_RETENTION where no kube-apiserver compacts', threeMembers(), 10_000, 10_000, own],
+    ['is COMPACTION_RETENTION where no kube-apiserver compacts', fakeThreeMembers(), 10_000, 10_000, own],
     ['is COMPACTION_RETENTION where kube-apiserver keeps less', keyed(44_000, 45_000), 10_000, 10_000, own],
     [
       'is COMPACTION_RETENTION where kube-apiserver keeps the same',
@@ -43,7 +48,7 @@ describe('the compaction window', () => {
       kubernetes,
     ],
     ['is all there is where kube-apiserver has only begun', keyed(0, 45_000), 10_000, 45_000, kubernetes],
-    ['may be nothing at all where no kube-apiserver compacts', threeMembers(), 0, 0, own],
+    ['may be nothing at all where no kube-apiserver compacts', fakeThreeMembers(), 0, 0, own],
   ];
   for (const [name, view, revisions, window, windowFrom] of rows) {
     test(`the compaction window ${name}`, () => {
@@ -59,7 +64,7 @@ describe('the compaction window', () => {
   test('the plan has the compaction window even if nothing is compacted', () => {
     const { window, windowFrom } = createPlan(
       keyed(0, 45_000),
-      policyOf({ COMPACTION_ENABLED: 'false' }),
+      loadPolicy({ COMPACTION_ENABLED: 'false' }),
     ).window;
     assert.deepEqual([window, windowFrom], [45_000, 'kube-apiserver']);
   });
@@ -71,16 +76,16 @@ const kept = (revisions: number) =>
 
 /** The warning about watch clients. */
 const warned = (view: ClusterStatus, env: Environment = {}) =>
-  createPlan(view, policyOf(env)).warnings.filter((text) => text.includes('list everything again'));
+  createPlan(view, loadPolicy(env)).warnings.filter((text) => text.includes('list everything again'));
 
 describe('the compaction window shrinks near the quota', () => {
   const QUOTA = 1000 * MIB;
-  const NOSPACE = { memberId: idOf('b'), type: 'NOSPACE' } as const;
+  const NOSPACE = { memberId: toMemberId('b'), type: 'NOSPACE' } as const;
   /** The quotas of the other members are unknown. */
-  const quotas = (kind: 'known' | 'assumed') => ({ [idOf('b')]: { kind, bytes: QUOTA } });
+  const quotas = (kind: 'known' | 'assumed') => ({ [toMemberId('b')]: { kind, bytes: QUOTA } });
   /** Follower b fills this part of its quota. */
   const filled = (usage: number, changes: Partial<ClusterStatus> = {}) =>
-    threeMembers([member('b', { status: { dbSize: usage * QUOTA } })], {
+    fakeThreeMembers([fakeMember('b', { status: { dbSize: usage * QUOTA } })], {
       quotas: quotas('known'),
       revision: 50_000,
       ...changes,
@@ -119,7 +124,7 @@ describe('the compaction window shrinks near the quota', () => {
     ['does not shrink for an assumed quota', filled(2, unknownQuota), {}, 10_000, 'COMPACTION_RETENTION'],
     [
       "does not shrink for a learner's quota",
-      threeMembers([member('l', { learner: true, status: { dbSize: 2 ** 40 } })]),
+      fakeThreeMembers([fakeMember('l', { learner: true, status: { dbSize: 2 ** 40 } })]),
       {},
       10_000,
       'COMPACTION_RETENTION',
@@ -160,7 +165,7 @@ describe('the compaction window shrinks near the quota', () => {
   ];
   for (const [name, view, env, window, windowFrom] of rows) {
     test(`the compaction window ${name}`, () => {
-      const plan = createPlan(view, policyOf(env));
+      const plan = createPlan(view, loadPolicy(env));
       assert.deepEqual(plan.window, { window, windowFrom });
       assert.deepEqual(plan.steps.compact, { do: true, reason: `keeps ${window} revisions (${windowFrom})` });
     });
@@ -181,7 +186,7 @@ describe('the compaction window shrinks near the quota', () => {
 
 /** A cluster in which the window of kube-apiserver is unknown. */
 const unknown = (revision: number) =>
-  threeMembers([], { compactRevKey: { kind: 'unknown', message: 'a (61): no answer' }, revision });
+  fakeThreeMembers([], { compactRevKey: { kind: 'unknown', message: 'a (61): no answer' }, revision });
 
 describe('the window of kube-apiserver is unknown', () => {
   test('nothing is compacted if the window of kube-apiserver is unknown, and the reason says why', () => {
@@ -196,7 +201,7 @@ describe('the window of kube-apiserver is unknown', () => {
   });
 
   test('if compaction is disabled, the reason says that instead of the unknown window', () => {
-    const { compact } = createPlan(unknown(50_000), policyOf({ COMPACTION_ENABLED: 'false' })).steps;
+    const { compact } = createPlan(unknown(50_000), loadPolicy({ COMPACTION_ENABLED: 'false' })).steps;
     assert.equal(compact.reason, 'COMPACTION_ENABLED is false');
   });
 });
@@ -204,13 +209,13 @@ describe('the window of kube-apiserver is unknown', () => {
 describe('there is nothing to compact', () => {
   test('nothing is compacted while all of the history is within the window', () => {
     for (const revision of [1, 9_999, 10_000]) {
-      assert.deepEqual(planned(threeMembers([], { revision }), 10_000), {
+      assert.deepEqual(planned(fakeThreeMembers([], { revision }), 10_000), {
         do: false,
         status: 'skipped',
         reason: `nothing to do: revision ${revision} is within the 10000 revisions to keep (COMPACTION_RETENTION)`,
       });
     }
-    assert.equal(planned(threeMembers([], { revision: 10_001 }), 10_000).do, true);
+    assert.equal(planned(fakeThreeMembers([], { revision: 10_001 }), 10_000).do, true);
   });
 
   test('nothing is compacted while all of the history is within what kube-apiserver keeps', () => {
@@ -218,14 +223,14 @@ describe('there is nothing to compact', () => {
   });
 
   test('nothing is compacted if compaction is disabled', () => {
-    const { compact } = createPlan(threeMembers(), policyOf({ COMPACTION_ENABLED: 'false' })).steps;
+    const { compact } = createPlan(fakeThreeMembers(), loadPolicy({ COMPACTION_ENABLED: 'false' })).steps;
     assert.equal(compact.do ? 'do' : compact.status, 'skipped');
     assert.equal(compact.reason, 'COMPACTION_ENABLED is false');
   });
 });
 
 test('a cluster in the middle of an upgrade is compacted', () => {
-  const view = threeMembers([member('b', { status: { version: '3.5.30' } })]);
+  const view = fakeThreeMembers([fakeMember('b', { status: { version: '3.5.30' } })]);
   assert.equal(planned(view, 10_000).do, true);
 });
 
@@ -237,5 +242,8 @@ test('a retention shorter than that of kube-apiserver is reported, with both num
     /^COMPACTION_RETENTION \(100\) is less than the 1000 revisions that kube-apiserver/,
   );
   assert.deepEqual(createPlan(keyed(44_000, 45_000), retention(1_000)).warnings, []);
-  assert.deepEqual(createPlan(keyed(44_000, 45_000), policyOf({ COMPACTION_ENABLED: 'false' })).warnings, []);
+  assert.deepEqual(
+    createPlan(keyed(44_000, 45_000), loadPolicy({ COMPACTION_ENABLED: 'false' })).warnings,
+    [],
+  );
 });

@@ -2,17 +2,22 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { isDefragmented } from '../../../../src/run/plan/defragment.ts';
 import { createPlan } from '../../../../src/run/plan/plan.ts';
-import { clusterOf, member, policyOf, threeMembers } from '../../../support/etcd/cluster-status.ts';
+import {
+  fakeCluster,
+  fakeMember,
+  loadPolicy,
+  fakeThreeMembers,
+} from '../../../support/etcd/cluster-status.ts';
 
 const RISK = { DEFRAG_ALLOW_KNOWN_BAD_VERSIONS: 'true' };
 
 const versioned = (name: string, version: string, learner = false) =>
-  member(name, { learner, status: { version } });
-const allOf = (version: string) => clusterOf(['a', 'b', 'c'].map((name) => versioned(name, version)));
+  fakeMember(name, { learner, status: { version } });
+const allOf = (version: string) => fakeCluster(['a', 'b', 'c'].map((name) => versioned(name, version)));
 
 describe('no member is defragmented', () => {
   test('no member is defragmented while minor versions differ, and the versions are named', () => {
-    const { steps, warnings } = createPlan(threeMembers([versioned('b', '3.5.9')]), policyOf());
+    const { steps, warnings } = createPlan(fakeThreeMembers([versioned('b', '3.5.9')]), loadPolicy());
     const { defragment } = steps;
     assert.equal(defragment.do ? 'do' : defragment.status, 'refused');
     assert.match(
@@ -23,28 +28,28 @@ describe('no member is defragmented', () => {
   });
 
   test('no member is defragmented while a learner has another minor version', () => {
-    const { defragment } = createPlan(threeMembers([versioned('d', '3.7.0', true)]), policyOf()).steps;
+    const { defragment } = createPlan(fakeThreeMembers([versioned('d', '3.7.0', true)]), loadPolicy()).steps;
     assert.match(defragment.reason, /different minor versions .*3\.7 at d/);
   });
 
   test('no member is defragmented while one runs a pre-release of the next minor version', () => {
     assert.match(
-      createPlan(threeMembers([versioned('c', '3.7.0-rc.1')]), policyOf()).steps.defragment.reason,
+      createPlan(fakeThreeMembers([versioned('c', '3.7.0-rc.1')]), loadPolicy()).steps.defragment.reason,
       /3\.7 at c/,
     );
   });
 
   test('no member is defragmented while a downgrade is enabled, even if only one member reports it', () => {
-    const told = member('b', { status: { downgradeTo: '3.5.0' } });
-    const { defragment } = createPlan(threeMembers([told]), policyOf()).steps;
+    const told = fakeMember('b', { status: { downgradeTo: '3.5.0' } });
+    const { defragment } = createPlan(fakeThreeMembers([told]), loadPolicy()).steps;
     assert.equal(defragment.do ? 'do' : defragment.status, 'refused');
     assert.match(defragment.reason, /^a downgrade to 3\.5\.0 is enabled at b \(62\): finish it, or/);
   });
 
   test('no member is defragmented while one runs a known bad version, and the member and the bug are named', () => {
     const { defragment } = createPlan(
-      clusterOf([versioned('a', '3.5.30'), versioned('b', '3.5.3')]),
-      policyOf(),
+      fakeCluster([versioned('a', '3.5.30'), versioned('b', '3.5.3')]),
+      loadPolicy(),
     ).steps;
     assert.equal(defragment.do ? 'do' : defragment.status, 'refused');
     assert.match(
@@ -54,12 +59,12 @@ describe('no member is defragmented', () => {
   });
 
   test('accepting the risk of bad versions does not allow defragmenting mixed versions', () => {
-    const view = clusterOf([versioned('a', '3.4.3'), versioned('b', '3.5.3')]);
-    assert.match(createPlan(view, policyOf(RISK)).steps.defragment.reason, /different minor versions/);
+    const view = fakeCluster([versioned('a', '3.4.3'), versioned('b', '3.5.3')]);
+    assert.match(createPlan(view, loadPolicy(RISK)).steps.defragment.reason, /different minor versions/);
   });
 
   test('no member is defragmented if defragmentation is disabled', () => {
-    const { steps, warnings } = createPlan(allOf('3.5.3'), policyOf({ DEFRAG_ENABLED: 'false' }));
+    const { steps, warnings } = createPlan(allOf('3.5.3'), loadPolicy({ DEFRAG_ENABLED: 'false' }));
     const { defragment } = steps;
     assert.deepEqual(defragment, { do: false, status: 'skipped', reason: 'DEFRAG_ENABLED is false' });
     assert.deepEqual(warnings, []);
@@ -68,25 +73,25 @@ describe('no member is defragmented', () => {
 
 describe('every member may be defragmented', () => {
   test('defragmentation is allowed if only the patch versions differ', () => {
-    const view = threeMembers([versioned('b', '3.6.9')]);
-    assert.equal(createPlan(view, policyOf()).steps.defragment.do, true);
+    const view = fakeThreeMembers([versioned('b', '3.6.9')]);
+    assert.equal(createPlan(view, loadPolicy()).steps.defragment.do, true);
   });
 
   test('defragmentation is allowed if only a learner runs a bad version: a learner is never defragmented', () => {
-    const view = clusterOf([versioned('a', '3.5.30'), versioned('d', '3.5.3', true)]);
-    assert.equal(createPlan(view, policyOf()).steps.defragment.do, true);
+    const view = fakeCluster([versioned('a', '3.5.30'), versioned('d', '3.5.3', true)]);
+    assert.equal(createPlan(view, loadPolicy()).steps.defragment.do, true);
   });
 
   test('defragmentation is allowed if a learner does not respond and so reports no version', () => {
     assert.equal(
-      createPlan(threeMembers([member('d', { learner: true, status: null })]), policyOf()).steps.defragment
-        .do,
+      createPlan(fakeThreeMembers([fakeMember('d', { learner: true, status: null })]), loadPolicy()).steps
+        .defragment.do,
       true,
     );
   });
 
   test('defragmentation is allowed if the risk of a bad version is accepted, and the report names the members and the bug', () => {
-    const { steps, warnings } = createPlan(allOf('3.5.3'), policyOf(RISK));
+    const { steps, warnings } = createPlan(allOf('3.5.3'), loadPolicy(RISK));
     const { defragment } = steps;
     assert.equal(defragment.do, true);
     assert.equal(warnings.length, 4);
@@ -96,7 +101,7 @@ describe('every member may be defragmented', () => {
 });
 
 test('a version with a known weakness is warned of once, however many members run it', () => {
-  const { steps, warnings } = createPlan(allOf('3.6.4'), policyOf());
+  const { steps, warnings } = createPlan(allOf('3.6.4'), loadPolicy());
   const { defragment } = steps;
   assert.equal(defragment.do, true);
   assert.equal(warnings.length, 1);
@@ -104,7 +109,7 @@ test('a version with a known weakness is warned of once, however many members ru
 });
 
 test('Debian 12 with its etcd 3.4.23 is defragmented with a warning', () => {
-  const { steps, warnings } = createPlan(allOf('3.4.23'), policyOf());
+  const { steps, warnings } = createPlan(allOf('3.4.23'), loadPolicy());
   const { defragment } = steps;
   assert.equal(defragment.do, true);
   assert.match(warnings.join(), /etcd#20650; fixed in 3\.4\.38/);
@@ -114,32 +119,32 @@ describe('a cluster with one voting member', () => {
   const NEVER = { DEFRAG_SINGLE_MEMBER: 'false' };
 
   test('a single voting member is defragmented, and the reason says that it will not respond meanwhile', () => {
-    const { defragment } = createPlan(clusterOf([member('a')]), policyOf()).steps;
+    const { defragment } = createPlan(fakeCluster([fakeMember('a')]), loadPolicy()).steps;
     assert.equal(defragment.do, true);
     assert.match(defragment.reason, /the only voting member is unavailable during defragmentation$/i);
   });
 
   test('a single voting member is not defragmented with DEFRAG_SINGLE_MEMBER=false', () => {
-    const { defragment } = createPlan(clusterOf([member('a')]), policyOf(NEVER)).steps;
+    const { defragment } = createPlan(fakeCluster([fakeMember('a')]), loadPolicy(NEVER)).steps;
     assert.equal(defragment.do ? 'do' : defragment.status, 'skipped');
     assert.match(defragment.reason, /^DEFRAG_SINGLE_MEMBER is false/);
   });
 
   test('a voting member with a learner counts as a single member: the learner serves no clients', () => {
-    const view = clusterOf([member('a'), member('d', { learner: true })]);
-    assert.equal(createPlan(view, policyOf(NEVER)).steps.defragment.do, false);
+    const view = fakeCluster([fakeMember('a'), fakeMember('d', { learner: true })]);
+    assert.equal(createPlan(view, loadPolicy(NEVER)).steps.defragment.do, false);
   });
 
   test('DEFRAG_SINGLE_MEMBER has no effect on a cluster of two voting members', () => {
     assert.equal(
-      createPlan(clusterOf([member('a'), member('b')]), policyOf(NEVER)).steps.defragment.do,
+      createPlan(fakeCluster([fakeMember('a'), fakeMember('b')]), loadPolicy(NEVER)).steps.defragment.do,
       true,
     );
   });
 });
 
 test('a file that lost only uncommitted pages, because its member was killed, was not defragmented', () => {
-  const { status } = member('a');
+  const { status } = fakeMember('a');
   assert.ok(status);
   const sizes = (dbSize = 0, dbSizeInUse = dbSize) => ({ ...status, dbSize, dbSizeInUse });
   assert.equal(isDefragmented(sizes(200_704, 180_224), sizes(184_320, 159_744)), false);

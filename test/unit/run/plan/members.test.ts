@@ -4,7 +4,7 @@ import type { Environment } from '../../../../src/config/environment.ts';
 import type { Quota } from '../../../../src/etcd/types.ts';
 import { decideMember } from '../../../../src/run/plan/defragment.ts';
 import { getQuota } from '../../../../src/run/plan/quota.ts';
-import { idOf, member, policyOf } from '../../../support/etcd/cluster-status.ts';
+import { toMemberId, fakeMember, loadPolicy } from '../../../support/etcd/cluster-status.ts';
 import { MIB } from '../../../support/util/units.ts';
 
 const GIB = 2 ** 10;
@@ -14,8 +14,8 @@ const NONE: Quota = { kind: 'none' };
 
 /** Sizes are MiB. */
 function judged(size: number, inUse: number, quota: Quota = KNOWN, env: Environment = {}) {
-  const sized = member('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
-  return decideMember(sized, { quotas: { [idOf('a')]: quota } }, policyOf(env));
+  const sized = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
+  return decideMember(sized, { quotas: { [toMemberId('a')]: quota } }, loadPolicy(env));
 }
 
 describe('a member is worth a defragmentation', () => {
@@ -126,11 +126,11 @@ describe('the reason for a defragmentation gives the figure and its threshold', 
 });
 
 describe('a member that is full, with NOSPACE on', () => {
-  const alarms = [{ memberId: idOf('b'), type: 'NOSPACE' as const }];
+  const alarms = [{ memberId: toMemberId('b'), type: 'NOSPACE' as const }];
   /** A member with a quota of 1000 MiB that reports all of its size as in use. */
   const full = (size: number, quota: Quota) => {
-    const sized = member('a', { status: { dbSize: size * MIB, dbSizeInUse: size * MIB } });
-    return decideMember(sized, { quotas: { [idOf('a')]: quota }, alarms }, policyOf());
+    const sized = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: size * MIB } });
+    return decideMember(sized, { quotas: { [toMemberId('a')]: quota }, alarms }, loadPolicy());
   };
   const quota: Quota = { kind: 'known', bytes: 1_000 * MIB };
 
@@ -154,10 +154,14 @@ describe('a member that is full, with NOSPACE on', () => {
     assert.equal(full(5_000, NONE).do, false));
 
   test('without NOSPACE only the sizes of a member decide its defragmentation', () => {
-    const corrupt = [{ memberId: idOf('b'), type: 'CORRUPT' as const }];
-    const sized = member('a', { status: { dbSize: 950 * MIB, dbSizeInUse: 950 * MIB } });
+    const corrupt = [{ memberId: toMemberId('b'), type: 'CORRUPT' as const }];
+    const sized = fakeMember('a', { status: { dbSize: 950 * MIB, dbSizeInUse: 950 * MIB } });
     for (const other of [corrupt, []]) {
-      const decision = decideMember(sized, { quotas: { [idOf('a')]: quota }, alarms: other }, policyOf());
+      const decision = decideMember(
+        sized,
+        { quotas: { [toMemberId('a')]: quota }, alarms: other },
+        loadPolicy(),
+      );
       assert.equal(decision.do, false);
       assert.doesNotMatch(decision.reason, /NOSPACE/);
     }
@@ -167,30 +171,30 @@ describe('a member that is full, with NOSPACE on', () => {
 /** 100 of 200 MiB are in use, so a second copy needs 115 MiB. */
 const onDiskOf = (memberId: string, freeMib: number, dbSizeInUse = 100 * MIB) => {
   const disk = { memberId, folder: '/var/lib/etcd/member/snap', device: 1, free: freeMib * MIB };
-  const sized = member('a', { status: { dbSize: 200 * MIB, dbSizeInUse } });
-  return decideMember(sized, { quotas: {}, disk }, policyOf());
+  const sized = fakeMember('a', { status: { dbSize: 200 * MIB, dbSizeInUse } });
+  return decideMember(sized, { quotas: {}, disk }, loadPolicy());
 };
 
 describe('the free space of a disk', () => {
   test('a defragmentation is refused if the free disk space is below the live data plus 15 %', () => {
-    assert.equal(onDiskOf(idOf('a'), 115.001).do, true);
-    const decision = onDiskOf(idOf('a'), 114.9);
+    assert.equal(onDiskOf(toMemberId('a'), 115.001).do, true);
+    const decision = onDiskOf(toMemberId('a'), 114.9);
     assert.equal(decision.do ? 'do' : decision.status, 'refused');
     assert.match(decision.reason, /^its disk has 114\.9 MiB free, and a defragmentation needs 115\.0 MiB/);
   });
 
   test('the free disk space of one member does not affect other members', () =>
-    assert.equal(onDiskOf(idOf('b'), 0).do, true));
+    assert.equal(onDiskOf(toMemberId('b'), 0).do, true));
 
   test('free disk space is ignored for a member that is not worth a defragmentation', () => {
-    const decision = onDiskOf(idOf('a'), 0, 199 * MIB);
+    const decision = onDiskOf(toMemberId('a'), 0, 199 * MIB);
     assert.equal(decision.do ? 'do' : decision.status, 'skipped');
   });
 });
 
 test('a learner is not defragmented: etcd refuses it', () => {
-  const learner = member('d', { learner: true, status: { dbSize: 900 * MIB, dbSizeInUse: MIB } });
-  const decision = decideMember(learner, { quotas: {} }, policyOf());
+  const learner = fakeMember('d', { learner: true, status: { dbSize: 900 * MIB, dbSizeInUse: MIB } });
+  const decision = decideMember(learner, { quotas: {} }, loadPolicy());
   assert.deepEqual(decision, {
     do: false,
     status: 'skipped',
@@ -199,7 +203,7 @@ test('a learner is not defragmented: etcd refuses it', () => {
 });
 
 const refused = (problem?: string) =>
-  decideMember(member('b', { status: null, ...(problem && { problem }) }), { quotas: {} }, policyOf());
+  decideMember(fakeMember('b', { status: null, ...(problem && { problem }) }), { quotas: {} }, loadPolicy());
 
 test('the defragmentation of a member that did not respond is refused, with the reason if there is one', () => {
   assert.deepEqual(refused('it is gone'), { do: false, status: 'refused', reason: 'it is gone' });
@@ -207,10 +211,10 @@ test('the defragmentation of a member that did not respond is refused, with the 
 });
 
 test("the quota is QUOTA_BYTES, else the one that the member reports, else etcd's default", () => {
-  const quotas = { [idOf('a')]: NONE };
-  assert.deepEqual(getQuota(member('a'), { quotas }, { quotaBytes: 5 }), { kind: 'known', bytes: 5 });
-  assert.deepEqual(getQuota(member('a'), { quotas }, { quotaBytes: undefined }), NONE);
-  assert.deepEqual(getQuota(member('b'), { quotas }, { quotaBytes: undefined }), {
+  const quotas = { [toMemberId('a')]: NONE };
+  assert.deepEqual(getQuota(fakeMember('a'), { quotas }, { quotaBytes: 5 }), { kind: 'known', bytes: 5 });
+  assert.deepEqual(getQuota(fakeMember('a'), { quotas }, { quotaBytes: undefined }), NONE);
+  assert.deepEqual(getQuota(fakeMember('b'), { quotas }, { quotaBytes: undefined }), {
     kind: 'assumed',
     bytes: 2 ** 31,
   });

@@ -13,7 +13,7 @@ import type * as StateFile from '../../../../src/run/state.ts';
 import type * as Termination from '../../../../src/run/table.ts';
 import type * as Metrics from '../../../../src/run/metrics.ts';
 import { buildGauges } from '../../../../src/sinks/prometheus.ts';
-import { policyOf, threeMembers } from '../../../support/etcd/cluster-status.ts';
+import { loadPolicy, fakeThreeMembers } from '../../../support/etcd/cluster-status.ts';
 import { REPOSITORY } from '../../../support/util/repository.ts';
 import { type Scratch, scratchFolder } from '../../../support/util/scratch-folder.ts';
 
@@ -39,7 +39,7 @@ describe('a step that is added to the table, and nowhere else', () => {
   });
   after(() => scratch[Symbol.asyncDispose]());
 
-  const planned = () => code.plan.createPlan(threeMembers(), policyOf());
+  const planned = () => code.plan.createPlan(fakeThreeMembers(), loadPolicy());
   const state = () => code.state.createRunState('1.2.3', new Date(0));
   const reportOf = (changes: object) =>
     JSON.parse(JSON.stringify(code.report.buildReport({ ...state(), ...changes }, new Date(1))));
@@ -59,15 +59,15 @@ describe('a step that is added to the table, and nowhere else', () => {
     const note = (line: Record<string, unknown>) => void lines.push(line);
     const log = { trace: note, debug: note, info: note, warn: note, error: note, fatal: note };
     new code.recorder.RunRecorder('1.2.3', new Date(0), log).recordPlan(
-      threeMembers(),
+      fakeThreeMembers(),
       planned(),
-      policyOf(),
+      loadPolicy(),
     );
     assert.equal(lines.at(-1)?.scrub, 'the disk is dirty');
   });
 
   test('a new step is in the output of status, which is unhealthy if the step would be refused', () => {
-    const report = code.status.buildStatusReport(threeMembers(), planned(), policyOf());
+    const report = code.status.buildStatusReport(fakeThreeMembers(), planned(), loadPolicy());
     const steps: Record<string, object> = report.steps;
     assert.deepEqual(steps.scrub, { would: 'do', reason: 'the disk is dirty' });
     assert.equal(code.status.isHealthy(report), true);

@@ -4,7 +4,7 @@ import { loadConfig } from '../../../../src/config/config.ts';
 import type { ClockOffset, ClusterStatus } from '../../../../src/etcd/types.ts';
 import { createPlan } from '../../../../src/run/plan/plan.ts';
 import { computeAgeMs, orderMarks } from '../../../../src/run/plan/time-window.ts';
-import { policyOf, threeMembers } from '../../../support/etcd/cluster-status.ts';
+import { loadPolicy, fakeThreeMembers } from '../../../support/etcd/cluster-status.ts';
 
 const HOUR = 3_600_000;
 const NOW = Date.parse('2026-03-10T02:00:00Z');
@@ -15,7 +15,7 @@ function withDailyMarks(days: number, more: Partial<ClusterStatus> = {}): Cluste
     revision: 45_000 - 5000 * day,
     ageMs: (day + 1) * 24 * HOUR,
   }));
-  return threeMembers([], {
+  return fakeThreeMembers([], {
     revision: 50_000,
     compactRevision: 0,
     timeline: { at: NOW, clocks: [], marks: orderMarks(marks) },
@@ -24,7 +24,7 @@ function withDailyMarks(days: number, more: Partial<ClusterStatus> = {}): Cluste
 }
 
 const plan = (cluster: ClusterStatus, COMPACTION_RETENTION: string, more = {}) =>
-  createPlan(cluster, policyOf({ COMPACTION_RETENTION, ...more }));
+  createPlan(cluster, loadPolicy({ COMPACTION_RETENTION, ...more }));
 
 for (const [retention, target, keptHours] of [
   ['1h', 45_000, 24],
@@ -75,7 +75,7 @@ test('rules that delete every backup before it reaches the duration give a warni
 
 test('a store that cannot be read keeps the history, with a warning', () => {
   const timeline = { at: NOW, clocks: [], marks: [], problem: 'access denied' };
-  const { steps, warnings } = plan(threeMembers([], { timeline }), '1h');
+  const { steps, warnings } = plan(fakeThreeMembers([], { timeline }), '1h');
   assert.equal(steps.compact.do, false);
   assert.match(warnings.join(), /keeps them all: access denied/);
 });

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir, readFile, rename, rm, symlink, truncate, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { collect, failsWith, fileStore, NAME } from '../../../support/stores/file-store.ts';
-import { readyStore } from '../../../support/stores/scratch-store.ts';
+import { collect, isBackupFailure, openFileStore, NAME } from '../../../support/stores/file-store.ts';
+import { createPreparedStore } from '../../../support/stores/scratch-store.ts';
 import { runProgram } from '../../../support/process/run-program.ts';
 
 const HOUR_MS = 60 * 60 * 1000;
@@ -11,7 +11,7 @@ const anyName = (): boolean => true;
 
 describe('listing, reading and removing', () => {
   test('a file store lists only regular files, sorted by name', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await place.store.writeText('b', 'four');
     await place.store.writeText('a', '');
     await symlink(join(place.folder, 'a'), join(place.folder, 'link'));
@@ -29,33 +29,36 @@ describe('listing, reading and removing', () => {
   });
 
   test('a file store neither reads nor removes a link, and leaves its target alone', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     const target = join(place.directory, 'target');
     await writeFile(target, 'of another');
     await symlink(target, join(place.folder, NAME));
-    await assert.rejects(place.store.readText(NAME), failsWith(/it is a symbolic link/));
-    await assert.rejects(place.store.remove(NAME), failsWith(/was not removed: it is not a regular file/));
+    await assert.rejects(place.store.readText(NAME), isBackupFailure(/it is a symbolic link/));
+    await assert.rejects(
+      place.store.remove(NAME),
+      isBackupFailure(/was not removed: it is not a regular file/),
+    );
     assert.equal(await readFile(target, 'utf8'), 'of another');
     assert.deepEqual(await readdir(place.folder), [NAME]);
   });
 
   test('a file store refuses a directory or a pipe in place of a file, and does not hang', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await mkdir(join(place.folder, 'folder'));
     await runProgram('mkfifo', [join(place.folder, 'pipe')]);
     for (const name of ['folder', 'pipe']) {
-      await assert.rejects(place.store.readText(name), failsWith(/is not a regular file/));
-      await assert.rejects(place.store.remove(name), failsWith(/is not a regular file/));
+      await assert.rejects(place.store.readText(name), isBackupFailure(/is not a regular file/));
+      await assert.rejects(place.store.remove(name), isBackupFailure(/is not a regular file/));
     }
   });
 
   test('a file store does not read a file that is too large for a manifest', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await place.store.writeText('large', '');
     await truncate(join(place.folder, 'large'), 2 ** 20);
     assert.equal((await place.store.readText('large'))?.length, 2 ** 20);
     await truncate(join(place.folder, 'large'), 2 ** 20 + 1);
-    await assert.rejects(place.store.readText('large'), failsWith(/too large for a manifest/));
+    await assert.rejects(place.store.readText('large'), isBackupFailure(/too large for a manifest/));
   });
 
   test('a file store treats special characters in names literally', async () => {
@@ -71,8 +74,8 @@ describe('listing, reading and removing', () => {
       '..a',
     ];
     for (const name of odd) {
-      await using place = await readyStore(name);
-      const store = fileStore({ directory: place.directory, cluster: name });
+      await using place = await createPreparedStore(name);
+      const store = openFileStore({ directory: place.directory, cluster: name });
       await store.prepare();
       await store.writeText(name, name);
       const pending = await store.create(`${name}.db`);
@@ -89,7 +92,7 @@ describe('listing, reading and removing', () => {
   });
 
   test('a file store skips a name that is not UTF-8', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await place.store.writeText('good', 'text');
     await writeFile(Buffer.concat([Buffer.from(`${place.folder}/`), Buffer.from([0xff, 0xfe])]), 'odd');
     assert.deepEqual(
@@ -99,8 +102,8 @@ describe('listing, reading and removing', () => {
   });
 
   test('an unused file store lists nothing and creates nothing', async () => {
-    await using place = await readyStore();
-    const store = fileStore({ directory: join(place.directory, 'missing'), cluster: 'prod' });
+    await using place = await createPreparedStore();
+    const store = openFileStore({ directory: join(place.directory, 'missing'), cluster: 'prod' });
     assert.deepEqual(await store.list(), []);
     assert.equal(await store.readText(NAME), undefined);
     assert.deepEqual(await store.removeLeftovers(0, anyName), []);
@@ -111,11 +114,11 @@ describe('listing, reading and removing', () => {
 
 describe("a link or a file in place of the cluster's directory", () => {
   test("every operation refuses a link as the cluster's directory, and leaves its target alone", async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await place.store.writeText(NAME, 'of another');
     await rename(place.folder, join(place.directory, 'elsewhere'));
     await symlink('elsewhere', place.folder);
-    const refused = failsWith(/\/prod is a symbolic link/, /Remove the link/);
+    const refused = isBackupFailure(/\/prod is a symbolic link/, /Remove the link/);
     await assert.rejects(place.store.prepare(), refused);
     await assert.rejects(place.store.create('new'), refused);
     await assert.rejects(place.store.writeText('new', 'text'), refused);
@@ -128,18 +131,18 @@ describe("a link or a file in place of the cluster's directory", () => {
   });
 
   test("a dangling link as the cluster's directory is refused", async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await rm(place.folder, { recursive: true });
     await symlink('nowhere', place.folder);
-    await assert.rejects(place.store.prepare(), failsWith(/is a symbolic link/));
+    await assert.rejects(place.store.prepare(), isBackupFailure(/is a symbolic link/));
     assert.deepEqual(await readdir(place.directory), ['prod']);
   });
 
   test('the root of a file store may be a link', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await mkdir(join(place.directory, 'volume'));
     await symlink('volume', join(place.directory, 'backups'));
-    const store = fileStore({ directory: join(place.directory, 'backups'), cluster: 'prod' });
+    const store = openFileStore({ directory: join(place.directory, 'backups'), cluster: 'prod' });
     await store.prepare();
     await store.writeText(NAME, 'text');
     assert.deepEqual(await readdir(join(place.directory, 'volume', 'prod')), [NAME]);
@@ -160,11 +163,11 @@ async function killedRun(directory: string): Promise<void> {
 }
 
 const storeAt = (directory: string, offsetMs: number) =>
-  fileStore({ directory, cluster: 'prod', now: () => Date.now() + offsetMs });
+  openFileStore({ directory, cluster: 'prod', now: () => Date.now() + offsetMs });
 
 describe('temporary files of dead runs', () => {
   test('temporary files of killed runs are not listed, and are removed once they are old enough', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await killedRun(place.directory);
     const [leftover = ''] = await readdir(place.folder);
     assert.match(leftover, /^\.20260305T021500Z-4711\.db\.zst\.etcd-upkeep-[0-9a-f]{16}\.part$/);
@@ -183,7 +186,7 @@ describe('temporary files of dead runs', () => {
   });
 
   test('removing temporary files spares similar names, links and directories', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     const hex = '0123456789abcdef';
     const similar = [
       NAME,
@@ -211,7 +214,7 @@ describe('temporary files of dead runs', () => {
   });
 
   test('two runs can remove temporary files at the same time', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     for (let count = 0; count < 20; count += 1) {
       const path = join(place.folder, `.x.etcd-upkeep-${String(count).padStart(16, '0')}.part`);
       await writeFile(path, '');

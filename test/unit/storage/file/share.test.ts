@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import fs, { readdir } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { mock, test } from 'node:test';
-import { NAME, refusedAs } from '../../../support/stores/file-store.ts';
-import { newStore } from '../../../support/stores/scratch-store.ts';
+import { NAME, isStoreError } from '../../../support/stores/file-store.ts';
+import { createStore } from '../../../support/stores/scratch-store.ts';
 
 test('a backup is published where hard links are refused with 524, which Node has no name for', async () => {
   // NFS reports it. No file system that a test can mount does: FUSE allows no number above 511.
@@ -13,11 +13,11 @@ test('a backup is published where hard links are refused with 524, which Node ha
   });
   syncBuiltinESMExports();
   try {
-    await using place = await newStore();
+    await using place = await createStore();
     await place.store.prepare();
     await place.store.writeText(NAME, 'text');
     assert.equal(calls.callCount(), 2, 'prepare tries it, too');
-    await assert.rejects(place.store.writeText(NAME, 'other'), refusedAs('taken', /the name is taken/));
+    await assert.rejects(place.store.writeText(NAME, 'other'), isStoreError('taken', /the name is taken/));
     assert.equal(await place.store.readText(NAME), 'text');
     assert.deepEqual(await readdir(place.folder), [NAME]);
   } finally {

@@ -3,19 +3,19 @@ import { lstat, readdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { verifyText } from '../../../../src/storage/store.ts';
-import { collect, MIB, NAME, refusedAs } from '../../../support/stores/file-store.ts';
+import { collect, MIB, NAME, isStoreError } from '../../../support/stores/file-store.ts';
 import {
-  assertNothingOpenBelow,
-  newStore,
-  openBelow,
-  readyStore,
+  assertNoOpenFiles,
+  createStore,
+  listOpenFiles,
+  createPreparedStore,
 } from '../../../support/stores/scratch-store.ts';
 
 const modeOf = async (path: string) => (await stat(path)).mode & 0o7777;
 
 describe('a file', () => {
   test('a pending file is read back from the disk, so a change there is seen', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     const pending = await place.store.create(NAME);
     await pending.write(Buffer.from('what was written'));
     await pending.flush();
@@ -27,7 +27,7 @@ describe('a file', () => {
   });
 
   test('a text file is read back before it is published', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     const pending = await place.store.create('text');
     await pending.write(Buffer.from('written'));
     await verifyText(pending, 'written', '/text');
@@ -35,13 +35,13 @@ describe('a file', () => {
     await writeFile(join(place.folder, temporary), 'rotten!');
     await assert.rejects(
       verifyText(pending, 'written', '/text'),
-      refusedAs('damaged', /\/text reads back differently/, /cannot be trusted/),
+      isStoreError('damaged', /\/text reads back differently/, /cannot be trusted/),
     );
     await pending.discard();
   });
 
   test('a pending file is not read back through a link that was put in its place', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     const pending = await place.store.create(NAME);
     const [temporary = ''] = await readdir(place.folder);
     await writeFile(join(place.directory, 'other'), 'of another');
@@ -49,13 +49,13 @@ describe('a file', () => {
     await symlink(join(place.directory, 'other'), join(place.folder, temporary));
     await assert.rejects(
       collect(pending.read()),
-      refusedAs('not-a-file', /could not read .*: it is a symbolic link/),
+      isStoreError('not-a-file', /could not read .*: it is a symbolic link/),
     );
   });
 
   test('a stored file has mode 0600 and its directory 0700, whatever the umask', async () => {
     for (const umask of [0o000, 0o022, 0o777]) {
-      await using place = await newStore('made');
+      await using place = await createStore('made');
       const before = process.umask(umask);
       try {
         await place.store.prepare();
@@ -73,18 +73,18 @@ describe('a file', () => {
   });
 
   test('a pending file never replaces a link either, nor what it points to', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     await symlink(join(place.directory, 'elsewhere'), join(place.folder, NAME));
     const pending = await place.store.create(NAME);
     await pending.write(Buffer.from('bytes'));
-    await assert.rejects(pending.publish(), refusedAs('taken', /the name is taken/));
+    await assert.rejects(pending.publish(), isStoreError('taken', /the name is taken/));
     await pending.discard();
     assert.ok((await lstat(join(place.folder, NAME))).isSymbolicLink());
     assert.deepEqual(await readdir(place.directory), ['prod']);
   });
 
   test('discard succeeds if the files or their directory are already gone', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     const pending = await place.store.create(NAME);
     await rm(place.folder, { recursive: true });
     await pending.discard();
@@ -92,7 +92,7 @@ describe('a file', () => {
   });
 
   test('a pending file leaves no descriptor open, even if a reader stopped half-way', async () => {
-    await using place = await readyStore();
+    await using place = await createPreparedStore();
     // Node closes what was forgotten when it collects garbage, and says so: that would hide the mistake here.
     const warnings: Error[] = [];
     process.on('warning', (warning) => warnings.push(warning));
@@ -101,9 +101,9 @@ describe('a file', () => {
     const abandoned = pending.read();
     await abandoned[Symbol.asyncIterator]().next();
     pending.read(); // never started
-    assert.equal((await openBelow(place.folder)).length, 2);
+    assert.equal((await listOpenFiles(place.folder)).length, 2);
     await pending.discard();
-    await assertNothingOpenBelow(place.folder);
+    await assertNoOpenFiles(place.folder);
 
     await place.store.writeText('text', 'text');
     await assert.rejects(place.store.writeText('text', 'again'));
@@ -111,7 +111,7 @@ describe('a file', () => {
     const published = await place.store.create(NAME);
     await collect(published.read());
     await published.publish();
-    await assertNothingOpenBelow(place.folder);
+    await assertNoOpenFiles(place.folder);
     assert.deepEqual(warnings, []);
   });
 });

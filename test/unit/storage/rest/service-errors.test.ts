@@ -7,9 +7,9 @@ import { after, describe, test } from 'node:test';
 import { loadStoreSettings } from '../../../../src/config/settings.ts';
 import { openStore } from '../../../../src/storage/open.ts';
 import { RetainedError, type Store, type StoreErrorCode } from '../../../../src/storage/store.ts';
-import { NAME, never, refusedAs } from '../../../support/stores/file-store.ts';
+import { NAME, neverAbort, isStoreError } from '../../../support/stores/file-store.ts';
 import { freePort } from '../../../support/util/free-port.ts';
-import { awsEnv, withEnv } from '../../../support/stores/s3-server.ts';
+import { buildAwsEnv, withEnv } from '../../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../../support/util/scratch-folder.ts';
 
 // Responses of the real services that no emulator sends. One server on loopback plays the store and its token server.
@@ -46,7 +46,7 @@ after(async () => {
 
 function open(env: Record<string, string>, ...next: Reply[]): Promise<Store> {
   replies = next;
-  return openStore(loadStoreSettings(env).store, 'prod', never());
+  return openStore(loadStoreSettings(env).store, 'prod', neverAbort());
 }
 
 const json = (status: number, body: object): Reply => ({ status, body: JSON.stringify(body) });
@@ -64,7 +64,7 @@ function testErrors(
 ): void {
   test(title, async () => {
     for (const [reply, advice, code = 'access'] of cases)
-      await assert.rejects((await open(env, ...before, reply)).readText(NAME), refusedAs(code, advice));
+      await assert.rejects((await open(env, ...before, reply)).readText(NAME), isStoreError(code, advice));
   });
 }
 
@@ -128,9 +128,9 @@ describe('errors of Azure', () => {
     const store = await open(sas, azure(403, 'AuthorizationPermissionMismatch'));
     await assert.rejects(
       store.remove(NAME),
-      refusedAs('access', /needs the permission d .*permissions rcwdl$/),
+      isStoreError('access', /needs the permission d .*permissions rcwdl$/),
     );
-    await assert.rejects(store.list(), refusedAs('access', /needs the permission l /));
+    await assert.rejects(store.list(), isStoreError('access', /needs the permission l /));
   });
 
   testErrors('with a key', key, [
@@ -256,8 +256,8 @@ describe('errors of Google', () => {
 });
 
 test('S3 errors that no permission on the bucket would fix name their own cause', async () => {
-  using _ = withEnv(awsEnv(url));
-  const env = { ...awsEnv(url), BACKUP_STORE: 's3://backups?forcePathStyle=true' };
+  using _ = withEnv(buildAwsEnv(url));
+  const env = { ...buildAwsEnv(url), BACKUP_STORE: 's3://backups?forcePathStyle=true' };
   for (const [code, message, advice] of [
     [
       'AccessDenied',
@@ -274,7 +274,7 @@ test('S3 errors that no permission on the bucket would fix name their own cause'
     const body = `<Error><Code>${code}</Code><Message>${message}</Message></Error>`;
     await assert.rejects(
       (await open(env, { status: 403, body })).readText(NAME),
-      refusedAs('access', advice),
+      isStoreError('access', advice),
     );
   }
 });

@@ -8,8 +8,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseS3Store } from '../../../../src/config/stores/s3-store.ts';
 import { openS3Store } from '../../../../src/storage/s3/store.ts';
 import type { Store } from '../../../../src/storage/store.ts';
-import { collect, MIB, NAME, never, refusedAs } from '../../../support/stores/file-store.ts';
-import { awsEnv, withEnv } from '../../../support/stores/s3-server.ts';
+import { collect, MIB, NAME, neverAbort, isStoreError } from '../../../support/stores/file-store.ts';
+import { buildAwsEnv, withEnv } from '../../../support/stores/s3-server.ts';
 
 const ROOM_MIB = 100;
 
@@ -26,7 +26,7 @@ async function withServer(
   await once(server, 'listening');
   const address = server.address();
   const port = typeof address === 'object' ? address?.port : 0;
-  using _ = withEnv(awsEnv(`http://127.0.0.1:${port}`));
+  using _ = withEnv(buildAwsEnv(`http://127.0.0.1:${port}`));
   const config = parseS3Store('s3://backups/etcd?forcePathStyle=true');
   let open = 0;
   server.on('connection', (socket) => {
@@ -36,7 +36,7 @@ async function withServer(
     });
   });
   try {
-    await work(openS3Store({ config, cluster: 'prod', signal: never(), ...options }), () => open);
+    await work(openS3Store({ config, cluster: 'prod', signal: neverAbort(), ...options }), () => open);
   } finally {
     server.closeAllConnections();
     server.close();
@@ -44,7 +44,7 @@ async function withServer(
 }
 
 /** Answers without an end. */
-const pouring =
+const respondEndlessly =
   (status: number, piece: string, everyMs = 0): Responder =>
   (_, answer) => {
     answer.writeHead(status, { 'content-type': 'application/xml', etag: '"1"' });
@@ -72,12 +72,12 @@ async function measureMemory(work: () => Promise<void>): Promise<number> {
 }
 
 const ENTRY = `<Contents><Key>etcd/prod/${'x'.repeat(100_000)}</Key><Size>1</Size></Contents>`;
-const long = refusedAs('not-a-store', /more than 8\.0 MiB/);
+const long = isStoreError('not-a-store', /more than 8\.0 MiB/);
 
 describe('limits on S3 responses', () => {
   test('S3 responses to a listing, a write and a removal, and errors, are limited in size', async () => {
     for (const status of [200, 403, 500]) {
-      await withServer(pouring(status, ENTRY), async (store, connections) => {
+      await withServer(respondEndlessly(status, ENTRY), async (store, connections) => {
         const room = await measureMemory(async () => {
           await assert.rejects(store.list(), long);
           await assert.rejects(store.prepare(), long);
@@ -95,8 +95,8 @@ describe('limits on S3 responses', () => {
   });
 
   test('a text file in a chunked S3 response is limited in size', async () => {
-    await withServer(pouring(200, 'x'.repeat(100_000)), async (store) => {
-      await assert.rejects(store.readText(NAME), refusedAs('too-large', /too large for a manifest/));
+    await withServer(respondEndlessly(200, 'x'.repeat(100_000)), async (store) => {
+      await assert.rejects(store.readText(NAME), isStoreError('too-large', /too large for a manifest/));
     });
   });
 
@@ -107,7 +107,7 @@ describe('limits on S3 responses', () => {
       Readable.from(pieces(early, 1, early)).pipe(socket);
     };
     await withServer(respond, async (store, connections) => {
-      await assert.rejects(store.list(), refusedAs('other', /interim responses \(1xx\) endlessly/));
+      await assert.rejects(store.list(), isStoreError('other', /interim responses \(1xx\) endlessly/));
       while (connections() > 0) await sleep(5);
     });
   });
@@ -123,7 +123,7 @@ describe('limits on S3 responses', () => {
         (_, answer) => void answer.end(page),
         async (store) => {
           const room = await measureMemory(() =>
-            assert.rejects(store.list(), refusedAs('not-a-store', words)),
+            assert.rejects(store.list(), isStoreError('not-a-store', words)),
           );
           assert.ok(room < ROOM_MIB, `${room} MiB`);
         },
@@ -132,10 +132,10 @@ describe('limits on S3 responses', () => {
   });
 
   test('an S3 request times out, even if a byte arrives now and then', async () => {
-    const slow = refusedAs('unreachable', /the server took longer than 0\.3 s/);
+    const slow = isStoreError('unreachable', /the server took longer than 0\.3 s/);
     for (const status of [200, 403]) {
       await withServer(
-        pouring(status, ' ', 10),
+        respondEndlessly(status, ' ', 10),
         async (store, connections) => {
           await assert.rejects(store.list(), slow);
           await assert.rejects(store.remove(NAME), slow);

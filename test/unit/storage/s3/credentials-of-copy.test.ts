@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { loadStoreSettings } from '../../../../src/config/settings.ts';
 import { openS3Store } from '../../../../src/storage/s3/store.ts';
-import { never } from '../../../support/stores/file-store.ts';
-import { awsEnv, withEnv } from '../../../support/stores/s3-server.ts';
+import { neverAbort } from '../../../support/stores/file-store.ts';
+import { buildAwsEnv, withEnv } from '../../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../../support/util/scratch-folder.ts';
 
 /** A server that refuses everything after it has seen the headers, or gives credentials as STS does. */
@@ -61,7 +61,7 @@ test("requests to a second store use its own credentials, whatever the first sto
     ],
   };
   using _ = withEnv({
-    ...awsEnv('http://127.0.0.1:1', OF_FIRST),
+    ...buildAwsEnv('http://127.0.0.1:1', OF_FIRST),
     AWS_SHARED_CREDENTIALS_FILE: profiles,
     AWS_ENDPOINT_URL_STS: sts.url,
   });
@@ -74,7 +74,7 @@ test("requests to a second store use its own credentials, whatever the first sto
     });
     const config = settings.copy()?.config;
     assert.ok(config?.kind === 's3', what);
-    await assert.rejects(openS3Store({ config, cluster: 'prod', signal: never() }).prepare());
+    await assert.rejects(openS3Store({ config, cluster: 'prod', signal: neverAbort() }).prepare());
     const headers = bucket.seen.at(-1);
     assert.match(headers?.authorization ?? '', new RegExp(`Credential=${key}/`), what);
     assert.equal(headers?.['x-amz-security-token'], session, what);
@@ -95,7 +95,7 @@ test("the token of a second store goes to its own STS, and never to the first st
       '[profile empty]\nregion = us-east-1\n',
   );
   using _ = withEnv({
-    ...awsEnv(first.url),
+    ...buildAwsEnv(first.url),
     AWS_ENDPOINT_URL: first.url,
     AWS_ROLE_ARN: role,
     AWS_WEB_IDENTITY_TOKEN_FILE: token,
@@ -110,7 +110,7 @@ test("the token of a second store goes to its own STS, and never to the first st
       ...Object.fromEntries(Object.entries(env).map(([name, value]) => [`BACKUP_COPY_${name}`, value])),
     }).copy()?.config;
     assert.ok(config?.kind === 's3');
-    await assert.rejects(openS3Store({ config, cluster: 'prod', signal: never() }).list());
+    await assert.rejects(openS3Store({ config, cluster: 'prod', signal: neverAbort() }).list());
     assert.deepEqual(first.seen, []);
     return second.seen.map((headers) => headers['x-amz-security-token']);
   };

@@ -11,9 +11,9 @@ import { loadStoreSettings } from '../../../../src/config/settings.ts';
 import { toExitCode } from '../../../../src/errors.ts';
 import { openS3Store } from '../../../../src/storage/s3/store.ts';
 import type { StoreErrorCode } from '../../../../src/storage/store.ts';
-import { never, refusedAs } from '../../../support/stores/file-store.ts';
+import { neverAbort, isStoreError } from '../../../support/stores/file-store.ts';
 import { freePort } from '../../../support/util/free-port.ts';
-import { ACCESS_KEY, awsEnv, withEnv } from '../../../support/stores/s3-server.ts';
+import { ACCESS_KEY, buildAwsEnv, withEnv } from '../../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../../support/util/scratch-folder.ts';
 
 // Nothing here gets as far as S3. STS and the metadata service are raw servers: there is no real one to be had.
@@ -34,13 +34,13 @@ const tokenIn = ({ 'x-amz-security-token': sent }: IncomingHttpHeaders): string[
 
 /** What a store that is opened in this environment says first. */
 async function said(env: Record<string, string>): Promise<unknown> {
-  using _ = withEnv({ ...awsEnv(NOBODY), ...env });
+  using _ = withEnv({ ...buildAwsEnv(NOBODY), ...env });
   const { store } = loadStoreSettings({
     ...process.env,
     BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true',
   });
   assert.ok(store.kind === 's3');
-  const error = await openS3Store({ config: store, cluster: 'prod', signal: never() })
+  const error = await openS3Store({ config: store, cluster: 'prod', signal: neverAbort() })
     .prepare()
     .then(
       () => undefined,
@@ -73,7 +73,7 @@ async function server(
 }
 
 /** Answers without an end, whatever it is asked. `left`: until nobody is there any more. */
-async function pouring(
+async function startEndlessServer(
   status: number,
 ): Promise<AsyncDisposable & { url: string; left: () => Promise<void> }> {
   const sent = createServer((_, answer) => {
@@ -131,16 +131,16 @@ describe('STS', () => {
     test(`the STS error ${status} ${name} is not reported as a fault of the bucket`, async () => {
       await using sts = await server(status, refusal(name));
       const error = await said({ ...WEB_IDENTITY, AWS_ENDPOINT_URL_STS: sts.url });
-      refusedAs(code, /^could not get credentials for the bucket/, words)(error);
+      isStoreError(code, /^could not get credentials for the bucket/, words)(error);
       assert.ok(sts.asked > 0);
     });
   }
 
   test('an endless response of STS is refused', async () => {
     for (const status of [200, 403, 500]) {
-      await using sts = await pouring(status);
+      await using sts = await startEndlessServer(status);
       const error = await said({ ...WEB_IDENTITY, AWS_ENDPOINT_URL_STS: sts.url });
-      refusedAs('unreachable', /the response has more than 16\.0 MiB/)(error);
+      isStoreError('unreachable', /the response has more than 16\.0 MiB/)(error);
       await sts.left();
     }
   });
@@ -150,7 +150,7 @@ describe('STS', () => {
       ...WEB_IDENTITY,
       AWS_ENDPOINT_URL_STS: `http://127.0.0.1:${await freePort()}`,
     });
-    refusedAs('unreachable', /could not be reached.*ECONNREFUSED/)(error);
+    isStoreError('unreachable', /could not be reached.*ECONNREFUSED/)(error);
   });
 });
 
@@ -171,11 +171,11 @@ describe('credentials', () => {
       AWS_SESSION_TOKEN: 'a-token',
     };
     const url = `http://127.0.0.1:${typeof address === 'object' ? address?.port : 0}`;
-    using _ = withEnv({ ...awsEnv(url), ...env });
+    using _ = withEnv({ ...buildAwsEnv(url), ...env });
     const given = { ...process.env, BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true' };
     const { store } = loadStoreSettings(given);
     assert.ok(store.kind === 's3');
-    await assert.rejects(openS3Store({ config: store, cluster: 'prod', signal: never() }).prepare());
+    await assert.rejects(openS3Store({ config: store, cluster: 'prod', signal: neverAbort() }).prepare());
     bucket.close();
     assert.deepEqual(new Set(signedBy), new Set([ACCESS_KEY, 'a-token']));
   });
@@ -204,7 +204,7 @@ describe('credentials', () => {
       AWS_EC2_METADATA_DISABLED: 'false',
       AWS_EC2_METADATA_SERVICE_ENDPOINT: metadata.url,
     });
-    refusedAs(
+    isStoreError(
       'access',
       /no credentials were found.*metadata service of this machine returned none.*AWS_ACCESS_KEY_ID/,
     )(error);
@@ -212,22 +212,22 @@ describe('credentials', () => {
   });
 
   test('an endless response of a credentials agent or of the metadata service is refused', async () => {
-    await using endless = await pouring(200);
+    await using endless = await startEndlessServer(200);
     const agent = { ...NO_KEYS, AWS_CONTAINER_CREDENTIALS_FULL_URI: `${endless.url}/role` };
-    refusedAs('unreachable', /more than 16\.0 MiB/)(await said(agent));
+    isStoreError('unreachable', /more than 16\.0 MiB/)(await said(agent));
     const metadata = {
       ...NO_KEYS,
       AWS_EC2_METADATA_DISABLED: 'false',
       AWS_EC2_METADATA_SERVICE_ENDPOINT: endless.url,
     };
-    refusedAs('access', /metadata service of this machine returned none/)(await said(metadata));
+    isStoreError('access', /metadata service of this machine returned none/)(await said(metadata));
     await endless.left();
   });
 
   test('a credentials agent without AWS credentials is named, and is not a configuration error', async () => {
     await using agent = await server(403, 'no');
     const error = await said({ ...NO_KEYS, AWS_CONTAINER_CREDENTIALS_FULL_URI: agent.url });
-    refusedAs(
+    isStoreError(
       'access',
       /no credentials were found.*although AWS_CONTAINER_CREDENTIALS_FULL_URI is set/,
     )(error);
@@ -237,14 +237,14 @@ describe('credentials', () => {
   test('a malformed address in the AWS configuration is a configuration error', async () => {
     const config = join(folder.path, 'malformed'); // the SDK reads a file of the same name only once
     await writeFile(config, '[default]\nendpoint_url = minio.local:9000\n');
-    using _ = withEnv({ ...awsEnv(NOBODY), AWS_CONFIG_FILE: config, AWS_ENDPOINT_URL_S3: undefined });
+    using _ = withEnv({ ...buildAwsEnv(NOBODY), AWS_CONFIG_FILE: config, AWS_ENDPOINT_URL_S3: undefined });
     const { store } = loadStoreSettings({
       ...process.env,
       BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true',
     });
     assert.ok(store.kind === 's3');
     await assert.rejects(
-      openS3Store({ config: store, cluster: 'prod', signal: never() }).prepare(),
+      openS3Store({ config: store, cluster: 'prod', signal: neverAbort() }).prepare(),
       (error: unknown) => {
         assert.equal(toExitCode(error), 2, String(error));
         assert.match(String(error), /endpoint is not a URL.*endpoint_url/);

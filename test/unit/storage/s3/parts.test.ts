@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { choosePartSize } from '../../../../src/storage/object-store/parts.ts';
 import { S3_PART_LIMITS } from '../../../../src/storage/s3/client.ts';
-import { refusedAs } from '../../../support/stores/file-store.ts';
+import { isStoreError } from '../../../support/stores/file-store.ts';
 import { MIB } from '../../../support/util/units.ts';
 
 const [GIB, TIB] = [2 ** 30, 2 ** 40];
@@ -42,7 +42,7 @@ test('a snapshot that does not fit into an S3 upload is refused', () => {
   ] as const)
     assert.throws(
       () => choosePartSize(S3_PART_LIMITS, URL, bytes),
-      refusedAs(
+      isStoreError(
         'too-large',
         new RegExp(`^could not write s3://.*/x: the snapshot has ${size}, and .* 928.2 GiB\\. Use`),
       ),

@@ -8,7 +8,7 @@ import type { Structure } from '../../../../../src/bolt/structure.ts';
 import { getUsageRevision } from '../../../../../src/bolt/usage/counter.ts';
 import type { HashAgreement, HashKV } from '../../../../../src/etcd/types.ts';
 import { createKeysChecker } from '../../../../../src/run/steps/backup/check.ts';
-import { clusterOf, idOf, member, policyOf } from '../../../../support/etcd/cluster-status.ts';
+import { fakeCluster, toMemberId, fakeMember, loadPolicy } from '../../../../support/etcd/cluster-status.ts';
 
 /** The hash that a member without any revision reports. */
 const REPORTED: HashKV = { hash: computeCrc(Buffer.from('key')), revision: 1, compactRevision: -1 };
@@ -24,7 +24,7 @@ const STRUCTURE: Structure = {
   leaves: new Uint32Array(),
 };
 
-const agreed = (hash: HashKV): HashAgreement => ({ kind: 'agreed', byMember: { [idOf('a')]: hash } });
+const agreed = (hash: HashKV): HashAgreement => ({ kind: 'agreed', byMember: { [toMemberId('a')]: hash } });
 
 /** Checks the keys of a backup that has no revision. */
 function checkKeys(
@@ -32,10 +32,10 @@ function checkKeys(
   structure: Partial<Structure> = {},
   warn: (warning: string) => void = () => undefined,
 ): Pick<Manifest, 'usage' | 'hashKV'> {
-  const a = member('a');
+  const a = fakeMember('a');
   const task = {
-    cluster: clusterOf([a], { hashes }),
-    config: policyOf(),
+    cluster: fakeCluster([a], { hashes }),
+    config: loadPolicy(),
     member: a,
     log: pino({ level: 'silent' }),
     recorder: { warn },

@@ -6,29 +6,29 @@ import {
   type FileRevisions,
   chooseHashRevisions,
 } from '../../../../../src/run/steps/backup/check.ts';
-import { idOf, member, threeMembers } from '../../../../support/etcd/cluster-status.ts';
+import { toMemberId, fakeMember, fakeThreeMembers } from '../../../../support/etcd/cluster-status.ts';
 
 const REPORTED: HashKV = { hash: 7, revision: 100, compactRevision: 50 };
 const OTHER: HashKV = { ...REPORTED, hash: 8 };
 const FILE: FileRevisions = { revision: 120, compactRevision: 50 };
 const BACKUP_REVISION = 110;
 
-const a = member('a');
-const byMember = { [idOf('a')]: REPORTED, [idOf('b')]: REPORTED, [idOf('c')]: REPORTED };
+const a = fakeMember('a');
+const byMember = { [toMemberId('a')]: REPORTED, [toMemberId('b')]: REPORTED, [toMemberId('c')]: REPORTED };
 const agreed: HashAgreement = { kind: 'agreed', byMember };
 const mismatch = (...majority: string[]): HashAgreement => ({
   kind: 'mismatch',
-  byMember: { ...byMember, [idOf('c')]: OTHER },
-  majority: majority.map(idOf),
+  byMember: { ...byMember, [toMemberId('c')]: OTHER },
+  majority: majority.map(toMemberId),
   message: 'they differ',
 });
 /** Member `c` differs from the majority. */
 const differing = mismatch('a', 'b');
 
 const compare = (hashes: HashAgreement, computed: HashKV | undefined, { source = a, file = FILE } = {}) =>
-  compareHashes(threeMembers([], { hashes }), source, file, computed);
+  compareHashes(fakeThreeMembers([], { hashes }), source, file, computed);
 const chooseRevisions = (hashes: HashAgreement, { source = a, file = FILE } = {}) =>
-  chooseHashRevisions(threeMembers([], { hashes }), source, file, BACKUP_REVISION);
+  chooseHashRevisions(fakeThreeMembers([], { hashes }), source, file, BACKUP_REVISION);
 
 describe("a backup's hash and those of the members", () => {
   test("a backup's hash that equals the members' is the same", () => {
@@ -69,7 +69,7 @@ describe("a backup's hash and those of the members", () => {
       'the backup is from a member outside the majority',
       differing,
       /^c .* does not belong to the majority/,
-      { source: member('c') },
+      { source: fakeMember('c') },
     ],
     [
       'a compaction came between them',

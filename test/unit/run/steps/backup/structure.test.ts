@@ -4,8 +4,8 @@ import { pino } from 'pino';
 import { WrongSnapshot } from '../../../../../src/backup/verify.ts';
 import { createContentsChecker } from '../../../../../src/run/steps/backup/check.ts';
 import { toBorrowedChunk } from '../../../../../src/util/streams.ts';
-import { boltFile, META } from '../../../../support/bolt/file.ts';
-import { clusterOf, member, policyOf } from '../../../../support/etcd/cluster-status.ts';
+import { buildBoltFile, META } from '../../../../support/bolt/file.ts';
+import { fakeCluster, fakeMember, loadPolicy } from '../../../../support/etcd/cluster-status.ts';
 import { MIB } from '../../../../support/util/units.ts';
 
 const PAGE_BYTES = 512;
@@ -14,7 +14,7 @@ const HUGE = 2 * 2 ** 30;
 /** Creates the first MiB of a database whose meta page claims this size. */
 function createHead(bytes: number): Buffer {
   const pages = BigInt(bytes / PAGE_BYTES);
-  const file = boltFile({
+  const file = buildBoltFile({
     pages: 3,
     pageBytes: PAGE_BYTES,
     change: (meta) => void meta.writeBigUInt64LE(pages, META.pages),
@@ -24,11 +24,11 @@ function createHead(bytes: number): Buffer {
 
 /** Streams such a database through the checker, and returns the result and the warnings. */
 function checkDatabase(bytes: number, streamedBytes: number) {
-  const a = member('a');
+  const a = fakeMember('a');
   const warnings: string[] = [];
   const task = {
-    cluster: clusterOf([a]),
-    config: policyOf(),
+    cluster: fakeCluster([a]),
+    config: loadPolicy(),
     member: a,
     log: pino({ level: 'silent' }),
     recorder: { warn: (warning: string) => void warnings.push(warning) },

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Cluster, Member } from './cluster.ts';
 
 /** The state that a run without changes must preserve. It is read from each member, so it needs no quorum. */
-export interface Traces {
+export interface ClusterState {
   revision: number;
   members: Map<Member, { dbSize: number; hash: HashKV }>;
   memberList: string;
@@ -15,7 +15,7 @@ interface HashKV {
 }
 
 /** Reads the state of the running members. No writes may be in progress. */
-export async function tracesOf(cluster: Cluster): Promise<Traces> {
+export async function captureState(cluster: Cluster): Promise<ClusterState> {
   const running = cluster.members.filter((member) => member.running);
   const statuses = await Promise.all(running.map((member) => member.status()));
   const revision = Math.min(...statuses.map((status) => status.revision));
@@ -38,10 +38,10 @@ export async function tracesOf(cluster: Cluster): Promise<Traces> {
  */
 export async function assertUntouched(
   cluster: Cluster,
-  before: Traces,
+  before: ClusterState,
   { locked = false } = {},
 ): Promise<void> {
-  const now = await tracesOf(cluster);
+  const now = await captureState(cluster);
   if (!locked) assert.equal(now.revision, before.revision, 'something was written');
   assert.equal(now.memberList, before.memberList);
   assert.deepEqual(now.alarms, before.alarms);

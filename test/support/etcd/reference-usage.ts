@@ -2,7 +2,7 @@ import type { Etcd3 } from 'etcd3';
 import type { UsageFigures } from '../../../src/bolt/usage/usage.ts';
 
 /** The usage according to etcd itself: live keys from a Range, and every revision from a watch. */
-export interface AskedUsage {
+export interface ReferenceUsage {
   total: UsageFigures;
   byResource: Record<string, UsageFigures>;
   byNamespace: Record<string, UsageFigures>;
@@ -15,17 +15,17 @@ const ALL = Buffer.from([0]);
 const LOCK = 'etcd-upkeep/lock';
 
 /**
- * Reads the usage at a revision, before any compaction. `placeOf` derives resource and namespace, independently of the
+ * Reads the usage at a revision, before any compaction. `classifyKey` derives resource and namespace, independently of the
  * program.
  */
-export async function askUsage(
+export async function readReferenceUsage(
   client: Etcd3,
   revision: number,
-  placeOf: (key: string) => { resource: string; namespace: string },
-): Promise<AskedUsage> {
+  classifyKey: (key: string) => { resource: string; namespace: string },
+): Promise<ReferenceUsage> {
   const { kvs } = await client.kv.range({ key: ALL, range_end: ALL, revision: String(revision) });
   const bytes = new Map(kvs.map(({ key, value }) => [key.toString('hex'), value.length]));
-  const usage: AskedUsage = {
+  const usage: ReferenceUsage = {
     total: createFigures(),
     byResource: {},
     byNamespace: {},
@@ -38,7 +38,7 @@ export async function askUsage(
       bytes.delete(key);
       continue;
     }
-    const { resource, namespace } = placeOf(text);
+    const { resource, namespace } = classifyKey(text);
     usage.byResource[resource] ??= createFigures();
     usage.byNamespace[namespace] ??= createFigures();
     const revisions = (usage.revisions.get(key) ?? 0) + 1;

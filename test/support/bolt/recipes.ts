@@ -1,7 +1,7 @@
 import type { Recipe } from './maker.ts';
 
 /** Small valid databases of many shapes. */
-export const BASES = {
+export const SMALL_RECIPES = {
   /** At least three levels, overflow leaves, deletions, compactions and stale pages of every kind. */
   deep: {
     pageSize: 512,
@@ -83,7 +83,7 @@ export const BASES = {
 } satisfies Record<string, Recipe>;
 
 /** Valid databases that are too large to mutate a thousand times. */
-export const LARGER = {
+export const LARGE_RECIPES = {
   'pages of 16 KiB': {
     pageSize: 16_384,
     keys: 50,
@@ -142,4 +142,4 @@ export const LARGER = {
   },
 } satisfies Record<string, Recipe>;
 
-export type BaseName = keyof typeof BASES;
+export type RecipeName = keyof typeof SMALL_RECIPES;

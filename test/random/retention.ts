@@ -1,11 +1,11 @@
 import { toHoldName, toReleaseName } from '../../src/backup/catalog.ts';
 import type { Random } from '../support/util/random.ts';
 import { assertCommandEnded, runCommand } from '../support/process/run-command.ts';
-import { reportOf } from '../support/run/report.ts';
+import { getReport } from '../support/run/report.ts';
 import type { EndedRun } from './ended-run.ts';
 import { CLUSTER } from './shape.ts';
 import type { Testbed } from './testbed.ts';
-import { readStored, type StoredBackup } from './stored.ts';
+import { readStoredBackups, type StoredBackup } from './stored-backups.ts';
 
 // Checks what holds, rescue backups and the second store must keep and must delete.
 
@@ -15,7 +15,7 @@ const isHeld = ({ released }: Testbed, { manifest }: StoredBackup): boolean =>
   manifest.hold !== undefined && !released.has(manifest.name);
 
 /** Releases some of the held backups, as an operator would between two runs. */
-export async function releaseSome(testbed: Testbed, random: Random): Promise<void> {
+export async function releaseRandomHolds(testbed: Testbed, random: Random): Promise<void> {
   for (const { manifest } of testbed.stored.filter(
     (backup) => isHeld(testbed, backup) && random.next() < 0.4,
   )) {
@@ -26,7 +26,7 @@ export async function releaseSome(testbed: Testbed, random: Random): Promise<voi
 }
 
 /** @param before what the first store had before the run */
-export async function checkKept(
+export async function checkRetention(
   testbed: Testbed,
   run: EndedRun,
   before: readonly StoredBackup[],
@@ -39,7 +39,7 @@ export async function checkKept(
   const rescues = testbed.stored.filter(
     ({ manifest }) => manifest.rescue && !files.has(toHoldName(manifest.name)),
   );
-  const report = run.result.report && reportOf(run.result);
+  const report = run.result.report && getReport(run.result);
   const wasPruned = run.others.length === 0 && report?.steps.prune.status === 'done';
   return [
     ...gone
@@ -59,7 +59,7 @@ async function checkCopies(testbed: Testbed, run: EndedRun): Promise<string[]> {
   const { second, ledger, released } = testbed;
   if (second === undefined) return [];
   const before = second.stored;
-  second.stored = await readStored(second.storage, ledger, second.backups);
+  second.stored = await readStoredBackups(second.storage, ledger, second.backups);
   const files = await second.storage.list();
   const faults = [
     ...second.stored.flatMap(({ manifest, faults: found }) =>
@@ -69,7 +69,7 @@ async function checkCopies(testbed: Testbed, run: EndedRun): Promise<string[]> {
       .filter((backup) => isHeld(testbed, backup) && !files.has(backup.manifest.name))
       .map(({ manifest }) => `the held copy ${manifest.name} is gone`),
   ];
-  const { backup, copy, exitCode } = run.result.report ? reportOf(run.result) : {};
+  const { backup, copy, exitCode } = run.result.report ? getReport(run.result) : {};
   if (copy?.status === 'done' && run.others.length === 0 && !files.has(backup?.name ?? ''))
     faults.push(`the report says that ${backup?.name} was copied, and it is not in the second store`);
   const isQuiet = run.injected.every(({ begun }) => !begun) && run.settings.incident === undefined;

@@ -4,7 +4,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 const TOO_LONG_MS = 1_000;
 
 /** Watches whether this process was ever starved of CPU. */
-export function watchBusyness(): { wasBusy(): boolean } {
+export function watchCpuStarvation(): { wasBusy(): boolean } {
   const delay = monitorEventLoopDelay({ resolution: 50 });
   delay.enable();
   return {

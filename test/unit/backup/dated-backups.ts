@@ -4,11 +4,11 @@ import { selectForRemoval } from '../../../src/backup/retention.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
 
 export const DAY_MS = 24 * 60 * 60 * 1000;
-export const NONE: KeepPolicy = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
+export const KEEP_NONE: KeepPolicy = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
 let revisions = 0;
 
 /** A backup with this time: `YYYY-MM-DD` or `YYYY-MM-DDTHH:MM`. */
-export function backup(time: string, revision = ++revisions): CatalogEntry {
+export function fakeBackup(time: string, revision = ++revisions): CatalogEntry {
   const at = new Date(time.includes('T') ? `${time}:00Z` : `${time}T11:00:00Z`);
   const name = formatBackupName({ at, revision, compression: 'zstd' });
   const named = parseBackupName(name);
@@ -16,10 +16,10 @@ export function backup(time: string, revision = ++revisions): CatalogEntry {
   return { name, ...named, storedSize: 5, hasManifest: true, isReleased: false };
 }
 
-export function daysUpTo(last: string, count: number): CatalogEntry[] {
+export function fakeDailyBackups(last: string, count: number): CatalogEntry[] {
   const end = Date.parse(`${last}T11:00:00Z`);
   return Array.from({ length: count }, (_, age) =>
-    backup(new Date(end - age * DAY_MS).toISOString().slice(0, 16)),
+    fakeBackup(new Date(end - age * DAY_MS).toISOString().slice(0, 16)),
   ).toReversed();
 }
 
@@ -29,26 +29,26 @@ export function select(
   keep: Partial<KeepPolicy>,
   { now, own = '' }: { now: Date; own?: string },
 ) {
-  const retention = { keep: { ...NONE, ...keep }, now, own };
+  const retention = { keep: { ...KEEP_NONE, ...keep }, now, own };
   const { remove, counted, future } = selectForRemoval(backups, retention);
   const kept = backups.filter((one) => !remove.includes(one));
-  return { remove, kept, counted: namesOf([...counted]), future: namesOf(future) };
+  return { remove, kept, counted: listNames([...counted]), future: listNames(future) };
 }
 
-export const namesOf = (backups: readonly { name: string }[]): string[] =>
+export const listNames = (backups: readonly { name: string }[]): string[] =>
   backups.map(({ name }) => name).toSorted();
 
-export const times = (backups: readonly { name: string }[]) =>
+export const listTimes = (backups: readonly { name: string }[]) =>
   backups
     .map(({ name }) => name)
     .toSorted()
     .map((name) => parseBackupName(name)?.at.toISOString().slice(0, 16));
 
 /** The times of what is kept, oldest first. */
-export function keptOf(
+export function listKeptTimes(
   backups: CatalogEntry[],
   keep: Partial<KeepPolicy>,
   now = '2030-01-01T00:00',
 ): (string | undefined)[] {
-  return times(select(backups, keep, { now: new Date(`${now}:00Z`) }).kept);
+  return listTimes(select(backups, keep, { now: new Date(`${now}:00Z`) }).kept);
 }

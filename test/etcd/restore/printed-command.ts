@@ -11,7 +11,7 @@ interface StartedEtcd extends AsyncDisposable {
 }
 
 /** Runs the command that `restore --into` printed, at free ports: those in the command may be in use. */
-export async function startPrinted(
+export async function runPrintedCommand(
   printed: string,
   folder: string,
   version: EtcdVersion = '3.6',

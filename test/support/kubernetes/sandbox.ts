@@ -21,14 +21,14 @@ interface Images {
 const VARIABLE = 'ETCD_UPKEEP_E2E_';
 
 /** Whether this process is in namespaces of its own. */
-export const PRIVATE = process.env[`${VARIABLE}ADDRESS`] !== undefined;
+export const IN_NAMESPACES = process.env[`${VARIABLE}ADDRESS`] !== undefined;
 
 /** The environment variables that pass the settings to the tests. */
-export function namespacesEnv({ cgroup, address }: Namespaces): Record<string, string> {
+export function buildNamespacesEnv({ cgroup, address }: Namespaces): Record<string, string> {
   return { [`${VARIABLE}CGROUP`]: cgroup, [`${VARIABLE}ADDRESS`]: address };
 }
 
-export function imagesEnv({ archives, kubeApiServer, pause }: Images): Record<string, string> {
+export function buildImagesEnv({ archives, kubeApiServer, pause }: Images): Record<string, string> {
   return {
     [`${VARIABLE}ARCHIVES`]: archives.join(delimiter),
     [`${VARIABLE}KUBE_APISERVER`]: kubeApiServer,
@@ -37,7 +37,7 @@ export function imagesEnv({ archives, kubeApiServer, pause }: Images): Record<st
 }
 
 /** Reads the settings. Throws outside the namespaces, where a node would take the machine's port 2379. */
-export function privateSite(): Namespaces & Images {
+export function readSandbox(): Namespaces & Images {
   return {
     cgroup: read('CGROUP'),
     address: read('ADDRESS'),

@@ -7,7 +7,7 @@ import { CACHE } from '../tools/tools.ts';
 const LIBRARY = 'libfaketimeMT.so.1';
 
 /** The variables that shift a program's clock by that many days. Files keep their real times. */
-export async function wrongClock(days: number): Promise<Record<string, string>> {
+export async function shiftClock(days: number): Promise<Record<string, string>> {
   return { ...(await getFaketimeEnv()), FAKETIME: `${days < 0 ? '' : '+'}${days}d` };
 }
 
@@ -20,7 +20,7 @@ export interface SettableClock extends AsyncDisposable {
 }
 
 /** Creates a clock that can be set while a program runs. */
-export async function settableClock(): Promise<SettableClock> {
+export async function createSettableClock(): Promise<SettableClock> {
   const folder = await scratchFolder('clock');
   const file = join(folder.path, 'time');
   async function set(hours: number): Promise<void> {

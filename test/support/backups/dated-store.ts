@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { formatBackupName, toManifestName, parseBackupName } from '../../../src/backup/catalog.ts';
 import type { Cluster } from '../etcd/cluster.ts';
 import { type JobResult, runJob } from '../process/run-job.ts';
-import { reportOf } from '../run/report.ts';
+import { getReport } from '../run/report.ts';
 import { type Scratch, scratchFolder } from '../util/scratch-folder.ts';
-import { filesBelow } from './stored-backup.ts';
+import { listFiles } from './stored-backup.ts';
 
 export const DAY_MS = 24 * 60 * 60 * 1000;
 /** The name of the cluster, which is also its directory in each store. */
@@ -26,17 +26,17 @@ export function runWithStore(
 }
 
 /** The name of the backup that the run made. Throws if it made none. */
-export const backupNameOf = (result: JobResult): string =>
-  reportOf(result).backup?.name ?? assert.fail(`no backup was made\n${result.stdout}`);
+export const getBackupName = (result: JobResult): string =>
+  getReport(result).backup?.name ?? assert.fail(`no backup was made\n${result.stdout}`);
 
 /** The names of the backups that are in the store with both of their files. */
-export async function backupsIn(store: Scratch): Promise<string[]> {
-  const names = (await filesBelow(store.path)).map((path) => path.slice(CLUSTER_NAME.length + 1));
+export async function listBackups(store: Scratch): Promise<string[]> {
+  const names = (await listFiles(store.path)).map((path) => path.slice(CLUSTER_NAME.length + 1));
   return names.filter((name) => parseBackupName(name) && names.includes(toManifestName(name)));
 }
 
 /** Copies a backup as if a run had made it on another day: with that day in its name and manifest. */
-export async function copyWithAge(store: Scratch, original: string, daysAgo: number): Promise<string> {
+export async function copyBackdated(store: Scratch, original: string, daysAgo: number): Promise<string> {
   const folder = join(store.path, CLUSTER_NAME);
   const { at, revision } = parseBackupName(original) ?? assert.fail(`${original} is no backup's name`);
   const name = formatBackupName({
@@ -52,14 +52,14 @@ export async function copyWithAge(store: Scratch, original: string, daysAgo: num
 }
 
 /** Makes a store with a backup for each of these days, and returns their names in the same order. */
-export async function storeOfDays(
+export async function createDatedStore(
   cluster: Cluster,
   ...daysAgo: number[]
 ): Promise<{ store: Scratch; earlier: string[] }> {
   const store = await scratchFolder('store');
-  const original = backupNameOf(await runWithStore(cluster, store));
+  const original = getBackupName(await runWithStore(cluster, store));
   const earlier: string[] = [];
-  for (const days of daysAgo) earlier.push(await copyWithAge(store, original, days));
+  for (const days of daysAgo) earlier.push(await copyBackdated(store, original, days));
   const folder = join(store.path, CLUSTER_NAME);
   await rm(join(folder, original));
   await rm(join(folder, toManifestName(original)));

@@ -4,11 +4,11 @@ import { readKeys } from '../support/etcd/read-keys.ts';
 import { restoreSnapshot } from '../support/etcd/restored-cluster.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import type { Testbed } from './testbed.ts';
-import { decompressBackup } from './stored.ts';
-import { WRITTEN } from './writer.ts';
+import { decompressBackup } from './stored-backups.ts';
+import { WRITER_PREFIX } from './writer.ts';
 
 /** Restores the newest backup with etcd's own tool, starts etcd with it, and returns which writes are not in it. */
-export async function readRestored({ storage, cluster, ledger, stored }: Testbed): Promise<string[]> {
+export async function checkRestore({ storage, cluster, ledger, stored }: Testbed): Promise<string[]> {
   const newest = stored.toSorted((a, b) => a.storedAt - b.storedAt).at(-1)?.manifest;
   if (newest === undefined) return []; // every run of the cluster failed
   await using scratch = await scratchFolder('restored');
@@ -17,7 +17,7 @@ export async function readRestored({ storage, cluster, ledger, stored }: Testbed
   const { version = '3.6' } = cluster.members[0] ?? {};
   const { auth } = cluster.access;
   await using restored = await restoreSnapshot(file, { version, ...(auth && { auth }) });
-  const found = await readKeys(restored, WRITTEN);
+  const found = await readKeys(restored, WRITER_PREFIX);
   return [...ledger.at(newest.revision)]
     .filter(([key, { revision }]) => {
       const value = found.get(key)?.value;

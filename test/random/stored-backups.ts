@@ -21,7 +21,7 @@ export interface StoredBackup {
 }
 
 /** Inspects every new backup, and returns all backups in the store. */
-export async function readStored(
+export async function readStoredBackups(
   storage: TestStorage,
   ledger: Ledger,
   known: Map<string, StoredBackup>,

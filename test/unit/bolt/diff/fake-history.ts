@@ -10,14 +10,14 @@ export interface Write {
 }
 
 /** Goes on with a history as etcd would: transactions of puts and deletions, a key once in each, none deleted twice. */
-export function writeOn(
+export function extendHistory(
   history: readonly Write[],
   transactions: number,
   keys: number,
   random: Random,
 ): Write[] {
   const written = [...history];
-  const existing = new Set(stateAt(history, Infinity).keys());
+  const existing = new Set(getStateAt(history, Infinity).keys());
   let main = (history.at(-1)?.main ?? 1) + 1;
   for (let count = 0; count < transactions; count += 1, main += 1) {
     const chosen = new Set(Array.from({ length: 1 + random.below(3) }, () => `key-${random.below(keys)}`));
@@ -34,7 +34,7 @@ export function writeOn(
 }
 
 /** The keys that exist as of a revision, with the writes that made them. */
-export function stateAt(history: readonly Write[], revision: number): Map<string, Write> {
+export function getStateAt(history: readonly Write[], revision: number): Map<string, Write> {
   const state = new Map<string, Write>();
   for (const write of history) {
     if (write.main > revision) break;
@@ -49,7 +49,7 @@ export function stateAt(history: readonly Write[], revision: number): Map<string
  * later, and what was newest then, unless it was a deletion. One at that very revision some versions keep.
  * `done`: the share of the compaction that was done; it goes in the order of revisions.
  */
-export function compacted(history: readonly Write[], to: number, done: number, random: Random): Write[] {
+export function compactHistory(history: readonly Write[], to: number, done: number, random: Random): Write[] {
   const newest = new Map<string, Write>();
   for (const write of history) if (write.main <= to) newest.set(write.key, write);
   const isKept = (write: Write): boolean => {
@@ -62,7 +62,7 @@ export function compacted(history: readonly Write[], to: number, done: number, r
 }
 
 /** Yields entries like the leaf reader: one reused object, with other bytes around the key. */
-export function* entriesOf(writes: readonly Write[]): Generator<Entry> {
+export function* toEntries(writes: readonly Write[]): Generator<Entry> {
   const bytes = Buffer.alloc(256, '/');
   const entry = { bytes, keyAt: 0, keyId: -1, valueLength: 0, recordAt: 0, recordEnd: 0 };
   for (const { key, main, sub, isTombstone } of writes) {

@@ -6,14 +6,14 @@ import { freePort } from '../support/util/free-port.ts';
 import type { Node } from '../support/kubernetes/node.ts';
 import { endProcess, guardProcess } from '../support/process/process-guard.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
-import { filesBelow } from '../support/backups/stored-backup.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { kubernetes } from '../support/tools/tools.ts';
-import { NAMESPACE, podsOf } from './release.ts';
+import { NAMESPACE, listJobPods } from './release.ts';
 
 /** The steps with which a user browses a backup. */
 
 /** The Kubernetes API of a backup. */
-export interface Yesterday extends AsyncDisposable {
+export interface BackupApi extends AsyncDisposable {
   readonly pod: string;
   /** kubectl with the pod's kubeconfig. */
   kubectl(...args: string[]): Promise<string>;
@@ -24,7 +24,7 @@ const READY_TIMEOUT_MS = 120_000;
 const POLL_MS = 250;
 
 /** `kubectl create job`, with another backup than the latest where one is named. */
-export async function createBrowse(node: Node, name: string, backup?: string): Promise<void> {
+export async function createBrowseJob(node: Node, name: string, backup?: string): Promise<void> {
   const create = ['create', 'job', `--from=cronjob/${CRON_JOB}`, name];
   if (backup === undefined) {
     await node.kubectl('-n', NAMESPACE, ...create);
@@ -37,7 +37,7 @@ export async function createBrowse(node: Node, name: string, backup?: string): P
 }
 
 /** Waits for the connection instructions in the log, and follows them. Disposal ends the port-forward, not the pod. */
-export async function reach(node: Node, job: string): Promise<Yesterday> {
+export async function connectToBrowseJob(node: Node, job: string): Promise<BackupApi> {
   const pod = await readyPod(node, job);
   const own = (...args: string[]) => node.kubectl('-n', NAMESPACE, ...args);
   const port = await freePort();
@@ -60,7 +60,7 @@ export async function reach(node: Node, job: string): Promise<Yesterday> {
 async function readyPod(node: Node, job: string): Promise<string> {
   const deadline = Date.now() + READY_TIMEOUT_MS;
   while (Date.now() < deadline) {
-    const [pod] = await podsOf(node, job);
+    const [pod] = await listJobPods(node, job);
     const log = await node.kubectl('-n', NAMESPACE, 'logs', `job/${job}`, '-c=browse').catch(() => '');
     if (pod !== undefined && log.includes('port-forward')) return pod.name;
     if (pod?.phase === 'Failed') throw new Error(`the pod failed: ${JSON.stringify(pod.containers)}`);
@@ -74,7 +74,7 @@ async function readyPod(node: Node, job: string): Promise<string> {
 export async function waitForData(node: Node, wanted: 'some' | 'none'): Promise<string[]> {
   const deadline = Date.now() + READY_TIMEOUT_MS;
   for (;;) {
-    const files = await filesBelow(join(node.folder, 'kubelet', 'root', 'pods'));
+    const files = await listFiles(join(node.folder, 'kubelet', 'root', 'pods'));
     const data = files.filter((file) => file.includes('/kubernetes.io~empty-dir/drill/'));
     if (data.length > 0 === (wanted === 'some')) return data;
     if (Date.now() > deadline) throw new Error(`there is not ${wanted} on the disk: ${data.join(', ')}`);

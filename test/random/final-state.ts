@@ -3,15 +3,15 @@ import type { Member } from '../support/etcd/member.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
 import { LOCK_KEY } from '../support/run/lock.ts';
 import type { EndedRun } from './ended-run.ts';
-import { callGateway, runningMembers, type Testbed } from './testbed.ts';
-import { WRITTEN } from './writer.ts';
+import { callMember, listRunningMembers, type Testbed } from './testbed.ts';
+import { WRITER_PREFIX } from './writer.ts';
 
 /** Longer than any lease of a run or a thief, also after an election, which renews it. */
 const LEASE_TIMEOUT_MS = 20_000;
 const POLL_MS = 100;
 
 /** Returns the violations after a run: lost data, members that differ, or something left behind. */
-export async function readFinished(testbed: Testbed, run: EndedRun): Promise<string[]> {
+export async function checkFinalState(testbed: Testbed, run: EndedRun): Promise<string[]> {
   return [
     ...testbed.ledger.losses.splice(0),
     ...(await findLostWrites(testbed)),
@@ -23,14 +23,14 @@ export async function readFinished(testbed: Testbed, run: EndedRun): Promise<str
 async function findLostWrites({ cluster, ledger }: Testbed): Promise<string[]> {
   // Writes that happen while the keys are read are not checked.
   const before = new Map(ledger.at(Number.POSITIVE_INFINITY));
-  const found = await readKeys(cluster, WRITTEN);
+  const found = await readKeys(cluster, WRITER_PREFIX);
   const values = new Map([...found].map(([key, { value }]) => [key, value]));
   return ledger.findFaults(values, before);
 }
 
 /** Compares the members' hashes of all keys at one revision. */
 async function compareHashes(testbed: Testbed): Promise<string[]> {
-  const members = runningMembers(testbed);
+  const members = listRunningMembers(testbed);
   const [first] = members;
   if (members.length < 2 || first === undefined) return [];
   const { revision } = await first.status();
@@ -44,7 +44,7 @@ async function compareHashes(testbed: Testbed): Promise<string[]> {
 async function readHash(testbed: Testbed, member: Member, revision: number): Promise<string> {
   for (let attempts = 0; ; attempts += 1) {
     try {
-      const response = await callGateway(testbed, member, 'maintenance/hashkv', {
+      const response = await callMember(testbed, member, 'maintenance/hashkv', {
         revision: String(revision),
       });
       return `${String(response.hash)} since ${String(response.compact_revision)}`;
@@ -56,14 +56,14 @@ async function readHash(testbed: Testbed, member: Member, revision: number): Pro
 }
 
 async function findLeftovers(testbed: Testbed, run: EndedRun): Promise<string[]> {
-  const [member] = runningMembers(testbed);
+  const [member] = listRunningMembers(testbed);
   if (member === undefined) return ['no member runs'];
   const deadline = performance.now() + LEASE_TIMEOUT_MS;
   const key = Buffer.from(LOCK_KEY).toString('base64');
   let left: unknown[];
   do {
-    const { kvs = [] } = await callGateway(testbed, member, 'kv/range', { key });
-    const { leases = [] } = await callGateway(testbed, member, 'lease/leases');
+    const { kvs = [] } = await callMember(testbed, member, 'kv/range', { key });
+    const { leases = [] } = await callMember(testbed, member, 'lease/leases');
     left = [kvs, leases].flat();
     if (left.length === 0) break;
     await sleep(POLL_MS);

@@ -5,7 +5,7 @@ import type { Cluster } from './cluster-handle.ts';
 const STEADY_MS = 300;
 
 /** The largest database file, in bytes, once it does not grow any more: etcd counts what it has committed. */
-export async function settledSize(cluster: Cluster): Promise<number> {
+export async function waitForStableSize(cluster: Cluster): Promise<number> {
   let last = 0;
   for (;;) {
     const size = Math.max(...(await cluster.status()).map(({ dbSize }) => dbSize));

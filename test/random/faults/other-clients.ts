@@ -5,7 +5,7 @@ import type { Random } from '../../support/util/random.ts';
 import { LOCK_KEY } from '../../support/run/lock.ts';
 import { MIB } from '../../support/util/units.ts';
 import type { Fault } from '../fault.ts';
-import { callGateway, type ForeignChange, runningMembers, type Testbed } from '../testbed.ts';
+import { callMember, type ForeignChange, listRunningMembers, type Testbed } from '../testbed.ts';
 
 export const BALLAST = '/registry/ballast/';
 /** How long a member may continue an operation after its client has gone. */
@@ -13,7 +13,7 @@ const STILL_GOING_ON_MS = 20_000;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 /** Makes a change as another client, and records when. */
-export async function changeAsOther(
+export async function changeAsOtherClient(
   testbed: Testbed,
   change: Omit<ForeignChange, 'begin' | 'end'>,
   work: () => Promise<unknown>,
@@ -29,28 +29,28 @@ export async function changeAsOther(
 }
 
 export async function compactAsOther(testbed: Testbed, random: Random, window: number): Promise<void> {
-  const member = random.pick(runningMembers(testbed));
+  const member = random.pick(listRunningMembers(testbed));
   const revision = (await member.status()).revision - window;
   if (revision <= 0) return;
   const body = { revision: String(revision), physical: random.next() < 0.5 };
-  await changeAsOther(testbed, { kind: 'compaction', revision }, () =>
-    callGateway(testbed, member, 'kv/compaction', body),
+  await changeAsOtherClient(testbed, { kind: 'compaction', revision }, () =>
+    callMember(testbed, member, 'kv/compaction', body),
   );
 }
 
-export const OTHERS_FAULTS: Record<string, Fault> = {
+export const OTHER_CLIENT_FAULTS: Record<string, Fault> = {
   'lock deleted': {
     begin: async ({ testbed }, random) => {
-      await callGateway(testbed, random.pick(runningMembers(testbed)), 'kv/deleterange', {
+      await callMember(testbed, random.pick(listRunningMembers(testbed)), 'kv/deleterange', {
         key: base64(LOCK_KEY),
       });
     },
   },
   'lock stolen': {
     async begin({ testbed }, random) {
-      const member = random.pick(runningMembers(testbed));
-      const { ID } = await callGateway(testbed, member, 'lease/grant', { TTL: String(2 + random.below(4)) });
-      await callGateway(testbed, member, 'kv/put', {
+      const member = random.pick(listRunningMembers(testbed));
+      const { ID } = await callMember(testbed, member, 'lease/grant', { TTL: String(2 + random.below(4)) });
+      await callMember(testbed, member, 'kv/put', {
         key: base64(LOCK_KEY),
         value: base64('a thief'),
         lease: ID,
@@ -62,16 +62,16 @@ export const OTHERS_FAULTS: Record<string, Fault> = {
   },
   'another defragments': {
     async begin({ testbed }, random) {
-      const member = random.pick(runningMembers(testbed));
-      await changeAsOther(testbed, { kind: 'defragmentation', member: member.name }, () =>
-        callGateway(testbed, member, 'maintenance/defragment'),
+      const member = random.pick(listRunningMembers(testbed));
+      await changeAsOtherClient(testbed, { kind: 'defragmentation', member: member.name }, () =>
+        callMember(testbed, member, 'maintenance/defragment'),
       );
     },
   },
   'another takes a snapshot': {
     async begin({ testbed }, random) {
       const file = join(testbed.cluster.folder, 'other.db');
-      await random.pick(runningMembers(testbed)).etcdctl('snapshot', 'save', file);
+      await random.pick(listRunningMembers(testbed)).etcdctl('snapshot', 'save', file);
       await rm(file, { force: true });
     },
   },

@@ -4,13 +4,13 @@ import { bundle } from '../../../build/bundle.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 /** What the image has in /app, somewhere else. */
-export interface Built extends AsyncDisposable {
+export interface Bundle extends AsyncDisposable {
   folder: string;
   main: string;
   metafile: Metafile;
 }
 
-export async function builtBundle(): Promise<Built> {
+export async function buildBundle(): Promise<Bundle> {
   const scratch = await scratchFolder('bundle');
   const folder = join(scratch.path, 'app');
   const metafile = await bundle(folder);

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { formatBackupName, toManifestName } from '../../../src/backup/catalog.ts';
 import { formatManifest, type Manifest } from '../../../src/backup/manifest.ts';
 import type { Usage } from '../../../src/bolt/usage/usage.ts';
-import { sampleManifest } from './sample-manifest.ts';
-import { usageOf } from '../bolt/usage.ts';
+import { buildManifest } from './sample-manifest.ts';
+import { buildUsage } from '../bolt/usage.ts';
 
-export const DAY = 24 * 60 * 60 * 1000;
+export const DAY_MS = 24 * 60 * 60 * 1000;
 export const MIB = 2 ** 20;
 const STORED = 5;
 
@@ -19,7 +19,7 @@ export interface ManifestChanges
 }
 
 /** The manifest of a backup that was never taken. */
-export function inventedManifest({
+export function fakeManifest({
   at,
   seconds = 10,
   rawBytes = 200 * MIB,
@@ -27,7 +27,7 @@ export function inventedManifest({
 }: ManifestChanges): Manifest {
   const revision = changes.revision ?? 4711;
   const startedAt = new Date(at);
-  return sampleManifest({
+  return buildManifest({
     name: formatBackupName({ at: startedAt, revision, compression: 'zstd' }),
     startedAt: startedAt.toISOString(),
     finishedAt: new Date(at + seconds * 1000).toISOString(),
@@ -39,7 +39,7 @@ export function inventedManifest({
 }
 
 /** Writes the invented backups into a directory, as a run would have left them. */
-export async function putInvented(folder: string, manifests: readonly Manifest[]): Promise<void> {
+export async function putFakeBackups(folder: string, manifests: readonly Manifest[]): Promise<void> {
   await mkdir(folder, { recursive: true });
   for (const manifest of manifests) {
     await writeFile(join(folder, manifest.name), 'x'.repeat(STORED));
@@ -53,19 +53,19 @@ export async function putInvented(folder: string, manifests: readonly Manifest[]
  * year ahead, three nights with an unhealthy cluster, and a manual run minutes after a nightly one. Most have usage
  * data.
  */
-export function hundredManifests(now: number): Manifest[] {
+export function fakeHundredNights(now: number): Manifest[] {
   const quota = 512 * MIB;
   return Array.from({ length: 100 }, (_, night) => {
-    const started = now - (100 - night) * DAY + ((night * 7919) % 400) * 1000;
+    const started = now - (100 - night) * DAY_MS + ((night * 7919) % 400) * 1000;
     const restored = night >= 45;
     const lifted = night >= 70;
     const since = restored ? night - 45 : night;
     const inUse = (restored ? 90 + (night - 45) * 3 : 150 + night * 2) * MIB + ((night * 31) % 9) * MIB;
     const rawBytes = Math.round(inUse * (1.15 + ((night * 13) % 10) / 25));
     const revision = (restored ? 120_000 : 800_000) + night * 9_000 + ((night * 6151) % 4_000);
-    const at = night === 20 ? Date.UTC(1999, 0, 1, 0, 3) : night === 90 ? now + 365 * DAY : started;
-    return inventedManifest({
-      at: night === 99 ? started - DAY + 300_000 : at - (night < 30 ? 7 * DAY : 0),
+    const at = night === 20 ? Date.UTC(1999, 0, 1, 0, 3) : night === 90 ? now + 365 * DAY_MS : started;
+    return fakeManifest({
+      at: night === 99 ? started - DAY_MS + 300_000 : at - (night < 30 ? 7 * DAY_MS : 0),
       seconds: 4 + rawBytes / (45 + (night % 7)) / MIB,
       rawBytes,
       revision: lifted ? 1_790_000_000_000 + revision : revision,
@@ -83,7 +83,7 @@ export function hundredManifests(now: number): Manifest[] {
 function inventUsage(nights: number): Usage {
   const wobble = (size: number): number => Math.round(size * MIB * (1 + ((nights * 37) % 11) / 30));
   const left = nights % 40;
-  return usageOf({
+  return buildUsage({
     'workflows.argoproj.io': [Math.round(left * 2.2 * MIB), Math.round(left * 0.7 * MIB), left * 100],
     events: [wobble(22), wobble(4), 9000],
     pods: [wobble(18), wobble(16), 1200],

@@ -5,13 +5,13 @@ import { formatManifest } from '../../../src/backup/manifest.ts';
 import { findOutdated, type Limits, type Outdated } from '../../../src/backup/prune.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { fileStore, replaced } from '../../support/stores/file-store.ts';
-import { agreeingWith, CLUSTER, sampleManifest } from '../../support/backups/sample-manifest.ts';
+import { openFileStore, overrideMethods } from '../../support/stores/file-store.ts';
+import { deriveNameFields, CLUSTER, buildManifest } from '../../support/backups/sample-manifest.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 
 export const HOUR_MS = 60 * 60 * 1000;
 export const NOW = new Date('2026-11-22T02:17:30Z');
-export const NONE: KeepPolicy = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
+export const KEEP_NONE: KeepPolicy = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
 export const FOREIGN = { cluster: { ...CLUSTER, id: 'cafe' } };
 
 /** The name of a backup that was made this many hours before now, to the hour and 17 minutes. */
@@ -22,38 +22,38 @@ export function hoursAgo(hours: number): string {
 
 const OWN = hoursAgo(0);
 
-export interface Counted {
+export interface CountingStore {
   store: Store;
   folder: string;
   calls: Record<'list' | 'readText' | 'remove', number>;
   /** The number of concurrent requests. */
-  most: number;
+  maxConcurrent: number;
   /** The manifests that were read. */
   read: string[];
 }
 
 /** A real store in memory that counts its requests. */
-export function counting(scratch: Scratch): Counted {
-  const store = fileStore({ directory: scratch.path, cluster: CLUSTER.name });
-  const counted: Counted = {
+export function createCountingStore(scratch: Scratch): CountingStore {
+  const store = openFileStore({ directory: scratch.path, cluster: CLUSTER.name });
+  const counted: CountingStore = {
     store,
     folder: join(scratch.path, CLUSTER.name),
     calls: { list: 0, readText: 0, remove: 0 },
-    most: 0,
+    maxConcurrent: 0,
     read: [],
   };
   let now = 0;
-  const count = async <T>(call: keyof Counted['calls'], work: () => Promise<T>): Promise<T> => {
+  const count = async <T>(call: keyof CountingStore['calls'], work: () => Promise<T>): Promise<T> => {
     counted.calls[call] += 1;
     now += 1;
-    counted.most = Math.max(counted.most, now);
+    counted.maxConcurrent = Math.max(counted.maxConcurrent, now);
     try {
       return await work();
     } finally {
       now -= 1;
     }
   };
-  counted.store = replaced(store, {
+  counted.store = overrideMethods(store, {
     list: () => count('list', () => store.list()),
     readText: (name) => {
       counted.read.push(name);
@@ -65,39 +65,39 @@ export function counting(scratch: Scratch): Counted {
 }
 
 /** At once: tens of thousands of promises would take most of the time of these tests. */
-export function put(folder: string, name: string, changes = {}): void {
+export function putBackup(folder: string, name: string, changes = {}): void {
   writeFileSync(join(folder, name), 'bytes');
   writeFileSync(
     join(folder, toManifestName(name)),
-    formatManifest(sampleManifest({ ...agreeingWith(name), ...changes })),
+    formatManifest(buildManifest({ ...deriveNameFields(name), ...changes })),
   );
 }
 
-export async function placeOf(hours: Iterable<number>): Promise<Counted & AsyncDisposable> {
+export async function createHourlyStore(hours: Iterable<number>): Promise<CountingStore & AsyncDisposable> {
   const scratch = await scratchFolder('prune', '/dev/shm');
-  const place = counting(scratch);
+  const place = createCountingStore(scratch);
   await place.store.prepare();
-  for (const hour of hours) put(place.folder, hoursAgo(hour));
+  for (const hour of hours) putBackup(place.folder, hoursAgo(hour));
   return Object.assign(place, { [Symbol.asyncDispose]: () => scratch[Symbol.asyncDispose]() });
 }
 
-export const upTo = (count: number): number[] => Array.from({ length: count }, (_, hour) => hour);
+export const range = (count: number): number[] => Array.from({ length: count }, (_, hour) => hour);
 
-export function find(
-  place: Counted,
+export function findOutdatedBackups(
+  place: CountingStore,
   keep: Partial<KeepPolicy>,
   limits?: Limits,
   now = NOW,
   hold?: string,
 ): Promise<Outdated> {
   const repository = { store: place.store, cluster: CLUSTER.name, clusterId: CLUSTER.id };
-  return findOutdated(repository, { keep: { ...NONE, ...keep }, now, own: OWN, hold }, limits);
+  return findOutdated(repository, { keep: { ...KEEP_NONE, ...keep }, now, own: OWN, hold }, limits);
 }
 
 /** The names of the data files that are there, the oldest first. */
-export async function backupsIn({ store }: Counted): Promise<string[]> {
+export async function listBackups({ store }: CountingStore): Promise<string[]> {
   const names = (await store.list()).map(({ name }) => name);
   return names.filter((name) => parseBackupName(name)).toSorted();
 }
 
-export const namesOf = (backups: readonly { name: string }[]): string[] => backups.map(({ name }) => name);
+export const listNames = (backups: readonly { name: string }[]): string[] => backups.map(({ name }) => name);

@@ -3,10 +3,10 @@ import { createServer, type Server } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { Cluster } from '../etcd/cluster-handle.ts';
 import { freePort } from '../util/free-port.ts';
-import { apiServiceOf, definitionOf, type Stored, store } from './stored-objects.ts';
+import { buildApiService, buildCrd, type StoredObject, putObject } from './stored-objects.ts';
 
 /** What a cluster's data can make an API server call. */
-export const CALLS = [
+export const OUTBOUND_CALLS = [
   'APIService by name',
   'APIService by address',
   'validating webhook',
@@ -17,7 +17,7 @@ export const CALLS = [
   'proxy to a Service',
   'proxy to a pod',
 ] as const;
-type Call = (typeof CALLS)[number];
+type Call = (typeof OUTBOUND_CALLS)[number];
 
 /** A non-loopback address of this machine, because an API server does not proxy to loopback. */
 const ADDRESS =
@@ -25,7 +25,7 @@ const ADDRESS =
     .flat()
     .find((one) => one?.family === 'IPv4' && !one.internal)?.address ?? '127.0.0.1';
 
-/** One listener for each entry of `CALLS`. */
+/** One listener for each entry of `OUTBOUND_CALLS`. */
 export interface Listeners extends AsyncDisposable {
   port(call: Call): number;
   /** The listeners that were called so far. */
@@ -36,7 +36,7 @@ export async function listenForCalls(): Promise<Listeners> {
   const called = new Set<Call>();
   const ports = new Map<Call, number>();
   const servers: Server[] = [];
-  for (const call of CALLS) {
+  for (const call of OUTBOUND_CALLS) {
     const server = createServer((socket) => {
       called.add(call);
       socket.on('error', () => {}); // the client may disconnect first
@@ -49,7 +49,7 @@ export async function listenForCalls(): Promise<Listeners> {
   }
   return {
     port: (call) => ports.get(call) ?? 0,
-    called: () => CALLS.filter((call) => called.has(call)),
+    called: () => OUTBOUND_CALLS.filter((call) => called.has(call)),
     [Symbol.asyncDispose]: async () => {
       await Promise.all(servers.map((server) => once(server.close(), 'close')));
     },
@@ -61,10 +61,10 @@ export const GROUP = 'calls.example.com';
 const RULES = [{ apiGroups: ['*'], apiVersions: ['*'], operations: ['*'], resources: ['*/*'] }];
 
 /** Writes the objects directly into etcd, because an API server that accepted them would call the first one at once. */
-export async function storeCalls(etcd: Cluster, listeners: Listeners): Promise<void> {
+export async function putCallingObjects(etcd: Cluster, listeners: Listeners): Promise<void> {
   const port = (call: Call) => listeners.port(call);
   const url = (call: Call) => `https://${ADDRESS}:${port(call)}/`;
-  const put = (key: string, object: Stored) => store(etcd, key, object);
+  const put = (key: string, object: StoredObject) => putObject(etcd, key, object);
   await put(`namespaces/${NAMESPACE}`, {
     apiVersion: 'v1',
     kind: 'Namespace',
@@ -83,12 +83,12 @@ export async function storeCalls(etcd: Cluster, listeners: Listeners): Promise<v
     ['by-name', port('APIService by name')],
     ['by-address', byAddress],
   ] as const)
-    await put(...apiServiceOf(`${name}.example.com`, { namespace: NAMESPACE, name, port: at }));
+    await put(...buildApiService(`${name}.example.com`, { namespace: NAMESPACE, name, port: at }));
   for (const kind of ['validating', 'mutating'] as const)
     await put(`${kind}webhookconfigurations/calls`, webhooks(kind, url(`${kind} webhook`)));
   // The object is stored in the older version, and clients prefer the newer one.
   await put(
-    ...definitionOf({ group: GROUP, plural: 'gears', kind: 'Gear', converter: url('conversion webhook') }),
+    ...buildCrd({ group: GROUP, plural: 'gears', kind: 'Gear', converter: url('conversion webhook') }),
   );
   await put(`${GROUP}/gears/${NAMESPACE}/one`, object(`${GROUP}/v1`, 'Gear', 'one'));
   await put('minions/node', {
@@ -126,7 +126,7 @@ const object = (apiVersion: string, kind: string, name: string) => ({
   metadata: { name, namespace: NAMESPACE },
 });
 
-function webhooks(kind: 'validating' | 'mutating', url: string): Stored {
+function webhooks(kind: 'validating' | 'mutating', url: string): StoredObject {
   return {
     apiVersion: 'admissionregistration.k8s.io/v1',
     kind: `${kind === 'validating' ? 'Validating' : 'Mutating'}WebhookConfiguration`,
