@@ -16,7 +16,7 @@ export interface Clients {
  * Starts three clients, each connected to another member. Like a controller, each writes, waits for the response, and
  * writes again after 5 ms. So a member that does not respond delays one write, however long that takes.
  */
-export async function startClients({ members, access }: Cluster): Promise<Clients> {
+async function startClients({ members, access }: Cluster): Promise<Clients> {
   const connections = await Promise.all(members.map(({ clientUrl }) => openConnection(clientUrl, access)));
   const writes: number[] = [];
   const stopping = new AbortController();

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { FleetReport } from '../../src/fleet/report.ts';
 import { mapConcurrently } from '../../src/util/async.ts';
 import { buildLargestUsage } from '../support/bolt/usage.ts';
-import { HOUR_MS, fakeClusterHistory, toStoreFiles } from '../support/fleet/clusters.ts';
+import { fakeClusterHistory, toStoreFiles } from '../support/fleet/clusters.ts';
 import { buildAwsEnv, BUCKET } from '../support/stores/s3-server.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
@@ -15,6 +15,7 @@ import { runTimedCommand } from './measure.ts';
 import { startMinio } from './minio.ts';
 import { measurePairs, median } from './pairs.ts';
 import { buildComparisonRow, buildFigureRow, formatMebibytes, formatSeconds, type Row } from './rows.ts';
+import { HOUR_MS } from '../support/util/units.ts';
 
 const BACKUPS = 40;
 const PUT_CONCURRENCY = 8;

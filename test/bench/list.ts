@@ -12,8 +12,8 @@ import { measureSeconds } from './measure.ts';
 import { median } from './pairs.ts';
 import { buildFigureRow, formatMebibytes, type Row, formatSeconds } from './rows.ts';
 import { createBucketStore } from './stores.ts';
+import { HOUR_MS } from '../support/util/units.ts';
 
-const HOUR_MS = 60 * 60 * 1000;
 const PUT_CONCURRENCY = 16;
 const CONTENT = 'bytes';
 

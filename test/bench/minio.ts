@@ -1,15 +1,12 @@
-import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { CreateBucketCommand, PutBucketPolicyCommand, S3Client } from '@aws-sdk/client-s3';
-import { endProcess, guardProcess } from '../support/process/process-guard.ts';
-import { plainEnv } from '../support/process/run-program.ts';
 import { ACCESS_KEY, BUCKET, SECRET_KEY } from '../support/stores/s3-server.ts';
 import { buildTool } from '../support/tools/build-tool.ts';
 import type { Tool } from '../support/tools/tool-list.ts';
 import { CACHE } from '../support/tools/tools.ts';
 import { freePort } from '../support/util/free-port.ts';
-import { waitForHttp } from '../support/util/wait-for-http.ts';
+import { startServerProcess } from '../support/process/server-process.ts';
 
 /** MinIO's versions are dates, which Go cannot resolve. Without micromamba, set MINIO_BIN. */
 const MINIO: Tool = {
@@ -36,18 +33,19 @@ export interface Minio extends AsyncDisposable {
 /** Starts MinIO on loopback, with one bucket. It accepts unsigned uploads, which fill it in half the time. */
 export async function startMinio(directory: string): Promise<Minio> {
   const address = `127.0.0.1:${await freePort()}`;
-  const child = spawn(await findMinio(), ['server', '--quiet', '--address', address, directory], {
-    env: plainEnv({
-      MINIO_ROOT_USER: ACCESS_KEY,
-      MINIO_ROOT_PASSWORD: SECRET_KEY,
-      MINIO_BROWSER: 'off',
-      MINIO_UPDATE: 'off',
-    }),
-    stdio: 'ignore',
-  });
-  guardProcess(child);
   const url = `http://${address}`;
-  await waitForHttp(`${url}/minio/health/cluster`);
+  const env = {
+    MINIO_ROOT_USER: ACCESS_KEY,
+    MINIO_ROOT_PASSWORD: SECRET_KEY,
+    MINIO_BROWSER: 'off',
+    MINIO_UPDATE: 'off',
+  };
+  const flags = ['server', '--quiet', '--address', address, resolve(directory)];
+  const server = await startServerProcess('minio', [await findMinio(), ...flags], {
+    url,
+    readyPath: '/minio/health/cluster',
+    env,
+  });
   const client = new S3Client({
     endpoint: url,
     region: 'us-east-1',
@@ -64,5 +62,5 @@ export async function startMinio(directory: string): Promise<Minio> {
   await client.send(new CreateBucketCommand({ Bucket: BUCKET }));
   await client.send(new PutBucketPolicyCommand({ Bucket: BUCKET, Policy }));
   client.destroy();
-  return { url, [Symbol.asyncDispose]: () => endProcess(child, 'SIGKILL') };
+  return { ...server, url };
 }

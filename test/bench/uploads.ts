@@ -15,15 +15,16 @@ import { openGcs } from '../stores/gcs/setup.ts';
 import { CONTAINER, buildConnectionString, startAzure } from '../support/stores/azure-server.ts';
 import { neverAbort } from '../support/stores/file-store.ts';
 import { BUCKET, startGcs } from '../support/stores/gcs-server.ts';
-import { ACCESS_KEY, SECRET_KEY, startS3, withEnv } from '../support/stores/s3-server.ts';
+import { ACCESS_KEY, SECRET_KEY, startS3 } from '../support/stores/s3-server.ts';
 import { type Bench, printProgress } from './context.ts';
 import { runTimedCommand, measureSeconds } from './measure.ts';
 import { measurePairs } from './pairs.ts';
 import { buildComparisonRow, type Row } from './rows.ts';
+import { withEnv } from '../support/process/env.ts';
+import { MIB } from '../support/util/units.ts';
 
 const NAME = 'snapshot';
 const KEY = `etcd/prod/${NAME}`;
-const MIB = 2 ** 20;
 
 interface Target {
   store: Store;

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { REPOSITORY, read } from '../support/docs/pages.ts';
+import { read } from '../support/docs/pages.ts';
 import { renderPod } from '../support/kubernetes/chart.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
 
 test('the Workload Identity Federation values match what the setup script creates', async () => {
   const script = read('docs/examples/gcs-federation.sh');

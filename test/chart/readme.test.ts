@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
 import { CHART } from '../support/kubernetes/chart.ts';
-import { REPOSITORY, read } from '../support/docs/pages.ts';
+import { read } from '../support/docs/pages.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { helmDocs } from '../support/tools/tools.ts';
 import { parseChanges, README_ARGS, findUndescribedValues } from '../../build/chart-docs.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
 
 test("the chart's README matches values.yaml", async () => {
   const generated = await runProgram(await helmDocs(), [...README_ARGS, '--dry-run']);

@@ -31,7 +31,7 @@ export const listPresetFiles = async (): Promise<string[]> =>
   (await listValuesFiles()).filter((file) => basename(join(file, '..')) === 'presets');
 
 /** The path of each key, including the keys of maps. */
-export function listPaths(values: Values, above: string[] = []): string[][] {
+function listPaths(values: Values, above: string[] = []): string[][] {
   return Object.entries(values).flatMap(([key, value]) => {
     const path = [...above, key];
     return isMap(value) ? [path, ...listPaths(value, path)] : [path];

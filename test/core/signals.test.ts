@@ -10,7 +10,7 @@ import { getMember } from '../support/run/report.ts';
 import { assertEndsPromptly, assertNotReached } from '../support/run/signalled-run.ts';
 import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
-import { awaitOrTimeOut } from '../support/util/timeout.ts';
+import { awaitOrTimeOut } from '../support/util/wait.ts';
 
 describe('a run that is terminated', () => {
   let proxied: ProxiedCluster;

@@ -10,7 +10,8 @@ import { createAuthority } from '../support/tls/pki.ts';
 import { assertSteps } from '../support/run/assertions.ts';
 import { ACCESS_KEY, BUCKET, type S3Server, SECRET_KEY, startS3 } from '../support/stores/s3-server.ts';
 import { buildNamespace, buildSecret, buildEtcdSecret } from './objects.ts';
-import { CHART, createJob, install, type FinishedJob, waitForJob, readPodLog } from './release.ts';
+import { createJob, install, type FinishedJob, waitForJob, readPodLog } from './release.ts';
+import { CHART } from '../support/kubernetes/chart.ts';
 
 /** Tests a run to a bucket and its drill, with pods that have no writable volume, in a "restricted" namespace. */
 

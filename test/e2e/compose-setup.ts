@@ -2,9 +2,9 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CACHE, selectStorageDriver } from '../image/engine.ts';
-import { startComponent } from '../support/kubernetes/component.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { dockerCompose } from '../support/tools/tools.ts';
+import { startComponent } from '../support/process/component.ts';
 
 /** Podman as a service that speaks Docker's API, and Docker Compose in front of it, on a network of their own. */
 export interface ComposeHost extends AsyncDisposable {

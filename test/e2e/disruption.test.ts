@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { type FileHandle, open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fill } from '../support/etcd/fill.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { assertReport } from '../support/run/assertions.ts';
@@ -17,6 +16,7 @@ import {
   listJobPods,
   parseJobLog,
 } from './release.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 /** The pod is removed in the middle of its backup: no partial backup remains, and the Job starts over. */
 
@@ -76,11 +76,11 @@ async function disturbed(
   await createJob(node, job);
   const pod = await runningPod(job);
   await using logFile = await openLog(pod);
-  await until('the backup is being written', async () =>
+  await waitUntil('the backup is being written', async () =>
     (await listFiles(node.backups)).some((file) => !known.has(file)),
   );
   await disturb(pod);
-  await until('the run reports', async () => (await linesOf(logFile)).includes('"msg":"report"'));
+  await waitUntil('the run reports', async () => (await linesOf(logFile)).includes('"msg":"report"'));
   const log = parseJobLog(await linesOf(logFile));
   const lock = await node.etcd.etcdctl('get', LOCK_KEY);
   return { log, found: { files: await listFiles(node.backups), lock } };
@@ -106,18 +106,10 @@ async function linesOf(logFile: FileHandle): Promise<string> {
 
 async function runningPod(job: string): Promise<string> {
   let name = '';
-  await until('the pod runs', async () => {
+  await waitUntil('the pod runs', async () => {
     const [pod] = await listJobPods(node, job);
     name = pod?.name ?? '';
     return pod?.phase === 'Running';
   });
   return name;
-}
-
-async function until(what: string, reached: () => Promise<boolean>): Promise<void> {
-  const deadline = Date.now() + 60_000;
-  while (!(await reached())) {
-    if (Date.now() > deadline) throw new Error(`waited in vain: ${what}`);
-    await sleep(50);
-  }
 }

@@ -9,7 +9,8 @@ import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import { buildLocalVolume, buildNamespace, buildSecret, buildEtcdSecret } from './objects.ts';
-import { CHART, createJob, install, type FinishedJob, waitForJob, readPodLog, upgrade } from './release.ts';
+import { createJob, install, type FinishedJob, waitForJob, readPodLog, upgrade } from './release.ts';
+import { CHART } from '../support/kubernetes/chart.ts';
 
 /** The drill of an etcd with passwords, of backups that are encrypted, in a namespace that enforces "restricted". */
 

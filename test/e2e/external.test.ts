@@ -11,7 +11,8 @@ import { assertReport } from '../support/run/assertions.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
 import { listFiles, readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 import { buildLocalVolume, buildNamespace, buildEtcdSecret } from './objects.ts';
-import { CHART, createJob, install, waitForJob, readPodLog } from './release.ts';
+import { createJob, install, waitForJob, readPodLog } from './release.ts';
+import { CHART } from '../support/kubernetes/chart.ts';
 
 /** Three members outside of the cluster, by the values file for it, in a namespace that enforces "restricted". */
 

@@ -7,7 +7,8 @@ import { apply } from '../support/kubernetes/pods.ts';
 import { assertReport } from '../support/run/assertions.ts';
 import { readSingleBackup } from '../support/backups/stored-backup.ts';
 import { buildLocalVolume, buildNamespace, buildEtcdSecret } from './objects.ts';
-import { CHART, install, waitForJob, readPodLog } from './release.ts';
+import { install, waitForJob, readPodLog } from './release.ts';
+import { CHART } from '../support/kubernetes/chart.ts';
 
 /** Tests an installer that waits, with a PVC that is bound only when a pod needs it. */
 

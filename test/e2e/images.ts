@@ -34,6 +34,7 @@ func main() {
 	<-end
 }
 `;
+import { locate } from '../image/etcdutl.ts';
 /**
  * A substitute for /go-runner of the Kubernetes images, which is in no Go module. It has the same three flags: it runs
  * a program, copies its output into a file, forwards signals, and exits with 1 if the program fails.
@@ -139,7 +140,7 @@ async function collectPrograms(image: string, programs: Record<string, string>):
   const folder = join(CACHE, `programs-${shortName(image)}`);
   await mkdir(folder, { recursive: true });
   for (const [name, path] of Object.entries(programs)) {
-    await copyFile(await located(path), join(folder, name));
+    await copyFile(await locate(path), join(folder, name));
   }
   return folder;
 }
@@ -155,12 +156,6 @@ async function buildProgramImage(
   // With layers, an unchanged image keeps its ID.
   const how = ['--isolation=chroot', '--layers', '--tag', image];
   await runEngine('buildah', ['bud', ...how, folder], STEP_TIMEOUT_MS);
-}
-
-/** The path of a program that was found by its name alone. */
-async function located(program: string): Promise<string> {
-  if (program.includes('/')) return program;
-  return (await runProgram('sh', ['-c', 'command -v "$1"', 'sh', program])).trim();
 }
 
 const shortName = (image: string): string => basename(image).replace(':', '-');

@@ -19,11 +19,11 @@ import {
   KUBEADM_ETCD,
   TAGS,
   typeRestore,
-  until,
   waitForApiServer,
   writePrograms,
 } from './restore-setup.ts';
 import { readRunbook } from './runbook.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 /** The node script on a control-plane node with containerd. The tests build on each other. */
 
@@ -92,7 +92,7 @@ async function openPrompt() {
   const ended = once(child, 'exit');
   let shown = '';
   child.stdout.on('data', (chunk) => (shown += chunk));
-  await until('the prompt', () => shown.includes('Type yes') || child.exitCode !== null);
+  await waitUntil('the prompt', () => shown.includes('Type yes') || child.exitCode !== null);
   assert.match(shown, /Type yes/);
   return { child, ended };
 }
@@ -151,7 +151,7 @@ test('a lost terminal ends a prompt, and leaves no container', async () => {
   const { ended } = await openPrompt();
   await run('kill -KILL $(cat /run/terminal)');
   await ended;
-  await until('the container is removed', async () => (await listLeftovers()) === '', 15_000);
+  await waitUntil('the container is removed', async () => (await listLeftovers()) === '', 15_000);
 });
 
 test('the next start removes the container of a killed script, but not that of a live one', async () => {
@@ -223,7 +223,7 @@ test('after the loss of the PKI and the data, the store and the age key are enou
 test('without past containers the node script finds a renamed image, and the settings that place.sh wrote', async () => {
   await plane.kubectl('-n', 'kube-system', 'delete', 'job', 'run', '--cascade=foreground');
   const containers = `ctr -n k8s.io containers ls -q 'labels."io.kubernetes.container.name"==etcd-upkeep'`;
-  await until('kubelet removes the container', async () => (await run(containers)) === '');
+  await waitUntil('kubelet removes the container', async () => (await run(containers)) === '');
   await run(
     `ctr -n k8s.io images tag ${IMAGE} localhost/renamed:1; ctr -n k8s.io images rm ${IMAGE} ${RELEASED_IMAGE}`,
   );

@@ -1,15 +1,13 @@
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Report } from '../../src/run/report.ts';
 import type { Node } from '../support/kubernetes/node.ts';
-import { REPOSITORY } from '../support/util/repository.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { type HelmVersion, helm } from '../support/tools/tools.ts';
 import { IMAGE } from './images.ts';
+import { CHART } from '../support/kubernetes/chart.ts';
 
 /** Helpers that use helm and kubectl as an operator does. */
 
-export const CHART = join(REPOSITORY, 'chart');
 export const RELEASE = 'etcd-upkeep';
 export const NAMESPACE = 'kube-system';
 
@@ -159,7 +157,7 @@ interface ContainerStatus {
 }
 
 /** What `kubectl describe` shows a person of the Job's pods. */
-export function describePods(node: ClusterAccess, job: string, namespace = NAMESPACE): Promise<string> {
+function describePods(node: ClusterAccess, job: string, namespace = NAMESPACE): Promise<string> {
   const selector = `--selector=batch.kubernetes.io/job-name=${job}`;
   return node.kubectl(`--namespace=${namespace}`, 'describe', 'pods', selector);
 }

@@ -13,8 +13,8 @@ import {
   readRevisions,
   TAGS,
   typeRestore,
-  until,
 } from './restore-setup.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 /** Three control-plane nodes, restored in a terminal as the manual says. Only the first one has the backup. */
 
@@ -98,7 +98,7 @@ test('after a quorum loss under load, no acknowledged write is lost', async (t) 
       acknowledged.push(`write-${index}`);
     }
   })().catch(() => undefined);
-  await until('some writes', () => acknowledged.length > 20);
+  await waitUntil('some writes', () => acknowledged.length > 20);
   await Promise.all([damageEtcd(getHost(1)), damageEtcd(getHost(2))]);
   await writer;
   const report = startClock(t);

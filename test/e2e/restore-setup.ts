@@ -1,6 +1,5 @@
 import { chmod, cp, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import packageJson from '../../package.json' with { type: 'json' };
 import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
 import type { Host } from '../support/kubernetes/network.ts';
@@ -10,6 +9,7 @@ import { openTerminal } from '../support/process/terminal.ts';
 import { age, etcdutl, kubernetes } from '../support/tools/tools.ts';
 import { ETCD, IMAGE } from './images.ts';
 import { readRunbook } from './runbook.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 /** Gives the test machines what an operator's machines have, and reads the state that restore tests check. */
 
@@ -29,7 +29,6 @@ export const SWAP = 'Swap the data';
 export const START = 'Start Kubernetes';
 
 const ROOT_CA = 'kube-root-ca.crt';
-const PATIENCE_MS = 60_000;
 
 /** Fills a directory for the PATH of a machine. */
 export async function writePrograms(folder: string): Promise<void> {
@@ -80,7 +79,7 @@ export async function copyUnpacked(from: Host, to: readonly Host[]): Promise<voi
 
 export function waitForApiServer({ kubectl }: Pick<ControlPlane, 'kubectl'>): Promise<void> {
   const isReady = async () => (await kubectl('get', '--raw', '/readyz').catch(String)) === 'ok';
-  return until('the API server is ready', isReady, 3 * PATIENCE_MS);
+  return waitUntil('the API server is ready', isReady);
 }
 
 export async function writeProgram(path: string, script: string): Promise<void> {
@@ -119,16 +118,4 @@ export async function readRevisions(plane: ControlPlane): Promise<{ resourceVers
 export async function assertControllersWork({ kubectl }: ControlPlane, namespace: string): Promise<void> {
   await kubectl('create', 'namespace', namespace);
   await kubectl('wait', '-n', namespace, '--for=create', `configmap/${ROOT_CA}`, '--timeout=60s');
-}
-
-export async function until(
-  what: string,
-  reached: () => boolean | Promise<boolean>,
-  patienceMs = PATIENCE_MS,
-): Promise<void> {
-  const deadline = Date.now() + patienceMs;
-  while (!(await reached())) {
-    if (Date.now() > deadline) throw new Error(`waited in vain: ${what}`);
-    await sleep(100);
-  }
 }

@@ -27,11 +27,11 @@ import {
   TAGS,
   UNPACK,
   setUnpackVariables,
-  until,
   waitForApiServer,
   writePrograms,
 } from './restore-setup.ts';
 import { type Runbook, readRunbook } from './runbook.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 /** One control-plane node, restored by the runbook's own commands. */
 
@@ -71,7 +71,7 @@ before(async () => {
   await replicas('web', 3);
   const client = await plane.authority.client({ name: 'informer', organization: 'system:masters' });
   informer = stack.use(startInformer(plane.url, { ca: plane.authority.ca, ...client }));
-  await until('the informer has listed', () => informer.names.has('made-later'));
+  await waitUntil('the informer has listed', () => informer.names.has('made-later'));
   old = await readRevisions(plane);
 });
 
@@ -131,11 +131,11 @@ test('after the restore, a request for an old revision is refused as expired', a
 });
 
 test('a connected informer relists after the restore and misses nothing', async () => {
-  await until('it has listed anew', () => informer.expired === 1);
-  await until('it knows what is there', () => informer.names.has('deleted-later'));
+  await waitUntil('it has listed anew', () => informer.expired === 1);
+  await waitUntil('it knows what is there', () => informer.names.has('deleted-later'));
   assert.ok(!informer.names.has('made-later'));
   await createConfigMap(plane, 'made-after');
-  await until('it is told', () => informer.names.has('made-after'));
+  await waitUntil('it is told', () => informer.names.has('made-after'));
 });
 
 test('controllers, the scheduler and a kubelet that was not restarted resume after the restore', async () => {
@@ -163,7 +163,7 @@ test('the runbook rolls back to the previous data, and revisions still only incr
   await swap(t);
   assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
   assert.ok((await readRevisions(plane)).etcd > now.etcd);
-  await until('the informer was told', () => informer.expired === 2 && informer.names.has('made-later'));
+  await waitUntil('the informer was told', () => informer.expired === 2 && informer.names.has('made-later'));
   await replicas('web', 3);
 });
 

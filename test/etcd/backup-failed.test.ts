@@ -10,8 +10,7 @@ import { startTcpProxiedCluster, type TcpProxiedCluster } from '../support/proxi
 import type { TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
 import { waitUntil } from '../support/util/wait.ts';
-
-const MIB = 2 ** 20;
+import { MIB } from '../support/util/units.ts';
 
 describe('a backup that fails leaves nothing in the store and changes nothing', () => {
   let proxied: TcpProxiedCluster;

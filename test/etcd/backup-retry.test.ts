@@ -10,8 +10,8 @@ import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
+import { MIB } from '../support/util/units.ts';
 
-const MIB = 2 ** 20;
 const QUICK = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false', ETCDCTL_COMMAND_TIMEOUT: '6s' };
 
 /** A cluster of that many members, each behind a proxy, with 8 MiB of data. */

@@ -19,10 +19,9 @@ import {
 import { startTcpProxiedCluster, type TcpProxiedCluster } from '../support/proxies/tcp-proxied-cluster.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
 import { etcdutl } from '../support/tools/tools.ts';
-
-const MIB = 2 ** 20;
-const LOCK_KEY = 'etcd-upkeep/lock';
-const BACKUP_ONLY = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
+import { MIB } from '../support/util/units.ts';
+import { LOCK_KEY } from '../support/run/lock.ts';
+import { BACKUP_ONLY } from '../support/run/settings.ts';
 
 describe('a backup', () => {
   let proxied: TcpProxiedCluster;

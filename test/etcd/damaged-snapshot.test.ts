@@ -16,11 +16,11 @@ import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { encodeFrames } from '../support/etcd/snapshot-frames.ts';
 import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
+import { BACKUP_ONLY } from '../support/run/settings.ts';
 
 /** The chunk size that etcd uses. */
 const PIECE_BYTES = 32_768;
 const SNAPSHOT = 'Maintenance/Snapshot';
-const BACKUP_ONLY = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
 const VALUE = 'the value that is the same everywhere';
 const ROTTEN = 'the value that is the s_me everywhere';
 

@@ -10,7 +10,7 @@ import { runJob, startJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
 import { getMember } from '../support/run/report.ts';
 import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
-import { awaitOrTimeOut } from '../support/util/timeout.ts';
+import { awaitOrTimeOut } from '../support/util/wait.ts';
 
 /** The members by their role at this moment. */
 async function rolesIn({ cluster }: ProxiedCluster): Promise<{ leader: Member; followers: Member[] }> {

@@ -14,8 +14,8 @@ import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
 import { listFiles, readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
+import { MIB } from '../support/util/units.ts';
 
-const MIB = 2 ** 20;
 const KEYS = 200;
 const MARK = 'nobody-should-read-this';
 

@@ -12,7 +12,7 @@ import { runJob, startJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
 import { getMember } from '../support/run/report.ts';
 import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
-import { awaitOrTimeOut } from '../support/util/timeout.ts';
+import { awaitOrTimeOut } from '../support/util/wait.ts';
 
 const SIZE = 3;
 const WAYS: readonly LostResponse[] = ['cut', 'cancel', 'goaway'];

@@ -9,8 +9,8 @@ import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { encodeFrames, type SnapshotMessage } from '../support/etcd/snapshot-frames.ts';
 import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
+import { MIB } from '../support/util/units.ts';
 
-const MIB = 2 ** 20;
 /** The memory that a run of a small cluster needs, plus a margin. Unbounded responses would take gigabytes. */
 const MAX_RSS = 220 * MIB;
 const SNAPSHOT = 'Maintenance/Snapshot';

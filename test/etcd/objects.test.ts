@@ -9,8 +9,7 @@ import { deleteAll } from '../support/etcd/fill.ts';
 import { assertRunEnded } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
-
-const BACKUP_ONLY = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
+import { BACKUP_ONLY } from '../support/run/settings.ts';
 
 /** Without the structure check, objects are counted by requests to etcd. */
 const BY_ASKING = { BACKUP_CHECK_STRUCTURE: 'false' };

@@ -6,10 +6,9 @@ import { startCluster } from '../support/etcd/cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { MIB } from '../support/util/units.ts';
+import { MIB, HOUR_MS } from '../support/util/units.ts';
 
 const PAIRS = 50_000;
-const HOUR_MS = 3_600_000;
 
 /** Creates files that are named like backups and manifests, but are neither. */
 function plant(folder: string): void {

@@ -12,7 +12,6 @@ import {
   listBackups,
   CLUSTER_NAME,
   copyBackdated,
-  DAY_MS,
   runWithStore,
   createDatedStore,
 } from '../support/backups/dated-store.ts';
@@ -20,6 +19,7 @@ import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { shiftClock } from '../support/process/fake-clock.ts';
+import { DAY_MS } from '../support/util/units.ts';
 
 describe('retention', () => {
   let cluster: Cluster;

@@ -5,7 +5,6 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { LOW_THRESHOLDS } from '../support/run/failing-backup.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { mountTmpfs } from '../support/stores/mount-tmpfs.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
@@ -15,8 +14,9 @@ import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
+import { LOW_THRESHOLDS } from '../support/run/settings.ts';
+import { MIB } from '../support/util/units.ts';
 
-const MIB = 2 ** 20;
 /** Sizes in messages have one decimal. */
 const ROUNDING = 0.05 * MIB;
 

@@ -5,7 +5,6 @@ import { startCluster } from '../support/etcd/cluster.ts';
 import type { EtcdAuth } from '../support/etcd/etcdctl.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { listContainers, renderPods } from '../support/kubernetes/chart.ts';
-import { startComponent } from '../support/kubernetes/component.ts';
 import { assertCommandEnded, runCommand } from '../support/process/run-command.ts';
 import { startJob } from '../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
@@ -14,6 +13,7 @@ import { type EtcdVersion, etcdBinary, etcdctl, etcdutl } from '../support/tools
 import { freePort } from '../support/util/free-port.ts';
 import { request } from '../support/util/http-request.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { startComponent } from '../support/process/component.ts';
 
 /** Runs the commands of the drill's pod as processes, with the etcd version of the chart's default image. */
 

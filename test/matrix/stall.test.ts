@@ -11,8 +11,7 @@ import { encodeFrames } from '../support/etcd/snapshot-frames.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
-
-const MIB = 2 ** 20;
+import { MIB } from '../support/util/units.ts';
 
 // Both wait for minutes and need no CPU meanwhile.
 describe('a snapshot that stalls', { concurrency: 2 }, () => {

@@ -80,8 +80,8 @@ async function recordOutcome(
   const { code, signal, seconds } = run.result;
   const incident = run.settings.incident ? ` (${run.settings.incident})` : '';
   const what = `${seed}/${number}${incident} ended with ${code ?? signal} after ${seconds.toFixed(1)} s`;
-  const injected = run.injected.map(({ description: told, begun, hit, error }) =>
-    [told, ...(begun ? [] : ['did not come']), ...(begun && !hit ? ['missed'] : []), error ?? []]
+  const injected = run.injected.map(({ description, begun, hit, error }) =>
+    [description, ...(begun ? [] : ['did not come']), ...(begun && !hit ? ['missed'] : []), error ?? []]
       .flat()
       .join(': '),
   );

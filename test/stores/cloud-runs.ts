@@ -3,13 +3,14 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { type CloudServer, type EtcdAndCloud, startEtcdAndCloud } from '../support/stores/etcd-and-cloud.ts';
-import { BACKUP_ONLY, waitFor } from '../support/stores/etcd-and-s3.ts';
 import type { FaultRule } from '../support/proxies/fault-proxy.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { restoreBackup } from '../support/backups/stored-backup.ts';
+import { waitUntil } from '../support/util/wait.ts';
+import { BACKUP_ONLY } from '../support/run/settings.ts';
 
 const REGISTRY = '/registry/';
 
@@ -88,7 +89,7 @@ export function testCloudRuns<Request extends { count: number }>(
         runs.isPart(request) && request.count === 1 ? { kind: 'hang' } : undefined,
       );
       await using job = await startJob(both.env({ ...BACKUP_ONLY, BACKUP_COMPRESSION: 'none' }));
-      await waitFor(() => server.proxy.requests.filter(runs.isPart).length > 1);
+      await waitUntil('a part is sent', () => server.proxy.requests.filter(runs.isPart).length > 1);
       job.kill('SIGTERM');
       assertRunEnded(await job.finished, 143, 'aborted');
       assert.deepEqual(await server.names(), []);

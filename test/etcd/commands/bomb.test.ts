@@ -8,8 +8,8 @@ import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { assertCommandRefused, runJson } from '../../support/process/run-command.ts';
 import { deriveNameFields, buildManifest } from '../../support/backups/sample-manifest.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { MIB } from '../../support/util/units.ts';
 
-const MIB = 2 ** 20;
 const NAME = '20261101T000000Z-1.db.zst';
 
 test('a decompression bomb of a few KiB neither fills the disk nor leaves a file', async () => {

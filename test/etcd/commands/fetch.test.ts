@@ -19,8 +19,7 @@ import { plainEnv, runProgram } from '../../support/process/run-program.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import { waitForTemporaryFile } from '../../support/stores/temporary-file.ts';
 import { etcdutl } from '../../support/tools/tools.ts';
-
-const MIB = 2 ** 20;
+import { MIB } from '../../support/util/units.ts';
 
 let backedUp: BackedUpCluster;
 let name: string;

@@ -4,15 +4,10 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { openPage, type Page } from '../../support/tools/chromium.ts';
-import {
-  DAY_MS,
-  fakeHundredNights,
-  fakeManifest,
-  MIB,
-  putFakeBackups,
-} from '../../support/backups/fake-manifests.ts';
+import { fakeHundredNights, fakeManifest, putFakeBackups } from '../../support/backups/fake-manifests.ts';
 import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
+import { DAY_MS, MIB } from '../../support/util/units.ts';
 
 const SCHEMES = ['light', 'dark'] as const;
 type Scheme = (typeof SCHEMES)[number];

@@ -4,13 +4,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import {
-  DAY_MS,
-  fakeHundredNights,
-  fakeManifest,
-  MIB,
-  putFakeBackups,
-} from '../../support/backups/fake-manifests.ts';
+import { fakeHundredNights, fakeManifest, putFakeBackups } from '../../support/backups/fake-manifests.ts';
 import { runOnTerminal } from '../../support/process/on-terminal.ts';
 import {
   assertCommandEnded,
@@ -20,6 +14,7 @@ import {
 } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import { buildUsage } from '../../support/bolt/usage.ts';
+import { DAY_MS, MIB } from '../../support/util/units.ts';
 
 describe('history of real runs', () => {
   let backedUp: BackedUpCluster;

@@ -9,8 +9,8 @@ import { viewBytes } from '../../../src/util/streams.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
 import { deleteAll, fill } from '../../support/etcd/fill.ts';
+import { MIB } from '../../support/util/units.ts';
 
-const MIB = 2 ** 20;
 const TRAILER_BYTES = 32;
 
 /** Takes a snapshot, and compares all reports of its size. */

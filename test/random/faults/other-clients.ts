@@ -28,7 +28,7 @@ export async function changeAsOtherClient(
   }
 }
 
-export async function compactAsOther(testbed: Testbed, random: Random, window: number): Promise<void> {
+async function compactAsOther(testbed: Testbed, random: Random, window: number): Promise<void> {
   const member = random.pick(listRunningMembers(testbed));
   const revision = (await member.status()).revision - window;
   if (revision <= 0) return;

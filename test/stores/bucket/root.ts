@@ -8,7 +8,8 @@ import { createS3Client } from '../../../src/storage/s3/client.ts';
 import { openS3Store } from '../../../src/storage/s3/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
-import { acceptAnyName, HOUR_MS, listNames, type Root } from '../conformance/root.ts';
+import { acceptAnyName, listNames, type Root } from '../conformance/root.ts';
+import { HOUR_MS } from '../../support/util/units.ts';
 
 type Bucket = Exclude<StoreConfig, { kind: 'file' }>;
 

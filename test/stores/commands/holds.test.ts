@@ -4,12 +4,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
 import { parseBackupName, toReleaseName } from '../../../src/backup/catalog.ts';
-import {
-  DAY_MS,
-  fakeManifest,
-  type ManifestChanges,
-  putFakeBackups,
-} from '../../support/backups/fake-manifests.ts';
+import { fakeManifest, type ManifestChanges, putFakeBackups } from '../../support/backups/fake-manifests.ts';
 import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { runOnTerminal } from '../../support/process/on-terminal.ts';
 import {
@@ -21,6 +16,7 @@ import {
 import { type S3Server, startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { listFiles } from '../../support/backups/stored-backup.ts';
+import { DAY_MS } from '../../support/util/units.ts';
 
 const HOLD = 'before 1.37';
 const NOW = Date.now();

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { viewBytes, copyBytes } from '../../../src/util/streams.ts';
-import { collect, MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { collect, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import { type Fixture, write } from './root.ts';
+import { MIB } from '../../support/util/units.ts';
 
 export function testWrites(given: Fixture): void {
   describe('a file', () => {

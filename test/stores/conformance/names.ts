@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { Store } from '../../../src/storage/store.ts';
 import { collect, NAME, isStoreError } from '../../support/stores/file-store.ts';
-import { acceptAnyName, type Fixture, HOUR_MS, listNames, type Root } from './root.ts';
+import { acceptAnyName, type Fixture, listNames, type Root } from './root.ts';
+import { HOUR_MS } from '../../support/util/units.ts';
 
 const NO_NAMES = ['', '.', '..', '../outside', '/etc/passwd', 'a/b', 'nul\0'];
 

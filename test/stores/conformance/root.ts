@@ -22,7 +22,6 @@ export interface Root extends AsyncDisposable {
 /** What the test at hand has: a root that holds nothing, and a store in it that is prepared. */
 export type Fixture = () => { root: Root; store: Store };
 
-export const HOUR_MS = 60 * 60 * 1000;
 export const acceptAnyName = (): boolean => true;
 
 /** Writes and publishes a file. */

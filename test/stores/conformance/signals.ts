@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
 import type { Store } from '../../../src/storage/store.ts';
-import { collect, MIB, NAME } from '../../support/stores/file-store.ts';
+import { collect, NAME } from '../../support/stores/file-store.ts';
 import { acceptAnyName, type Fixture, listNames, write } from './root.ts';
+import { MIB } from '../../support/util/units.ts';
 
 /** Everything that a store can be asked for. */
 const CALLS: [name: string, call: (store: Store) => Promise<unknown>][] = [

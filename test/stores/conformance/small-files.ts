@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { MIB, isStoreError } from '../../support/stores/file-store.ts';
+import { isStoreError } from '../../support/stores/file-store.ts';
 import { type Fixture, write } from './root.ts';
+import { MIB } from '../../support/util/units.ts';
 
 export function testSmallFiles(given: Fixture): void {
   describe('a text file', () => {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import type { Report } from '../../../src/run/report.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
-import { assertNoSecret, BACKUP_ONLY } from '../../support/stores/etcd-and-s3.ts';
+import { assertNoSecret } from '../../support/stores/etcd-and-s3.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { toCopyEnv } from '../../support/stores/copy-variables.ts';
 import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
@@ -17,6 +17,7 @@ import { buildAwsEnv, type S3Server, startS3 } from '../../support/stores/s3-ser
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import { waitUntil } from '../../support/util/wait.ts';
 import { listFiles } from '../../support/backups/stored-backup.ts';
+import { BACKUP_ONLY } from '../../support/run/settings.ts';
 
 /** Runs the job with a folder as its store and a bucket for the copies. */
 describe('a run with a second store', () => {

@@ -1,9 +1,10 @@
 import { chmod, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { openFileStore, MIB } from '../../support/stores/file-store.ts';
+import { openFileStore } from '../../support/stores/file-store.ts';
 import { runAsNonRoot, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { testConformance, type Root } from '../conformance.ts';
+import { MIB } from '../../support/util/units.ts';
 
 testConformance('a folder', startRoot);
 

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { isBackupFailure, openFileStore, MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { isBackupFailure, openFileStore, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import { type Mount, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { assertNoOpenFiles, createStore } from '../../support/stores/scratch-store.ts';
+import { MIB } from '../../support/util/units.ts';
 
 /** Uses up the disk's bytes. */
 async function fill(disk: Mount): Promise<void> {

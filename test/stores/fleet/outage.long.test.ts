@@ -2,10 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
 import type { FleetReport } from '../../../src/fleet/report.ts';
-import { HOUR_MS, fakeClusterHistory, toStoreFiles } from '../../support/fleet/clusters.ts';
+import { fakeClusterHistory, toStoreFiles } from '../../support/fleet/clusters.ts';
 import { runJson } from '../../support/process/run-command.ts';
 import { startS3Proxy } from '../../support/proxies/s3-proxy.ts';
 import { BUCKET, startS3 } from '../../support/stores/s3-server.ts';
+import { HOUR_MS } from '../../support/util/units.ts';
 
 test('if the store fails during a check, fleet shows what it has read, and does not try every other cluster', async () => {
   await using server = await startS3();

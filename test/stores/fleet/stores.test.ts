@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
 import { mapConcurrently } from '../../../src/util/async.ts';
-import { HOUR_MS, fakeClusterHistory, toStoreFiles } from '../../support/fleet/clusters.ts';
+import { fakeClusterHistory, toStoreFiles } from '../../support/fleet/clusters.ts';
 import { MAX_AGE, runFleet } from '../../support/fleet/command.ts';
 import { runInProcess } from '../../support/process/in-process-command.ts';
 import { runOnTerminal } from '../../support/process/on-terminal.ts';
@@ -13,6 +13,7 @@ import { CONTAINER, startAzure } from '../../support/stores/azure-server.ts';
 import { toCopyEnv } from '../../support/stores/copy-variables.ts';
 import { startGcs } from '../../support/stores/gcs-server.ts';
 import { ACCESS_KEY, BUCKET, type S3Server, startS3 } from '../../support/stores/s3-server.ts';
+import { HOUR_MS } from '../../support/util/units.ts';
 
 const FILES: [path: string, content: string][] = [
   ...toStoreFiles(fakeClusterHistory('prod', { newest: Date.now() - HOUR_MS, count: 2 })),

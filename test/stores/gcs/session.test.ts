@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import type { PendingFile } from '../../../src/storage/store.ts';
-import { MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { NAME, isStoreError } from '../../support/stores/file-store.ts';
 import { openGcs } from './setup.ts';
 import { type PartHandler, type SessionServer, startSessionServer } from './session-server.ts';
+import { MIB } from '../../support/util/units.ts';
 
 const PATH = `etcd/prod/${NAME}`;
 const KEPT = 3 * 2 ** 18;

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { LOW_THRESHOLDS } from '../../support/stores/etcd-and-s3.ts';
 import { connectEtcd } from '../../support/etcd/client.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { findTypeConflicts } from '../../support/run/field-types.ts';
@@ -9,6 +8,7 @@ import { assertRunEnded } from '../../support/run/assertions.ts';
 import { type JobResult, runJob } from '../../support/process/run-job.ts';
 import { type S3Server, startS3 } from '../../support/stores/s3-server.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
+import { LOW_THRESHOLDS } from '../../support/run/settings.ts';
 
 /** A cluster with many resources and namespaces. Two resources have the name of one of Kubernetes' own. */
 const KEYS = [

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BACKUP_ONLY, startEtcdAndS3, waitFor } from '../../support/stores/etcd-and-s3.ts';
+import { startEtcdAndS3 } from '../../support/stores/etcd-and-s3.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { buildAwsEnv } from '../../support/stores/s3-server.ts';
+import { waitUntil } from '../../support/util/wait.ts';
+import { BACKUP_ONLY } from '../../support/run/settings.ts';
 
 // Each has a cluster and a server of its own: most of the time they wait for retries and limits.
 describe('a backup to S3', { concurrency: 3 }, () => {
@@ -28,7 +30,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
     }
     const hung = both.proxy.requests.length;
     await using job = await startJob(env);
-    await waitFor(() =>
+    await waitUntil('a part is sent', () =>
       both.proxy.requests.slice(hung).some(({ operation }) => operation === 'DeleteObject'),
     );
     const asked = Date.now();
@@ -44,7 +46,7 @@ describe('a backup to S3', { concurrency: 3 }, () => {
     await using job = await startJob(
       both.env({ ...BACKUP_ONLY, BACKUP_COMPRESSION: 'none', LOCK_TTL: '2s' }),
     );
-    await waitFor(() => both.proxy.requests.some(({ part }) => part === 3));
+    await waitUntil('a part is sent', () => both.proxy.requests.some(({ part }) => part === 3));
     job.kill('SIGKILL');
     await job.finished;
     assert.equal((await both.server.uploads()).length, 1);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { BACKUP_ONLY } from '../../support/stores/etcd-and-s3.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { type S3Server, startS3 } from '../../support/stores/s3-server.ts';
+import { BACKUP_ONLY } from '../../support/run/settings.ts';
 
 describe('a bucket that keeps its objects longer than the rules', () => {
   let cluster: Cluster;

@@ -5,14 +5,7 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { parseManifest } from '../../../src/backup/manifest.ts';
 import { assertUntouched, captureState } from '../../support/etcd/cluster-state.ts';
-import {
-  assertNoSecret,
-  BACKUP_ONLY,
-  LOW_THRESHOLDS,
-  type EtcdAndS3,
-  startEtcdAndS3,
-  waitFor,
-} from '../../support/stores/etcd-and-s3.ts';
+import { assertNoSecret, type EtcdAndS3, startEtcdAndS3 } from '../../support/stores/etcd-and-s3.ts';
 import type { Cluster } from '../../support/etcd/cluster.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
 import { readKeys } from '../../support/etcd/read-keys.ts';
@@ -23,9 +16,11 @@ import { type S3Server, startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { restoreBackup } from '../../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../../support/proxies/tcp-proxy.ts';
+import { waitUntil } from '../../support/util/wait.ts';
+import { BACKUP_ONLY, LOW_THRESHOLDS } from '../../support/run/settings.ts';
+import { MIB } from '../../support/util/units.ts';
 
 const REGISTRY = '/registry/';
-const MIB = 2 ** 20;
 
 describe('a backup to S3', () => {
   let both: EtcdAndS3;
@@ -102,7 +97,7 @@ describe('a backup to S3', () => {
     const traces = await captureState(cluster);
     proxy.fail(({ part }) => (part === 3 ? { kind: 'hang' } : undefined));
     await using job = await startJob(env({ ...LOW_THRESHOLDS, BACKUP_COMPRESSION: 'none' }));
-    await waitFor(() => proxy.requests.some(({ part }) => part === 3));
+    await waitUntil('the third part is sent', () => proxy.requests.some(({ part }) => part === 3));
     job.kill('SIGTERM');
     assertRunEnded(await job.finished, 143, 'aborted');
     assert.deepEqual(await server.keys(), []);

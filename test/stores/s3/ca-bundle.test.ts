@@ -7,8 +7,9 @@ import { openS3Store } from '../../../src/storage/s3/store.ts';
 import { createCaFiles } from '../../support/tls/ca-files.ts';
 import { NAME, neverAbort } from '../../support/stores/file-store.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
-import { buildAwsEnv, startS3, withEnv } from '../../support/stores/s3-server.ts';
+import { buildAwsEnv, startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { withEnv } from '../../support/process/env.ts';
 
 const folder = await scratchFolder('ca-bundle');
 const files = await createCaFiles(folder.path);

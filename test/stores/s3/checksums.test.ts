@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, beforeEach, describe, test } from 'node:test';
-import { collect, MIB } from '../../support/stores/file-store.ts';
+import { collect } from '../../support/stores/file-store.ts';
 import type { FaultRule } from '../../support/proxies/s3-proxy.ts';
-import { withEnv } from '../../support/stores/s3-server.ts';
 import { type S3Fixture, startS3Fixture } from './setup.ts';
+import { withEnv } from '../../support/process/env.ts';
+import { MIB } from '../../support/util/units.ts';
 
 /** S3 refuses it for every bucket with object lock. The servers that tests can run do not insist on it. */
 const insistOnChecksum: FaultRule = ({ operation, headers }) => {

@@ -3,10 +3,11 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
 import { parseS3Store } from '../../../src/config/stores/s3-store.ts';
 import { listClusters } from '../../../src/storage/open.ts';
-import { collect, MIB, NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
+import { collect, NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import type { Fault } from '../../support/proxies/s3-proxy.ts';
 import { BUCKET } from '../../support/stores/s3-server.ts';
 import { KEY, listOperations, type S3Fixture, startS3Fixture } from './setup.ts';
+import { MIB } from '../../support/util/units.ts';
 
 /** What a console, a portal or a proxy says to everything. */
 const PAGES: Record<string, Extract<Fault, { kind: 'page' }>> = {

@@ -7,9 +7,10 @@ import type { StoreErrorCode } from '../../../src/storage/store.ts';
 import { NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import { type CertificateOptions, createAuthority } from '../../support/tls/pki.ts';
 import type { Fault } from '../../support/proxies/s3-proxy.ts';
-import { startS3, withEnv } from '../../support/stores/s3-server.ts';
+import { startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { type S3Fixture, startS3Fixture } from './setup.ts';
+import { withEnv } from '../../support/process/env.ts';
 
 /** A store as a command opens it: by what the environment says. */
 function open(): Store {

@@ -15,8 +15,9 @@ import {
   respondEndlessly,
 } from '../../support/proxies/http-proxy.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
-import { buildAwsEnv, type S3Server, startS3, withEnv } from '../../support/stores/s3-server.ts';
+import { buildAwsEnv, type S3Server, startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { withEnv } from '../../support/process/env.ts';
 
 const folder = await scratchFolder('proxy');
 const authority = await createAuthority(folder.path);

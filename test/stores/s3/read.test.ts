@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
-import { collect, MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { collect, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import type { Fault, S3Request } from '../../support/proxies/s3-proxy.ts';
 import { type S3Fixture, startS3Fixture } from './setup.ts';
+import { MIB } from '../../support/util/units.ts';
 
 const chunked = ({ operation }: S3Request): Fault | undefined =>
   operation === 'GetObject' ? { kind: 'change', headers: { 'content-length': undefined } } : undefined;

@@ -9,9 +9,10 @@ import type { StoreErrorCode } from '../../../src/storage/store.ts';
 import { NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
-import { ACCESS_KEY, buildAwsEnv, SECRET_KEY, startS3, withEnv } from '../../support/stores/s3-server.ts';
+import { ACCESS_KEY, buildAwsEnv, SECRET_KEY, startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { type S3Fixture, startS3Fixture } from './setup.ts';
+import { withEnv } from '../../support/process/env.ts';
 
 const open = (url = 's3://backups/etcd?forcePathStyle=true') =>
   openS3Store({ config: parseS3Store(url), cluster: 'prod', signal: neverAbort() });

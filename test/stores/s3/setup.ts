@@ -3,7 +3,8 @@ import { openS3Store } from '../../../src/storage/s3/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { NAME, neverAbort } from '../../support/stores/file-store.ts';
 import { type S3Proxy, startS3Proxy } from '../../support/proxies/s3-proxy.ts';
-import { type S3Options, type S3Server, startS3, withEnv } from '../../support/stores/s3-server.ts';
+import { type S3Options, type S3Server, startS3 } from '../../support/stores/s3-server.ts';
+import { withEnv } from '../../support/process/env.ts';
 
 export const KEY = `etcd/prod/${NAME}`;
 

@@ -3,9 +3,10 @@ import { randomBytes } from 'node:crypto';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HeadObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
-import { waitFor } from '../../support/stores/etcd-and-s3.ts';
-import { collect, MIB, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { collect, NAME, isStoreError } from '../../support/stores/file-store.ts';
 import { KEY, listOperations, type S3Fixture, startS3Fixture } from './setup.ts';
+import { waitUntil } from '../../support/util/wait.ts';
+import { MIB } from '../../support/util/units.ts';
 
 describe('an upload', () => {
   let place: S3Fixture;
@@ -229,7 +230,9 @@ describe('an upload', () => {
     );
     await assert.rejects(pending.flush(), { name: 'AbortError' });
     const discarded = pending.discard();
-    await waitFor(() => proxy.forwarded.some(({ operation }) => operation === 'PutObject'));
+    await waitUntil('the object is sent', () =>
+      proxy.forwarded.some(({ operation }) => operation === 'PutObject'),
+    );
     await Promise.all([discarded, sleep(200)]); // for the server to store it
     assert.deepEqual(await server.keys(), []);
   });

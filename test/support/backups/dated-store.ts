@@ -7,12 +7,11 @@ import { type JobResult, runJob } from '../process/run-job.ts';
 import { getReport } from '../run/report.ts';
 import { type Scratch, scratchFolder } from '../util/scratch-folder.ts';
 import { listFiles } from './stored-backup.ts';
+import { DAY_MS } from '../util/units.ts';
+import { BACKUP_ONLY } from '../run/settings.ts';
 
-export const DAY_MS = 24 * 60 * 60 * 1000;
 /** The name of the cluster, which is also its directory in each store. */
 export const CLUSTER_NAME = 'prod';
-
-const BACKUP_ONLY = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
 
 /** Runs the job with that store. By default it only makes a backup and deletes old ones. */
 export function runWithStore(

@@ -5,9 +5,8 @@ import { formatManifest, type Manifest } from '../../../src/backup/manifest.ts';
 import type { Usage } from '../../../src/bolt/usage/usage.ts';
 import { buildManifest } from './sample-manifest.ts';
 import { buildUsage } from '../bolt/usage.ts';
+import { MIB, DAY_MS } from '../util/units.ts';
 
-export const DAY_MS = 24 * 60 * 60 * 1000;
-export const MIB = 2 ** 20;
 const STORED = 5;
 
 /** Overrides for the manifest of one night. `at` is in milliseconds since 1970. */

@@ -5,7 +5,6 @@ const ELEMENT_BYTES = 16;
 const BUCKET_HEADER_BYTES = 16;
 export const BRANCH = 1;
 export const LEAF = 2;
-export const FREELIST = 16;
 const NO_FREELIST = 0xffff_ffff_ffff_ffffn;
 
 /** The offsets of the fields in a page header. */
@@ -126,5 +125,5 @@ export function findElement(tree: Tree, bucket: string, key: string): { page: Pa
   throw new Error(`no key ${key} in the bucket ${bucket}`);
 }
 
-export const readKey = ({ file }: Tree, { keyAt, keyLength }: Element): string =>
+const readKey = ({ file }: Tree, { keyAt, keyLength }: Element): string =>
   file.toString('latin1', keyAt, keyAt + keyLength);

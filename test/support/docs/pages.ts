@@ -1,9 +1,9 @@
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
+import { REPOSITORY } from '../util/repository.ts';
 
 /** Reads the documents as GitHub renders them: the anchors of their headings, and the targets of their links. */
 
-export const REPOSITORY = join(import.meta.dirname, '../../..');
 const REPOSITORY_URL = 'https://github.com/etcd-upkeep/etcd-upkeep';
 /** Pages that GitHub generates, and the identity of the workflow that signs releases. */
 const GITHUB_PAGES = ['/issues/new/choose', '/security/advisories/new', '/.github/workflows/release.yaml'];

@@ -1,16 +1,10 @@
 import { join } from 'node:path';
 import { toManifestName } from '../../../src/backup/catalog.ts';
 import { formatManifest, type Manifest } from '../../../src/backup/manifest.ts';
-import {
-  DAY_MS,
-  fakeManifest,
-  type ManifestChanges,
-  MIB,
-  putFakeBackups,
-} from '../backups/fake-manifests.ts';
+import { fakeManifest, type ManifestChanges, putFakeBackups } from '../backups/fake-manifests.ts';
+import { DAY_MS, MIB, HOUR_MS } from '../util/units.ts';
 
-export const HOUR_MS = DAY_MS / 24;
-export const QUOTA = 1024 * MIB;
+const QUOTA = 1024 * MIB;
 
 export interface ClusterHistory {
   /** The time of the newest backup, in milliseconds since 1970. */

@@ -7,9 +7,9 @@ import { type Authority, createAuthority } from '../tls/pki.ts';
 import { plainEnv, runProgram, RELAXED_GC } from '../process/run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { type KubernetesVersion, kubernetes } from '../tools/tools.ts';
-import { startComponent } from './component.ts';
 import { buildApiServerFlags } from './flags.ts';
 import { writeKubeconfig } from './kubeconfig.ts';
+import { startComponent } from '../process/component.ts';
 
 export interface ApiServerOptions {
   /** The etcd that stores its objects. It must outlive the API server. */

@@ -1,8 +1,8 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../process/run-program.ts';
-import { startComponent } from './component.ts';
 import type { Machine } from './machine.ts';
+import { startComponent } from '../process/component.ts';
 
 /** The default socket path of containerd. Each machine has its own /run. */
 const SOCKET = '/run/containerd/containerd.sock';

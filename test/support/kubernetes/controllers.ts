@@ -1,8 +1,8 @@
 import { freePort } from '../util/free-port.ts';
 import { kubernetes } from '../tools/tools.ts';
 import type { ApiServer } from './apiserver.ts';
-import { startComponent } from './component.ts';
 import { buildControllerManagerFlags } from './flags.ts';
+import { startComponent } from '../process/component.ts';
 
 /** Starts kube-controller-manager and kube-scheduler without waiting for them. Tests wait for their effects. */
 export async function startControllers(api: ApiServer): Promise<AsyncDisposable> {

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { freePort } from '../util/free-port.ts';
 import { kubernetes } from '../tools/tools.ts';
 import type { ApiServer } from './apiserver.ts';
-import { type Component, startComponent } from './component.ts';
 import type { Machine } from './machine.ts';
+import { type Component, startComponent } from '../process/component.ts';
 
 export interface KubeletOptions {
   name: string;

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdir } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { plainEnv } from '../process/run-program.ts';
-import type { Command } from './component.ts';
+import { type Command } from '../process/component.ts';
 
 export interface MachineOptions {
   /** An empty directory that receives what programs write over the machine's own files. */

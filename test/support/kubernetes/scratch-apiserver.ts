@@ -9,7 +9,7 @@ import { runJob } from '../process/run-job.ts';
 import { plainEnv, runProgram, RELAXED_GC } from '../process/run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { type KubernetesVersion, kubernetes } from '../tools/tools.ts';
-import { type Command, type Component, startComponent } from './component.ts';
+import { type Command, type Component, startComponent } from '../process/component.ts';
 
 export interface ScratchApiServerOptions {
   /** A restored etcd; it must outlive the API server. */

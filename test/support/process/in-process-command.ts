@@ -1,6 +1,6 @@
 import packageJson from '../../../package.json' with { type: 'json' };
 import { main } from '../../../src/cli.ts';
-import { withEnv } from '../stores/s3-server.ts';
+import { withEnv } from './env.ts';
 
 export interface CommandResult {
   code: number | null;

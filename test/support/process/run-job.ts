@@ -48,6 +48,9 @@ export interface Job extends AsyncDisposable {
   readonly finished: Promise<JobResult>;
 }
 
+/** Makes a Node process reuse compiled code. */
+export const COMPILE_CACHE = { NODE_COMPILE_CACHE: join(REPOSITORY, '.cache/compile') };
+
 const MAX_RUN_MS = 120_000;
 const LINE_TIMEOUT_MS = 30_000;
 const POLL_MS = 20;
@@ -66,9 +69,7 @@ export async function startJob(env: Record<string, string>, options: JobOptions 
   const scratch = await scratchFolder('job');
   const terminationLog = env.TERMINATION_LOG ?? join(scratch.path, 'termination-log');
   // The image uses a compile cache too.
-  const compileCache = script === getJobScript() && {
-    NODE_COMPILE_CACHE: join(REPOSITORY, '.cache/compile'),
-  };
+  const compileCache = script === getJobScript() && COMPILE_CACHE;
   const began = performance.now();
   const child = spawn(process.execPath, [...nodeArgs, script, ...args], {
     cwd: REPOSITORY,

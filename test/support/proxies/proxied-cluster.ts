@@ -3,7 +3,7 @@ import { type CallHook, type CallProxy, startCallProxy } from './call-proxy.ts';
 import type { ClusterOptions } from '../etcd/cluster-layout.ts';
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
 import { type Scratch, scratchFolder } from '../util/scratch-folder.ts';
-import { awaitOrTimeOut } from '../util/timeout.ts';
+import { awaitOrTimeOut } from '../util/wait.ts';
 
 type MemberHook = (memberName: string, ...call: Parameters<CallHook>) => ReturnType<CallHook>;
 

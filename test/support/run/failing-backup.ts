@@ -5,14 +5,7 @@ import { assertRunEnded, assertSteps } from './assertions.ts';
 import { type Job, type JobResult, type LogLine, startJob } from '../process/run-job.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { listFiles } from '../backups/stored-backup.ts';
-
-/** Settings with which a run that continues after a failed backup compacts and defragments, so that a test sees it. */
-export const LOW_THRESHOLDS = {
-  COMPACTION_RETENTION: '1',
-  DEFRAG_WAIT: '0s',
-  DEFRAG_MIN_DB_SIZE: '1Mi',
-  DEFRAG_MIN_FRAGMENTATION: '0.05',
-};
+import { LOW_THRESHOLDS } from './settings.ts';
 
 export interface FailedBackup {
   result: JobResult;

@@ -13,6 +13,7 @@ import { scratchFolder } from '../util/scratch-folder.ts';
 import { waitForStableSize } from '../etcd/stable-size.ts';
 import { listFiles, readSingleBackup, restoreBackup } from '../backups/stored-backup.ts';
 import type { EtcdVersion } from '../tools/tools.ts';
+import { LOCK_KEY } from './lock.ts';
 
 export interface Shape {
   version: EtcdVersion;
@@ -20,7 +21,6 @@ export interface Shape {
   security: 'plain text' | 'TLS' | 'a password';
 }
 
-const LOCK_KEY = 'etcd-upkeep/lock';
 const REGISTRY = '/registry/';
 const KEYS = 100;
 const VALUE_BYTES = 8192;

@@ -3,8 +3,7 @@ import type { MemberReport, Report } from '../../../src/run/report.ts';
 import type { JobResult } from '../process/run-job.ts';
 
 /** Most tests keep only a few revisions so that they need few writes. The warning about that is not their subject. */
-export const isAboutTinyRetention = (warning: unknown): boolean =>
-  /revisions, not hours/.test(String(warning));
+const isAboutTinyRetention = (warning: unknown): boolean => /revisions, not hours/.test(String(warning));
 
 /** The job's report with its type. Throws with all of its output if it wrote none. */
 export function getReport({ code, report, stdout, stderr }: JobResult): Report {

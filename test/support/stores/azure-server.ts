@@ -1,4 +1,3 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import type { IncomingHttpHeaders } from 'node:http';
 import { parseConnectionString } from '../../../src/config/stores/azure-parsers.ts';
 import { createAzureAuthorizer } from '../../../src/storage/azure/credentials.ts';
@@ -8,11 +7,10 @@ import { createAgents } from '../../../src/util/http.ts';
 import { neverAbort } from './file-store.ts';
 import { type FaultProxy, startFaultProxy } from '../proxies/fault-proxy.ts';
 import { freePort } from '../util/free-port.ts';
-import { endProcess, guardProcess } from '../process/process-guard.ts';
-import { plainEnv } from '../process/run-program.ts';
-import { scratchFolder } from '../util/scratch-folder.ts';
 import { azurite } from '../tools/tools.ts';
-import { waitForServer } from '../util/wait-for-http.ts';
+import type { Command } from '../process/component.ts';
+import { COMPILE_CACHE } from '../process/run-job.ts';
+import { startServerProcess } from '../process/server-process.ts';
 
 export const CONTAINER = 'backups';
 const ACCOUNT = 'devstoreaccount1';
@@ -46,16 +44,9 @@ export async function startAzure(): Promise<AzureServer> {
   try {
     const port = await freePort();
     const url = `http://127.0.0.1:${port}`;
-    const scratch = stack.use(await scratchFolder('azurite'));
     const args = ['--blobHost=127.0.0.1', `--blobPort=${port}`, '--silent', '--disableTelemetry'];
-    const child: ChildProcess = spawn(process.execPath, [await azurite(), ...args, '--inMemoryPersistence'], {
-      cwd: scratch.path,
-      stdio: 'ignore',
-      env: plainEnv(),
-    });
-    guardProcess(child);
-    stack.defer(() => endProcess(child, 'SIGKILL'));
-    await waitForServer(url);
+    const command: Command = [process.execPath, await azurite(), ...args, '--inMemoryPersistence'];
+    stack.use(await startServerProcess('azurite', command, { url, env: COMPILE_CACHE }));
     const proxy = stack.use(await startFaultProxy(url, DIALECT));
     const access = parseConnectionString(buildConnectionString(url));
     const authorizer = createAzureAuthorizer(access, createAgents(undefined));

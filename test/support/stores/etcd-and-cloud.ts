@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { assertUntouched, captureState } from '../etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
-import { LOW_THRESHOLDS } from './etcd-and-s3.ts';
 import type { FaultProxy, FaultRule } from '../proxies/fault-proxy.ts';
 import { fill } from '../etcd/fill.ts';
 import { assertRunEnded, assertSteps } from '../run/assertions.ts';
 import { type JobResult, runJob } from '../process/run-job.ts';
+import { BACKUP_ONLY, LOW_THRESHOLDS } from '../run/settings.ts';
 
 /** Random values: with zstd there are still several parts. */
 const FILL = { keys: 700, valueBytes: 32_768 };
@@ -73,7 +73,7 @@ export async function startEtcdAndCloud<Request>(
 
   async function assertRunRecovers(rule: FaultRule<Request>): Promise<void> {
     server.proxy.fail(rule);
-    const only = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false', BACKUP_COMPRESSION: 'none' };
+    const only = { ...BACKUP_ONLY, BACKUP_COMPRESSION: 'none' };
     assertRunEnded(await runJob(env(only)), 0, 'nothing-needed');
     assert.equal((await server.names()).length, 2);
     assert.deepEqual(server.unfinished(), []);

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { assertUntouched, captureState } from '../etcd/cluster-state.ts';
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
 import { fill } from '../etcd/fill.ts';
@@ -7,15 +6,8 @@ import { assertRunEnded, assertSteps } from '../run/assertions.ts';
 import { type JobResult, runJob } from '../process/run-job.ts';
 import { type FaultRule, type S3Proxy, startS3Proxy } from '../proxies/s3-proxy.ts';
 import { ACCESS_KEY, type S3Server, SECRET_KEY, startS3 } from './s3-server.ts';
+import { BACKUP_ONLY, LOW_THRESHOLDS } from '../run/settings.ts';
 
-/** Settings with which a run that ignored a store failure would compact and defragment. */
-export const LOW_THRESHOLDS = {
-  COMPACTION_RETENTION: '1',
-  DEFRAG_WAIT: '0s',
-  DEFRAG_MIN_DB_SIZE: '1Mi',
-  DEFRAG_MIN_FRAGMENTATION: '0.05',
-};
-export const BACKUP_ONLY = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
 /** Random values: with zstd there are still several parts. */
 const FILL = { keys: 700, valueBytes: 32_768 };
 
@@ -88,14 +80,6 @@ export async function startEtcdAndS3(): Promise<EtcdAndS3> {
     assertRunRecovers,
     [Symbol.asyncDispose]: () => started.disposeAsync(),
   };
-}
-
-export async function waitFor(condition: () => boolean): Promise<void> {
-  const deadline = Date.now() + 30_000;
-  while (!condition()) {
-    assert.ok(Date.now() < deadline, 'it did not come to that');
-    await sleep(10);
-  }
 }
 
 export function assertNoSecret({ stdout, stderr, terminationMessage = '' }: JobResult): void {

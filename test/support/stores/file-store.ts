@@ -6,7 +6,6 @@ import { type Chunks, copyBytes } from '../../../src/util/streams.ts';
 
 /** The name of a backup. */
 export const NAME = '20260305T021500Z-4711.db.zst';
-export const MIB = 2 ** 20;
 
 /** A signal that is never aborted. */
 export const neverAbort = (): AbortSignal => new AbortController().signal;

@@ -1,11 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import type { IncomingHttpHeaders } from 'node:http';
 import { type FaultProxy, startFaultProxy } from '../proxies/fault-proxy.ts';
 import { freePort } from '../util/free-port.ts';
-import { endProcess, guardProcess } from '../process/process-guard.ts';
-import { plainEnv } from '../process/run-program.ts';
 import { fakeGcs } from '../tools/tools.ts';
-import { waitForHttp } from '../util/wait-for-http.ts';
+import type { Command } from '../process/component.ts';
+import { startServerProcess } from '../process/server-process.ts';
 
 export const BUCKET = 'backups';
 
@@ -28,7 +26,7 @@ export interface GcsServer extends AsyncDisposable {
 }
 
 /** Points the lookup of an identity at a closed local port. */
-export const NO_IDENTITY = { GCE_METADATA_HOST: '127.0.0.1:9' };
+const NO_IDENTITY = { GCE_METADATA_HOST: '127.0.0.1:9' };
 
 export async function startGcs(): Promise<GcsServer> {
   const stack = new AsyncDisposableStack();
@@ -37,13 +35,8 @@ export async function startGcs(): Promise<GcsServer> {
     const url = `http://127.0.0.1:${port}`;
     const proxy = stack.use(await startFaultProxy(url, DIALECT));
     const args = ['-backend=memory', '-scheme=http', '-host=127.0.0.1', `-port=${port}`, '-log-level=error'];
-    const child: ChildProcess = spawn(await fakeGcs(), [...args, `-external-url=${proxy.url}`], {
-      stdio: 'ignore',
-      env: plainEnv(),
-    });
-    guardProcess(child);
-    stack.defer(() => endProcess(child, 'SIGKILL'));
-    await waitForHttp(`${url}/_internal/healthcheck`);
+    const command: Command = [await fakeGcs(), ...args, `-external-url=${proxy.url}`];
+    stack.use(await startServerProcess('fake-gcs', command, { url, readyPath: '/_internal/healthcheck' }));
     await callApi(`${url}/storage/v1/b`, { method: 'POST', body: JSON.stringify({ name: BUCKET }) });
     const objects = `${url}/storage/v1/b/${BUCKET}/o`;
 

@@ -1,10 +1,5 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { closeSync, openSync } from 'node:fs';
-import { mkdir, readFile } from 'node:fs/promises';
-import { connect } from 'node:net';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   AbortMultipartUploadCommand,
   CreateBucketCommand,
@@ -15,10 +10,9 @@ import {
 } from '@aws-sdk/client-s3';
 import { freePort } from '../util/free-port.ts';
 import type { KeyPair } from '../tls/pki.ts';
-import { endProcess, guardProcess } from '../process/process-guard.ts';
-import { plainEnv } from '../process/run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { versitygw } from '../tools/tools.ts';
+import { type ServerProcess, startServerProcess } from '../process/server-process.ts';
 
 export interface S3Options {
   /** The address to listen on, instead of loopback. */
@@ -54,8 +48,6 @@ export interface S3Server extends AsyncDisposable {
 export const ACCESS_KEY = 'AKIATESTTESTTESTTEST';
 export const SECRET_KEY = 'secret/of+the+tests';
 export const BUCKET = 'backups';
-const START_TIMEOUT_MS = 20_000;
-const POLL_MS = 20;
 
 /** Keeps tests from finding credentials or settings of the machine that they run on. */
 const ISOLATED_ENV = {
@@ -73,7 +65,6 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
   for (const path of [root, metadata, versions]) await mkdir(path);
   const port = await freePort();
   const url = `${tls ? 'https' : 'http'}://${host}:${port}`;
-  const logFile = join(scratch.path, 'log');
   const args = ['--port', `${host}:${port}`, '--quiet', '--keep-alive'];
   if (tls) args.push('--cert', tls.cert, '--key', tls.key);
   args.push('posix', '--sidecar', metadata);
@@ -85,21 +76,15 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
     forcePathStyle: true,
     credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: SECRET_KEY },
   });
-  let child: ChildProcess | undefined;
+  let server: ServerProcess | undefined;
 
   async function start(): Promise<void> {
-    const log = openSync(logFile, 'a');
-    child = spawn(binary, args, {
-      stdio: ['ignore', log, log],
-      env: plainEnv({ ROOT_ACCESS_KEY: ACCESS_KEY, ROOT_SECRET_KEY: SECRET_KEY }),
-    });
-    closeSync(log);
-    guardProcess(child);
-    await waitForResponse(url, logFile);
+    const env = { ROOT_ACCESS_KEY: ACCESS_KEY, ROOT_SECRET_KEY: SECRET_KEY };
+    server = await startServerProcess('versitygw', [binary, ...args], { url, env });
   }
 
   async function kill(): Promise<void> {
-    if (child) await endProcess(child, 'SIGKILL');
+    await server?.[Symbol.asyncDispose]();
   }
 
   async function keys(): Promise<string[]> {
@@ -142,7 +127,7 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
     bucket: BUCKET,
     client,
     get pid() {
-      return child && child.exitCode === null && child.signalCode === null ? child.pid : undefined;
+      return server?.pid;
     },
     env: (at = url) => buildAwsEnv(at),
     keys,
@@ -164,40 +149,4 @@ export function buildAwsEnv(url: string, extra: Record<string, string> = {}): Re
     AWS_SECRET_ACCESS_KEY: SECRET_KEY,
     ...extra,
   };
-}
-
-/** Sets the variables in this process until the scope ends, for the SDK of a store that the test uses directly. */
-export function withEnv(env: Record<string, string | undefined>): Disposable {
-  const before = Object.fromEntries(Object.keys(env).map((name) => [name, process.env[name]]));
-  setEnv(env);
-  return { [Symbol.dispose]: () => setEnv(before) };
-}
-
-function setEnv(env: Record<string, string | undefined>): void {
-  for (const [name, value] of Object.entries(env)) {
-    if (value === undefined) delete process.env[name];
-    else process.env[name] = value;
-  }
-}
-
-async function waitForResponse(url: string, logFile: string): Promise<void> {
-  const { hostname, port } = new URL(url);
-  const deadline = Date.now() + START_TIMEOUT_MS;
-  while (Date.now() < deadline) {
-    if (await accepts(hostname, Number(port))) return;
-    await sleep(POLL_MS);
-  }
-  throw new Error(`the S3 server did not come up\n${await readFile(logFile, 'utf8')}`);
-}
-
-async function accepts(host: string, port: number): Promise<boolean> {
-  const socket = connect({ host, port });
-  try {
-    await once(socket, 'connect');
-    return true;
-  } catch {
-    return false; // not listening yet
-  } finally {
-    socket.destroy();
-  }
 }

@@ -3,6 +3,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { loadX509 } from './x509.ts';
+import { DAY_MS } from '../util/units.ts';
 
 /** The paths of a certificate and its key, PEM. */
 export interface KeyPair {
@@ -55,7 +56,6 @@ export interface Authority {
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
 /** The default hosts of a server certificate. */
 export const LOOPBACK = ['127.0.0.1', '::1', 'localhost'];
-const DAY_MS = 24 * 60 * 60 * 1000;
 
 /** Creates a CA and writes it into the directory, as `<name>.crt` and `<name>.key`. Two CAs are unrelated. */
 export async function createAuthority(

@@ -1,12 +1,9 @@
-import { spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePort } from '../util/free-port.ts';
-import { endProcess, guardProcess } from '../process/process-guard.ts';
-import { plainEnv } from '../process/run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { prometheus } from './tools.ts';
-import { waitForHttp } from '../util/wait-for-http.ts';
+import { startServerProcess } from '../process/server-process.ts';
 
 export interface PrometheusOptions {
   /** The URL to scrape `/metrics` from, by job name. */
@@ -53,14 +50,12 @@ export async function startPrometheus({ jobs, rules }: PrometheusOptions): Promi
   // JSON is YAML too.
   await writeFile(join(scratch.path, 'prometheus.yml'), JSON.stringify(config));
   if (rules) await writeFile(join(scratch.path, 'rules.json'), JSON.stringify(rules));
-  const child = spawn(
-    await prometheus(),
-    ['--config.file=prometheus.yml', '--storage.tsdb.path=data', `--web.listen-address=${address}`],
-    { cwd: scratch.path, env: plainEnv(), stdio: 'ignore' },
-  );
-  guardProcess(child);
   const url = `http://${address}`;
-  await waitForHttp(`${url}/-/ready`);
+  const flags = [`--config.file=${join(scratch.path, 'prometheus.yml')}`, `--web.listen-address=${address}`];
+  const server = await startServerProcess('prometheus', [await prometheus(), ...flags], {
+    url,
+    readyPath: '/-/ready',
+  });
 
   /** Calls the HTTP API of Prometheus: https://prometheus.io/docs/prometheus/latest/querying/api/ */
   async function callApi<T>(path: string, parameters: Record<string, string> = {}): Promise<T> {
@@ -91,7 +86,7 @@ export async function startPrometheus({ jobs, rules }: PrometheusOptions): Promi
     labelValues: (metric, label) => callApi<string[]>(`label/${label}/values`, { 'match[]': metric }),
     alerts: async () => (await callApi<{ alerts: Alert[] }>('alerts')).alerts,
     [Symbol.asyncDispose]: async () => {
-      await endProcess(child, 'SIGKILL');
+      await server[Symbol.asyncDispose]();
       await scratch[Symbol.asyncDispose]();
     },
   };

@@ -1,10 +1,6 @@
-import { spawn } from 'node:child_process';
 import { freePort } from '../util/free-port.ts';
-import { endProcess, guardProcess } from '../process/process-guard.ts';
-import { plainEnv } from '../process/run-program.ts';
-import { scratchFolder } from '../util/scratch-folder.ts';
 import { pushgateway } from './tools.ts';
-import { waitForHttp } from '../util/wait-for-http.ts';
+import { startServerProcess } from '../process/server-process.ts';
 
 /** A real Pushgateway on this machine. */
 export interface Pushgateway extends AsyncDisposable {
@@ -14,22 +10,12 @@ export interface Pushgateway extends AsyncDisposable {
 }
 
 export async function startPushgateway(): Promise<Pushgateway> {
-  const scratch = await scratchFolder('pushgateway');
   const address = `127.0.0.1:${await freePort()}`;
-  const child = spawn(await pushgateway(), [`--web.listen-address=${address}`], {
-    cwd: scratch.path,
-    env: plainEnv(),
-    stdio: 'ignore',
-  });
-  guardProcess(child);
   const url = `http://${address}`;
-  await waitForHttp(`${url}/-/ready`);
-  return {
-    url,
-    metrics: async () => (await fetch(`${url}/metrics`)).text(),
-    [Symbol.asyncDispose]: async () => {
-      await endProcess(child, 'SIGKILL');
-      await scratch[Symbol.asyncDispose]();
-    },
-  };
+  const server = await startServerProcess(
+    'pushgateway',
+    [await pushgateway(), `--web.listen-address=${address}`],
+    { url, readyPath: '/-/ready' },
+  );
+  return { ...server, url, metrics: async () => (await fetch(`${url}/metrics`)).text() };
 }

@@ -185,16 +185,13 @@ async function find(wanted: Tool, key: string): Promise<string> {
 const fits = (given: string | undefined, { version }: Tool): boolean => `${given}.`.startsWith(`${version}.`);
 
 /** The version of a binary (`3.6.16`), or undefined where it is missing or does not run. */
-async function readVersion(
-  path: string,
-  { versionArgs: ask, package: name }: Tool,
-): Promise<string | undefined> {
-  if (ask.length === 0) {
+async function readVersion(path: string, { versionArgs, package: name }: Tool): Promise<string | undefined> {
+  if (versionArgs.length === 0) {
     const modules = await runProgram('go', ['version', '-m', path], { env: plainEnv() }).catch(() => '');
     return new RegExp(`\\s${name}\\s+v(\\d+\\.\\d+\\.\\d+)`).exec(modules)?.[1];
   }
   // Some tools print their version to standard error.
-  const both = ['-c', 'exec "$0" "$@" 2>&1', path, ...ask];
+  const both = ['-c', 'exec "$0" "$@" 2>&1', path, ...versionArgs];
   const output = await runProgram('sh', both, { env: plainEnv(), timeoutMs: 20_000 }).catch(() => '');
   return /(\d+\.\d+\.\d+)/.exec(output)?.[1];
 }

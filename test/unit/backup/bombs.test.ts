@@ -8,9 +8,10 @@ import { formatError } from '../../../src/errors.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { type Chunks, type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
 import { toStream } from '../../support/util/chunks.ts';
-import { isBackupFailure, MIB, neverAbort, overrideMethods } from '../../support/stores/file-store.ts';
+import { isBackupFailure, neverAbort, overrideMethods } from '../../support/stores/file-store.ts';
 import { buildManifest } from '../../support/backups/sample-manifest.ts';
 import { createEmptyStore } from '../../support/stores/small-store.ts';
+import { MIB } from '../../support/util/units.ts';
 
 /** Hostile files that the reader of backups must withstand. */
 

@@ -5,8 +5,9 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { decode, encode } from '../../../src/backup/codec.ts';
 import { type Chunks, type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
 import { toStream } from '../../support/util/chunks.ts';
-import { MIB, neverAbort } from '../../support/stores/file-store.ts';
+import { neverAbort } from '../../support/stores/file-store.ts';
 import { CODECS, type Codec, drain, type Format, applyCodec } from './formats.ts';
+import { MIB } from '../../support/util/units.ts';
 
 /** Long enough that not everything has passed before the first of it comes out. */
 const SAMPLE = randomBytes(3 * MIB);

@@ -18,8 +18,9 @@ import {
   splitRandomly,
   toStream,
 } from '../../support/util/chunks.ts';
-import { isBackupFailure, MIB, neverAbort } from '../../support/stores/file-store.ts';
+import { isBackupFailure, neverAbort } from '../../support/stores/file-store.ts';
 import { type Codec, FORMATS, type Format, NONE, applyCodec, ZSTD } from './formats.ts';
+import { MIB } from '../../support/util/units.ts';
 
 /** Yields the bytes in two alternating buffers, which is the least that the stores and the snapshot stream guarantee. */
 async function* overwriting(bytes: Buffer, size: number): AsyncGenerator<BorrowedChunk, void> {

@@ -8,8 +8,8 @@ import type { Store } from '../../../src/storage/store.ts';
 import { openFileStore, overrideMethods } from '../../support/stores/file-store.ts';
 import { deriveNameFields, CLUSTER, buildManifest } from '../../support/backups/sample-manifest.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
+import { HOUR_MS } from '../../support/util/units.ts';
 
-export const HOUR_MS = 60 * 60 * 1000;
 export const NOW = new Date('2026-11-22T02:17:30Z');
 export const KEEP_NONE: KeepPolicy = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
 export const FOREIGN = { cluster: { ...CLUSTER, id: 'cafe' } };

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { formatBackupName, type CatalogEntry, parseBackupName } from '../../../src/backup/catalog.ts';
 import { selectForRemoval } from '../../../src/backup/retention.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
+import { DAY_MS } from '../../support/util/units.ts';
 
-export const DAY_MS = 24 * 60 * 60 * 1000;
 export const KEEP_NONE: KeepPolicy = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
 let revisions = 0;
 

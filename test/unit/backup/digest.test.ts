@@ -10,8 +10,8 @@ import {
 } from '../../../src/backup/digest.ts';
 import { type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
 import { splitRandomly, sha256 } from '../../support/util/chunks.ts';
+import { MIB } from '../../support/util/units.ts';
 
-const MIB = 2 ** 20;
 const bytes = randomBytes(5 * MIB + 7);
 
 /** Overwrites each chunk after two more were requested, like the program's own sources. */

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { formatBackupName, parseBackupName } from '../../../src/backup/catalog.ts';
 import { computeForecast, type PastRun, selectForForecast } from '../../../src/backup/forecast.ts';
+import { MIB } from '../../support/util/units.ts';
 
 const DAY = 24 * 60 * 60 * 1000;
-const MIB = 2 ** 20;
 const START = Date.UTC(2026, 10, 1, 2);
 const NOW = START + 30 * DAY;
 

@@ -9,7 +9,7 @@ export type Codec = (
   ...given: [Parameters<typeof encode>[0], Format, Parameters<typeof encode>[2], AbortSignal]
 ) => Promise<void>;
 
-export const AGE = await createEncryption([]);
+const AGE = await createEncryption([]);
 export const NONE: Format = { compression: 'none' };
 export const ZSTD: Format = { compression: 'zstd' };
 export const FORMATS: [name: string, form: Format][] = [

@@ -30,7 +30,7 @@ describe('a store of 3,000 backups', () => {
   after(() => place[Symbol.asyncDispose]());
 
   function reset(): void {
-    Object.assign(place, { calls: { list: 0, readText: 0, remove: 0 }, most: 0, read: [] });
+    Object.assign(place, { calls: { list: 0, readText: 0, remove: 0 }, maxConcurrent: 0, read: [] });
   }
 
   test('pruning 3,000 backups takes one listing, and one manifest for each kept or removed backup', async () => {
@@ -45,10 +45,10 @@ describe('a store of 3,000 backups', () => {
     assert.equal(remove.length, LIMITS.removals);
     assert.equal(left, HOURS - kept - LIMITS.removals);
     assert.deepEqual([ignored, future], [[], []]);
-    const { calls, maxConcurrent: most } = place;
+    const { calls, maxConcurrent } = place;
     // Not its own manifest: the run has just written it.
     assert.deepEqual(calls, { list: 1, readText: kept - 1 + LIMITS.removals, remove: 0 });
-    assert.ok(most > 1 && most <= DEFAULT_CONCURRENCY, `${most} at once`);
+    assert.ok(maxConcurrent > 1 && maxConcurrent <= DEFAULT_CONCURRENCY, `${maxConcurrent} at once`);
   });
 
   test('pruning takes one listing and no read if every rule is 0', async () => {

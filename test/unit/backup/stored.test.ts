@@ -15,13 +15,14 @@ import {
   fakeSnapshot,
   toStream,
 } from '../../support/util/chunks.ts';
-import { collect, isBackupFailure, MIB, NAME, neverAbort } from '../../support/stores/file-store.ts';
+import { collect, isBackupFailure, NAME, neverAbort } from '../../support/stores/file-store.ts';
 import {
   assertNoOpenFiles,
   type ScratchStore,
   createPreparedStore,
 } from '../../support/stores/scratch-store.ts';
 import { FORMATS, type Format, NONE, ZSTD } from './formats.ts';
+import { MIB } from '../../support/util/units.ts';
 
 /** No bounds. */
 const ANY: Bounds = {

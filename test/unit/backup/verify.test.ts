@@ -13,7 +13,8 @@ import {
   fakeSnapshot,
   toStream,
 } from '../../support/util/chunks.ts';
-import { isBackupFailure, MIB } from '../../support/stores/file-store.ts';
+import { isBackupFailure } from '../../support/stores/file-store.ts';
+import { MIB } from '../../support/util/units.ts';
 
 const NOT_INTACT = isBackupFailure(/the snapshot is incomplete \(.* \d+ bytes\)/);
 const NO_DATABASE = isBackupFailure(/the snapshot is not an etcd database: /);

@@ -3,9 +3,10 @@ import { describe, test } from 'node:test';
 import { WrongSnapshot } from '../../../src/backup/verify.ts';
 import { checkAnnouncedSize, writeSnapshot } from '../../../src/backup/write.ts';
 import { splitRandomly, fakeSnapshot, toStream } from '../../support/util/chunks.ts';
-import { collect, isBackupFailure, MIB, NAME, neverAbort } from '../../support/stores/file-store.ts';
+import { collect, isBackupFailure, NAME, neverAbort } from '../../support/stores/file-store.ts';
 import { createPreparedStore } from '../../support/stores/scratch-store.ts';
 import { NONE } from './formats.ts';
+import { MIB } from '../../support/util/units.ts';
 
 describe('checkAnnouncedSize', () => {
   const GIB = 1024 * MIB;

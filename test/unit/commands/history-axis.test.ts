@@ -3,8 +3,9 @@ import { describe, test } from 'node:test';
 import { buildTimeline } from '../../../src/history/html/plot.ts';
 import { formatSparkline } from '../../../src/history/table.ts';
 import { toHistoryRuns } from '../../../src/history/runs.ts';
-import { DAY_MS, fakeManifest } from '../../support/backups/fake-manifests.ts';
+import { fakeManifest } from '../../support/backups/fake-manifests.ts';
 import { fakeDailyRuns, NOW } from '../history/daily-runs.ts';
+import { DAY_MS } from '../../support/util/units.ts';
 
 const HOUR = DAY_MS / 24;
 

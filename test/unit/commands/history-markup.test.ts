@@ -8,7 +8,7 @@ import {
   createSpeedScale,
 } from '../../../src/history/html/plot.ts';
 import { markup } from '../../../src/history/html/shapes.ts';
-import { MIB } from '../../support/backups/fake-manifests.ts';
+import { MIB } from '../../support/util/units.ts';
 
 test('the markup tag escapes every value except markup', () => {
   const inner = markup`<b>${'<script>'}</b>`;

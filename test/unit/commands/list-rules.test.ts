@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { DAY_MS, fakeManifest, putFakeBackups } from '../../support/backups/fake-manifests.ts';
+import { fakeManifest, putFakeBackups } from '../../support/backups/fake-manifests.ts';
 import { runInProcess } from '../../support/process/in-process-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { DAY_MS } from '../../support/util/units.ts';
 
 const store = await scratchFolder('store');
 after(() => store[Symbol.asyncDispose]());

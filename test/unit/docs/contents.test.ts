@@ -7,7 +7,8 @@ import { COMMANDS } from '../../../src/cli.ts';
 import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { type EndSignal, toExitCode, Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
 import { MAY_HAVE_BEEN_DONE } from '../../../src/etcd/errors.ts';
-import { EXAMPLES, PAGES, REPOSITORY, read } from '../../support/docs/pages.ts';
+import { EXAMPLES, PAGES, read } from '../../support/docs/pages.ts';
+import { REPOSITORY } from '../../support/util/repository.ts';
 
 /** Checks that the pages agree with the source. */
 

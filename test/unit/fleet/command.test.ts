@@ -5,12 +5,12 @@ import { type TestContext, test } from 'node:test';
 import { formatManifest } from '../../../src/backup/manifest.ts';
 import { inspectCluster } from '../../../src/fleet/cluster.ts';
 import { openStore } from '../../../src/storage/open.ts';
-import { DAY_MS } from '../../support/backups/fake-manifests.ts';
-import { HOUR_MS, fakeClusterHistory, putCluster } from '../../support/fleet/clusters.ts';
+import { fakeClusterHistory, putCluster } from '../../support/fleet/clusters.ts';
 import { MAX_AGE, runFleet } from '../../support/fleet/command.ts';
 import { runInProcess } from '../../support/process/in-process-command.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { DAY_MS, HOUR_MS } from '../../support/util/units.ts';
 
 async function createStore(t: TestContext) {
   const scratch = await scratchFolder('fleet');

@@ -1,5 +1,6 @@
 import { type HistoryRun, toHistoryRuns } from '../../../src/history/runs.ts';
-import { DAY_MS, fakeManifest, type ManifestChanges } from '../../support/backups/fake-manifests.ts';
+import { fakeManifest, type ManifestChanges } from '../../support/backups/fake-manifests.ts';
+import { DAY_MS } from '../../support/util/units.ts';
 
 export const NOW = Date.UTC(2026, 10, 22, 8);
 

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { buildTimeline } from '../../../src/history/html/plot.ts';
 import { computeResourceSizes, findLargestResource, toHistoryRuns } from '../../../src/history/runs.ts';
-import { DAY_MS, fakeManifest } from '../../support/backups/fake-manifests.ts';
+import { fakeManifest } from '../../support/backups/fake-manifests.ts';
 import { buildUsage } from '../../support/bolt/usage.ts';
 import { fakeDailyRuns, NOW } from './daily-runs.ts';
+import { DAY_MS } from '../../support/util/units.ts';
 
 const HOUR = DAY_MS / 24;
 const START = NOW - 100 * DAY_MS;

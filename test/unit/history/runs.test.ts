@@ -2,13 +2,12 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { listNotes, toHistoryRuns } from '../../../src/history/runs.ts';
 import {
-  DAY_MS,
   fakeHundredNights,
   fakeManifest,
   type ManifestChanges,
-  MIB,
 } from '../../support/backups/fake-manifests.ts';
 import { fakeDailyRuns, NOW } from './daily-runs.ts';
+import { DAY_MS, MIB } from '../../support/util/units.ts';
 
 const SECOND = 1000;
 

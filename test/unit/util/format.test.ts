@@ -14,9 +14,9 @@ import {
   formatWhen,
   toMegabytesPerSecond,
 } from '../../../src/util/format.ts';
+import { MIB } from '../../support/util/units.ts';
 
 const MB = 1_000_000;
-const MIB = 2 ** 20;
 const DAY = 24 * 60 * 60;
 
 describe('formatting', () => {

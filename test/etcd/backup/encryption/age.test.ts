@@ -17,8 +17,9 @@ import {
   createAgeKey,
 } from '../../../support/backups/age.ts';
 import { splitRandomly, toStream } from '../../../support/util/chunks.ts';
-import { collect, isBackupFailure, MIB } from '../../../support/stores/file-store.ts';
+import { collect, isBackupFailure } from '../../../support/stores/file-store.ts';
 import { type Scratch, scratchFolder } from '../../../support/util/scratch-folder.ts';
+import { MIB } from '../../../support/util/units.ts';
 
 const CHUNK = 65_536;
 const TAG = 16;

@@ -63,8 +63,8 @@ test('the structure check accepts larger intact databases', async (t) => {
 test('the structure check finds a database damaged wherever it is truncated', () => {
   for (const [name, file] of bases)
     for (let length = file.length - 1; length > 0; length -= Math.ceil(file.length / 97)) {
-      const said = readAtOnce(file.subarray(0, length));
-      assert.ok(said.kind === 'damaged' && said.damage.code === 'missing', `${name}, ${length}`);
+      const result = readAtOnce(file.subarray(0, length));
+      assert.ok(result.kind === 'damaged' && result.damage.code === 'missing', `${name}, ${length}`);
     }
 });
 
@@ -74,7 +74,7 @@ test(`the structure check of ${COUNT} mutated databases never crashes, and accep
   const seed = Date.now() % 2 ** 31;
   t.diagnostic(`seed ${seed}`);
   const accepted: Buffer[] = [];
-  const { failures, outcomes: said } = await fuzz({
+  const { failures, outcomes } = await fuzz({
     bases,
     judge,
     seed,
@@ -87,7 +87,10 @@ test(`the structure check of ${COUNT} mutated databases never crashes, and accep
     failures.map(({ seed: at, base, done, why }) => ({ seed: at, base, done, why })),
     [],
   );
-  assert.ok((said.intact ?? 0) > COUNT / 10 && (said.intact ?? 0) < COUNT / 2, JSON.stringify(said));
+  assert.ok(
+    (outcomes.intact ?? 0) > COUNT / 10 && (outcomes.intact ?? 0) < COUNT / 2,
+    JSON.stringify(outcomes),
+  );
   for (const [index, file] of accepted
     .filter((_, at) => at % 60 === 0)
     .slice(0, STARTED)

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { createRandom } from '../../../support/util/random.ts';
-import { countRevisions, createCounting, MIB, computeReferenceTotal, type Revision } from './revisions.ts';
+import { countRevisions, createCounting, computeReferenceTotal, type Revision } from './revisions.ts';
+import { MIB } from '../../../support/util/units.ts';
 
 const HISTORY: Revision[] = [
   { key: '/registry/pods/shop/web-0', main: 2, bytes: 100 },

@@ -3,7 +3,8 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { listGroups, sumFigures } from '../../../../src/bolt/usage/usage.ts';
 import { groupChanges } from '../../../../src/history/changes.ts';
-import { countRevisions, createCounting, MIB } from './revisions.ts';
+import { countRevisions, createCounting } from './revisions.ts';
+import { MIB } from '../../../support/util/units.ts';
 
 const hash = (at: number): string => createHash('md5').update(String(at)).digest('hex');
 const toLetters = (at: number): string =>

@@ -7,6 +7,7 @@ import {
 import type { Entry } from '../../../../src/bolt/leaves.ts';
 import { type UsageCounterOptions, createUsageCounter } from '../../../../src/bolt/usage/counter.ts';
 import type { Usage, UsageFigures } from '../../../../src/bolt/usage/usage.ts';
+import { MIB } from '../../../support/util/units.ts';
 
 /** One revision of a key; `bytes`: of its value, undefined where the key was deleted. */
 export interface Revision {
@@ -15,8 +16,6 @@ export interface Revision {
   sub?: number;
   bytes?: number | undefined;
 }
-
-export const MIB = 2 ** 20;
 
 /** Converts a revision to an entry whose key lies among other bytes. */
 function toEntry({ key, main, sub = 0, bytes }: Revision): Entry {

@@ -7,8 +7,8 @@ import { readSnapshotChunks } from '../../../../src/etcd/snapshot/chunks.ts';
 import { loadConfig } from '../../../../src/config/config.ts';
 import { GrpcSession } from '../../../../src/etcd/grpc/session.ts';
 import { encodeMessage, encodeFrame } from '../../../support/etcd/snapshot-frames.ts';
+import { MIB } from '../../../support/util/units.ts';
 
-const MIB = 2 ** 20;
 /** The size of etcd's blobs. */
 const BLOB_BYTES = 32 * 1024;
 

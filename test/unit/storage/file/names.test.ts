@@ -5,8 +5,8 @@ import { describe, test } from 'node:test';
 import { collect, isBackupFailure, openFileStore, NAME } from '../../../support/stores/file-store.ts';
 import { createPreparedStore } from '../../../support/stores/scratch-store.ts';
 import { runProgram } from '../../../support/process/run-program.ts';
+import { HOUR_MS } from '../../../support/util/units.ts';
 
-const HOUR_MS = 60 * 60 * 1000;
 const anyName = (): boolean => true;
 
 describe('listing, reading and removing', () => {

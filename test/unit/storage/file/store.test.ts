@@ -3,13 +3,14 @@ import { lstat, readdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { verifyText } from '../../../../src/storage/store.ts';
-import { collect, MIB, NAME, isStoreError } from '../../../support/stores/file-store.ts';
+import { collect, NAME, isStoreError } from '../../../support/stores/file-store.ts';
 import {
   assertNoOpenFiles,
   createStore,
   listOpenFiles,
   createPreparedStore,
 } from '../../../support/stores/scratch-store.ts';
+import { MIB } from '../../../support/util/units.ts';
 
 const modeOf = async (path: string) => (await stat(path)).mode & 0o7777;
 

@@ -9,8 +9,9 @@ import { openStore } from '../../../../src/storage/open.ts';
 import { RetainedError, type Store, type StoreErrorCode } from '../../../../src/storage/store.ts';
 import { NAME, neverAbort, isStoreError } from '../../../support/stores/file-store.ts';
 import { freePort } from '../../../support/util/free-port.ts';
-import { buildAwsEnv, withEnv } from '../../../support/stores/s3-server.ts';
+import { buildAwsEnv } from '../../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../../support/util/scratch-folder.ts';
+import { withEnv } from '../../../support/process/env.ts';
 
 // Responses of the real services that no emulator sends. One server on loopback plays the store and its token server.
 

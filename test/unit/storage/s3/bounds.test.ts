@@ -8,8 +8,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseS3Store } from '../../../../src/config/stores/s3-store.ts';
 import { openS3Store } from '../../../../src/storage/s3/store.ts';
 import type { Store } from '../../../../src/storage/store.ts';
-import { collect, MIB, NAME, neverAbort, isStoreError } from '../../../support/stores/file-store.ts';
-import { buildAwsEnv, withEnv } from '../../../support/stores/s3-server.ts';
+import { collect, NAME, neverAbort, isStoreError } from '../../../support/stores/file-store.ts';
+import { buildAwsEnv } from '../../../support/stores/s3-server.ts';
+import { withEnv } from '../../../support/process/env.ts';
+import { MIB } from '../../../support/util/units.ts';
 
 const ROOM_MIB = 100;
 

@@ -7,8 +7,9 @@ import { test } from 'node:test';
 import { loadStoreSettings } from '../../../../src/config/settings.ts';
 import { openS3Store } from '../../../../src/storage/s3/store.ts';
 import { neverAbort } from '../../../support/stores/file-store.ts';
-import { buildAwsEnv, withEnv } from '../../../support/stores/s3-server.ts';
+import { buildAwsEnv } from '../../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../../support/util/scratch-folder.ts';
+import { withEnv } from '../../../support/process/env.ts';
 
 /** A server that refuses everything after it has seen the headers, or gives credentials as STS does. */
 async function startServer(body = '<Error><Code>AccessDenied</Code></Error>') {

@@ -13,8 +13,9 @@ import { openS3Store } from '../../../../src/storage/s3/store.ts';
 import type { StoreErrorCode } from '../../../../src/storage/store.ts';
 import { neverAbort, isStoreError } from '../../../support/stores/file-store.ts';
 import { freePort } from '../../../support/util/free-port.ts';
-import { ACCESS_KEY, buildAwsEnv, withEnv } from '../../../support/stores/s3-server.ts';
+import { ACCESS_KEY, buildAwsEnv } from '../../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../../support/util/scratch-folder.ts';
+import { withEnv } from '../../../support/process/env.ts';
 
 // Nothing here gets as far as S3. STS and the metadata service are raw servers: there is no real one to be had.
 

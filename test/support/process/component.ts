@@ -3,10 +3,13 @@ import { closeSync, openSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { endProcess, guardProcess } from '../process/process-guard.ts';
-import { plainEnv } from '../process/run-program.ts';
+import { endProcess, guardProcess } from './process-guard.ts';
+import { plainEnv } from './run-program.ts';
 
 const START_TIMEOUT_MS = 180_000;
+/** Small servers are ready within this time, so it is polled more often. */
+const QUICK_START_MS = 500;
+const MIN_POLL_MS = 20;
 const POLL_MS = 100;
 const MAX_POLL_MS = 3000;
 const LOG_TAIL_LINES = 25;
@@ -28,10 +31,11 @@ export function startComponent(
   [file, ...args]: Command,
   folder: string,
   env: Record<string, string> = {},
+  cwd?: string,
 ): Component {
   const path = join(folder, `${name}.log`);
   const output = openSync(path, 'a');
-  const child = spawn(file, args, { stdio: ['ignore', output, output], env: plainEnv(env) });
+  const child = spawn(file, args, { stdio: ['ignore', output, output], env: plainEnv(env), cwd });
   closeSync(output);
   guardProcess(child);
 
@@ -40,7 +44,8 @@ export function startComponent(
   }
 
   async function waitUntil(what: string, check: () => Promise<boolean>): Promise<void> {
-    const deadline = Date.now() + START_TIMEOUT_MS;
+    const began = Date.now();
+    const deadline = began + START_TIMEOUT_MS;
     let last = '';
     while (Date.now() < deadline) {
       if (child.exitCode !== null || child.signalCode !== null) {
@@ -51,12 +56,13 @@ export function startComponent(
       const checkedAt = Date.now();
       try {
         if (await check()) return;
-        last = 'the answer was no';
+        last = 'the check was false';
       } catch (error) {
         last = String(error); // not ready yet; reported at the deadline
       }
       // A check can start kubectl. On a busy machine that must not starve the program that it waits for.
-      await sleep(Math.min(MAX_POLL_MS, POLL_MS + 2 * (Date.now() - checkedAt)));
+      const pollMs = Date.now() - began < QUICK_START_MS ? MIN_POLL_MS : POLL_MS;
+      await sleep(Math.min(MAX_POLL_MS, pollMs + 2 * (Date.now() - checkedAt)));
     }
     throw new Error(`${name} runs, but not ${what} within ${START_TIMEOUT_MS} ms: ${last}\n${await log()}`);
   }
