@@ -15,10 +15,8 @@ import { startTcpProxy } from '../support/proxies/tcp-proxy.ts';
 import type { EtcdVersion } from '../support/tools/tools.ts';
 
 const TTL_SECONDS = 1;
-/** The default bcrypt cost, a tenth of a second per password check, is too slow here. */
-const CHEAP_HASHES = '--bcrypt-cost=4';
 const auth = { user: 'root', password: 'a pass:word, with "all" of it' };
-const cluster = await startCluster({ tls: true, auth, extraArgs: [CHEAP_HASHES] });
+const cluster = await startCluster({ tls: true, auth });
 const store = await scratchFolder('store');
 after(async () => {
   await cluster[Symbol.asyncDispose]();
@@ -111,7 +109,7 @@ test('the correct password works, also as name:password in one variable, and the
 });
 
 test('the password goes only to etcd, not to an HTTP proxy that the environment names', async () => {
-  await using plain = await startCluster({ auth, extraArgs: [CHEAP_HASHES] });
+  await using plain = await startCluster({ auth });
   await using here = await scratchFolder('store');
   const nowhere = 'http://127.0.0.1:1';
   const proxies = { http_proxy: nowhere, https_proxy: nowhere, grpc_proxy: nowhere };
@@ -160,7 +158,7 @@ test('a role that is added during the run invalidates every JWT token, and the r
   await using keys = await scratchFolder('jwt');
   await using proxied = await startProxiedCluster({
     auth,
-    extraArgs: [CHEAP_HASHES, createJwtFlag(keys.path)],
+    extraArgs: [createJwtFlag(keys.path)],
   });
   await fill(proxied.cluster, { keys: 20, valueBytes: 1000, overwrites: 10 });
   const { clientUrl } = proxied.cluster.member(0);
@@ -187,7 +185,7 @@ test('a role that is added during the run invalidates every JWT token, and the r
 });
 
 test('a password that is changed in the middle of the run: exit 5, and the report does not say that nothing was changed', async () => {
-  await using proxied = await startProxiedCluster({ auth, extraArgs: [CHEAP_HASHES] });
+  await using proxied = await startProxiedCluster({ auth });
   const { cluster: here } = proxied;
   await fill(here, { keys: 20, valueBytes: 1000, overwrites: 10 });
   const body = { name: auth.user, password: 'another' };
@@ -207,7 +205,7 @@ async function startSlowCluster(version: EtcdVersion, stack: AsyncDisposableStac
   const slow = await startCluster({
     version,
     auth,
-    extraArgs: ['--auth-token=simple', `--auth-token-ttl=${TTL_SECONDS}`, CHEAP_HASHES],
+    extraArgs: ['--auth-token=simple', `--auth-token-ttl=${TTL_SECONDS}`],
     advertise: async ({ clientUrl }) => {
       const proxy = stack.use(await startTcpProxy(clientUrl));
       proxy.throttle(3_000_000);

@@ -70,8 +70,8 @@ export async function startTestbed(shape: Shape, random: Random): Promise<Testbe
     tls: shape.tls,
     quotaBytes: shape.quotaBytes,
     failPoints: shape.failPoints,
-    // Cheap sign-ins. With small batches a member can die in the middle of a compaction.
-    extraArgs: ['--bcrypt-cost=4', ...(shape.failPoints ? ['--compaction-batch-limit=50'] : [])],
+    // With small batches a member can die in the middle of a compaction.
+    extraArgs: shape.failPoints ? ['--compaction-batch-limit=50'] : [],
     ...(shape.password && { auth: PASSWORD }),
     advertise: async ({ index, clientUrl }) => {
       const proxy = proxies.use(await startTcpProxy(clientUrl));

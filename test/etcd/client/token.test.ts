@@ -43,7 +43,6 @@ import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import type { EtcdVersion } from '../../support/tools/tools.ts';
 
 const auth = { user: 'root', password: 'a password' };
-const CHEAP_HASHES = '--bcrypt-cost=4';
 const TTL_SECONDS = 1;
 
 /** The cluster and the leases that the calls use. */
@@ -157,7 +156,7 @@ describe('every call replaces an invalid token', { concurrency: 2 }, () => {
         await using cluster = await startCluster({
           version,
           auth,
-          extraArgs: [CHEAP_HASHES, ...flags(folder.path)],
+          extraArgs: flags(folder.path),
         });
         const place = await placeOf(cluster);
         await assertEveryCall(place, () => makeOld(place));

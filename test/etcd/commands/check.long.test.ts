@@ -28,7 +28,7 @@ async function startWithKey(options?: ClusterOptions): Promise<Cluster> {
 for (const version of ['3.4', '3.5', '3.7'] as const) {
   test(`check tells root from a user with all keys on etcd ${version}`, async () => {
     const auth = { user: 'root', password: 'secret-of-root' };
-    await using cluster = await startWithKey({ version, auth, extraArgs: ['--bcrypt-cost=4'] });
+    await using cluster = await startWithKey({ version, auth });
     const env = { ...cluster.env, ...store, DEFRAG_ENABLED: 'false' };
     assert.match(await assertCheck(env, 0), /^ok permissions m0/m);
     await cluster.etcdctl('user', 'add', 'writer:secret-of-writer');

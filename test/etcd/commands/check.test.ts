@@ -21,7 +21,7 @@ import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 const auth = { user: 'root', password: 'the password of root' };
-const cluster = await startCluster({ tls: true, auth, extraArgs: ['--bcrypt-cost=4'] });
+const cluster = await startCluster({ tls: true, auth });
 const scratch = await scratchFolder('check');
 after(async () => {
   await cluster[Symbol.asyncDispose]();

@@ -97,7 +97,7 @@ describe('at NOSPACE one run works at a time', { concurrency: 2 }, () => {
     test(`the lock works with etcd ${version} and JWT tokens, which each change of a role invalidates`, async () => {
       await using keys = await scratchFolder('jwt');
       const auth = { user: 'root', password: 'a word' };
-      const extraArgs = [createJwtFlag(keys.path), '--bcrypt-cost=4'];
+      const extraArgs = [createJwtFlag(keys.path)];
       await using proxied = await startFullCluster({ version, auth, extraArgs });
       const env = nodeEnv(proxied, 0, { LOCK_TTL: '2s', DEFRAG_WAIT: '2s' });
       assertRunEnded(await runJob(env, { args }), 0, 'ok');

@@ -37,6 +37,7 @@ export function buildEtcdFlags(version: EtcdVersion, member: Addresses, options:
     `--heartbeat-interval=${options.heartbeatMs}`,
     `--election-timeout=${options.electionMs}`,
     '--logger=zap',
+    '--bcrypt-cost=4', // the default takes 70 ms of CPU for each sign-in
     // Otherwise a member can be added only after all others have been connected for five seconds.
     '--strict-reconfig-check=false',
     ...(options.quotaBytes === undefined ? [] : [`--quota-backend-bytes=${options.quotaBytes}`]),

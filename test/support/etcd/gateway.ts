@@ -6,10 +6,7 @@ export type GatewayResponse = Record<string, unknown>;
 
 const DEFAULT_TIMEOUT_MS = 10_000;
 
-/**
- * One token per cluster. Creating one costs etcd a tenth of a second, and a call with the token of another cluster
- * hangs until the Raft index in that token is reached.
- */
+/** One token per cluster: a call with another cluster's token hangs until the Raft index in that token is reached. */
 const tokens = new WeakMap<object, string>();
 
 /** One call through etcd's JSON gateway, with the password's token where there is one. Throws with etcd's message. */
