@@ -17,7 +17,7 @@ export interface Clients {
  * writes again after 5 ms. So a member that does not respond delays one write, however long that takes.
  */
 async function startClients({ members, access }: Cluster): Promise<Clients> {
-  const connections = await Promise.all(members.map(({ clientUrl }) => openConnection(clientUrl, access)));
+  const connections = await Promise.all(members.map((member) => openConnection(member, access)));
   const writes: number[] = [];
   const stopping = new AbortController();
 

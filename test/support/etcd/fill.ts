@@ -1,8 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import type { Etcd3 } from 'etcd3';
 import type { Cluster } from './cluster-handle.ts';
-import { connectEtcd } from './client.ts';
-import { openConnection, encodeField } from './raw-grpc.ts';
+import { type Connection, openConnection, encodeField } from './raw-grpc.ts';
 
 export interface FillOptions {
   prefix?: string;
@@ -21,6 +19,9 @@ const MAX_BATCH_BYTES = 2 ** 20;
 const MAX_BATCH_KEYS = 128;
 const BATCHES_IN_FLIGHT = 8;
 const PUTS_IN_FLIGHT = 256;
+/** Field numbers in etcd's TxnRequest and RequestOp. */
+const TXN_SUCCESS = 2;
+const REQUEST_PUT = 2;
 
 /** Writes keys `<prefix>000000`, ... in transactions, so one revision for many keys. */
 export async function fill(cluster: Cluster, options: FillOptions): Promise<void> {
@@ -28,16 +29,15 @@ export async function fill(cluster: Cluster, options: FillOptions): Promise<void
   const perBatch = Math.max(1, Math.min(MAX_BATCH_KEYS, Math.floor(MAX_BATCH_BYTES / (valueBytes + 100))));
   const value = compressible ? generateText : randomBytes;
   const batches = Math.ceil(keys / perBatch);
-  await withClient(cluster, (client) =>
-    runInParallel(batches * (overwrites + 1), BATCHES_IN_FLIGHT, async (number) => {
-      const first = (number % batches) * perBatch;
-      const count = Math.min(perBatch, keys - first);
-      const success = Array.from({ length: count }, (_, index) => ({
-        request_put: { key: Buffer.from(formatKey(prefix, first + index)), value: value(valueBytes) },
-      }));
-      await client.kv.txn({ compare: [], success, failure: [] });
-    }),
-  );
+  using connection = await connectToLeader(cluster);
+  await runInParallel(batches * (overwrites + 1), BATCHES_IN_FLIGHT, (number) => {
+    const first = (number % batches) * perBatch;
+    const puts = Array.from({ length: Math.min(perBatch, keys - first) }, (_, index) =>
+      encodePut(formatKey(prefix, first + index), value(valueBytes)),
+    );
+    const success = puts.map((put) => encodeField(TXN_SUCCESS, encodeField(REQUEST_PUT, put)));
+    return connection.call('/etcdserverpb.KV/Txn', Buffer.concat(success));
+  });
 }
 
 /** Makes `revisions` revisions by as many puts of small values to `keys` keys. */
@@ -46,27 +46,22 @@ export async function fillRevisions(
   revisions: number,
   { prefix = '/registry/leases/', keys = 1000 }: { prefix?: string; keys?: number } = {},
 ): Promise<void> {
-  const leader = await cluster.leader();
-  using connection = await openConnection(leader.clientUrl, cluster.access);
-  await runInParallel(revisions, PUTS_IN_FLIGHT, (number) => {
-    const put = [encodeField(1, formatKey(prefix, number % keys)), encodeField(2, String(number))];
-    return connection.call('/etcdserverpb.KV/Put', Buffer.concat(put));
-  });
+  using connection = await connectToLeader(cluster);
+  await runInParallel(revisions, PUTS_IN_FLIGHT, (number) =>
+    connection.call('/etcdserverpb.KV/Put', encodePut(formatKey(prefix, number % keys), String(number))),
+  );
 }
 
 /** Deletes every key below the prefix, in one revision. */
 export async function deleteAll(cluster: Cluster, prefix = DEFAULT_PREFIX): Promise<void> {
-  await withClient(cluster, (client) => client.delete().prefix(prefix).exec());
+  await (await cluster.leader()).etcdctl('del', '--prefix', prefix);
 }
 
-async function withClient<T>(cluster: Cluster, use: (client: Etcd3) => Promise<T>): Promise<T> {
-  const client = await connectEtcd(cluster, await cluster.leader());
-  try {
-    return await use(client);
-  } finally {
-    client.close();
-  }
-}
+const connectToLeader = async (cluster: Cluster): Promise<Connection> =>
+  openConnection(await cluster.leader(), cluster.access);
+
+const encodePut = (key: string, value: string | Buffer): Buffer =>
+  Buffer.concat([encodeField(1, key), encodeField(2, value)]);
 
 export async function runInParallel(
   count: number,

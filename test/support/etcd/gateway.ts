@@ -17,7 +17,7 @@ export async function callGateway(
   { body = {}, timeoutMs = DEFAULT_TIMEOUT_MS }: { body?: object; timeoutMs?: number | undefined } = {},
 ): Promise<GatewayResponse> {
   const send = async () => {
-    const token = await getToken(clientUrl, access, timeoutMs);
+    const token = tokens.get(access) ?? (await signIn(clientUrl, access, timeoutMs));
     const headers = token === undefined ? {} : { authorization: token };
     return post(`${clientUrl}/v3/${path}`, access, body, timeoutMs, headers);
   };
@@ -29,16 +29,14 @@ export async function callGateway(
   return parse(clientUrl, path, response);
 }
 
-/** The token for the password, or undefined where there is none. Needs a quorum the first time. */
-export async function getToken(
+/** Returns a new token, or undefined if there is no password. Needs a quorum. */
+export async function signIn(
   clientUrl: string,
   access: Access,
   timeoutMs = DEFAULT_TIMEOUT_MS,
 ): Promise<string | undefined> {
   const { auth } = access;
   if (auth === undefined) return undefined;
-  const known = tokens.get(access);
-  if (known !== undefined) return known;
   const path = 'auth/authenticate';
   const login = { name: auth.user, password: auth.password };
   const { token } = parse(clientUrl, path, await post(`${clientUrl}/v3/${path}`, access, login, timeoutMs));

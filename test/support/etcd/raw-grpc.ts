@@ -1,7 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { connect, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
-import { getToken } from './gateway.ts';
+import { signIn } from './gateway.ts';
 import type { Access } from './etcdctl.ts';
+import type { Member } from './member.ts';
 
 export interface Connection extends Disposable {
   /** One unary call with an encoded request; throws with the gRPC status when it is not OK. */
@@ -12,9 +13,11 @@ export interface Connection extends Disposable {
  * Opens a gRPC connection on bare HTTP/2 that does not decode responses. It makes three times as many calls per second
  * as a gRPC library, which tens of thousands of revisions need.
  */
-export async function openConnection(clientUrl: string, access: Access): Promise<Connection> {
+export async function openConnection({ clientUrl, httpUrl }: Member, access: Access): Promise<Connection> {
   const { tls } = access;
+  const token = await signIn(httpUrl, access);
   const session = connect(clientUrl, {
+    maxSessionMemory: 256, // in MB; by default, a few large requests make it refuse the next
     ...(tls && {
       ca: await readFile(tls.ca),
       cert: await readFile(tls.cert),
@@ -23,7 +26,6 @@ export async function openConnection(clientUrl: string, access: Access): Promise
     }),
   });
   session.on('error', () => {}); // every open call rejects
-  const token = await getToken(clientUrl, access);
   const headers: OutgoingHttpHeaders = {
     ':method': 'POST',
     'content-type': 'application/grpc',
@@ -61,9 +63,11 @@ function frame(message: Buffer): Buffer {
   return Buffer.concat([head, message]);
 }
 
-/** Encodes a protobuf bytes field, for field numbers below 16 and fewer than 128 bytes. */
-export function encodeField(number: number, value: string): Buffer {
-  const bytes = Buffer.from(value);
-  if (bytes.length > 127) throw new Error(`a field of ${bytes.length} bytes needs a longer length`);
-  return Buffer.concat([Buffer.from([(number << 3) | 2, bytes.length]), bytes]);
+/** Encodes a protobuf field of bytes or of a nested message, for field numbers below 16. */
+export function encodeField(number: number, value: string | Buffer): Buffer {
+  const bytes = typeof value === 'string' ? Buffer.from(value) : value;
+  const head = [(number << 3) | 2];
+  let length = bytes.length;
+  for (; length > 127; length >>>= 7) head.push((length & 127) | 128);
+  return Buffer.concat([Buffer.from([...head, length]), bytes]);
 }
