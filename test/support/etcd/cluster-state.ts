@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Cluster, Member } from './cluster.ts';
+import { callGateway } from './gateway.ts';
 
 /** The state that a run without changes must preserve. It is read from each member, so it needs no quorum. */
 export interface ClusterState {
@@ -9,6 +10,9 @@ export interface ClusterState {
   alarms: string[];
 }
 
+/** A request for the keys below `etcd-upkeep/`. */
+const OWN_KEYS = { key: btoa('etcd-upkeep/'), range_end: btoa('etcd-upkeep0'), serializable: true };
+
 interface HashKV {
   hash: unknown;
   compactRevision: unknown;
@@ -16,18 +20,20 @@ interface HashKV {
 
 /** Reads the state of the running members. No writes may be in progress. */
 export async function captureState(cluster: Cluster): Promise<ClusterState> {
+  const { sizes, ...state } = await readOverview(cluster);
+  const members: ClusterState['members'] = new Map();
+  for (const [member, dbSize] of sizes)
+    members.set(member, { dbSize, hash: await readHash(member, state.revision) });
+  return { ...state, members };
+}
+
+async function readOverview(cluster: Cluster) {
   const running = cluster.members.filter((member) => member.running);
   const statuses = await Promise.all(running.map((member) => member.status()));
-  const revision = Math.min(...statuses.map((status) => status.revision));
-  const members = new Map<Member, { dbSize: number; hash: HashKV }>();
-  for (const [index, member] of running.entries()) {
-    members.set(member, { dbSize: statuses[index]?.dbSize ?? 0, hash: await readHash(member, revision) });
-  }
-  const [first] = running;
   return {
-    revision,
-    members,
-    memberList: (await first?.etcdctl('member', 'list', '--consistency=s')) ?? '',
+    revision: Math.min(...statuses.map((status) => status.revision)),
+    sizes: new Map(running.map((member, index) => [member, statuses[index]?.dbSize ?? 0])),
+    memberList: (await running[0]?.etcdctl('member', 'list', '--consistency=s')) ?? '',
     alarms: statuses.flatMap(({ errors }) => errors),
   };
 }
@@ -41,21 +47,20 @@ export async function assertUntouched(
   before: ClusterState,
   { locked = false } = {},
 ): Promise<void> {
-  const now = await captureState(cluster);
+  const now = await readOverview(cluster);
   if (!locked) assert.equal(now.revision, before.revision, 'something was written');
   assert.equal(now.memberList, before.memberList);
   assert.deepEqual(now.alarms, before.alarms);
   for (const [member, { dbSize, hash }] of before.members) {
     if (!member.running) continue;
-    const after = now.members.get(member);
-    assert.ok((after?.dbSize ?? 0) >= dbSize, `${member.name} was defragmented`);
+    assert.ok((now.sizes.get(member) ?? 0) >= dbSize, `${member.name} was defragmented`);
     assert.deepEqual(
       await readHash(member, before.revision),
       hash,
       `${member.name} holds other data or history`,
     );
-    const keys = await member.etcdctl('get', '--prefix', 'etcd-upkeep/', '--keys-only', '--consistency=s');
-    assert.equal(keys.trim(), '', `a lock was left at ${member.name}`);
+    const { kvs } = await callGateway(member.httpUrl, cluster.access, 'kv/range', { body: OWN_KEYS });
+    assert.equal(kvs, undefined, `a lock was left at ${member.name}`);
   }
 }
 
