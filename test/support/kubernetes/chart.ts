@@ -1,9 +1,10 @@
-import { readdir } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { REPOSITORY } from '../util/repository.ts';
 import { plainEnv, runProgram, RELAXED_GC } from '../process/run-program.ts';
 import { type HelmVersion, helm } from '../tools/tools.ts';
+import { cacheRender } from './render-cache.ts';
 
 export const CHART = join(REPOSITORY, 'chart');
 export const HELM_VERSIONS: readonly HelmVersion[] = ['4.3', '3.19'];
@@ -99,11 +100,36 @@ export async function runHelm(
   return runProgram(await helm(version), args, { input: JSON.stringify(values), env: plainEnv(RELAXED_GC) });
 }
 
-/** What `helm install` would send to the cluster, as text. */
-export function renderText(options: RenderOptions = {}): Promise<string> {
-  const { release = 'etcd-upkeep', namespace = 'kube-system', chart = CHART, apiVersions = [] } = options;
-  const has = apiVersions.map((version) => `--api-versions=${version}`);
-  return runHelm(['template', release, chart, '--namespace', namespace, '--skip-tests', ...has], options);
+/** What `helm install` would send to the cluster, as text. It is cached; `runHelm` is not. */
+export async function renderText(options: RenderOptions = {}): Promise<string> {
+  const { release = 'etcd-upkeep', namespace = 'kube-system', apiVersions = [] } = options;
+  const {
+    chart = CHART,
+    file,
+    helm: version = '4.3',
+    values = {},
+    set = [],
+    withoutSchema = false,
+  } = options;
+  const flags = [
+    '--namespace',
+    namespace,
+    '--skip-tests',
+    ...apiVersions.map((name) => `--api-versions=${name}`),
+  ];
+  const inputs = [await identifyHelm(version), release, flags, values, set, withoutSchema];
+  const paths = [import.meta.filename, chart, ...(file === undefined ? [] : [file])];
+  return cacheRender(paths, inputs, () => runHelm(['template', release, chart, ...flags], options));
+}
+
+let versionOnPath: Promise<string> | undefined;
+
+/** Returns a string that differs for each build of helm. */
+async function identifyHelm(version: HelmVersion): Promise<string> {
+  const path = await helm(version);
+  if (!path.includes('/')) return (versionOnPath ??= runProgram(path, ['version']));
+  const { size, mtimeMs } = await stat(path);
+  return `${version} ${size} ${mtimeMs}`;
 }
 
 export async function render(options: RenderOptions = {}): Promise<Manifest[]> {
