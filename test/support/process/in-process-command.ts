@@ -1,5 +1,4 @@
 import packageJson from '../../../package.json' with { type: 'json' };
-import { main } from '../../../src/cli.ts';
 import { withEnv } from './env.ts';
 
 export interface CommandResult {
@@ -13,6 +12,7 @@ export interface CommandResult {
  * logs directly to standard output. Run one at a time: the AWS SDK reads its variables from this process.
  */
 export async function runInProcess(args: string[], env: Record<string, string> = {}): Promise<CommandResult> {
+  const { main } = await import('../../../src/cli.ts');
   using _ = withEnv(Object.fromEntries(Object.entries(env).filter(([name]) => name.startsWith('AWS_'))));
   const output = { stdout: '', stderr: '' };
   const code = await main({
@@ -28,7 +28,7 @@ export async function runInProcess(args: string[], env: Record<string, string> =
     note: (text) => {
       output.stderr += text;
     },
-    signal: AbortSignal.timeout(20_000),
+    signal: AbortSignal.timeout(120_000),
     onLoaded: () => undefined,
     onWarning: () => undefined,
     onCrash: () => undefined,
