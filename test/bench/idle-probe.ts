@@ -30,7 +30,7 @@ export async function benchIdleCheck(): Promise<Row[]> {
   const spent: Timing[] = [];
   for (let run = 0; run < CHECKS; run += 1) spent.push(await check());
   const { peakRssBytes } = await runJob(env, { args, script });
-  const cpuSeconds = median(spent.map(({ cpuSeconds }) => cpuSeconds));
+  const cpuSeconds = median(spent.map((timing) => timing.cpuSeconds));
   const requests = await countRequests(script);
   return [
     buildFigureRow('an idle guard check, in all', formatSeconds(median(spent.map(({ seconds }) => seconds)))),

@@ -3,7 +3,7 @@ import { NotADatabase } from '../../../src/bolt/file/layout.ts';
 import { createLeafReader } from '../../../src/bolt/leaves.ts';
 import { type Structure, type StructureCheck, createStructureReader } from '../../../src/bolt/structure.ts';
 import type { ReferenceChecker, Verdict } from './maker.ts';
-import { mutate } from './mutations.ts';
+import { mutateTree } from './mutations.ts';
 import { type Tree, parseTree } from './tree.ts';
 import { type Random, createRandom } from '../util/random.ts';
 
@@ -84,7 +84,7 @@ export async function fuzz(options: FuzzOptions): Promise<FuzzResult> {
   for (let index = 0; index < count && fuzzed.failures.length < maxFailures; index += 1) {
     const random = createRandom(seed + index);
     const base = random.pick(bases);
-    const { file, done } = mutate(random, base.tree);
+    const { file, done } = mutateTree(random, base.tree);
     const fail = (why: string) =>
       fuzzed.failures.push({ seed: seed + index, base: base.name, done, why, file: Buffer.from(file) });
     try {

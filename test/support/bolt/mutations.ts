@@ -230,7 +230,7 @@ const WEIGHED = Object.entries(MUTATIONS).flatMap(([name, { weight, mutate }]) =
 );
 
 /** Returns a mutated copy of a valid database. One in twenty is also truncated. */
-export function mutate(random: Random, tree: Tree): Mutated {
+export function mutateTree(random: Random, tree: Tree): Mutated {
   const file = Buffer.from(tree.file);
   const times = random.pick([1, 1, 1, 1, 2, 3]);
   const done: string[] = [];
