@@ -1,6 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { SEED } from '../runner/seed.ts';
 import { SMALL_RECIPES } from '../support/bolt/recipes.ts';
 import { fuzz } from '../support/bolt/fuzz.ts';
 import { createDatabase, startReferenceChecker } from '../support/bolt/maker.ts';
@@ -9,15 +10,14 @@ import { MIB } from '../support/util/units.ts';
 
 /**
  * Mutates many more databases than the test does, and saves the failing inputs in `.cache/fuzz`: `npm run fuzz --
- * --count 1000000 --seed 1`. A seed fixes the mutations but not the page layout, because bbolt iterates over maps, so
+ * --count 1000000`. TEST_SEED fixes the mutations but not the page layout, because bbolt iterates over maps, so
  * the mutated file itself is saved.
  */
 
 const { values } = parseArgs({
-  options: { count: { type: 'string', default: '1000000' }, seed: { type: 'string' } },
+  options: { count: { type: 'string', default: '1000000' } },
 });
 const count = Number(values.count);
-const seed = Number(values.seed ?? Date.now() % 2 ** 31);
 /** The number of mutations after which the base databases are rebuilt. */
 const ROUND = 50_000;
 
@@ -25,15 +25,15 @@ await using judge = await startReferenceChecker();
 const outcomes: Record<string, number> = {};
 const begun = performance.now();
 let [tried, failed] = [0, 0];
-console.log(`seed ${seed}, ${count} databases`);
+console.log(`TEST_SEED=${SEED}, ${count} databases`);
 while (tried < count && failed < 20) {
   const bases = new Map<string, Buffer>();
   for (const [name, recipe] of Object.entries(SMALL_RECIPES))
-    bases.set(name, (await createDatabase({ ...recipe, seed: seed + tried })).file);
+    bases.set(name, (await createDatabase({ ...recipe, seed: SEED + tried })).file);
   const round = await fuzz({
     bases,
     judge,
-    seed: seed + tried,
+    seed: SEED + tried,
     count: Math.min(ROUND, count - tried),
     onProgress: (now) => printProgress(tried + now),
   });

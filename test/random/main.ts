@@ -1,9 +1,9 @@
 import { cp, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
+import { inspect, parseArgs } from 'node:util';
 import { collectGarbage } from '../../src/util/node-workarounds/garbage.ts';
+import { SEED } from '../runner/seed.ts';
 import { createRandom } from '../support/util/random.ts';
-import { describeError } from '../runner/run-files.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { useBundledJob } from './bundled-job.ts';
 import { type Outcome, runOnce, runWithoutFaults } from './one-run.ts';
@@ -13,14 +13,13 @@ import { type Testbed, startTestbed } from './testbed.ts';
 import { Tally } from './tally.ts';
 
 /**
- * Runs the job on real clusters with random faults, and checks the invariants: `npm run test:random -- --runs 20 --seed
- * 7`. A seed determines a cluster and its runs; the next cluster has the next seed.
+ * Runs the job on real clusters with random faults, and checks the invariants: `TEST_SEED=7 npm run test:random --
+ * --runs 20`. A seed determines a cluster and its runs; the next cluster has the next seed.
  */
 
 const { values } = parseArgs({
   options: {
     runs: { type: 'string', default: '20' },
-    seed: { type: 'string' },
     /** Repeats only this run, on a new cluster. */
     only: { type: 'string' },
     /** Uses an etcd with fail points, which takes some minutes to build. */
@@ -31,14 +30,13 @@ const { values } = parseArgs({
 });
 const RUNS_OF_A_CLUSTER = 10;
 const runs = Number(values.runs);
-const firstSeed = Number(values.seed ?? Date.now() % 1_000_000);
 /** The output of a slower run is saved, like that of a run that did not exit with 0. */
 const SLOW_SECONDS = 30;
 const FAILURES = join(REPOSITORY, '.cache/random');
 
 const tally = new Tally();
 const failures: string[] = [];
-let nextSeed = firstSeed;
+let nextSeed = SEED;
 let left = runs;
 
 async function testClusters(): Promise<void> {
@@ -47,7 +45,7 @@ async function testClusters(): Promise<void> {
     const count = Math.min(RUNS_OF_A_CLUSTER, left);
     left -= count;
     await testCluster(seed, count).catch((error: unknown) => {
-      fail(seed, count, [`the test itself failed: ${describeError(error)}`]);
+      fail(seed, count, [`the test itself failed: ${inspect(error)}`]);
     });
   }
 }
@@ -96,7 +94,7 @@ async function recordOutcome(
 
 function fail(seed: number, number: number, lines: string[]): void {
   const inside = values.inside ? ' --inside' : '';
-  const text = `✖ npm run test:random -- --seed ${seed} --runs ${number}${inside}\n    ${lines.join('\n    ')}`;
+  const text = `✖ TEST_SEED=${seed} npm run test:random -- --runs ${number}${inside}\n    ${lines.join('\n    ')}`;
   failures.push(text);
   console.log(text);
 }
@@ -112,7 +110,7 @@ async function saveFailure({ cluster }: Testbed, name: string, { run }: Outcome)
 }
 
 await useBundledJob();
-console.log(`seed ${firstSeed}: ${runs} runs`);
+console.log(`seed ${SEED}: ${runs} runs`);
 const began = performance.now();
 await Promise.all(Array.from({ length: Number(values.parallel) }, testClusters));
 const seconds = Math.round((performance.now() - began) / 1000);
@@ -120,7 +118,7 @@ console.log(`\n${tally.text()}\n`);
 if (failures.length > 0) console.log(`What failed:\n${failures.join('\n')}\n`);
 const cpuSeconds = (tally.cpuSeconds / tally.runs).toFixed(1);
 console.log(
-  `seed ${firstSeed}: ${tally.runs} runs in ${seconds} s, ${cpuSeconds} s of a processor each, ${tally.busy} while the machine was too busy, ${failures.length} failed`,
+  `seed ${SEED}: ${tally.runs} runs in ${seconds} s, ${cpuSeconds} s of a processor each, ${tally.busy} while the machine was too busy, ${failures.length} failed`,
 );
 collectGarbage();
 process.exit(failures.length === 0 ? 0 : 1);

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import { randomInt } from 'node:crypto';
 import { describe, test } from 'node:test';
 import type { CatalogEntry } from '../../../src/backup/catalog.ts';
 import { selectForRemoval, selectRemnants } from '../../../src/backup/retention.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
+import { SEED } from '../../runner/seed.ts';
+import { createRandom } from '../../support/util/random.ts';
 import { fakeBackup, fakeDailyBackups, KEEP_NONE, listNames, select, listTimes } from './dated-backups.ts';
 
 const week = () => fakeDailyBackups('2026-03-08', 7);
@@ -86,10 +87,12 @@ describe('retention with wrong clocks', () => {
   });
 });
 
+const random = seeded(SEED);
+
 /** Backups of the last sixty days, at noon and at midnight. */
 const some = (count: number) =>
   Array.from({ length: count }, () =>
-    fakeBackup(new Date(Date.UTC(2026, 2, 10) - randomInt(120) * 12 * 3_600_000).toISOString().slice(0, 16)),
+    fakeBackup(new Date(Date.UTC(2026, 2, 10) - random.below(120) * 12 * 3_600_000).toISOString().slice(0, 16)),
   );
 
 describe('remnants', () => {
@@ -113,7 +116,7 @@ describe('remnants', () => {
       { last: 2, daily: 9, monthly: 1 },
     ];
     for (let round = 0; round < 200; round += 1) {
-      const backups = some(randomInt(30));
+      const backups = some(random.below(30));
       const remnants = some(10);
       const keep = { ...KEEP_NONE, ...rules[round % rules.length] };
       const expected = remnants.filter((one) =>

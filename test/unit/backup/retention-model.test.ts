@@ -4,6 +4,7 @@ import { parseBackupName } from '../../../src/backup/catalog.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
 import { FileStore } from '../../../src/storage/file/store.ts';
 import { StoreError } from '../../../src/storage/store.ts';
+import { SEED } from '../../runner/seed.ts';
 import { type Random, createRandom } from '../../support/util/random.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { RetentionFixture } from './retention-setup.ts';
@@ -52,7 +53,7 @@ function drawRules(random: Random, prefix: string): Record<string, string> {
   return Object.fromEntries(rules.map((rule) => [`${prefix}${rule}`, String(1 + random.below(4))]));
 }
 
-for (let seed = 1; seed <= SEEDS; seed += 1) {
+for (let seed = SEED; seed < SEED + SEEDS; seed += 1) {
   test(`any sequence of events loses no backup that is to be kept, and both stores stay bounded: seed ${seed}`, async (t) => {
     const random = createRandom(seed);
     const site = await startSite(t, {
@@ -156,7 +157,7 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
   });
 }
 
-for (let seed = 1; seed <= SEEDS / 2; seed += 1) {
+for (let seed = SEED; seed < SEED + SEEDS / 2; seed += 1) {
   test(`each store keeps its last backup from before a loss, and at most four of them: seed ${seed}`, async (t) => {
     const random = createRandom(seed);
     const site = await startSite(t, {

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
-import { randomBytes, randomInt } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { createSnapshotVerifier } from '../../../src/backup/verify.ts';
 import { viewBytes, type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
+import { SEED } from '../../runner/seed.ts';
+import { createRandom } from '../../support/util/random.ts';
 import { buildBoltFile, META, appendChecksum } from '../../support/bolt/file.ts';
 import {
   splitInTwo,
@@ -62,9 +64,10 @@ describe('the snapshot verifier', () => {
   });
 
   test('a snapshot is verified in random chunks, including empty ones', async () => {
+    const random = seeded(SEED);
     for (let round = 0; round < 50; round += 1) {
-      const snapshot = fakeSnapshot(randomInt(3, 8));
-      assertVerified(await watched(...splitRandomly(snapshot, randomInt(1, 200))), snapshot);
+      const snapshot = fakeSnapshot(3 + random.below(5));
+      assertVerified(await watched(...splitRandomly(snapshot, 1 + random.below(199))), snapshot);
     }
   });
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
+import { SEED } from '../../../runner/seed.ts';
 import { SMALL_RECIPES, LARGE_RECIPES } from '../../../support/bolt/recipes.ts';
 import { appendChecksum } from '../../../support/bolt/file.ts';
 import { countEntries, fuzz, readInChunks, readAtOnce } from '../../../support/bolt/fuzz.ts';
@@ -71,13 +72,11 @@ test('the structure check finds a database damaged wherever it is truncated', ()
 test(`the structure check of ${COUNT} mutated databases never crashes, and accepts none that bbolt or etcd refuses`, async (t) => {
   await using judge = await startReferenceChecker();
   await using folder = await scratchFolder('fuzz');
-  const seed = Date.now() % 2 ** 31;
-  t.diagnostic(`seed ${seed}`);
   const accepted: Buffer[] = [];
   const { failures, outcomes } = await fuzz({
     bases,
     judge,
-    seed,
+    seed: SEED,
     count: COUNT,
     onAccepted(file, { values }) {
       if (values.length === 0 && accepted.length < 200) accepted.push(Buffer.from(file));

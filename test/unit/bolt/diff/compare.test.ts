@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { createComparison, TooManyKeys } from '../../../../src/bolt/diff.ts';
 import type { Entry } from '../../../../src/bolt/leaves.ts';
+import { SEED } from '../../../runner/seed.ts';
 import { type Random, createRandom } from '../../../support/util/random.ts';
 import { compactHistory, toEntries, getStateAt, type Write, extendHistory } from './fake-history.ts';
 
@@ -259,7 +260,7 @@ function backUp(history: readonly Write[], leastCompacted: number, random: Rando
 }
 
 test('diff is correct for thousands of histories, in any order and at every stage of a compaction', () => {
-  for (let seed = 1; seed <= 3000; seed += 1) {
+  for (let seed = SEED; seed < SEED + 3000; seed += 1) {
     const random = createRandom(seed);
     const keys = 2 + random.below(12);
     const past = extendHistory([], 1 + random.below(20), keys, random);
@@ -274,7 +275,7 @@ test('diff is correct for thousands of histories, in any order and at every stag
 
 test('diff either detects diverging histories, or compares the two states correctly', () => {
   let parted = 0;
-  for (let seed = 1; seed <= 3000; seed += 1) {
+  for (let seed = SEED; seed < SEED + 3000; seed += 1) {
     const random = createRandom(seed);
     const keys = 2 + random.below(12);
     const past = extendHistory([], 1 + random.below(10), keys, random);

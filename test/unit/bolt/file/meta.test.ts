@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { randomInt } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { createMetaReader, NotADatabase } from '../../../../src/bolt/file/layout.ts';
+import { SEED } from '../../../runner/seed.ts';
+import { createRandom } from '../../../support/util/random.ts';
 import { type BoltOptions, buildBoltFile, META } from '../../../support/bolt/file.ts';
 
 /** What the file says of its own length, read in these parts. */
@@ -35,12 +36,13 @@ describe('the meta pages of a database', () => {
   }
 
   test('the size is known as soon as both meta pages have arrived, in chunks of any size', () => {
+    const random = createRandom(SEED);
     const file = buildBoltFile({ pages: 5, pageBytes: 4096 });
     const end = 4096 + META.checksum + 8;
     const head = createMetaReader();
     for (let at = 0; at < end; ) {
       assert.equal(head.getDatabaseBytes(), undefined, `after ${at} bytes`);
-      const next = Math.min(end, at + randomInt(0, 300));
+      const next = Math.min(end, at + random.below(300));
       head.take(file.subarray(at, next));
       at = next;
     }

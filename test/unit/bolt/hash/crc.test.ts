@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
-import { randomBytes, randomInt } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { combineCrcs, computeCrc } from '../../../../src/bolt/hash.ts';
+import { SEED } from '../../../runner/seed.ts';
+import { seeded } from '../../../support/util/random.ts';
 import { MIB } from '../../../support/util/units.ts';
 
 test('computeCrc is CRC-32C', () => {
@@ -30,10 +32,11 @@ test('combineCrcs gives the CRC of two joined segments of any lengths', () => {
 });
 
 test('combineCrcs gives the CRC of many joined segments', () => {
+  const random = seeded(SEED);
   const whole = randomBytes(100_000);
   let crc = 0;
   for (let at = 0; at < whole.length; ) {
-    const chunk = whole.subarray(at, at + randomInt(0, 3000));
+    const chunk = whole.subarray(at, at + random.below(3000));
     crc = combineCrcs(crc, computeCrc(chunk), chunk.length);
     at += chunk.length;
   }

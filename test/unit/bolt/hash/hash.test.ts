@@ -3,6 +3,7 @@ import { describe, test } from 'node:test';
 import { type ComputedHash, computeCrc, createHashKVReader } from '../../../../src/bolt/hash.ts';
 import { createMemoryBudget, createKeyIds, withKeyIds } from '../../../../src/bolt/keys.ts';
 import type { Entry } from '../../../../src/bolt/leaves.ts';
+import { SEED } from '../../../runner/seed.ts';
 import { type Random, createRandom } from '../../../support/util/random.ts';
 
 /** A revision of a key, and the bytes of both its own key and its value. */
@@ -102,7 +103,7 @@ function randomHistory({ below, next: random }: Random): Written[] {
 describe('the computed HashKV', () => {
   test('the computed HashKV equals that of etcd at any revision, for any leaf order and any compaction progress', () => {
     let compared = 0;
-    for (let seed = 1; seed <= 300; seed += 1) {
+    for (let seed = SEED; seed < SEED + 300; seed += 1) {
       const random = createRandom(seed);
       const all = randomHistory(random);
       const last = all.at(-1)?.main ?? 0;

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
-import { randomBytes, randomInt } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { BlobReader } from '../../../../src/etcd/snapshot/chunks.ts';
+import { SEED } from '../../../runner/seed.ts';
+import { createRandom } from '../../../support/util/random.ts';
 import {
   encodeMessage,
   encodeFrame,
@@ -72,12 +74,13 @@ describe('BlobReader', () => {
   }
 
   test('BlobReader reads blobs of random sizes in random chunks', () => {
+    const random = seeded(SEED);
     for (let round = 0; round < 200; round += 1) {
-      const blobs = Array.from({ length: randomInt(1, 8) }, () => randomBytes(randomInt(0, 2_000)));
+      const blobs = Array.from({ length: 1 + random.below(7) }, () => randomBytes(random.below(2_000)));
       const stream = snapshot(...blobs);
       const parts: Buffer[] = [];
       for (let at = 0; at < stream.length; ) {
-        const size = randomInt(0, 400);
+        const size = random.below(400);
         parts.push(stream.subarray(at, at + size));
         at += size;
       }
