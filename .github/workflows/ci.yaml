@@ -18,7 +18,6 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # Gives a result within two minutes. The job `test` runs these tests again.
   unit:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
@@ -33,9 +32,15 @@ jobs:
           node-version: 24
           cache: npm
       - run: npm ci
-      - run: npm run test:unit
+      - run: npm run test:unit -- --check
 
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        tier: [core, etcd, stores, random, matrix, chart, e2e, image]
+    env:
+      TIER: ${{ matrix.tier }}
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     permissions:
@@ -52,18 +57,18 @@ jobs:
         with:
           go-version: stable
           cache: false # the built tools are cached below; their sources take gigabytes
-      # etcd, Kubernetes, Helm and the linters are built once, which takes half an hour.
+      # etcd, Kubernetes, Helm and the linters are built once, which takes up to half an hour.
       - id: tools
         uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: .cache/tools
-          key: tools-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Dockerfile', 'test/support/tools/tool-list.ts', 'test/support/tools/build-tool.ts', 'test/support/bolt/maker/*', 'test/support/stores/fuse-folder/*') }}
-          restore-keys: tools-${{ runner.os }}-${{ runner.arch }}-
+          key: tools-${{ matrix.tier }}-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Dockerfile', 'test/support/tools/tool-list.ts', 'test/support/tools/build-tool.ts', 'test/support/bolt/maker/*', 'test/support/stores/fuse-folder/*') }}
+          restore-keys: tools-${{ matrix.tier }}-${{ runner.os }}-${{ runner.arch }}-
       - run: npm ci
       # The tests need root to install packages, build images without a daemon, and run a Kubernetes node.
       - if: steps.tools.outputs.cache-hit != 'true'
         run: |
-          sudo env "PATH=$PATH" npm run tools -- etcd stores chart e2e
+          sudo env "PATH=$PATH" npm run tools -- "$TIER"
           sudo chown -R "$USER" .cache/tools
       # Saved before the tests, so that the next run has the tools even if a test fails.
       - if: steps.tools.outputs.cache-hit != 'true'
@@ -71,4 +76,4 @@ jobs:
         with:
           path: .cache/tools
           key: ${{ steps.tools.outputs.cache-primary-key }}
-      - run: sudo env "PATH=$PATH" .ci/run --all
+      - run: sudo env "PATH=$PATH" npm run test:file -- "$TIER"

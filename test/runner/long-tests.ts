@@ -3,7 +3,7 @@ import { matchesGlob } from 'node:path';
 /** Tests that `--short` leaves out to save time. Run them yourself if you change what they test. */
 export const LONG_TESTS = [
   'test/**/*.long.test.ts',
-  'test/etcd/restore/{several,killed,killed-cluster,full-disk,versions,released}.test.ts',
+  'test/etcd/restore/{several,killed-cluster,full-disk,versions,released}.test.ts',
   'test/etcd/guard/filling-up.test.ts',
   'test/etcd/endurance.test.ts',
   'test/image/git-install.test.ts',
@@ -16,8 +16,23 @@ export const LONG_TESTS = [
   'test/chart/commands/drill-*.test.ts',
   'test/chart/support/**',
   'test/e2e/{restore,restore-external,restore-keys,restore-several,restore-command-several}.test.ts',
-  'test/e2e/{guard,guard-writes,disruption,overlap,browse,compose,drill-kubernetes,drill-secrets}.test.ts',
+  'test/e2e/{guard-writes,disruption,overlap,browse,compose,drill-kubernetes,drill-secrets}.test.ts',
   'test/e2e/{external,first-job,lifecycle,mistakes,node,object-counts,recover-one-object}.test.ts',
 ];
 
+/** Other tests that take much longer than the rest of their tier. `.cache/test-times.json` shows them. */
+export const SLOW_TESTS = [
+  'test/{e2e,matrix,random}/**',
+  'test/image/image.test.ts',
+  'test/etcd/restore/**',
+  'test/etcd/{defragment-three-members,data-loss}.test.ts',
+  'test/stores/{copy/run,run/s3,run/s3-faults,s3/refused}.test.ts',
+  'test/core/nospace.test.ts',
+  'test/unit/backup/retention-model.test.ts',
+];
+
 export const isLong = (file: string): boolean => LONG_TESTS.some((pattern) => matchesGlob(file, pattern));
+
+/** Slow files start first, so that none of them runs alone at the end. */
+export const isSlow = (file: string): boolean =>
+  isLong(file) || SLOW_TESTS.some((pattern) => matchesGlob(file, pattern));

@@ -1,123 +1,172 @@
-import { glob } from 'node:fs/promises';
-import { join } from 'node:path';
-import { parseArgs } from 'node:util';
-import { bundle } from '../../build/bundle.ts';
-import { UNIT_RUN } from '../support/tools/unit-tier.ts';
+import { execFile } from 'node:child_process';
+import { setMaxListeners } from 'node:events';
+import { existsSync, globSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { inspect, parseArgs } from 'node:util';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { isLong } from './long-tests.ts';
-import { clock, print, roughly } from './progress.ts';
-import { describeError, type Result, runFiles } from './run-files.ts';
-import { isTier, TIERS, type Tier, type TierName } from './tiers.ts';
-import { prepareTools } from './tools.ts';
+import { isLong, isSlow } from './long-tests.ts';
+import { type Job, Pool } from './pool.ts';
+import { clock, print, showProgress } from './progress.ts';
+import { type Result, runFile } from './run-file.ts';
+import { takesSnapshots } from './snapshots.ts';
+import { isTier, TIERS, type Tier } from './tiers.ts';
 
-/**
- * Runs tiers of tests, or test files: `node test/runner/main.ts unit core`, `... test/core/lock.test.ts`. With
- * `--test-name-pattern=TEXT` it runs only tests with such a name. `--short` leaves out those in `long-tests.ts`.
- */
-async function main(args: string[], signal: AbortSignal): Promise<boolean> {
-  const { positionals, values } = parseArgs({
-    args,
-    allowPositionals: true,
-    options: {
-      'test-name-pattern': { type: 'string', multiple: true, default: [] },
-      short: { type: 'boolean', default: false },
-    },
+// Runs tiers, directories or test files in one pool: `node test/runner/main.ts unit test/core/lock.test.ts`.
+
+const { positionals, values } = parseArgs({
+  allowPositionals: true,
+  options: {
+    'test-name-pattern': { type: 'string', multiple: true, default: [] },
+    /** Leaves out the long tests. */
+    short: { type: 'boolean' },
+    /** Also runs `npm run check`. */
+    check: { type: 'boolean' },
+    /** Rewrites the snapshots. Without a path, it selects the files that take snapshots. */
+    'update-snapshots': { type: 'boolean' },
+    /** A file that carries the counts and failures from one command to the next. */
+    results: { type: 'string' },
+  },
+});
+const patterns = values['test-name-pattern'];
+if (values['update-snapshots'] && patterns.length > 0)
+  throw new Error('--test-name-pattern would delete the snapshots of the other tests');
+
+const TIMES = join(REPOSITORY, '.cache/test-times.json');
+const times: Record<string, { seconds: number; cpu: number }> = {};
+const total: Result = { passed: 0, failed: 0, skipped: 0, failures: [], ...readJson(values.results) };
+const interrupt = new AbortController();
+const { signal } = interrupt;
+let bundled: Promise<string> | undefined;
+
+const readSize = (file: string): number => statSync(join(REPOSITORY, file)).size;
+
+/** The selected files, the largest first: they tend to take longer. */
+function selectFiles(): string[] {
+  const isSnapshotRun = values['update-snapshots'] && positionals.length === 0;
+  const files = (isSnapshotRun ? ['test'] : positionals).flatMap((arg) => {
+    const paths = globSync([arg, `${isTier(arg) ? `test/${arg}` : arg}/**/*.test.ts`], { cwd: REPOSITORY });
+    const found = paths.filter((path) => path.endsWith('.test.ts') && isTier(path.split('/')[1] ?? ''));
+    if (found.length === 0) throw new Error(`not a tier or a test file in a tier: ${arg}`);
+    return found;
   });
-  const begun = performance.now();
-  const total: Result = { passed: 0, skipped: 0, failures: [] };
-  for (const [name, all] of await selectFiles(positionals)) {
-    const files = values.short ? all.filter((file) => !isLong(file)) : all;
-    const isFullTier = positionals.includes(name);
-    const options = { isFullTier, namePatterns: values['test-name-pattern'], signal };
-    const result = await runTier(name, files, options).catch((error: unknown) => reportNotRun(name, error));
-    add(total, result);
-    if (signal.aborted) break;
-  }
-  if (total.failures.length > 0) print(`\nWhat failed:\n${total.failures.join('\n')}\n`);
-  const skipped = total.skipped > 0 ? ` (and ${total.skipped} skipped)` : '';
-  const end = signal.aborted ? 'interrupted after' : 'finished in';
-  print(`${end} ${clock(performance.now() - begun)}${skipped}`);
-  print(`${total.passed} passed, ${total.failures.length} failed`);
-  return !signal.aborted && total.failures.length === 0 && total.passed > 0;
+  return [...new Set(files)]
+    .filter((file) => !(values.short && isLong(file)) && (!isSnapshotRun || takesSnapshots(file)))
+    .toSorted((a, b) => readSize(b) - readSize(a));
 }
 
-function add(total: Result, { passed, skipped, failures }: Result): void {
+function record({ passed, failed, skipped, failures }: Result): void {
+  if (signal.aborted) return; // an interrupted test has not failed
   total.passed += passed;
+  total.failed += failed;
   total.skipped += skipped;
   total.failures.push(...failures);
+  for (const failure of failures) print(`\n${failure}\n`);
 }
 
-/** The tiers that the arguments name, and of each the files: all, or those that the arguments name. */
-async function selectFiles(args: string[]): Promise<Map<TierName, string[]>> {
-  const files = new Map<TierName, string[]>();
-  for (const arg of args) {
-    const directory = isTier(arg) ? `test/${arg}` : arg;
-    const found: string[] = [];
-    for await (const file of glob([arg, `${directory}/**/*.test.ts`], { cwd: REPOSITORY }))
-      if (file.endsWith('.test.ts')) found.push(file);
-    if (found.length === 0) throw new Error(`no tier and no test file: ${arg}`);
-    for (const file of found.toSorted()) {
-      const [, tier = ''] = file.split('/');
-      if (!isTier(tier)) throw new Error(`${file} is in the folder of no tier`);
-      files.set(tier, [...new Set([...(files.get(tier) ?? []), file])]);
-    }
-  }
-  return files;
+const recordError = (what: string) => (error: unknown) => {
+  const failure = `✖ ${what}\n${typeof error === 'string' ? error : inspect(error)}`;
+  record({ passed: 0, failed: 1, skipped: 0, failures: [failure] });
+};
+
+/** Shows the command's standard error, and rejects with all its output. */
+function runCommand(command: string, ...args: string[]): Promise<void> {
+  return new Promise((resolve, reject) => {
+    execFile(command, args, { cwd: REPOSITORY, signal }, (error, stdout) =>
+      error ? reject(`${stdout}${error.message}`) : resolve(),
+    ).stderr?.on('data', (chunk: string) => print(chunk.trimEnd()));
+  });
 }
 
-/** A tier whose tools or images could not be made is one failure, and the next tier runs all the same. */
-function reportNotRun(name: TierName, error: unknown): Result {
-  const failure = `\n✖ ${name} was not run: ${describeError(error)}`;
-  print(failure);
-  return { passed: 0, skipped: 0, failures: [failure] };
-}
+const runCheck = () => runCommand('npm', 'run', '--silent', 'check').catch(recordError('npm run check'));
 
-/** The job as the image has it: it starts in half the time that the sources take, and these tests start it often. */
+/** The job as the image has it: it starts in half the time that the sources take. */
 async function bundleJob(): Promise<string> {
-  const directory = join(REPOSITORY, '.cache/bundle');
-  await bundle(directory);
-  return join(directory, 'lib/main.js');
+  const { bundle } = await import('../../build/bundle.ts');
+  await bundle(join(REPOSITORY, '.cache/bundle'));
+  return join(REPOSITORY, '.cache/bundle/lib/main.js');
 }
 
-/** Expected of a file that was never run here, if it is not run with its whole tier. */
-const SECONDS_OF_A_FILE = 10;
-
-interface TierOptions {
-  /** All files of the tier. */
-  isFullTier: boolean;
-  namePatterns: string[];
-  signal: AbortSignal;
-}
-
-async function runTier(name: TierName, files: string[], options: TierOptions): Promise<Result> {
-  const { covers, usualSeconds, parallel, alone = [], prepare, imports = [] }: Tier = TIERS[name];
-  const many = `${files.length} ${files.length === 1 ? 'file' : 'files'}`;
-  print(`\n${name}: ${covers}; ${options.isFullTier ? `${many}, usually ${roughly(usualSeconds)}` : many}`);
-  if (name === 'unit') process.env[UNIT_RUN] = 'true';
-  else delete process.env[UNIT_RUN];
-  // A test of a single file finds or builds for itself what it needs.
-  if (options.isFullTier) await prepareTools(name);
-  if (options.isFullTier && name !== 'unit') process.env.JOB_SCRIPT ??= await bundleJob();
-  Object.assign(process.env, await prepare?.());
-  const secondsOfAFile = options.isFullTier ? usualSeconds / files.length : SECONDS_OF_A_FILE;
-  const groups = [
-    { files: files.filter((file) => !alone.includes(file)), parallel },
-    { files: files.filter((file) => alone.includes(file)), parallel: 1 },
-  ];
-  const total: Result = { passed: 0, skipped: 0, failures: [] };
-  for (const group of groups) {
-    if (group.files.length === 0 || options.signal.aborted) continue;
-    const selection = { ...group, imports, namePatterns: options.namePatterns };
-    add(
-      total,
-      await runFiles({ ...selection, usualSeconds: group.files.length * secondsOfAFile }, options.signal),
-    );
+/** Returns the environment of the tier's files. A file that runs without its tier builds its own tools. */
+async function prepareTier(name: string, tier: Tier): Promise<NodeJS.ProcessEnv> {
+  const env = { ...process.env };
+  if (positionals.includes(name) && tier.tools.length > 0) {
+    // Niced, because other tiers are already running.
+    await runCommand('nice', '-n', '10', process.execPath, 'test/runner/tools.ts', name);
+    env.JOB_SCRIPT ??= await (bundled ??= bundleJob());
   }
-  return total;
+  return { ...env, ...(await tier.prepare?.()) };
 }
 
-// For the test files too; what Node compiled is used again.
+function createJob(file: string, tier: Tier, env: NodeJS.ProcessEnv): Job {
+  const execArgv = [
+    ...(tier.imports ?? []).map((path) => `--import=${path}`),
+    ...patterns.map((pattern) => `--test-name-pattern=${pattern}`),
+    ...(values['update-snapshots'] ? ['--test-update-snapshots'] : []),
+  ];
+  async function run(): Promise<void> {
+    if (signal.aborted) return;
+    const begun = performance.now();
+    const result = await runFile(file, { env, execArgv, signal });
+    times[file] = { seconds: Math.round((performance.now() - begun) / 100) / 10, cpu: result.cpu };
+    record(result);
+  }
+  const rank = isSlow(file) ? 1 : tier.isQuick ? 3 : 2;
+  return {
+    name: file.replace(/^test\/|\.test\.ts$/g, ''),
+    rank,
+    tier,
+    run: () => run().catch(recordError(file)),
+  };
+}
+
+async function runAll(files: string[]): Promise<void> {
+  using pool = new Pool();
+  let preparing: string[] = [];
+  using _progress = showProgress(() => {
+    const running = [...preparing, ...[...pool.running].map(({ name }) => name)].join(', ');
+    const done = `${Object.keys(times).length} of ${files.length} files`;
+    return [done, `${total.failed} failed`, clock(performance.now()), running].join(' · ');
+  });
+  if (values.check) pool.add({ name: 'check', rank: 0, tier: {}, run: runCheck });
+  const alone: Job[] = [];
+  for (const [name, tier] of Object.entries<Tier>(TIERS)) {
+    const own = files.filter((file) => file.startsWith(`test/${name}/`));
+    if (own.length === 0 || signal.aborted) continue;
+    preparing = [`preparing ${name}`];
+    const env = await prepareTier(name, tier).catch(recordError(`the tier ${name} was not run`));
+    preparing = [];
+    if (!env) continue;
+    const shared: Job[] = [];
+    for (const file of own) (tier.alone?.includes(file) ? alone : shared).push(createJob(file, tier, env));
+    pool.add(...shared);
+  }
+  await pool.drain();
+  for (const job of alone) {
+    pool.add(job);
+    await pool.drain();
+  }
+}
+
+function readJson(path: string | undefined): object {
+  return path !== undefined && existsSync(path) ? JSON.parse(readFileSync(path, 'utf8') || '{}') : {};
+}
+
+function writeJson(path: string, value: object): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, `${JSON.stringify(value, undefined, 1)}\n`);
+}
+
 process.env['NODE_COMPILE_CACHE'] ??= join(REPOSITORY, '.cache/compile');
-const interrupt = new AbortController();
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interrupt.abort());
-process.exitCode = (await main(process.argv.slice(2), interrupt.signal)) ? 0 : 1;
+// Each running file adds listeners to the process and to the signal.
+setMaxListeners(0, process, signal);
+for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => interrupt.abort());
+await runAll(selectFiles());
+
+if (!signal.aborted && patterns.length === 0) writeJson(TIMES, { ...readJson(TIMES), ...times });
+if (values.results !== undefined) writeJson(values.results, total);
+if (total.failed > 0) print(`\nWhat failed:\n\n${total.failures.join('\n\n')}\n`);
+print(
+  `${signal.aborted ? 'interrupted after' : 'finished in'} ${clock(performance.now())}, ${total.skipped} skipped`,
+);
+print(`${total.passed} passed, ${total.failed} failed`);
+if (signal.aborted || total.failed > 0 || total.passed === 0) process.exitCode = 1;

@@ -3,7 +3,9 @@ import { globSync } from 'node:fs';
 import { glob, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { LONG_TESTS } from '../../runner/long-tests.ts';
+import { parse } from 'yaml';
+import { LONG_TESTS, SLOW_TESTS } from '../../runner/long-tests.ts';
+import { resolveSnapshotPath } from '../../runner/snapshots.ts';
 import { TIERS } from '../../runner/tiers.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 
@@ -20,9 +22,31 @@ test('each test file is in the directory of a tier', async () => {
 
 test('package.json has a command for each tier, and one for all of them', async () => {
   const { scripts } = JSON.parse(await readFile(join(REPOSITORY, 'package.json'), 'utf8'));
-  for (const name of Object.keys(TIERS))
+  // `test:random` is the program that the tier `random` calls.
+  for (const name of Object.keys(TIERS).filter((tier) => tier !== 'random'))
     assert.match(scripts[`test:${name}`], new RegExp(`main\\.ts ${name}$`));
-  assert.ok(scripts['test:all'].endsWith(`main.ts ${Object.keys(TIERS).join(' ')}`));
+  assert.ok(scripts['test:all'].endsWith(`main.ts --check ${Object.keys(TIERS).join(' ')}`));
+});
+
+test('GitHub runs each tier as a job that no other failure cancels', async () => {
+  const { jobs } = parse(await readFile(join(REPOSITORY, '.github/workflows/ci.yaml'), 'utf8'));
+  assert.deepEqual(['unit', ...jobs.test.strategy.matrix.tier], Object.keys(TIERS));
+  assert.equal(jobs.test.strategy['fail-fast'], false);
+});
+
+test('.ci/run runs each tier that npm test leaves out', async () => {
+  const script = await readFile(join(REPOSITORY, '.ci/run'), 'utf8');
+  const slower = Object.keys(TIERS).filter((name) => name !== 'unit' && name !== 'core');
+  assert.ok(script.includes(` ${slower.join(' ')} ||`));
+});
+
+test('each snapshot file belongs to a test file', () => {
+  const expected = globSync('test/**/*.test.ts', { cwd: REPOSITORY }).map(resolveSnapshotPath);
+  const found = globSync(join(REPOSITORY, 'test/snapshots/**/*.snapshot'));
+  assert.deepEqual(
+    found.filter((path) => !expected.includes(path)),
+    [],
+  );
 });
 
 test('each file that starts three control planes runs alone', async () => {
@@ -34,9 +58,9 @@ test('each file that starts three control planes runs alone', async () => {
   assert.deepEqual(heavy.toSorted(), TIERS.e2e.alone);
 });
 
-test('each pattern of long tests matches a file', () => {
+test('each pattern of long or slow tests matches a file', () => {
   assert.deepEqual(
-    LONG_TESTS.filter((pattern) => globSync(pattern, { cwd: REPOSITORY }).length === 0),
+    [...LONG_TESTS, ...SLOW_TESTS].filter((pattern) => globSync(pattern, { cwd: REPOSITORY }).length === 0),
     [],
   );
 });
