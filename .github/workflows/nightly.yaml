@@ -1,0 +1,50 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions: {}
+
+defaults:
+  run:
+    shell: bash # with pipefail, which is not the default
+
+env:
+  # New every night, and the same when a run is repeated.
+  TEST_SEED: ${{ github.run_id }}
+
+jobs:
+  random:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: seeded-tests
+            command: npm run tools -- fuzz && npm run test:file -- $(grep -rl --include='*.test.ts' runner/seed.ts test)
+          - name: random-faults
+            command: npm run test:random -- --runs 100
+          - name: fuzzer
+            command: npm run fuzz -- --count 200000
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 24
+          cache: npm
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version: stable
+          cache: false
+      - run: npm ci
+      - env:
+          COMMAND: ${{ matrix.command }}
+        run: sudo env "PATH=$PATH" "TEST_SEED=$TEST_SEED" bash -c "$COMMAND"
