@@ -92,8 +92,8 @@ async function prepareTier(name: string, tier: Tier): Promise<NodeJS.ProcessEnv>
   if (positionals.includes(name) && tier.tools.length > 0) {
     // Niced, because other tiers are already running.
     await runCommand('nice', '-n', '10', process.execPath, 'test/runner/tools.ts', name);
-    env.JOB_SCRIPT ??= await (bundled ??= bundleJob());
   }
+  if (name !== 'unit') env.JOB_SCRIPT ??= await (bundled ??= bundleJob());
   return { ...env, ...(await tier.prepare?.()) };
 }
 

@@ -1,6 +1,10 @@
-import { createHash, randomBytes, randomInt } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { type BorrowedChunk, toBorrowedChunk } from '../../../src/util/streams.ts';
+import { SEED } from '../../runner/seed.ts';
 import { buildBoltFile, PAGE_HEADER_BYTES, appendChecksum } from '../bolt/file.ts';
+import { createRandom } from './random.ts';
+
+const random = createRandom(SEED);
 
 export async function* toStream(...chunks: Buffer[]): AsyncGenerator<BorrowedChunk, void> {
   yield* chunks.map(toBorrowedChunk);
@@ -10,7 +14,7 @@ export async function* toStream(...chunks: Buffer[]): AsyncGenerator<BorrowedChu
 export function splitRandomly(bytes: Buffer, largest: number): Buffer[] {
   const parts: Buffer[] = [];
   for (let at = 0; at < bytes.length; ) {
-    const size = randomInt(0, largest + 1);
+    const size = random.below(largest + 1);
     parts.push(bytes.subarray(at, at + size));
     at += size;
   }

@@ -87,12 +87,14 @@ describe('retention with wrong clocks', () => {
   });
 });
 
-const random = seeded(SEED);
+const random = createRandom(SEED);
 
 /** Backups of the last sixty days, at noon and at midnight. */
 const some = (count: number) =>
   Array.from({ length: count }, () =>
-    fakeBackup(new Date(Date.UTC(2026, 2, 10) - random.below(120) * 12 * 3_600_000).toISOString().slice(0, 16)),
+    fakeBackup(
+      new Date(Date.UTC(2026, 2, 10) - random.below(120) * 12 * 3_600_000).toISOString().slice(0, 16),
+    ),
   );
 
 describe('remnants', () => {

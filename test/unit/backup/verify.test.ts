@@ -64,7 +64,7 @@ describe('the snapshot verifier', () => {
   });
 
   test('a snapshot is verified in random chunks, including empty ones', async () => {
-    const random = seeded(SEED);
+    const random = createRandom(SEED);
     for (let round = 0; round < 50; round += 1) {
       const snapshot = fakeSnapshot(3 + random.below(5));
       assertVerified(await watched(...splitRandomly(snapshot, 1 + random.below(199))), snapshot);

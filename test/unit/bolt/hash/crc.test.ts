@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { combineCrcs, computeCrc } from '../../../../src/bolt/hash.ts';
 import { SEED } from '../../../runner/seed.ts';
-import { seeded } from '../../../support/util/random.ts';
+import { createRandom } from '../../../support/util/random.ts';
 import { MIB } from '../../../support/util/units.ts';
 
 test('computeCrc is CRC-32C', () => {
@@ -32,7 +32,7 @@ test('combineCrcs gives the CRC of two joined segments of any lengths', () => {
 });
 
 test('combineCrcs gives the CRC of many joined segments', () => {
-  const random = seeded(SEED);
+  const random = createRandom(SEED);
   const whole = randomBytes(100_000);
   let crc = 0;
   for (let at = 0; at < whole.length; ) {

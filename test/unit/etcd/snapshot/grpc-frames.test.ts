@@ -74,7 +74,7 @@ describe('BlobReader', () => {
   }
 
   test('BlobReader reads blobs of random sizes in random chunks', () => {
-    const random = seeded(SEED);
+    const random = createRandom(SEED);
     for (let round = 0; round < 200; round += 1) {
       const blobs = Array.from({ length: 1 + random.below(7) }, () => randomBytes(random.below(2_000)));
       const stream = snapshot(...blobs);
