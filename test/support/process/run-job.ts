@@ -1,12 +1,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { endProcess, guardProcess } from './process-guard.ts';
 import { type ProcessUsage, readProcessUsage } from './process-usage.ts';
 import { REPOSITORY } from '../util/repository.ts';
 import { plainEnv } from './run-program.ts';
+import { canRunWarm, runWarm } from './warm-job.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 
 export type LogLine = Record<string, unknown>;
@@ -20,6 +21,8 @@ export interface JobOptions {
   nodeArgs?: string[];
   /** A script of the repository to run instead of the job. */
   script?: string;
+  /** Starts a new process, for a test of its start, its exit, or its CPU time and memory. */
+  isCold?: boolean;
 }
 
 export interface JobResult {
@@ -32,9 +35,9 @@ export interface JobResult {
   /** The line whose `msg` is `report`. */
   report: LogLine | undefined;
   terminationMessage: string | undefined;
-  /** The peak resident memory, sampled every 20 ms. Linux only. */
-  peakRssBytes: number | undefined;
-  cpuSeconds: number | undefined;
+  /** The peak resident memory, sampled every 20 ms. Only on Linux, and for a new process. */
+  peakRssBytes?: number | undefined;
+  cpuSeconds?: number | undefined;
   /** The wall time from start to exit. */
   seconds: number;
 }
@@ -58,11 +61,32 @@ const POLL_MS = 20;
 /** The script that runs as the job: the sources, or JOB_SCRIPT, such as the bundle (`dist/lib/main.js`). */
 export const getJobScript = (): string => process.env.JOB_SCRIPT ?? 'src/main.ts';
 
-/** Runs the job to its end, whatever its exit code. Its environment is `env`, with PATH, HOME and a compile cache. */
+/**
+ * Runs the job to its end, whatever its exit code. Its environment is `env`, with PATH, HOME and a compile cache. It may
+ * reuse the process of an earlier job.
+ */
 export async function runJob(env: Record<string, string>, options: JobOptions = {}): Promise<JobResult> {
-  const job = await startJob(env, options);
-  return job.finished;
+  const { args = [], timeoutMs = MAX_RUN_MS, nodeArgs, script, isCold } = options;
+  if (isCold || nodeArgs || script || !canRunWarm(env)) return (await startJob(env, options)).finished;
+  await using scratch = await scratchFolder('job');
+  const terminationLog = env.TERMINATION_LOG ?? join(scratch.path, 'termination-log');
+  const all = plainEnv({ TERMINATION_LOG: terminationLog, ...COMPILE_CACHE, ...env });
+  const [began, timeout] = [performance.now(), AbortSignal.timeout(timeoutMs)];
+  const ended = await runWarm({ script: resolve(REPOSITORY, getJobScript()), args, env: all }, timeout);
+  if (timeout.aborted) throw tooLongError(timeoutMs, `${ended.stdout}\n${ended.stderr}`);
+  const seconds = (performance.now() - began) / 1000;
+  const lines = ended.stdout.split('\n').flatMap(parseLine);
+  return { ...ended, ...(await readResults(lines, terminationLog)), seconds };
 }
+
+const tooLongError = (ms: number, log: string) =>
+  new Error(`the job ran for more than ${ms} ms and was killed\n${log}`);
+
+const readResults = async (lines: LogLine[], terminationLog: string) => ({
+  lines,
+  report: lines.find(({ msg }) => msg === 'report'),
+  terminationMessage: await readFile(terminationLog, 'utf8').catch(() => undefined), // it may write none
+});
 
 export async function startJob(env: Record<string, string>, options: JobOptions = {}): Promise<Job> {
   const { args = [], timeoutMs = MAX_RUN_MS, nodeArgs = [], script = getJobScript() } = options;
@@ -107,14 +131,10 @@ export async function startJob(env: Record<string, string>, options: JobOptions 
     clearTimeout(bound);
     clearInterval(sampler);
     lines.push(...parseLine(unfinishedLine));
-    const terminationMessage = await readFile(terminationLog, 'utf8').catch(() => undefined); // it may write none
+    const results = await readResults(lines, terminationLog);
     await scratch[Symbol.asyncDispose]();
-    if (tooLong) throw new Error(`the job ran for more than ${timeoutMs} ms and was killed\n${log()}`);
-    const report = lines.find(({ msg }) => msg === 'report');
-    const { exitCode: code, signalCode: signal } = child;
-    const { peakRssBytes, cpuSeconds } = usage ?? {};
-    const cost = { seconds, peakRssBytes, cpuSeconds };
-    return { code, signal, lines, stdout, stderr, report, terminationMessage, ...cost };
+    if (tooLong) throw tooLongError(timeoutMs, log());
+    return { code: child.exitCode, signal: child.signalCode, stdout, stderr, seconds, ...results, ...usage };
   }
 
   const finished = finish();
