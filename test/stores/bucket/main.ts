@@ -13,9 +13,9 @@ const USAGE =
 
 try {
   const [url, ...rest] = process.argv.slice(2);
-  if (!url || rest.length > 0) throw new Failure('configuration', USAGE);
+  if (!url || rest.length > 0) throw new Failure('configuration', 'argument-invalid', USAGE);
   const { store } = loadStoreSettings({ ...process.env, BACKUP_STORE: url });
-  if (store.kind === 'file') throw new Failure('configuration', USAGE);
+  if (store.kind === 'file') throw new Failure('configuration', 'argument-invalid', USAGE);
 
   const config = { ...store, prefix: join(store.prefix, `etcd-upkeep-conformance-${randomUUID()}`) };
   const location = formatLocation(config, '');

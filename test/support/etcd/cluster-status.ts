@@ -50,7 +50,7 @@ export const fakeUnstartedMember = (id: string): Member => ({
   name: '',
   learner: false,
   clientUrls: [],
-  problem: 'it was added and never started: it has no name and no client URLs',
+  problem: { code: 'member-not-started', message: 'never started' },
 });
 
 /** Three healthy members with `a` as the leader. Each of `others` replaces the member of its name, or is added. */

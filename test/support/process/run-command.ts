@@ -1,21 +1,12 @@
 import assert from 'node:assert/strict';
+import type { Code } from '../../../src/codes.ts';
+import { assertMentions } from '../util/mentions.ts';
 import { type JobResult, runJob } from './run-job.ts';
-import { type CommandResult, runInProcess } from './in-process-command.ts';
+import type { CommandResult } from './in-process-command.ts';
 
 /** Runs a command to its end. Its environment is `env` and nothing else. */
 export const runCommand = (args: string[], env: Record<string, string> = {}): Promise<JobResult> =>
   runJob(env, { args });
-
-const READING_COMMANDS = new Set(['list', 'verify', 'usage', 'diff', 'history']);
-
-/** Runs a command in this process if it only reads a directory, and no variable can be meant for the process. */
-function runFastest(args: string[], env: Record<string, string>): Promise<CommandResult> {
-  const isLocal =
-    READING_COMMANDS.has(args[0] ?? '') &&
-    Object.keys(env).every((name) => /^(BACKUP|CLUSTER)_/.test(name)) &&
-    ![...args, ...Object.values(env)].some((text) => /(?<!file):\/\//.test(text));
-  return isLocal ? runInProcess(args, env) : runCommand(args, env);
-}
 
 /** Asserts the exit code of a command. The failure message has all of its output. */
 export function assertCommandEnded<Result extends CommandResult>(result: Result, code: number): Result {
@@ -25,19 +16,27 @@ export function assertCommandEnded<Result extends CommandResult>(result: Result,
 
 /** The one JSON document on standard output; fails where there is anything else. */
 export async function runJson(args: string[], env: Record<string, string>, code = 0) {
-  const { stdout } = assertCommandEnded(await runFastest([...args, '-o', 'json'], env), code);
+  const { stdout } = assertCommandEnded(await runCommand([...args, '-o', 'json'], env), code);
   return JSON.parse(stdout);
 }
 
-/** Asserts the exit code of a command that prints nothing to standard output, and its error message. */
+/** The error code that a command printed when it ended. */
+export const getPrintedCode = ({ stderr }: CommandResult): string | undefined =>
+  /^etcd-upkeep: .* \[([a-z-]+)\]$/m.exec(stderr)?.[1];
+
+/**
+ * Asserts the exit code and the error code of a command that prints nothing to standard output.
+ * @param names what its message must mention, such as a path or a variable
+ */
 export async function assertCommandRefused(
   args: string[],
   env: Record<string, string>,
-  code: number,
-  ...words: RegExp[]
+  exitCode: number,
+  errorCode: Code,
+  ...names: string[]
 ): Promise<void> {
-  const { stdout, stderr } = assertCommandEnded(await runFastest(args, env), code);
-  assert.equal(stdout, '');
-  for (const word of words) assert.match(stderr, word);
-  assert.doesNotMatch(stderr, /^ +at /m, 'no stack');
+  const result = assertCommandEnded(await runCommand(args, env), exitCode);
+  assert.deepEqual([result.stdout, getPrintedCode(result)], ['', errorCode], result.stderr);
+  assertMentions(result.stderr, ...names);
+  assert.doesNotMatch(result.stderr, /^ +at /m, 'no stack');
 }

@@ -1,16 +1,23 @@
 import assert from 'node:assert/strict';
+import type { Code } from '../../../src/codes.ts';
 import type { StepName } from '../../../src/run/plan/steps.ts';
 import type { Report } from '../../../src/run/report.ts';
 import type { JobResult } from '../process/run-job.ts';
 import { getReport } from './report.ts';
 
-/** Asserts the exit code and the outcome of a run. The failure message has all of its output. */
-export function assertRunEnded(result: JobResult, code: number, outcome: Report['outcome']): Report {
+/** Asserts the exit code, the outcome and, if given, the error code of a run. The failure message has all of its output. */
+export function assertRunEnded(
+  result: JobResult,
+  code: number,
+  outcome: Report['outcome'],
+  errorCode?: Code,
+): Report {
   const { stdout, stderr } = result;
   assert.equal(result.code, code, `${stdout}\n${stderr}`);
   assertOnlyLogLines(result);
   const report = getReport(result);
   assertReport(report, code, outcome);
+  if (errorCode) assert.equal(report.errorCode, errorCode, stdout);
   return report;
 }
 
@@ -34,16 +41,16 @@ export function assertOnlyLogLines({ stdout, stderr, lines }: JobResult): void {
 
 type Status = Report['steps'][StepName]['status'];
 
-/** The expected status of the named steps; the others are not checked. A pattern must match the reason. */
-type ExpectedSteps = { readonly [name in StepName]?: Status | readonly [Status, RegExp] };
+/** The expected status of the named steps, or their status and code. The others are not checked. */
+type ExpectedSteps = { readonly [name in StepName]?: Status | readonly [Status, Code] };
 
 /** Asserts the status of the steps. The failure message has the report of all steps. */
 export function assertSteps({ steps }: Report, expected: ExpectedSteps): void {
   const output = JSON.stringify(steps, undefined, 2);
   const ended = new Map(Object.entries(steps));
   for (const [name, how] of Object.entries(expected)) {
-    const [status, reason] = typeof how === 'string' ? [how] : how;
+    const [status, code] = typeof how === 'string' ? [how] : how;
     assert.equal(ended.get(name)?.status, status, `${name}: ${output}`);
-    if (reason) assert.match(ended.get(name)?.reason ?? '', reason);
+    if (code) assert.equal(ended.get(name)?.code, code, `${name}: ${output}`);
   }
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Code } from '../../../src/codes.ts';
 import { assertUntouched, captureState } from '../etcd/cluster-state.ts';
 import type { Cluster } from '../etcd/cluster.ts';
 import { assertRunEnded, assertSteps } from './assertions.ts';
@@ -9,6 +10,7 @@ import { LOW_THRESHOLDS } from './settings.ts';
 
 export interface FailedBackup {
   result: JobResult;
+  code: Code | undefined;
   /** Why the backup failed, as the report says. */
   reason: string;
   /** How long the backup took. */
@@ -39,7 +41,7 @@ export async function assertBackupFails(
   const result = await job.finished;
   const report = assertRunEnded(result, 4, 'failed');
   assertSteps(report, {
-    backup: ['failed', /Nothing was changed/i],
+    backup: 'failed',
     prune: 'skipped',
     compact: 'skipped',
     defragment: 'skipped',
@@ -48,7 +50,12 @@ export async function assertBackupFails(
   assert.deepEqual(await listFiles(store.path), []);
   await repair();
   await assertUntouched(cluster, traces, { locked: true });
-  return { result, reason: report.steps.backup.reason, ms: report.steps.backup.durationMs };
+  return {
+    result,
+    code: report.errorCode,
+    reason: report.steps.backup.reason,
+    ms: report.steps.backup.durationMs,
+  };
 }
 
 /** Whether the line says that the run retries the backup from another member. */
