@@ -26,15 +26,21 @@ export async function removeCgroup(name: string): Promise<void> {
     while (existsSync(folder)) {
       if (Date.now() > deadline) throw new Error(`${folder} cannot be removed`, { cause: failure });
       // The kernel needs a moment after the last process is gone.
-      await runProgram('find', [folder, '-depth', '-type', 'd', '-exec', 'rmdir', '{}', '+']).catch(
-        (error) => {
-          failure = error;
-          return sleep(POLL_MS);
-        },
-      );
+      await removeEmpty(folder).catch((error) => {
+        failure = error;
+        return sleep(POLL_MS);
+      });
     }
   }
 }
+
+/** Removes the unused groups of a control group that others may still use. */
+export async function pruneCgroup(name: string): Promise<void> {
+  for (const folder of await listCgroupPaths(name)) await removeEmpty(folder).catch(() => undefined);
+}
+
+const removeEmpty = (folder: string) =>
+  runProgram('find', [folder, '-depth', '-type', 'd', '-exec', 'rmdir', '{}', '+']);
 
 /** Where a group of that name is or would be: version 1 has a hierarchy for each controller. */
 export async function listCgroupPaths(name: string): Promise<string[]> {

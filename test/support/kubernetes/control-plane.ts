@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { runEtcdctl } from '../etcd/etcdctl.ts';
 import { type Authority, createAuthority } from '../tls/pki.ts';
-import { plainEnv, runProgram } from '../process/run-program.ts';
+import { plainEnv, RELAXED_GC, runProgram } from '../process/run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { kubernetes } from '../tools/tools.ts';
 import { adopt } from './adopt.ts';
 import type { ApiServer } from './apiserver.ts';
-import { createCgroup } from './cgroup.ts';
+import { createCgroup, pruneCgroup } from './cgroup.ts';
 import { startControlPlaneNode } from './control-plane-node.ts';
 import { CONTROL_PLANE } from './kubeadm.ts';
 import { type ControlPlanePki, writeKubeadmFiles } from './kubeadm-files.ts';
@@ -38,7 +38,7 @@ export interface ControlPlane
   etcdctl(...args: string[]): Promise<string>;
 }
 
-/** Where `ctr run` puts its containers, whatever kubelet does. */
+/** Where `ctr run` puts its containers, whatever kubelet does. Test files that run at the same time share it. */
 const CTR_CGROUP = 'k8s.io';
 
 /** Starts the control plane and waits until every node is ready. */
@@ -57,7 +57,7 @@ export async function startControlPlane(
   const initialCluster = names.map(({ name, address }) => `${name}=https://${address}:2380`).join(',');
   const image = options.image;
   stack.use(await createCgroup(cgroup));
-  stack.use(await createCgroup(CTR_CGROUP));
+  stack.defer(() => pruneCgroup(CTR_CGROUP));
 
   const hosts: Host[] = [];
   for (const { name, address } of names) {
@@ -74,7 +74,11 @@ export async function startControlPlane(
     hosts.push(host);
   }
   const kubectl = await kubernetes('kubectl');
-  const env = plainEnv({ HOME: folder, KUBECONFIG: join(folder, 'cp-1/kubernetes/admin.conf') });
+  const env = plainEnv({
+    ...RELAXED_GC,
+    HOME: folder,
+    KUBECONFIG: join(folder, 'cp-1/kubernetes/admin.conf'),
+  });
   const runKubectl = (...args: string[]) => runProgram(kubectl, args, { env, timeoutMs: 180_000 });
   const common = { pki, tags: options.tags, kubectl: runKubectl, cgroup };
   await Promise.all(hosts.map((host) => adopt(stack, startControlPlaneNode(host, common))));
