@@ -1,10 +1,13 @@
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { copyFile, mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { buildImage } from '../image/build.ts';
 import { CACHE, runEngine } from '../image/engine.ts';
+import { locate } from '../image/etcdutl.ts';
 import { runProgram } from '../support/process/run-program.ts';
-import { printStatus } from '../support/util/print.ts';
 import { etcdBinary, etcdctl, etcdutl, kubernetes } from '../support/tools/tools.ts';
+import { printStatus } from '../support/util/print.ts';
 
 /** The image under test as the node knows it. */
 export const IMAGE = 'localhost/etcd-upkeep:e2e';
@@ -34,7 +37,7 @@ func main() {
 	<-end
 }
 `;
-import { locate } from '../image/etcdutl.ts';
+
 /**
  * A substitute for /go-runner of the Kubernetes images, which is in no Go module. It has the same three flags: it runs
  * a program, copies its output into a file, forwards signals, and exits with 1 if the program fails.
@@ -86,106 +89,86 @@ func main() {
 	}
 }
 `;
-const PAUSE_DOCKERFILE = `FROM scratch
-COPY pause /pause
-USER 65535:65535
-ENTRYPOINT ["/pause"]
-`;
 
-/** The files that containerd imports images from. */
-export interface Archives {
-  /** The archives of the images that every node has. */
-  archives: string[];
-  /** The archive of the kube-apiserver image, which is large and seldom needed. */
-  kubeApiServer: string;
-}
-
-/** Builds the images. */
-export async function prepareImages(): Promise<Archives> {
+/** Builds the images, and returns their archives. That of kube-apiserver is large, and only some nodes import it. */
+export async function prepareImages(): Promise<{ archives: string[]; kubeApiServer: string }> {
   await buildImage(IMAGE);
-  await buildPause();
-  await buildEtcd(ETCD, '3.6');
-  await buildEtcd(DRILL_ETCD, '3.7');
-  await buildKubeApiServer();
-  return {
-    archives: [await archive(PAUSE), await archive(IMAGE), await archive(ETCD), await archive(DRILL_ETCD)],
-    kubeApiServer: await archive(KUBE_APISERVER),
-  };
-}
-
-async function buildEtcd(image: string, version: '3.6' | '3.7'): Promise<void> {
-  const folder = await collectPrograms(image, {
-    etcd: await etcdBinary(version),
-    etcdctl: await etcdctl(version),
-    etcdutl: await etcdutl(version),
+  const id = await runEngine('podman', ['image', 'inspect', '--format={{.Id}}', IMAGE]);
+  const own = await exportImage(IMAGE, id);
+  const pause = await buildProgramImage(PAUSE, {
+    sources: { pause: PAUSE_SOURCE },
+    more: 'USER 65535:65535\nENTRYPOINT ["/pause"]\n',
   });
-  await buildProgramImage(image, folder, { '/usr/local/bin/': ['etcd', 'etcdctl', 'etcdutl'] });
-}
-
-async function buildKubeApiServer(): Promise<void> {
-  const folder = await collectPrograms(KUBE_APISERVER, {
-    'kube-apiserver': await kubernetes('kube-apiserver'),
+  const etcds = [await buildEtcd(ETCD, '3.6'), await buildEtcd(DRILL_ETCD, '3.7')];
+  const kubeApiServer = await buildProgramImage(KUBE_APISERVER, {
+    programs: { 'kube-apiserver': await kubernetes('kube-apiserver') },
+    sources: { 'go-runner': GO_RUNNER_SOURCE },
+    // As in the official image: a container without this capability cannot even start the program.
+    capability: 'cap_net_bind_service=+ep',
   });
-  await buildGo('go-runner', GO_RUNNER_SOURCE, folder);
-  // As in the official image: a container without this capability cannot even start the program.
-  await runProgram('setcap', ['cap_net_bind_service=+ep', join(folder, 'kube-apiserver')]);
-  await buildProgramImage(KUBE_APISERVER, folder, {
-    '/usr/local/bin/': ['kube-apiserver'],
-    '/': ['go-runner'],
+  return { archives: [pause, own, ...etcds], kubeApiServer };
+}
+
+const buildEtcd = async (image: string, version: '3.6' | '3.7'): Promise<string> =>
+  buildProgramImage(image, {
+    programs: {
+      etcd: await etcdBinary(version),
+      etcdctl: await etcdctl(version),
+      etcdutl: await etcdutl(version),
+    },
   });
+
+interface Recipe {
+  /** Static programs for /usr/local/bin: name -> path on this machine. */
+  programs?: Record<string, string>;
+  /** Go programs for /, which use only the standard library: name -> source. */
+  sources?: Record<string, string>;
+  /** A file capability of the `programs`. */
+  capability?: string;
+  /** More lines of the Dockerfile. */
+  more?: string;
 }
 
-/** A directory with programs to build an image from. `programs`: each one's name in there and its path here. */
-async function collectPrograms(image: string, programs: Record<string, string>): Promise<string> {
-  const folder = join(CACHE, `programs-${shortName(image)}`);
-  await mkdir(folder, { recursive: true });
-  for (const [name, path] of Object.entries(programs)) {
-    await copyFile(await locate(path), join(folder, name));
-  }
-  return folder;
-}
-
-/** Builds an image that has only static programs. `where` maps directories in the image to their content. */
-async function buildProgramImage(
-  image: string,
-  folder: string,
-  where: Record<string, string[]>,
-): Promise<void> {
-  const copies = Object.entries(where).map(([target, names]) => `COPY ${names.join(' ')} ${target}\n`);
-  await writeFile(join(folder, 'Dockerfile'), `FROM scratch\n${copies.join('')}ENV PATH=/usr/local/bin\n`);
-  // With layers, an unchanged image keeps its ID.
-  const how = ['--isolation=chroot', '--layers', '--tag', image];
-  await runEngine('buildah', ['bud', ...how, folder], STEP_TIMEOUT_MS);
-}
-
-const shortName = (image: string): string => basename(image).replace(':', '-');
-
-async function buildPause(): Promise<void> {
-  const known = await runEngine('podman', ['images', '--quiet', PAUSE]);
-  if (known.trim() !== '') return;
-  const folder = join(CACHE, 'pause');
-  await buildGo('pause', PAUSE_SOURCE, folder);
-  await writeFile(join(folder, 'Dockerfile'), PAUSE_DOCKERFILE);
-  await runEngine('buildah', ['bud', '--isolation=chroot', '--tag', PAUSE, folder], STEP_TIMEOUT_MS);
-}
-
-/** Builds a single-file Go program that uses only the standard library. The build is reproducible. */
-async function buildGo(name: string, source: string, folder: string): Promise<void> {
-  await mkdir(folder, { recursive: true });
-  await writeFile(join(folder, `${name}.go`), source);
-  await runProgram('go', ['build', '-trimpath', '-ldflags=-s -w', '-o', name, `${name}.go`], {
-    cwd: folder,
-    timeoutMs: STEP_TIMEOUT_MS,
+/** Builds an image unless its recipe and its programs are unchanged. Returns its archive. */
+async function buildProgramImage(image: string, recipe: Recipe): Promise<string> {
+  const { programs = {}, sources = {}, capability, more = '' } = recipe;
+  const files = await Promise.all(Object.values(programs).map(async (path) => stat(await locate(path))));
+  const inputs = [
+    Object.keys(programs),
+    files.map(({ size, mtimeMs }) => [size, mtimeMs]),
+    sources,
+    capability,
+    more,
+  ];
+  return exportImage(image, JSON.stringify(inputs), async () => {
+    const folder = join(CACHE, `programs-${toShortName(image)}`);
+    await mkdir(folder, { recursive: true });
+    const lines = ['FROM scratch', 'ENV PATH=/usr/local/bin'];
+    for (const [name, path] of Object.entries(programs)) {
+      await copyFile(await locate(path), join(folder, name));
+      if (capability) await runProgram('setcap', [capability, join(folder, name)]);
+      lines.push(`COPY ${name} /usr/local/bin/`);
+    }
+    for (const [name, source] of Object.entries(sources)) {
+      await writeFile(join(folder, `${name}.go`), source);
+      const args = ['build', '-trimpath', '-ldflags=-s -w', '-o', name, `${name}.go`];
+      await runProgram('go', args, { cwd: folder, timeoutMs: STEP_TIMEOUT_MS });
+      lines.push(`COPY ${name} /`);
+    }
+    await writeFile(join(folder, 'Dockerfile'), [...lines, more].join('\n'));
+    await runEngine('buildah', ['bud', '--isolation=chroot', '--tag', image, folder], STEP_TIMEOUT_MS);
   });
 }
 
-/** An archive is named after the ID of its image, so that of an unchanged image is reused. */
-async function archive(image: string): Promise<string> {
-  const id = (await runEngine('podman', ['image', 'inspect', '--format={{.Id}}', image])).trim();
-  const name = shortName(image);
-  const target = join(ARCHIVES, `${name}-${id}.tar`);
-  if (await stat(target).catch(() => undefined)) return target;
+const toShortName = (image: string): string => basename(image).replace(':', '-');
+
+/** An archive is named after a hash of `inputs`. If it exists, the image is neither built nor exported. */
+async function exportImage(image: string, inputs: string, build?: () => Promise<void>): Promise<string> {
+  const name = toShortName(image);
+  const target = join(ARCHIVES, `${name}-${createHash('sha256').update(inputs).digest('hex')}.tar`);
+  if (existsSync(target)) return target;
   printStatus(`exporting ${image} (some seconds)`);
+  await build?.();
   await mkdir(ARCHIVES, { recursive: true });
   for (const old of await readdir(ARCHIVES)) {
     if (/^(.+)-[0-9a-f]{64}\./.exec(old)?.[1] === name) await rm(join(ARCHIVES, old));
