@@ -1,14 +1,15 @@
+import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { freePort } from '../support/util/free-port.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import type { Node } from '../support/kubernetes/node.ts';
 import { endProcess, guardProcess } from '../support/process/process-guard.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
-import { listFiles } from '../support/backups/stored-backup.ts';
 import { kubernetes } from '../support/tools/tools.ts';
-import { NAMESPACE, listJobPods } from './release.ts';
+import { freePort } from '../support/util/free-port.ts';
+import { getText, poll } from './api.ts';
+import { createJob, listJobPods, NAMESPACE } from './release.ts';
 
 /** The steps with which a user browses a backup. */
 
@@ -20,25 +21,26 @@ export interface BackupApi extends AsyncDisposable {
 }
 
 const CRON_JOB = 'etcd-upkeep-browse';
-const READY_TIMEOUT_MS = 120_000;
-const POLL_MS = 250;
 
 /** `kubectl create job`, with another backup than the latest where one is named. */
 export async function createBrowseJob(node: Node, name: string, backup?: string): Promise<void> {
-  const create = ['create', 'job', `--from=cronjob/${CRON_JOB}`, name];
-  if (backup === undefined) {
-    await node.kubectl('-n', NAMESPACE, ...create);
-    return;
-  }
+  if (backup === undefined) return createJob(node, name, CRON_JOB);
   const script = `kubectl() { ${await kubernetes('kubectl')} -n ${NAMESPACE} "$@"; }
-    kubectl ${create.join(' ')} --dry-run=client -o yaml |
+    kubectl create job --from=cronjob/${CRON_JOB} ${name} --dry-run=client -o yaml |
       kubectl set env --local -f - -o yaml BACKUP=${backup} | kubectl create -f -`;
   await runProgram('sh', ['-c', script], { env: node.env });
 }
 
 /** Waits for the connection instructions in the log, and follows them. Disposal ends the port-forward, not the pod. */
 export async function connectToBrowseJob(node: Node, job: string): Promise<BackupApi> {
-  const pod = await readyPod(node, job);
+  const pod = await poll(`the instructions of the Job ${job}`, async () => {
+    const [{ name } = assert.fail('no pod')] = await listJobPods(node, job);
+    assert.match(
+      await getText(node, `/api/v1/namespaces/${NAMESPACE}/pods/${name}/log?container=browse`),
+      /port-forward/,
+    );
+    return name;
+  });
   const own = (...args: string[]) => node.kubectl('-n', NAMESPACE, ...args);
   const port = await freePort();
   const kubeconfig = join(node.folder, `${pod}.kubeconfig`);
@@ -57,27 +59,10 @@ export async function connectToBrowseJob(node: Node, job: string): Promise<Backu
   };
 }
 
-async function readyPod(node: Node, job: string): Promise<string> {
-  const deadline = Date.now() + READY_TIMEOUT_MS;
-  while (Date.now() < deadline) {
-    const [pod] = await listJobPods(node, job);
-    const log = await node.kubectl('-n', NAMESPACE, 'logs', `job/${job}`, '-c=browse').catch(() => '');
-    if (pod !== undefined && log.includes('port-forward')) return pod.name;
-    if (pod?.phase === 'Failed') throw new Error(`the pod failed: ${JSON.stringify(pod.containers)}`);
-    await sleep(POLL_MS);
-  }
-  const described = await node.kubectl('-n', NAMESPACE, 'describe', 'pods', `--selector=job-name=${job}`);
-  throw new Error(`nothing can be browsed after ${READY_TIMEOUT_MS} ms\n${described}`);
-}
-
 /** Waits until the node's disk has restored databases, or has none: kubelet removes the volumes of a finished pod. */
-export async function waitForData(node: Node, wanted: 'some' | 'none'): Promise<string[]> {
-  const deadline = Date.now() + READY_TIMEOUT_MS;
-  for (;;) {
+export const waitForDrillData = (node: Node, wanted: 'some' | 'none'): Promise<string[]> =>
+  poll(`${wanted} of the restored data is on the disk`, async () => {
     const files = await listFiles(join(node.folder, 'kubelet', 'root', 'pods'));
     const data = files.filter((file) => file.includes('/kubernetes.io~empty-dir/drill/'));
-    if (data.length > 0 === (wanted === 'some')) return data;
-    if (Date.now() > deadline) throw new Error(`there is not ${wanted} on the disk: ${data.join(', ')}`);
-    await sleep(POLL_MS);
-  }
-}
+    return data.length > 0 === (wanted === 'some') && data;
+  });

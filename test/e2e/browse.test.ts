@@ -1,19 +1,29 @@
 import assert from 'node:assert/strict';
-import { readFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, type TestContext, test } from 'node:test';
-import { request } from '../support/util/http-request.ts';
+import { after, before, test } from 'node:test';
+import { readSingleBackup } from '../support/backups/stored-backup.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
+import { request } from '../support/util/http-request.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { readSingleBackup } from '../support/backups/stored-backup.ts';
-import { createBrowseJob, connectToBrowseJob, waitForData, type BackupApi } from './browse-job.ts';
-import { buildSecret } from './objects.ts';
-import { createJob, install, waitForJob, readPodLog, NAMESPACE, upgrade } from './release.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { type BackupApi, connectToBrowseJob, createBrowseJob, waitForDrillData } from './browse-job.ts';
+import { buildEncryptionConfig, buildSecret } from './objects.ts';
+import { completeJob, DRILL, install, NAMESPACE, runJob, upgrade, waitForJob } from './release.ts';
 
-/** Tests how a user reaches the Kubernetes API of a backup. */
+/** The drill's kube-apiserver and browse, on a kubeadm cluster that encrypts its Secrets. The tests build on each other. */
 
-const release = (ttl: string) => ({ values: { suspend: true, browse: { enabled: true, ttl } } });
+/** The key that the chart expects in the Secret. */
+const KEYS = 'encryption-provider-config.yaml';
+
+const release = (existingSecret: string, ttl = '1h') => ({
+  values: {
+    suspend: true,
+    browse: { enabled: true, ttl },
+    drill: { enabled: true, kubernetes: { enabled: true, encryptionConfig: { existingSecret } } },
+  },
+});
 
 const stack = new AsyncDisposableStack();
 let node: Node;
@@ -22,28 +32,36 @@ let older: string;
 let latest: BackupApi;
 
 before(async () => {
-  node = stack.use(await startNode({ kubeApiServerImage: true }));
-  await install(node, release('1h'));
+  const path = join(stack.use(await scratchFolder('encryption')).path, KEYS);
+  const keys = buildEncryptionConfig();
+  await writeFile(path, keys);
+  node = stack.use(
+    await startNode({ kubeApiServerImage: true, apiServerArgs: [`--encryption-provider-config=${path}`] }),
+  );
+  const otherKeys = buildSecret(NAMESPACE, 'other-keys', { [KEYS]: buildEncryptionConfig() });
+  await apply(node, buildSecret(NAMESPACE, 'keys', { [KEYS]: keys }), otherKeys);
+  await install(node, release('keys'));
   await apply(node, buildSecret('default', 'first', { key: 'of the first' }));
-  await backUp('run-1');
+  await completeJob(node, 'run-1');
   older = (await readSingleBackup(join(node.backups, 'etcd-upkeep'))).manifest.name;
   await apply(node, buildSecret('default', 'second', { key: 'of the second' }));
-  await backUp('run-2');
+  await completeJob(node, 'run-2');
   await node.kubectl('delete', 'secrets', 'first', 'second');
 });
 
 after(() => stack.disposeAsync());
 
-test('the browse Job serves the objects of the latest backup', async (t) => {
-  const startedAt = Date.now();
-  await createBrowseJob(node, 'yesterday');
-  latest = stack.use(await connectToBrowseJob(node, 'yesterday'));
-  assert.equal(await names(latest), 'secret/first\nsecret/second\n');
-  t.diagnostic(`the first answer came after ${((Date.now() - startedAt) / 1000).toFixed(1)} s; of these`);
-  await tellShares(t, latest.pod);
+test("with the cluster's encryption keys, the drill serves every stored resource", async () => {
+  const logs = await completeJob(node, 'right', DRILL);
+  for (const resource of ['secrets', 'configmaps', 'cronjobs', 'clusterroles'])
+    assert.match(logs, new RegExp(`^${resource} +(\\d+) +\\1 +same$`, 'm'));
+  // Two with keys, helm's, and the two that were deleted since.
+  assert.match(logs, /^secrets +5 /m);
 });
 
-test('browse serves a deleted Secret with its value, and refuses writes', async () => {
+test('the browse Job serves the latest backup, with the values of deleted Secrets, and refuses writes', async () => {
+  await createBrowseJob(node, 'yesterday');
+  latest = stack.use(await connectToBrowseJob(node, 'yesterday'));
   assert.equal(
     await latest.kubectl('get', 'secret', 'second', '--output=jsonpath={.data.key}'),
     Buffer.from('of the second').toString('base64'),
@@ -59,9 +77,9 @@ test('a user with the Role of docs/browse/role.yaml can browse another backup at
   await createBrowseJob(reader, 'monday', older);
   await using monday = await connectToBrowseJob(reader, 'monday');
   await assert.rejects(reader.kubectl('-n', NAMESPACE, 'get', 'secrets'), /forbidden/);
-  assert.equal(await names(monday), 'secret/first\n');
-  assert.equal(await names(latest), 'secret/first\nsecret/second\n');
-  await refusesOthers(monday.pod);
+  assert.equal(await listSecrets(monday), 'secret/first\n');
+  assert.equal(await listSecrets(latest), 'secret/first\nsecret/second\n');
+  await assertUnreachable(monday.pod);
 });
 
 /** The node as seen by a user who has the documented Role. */
@@ -79,7 +97,7 @@ async function withRole(user: string): Promise<Node> {
 }
 
 /** Checks that the browse pod is reachable neither from the node nor from the given pod. */
-async function refusesOthers(other: string): Promise<void> {
+async function assertUnreachable(other: string): Promise<void> {
   const address = await kubeSystem('get', 'pod', latest.pod, '--output=jsonpath={.status.podIP}');
   assert.match(address, /^10\.244\./);
   for (const port of [2379, 2380, 6443]) {
@@ -91,7 +109,7 @@ async function refusesOthers(other: string): Promise<void> {
 }
 
 test('deleting the browse pod deletes its data, and the Job creates no other pod', async () => {
-  const data = await waitForData(node, 'some');
+  const data = await waitForDrillData(node, 'some');
   assert.ok(
     data.some((file) => file.includes('/drill/etcd/member/')),
     data.join(', '),
@@ -99,53 +117,29 @@ test('deleting the browse pod deletes its data, and the Job creates no other pod
   await kubeSystem('delete', 'job', 'monday', '--wait=false');
   await kubeSystem('delete', 'pod', latest.pod, '--grace-period=0', '--force');
   assert.equal((await waitForJob(node, 'yesterday')).type, 'Failed');
-  await waitForData(node, 'none');
+  await waitForDrillData(node, 'none');
 });
 
 test('a browse pod that is killed during the restore leaves nothing behind', async () => {
   await createBrowseJob(node, 'killed');
-  await kubeSystem('wait', '--for=create', 'pod', '--selector=job-name=killed', '--timeout=60s');
-  await waitForData(node, 'some');
+  await waitForDrillData(node, 'some');
   await kubeSystem('delete', 'pods', '--selector=job-name=killed', '--grace-period=0', '--force');
-  await waitForData(node, 'none');
+  await waitForDrillData(node, 'none');
 });
 
 test('an unused browse pod exits on its own, and its data is deleted', async () => {
-  await upgrade(node, release('3s'));
-  await createBrowseJob(node, 'unused');
-  const { type, pods } = await waitForJob(node, 'unused');
-  assert.equal(type, 'Complete', JSON.stringify(pods));
-  await waitForData(node, 'none');
+  await upgrade(node, release('keys', '3s'));
+  await completeJob(node, 'unused', 'etcd-upkeep-browse');
+  await waitForDrillData(node, 'none');
 });
 
-async function backUp(name: string): Promise<void> {
-  await createJob(node, name);
-  const { type, pods } = await waitForJob(node, name);
-  assert.equal(type, 'Complete', (await readPodLog(node, pods[0]?.name ?? '')).text);
-}
+test('with other encryption keys, the drill fails its Job without a retry, and names the unreadable Secrets', async () => {
+  await upgrade(node, release('other-keys'));
+  const { reason, pods } = await runJob(node, 'wrong', DRILL);
+  assert.deepEqual([reason, pods.length, pods[0]?.exitCode], ['PodFailurePolicy', 1, 4]);
+  assert.match(pods[0]?.message ?? '', /default\/first|kube-system\/keys\b/);
+});
 
-const names = (day: BackupApi) => day.kubectl('get', 'secrets', '--output=name');
+const listSecrets = (api: BackupApi) => api.kubectl('get', 'secrets', '--output=name');
 
 const kubeSystem = (...args: string[]) => node.kubectl('-n', NAMESPACE, ...args);
-
-/** Prints when each container started, and when the first ones ended. */
-async function tellShares(t: TestContext, pod: string): Promise<void> {
-  const { metadata, status }: PodTimes = JSON.parse(await kubeSystem('get', 'pod', pod, '--output=json'));
-  const since = (time = '') => (Date.parse(time) - Date.parse(metadata.creationTimestamp)) / 1000;
-  for (const { name, state } of [...status.initContainerStatuses, ...status.containerStatuses]) {
-    const { startedAt, finishedAt } = state.running ?? state.terminated ?? {};
-    t.diagnostic(`${name}: from ${since(startedAt)} s${finishedAt ? ` to ${since(finishedAt)} s` : ''}`);
-  }
-  const log = await kubeSystem('logs', pod, '--container=browse', '--timestamps');
-  t.diagnostic(`it said how it is reached at ${since(log.split(' ', 1)[0])} s`);
-}
-
-interface PodTimes {
-  metadata: { creationTimestamp: string };
-  status: { initContainerStatuses: ContainerTimes[]; containerStatuses: ContainerTimes[] };
-}
-
-interface ContainerTimes {
-  name: string;
-  state: Partial<Record<'running' | 'terminated', { startedAt: string; finishedAt?: string }>>;
-}

@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { RELEASED_STORE, ZSTD } from '../support/backups/released-store.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
 import { readSandbox } from '../support/kubernetes/sandbox.ts';
-import { RELEASED_STORE, ZSTD } from '../support/backups/released-store.ts';
+import type { Command } from '../support/process/component.ts';
+import { plainEnv } from '../support/process/run-program.ts';
+import { openTerminal } from '../support/process/terminal.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { IMAGE } from './images.ts';
+import { CONFIRM_PROMPT } from './restore-setup.ts';
 
 /** A machine with podman and no containerd. A container of podman with CRI-O's annotations stands for a past run. */
 
@@ -42,10 +47,7 @@ test('the node script works with podman', async () => {
     `podman run --rm --network none --pull never ${RENAMED} node-script >script; sh script --install`,
   );
 
-  assert.match(
-    await run(`BACKUP_STORE=${folder}/store etcd-upkeep list`),
-    /settings from no release[^]*\.db\.zst/,
-  );
+  assert.match(await run(`BACKUP_STORE=${folder}/store etcd-upkeep list`), /kubeadm[^]*\.db\.zst/);
 
   const annotations = Object.entries({
     'container.name': 'etcd-upkeep',
@@ -54,9 +56,12 @@ test('the node script works with podman', async () => {
   }).map(([name, value]) => `--annotation io.kubernetes.${name}=${value}`);
   const store = `--env BACKUP_STORE=file:///backups --volume ${folder}/store:/backups`;
   await run(`podman run --network none ${annotations.join(' ')} ${store} ${RENAMED} --version`);
-  assert.match(await run(`etcd-upkeep fetch ${ZSTD} a.db; test -s a.db`), /renamed:1, settings from the run/);
+  assert.match(await run(`etcd-upkeep fetch ${ZSTD} a.db; test -s a.db`), /renamed:1.* \d\d:\d\d UTC/);
   assert.match(await run('etcd-upkeep verify missing || echo "code $?"'), /code [24]\n$/);
-  const typed = `(sleep 8; echo yes) | script --quiet --return --command 'etcd-upkeep delete ${ZSTD}' /dev/null`;
-  assert.match(await run(typed), /Type yes[^]* deleted/);
+  const command = ['env', ...env, 'etcd-upkeep', 'delete', ZSTD] satisfies Command;
+  await using terminal = openTerminal(host.machine.inside(command), plainEnv());
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
+  await terminal.expectExit(0);
+  assert.ok(!existsSync(join(folder, 'store/prod', ZSTD)));
   assert.doesNotMatch(await run('podman ps --all; ls /run/etcd-upkeep'), /etcd-upkeep-node/);
 });

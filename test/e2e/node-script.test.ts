@@ -4,31 +4,36 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { read } from '../support/docs/pages.ts';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
-import { read } from '../support/docs/pages.ts';
+import type { Command } from '../support/process/component.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { age } from '../support/tools/tools.ts';
+import { waitUntil } from '../support/util/wait.ts';
+import { poll } from './api.ts';
 import { IMAGE } from './images.ts';
-import { createJob, install, waitForJob, upgrade } from './release.ts';
+import { completeJob, install, upgrade } from './release.ts';
 import {
-  listConfigMaps,
+  BACKUP_PROMPT,
+  CONFIRM_PROMPT,
   createConfigMap,
+  createPrograms,
+  getHost,
+  IMAGES,
   installNodeScript,
-  KUBEADM_ETCD,
-  TAGS,
+  listConfigMaps,
+  RELEASED_IMAGE,
   typeRestore,
   waitForApiServer,
-  writePrograms,
 } from './restore-setup.ts';
 import { readRunbook } from './runbook.ts';
-import { waitUntil } from '../support/util/wait.ts';
 
 /** The node script on a control-plane node with containerd. The tests build on each other. */
 
 const BACKUP = /\d{8}T\d{6}Z-\d+\.db\.zst\.age/;
-const [, RELEASED_IMAGE = ''] = Object.keys(TAGS);
+/** The time of the run from which the script has its settings. */
+const RUN_TIME = /\d{4}-\d\d-\d\d \d\d:\d\d UTC/;
 const stack = new AsyncDisposableStack();
 let plane: ControlPlane;
 let host: Host;
@@ -37,12 +42,9 @@ let values: object;
 
 before(async () => {
   const network = stack.use(await startNetwork());
-  plane = stack.use(await startControlPlane(network, { size: 1, image: KUBEADM_ETCD, tags: TAGS }));
-  assert.ok(plane.hosts[0]);
-  [host] = plane.hosts;
-  const programs = stack.use(await scratchFolder('programs')).path;
-  await writePrograms(programs);
-  path = `/usr/local/sbin:${programs}`;
+  plane = stack.use(await startControlPlane(network, { size: 1, ...IMAGES }));
+  host = getHost(plane);
+  path = `/usr/local/sbin:${await createPrograms(stack)}`;
   const key = await runProgram(await age('age-keygen'), []);
   await writeFile(join(host.folder, 'restore/backup-key.txt'), key);
   const backup = {
@@ -53,9 +55,7 @@ before(async () => {
   const nodeScript = { enabled: true };
   values = { suspend: true, lockTtl: '5s', clusterName: 'shop', backup, nodeScript };
   await install(plane, { values });
-  await createJob(plane, 'run');
-  const { type, message } = await waitForJob(plane, 'run');
-  assert.equal(type, 'Complete', message);
+  await completeJob(plane, 'run');
   await installNodeScript(host);
 });
 
@@ -67,10 +67,8 @@ const run = (script: string): Promise<string> =>
     'env',
     `PATH=${path}:${process.env.PATH}`,
     'bash',
-    '-eo',
-    'pipefail',
-    '-c',
-    `exec 2>&1\n${script}`,
+    '-ec',
+    `set -o pipefail; exec 2>&1\n${script}`,
   );
 
 const listLeftovers = (): Promise<string> =>
@@ -80,26 +78,20 @@ const listLeftovers = (): Promise<string> =>
 async function openPrompt() {
   const [name] = BACKUP.exec(await run('etcd-upkeep list | tac')) ?? [];
   const command = `echo $PPID >/run/terminal; echo $$ >/run/script; exec etcd-upkeep delete ${name}`;
-  const [file, ...args] = host.machine.inside([
-    'script',
-    '--quiet',
-    '--return',
-    '--command',
-    command,
-    '/dev/null',
-  ]);
+  const terminal: Command = ['script', '--quiet', '--return', '--command', command, '/dev/null'];
+  const [file, ...args] = host.machine.inside(terminal);
   const child = spawn(file, args, { env: plainEnv({ PATH: `${path}:${process.env.PATH}` }) });
   const ended = once(child, 'exit');
   let shown = '';
   child.stdout.on('data', (chunk) => (shown += chunk));
-  await waitUntil('the prompt', () => shown.includes('Type yes') || child.exitCode !== null);
-  assert.match(shown, /Type yes/);
+  await waitUntil('the prompt', () => CONFIRM_PROMPT.test(shown) || child.exitCode !== null);
+  assert.match(shown, CONFIRM_PROMPT);
   return { child, ended };
 }
 
 test('the node script uses the store, the cluster name and the certificates of the last run', async () => {
   const listed = await run('etcd-upkeep list');
-  assert.match(listed, /settings from the run of /);
+  assert.match(listed, RUN_TIME);
   assert.match(listed, BACKUP);
   assert.match(await run('etcd-upkeep status'), /cp-1/);
   assert.equal(await run('etcd-upkeep node-script 2>/dev/null'), read('chart/files/node-script.sh'));
@@ -107,7 +99,7 @@ test('the node script uses the store, the cluster name and the certificates of t
 });
 
 test("the pod stores the node's PKI, although another listed path does not exist", async () => {
-  assert.match(await run('etcd-upkeep verify'), /is missing these BACKUP_FILES: \/etc\/kubernetes\/missing/);
+  assert.match(await run('etcd-upkeep verify'), /BACKUP_FILES.*\/etc\/kubernetes\/missing/);
   const extract =
     'age -d -i /var/restore/backup-key.txt /var/backups/elsewhere/shop/*.tar.age | tar -x -C /run';
   await run(`${extract}; diff -r /etc/kubernetes/pki /run/etc/kubernetes/pki`);
@@ -121,7 +113,7 @@ test('the node script resolves relative and absolute paths on the node', async (
 
 test('/var/restore/env overrides the release, exported variables override both, and the exit code is passed on', async () => {
   await run('echo unclear >/var/restore/env');
-  assert.match(await run('etcd-upkeep verify || echo "code $?"'), /line 1 [^]*code 2\n$/);
+  assert.match(await run('etcd-upkeep verify || echo "code $?"'), /\[config-invalid\][^]*code 2\n$/);
   await run('echo export BACKUP_STORE=file:///host/var/missing >/var/restore/env');
   assert.match(await run('etcd-upkeep verify || echo "code $?"'), /var\/missing[^]*code 4\n$/);
   await run('BACKUP_STORE=/var/backups/elsewhere etcd-upkeep verify; rm /var/restore/env');
@@ -151,7 +143,7 @@ test('a lost terminal ends a prompt, and leaves no container', async () => {
   const { ended } = await openPrompt();
   await run('kill -KILL $(cat /run/terminal)');
   await ended;
-  await waitUntil('the container is removed', async () => (await listLeftovers()) === '', 15_000);
+  await poll('the container is removed', async () => (await listLeftovers()) === '');
 });
 
 test('the next start removes the container of a killed script, but not that of a live one', async () => {
@@ -189,48 +181,46 @@ test('the node script finds an image that is pinned by digest', async () => {
   const pinned = `localhost/mirror/upkeep@${digest}`;
   await run(`ctr -n k8s.io images tag ${IMAGE} ${pinned}`);
   await upgrade(plane, { values: { ...values, image: { repository: 'localhost/mirror/upkeep', digest } } });
-  await createJob(plane, 'pinned');
-  assert.equal((await waitForJob(plane, 'pinned')).type, 'Complete');
+  await completeJob(plane, 'pinned');
   await upgrade(plane, { values });
   await run(`ctr -n k8s.io images rm ${IMAGE} ${RELEASED_IMAGE}`);
   const listed = await run('etcd-upkeep list');
   await run(
     `ctr -n k8s.io images tag ${pinned} ${IMAGE} ${RELEASED_IMAGE}; ctr -n k8s.io images rm ${pinned}`,
   );
-  assert.match(listed, /image \S*sha256:\w+, settings from the run/);
+  assert.match(listed, new RegExp(`sha256:.*${RUN_TIME.source}`));
   assert.match(listed, BACKUP);
   await plane.kubectl('-n', 'kube-system', 'delete', 'job', 'pinned', '--cascade=foreground');
 });
 
-test('after the loss of the PKI and the data, the store and the age key are enough', async (t) => {
+test('after the loss of the PKI and the data, the store and the age key are enough', async () => {
   await createConfigMap(plane, 'kept');
   await run('etcd-upkeep run');
   await run(`cp -a /etc/kubernetes /var/lost; rm /etc/kubernetes/manifests/*
     while pgrep -x 'etcd|kube-apiserver'; do sleep 1; done
     find /etc/kubernetes /var/lib/etcd -mindepth 1 ! -name manifests -delete`);
-  const began = performance.now();
   await using terminal = typeRestore(host);
-  await terminal.answer(/Type its number/, '');
-  await terminal.answer(/0600 +\/etc\/kubernetes\/pki\/sa\.key[^]*Type yes:/, 'yes');
+  await terminal.answer(BACKUP_PROMPT, '');
+  await terminal.expect(/0600 +\/etc\/kubernetes\/pki\/sa\.key/);
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
   assert.match(await terminal.expectExit(0), /kubeadm init/);
   // What kubeadm init writes. The machine has none of its images.
   await run('cd /var/lost; cp *.conf /etc/kubernetes/; cp manifests/* /etc/kubernetes/manifests/');
   await waitForApiServer(plane);
   assert.deepEqual(await listConfigMaps(plane), ['kept']);
-  t.diagnostic(`${((performance.now() - began) / 1000).toFixed(1)} s to the first kubectl get`);
 });
 
 test('without past containers the node script finds a renamed image, and the settings that place.sh wrote', async () => {
   await plane.kubectl('-n', 'kube-system', 'delete', 'job', 'run', '--cascade=foreground');
   const containers = `ctr -n k8s.io containers ls -q 'labels."io.kubernetes.container.name"==etcd-upkeep'`;
-  await waitUntil('kubelet removes the container', async () => (await run(containers)) === '');
+  await poll('kubelet removes the container', async () => (await run(containers)) === '');
   await run(
     `ctr -n k8s.io images tag ${IMAGE} localhost/renamed:1; ctr -n k8s.io images rm ${IMAGE} ${RELEASED_IMAGE}`,
   );
-  assert.match(await run('etcd-upkeep status'), /image sha256:\w+, settings from no release[^]*cp-1/);
+  assert.match(await run('etcd-upkeep status'), /sha256:\w+.*kubeadm[^]*cp-1/);
   const [, place = ''] = /```console\n(kubectl [^]*?)```/.exec(read('docs/node-script.md')) ?? [];
   const listed = await run(`cd /run; rm /usr/local/sbin/etcd-upkeep\n${place}\netcd-upkeep list`);
-  assert.match(listed, /settings from \/etc\/etcd-upkeep-node/);
+  assert.match(listed, /\/etc\/etcd-upkeep-node/);
   assert.match(listed, BACKUP);
 });
 
@@ -238,6 +228,6 @@ test('without an image the node script says what to do, and pulls nothing', asyn
   const printed = await run(
     'rm -r /etc/etcd-upkeep-node; CONTAINERD_NAMESPACE=empty etcd-upkeep list || echo "code $?"',
   );
-  assert.match(printed, /no usable image[^]*ETCD_UPKEEP_IMAGE[^]*code 2\n$/);
-  assert.doesNotMatch(printed, /pulling/);
+  assert.match(printed, /ETCD_UPKEEP_IMAGE[^]*code 2\n$/);
+  assert.doesNotMatch(printed, /ghcr\.io/);
 });

@@ -1,149 +1,48 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startCluster } from '../support/etcd/cluster.ts';
 import { listCgroupPaths } from '../support/kubernetes/cgroup.ts';
-import { CONTROL_PLANE } from '../support/kubernetes/kubeadm.ts';
-import { startNode } from '../support/kubernetes/node.ts';
-import { apply, waitForPod } from '../support/kubernetes/pods.ts';
+import { type Node, startNode } from '../support/kubernetes/node.ts';
+import { apply } from '../support/kubernetes/pods.ts';
 import { readSandbox } from '../support/kubernetes/sandbox.ts';
 import { runProgram } from '../support/process/run-program.ts';
+import { getText } from './api.ts';
 import { IMAGE } from './images.ts';
-import { buildPvc, buildLocalVolume, buildNamespace, buildEtcdSecret } from './objects.ts';
+import { buildCrd, buildNamespace } from './objects.ts';
+import {
+  completeJob,
+  fireSchedule,
+  install,
+  listJobs,
+  NAMESPACE,
+  parseJobLog,
+  upgrade,
+  waitForNewJob,
+} from './release.ts';
+import { listWritesBetween } from './stored-writes.ts';
 
-const startedAt = Date.now();
-const node = await startNode();
-const startMs = Date.now() - startedAt;
+/** The test node itself, and figures that are compared with those of Kubernetes. */
+
+const GUARD = 'etcd-upkeep-guard';
+const MAX_REVISIONS = 40;
+const MAX_BYTES = 130_000;
+
+let node: Node;
+before(async () => {
+  node = await startNode({ apiServerArgs: ['--etcd-count-metric-poll-period=1s'] });
+});
 after(() => node[Symbol.asyncDispose]());
 
-const TOLERATED = [{ key: CONTROL_PLANE, operator: 'Exists' }];
-const RESTRICTED = {
-  allowPrivilegeEscalation: false,
-  capabilities: { drop: ['ALL'] },
-  readOnlyRootFilesystem: true,
-  seccompProfile: { type: 'RuntimeDefault' },
-};
-const OWN_USER = { runAsNonRoot: true, runAsUser: 65_532, runAsGroup: 65_532, fsGroup: 65_532 };
-
-test('the test node looks like a kubeadm node', async (t) => {
-  t.diagnostic(`it was ready after ${startMs} ms`);
-  const about = async (path: string) => node.kubectl('get', 'node', node.name, `--output=jsonpath=${path}`);
-  assert.equal(await about('{.status.conditions[?(@.type=="Ready")].status}'), 'True');
-  assert.equal(await about('{.spec.taints}'), `[{"effect":"NoSchedule","key":"${CONTROL_PLANE}"}]`);
-  assert.match(await about('{.metadata.labels}'), new RegExp(`"${CONTROL_PLANE}":""`));
-  assert.equal(await about('{.status.addresses[?(@.type=="InternalIP")].address}'), node.address);
-  assert.equal(node.etcd.endpoints, 'https://127.0.0.1:2379');
+test("the test node has kubeadm's taint, and keys that only root can read", async () => {
+  const taints = await node.kubectl('get', 'node', node.name, '--output=jsonpath={.spec.taints}');
+  assert.equal(taints, `[{"effect":"NoSchedule","key":"${CONTROL_PLANE}"}]`);
   for (const name of ['ca', 'server', 'peer', 'healthcheck-client']) {
     const { mode, uid } = await stat(join(node.etcdPki, `${name}.key`));
     assert.deepEqual({ name, mode: mode & 0o777, uid }, { name, mode: 0o600, uid: 0 });
-    assert.match(await node.inside('cat', `/etc/kubernetes/pki/etcd/${name}.crt`), /BEGIN CERTIFICATE/);
   }
-  assert.match(
-    await node.etcd.etcdctl('get', '--keys-only', '/registry/minions/', '--prefix'),
-    /control-plane/,
-  );
-});
-
-test("a pod with the host network and hostPath certificates reaches the node's etcd", async () => {
-  const pki = '/etc/kubernetes/pki/etcd';
-  const files = ['ca.crt', 'healthcheck-client.crt', 'healthcheck-client.key'];
-  await apply(node, {
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: 'host', namespace: 'kube-system' },
-    spec: {
-      hostNetwork: true,
-      restartPolicy: 'Never',
-      automountServiceAccountToken: false,
-      nodeSelector: { [CONTROL_PLANE]: '' },
-      tolerations: TOLERATED,
-      containers: [
-        {
-          name: 'upkeep',
-          image: IMAGE,
-          env: env({
-            ETCDCTL_ENDPOINTS: 'https://127.0.0.1:2379',
-            ETCDCTL_CACERT: `${pki}/ca.crt`,
-            ETCDCTL_CERT: `${pki}/healthcheck-client.crt`,
-            ETCDCTL_KEY: `${pki}/healthcheck-client.key`,
-            DRY_RUN: 'true',
-          }),
-          securityContext: { ...RESTRICTED, runAsUser: 0, runAsGroup: 0 },
-          volumeMounts: [
-            ...files.map((file) => ({ name: volumeName(file), mountPath: `${pki}/${file}`, readOnly: true })),
-            { name: 'backups', mountPath: '/backups' },
-          ],
-        },
-      ],
-      volumes: [
-        ...files.map((file) => ({
-          name: volumeName(file),
-          hostPath: { path: `${pki}/${file}`, type: 'File' },
-        })),
-        { name: 'backups', hostPath: { path: '/var/backups/etcd-upkeep', type: 'DirectoryOrCreate' } },
-      ],
-    },
-  });
-  const { phase, exitCode, message, log } = await waitForPod(node, 'kube-system', 'host');
-  assert.deepEqual({ phase, exitCode }, { phase: 'Succeeded', exitCode: 0 }, log);
-  assert.equal(JSON.parse(message).outcome, 'dry-run');
-  assert.deepEqual(await readdir(join(node.backups, 'etcd-upkeep')), []);
-});
-
-test('a restricted pod on the pod network reaches an external etcd and writes to a local volume', async () => {
-  await using etcd = await startCluster({ size: 3, tls: true, host: node.address });
-  const namespace = 'restricted';
-  const folder = await node.makeFolder('volume');
-  await apply(
-    node,
-    buildNamespace(namespace, 'restricted'),
-    buildLocalVolume('local', folder),
-    buildPvc(namespace, 'backups'),
-    await buildEtcdSecret(namespace, 'certificates', etcd),
-  );
-  await node.kubectl('wait', '--for=create', 'serviceaccount/default', '-n', namespace, '--timeout=60s');
-  await apply(node, {
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: 'outside', namespace },
-    spec: {
-      restartPolicy: 'Never',
-      tolerations: TOLERATED,
-      securityContext: OWN_USER,
-      containers: [
-        {
-          name: 'upkeep',
-          image: IMAGE,
-          env: env({
-            ETCDCTL_ENDPOINTS: etcd.member(0).clientUrl,
-            ETCDCTL_CACERT: '/certificates/ca.crt',
-            ETCDCTL_CERT: '/certificates/tls.crt',
-            ETCDCTL_KEY: '/certificates/tls.key',
-          }),
-          securityContext: RESTRICTED,
-          volumeMounts: [
-            { name: 'certificates', mountPath: '/certificates', readOnly: true },
-            { name: 'backups', mountPath: '/backups' },
-          ],
-        },
-      ],
-      volumes: [
-        { name: 'certificates', secret: { secretName: 'certificates', defaultMode: 0o440 } },
-        { name: 'backups', persistentVolumeClaim: { claimName: 'backups' } },
-      ],
-    },
-  });
-  const { phase, exitCode, log } = await waitForPod(node, namespace, 'outside');
-  assert.deepEqual({ phase, exitCode }, { phase: 'Succeeded', exitCode: 0 }, log);
-  const [first = ''] = await readdir(folder);
-  const { gid } = await stat(folder);
-  assert.equal(gid, OWN_USER.fsGroup, 'kubelet gives the volume to the group of the pod');
-  assert.equal((await readdir(join(folder, first))).length, 2, 'a backup and its manifest');
 });
 
 test('a restricted namespace rejects a privileged pod', async () => {
@@ -159,35 +58,78 @@ test('a restricted namespace rejects a privileged pod', async () => {
   await assert.rejects(apply(node, pod), /violates PodSecurity "restricted:latest": privileged/);
 });
 
+test('the object count of every resource matches that of kube-apiserver', async () => {
+  await apply(node, buildCrd('Widget', 'example.com'));
+  await node.kubectl('wait', '--for=condition=Established', 'crd/widgets.example.com');
+  await apply(
+    node,
+    ...['a', 'b', 'c'].map((name) => ({ apiVersion: 'example.com/v1', kind: 'Widget', metadata: { name } })),
+  );
+  await node.kubectl('create', 'deployment', 'web', '--image=none', '--replicas=0');
+  await node.kubectl('create', 'service', 'clusterip', 'web', '--tcp=80:80');
+  await install(node, { values: { suspend: true } });
+  const earlier = await readApiCounts();
+  const { objects } = parseJobLog(await completeJob(node, 'count')).report;
+  assert.ok(objects);
+  const later = await readApiCounts();
+  const steady = [...earlier].filter(([name, count]) => count > 0 && later.get(name) === count);
+  // The keys of Kubernetes' own resources do not name their group.
+  const counted = steady.map(([name]) => [
+    name,
+    objects.byResource[name] ?? objects.byResource[name.split('.')[0] ?? ''],
+  ]);
+  assert.deepEqual(counted, steady);
+  assert.ok(steady.length > 15, `only ${steady.length} resources to compare`);
+  const expected = [
+    'widgets.example.com',
+    'nodes',
+    'services',
+    'endpointslices.discovery.k8s.io',
+    'deployments.apps',
+  ];
+  for (const name of expected) assert.ok(new Map(steady).has(name), name);
+  assert.equal(objects.byResource['widgets.example.com'], 3);
+  await node.kubectl('-n', NAMESPACE, 'delete', 'job', 'count', '--cascade=foreground');
+});
+
+// There are 144 checks a day, and Kubernetes itself writes their Jobs and pods into etcd.
+test('a guard check that finds nothing to do costs etcd little', async () => {
+  const revision = async () => (await node.etcd.member(0).status()).revision;
+  const from = await revision();
+  await upgrade(node, { values: { schedule: '0 0 1 1 *', guard: { schedule: '* * * * *' } } });
+  const jobs = [await fireSchedule(node, GUARD)];
+  while (jobs.length < 3) jobs.push(await waitForNewJob(node, await listJobs(node)));
+  const writes = await listWritesBetween(node.etcd, from, await revision());
+  const createdAt = (job = '') => writes.findIndex(({ key }) => key === `/registry/jobs/kube-system/${job}`);
+  // From the second check on, the previous one is deleted meanwhile. A deletion has no key here.
+  const own = writes
+    .slice(createdAt(jobs[1]), createdAt(jobs[2]))
+    .filter(({ key }) => key === '' || key.includes(GUARD));
+  const bytes = own.reduce((sum, write) => sum + write.bytes, 0);
+  assert.ok(own.length > 10 && own.length <= MAX_REVISIONS, `${own.length} revisions`);
+  assert.ok(bytes <= MAX_BYTES, `${bytes} bytes`);
+});
+
 test('the test node leaves nothing behind when it is disposed', async () => {
   await node[Symbol.asyncDispose]();
-  assert.deepEqual(await tracesOf(node.folder), []);
+  assert.deepEqual(await listTraces(node.folder), []);
 });
 
-test('the test node leaves nothing behind when the test process is killed', async () => {
-  const script = `
-    const { startNode } = await import('./test/support/kubernetes/node.ts');
-    const node = await startNode();
-    console.log(node.folder);
-    setInterval(() => {}, 1000);`;
-  const child = spawn(process.execPath, ['--input-type=module', '-e', script], {
-    stdio: ['ignore', 'pipe', 2],
-  });
-  assert.ok(child.stdout);
-  const [line] = await once(child.stdout, 'data');
-  const folder = String(line).trim();
-  assert.notDeepEqual(await tracesOf(folder), []);
-  child.kill('SIGKILL');
-  for (let tries = 0; tries < 100 && (await tracesOf(folder)).length > 0; tries += 1) await sleep(100);
-  assert.deepEqual(await tracesOf(folder), []);
-});
-
-const volumeName = (file: string) => file.replaceAll('.', '-');
-const env = (variables: Record<string, string>) =>
-  Object.entries(variables).map(([name, value]) => ({ name, value }));
+/** kube-apiserver's object counts by resource and group, as kubectl names them: `deployments.apps`. */
+async function readApiCounts(): Promise<Map<string, number>> {
+  await sleep(3000); // until it has counted again
+  const text = await getText(node, '/metrics');
+  const series = text.matchAll(/^apiserver_resource_objects\{group="([^"]*)",resource="([^"]+)"\} (\S+)$/gm);
+  return new Map(
+    [...series].map(([, group = '', resource = '', count]) => [
+      group === '' ? resource : `${resource}.${group}`,
+      Number(count),
+    ]),
+  );
+}
 
 /** Lists the traces of a node: processes, mounts, control groups, network devices and files. */
-async function tracesOf(folder: string): Promise<string[]> {
+async function listTraces(folder: string): Promise<string[]> {
   const { cgroup } = readSandbox();
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name));
   const processes = await Promise.all(

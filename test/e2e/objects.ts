@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Cluster } from '../support/etcd/cluster.ts';
 import { CONTROL_PLANE } from '../support/kubernetes/kubeadm.ts';
@@ -28,20 +29,6 @@ export function buildLocalVolume(name: string, path: string): object {
   };
 }
 
-/** A PVC that only a volume of the class `local` satisfies. */
-export function buildPvc(namespace: string, name: string): object {
-  return {
-    apiVersion: 'v1',
-    kind: 'PersistentVolumeClaim',
-    metadata: { name, namespace },
-    spec: {
-      accessModes: ['ReadWriteOnce'],
-      storageClassName: 'local',
-      resources: { requests: { storage: '1Gi' } },
-    },
-  };
-}
-
 /** The Secret with what a client of that etcd needs, under the names that the chart expects. */
 export async function buildEtcdSecret(namespace: string, name: string, { access }: Cluster): Promise<object> {
   const { tls } = access;
@@ -54,4 +41,32 @@ export async function buildEtcdSecret(namespace: string, name: string, { access 
 
 export function buildSecret(namespace: string, name: string, stringData: Record<string, string>): object {
   return { apiVersion: 'v1', kind: 'Secret', metadata: { name, namespace }, stringData };
+}
+
+/** An EncryptionConfiguration for Secrets, with a new key that is named `key1`. */
+export function buildEncryptionConfig(provider = 'secretbox'): string {
+  const keys = [{ name: 'key1', secret: randomBytes(32).toString('base64') }];
+  const resources = [{ resources: ['secrets'], providers: [{ [provider]: { keys } }, { identity: {} }] }];
+  return JSON.stringify({
+    apiVersion: 'apiserver.config.k8s.io/v1',
+    kind: 'EncryptionConfiguration',
+    resources,
+  });
+}
+
+/** A CustomResourceDefinition that accepts any content. */
+export function buildCrd(kind: string, group: string, annotations: object = {}): object {
+  const names = { kind, plural: `${kind.toLowerCase()}s` };
+  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+  return {
+    apiVersion: 'apiextensions.k8s.io/v1',
+    kind: 'CustomResourceDefinition',
+    metadata: { name: `${names.plural}.${group}`, annotations },
+    spec: {
+      group,
+      names,
+      scope: 'Namespaced',
+      versions: [{ name: 'v1', served: true, storage: true, schema }],
+    },
+  };
 }

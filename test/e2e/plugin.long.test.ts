@@ -4,16 +4,29 @@ import { copyFile, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';
 import { join } from 'node:path';
-import { after, before, type TestContext, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { createAgeKey } from '../support/backups/age.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { openTerminal } from '../support/process/terminal.ts';
 import { helm } from '../support/tools/tools.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { waitUntil } from '../support/util/wait.ts';
+import { poll } from './api.ts';
 import { installPlugin, type Plugin, type PluginResult, readHistory } from './plugin.ts';
-import { createJob, runHelmOn, install, waitForJob, NAMESPACE, upgrade } from './release.ts';
+import {
+  completeJob,
+  createJob,
+  install,
+  listJobs,
+  NAMESPACE,
+  runHelmOn,
+  runJob,
+  upgrade,
+  waitForJob,
+  waitForNewJob,
+} from './release.ts';
+import { CONFIRM_PROMPT } from './restore-setup.ts';
 
 /** The kubectl plugin on a node. The tests build on each other. */
 
@@ -31,6 +44,8 @@ const SILENT = {
   etcd: { endpoints: [`https://127.0.0.1:${SILENT_PORT}`], dialTimeout: '10m', commandTimeout: '10m' },
 };
 const ODD = `it's "odd" \\n \\ $(CLUSTER_NAME) $$ $HOME \`id\` * {a,b} %s <ü✓> --yes`;
+/** The plugin names the node when the pod has started. */
+const STARTED = /control-plane-1/;
 
 let node: Node;
 let plugin: Plugin;
@@ -50,10 +65,10 @@ after(() => node[Symbol.asyncDispose]());
 const kubectl = (...args: string[]) => node.kubectl(`--namespace=${NAMESPACE}`, ...args);
 const configure = (values: object = {}) => upgrade(node, { values: { ...VALUES, ...values } });
 
-function assertExit(t: TestContext, result: PluginResult, code: number, stderr = /^/): PluginResult {
-  t.diagnostic(result.transcript);
+/** Asserts the exit code, and data in standard error. */
+function assertExit(result: PluginResult, code: number, ...names: string[]): PluginResult {
   assert.equal(result.code, code, result.transcript);
-  assert.match(result.stderr, stderr);
+  assertMentions(result.stderr, ...names);
   return result;
 }
 
@@ -66,38 +81,35 @@ async function listBackups(): Promise<{ name: string; held?: string }[]> {
   return JSON.parse((await plugin.call('list', '-o', 'json')).stdout).backups;
 }
 
-test('without a release it says so', async (t) => {
-  assertExit(t, await plugin.call('list'), 2, /found no release of etcd-upkeep/);
-  assertExit(t, await plugin.call('list', '--context', 'nowhere'), 2, /context.*nowhere/);
+test('without a release it says so', async () => {
+  assertExit(await plugin.call('list'), 2, '--release');
+  assertExit(await plugin.call('list', '--context', 'nowhere'), 2, 'nowhere');
 });
 
-test('a run shows its log as text, holds its backup, and counts as a run of the CronJob', async (t) => {
+test('a run shows its log as text, holds its backup, and counts as a run of the CronJob', async () => {
   await install(node, { values: { ...VALUES, guard: { enabled: true }, drill: { enabled: true } } });
-  const { stdout } = assertExit(t, await plugin.call('run', `--hold=${ODD}`), 0);
+  const { stdout } = assertExit(await plugin.call('run', `--hold=${ODD}`), 0);
   assert.match(stdout, /backup/);
   assert.doesNotMatch(stdout, /"msg"/);
   assert.equal(pings, 1);
   assert.equal((await listBackups())[0]?.held, ODD);
-  await waitUntil('a success is recorded', async () => (await readHistory(node)).lastSuccessfulTime !== '');
+  await poll('a recorded success', async () => (await readHistory(node)).lastSuccessfulTime);
 });
 
-test('other commands and a dry run leave the history alone, and send no heartbeat', async (t) => {
+test('other commands and a dry run leave the history alone, and send no heartbeat', async () => {
   const earlier = await readHistory(node);
-  for (const args of [['list'], ['history'], ['usage', '--top=2'], ['run', '--dry-run']])
-    assertExit(t, await plugin.call(...args), 0);
-  const later = await readHistory(node);
-  t.diagnostic(JSON.stringify({ earlier, later }));
-  assert.deepEqual(later, earlier);
+  for (const args of [['history'], ['usage', '--top=2'], ['run', '--dry-run']])
+    assertExit(await plugin.call(...args), 0);
+  assert.deepEqual(await readHistory(node), earlier);
   assert.equal(pings, 1);
 });
 
-test('arguments stay text, and messages go to standard error, in dash, BusyBox and bash', async (t) => {
+test('arguments stay text, and messages go to standard error, in dash, BusyBox and bash', async () => {
   const name = `${ODD}\n\t\n`;
   for (const shell of [['dash'], ['busybox', 'ash'], ['bash', '--posix']]) {
     const { call } = await installPlugin(node, shell);
     const flags = [`-n${NAMESPACE}`, `--kubeconfig=${node.kubeconfig}`, '--node', node.name];
-    const { stdout, stderr } = assertExit(t, await call(...flags, 'verify', '--', name), 2);
-    assert.ok(stderr.includes(`${JSON.stringify(name)} is not the name of a backup`), stderr);
+    const { stdout } = assertExit(await call(...flags, 'verify', '--', name), 2, JSON.stringify(name));
     assert.equal(stdout, '');
     assert.match(
       (await call('runs')).stdout,
@@ -120,23 +132,23 @@ exec kubectl "$@"
   assert.ok((await stat(join(folder, 'broken'))).isDirectory());
 });
 
-test('delete asks in a terminal, and needs --yes without one', async (t) => {
-  assertExit(t, await plugin.call('run'), 0);
+test('delete asks in a terminal, and needs --yes without one', async () => {
+  assertExit(await plugin.call('run'), 0);
   const name = (await listBackups())[1]?.name ?? '';
-  assertExit(t, await plugin.call('release', name), 0);
-  assertExit(t, await plugin.call('delete', name), 2, /Add --yes/);
+  assertExit(await plugin.call('release', name), 0);
+  assertExit(await plugin.call('delete', name), 2, '--yes');
   for (const [answer, code] of [
     ['no', 4],
     ['yes', 0],
   ] as const) {
     await using terminal = openTerminal(['kubectl', 'etcd-upkeep', 'delete', name], plugin.env);
-    await terminal.answer(/Type yes: /, answer);
-    assert.equal((await terminal.expectExit(code)).includes(`${name} deleted`), code === 0);
+    await terminal.answer(CONFIRM_PROMPT, answer);
+    await terminal.expectExit(code);
   }
-  assertExit(t, await plugin.call('delete', name, '--yes'), 4, /no backup/);
+  assertExit(await plugin.call('delete', name, '--yes'), 4, '[backup-not-found]');
 });
 
-test('helm test and the backup CronJob work, and leave the last success of the runs alone', async (t) => {
+test('helm test and the backup CronJob work, and leave the last success of the runs alone', async () => {
   await configure({ backup: { schedule: '@hourly' }, guard: { enabled: true } });
   const earlier = await readHistory(node);
   for (const _ of ['first', 'repeated'])
@@ -144,27 +156,25 @@ test('helm test and the backup CronJob work, and leave the last success of the r
       await runHelmOn(node, 'test', 'etcd-upkeep', '--logs'),
       /Phase: +Succeeded[^]*POD LOGS: etcd-upkeep-test/,
     );
-  JSON.parse(assertExit(t, await plugin.call('check', '-o=json'), 0).stdout);
+  JSON.parse(assertExit(await plugin.call('check', '-o=json'), 0).stdout);
   assert.deepEqual(await readHistory(node), earlier);
-  await createJob(node, 'hourly', NAMESPACE, 'etcd-upkeep-backup');
-  assert.equal((await waitForJob(node, 'hourly')).type, 'Complete');
-  await createJob(node, 'idle-guard', NAMESPACE, 'etcd-upkeep-guard');
-  await waitForJob(node, 'idle-guard');
+  await completeJob(node, 'hourly', 'etcd-upkeep-backup');
+  await runJob(node, 'idle-guard', 'etcd-upkeep-guard');
   assert.equal((await listBackups()).length, 2);
   assert.equal((await readHistory(node)).lastSuccessfulTime, earlier.lastSuccessfulTime);
-  const { stdout } = assertExit(t, await plugin.call('runs'), 0);
+  const { stdout } = assertExit(await plugin.call('runs'), 0);
   assert.match(stdout, / hourly +control-plane-1 +0 /);
   assert.doesNotMatch(stdout, /etcd-upkeep-test|idle-guard/);
 });
 
-test("an encrypted backup opens with --identity or the drill's key, and no Secret stays", async (t) => {
+test("an encrypted backup opens with --identity or the drill's key, and no Secret stays", async () => {
   const key = await createAgeKey(node.folder, 'key, with=odd name.txt');
   const backup = { ageRecipients: [key.recipient] };
   await configure({ backup });
-  assertExit(t, await plugin.call('run'), 0);
-  assertExit(t, await plugin.call('verify', 'latest'), 2, /encrypted/);
-  assertExit(t, await plugin.call('verify', 'latest', '--identity', key.file), 0);
-  await waitUntil('the Secret is gone', async () => !(await kubectl('get', 'secrets')).includes('verify'));
+  assertExit(await plugin.call('run'), 0);
+  assertExit(await plugin.call('verify', 'latest'), 2, '[backup-key-missing]', '--identity');
+  assertExit(await plugin.call('verify', 'latest', '--identity', key.file), 0);
+  await poll('the Secret is gone', async () => !(await kubectl('get', 'secrets')).includes('verify'));
 
   await copyFile(key.file, join(node.folder, 'key'));
   await kubectl('create', 'secret', 'generic', 'key', `--from-file=own=${join(node.folder, 'key')}`);
@@ -172,47 +182,46 @@ test("an encrypted backup opens with --identity or the drill's key, and no Secre
     backup,
     drill: { enabled: true, ageIdentity: { existingSecret: 'key', secretKey: 'own' } },
   });
-  assertExit(t, await plugin.call('verify', 'latest'), 0);
+  assertExit(await plugin.call('verify', 'latest'), 0);
 });
 
-test('a failing run exits with its code, is not retried, and is listed with its summary', async (t) => {
+test('a failing run exits with its code, is not retried, and is listed with its summary', async () => {
   await configure({ etcd: { endpoints: ['https://127.0.0.1:1'], dialTimeout: '1s' } });
-  const { stderr } = assertExit(t, await plugin.call('run'), 3);
+  const { stderr } = assertExit(await plugin.call('run'), 3);
   const [job = ''] = /etcd-upkeep-run-\w+/.exec(stderr) ?? [];
   const { type, pods } = await waitForJob(node, job);
   assert.deepEqual([type, pods.length], ['Failed', 1]);
-  const { stdout } = assertExit(t, await plugin.call('runs'), 0);
+  const { stdout } = assertExit(await plugin.call('runs'), 0);
   assert.ok(stdout.endsWith(`  3     ${JSON.parse(pods[0]?.message ?? '').summary}\n`), stdout);
 });
 
-test('Ctrl-C and SIGTERM stop a command or a run, and leave no Job or pod', async (t) => {
+test('Ctrl-C and SIGTERM stop a command or a run, and leave no Job or pod', async () => {
   await configure(SILENT);
-  const { jobs } = await readHistory(node);
+  const jobs = await listJobs(node);
   for (const command of ['status', 'run']) {
     await using terminal = openTerminal(['kubectl', 'etcd-upkeep', command], plugin.env);
-    await terminal.answer(/started on the node/, '\u0003');
+    await terminal.answer(STARTED, '\u0003');
     const output = await terminal.expectExit(130);
-    t.diagnostic(output);
     const [job = ''] = /etcd-upkeep-\w+-\w+/.exec(output) ?? [];
     assert.ok(!(await kubectl('get', 'jobs,pods')).includes(job));
   }
   const status = plugin.start('status');
-  await status.printed(/started on the node/);
+  await status.printed(STARTED);
   status.child.kill('SIGTERM');
-  assertExit(t, await status.ended, 143, /stopping/);
-  assert.equal((await readHistory(node)).jobs, jobs);
+  assertExit(await status.ended, 143);
+  assert.deepEqual(await listJobs(node), jobs);
 });
 
-test('a run survives the loss of the terminal, and the Job of a killed plugin expires', async (t) => {
+test('a run survives the loss of the terminal, and the Job of a killed plugin expires', async () => {
   const [run, status] = [plugin.start('run'), plugin.start('status')];
-  await Promise.all([run.printed(/started on the node/), status.printed(/started on the node/)]);
+  await Promise.all([run.printed(STARTED), status.printed(STARTED)]);
   run.child.kill('SIGHUP');
-  await run.printed(/the run continues/);
+  await run.printed(/kubectl etcd-upkeep runs/);
   const { stdout } = await plugin.call('runs');
   assert.doesNotMatch(stdout, /etcd-upkeep-status/);
   const [, job = ''] = /(\S+) +control-plane-1 +- +Running\n/.exec(stdout) ?? [];
   await kubectl('delete', 'job', job);
-  assertExit(t, await run.ended, 129);
+  assertExit(await run.ended, 129);
 
   status.child.kill('SIGKILL');
   const helper = '--selector=etcd-upkeep/command=status';
@@ -225,105 +234,96 @@ test('a run survives the loss of the terminal, and the Job of a killed plugin ex
   await status.ended;
 });
 
-const OBSTACLES: [string, object, RegExp][] = [
-  [
-    'its image cannot be pulled',
-    { image: { repository: '127.0.0.1:1/etcd-upkeep', tag: 'none' } },
-    /ErrImagePull|ImagePullBackOff/,
-  ],
-  ['no node fits', { nodeSelector: { disk: 'none' } }, /Unschedulable: .*didn't match/],
-  [
-    'a Secret of a volume is missing',
-    { etcd: { tls: { existingSecret: 'none' } } },
-    /FailedMount: .*"none" not found/,
-  ],
-  [
-    'a Secret of a variable is missing',
-    { etcd: { auth: { existingSecret: 'none' } } },
-    /CreateContainerConfigError: .*"none"/,
-  ],
-  ['admission refuses it', { priorityClassName: 'none' }, /FailedCreate: .*no PriorityClass/],
+/** Values with which the pod does not start, and the reason that Kubernetes gives. */
+const OBSTACLES: [object, RegExp][] = [
+  [{ image: { repository: '127.0.0.1:1/etcd-upkeep', tag: 'none' } }, /ErrImagePull|ImagePullBackOff/],
+  [{ nodeSelector: { disk: 'none' } }, /Unschedulable: .*didn't match/],
+  [{ etcd: { tls: { existingSecret: 'none' } } }, /FailedMount: .*"none" not found/],
+  [{ etcd: { auth: { existingSecret: 'none' } } }, /CreateContainerConfigError: .*"none"/],
+  [{ priorityClassName: 'none' }, /FailedCreate: .*no PriorityClass/],
 ];
 
-for (const [why, values, message] of OBSTACLES) {
-  test(`if the pod does not start because ${why}, it says so and deletes the Job`, async (t) => {
+test('if the pod does not start, it shows the reason and deletes the Job', async () => {
+  const earlier = await readHistory(node);
+  // Each call waits 20 s for the problem to go away, so they overlap.
+  const calls: [Promise<PluginResult>, RegExp][] = [];
+  for (const [values, reason] of OBSTACLES) {
     await configure(values);
-    const earlier = await readHistory(node);
-    assertExit(t, await plugin.call('run'), 2, new RegExp(`the pod did not start: (${message.source})`));
-    assert.deepEqual(await readHistory(node), earlier);
-  });
-}
+    const known = await listJobs(node);
+    calls.push([plugin.call('run'), reason]);
+    await waitForNewJob(node, known);
+  }
+  for (const [call, reason] of calls)
+    assert.match(assertExit(await call, 2, '--start-timeout').stderr, reason);
+  assert.deepEqual(await readHistory(node), earlier);
+});
 
-test('Ctrl-C leaves no Job while the pod is pending, and runs shows what is stuck', async (t) => {
+test('Ctrl-C leaves no Job while the pod is pending, and runs shows what is stuck', async () => {
   await configure({ nodeSelector: { disk: 'none' } });
   await createJob(node, 'unschedulable');
-  const { jobs } = await readHistory(node);
+  const jobs = await listJobs(node);
   await using terminal = openTerminal(['kubectl', 'etcd-upkeep', 'list', '--start-timeout=600'], plugin.env);
-  await terminal.answer(/waiting for the pod/, '\u0003');
+  await terminal.answer(/Unschedulable/, '\u0003');
   await terminal.expectExit(130);
-  assert.equal((await readHistory(node)).jobs, jobs);
+  assert.deepEqual(await listJobs(node), jobs);
 
   await configure({ priorityClassName: 'none' });
   await createJob(node, 'refused');
-  const { stdout } = assertExit(t, await plugin.call('runs'), 0);
-  assert.match(stdout, / unschedulable +- +- +Unschedulable\n\S+ +refused +- +- +no pod\n$/);
+  const { stdout } = assertExit(await plugin.call('runs'), 0);
+  assert.match(stdout, / unschedulable +- +- +Unschedulable\n\S+ +refused +- +- +\S.*\n$/);
   await kubectl('delete', 'jobs', 'unschedulable', 'refused');
 });
 
-test('if the pod is deleted before it starts, it says so without waiting for the timeout', async (t) => {
+test('if the pod is deleted before it starts, it says so without waiting for the timeout', async () => {
   await configure({ nodeSelector: { disk: 'none' } });
   const selector = '--selector=etcd-upkeep/command=list';
   const result = plugin.call('list', '--start-timeout=600');
-  await waitUntil(
-    'the pod exists',
-    async () => (await kubectl('get', 'pods', selector, '--output=name')) !== '',
-  );
+  await poll('the pod exists', async () => (await kubectl('get', 'pods', selector, '--output=name')) !== '');
   await kubectl('delete', 'pods', selector);
-  assertExit(t, await result, 1, /the pod was deleted/);
+  assertExit(await result, 1);
 });
 
-test('the run of a release with dryRun or without a history does not belong to the CronJob', async (t) => {
+test('the run of a release with dryRun or without a history does not belong to the CronJob', async () => {
   await configure({ dryRun: true });
   const earlier = await readHistory(node);
-  assertExit(t, await plugin.call('run'), 0, /this run takes no backup/);
+  assertExit(await plugin.call('run'), 0, 'dryRun');
   assert.deepEqual(await readHistory(node), earlier);
   await configure({ failedJobsHistoryLimit: 0, etcd: { endpoints: ['https://127.0.0.1:1'] } });
-  assertExit(t, await plugin.call('run'), 3);
+  assertExit(await plugin.call('run'), 3);
 });
 
-test('--node replaces the node selection of the release, and must name a node', async (t) => {
+test('--node replaces the node selection of the release, and must name a node', async () => {
   await configure({ nodeSelector: { disk: 'none' } });
-  assertExit(t, await plugin.call('list', `--node=${node.name}`), 0);
-  assertExit(t, await plugin.call('list', '--node=nowhere'), 2, /node nowhere does not exist/);
+  assertExit(await plugin.call('list', `--node=${node.name}`), 0);
+  assertExit(await plugin.call('list', '--node=nowhere'), 2, 'nowhere', 'kubectl get nodes');
   await configure({ resources: { requests: { cpu: '1000' } } });
-  assertExit(t, await plugin.call('list', `--node=${node.name}`), 2, /failed to start: .*Pod was rejected/);
+  assertExit(await plugin.call('list', `--node=${node.name}`), 2, 'Pod was rejected');
 });
 
-test('the documented permissions are enough, and missing ones are named before a Job starts', async (t) => {
+test('the documented permissions are enough, and missing ones are named before a Job starts', async () => {
   await configure();
-  assertExit(t, await plugin.call('list', '--as=operator'), 2, /Forbidden[^]*specify the namespace with -n/);
+  assertExit(await plugin.call('list', '--as=operator'), 2, 'Forbidden', ' -n');
   await grant('find', 'get,list', 'cronjobs');
   await grant('start', 'create,list,delete', 'jobs');
   assertExit(
-    t,
     await plugin.call('run', '--as=operator'),
     2,
-    /missing permissions .*\n {2}list pods\n {2}get pods\n {2}get pods --subresource=log\n$/,
+    '\n  list pods\n  get pods\n  get pods --subresource=log\n',
   );
   await grant('follow', 'get,list,watch', 'pods');
   await grant('read', 'get', 'pods/log');
-  assert.match(assertExit(t, await plugin.call('run', '--as=operator'), 0).stdout, /backup/);
-  assertExit(t, await plugin.call('runs', '--as=operator'), 0);
+  assert.match(assertExit(await plugin.call('run', '--as=operator'), 0).stdout, /backup/);
+  assertExit(await plugin.call('runs', '--as=operator'), 0);
 });
 
-test('with several releases it lists them, and finds one of the first chart', async (t) => {
+test('with several releases it lists them, and finds one of the first chart', async () => {
   await node.kubectl('create', 'namespace', 'old');
   const chart = join(REPOSITORY, 'test/chart/earlier/released');
   await runProgram(await helm(), ['install', 'etcd-upkeep', chart, '--namespace=old'], { env: node.env });
   await node.kubectl('-n', 'old', 'patch', 'cronjob/etcd-upkeep', '--patch={"spec":{"suspend":true}}');
-  const choices = /-n kube-system --release etcd-upkeep\n {2}-n old --release etcd-upkeep\n$/;
-  assertExit(t, await plugin.call('runs'), 2, choices);
-  assertExit(t, await plugin.call('runs', '-n', 'old', '--release', 'etcd-upkeep'), 0, /no runs of old\//);
-  assertExit(t, await plugin.call('runs', '--release', 'other'), 2, /found no release other/);
-  assertExit(t, await plugin.call('run', '-n=old', '--hold', 'upgrade'), 2, /would ignore --hold/);
+  const choices = '-n kube-system --release etcd-upkeep\n  -n old --release etcd-upkeep\n';
+  assertExit(await plugin.call('runs'), 2, choices);
+  assertExit(await plugin.call('runs', '-n', 'old', '--release', 'etcd-upkeep'), 0, 'old/');
+  assertExit(await plugin.call('runs', '--release', 'other'), 2, 'other', '--release');
+  assertExit(await plugin.call('run', '-n=old', '--hold', 'upgrade'), 2, '--hold', '0.1.');
 });

@@ -7,7 +7,8 @@ import { guardProcess } from '../support/process/process-guard.ts';
 import { kubernetes } from '../support/tools/tools.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { waitUntil } from '../support/util/wait.ts';
-import { NAMESPACE, RELEASE } from './release.ts';
+import { getObject } from './api.ts';
+import { listJobs, NAMESPACE, RELEASE } from './release.ts';
 
 /** Helpers that call the kubectl plugin as an operator does. */
 
@@ -53,10 +54,8 @@ export async function installPlugin(node: Node, shell?: string[]) {
 export type Plugin = Awaited<ReturnType<typeof installPlugin>>;
 
 /** What helper Jobs must not change: the Jobs of the namespace, and the time of the CronJob's last success. */
-export async function readHistory(node: Node): Promise<{ jobs: string; lastSuccessfulTime: string }> {
-  const get = (...args: string[]) => node.kubectl(`--namespace=${NAMESPACE}`, 'get', ...args);
-  return {
-    jobs: await get('jobs', '--output=name'),
-    lastSuccessfulTime: await get(`cronjob/${RELEASE}`, '--output=jsonpath={.status.lastSuccessfulTime}'),
-  };
+export async function readHistory(node: Node) {
+  const path = `/apis/batch/v1/namespaces/${NAMESPACE}/cronjobs/${RELEASE}`;
+  const { status } = await getObject<{ status: { lastSuccessfulTime?: string } }>(node, path);
+  return { jobs: await listJobs(node), lastSuccessfulTime: status.lastSuccessfulTime };
 }

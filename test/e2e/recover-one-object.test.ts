@@ -3,17 +3,17 @@ import { existsSync } from 'node:fs';
 import { readFile, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { freePort } from '../support/util/free-port.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { runProgram } from '../support/process/run-program.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { REPOSITORY } from '../support/util/repository.ts';
 import { helm, kubernetes } from '../support/tools/tools.ts';
+import { freePort } from '../support/util/free-port.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { PAUSE } from './images.ts';
-import { buildNamespace, buildSecret } from './objects.ts';
-import { createJob, install, waitForJob, NAMESPACE } from './release.ts';
-import { type Runbook, readRunbook } from './runbook.ts';
+import { buildCrd, buildNamespace, buildSecret } from './objects.ts';
+import { completeJob, install, NAMESPACE } from './release.ts';
+import { readRunbook, type Runbook } from './runbook.ts';
 
 /** Recovers deleted and changed objects with the commands of docs/recover-one-object.md. */
 
@@ -46,22 +46,14 @@ before(async () => {
   runbook = await readRunbook(programs, { page: 'docs/recover-one-object.md', env });
   await install(node, { values: { suspend: true } });
   await fillShop();
-  await createJob(node, 'run');
-  const { type, message } = await waitForJob(node, 'run');
-  assert.equal(type, 'Complete', message);
+  await completeJob(node, 'run');
   await saveScript(home);
 });
 
 after(() => stack.disposeAsync());
 
-test('the temporary API server serves the objects of the backup', async () => {
-  const said = await follow(START);
-  assert.match(said, /the data of \S+\.db\S* is ready: cluster /);
-  assert.match(said, /^shop +Active/m);
-});
-
-test('a second recovery attempt with another backup needs no cleanup', async () => {
-  assert.match(await follow(START), /^shop +Active/m);
+test('the temporary API server serves the objects of the backup, and a second attempt needs no cleanup', async () => {
+  for (const attempt of ['first', 'second']) assert.match(await follow(START), /^shop +Active/m, attempt);
 });
 
 test('another user can recover objects at the same time, and clean up first', async () => {
@@ -71,18 +63,18 @@ test('another user can recover objects at the same time, and clean up first', as
   const port = String(await freePort());
   await saveScript(otherHome, port);
   assert.match(await followAs(other, START), /^shop +Active/m);
-  assert.equal((await browsingJobs()).length, 2);
+  assert.equal((await listBrowseJobs()).length, 2);
   await followAs(other, END);
-  assert.equal((await browsingJobs()).length, 1);
-  assert.match(await follow('Changed objects'), /^no difference$/m);
+  assert.equal((await listBrowseJobs()).length, 1);
+  assert.doesNotMatch(await follow('Changed objects'), /^[<>]/m);
 });
 
 test('a deleted ConfigMap is recovered, and no existing one is overwritten', async () => {
   await shop('delete', 'configmap', 'prices');
   const heading = 'Deleted objects';
-  const said = await follow(heading);
-  assert.match(said, /^configmap\/prices created$/m);
-  assert.match(said, /^no difference$/m);
+  const output = await follow(heading);
+  assert.match(output, /^configmap\/prices created$/m);
+  assert.doesNotMatch(output, /^[<>]/m);
   assert.equal(await shop('get', 'configmap', 'prices', '--output=jsonpath={.data}'), '{"apple":"2"}');
   await assert.rejects(follow(heading), /"prices" already exists[^]*--- FAILED/);
 });
@@ -102,9 +94,9 @@ test('a changed Secret is reset to its backed-up state, without the keys that we
 test('custom resources are recovered together with their deleted definition', async () => {
   await shop('patch', CRD, 'basket', '--type=merge', '--patch={"metadata":{"finalizers":null}}');
   await node.kubectl('delete', 'customresourcedefinition', CRD);
-  const said = await follow('Deleted CRDs');
-  assert.match(said, /^cart\.shop\.example\.com\/basket created$/m);
-  assert.doesNotMatch(said, /^[<>]/m, 'the comparison');
+  const output = await follow('Deleted CRDs');
+  assert.match(output, /^cart\.shop\.example\.com\/basket created$/m);
+  assert.doesNotMatch(output, /^[<>]/m, 'the comparison');
   const { metadata, spec, status } = JSON.parse(await shop('get', CRD, 'basket', '--output=json'));
   assert.deepEqual({ spec, status }, { spec: { items: 3 }, status: undefined });
   assert.equal(metadata.finalizers, undefined);
@@ -114,14 +106,12 @@ test('custom resources are recovered together with their deleted definition', as
 
 const A_NAMESPACE = 'Deleted namespaces';
 
-test('a namespace is recovered, and its controllers recreate the objects that they own', async (t) => {
+test('a namespace is recovered, and its controllers recreate the objects that they own', async () => {
   const pods = await shop('get', 'pods', '--output=name');
   await node.kubectl('delete', 'namespace', SHOP);
-  const startedAt = Date.now();
-  const said = await follow(A_NAMESPACE);
-  t.diagnostic(`the blocks took ${((Date.now() - startedAt) / 1000).toFixed(1)} s`);
-  assert.match(said, /^deployment\.apps\/web serverside-applied$/m);
-  assert.doesNotMatch(said, /^---[^]*\bpod\//m);
+  const output = await follow(A_NAMESPACE);
+  assert.match(output, /^deployment\.apps\/web serverside-applied$/m);
+  assert.doesNotMatch(output, /^---[^]*\bpod\//m);
   await shop('wait', '--for=condition=Available', 'deployment/web', '--timeout=60s');
   assert.notEqual(await shop('get', 'pods', '--output=name'), pods);
   assert.equal(await shop('get', 'secret', 'db-password', '--output=jsonpath={.data.password}'), 'c2VjcmV0');
@@ -143,10 +133,7 @@ test('a repeated recovery resets changed objects; a Service whose IP is taken is
   await shop('delete', 'service', 'web');
   await apply(node, service('thief', { clusterIP: '10.96.0.77' }));
   await shop('scale', 'deployment', 'web', '--replicas=2');
-  await assert.rejects(
-    follow(A_NAMESPACE),
-    /already allocated[^]*some objects were not recovered: services\n--- FAILED/,
-  );
+  await assert.rejects(follow(A_NAMESPACE), /already allocated[^]* services\n--- FAILED/);
   assert.equal(await shop('get', 'deployment', 'web', '--output=jsonpath={.spec.replicas}'), '1');
   await follow('Service IP conflicts');
   const address = await shop('get', 'service', 'web', '--output=jsonpath={.spec.clusterIP}');
@@ -156,7 +143,7 @@ test('a repeated recovery resets changed objects; a Service whose IP is taken is
 test('the cleanup after an object recovery leaves nothing behind', async () => {
   await follow(END);
   assert.ok(!existsSync(join(home, 'recover')));
-  assert.deepEqual(await browsingJobs(), []);
+  assert.deepEqual(await listBrowseJobs(), []);
   const cronJobs = await node.kubectl('-n', NAMESPACE, 'get', 'cronjobs', '--output=name');
   assert.equal(cronJobs, 'cronjob.batch/etcd-upkeep\n');
 });
@@ -184,7 +171,7 @@ async function saveScript(directory: string, port = '16443'): Promise<void> {
 }
 
 /** The names of the Jobs that serve a backup. */
-async function browsingJobs(): Promise<string[]> {
+async function listBrowseJobs(): Promise<string[]> {
   const selector = '--selector=app.kubernetes.io/component=browse';
   const names = await node.kubectl('-n', NAMESPACE, 'get', 'jobs', selector, '--output=name');
   return names.split('\n').filter(Boolean);
@@ -203,7 +190,7 @@ function service(name: string, spec: object): object {
 
 /** Fills a namespace with one object of every kind that needs special care. */
 async function fillShop(): Promise<void> {
-  await apply(node, buildNamespace(SHOP, 'restricted'), definition);
+  await apply(node, buildNamespace(SHOP, 'restricted'), buildCrd('Cart', 'shop.example.com', { odd: ODD }));
   await node.kubectl('wait', '--for=condition=Established', `crd/${CRD}`, '--timeout=60s');
   await apply(
     node,
@@ -260,24 +247,3 @@ const template = (restartPolicy: 'Always' | 'Never') => ({
     ],
   },
 });
-
-const definition = {
-  apiVersion: 'apiextensions.k8s.io/v1',
-  kind: 'CustomResourceDefinition',
-  metadata: { name: CRD, annotations: { odd: ODD } },
-  spec: {
-    group: 'shop.example.com',
-    scope: 'Namespaced',
-    names: { plural: 'carts', singular: 'cart', kind: 'Cart' },
-    versions: [
-      {
-        name: 'v1',
-        served: true,
-        storage: true,
-        schema: {
-          openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true },
-        },
-      },
-    ],
-  },
-};

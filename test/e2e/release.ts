@@ -1,24 +1,20 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import assert from 'node:assert/strict';
 import type { Report } from '../../src/run/report.ts';
-import type { Node } from '../support/kubernetes/node.ts';
-import { runProgram } from '../support/process/run-program.ts';
-import { type HelmVersion, helm } from '../support/tools/tools.ts';
-import { IMAGE } from './images.ts';
 import { CHART } from '../support/kubernetes/chart.ts';
+import { runProgram } from '../support/process/run-program.ts';
+import { helm, type HelmVersion } from '../support/tools/tools.ts';
+import { type ClusterAccess, getObject, getText, poll, TIMEOUT_MS } from './api.ts';
+import { IMAGE } from './images.ts';
 
 /** Helpers that use helm and kubectl as an operator does. */
 
 export const RELEASE = 'etcd-upkeep';
+export const DRILL = 'etcd-upkeep-drill';
 export const NAMESPACE = 'kube-system';
 
 const [repository = '', tag = ''] = IMAGE.split(':');
 /** There is no registry: the image is already on the node. The guard is off, so that its Jobs do not interfere. */
 const LOCAL = { image: { repository, tag }, guard: { enabled: false } };
-const JOB_TIMEOUT_MS = 180_000;
-const POLL_MS = 250;
-
-/** How a cluster is reached. */
-export type ClusterAccess = Pick<Node, 'env' | 'kubectl'>;
 
 export interface ReleaseOptions {
   namespace?: string;
@@ -30,21 +26,19 @@ export interface ReleaseOptions {
   args?: string[];
 }
 
-/** `helm install` (or `upgrade`) of the chart; what helm prints. */
-export function install(node: ClusterAccess, options: ReleaseOptions = {}): Promise<string> {
-  return apply('install', node, options);
-}
+/** Runs `helm install` on the chart, and returns what helm prints. */
+export const install = (node: ClusterAccess, options: ReleaseOptions = {}) =>
+  applyChart('install', node, options);
 
-export function upgrade(node: ClusterAccess, options: ReleaseOptions = {}): Promise<string> {
-  return apply('upgrade', node, options);
-}
+export const upgrade = (node: ClusterAccess, options: ReleaseOptions = {}) =>
+  applyChart('upgrade', node, options);
 
-async function apply(command: string, node: ClusterAccess, options: ReleaseOptions): Promise<string> {
+async function applyChart(command: string, node: ClusterAccess, options: ReleaseOptions): Promise<string> {
   const { namespace = NAMESPACE, values = {}, file, helm: version, args: more = [] } = options;
   const files = file === undefined ? [] : [`--values=${file}`];
   const args = [command, RELEASE, CHART, `--namespace=${namespace}`, ...files, '--values=-', ...more];
   const input = JSON.stringify({ ...LOCAL, ...values });
-  return runProgram(await helm(version), args, { env: node.env, input, timeoutMs: JOB_TIMEOUT_MS });
+  return runProgram(await helm(version), args, { env: node.env, input, timeoutMs: TIMEOUT_MS });
 }
 
 /** Any other helm command on the release. */
@@ -52,71 +46,92 @@ export async function runHelmOn(node: ClusterAccess, ...args: string[]): Promise
   return runProgram(await helm(), [...args, `--namespace=${NAMESPACE}`], { env: node.env });
 }
 
-/** Runs the job by hand, or that of another CronJob. */
+/** Creates a Job from a CronJob of the release. */
 export async function createJob(
   node: ClusterAccess,
   name: string,
-  namespace = NAMESPACE,
   cronJob = RELEASE,
+  namespace = NAMESPACE,
 ): Promise<void> {
-  const args = ['create', 'job', `--from=cronjob/${cronJob}`, name];
-  await node.kubectl(`--namespace=${namespace}`, ...args);
+  await node.kubectl(`--namespace=${namespace}`, 'create', 'job', `--from=cronjob/${cronJob}`, name);
 }
 
-/** How one pod of a Job went. */
-export interface PodResult {
+export async function runJob(
+  node: ClusterAccess,
+  name: string,
+  cronJob = RELEASE,
+  namespace = NAMESPACE,
+): Promise<FinishedJob> {
+  await createJob(node, name, cronJob, namespace);
+  return waitForJob(node, name, namespace);
+}
+
+/** Runs a Job that must succeed with its first pod, and returns the logs of all its containers. */
+export async function completeJob(
+  node: ClusterAccess,
+  name: string,
+  cronJob = RELEASE,
+  namespace = NAMESPACE,
+): Promise<string> {
+  const { type, pods } = await runJob(node, name, cronJob, namespace);
+  const logs = await node.kubectl('-n', namespace, 'logs', `job/${name}`, '--all-containers');
+  assert.deepEqual([type, pods.length], ['Complete', 1], `${JSON.stringify(pods)}\n${logs}`);
+  return logs;
+}
+
+interface PodResult {
   name: string;
   phase: string;
+  /** The exit code and the termination message of the main container. */
   exitCode: number | undefined;
-  /** The termination message. */
   message: string;
-  /** The ended containers, by name. The exit code and the message of the pod are those of its main container. */
-  containers: Record<string, ContainerEnd>;
+  /** The terminated containers, by name. */
+  containers: Record<string, Termination>;
 }
 
-interface ContainerEnd {
+interface Termination {
   exitCode: number;
   message?: string;
 }
 
-/** How a Job ended. */
+type ContainerStatuses = { name: string; state: { terminated?: Termination } }[];
+
+interface Pod {
+  metadata: { name: string; creationTimestamp: string };
+  status: { phase: string; containerStatuses?: ContainerStatuses; initContainerStatuses?: ContainerStatuses };
+}
+
+/** The final condition of a Job, `Complete` or `Failed`, and its pods, oldest first. */
 export interface FinishedJob {
-  /** `Complete` or `Failed`, as the Job's condition says it. */
   type: string;
-  /** The reason for a failure, such as `PodFailurePolicy`. */
+  /** Such as `PodFailurePolicy`. */
   reason: string;
   message: string;
-  /** The pods, oldest first. */
   pods: PodResult[];
 }
 
-/** Waits until the Job has ended. Throws with what `kubectl describe` shows of its pods when that takes too long. */
+interface Job {
+  metadata: { name: string };
+  status: { conditions?: (Omit<FinishedJob, 'pods'> & { status: string })[] };
+}
+
+const jobsPath = (namespace: string): string => `/apis/batch/v1/namespaces/${namespace}/jobs`;
+
+/** Waits until the Job has ended. On a timeout it throws with what `kubectl describe` shows of its pods. */
 export async function waitForJob(
   node: ClusterAccess,
   name: string,
   namespace = NAMESPACE,
 ): Promise<FinishedJob> {
-  const deadline = Date.now() + JOB_TIMEOUT_MS;
-  while (Date.now() < deadline) {
-    const job: { status: { conditions?: JobCondition[] } } = await get(node, namespace, `job/${name}`);
-    const condition = job.status.conditions?.find(
-      ({ type, status }) => (type === 'Complete' || type === 'Failed') && status === 'True',
+  const { type, reason, message } = await poll(`the end of the Job ${name}`, async () => {
+    const job = await getObject<Job>(node, `${jobsPath(namespace)}/${name}`);
+    return job.status.conditions?.find(
+      (each) => /^(Complete|Failed)$/.test(each.type) && each.status === 'True',
     );
-    if (condition !== undefined) {
-      const { type, reason = '', message = '' } = condition;
-      return { type, reason, message, pods: await listJobPods(node, name, namespace) };
-    }
-    await sleep(POLL_MS);
-  }
-  const described = await describePods(node, name, namespace);
-  throw new Error(`the Job ${name} did not end within ${JOB_TIMEOUT_MS} ms\n${described}`);
-}
-
-interface JobCondition {
-  type: string;
-  status: string;
-  reason?: string;
-  message?: string;
+  }).catch(async (cause: unknown) => {
+    throw new Error(await describePods(node, name, namespace), { cause });
+  });
+  return { type, reason, message, pods: await listJobPods(node, name, namespace) };
 }
 
 export async function listJobPods(
@@ -124,16 +139,11 @@ export async function listJobPods(
   job: string,
   namespace = NAMESPACE,
 ): Promise<PodResult[]> {
-  const { items }: { items: PodAnswer[] } = await get(
-    node,
-    namespace,
-    'pods',
-    `--selector=batch.kubernetes.io/job-name=${job}`,
-    '--sort-by=.metadata.creationTimestamp',
-  );
+  const path = `/api/v1/namespaces/${namespace}/pods?labelSelector=job-name=${job}`;
+  const { items } = await getObject<{ items: Pod[] }>(node, path);
+  items.sort((a, b) => a.metadata.creationTimestamp.localeCompare(b.metadata.creationTimestamp));
   return items.map(({ metadata, status }) => {
-    const terminated = status.containerStatuses?.[0]?.state.terminated;
-    const { exitCode, message = '' } = terminated ?? {};
+    const { exitCode, message = '' } = status.containerStatuses?.[0]?.state.terminated ?? {};
     const all = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
     const containers = Object.fromEntries(
       all.flatMap(({ name, state }) => (state.terminated ? [[name, state.terminated]] : [])),
@@ -142,40 +152,15 @@ export async function listJobPods(
   });
 }
 
-interface PodAnswer {
-  metadata: { name: string };
-  status: {
-    phase: string;
-    containerStatuses?: ContainerStatus[];
-    initContainerStatuses?: ContainerStatus[];
-  };
-}
+const describePods = (node: ClusterAccess, job: string, namespace = NAMESPACE): Promise<string> =>
+  node.kubectl(`--namespace=${namespace}`, 'describe', 'pods', `--selector=job-name=${job}`);
 
-interface ContainerStatus {
-  name: string;
-  state: { terminated?: ContainerEnd };
-}
-
-/** What `kubectl describe` shows a person of the Job's pods. */
-function describePods(node: ClusterAccess, job: string, namespace = NAMESPACE): Promise<string> {
-  const selector = `--selector=batch.kubernetes.io/job-name=${job}`;
-  return node.kubectl(`--namespace=${namespace}`, 'describe', 'pods', selector);
-}
-
-/** Waits until `kubectl describe` of the Job's pods matches. Otherwise throws with its complete output. */
-export async function waitForDescription(
-  node: ClusterAccess,
-  job: string,
-  pattern: RegExp,
-  namespace = NAMESPACE,
-): Promise<string> {
-  const deadline = Date.now() + JOB_TIMEOUT_MS;
-  for (;;) {
-    const text = await describePods(node, job, namespace).catch(() => ''); // there is no pod yet
-    if (pattern.test(text)) return text;
-    if (Date.now() > deadline) throw new Error(`kubectl describe never matched ${pattern}:\n${text}`);
-    await sleep(POLL_MS);
-  }
+/** Waits until `kubectl describe` of the Job's pods matches. */
+export async function waitForDescription(node: ClusterAccess, job: string, pattern: RegExp): Promise<void> {
+  await poll(`kubectl describe shows ${pattern}`, async () => {
+    assert.match(await describePods(node, job), pattern);
+    return true;
+  });
 }
 
 export interface JobLog {
@@ -185,10 +170,13 @@ export interface JobLog {
   reportedAt: number;
 }
 
-/** The log of a pod. Throws where it does not end with a report. */
-export async function readPodLog(node: ClusterAccess, pod: string, namespace = NAMESPACE): Promise<JobLog> {
-  const text = await node.kubectl(`--namespace=${namespace}`, 'logs', pod);
-  return parseJobLog(text);
+/** The log of a Job's first pod. Throws unless it ends with a report. */
+export async function readJobLog(
+  node: ClusterAccess,
+  { pods }: FinishedJob,
+  namespace = NAMESPACE,
+): Promise<JobLog> {
+  return parseJobLog(await getText(node, `/api/v1/namespaces/${namespace}/pods/${pods[0]?.name}/log`));
 }
 
 export function parseJobLog(text: string): JobLog {
@@ -197,33 +185,22 @@ export function parseJobLog(text: string): JobLog {
   return { text, report: line, reportedAt: Date.parse(line.time) };
 }
 
-/** Waits for the first Job that the CronJob's schedule creates, and returns its name. */
-export async function waitForScheduledJob(node: ClusterAccess, known: string[] = []): Promise<string> {
-  const deadline = Date.now() + JOB_TIMEOUT_MS;
-  while (Date.now() < deadline) {
-    const { items }: { items: { metadata: { name: string; annotations?: object } }[] } = await get(
-      node,
-      NAMESPACE,
-      'jobs',
-    );
-    const scheduled = items
-      .filter(
-        ({ metadata }) => 'batch.kubernetes.io/cronjob-scheduled-timestamp' in (metadata.annotations ?? {}),
-      )
-      .map(({ metadata }) => metadata.name)
-      .find((name) => !known.includes(name));
-    if (scheduled !== undefined) return scheduled;
-    await sleep(POLL_MS);
-  }
-  throw new Error(`the schedule made no Job within ${JOB_TIMEOUT_MS} ms`);
+/** An hourly schedule that was last due five minutes ago. */
+export const getPastSchedule = (): string => `${(new Date().getUTCMinutes() + 55) % 60} * * * *`;
+
+/** Backdates the CronJob's last run, so that the controller creates the Job that it has missed. Returns the Job's name. */
+export async function fireSchedule(node: ClusterAccess, cronJob = RELEASE): Promise<string> {
+  const known = await listJobs(node);
+  const status = { lastScheduleTime: new Date(Date.now() - 30 * 60_000).toISOString() };
+  const patch = ['--subresource=status', '--type=merge', `--patch=${JSON.stringify({ status })}`];
+  await node.kubectl(`--namespace=${NAMESPACE}`, 'patch', `cronjob/${cronJob}`, ...patch);
+  return waitForNewJob(node, known);
 }
 
-/** Suspends the CronJob. */
-export async function suspend(node: ClusterAccess): Promise<void> {
-  const patch = '--patch={"spec":{"suspend":true}}';
-  await node.kubectl(`--namespace=${NAMESPACE}`, 'patch', `cronjob/${RELEASE}`, patch);
+export async function listJobs(node: ClusterAccess): Promise<string[]> {
+  const { items } = await getObject<{ items: Job[] }>(node, jobsPath(NAMESPACE));
+  return items.map(({ metadata }) => metadata.name);
 }
 
-async function get<T>(node: ClusterAccess, namespace: string, ...what: string[]): Promise<T> {
-  return JSON.parse(await node.kubectl(`--namespace=${namespace}`, 'get', ...what, '--output=json'));
-}
+export const waitForNewJob = (node: ClusterAccess, known: string[]): Promise<string> =>
+  poll('a new Job', async () => (await listJobs(node)).find((name) => !known.includes(name)));

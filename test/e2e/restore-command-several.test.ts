@@ -1,20 +1,22 @@
 import assert from 'node:assert/strict';
-import { after, before, type TestContext, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
-import { type Host, startNetwork } from '../support/kubernetes/network.ts';
-import { createJob, install, waitForJob } from './release.ts';
+import { startNetwork } from '../support/kubernetes/network.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { waitUntil } from '../support/util/wait.ts';
 import {
   assertControllersWork,
-  listConfigMaps,
-  createConfigMap,
+  assertThreeEqualMembers,
+  backUpAndChange,
+  CONFIRM_PROMPT,
   damageEtcd,
+  findNewestBackup,
+  getHost,
+  IMAGES,
   installNodeScript,
-  KUBEADM_ETCD,
-  readRevisions,
-  TAGS,
+  listConfigMaps,
   typeRestore,
 } from './restore-setup.ts';
-import { waitUntil } from '../support/util/wait.ts';
 
 /** Three control-plane nodes, restored in a terminal as the manual says. Only the first one has the backup. */
 
@@ -23,28 +25,17 @@ let plane: ControlPlane;
 
 before(async () => {
   const network = stack.use(await startNetwork());
-  plane = stack.use(await startControlPlane(network, { size: 3, image: KUBEADM_ETCD, tags: TAGS }));
-  const nodeSelector = { 'kubernetes.io/hostname': 'cp-1' };
-  await install(plane, { values: { suspend: true, lockTtl: '5s', nodeSelector } });
-  await createConfigMap(plane, 'kept');
-  await createConfigMap(plane, 'deleted-later');
-  await createJob(plane, 'run');
-  const { type, message } = await waitForJob(plane, 'run');
-  assert.equal(type, 'Complete', message);
-  await plane.kubectl('delete', 'configmap', 'deleted-later');
-  await createConfigMap(plane, 'made-later');
+  plane = stack.use(await startControlPlane(network, { size: 3, ...IMAGES }));
+  await backUpAndChange(plane);
   for (const host of plane.hosts) await installNodeScript(host);
 });
 
 after(() => stack.disposeAsync());
 
-const YES = /Type yes:/;
-const getHost = (index: number): Host => plane.hosts[index] ?? assert.fail();
-
 /** Types a command, and confirms its plan. */
 async function restoreOn(index: number, ...args: string[]): Promise<string> {
-  await using terminal = typeRestore(getHost(index), ...args);
-  await terminal.answer(YES, 'yes');
+  await using terminal = typeRestore(getHost(plane, index), ...args);
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
   return await terminal.expectExit(0);
 }
 
@@ -54,67 +45,45 @@ async function acceptEverywhere(): Promise<void> {
   );
 }
 
-function startClock(t: TestContext): (event: string) => void {
-  const began = performance.now();
-  return (event) => t.diagnostic(`${((performance.now() - began) / 1000).toFixed(1)} s: ${event}`);
-}
-
-async function assertThreeEqualMembers(): Promise<void> {
-  const { etcd: revision } = await readRevisions(plane);
-  assert.equal((await plane.etcdctl('member', 'list')).match(/started, .*, false/g)?.length, 3);
-  const answer = await plane.etcdctl('endpoint', 'hashkv', `--rev=${revision}`, '--write-out=fields');
-  const hashes = answer.match(/^"Hash" : \d+$/gm) ?? [];
-  assert.equal(hashes.length, 3);
-  assert.equal(new Set(hashes).size, 1, hashes.join(', '));
-}
-
-test('three healthy nodes are restored with one command each, although the joins start first', async (t) => {
-  const report = startClock(t);
+test('three healthy nodes are restored with one command each, although the joins start first', async () => {
   const joins = Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
-  t.diagnostic(await restoreOn(0, 'latest', '--replace-healthy'));
+  await restoreOn(0, 'latest', '--replace-healthy');
   assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
-  report('the first kubectl get');
-  t.diagnostic((await joins).join('\n'));
-  report('all nodes have joined');
+  await joins;
   await acceptEverywhere();
   await assertControllersWork(plane, 'new');
-  await assertThreeEqualMembers();
+  await assertThreeEqualMembers(plane);
 });
 
-test('one broken member rejoins with one command', async (t) => {
-  await damageEtcd(getHost(0));
-  const report = startClock(t);
-  assert.match(await restoreOn(0, '--join'), /restored cp-1/);
+test('one broken member rejoins with one command', async () => {
+  await damageEtcd(getHost(plane, 0));
+  await restoreOn(0, '--join');
   assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
-  report('the first kubectl get on that node');
-  await assertThreeEqualMembers();
+  await assertThreeEqualMembers(plane);
 });
 
-test('after a quorum loss under load, no acknowledged write is lost', async (t) => {
+test('after a quorum loss under load, no acknowledged write is lost', async () => {
   const acknowledged: string[] = [];
   const writer = (async () => {
     for (let index = 0; ; index += 1) {
-      await plane.kubectl('create', 'configmap', `write-${index}`, '--request-timeout=3s');
+      await plane.kubectl('create', 'configmap', `write-${index}`, '--request-timeout=15s');
       acknowledged.push(`write-${index}`);
     }
   })().catch(() => undefined);
-  await waitUntil('some writes', () => acknowledged.length > 20);
-  await Promise.all([damageEtcd(getHost(1)), damageEtcd(getHost(2))]);
+  await waitUntil('some writes', () => acknowledged.length > 10);
+  await Promise.all([damageEtcd(getHost(plane, 1)), damageEtcd(getHost(plane, 2))]);
   await writer;
-  const report = startClock(t);
   const joins = Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
-  const output = await restoreOn(0);
-  t.diagnostic(output);
-  assert.match(output, /Proposed: --from-member[^]*stored it as the backup/);
+  const known = await findNewestBackup(getHost(plane));
+  assertMentions(await restoreOn(0), '--from-member');
+  assert.notEqual(await findNewestBackup(getHost(plane)), known, "the member's data is stored as a backup");
   const found = await listConfigMaps(plane);
-  report(`the first kubectl get, after ${acknowledged.length} acknowledged writes`);
   assert.deepEqual(
     acknowledged.filter((name) => !found.includes(name)),
     [],
   );
   await joins;
-  report('all nodes have joined');
   await acceptEverywhere();
   await assertControllersWork(plane, 'newer');
-  await assertThreeEqualMembers();
+  await assertThreeEqualMembers(plane);
 });

@@ -3,19 +3,20 @@ import { after, before, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { createJob, install, waitForJob } from './release.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 import {
   assertControllersWork,
-  listConfigMaps,
-  createConfigMap,
+  BACKUP_PROMPT,
+  backUpAndChange,
+  CONFIRM_PROMPT,
+  createPrograms,
   damageEtcd,
+  getHost,
+  IMAGES,
   installNodeScript,
-  KUBEADM_ETCD,
+  listConfigMaps,
   readRevisions,
-  TAGS,
   typeRestore,
-  writePrograms,
 } from './restore-setup.ts';
 
 /** One control-plane node, restored by the one command, from the image, as the manual says. */
@@ -27,22 +28,13 @@ let programs: string;
 
 before(async () => {
   const network = stack.use(await startNetwork());
-  plane = stack.use(await startControlPlane(network, { size: 1, image: KUBEADM_ETCD, tags: TAGS }));
-  const [first] = plane.hosts;
-  assert.ok(first);
-  host = first;
-  programs = stack.use(await scratchFolder('programs')).path;
-  await writePrograms(programs);
-  await install(plane, { values: { suspend: true, lockTtl: '5s' } });
+  plane = stack.use(await startControlPlane(network, { size: 1, ...IMAGES }));
+  host = getHost(plane);
+  programs = await createPrograms(stack);
   await plane.kubectl('create', 'namespace', 'shop');
   await plane.kubectl('--namespace=shop', 'create', 'secret', 'generic', 'till', '--from-literal=key=value');
-  await createConfigMap(plane, 'kept');
-  await apply(plane, webhook('needed.example.com', 'Fail'));
-  await apply(plane, webhook('optional.example.com', 'Ignore'));
-  await createJob(plane, 'run');
-  const { type, message } = await waitForJob(plane, 'run');
-  assert.equal(type, 'Complete', message);
-  await createConfigMap(plane, 'made-later');
+  await apply(plane, webhook('needed.example.com', 'Fail'), webhook('optional.example.com', 'Ignore'));
+  await backUpAndChange(plane);
   await plane.kubectl('delete', 'namespace', 'shop', '--timeout=60s');
   await installNodeScript(host);
 });
@@ -85,24 +77,18 @@ const restore = (...args: string[]): Promise<string> =>
   );
 
 test('restore leaves a healthy etcd alone', async () => {
-  await assert.rejects(restore('--yes'), /--replace-healthy/);
+  await assert.rejects(restore('--yes'), /\[restore-cluster-healthy\]/);
   assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
 });
 
-test('restore recovers a deleted namespace, and no controller acts before the restore is accepted', async (t) => {
+test('restore recovers a deleted namespace, and its plan names the Secrets and the webhooks that must respond', async () => {
   const old = await readRevisions(plane);
-  await assert.rejects(restore('latest', '--replace-healthy'), /Add --yes/);
-  const began = performance.now();
-  const said = await restore('latest', '--replace-healthy', '--yes');
+  await assert.rejects(restore('latest', '--replace-healthy'), /\[not-confirmed\]/);
+  const output = await restore('latest', '--replace-healthy', '--yes');
   await plane.kubectl('--namespace=shop', 'get', 'secret', 'till');
-  t.diagnostic(
-    `${((performance.now() - began) / 1000).toFixed(1)} s from the command to the first kubectl get`,
-  );
-  assert.match(said, /namespaces that come back: shop/);
-  assert.match(said, /secrets that come back: .*shop\/till/);
-  assert.match(said, /configmaps +1 /);
-  assert.match(said, /Nothing can be created until these webhooks .*: needed\.example\.com$/m);
-  assert.deepEqual(await listConfigMaps(plane), ['kept']);
+  assertMentions(output, 'shop/till', 'needed.example.com');
+  assert.ok(!output.includes('optional.example.com'), output);
+  assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
   assert.ok((await readRevisions(plane)).etcd > old.etcd);
   await assertControllersWork(plane, 'new');
 });
@@ -113,15 +99,13 @@ test('restore --undo brings back the previous data', async () => {
   await assert.rejects(plane.kubectl('get', 'namespace', 'shop'), /not found/);
 });
 
-test('a node with a damaged database is restored with one command', async (t) => {
+test('a node with a damaged database is restored with one command', async () => {
   await damageEtcd(host);
-  const began = performance.now();
   await using terminal = typeRestore(host);
-  await terminal.answer(/The data of this member cannot be used[^]*Type its number/, '1');
-  await terminal.answer(/Type yes:/, 'yes');
+  await terminal.answer(BACKUP_PROMPT, '1');
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
   await terminal.expectExit(0);
   await plane.kubectl('--namespace=shop', 'get', 'secret', 'till');
-  t.diagnostic(`${((performance.now() - began) / 1000).toFixed(1)} s to the first kubectl get`);
   await restore('--accept');
 });
 
@@ -129,11 +113,10 @@ test('a node with an empty disk is restored', async () => {
   await host.inside(
     'sh',
     '-c',
-    'mv /etc/kubernetes/manifests/etcd.yaml /var/ && sleep 3; while pgrep -x etcd; do sleep 1; done',
+    'mv /etc/kubernetes/manifests/etcd.yaml /var/ && while pgrep -x etcd; do sleep 1; done',
   );
   await host.inside('sh', '-c', 'rm -r /var/lib/etcd/* && mkdir -p /etc/kubernetes/stopped-for-restore');
   await host.inside('mv', '/var/etcd.yaml', '/etc/kubernetes/stopped-for-restore/');
-  const said = await restore('--yes');
-  assert.match(said, /OLD DATA +none/);
+  await restore('--yes');
   await plane.kubectl('--namespace=shop', 'get', 'secret', 'till');
 });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createPublicKey, randomBytes } from 'node:crypto';
+import { createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -7,9 +7,11 @@ import { type FakeNode, startFakeNode } from '../etcd/restore/fake-node.ts';
 import { runRestore } from '../etcd/restore/run-restore.ts';
 import type { Cluster } from '../support/etcd/cluster-handle.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
-import { type ApiServer, startApiServer } from '../support/kubernetes/apiserver.ts';
-import { assertCommandEnded } from '../support/process/run-command.ts';
+import { startApiServer } from '../support/kubernetes/apiserver.ts';
+import { assertCommandEnded, getPrintedCode } from '../support/process/run-command.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
+import { buildEncryptionConfig } from './objects.ts';
 
 /** Whether the keys of a node fit what a real API server has stored. */
 
@@ -47,8 +49,7 @@ const plan = async (file: string, code: number) =>
     await runRestore(out.path, [file, '--replace-healthy', '--another-cluster', '--root', node.root], {}),
     code,
   );
-const publicKey = async ({ tokenKey }: ApiServer) =>
-  createPublicKey(await readFile(tokenKey)).export({ type: 'spki', format: 'pem' });
+const toPem = (key: KeyObject) => key.export({ type: 'spki', format: 'pem' });
 
 test('the restore plan names Secrets with tokens that another key has signed', async () => {
   await using api = await startApiServer({ etcd });
@@ -64,35 +65,24 @@ test('the restore plan names Secrets with tokens that another key has signed', a
   };
   await api.kubectlWithInput(JSON.stringify(secret), 'create', '--filename=-');
   const file = await snapshot('tokens.db');
-  await onNode('sa.pub', await publicKey(api));
-  assert.doesNotMatch((await plan(file, 2)).stdout, /will refuse/);
-  await using other = await startApiServer({ etcd });
-  await onNode('sa.pub', await publicKey(other));
+  await onNode('sa.pub', toPem(createPublicKey(await readFile(api.tokenKey))));
+  assert.doesNotMatch((await plan(file, 2)).stdout, /sa\.pub.*robot-token/);
+  await onNode('sa.pub', toPem(generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey));
   const { stdout } = await plan(file, 2);
-  assert.match(stdout, /will refuse, .*: default\/robot-token$/m);
+  assert.match(stdout, /sa\.pub.*default\/robot-token/);
   assert.ok(!stdout.includes(token));
 });
 
 for (const provider of ['aescbc', 'aesgcm', 'secretbox']) {
   test(`restore refuses an encryption key with the same name but another secret: ${provider}`, async () => {
-    const config = (secret: Buffer): string => {
-      const keys = [{ name: 'key1', secret: secret.toString('base64') }];
-      const resources = [{ resources: ['secrets'], providers: [{ [provider]: { keys } }, { identity: {} }] }];
-      return JSON.stringify({
-        apiVersion: 'apiserver.config.k8s.io/v1',
-        kind: 'EncryptionConfiguration',
-        resources,
-      });
-    };
-    const right = config(randomBytes(32));
-    await onNode('keys', right);
+    await onNode('keys', buildEncryptionConfig(provider));
     const path = join(node.root, 'etc/kubernetes/keys');
     await using api = await startApiServer({ etcd, extraArgs: [`--encryption-provider-config=${path}`] });
     await api.kubectl('create', 'secret', 'generic', provider, '--from-literal=key=value');
     const file = await snapshot(`${provider}.db`);
     await api.kubectl('delete', 'secret', provider);
-    assert.match((await plan(file, 2)).stderr, /confirmation requires a terminal/);
-    await onNode('keys', config(randomBytes(32)));
-    assert.match((await plan(file, 5)).stderr, new RegExp(`the key ${provider}:key1, .*a different secret`));
+    assert.equal(getPrintedCode(await plan(file, 2)), 'not-confirmed');
+    await onNode('keys', buildEncryptionConfig(provider));
+    assertMentions((await plan(file, 5)).stderr, `${provider}:key1`, '[restore-keys-missing]');
   });
 }

@@ -1,24 +1,28 @@
+import assert from 'node:assert/strict';
+import packageJson from '../../package.json' with { type: 'json' };
 import { chmod, cp, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import packageJson from '../../package.json' with { type: 'json' };
+import { listFiles } from '../support/backups/stored-backup.ts';
 import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
 import type { Host } from '../support/kubernetes/network.ts';
 import { plainEnv } from '../support/process/run-program.ts';
-import { listFiles } from '../support/backups/stored-backup.ts';
 import { openTerminal } from '../support/process/terminal.ts';
 import { age, etcdutl, kubernetes } from '../support/tools/tools.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { getText, poll } from './api.ts';
 import { ETCD, IMAGE } from './images.ts';
+import { completeJob, install } from './release.ts';
 import { readRunbook } from './runbook.ts';
-import { waitUntil } from '../support/util/wait.ts';
 
 /** Gives the test machines what an operator's machines have, and reads the state that restore tests check. */
 
 /** The name that kubeadm gives etcd's image. */
-export const KUBEADM_ETCD = ETCD.replace(/^.*:v(.*)$/, 'registry.k8s.io/etcd:$1-0');
-/** The names in the runbook. There is no registry: the images are on the nodes already. */
-export const TAGS = {
-  [KUBEADM_ETCD]: ETCD,
-  [`ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`]: IMAGE,
+const KUBEADM_ETCD = ETCD.replace(/^.*:v(.*)$/, 'registry.k8s.io/etcd:$1-0');
+export const RELEASED_IMAGE = `ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`;
+/** The images of a control plane, with the names in the runbook. There is no registry: they are on the nodes already. */
+export const IMAGES = {
+  image: KUBEADM_ETCD,
+  tags: { [KUBEADM_ETCD]: ETCD, [RELEASED_IMAGE]: IMAGE },
 };
 /** Headings of docs/restore.md. */
 export const AFTER = 'After the restore';
@@ -27,15 +31,33 @@ export const BUILD = 'Build the new data';
 export const STOP = 'Stop Kubernetes';
 export const SWAP = 'Swap the data';
 export const START = 'Start Kubernetes';
+/** The prompts, by what they ask for: a default in brackets, and the word to type. */
+export const BACKUP_PROMPT = /\[[^\]\n]+\]:/;
+export const CONFIRM_PROMPT = /\byes:/;
 
 const ROOT_CA = 'kube-root-ca.crt';
 
-/** Fills a directory for the PATH of a machine. */
-export async function writePrograms(folder: string): Promise<void> {
+/** Creates a directory for the PATH of a machine. */
+export async function createPrograms(stack: AsyncDisposableStack): Promise<string> {
+  const { path: folder } = stack.use(await scratchFolder('programs'));
   await symlink(await kubernetes('kubectl'), join(folder, 'kubectl'));
   await writeProgram(join(folder, 'etcdutl'), `exec ${await etcdutl()} "$@"\n`);
   await writeProgram(join(folder, 'age'), `exec ${await age()} "$@"\n`);
+  return folder;
 }
+
+/** Installs the chart and takes a backup on cp-1. Then it deletes one ConfigMap and creates another. */
+export async function backUpAndChange(plane: ControlPlane, values: object = {}): Promise<void> {
+  const nodeSelector = { 'kubernetes.io/hostname': 'cp-1' };
+  await install(plane, { values: { suspend: true, lockTtl: '5s', nodeSelector, ...values } });
+  await createConfigMap(plane, 'kept');
+  await createConfigMap(plane, 'deleted-later');
+  await completeJob(plane, 'run');
+  await plane.kubectl('delete', 'configmap', 'deleted-later');
+  await createConfigMap(plane, 'made-later');
+}
+
+export const getHost = ({ hosts }: ControlPlane, index = 0): Host => hosts[index] ?? assert.fail();
 
 /** Installs the command `etcd-upkeep` on a machine, with the line of the manual. */
 export async function installNodeScript(host: Host): Promise<void> {
@@ -77,9 +99,8 @@ export async function copyUnpacked(from: Host, to: readonly Host[]): Promise<voi
     for (const { folder } of to) await cp(join(from.folder, 'restore', file), join(folder, 'restore', file));
 }
 
-export function waitForApiServer({ kubectl }: Pick<ControlPlane, 'kubectl'>): Promise<void> {
-  const isReady = async () => (await kubectl('get', '--raw', '/readyz').catch(String)) === 'ok';
-  return waitUntil('the API server is ready', isReady);
+export async function waitForApiServer(plane: ControlPlane): Promise<void> {
+  await poll('the API server is ready', () => getText(plane, '/readyz'));
 }
 
 export async function writeProgram(path: string, script: string): Promise<void> {
@@ -118,4 +139,13 @@ export async function readRevisions(plane: ControlPlane): Promise<{ resourceVers
 export async function assertControllersWork({ kubectl }: ControlPlane, namespace: string): Promise<void> {
   await kubectl('create', 'namespace', namespace);
   await kubectl('wait', '-n', namespace, '--for=create', `configmap/${ROOT_CA}`, '--timeout=60s');
+}
+
+/** Checks that three voting members have the same data. */
+export async function assertThreeEqualMembers(plane: ControlPlane): Promise<void> {
+  assert.equal((await plane.etcdctl('member', 'list')).match(/started, .*, false/g)?.length, 3);
+  const { etcd: revision } = await readRevisions(plane);
+  const hashKv = () => plane.etcdctl('endpoint', 'hashkv', `--rev=${revision}`, '--write-out=fields');
+  const hashes = (await poll('all members have that revision', hashKv)).match(/^"Hash" : \d+$/gm) ?? [];
+  assert.deepEqual([hashes.length, new Set(hashes).size], [3, 1], hashes.join(', '));
 }

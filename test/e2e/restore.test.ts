@@ -1,37 +1,37 @@
 import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { after, before, type TestContext, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseBackupName } from '../../src/backup/catalog.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { listFiles } from '../support/backups/stored-backup.ts';
+import { flipBit } from '../support/util/chunks.ts';
+import { waitUntil } from '../support/util/wait.ts';
 import { PAUSE } from './images.ts';
 import { type Informer, startInformer } from './informer.ts';
-import { createJob, install, waitForJob } from './release.ts';
 import {
   AFTER,
   assertControllersWork,
+  backUpAndChange,
   BUILD,
-  listConfigMaps,
   createConfigMap,
-  KUBEADM_ETCD,
+  createPrograms,
   findNewestBackup,
+  getHost,
+  IMAGES,
+  listConfigMaps,
   readRevisions,
+  setUnpackVariables,
   START,
   STOP,
   SWAP,
-  TAGS,
   UNPACK,
-  setUnpackVariables,
   waitForApiServer,
-  writePrograms,
 } from './restore-setup.ts';
-import { type Runbook, readRunbook } from './runbook.ts';
-import { waitUntil } from '../support/util/wait.ts';
+import { readRunbook, type Runbook } from './runbook.ts';
 
 /** One control-plane node, restored by the runbook's own commands. */
 
@@ -48,27 +48,15 @@ let old: Awaited<ReturnType<typeof readRevisions>>;
 
 before(async () => {
   const network = stack.use(await startNetwork());
-  plane = stack.use(await startControlPlane(network, { size: 1, image: KUBEADM_ETCD, tags: TAGS }));
-  const [first] = plane.hosts;
-  assert.ok(first);
-  host = first;
-  const { path: programs } = stack.use(await scratchFolder('programs'));
-  await writePrograms(programs);
-  runbook = await readRunbook(programs);
-  await install(plane, { values: { suspend: true, lockTtl: '5s' } });
-  await createConfigMap(plane, 'kept');
-  await createConfigMap(plane, 'deleted-later');
+  plane = stack.use(await startControlPlane(network, { size: 1, ...IMAGES }));
+  host = getHost(plane);
+  runbook = await readRunbook(await createPrograms(stack));
   await apply(plane, deployment('web', 1));
-  await replicas('web', 1);
-  await createJob(plane, 'run');
-  const { type, message } = await waitForJob(plane, 'run');
-  assert.equal(type, 'Complete', message);
+  await waitForReplicas('web', 1);
+  await backUpAndChange(plane);
   backup = await findNewestBackup(host);
-
-  await plane.kubectl('delete', 'configmap', 'deleted-later');
-  await createConfigMap(plane, 'made-later');
   await plane.kubectl('scale', 'deployment', 'web', '--replicas=3');
-  await replicas('web', 3);
+  await waitForReplicas('web', 3);
   const client = await plane.authority.client({ name: 'informer', organization: 'system:masters' });
   informer = stack.use(startInformer(plane.url, { ca: plane.authority.ca, ...client }));
   await waitUntil('the informer has listed', () => informer.names.has('made-later'));
@@ -87,7 +75,7 @@ test('if the backup is damaged or missing, the runbook fails before anything is 
   await mend();
   await assert.rejects(unpack('/var/backups/none.db.zst'), /No such file/);
   await assert.rejects(follow(BUILD), /SHA256SUMS/);
-  await assert.rejects(follow(STOP), /build the new data first/);
+  await assert.rejects(follow(STOP), /failed \(1\)/);
   await assert.rejects(follow(SWAP), /No such file/);
   assert.equal(await controlPlanePids(), pids);
   assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
@@ -97,8 +85,11 @@ test('if the backup is damaged or missing, the runbook fails before anything is 
 test('if the disk is full or the WAL is in another directory, the runbook fails before anything is built', async () => {
   await unpack(backup);
   const inOwnMounts = { inside: (...command: string[]) => host.inside('unshare', '--mount', ...command) };
-  await assert.rejects(runbook.follow(inOwnMounts, BUILD, { edit: withFullDisk }), /free twice the size/);
-  await assert.rejects(follow(BUILD, withWalDir), /do not work with --wal-dir/);
+  await assert.rejects(
+    runbook.follow(inOwnMounts, BUILD, { edit: withFullDisk }),
+    /failed \(1\)[^]*snapshot\.db.*$/,
+  );
+  await assert.rejects(follow(BUILD, withWalDir), /failed \(1\)[^]*--wal-dir.*$/);
   await host.inside('test', '!', '-e', '/var/lib/etcd/restored');
 });
 
@@ -108,17 +99,17 @@ test('the runbook does not truncate a snapshot that is already at its destinatio
   assert.equal(await snapshotHash(), first);
 });
 
-test('the runbook restores the backup, and stops nothing until the new data is built', async (t) => {
+test('the runbook restores the backup, and stops nothing until the new data is built', async () => {
   const pids = await controlPlanePids();
   await unpack(backup);
   await follow(BUILD);
   assert.equal(await controlPlanePids(), pids, 'nothing was stopped so far');
-  await swap(t);
+  await swap();
 });
 
 test('after the restore, objects created since the backup are gone, and deleted objects are back', async () => {
   assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
-  await replicas('web', 1);
+  await waitForReplicas('web', 1);
 });
 
 test('after the restore, a request for an old revision is refused as expired', async () => {
@@ -141,7 +132,7 @@ test('a connected informer relists after the restore and misses nothing', async 
 test('controllers, the scheduler and a kubelet that was not restarted resume after the restore', async () => {
   await assertControllersWork(plane, 'new');
   await plane.kubectl('scale', 'deployment', 'web', '--replicas=2');
-  await replicas('web', 2);
+  await waitForReplicas('web', 2);
 });
 
 test('the next backup is of the restored cluster, in the directory of its new ID', async () => {
@@ -156,18 +147,18 @@ test('the next backup is of the restored cluster, in the directory of its new ID
   );
 });
 
-test('the runbook rolls back to the previous data, and revisions still only increase', async (t) => {
+test('the runbook rolls back to the previous data, and revisions still only increase', async () => {
   const now = await readRevisions(plane);
   await unpack((await host.inside('sh', '-c', 'ls /var/lib/etcd/member-before-restore-*/snap/db')).trim());
   await follow(BUILD, (script) => script.replace('snapshot restore', '$& --skip-hash-check'));
-  await swap(t);
+  await swap();
   assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
   assert.ok((await readRevisions(plane)).etcd > now.etcd);
   await waitUntil('the informer was told', () => informer.expired === 2 && informer.names.has('made-later'));
-  await replicas('web', 3);
+  await waitForReplicas('web', 3);
 });
 
-test('without --bump-revision and --mark-compacted, watchers get no error and miss changes', async (t) => {
+test('without --bump-revision and --mark-compacted, watchers get no error and miss changes', async () => {
   const known = await readRevisions(plane);
   const flags = / --bump-revision \S+ --mark-compacted/;
   await follow(UNPACK, (script) => {
@@ -175,7 +166,7 @@ test('without --bump-revision and --mark-compacted, watchers get no error and mi
     return setUnpackVariables(backup, [host]).edit(script.replace(flags, ''));
   });
   await follow(BUILD);
-  await swap(t);
+  await swap();
   assert.ok((await readRevisions(plane)).resourceVersion < known.resourceVersion);
   assert.equal(await watchFrom(known.resourceVersion), '', 'it is told nothing at all');
   // A refused informer retries twice a second. At most one more request means that the new API server accepted it.
@@ -189,12 +180,12 @@ test('without --bump-revision and --mark-compacted, watchers get no error and mi
   assert.ok(!informer.names.has('unseen'));
 });
 
-test('the runbook also restores a node whose disk is empty', async (t) => {
+test('the runbook also restores a node whose disk is empty', async () => {
   await host.inside('sh', '-c', 'kill -KILL $(pgrep -x etcd) && rm -r /var/lib/etcd/member');
   await host.inside('find', '/var/restore', '-mindepth', '1', '-delete');
   await unpack(await findNewestBackup(host));
   await follow(BUILD);
-  await swap(t);
+  await swap();
   assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept', 'made-after']);
 });
 
@@ -213,11 +204,9 @@ const snapshotHash = () => host.inside('sha256sum', '/var/restore/snapshot.db');
 
 const unpack = (file: string) => runbook.follow(host, UNPACK, setUnpackVariables(file, [host]));
 
-async function swap(t: TestContext): Promise<void> {
-  const stoppedAt = Date.now();
+async function swap(): Promise<void> {
   for (const heading of [STOP, SWAP, START]) await follow(heading);
   await waitForApiServer(plane);
-  t.diagnostic(`no API server for ${((Date.now() - stoppedAt) / 1000).toFixed(1)} s`);
 }
 
 /** The events that a watch of ConfigMaps from that revision gets within three seconds, or the error. */
@@ -248,7 +237,7 @@ function deployment(name: string, count: number): object {
 }
 
 /** Waits until exactly that many pods of the Deployment run. */
-async function replicas(name: string, count: number): Promise<void> {
+async function waitForReplicas(name: string, count: number): Promise<void> {
   const object = `deployment/${name}`;
   await plane.kubectl('wait', object, `--for=jsonpath={.status.readyReplicas}=${count}`, '--timeout=60s');
   await plane.kubectl('wait', object, `--for=jsonpath={.status.replicas}=${count}`, '--timeout=60s');
@@ -259,10 +248,7 @@ async function damageBackup(): Promise<() => Promise<void>> {
   const folder = join(host.folder, 'backups/etcd-upkeep');
   const [name = ''] = (await listFiles(folder)).filter((file) => !file.endsWith('.json'));
   const path = join(folder, name);
-  const whole = await readFile(path);
-  const damaged = Buffer.from(whole);
-  const middle = Math.floor(damaged.length / 2);
-  damaged[middle] = (damaged[middle] ?? 0) ^ 1;
-  await writeFile(path, damaged);
-  return () => writeFile(path, whole);
+  const intact = await readFile(path);
+  await writeFile(path, flipBit(intact, intact.length * 4));
+  return () => writeFile(path, intact);
 }

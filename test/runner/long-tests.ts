@@ -16,8 +16,7 @@ export const LONG_TESTS = [
   'test/chart/commands/drill-*.test.ts',
   'test/chart/support/**',
   'test/e2e/{restore,restore-external,restore-keys,restore-several,restore-command-several}.test.ts',
-  'test/e2e/{guard-writes,disruption,overlap,browse,compose,drill-kubernetes,drill-secrets}.test.ts',
-  'test/e2e/{external,first-job,lifecycle,mistakes,node,object-counts,recover-one-object}.test.ts',
+  'test/e2e/{browse,compose,disruption,external,lifecycle,node,recover-one-object}.test.ts',
 ];
 
 /** Other tests that take much longer than the rest of their tier. `.cache/test-times.json` shows them. */

@@ -74,7 +74,7 @@ export const TIERS = {
   chart: { tools: [...CORE, ...API, OLDER_API, ...CONTROLLERS, ...MONITORING, helmDocs, actionlint] },
   e2e: {
     tools: [...CORE, ...STORES, ...API, ...NODE, ...DRILL, imageEtcdutl],
-    maxParallel: 2,
+    maxParallel: 3,
     // Each starts three control planes. With six on two cores, the nodes do not become ready in time.
     alone: ['restore-command-several', 'restore-several'].map((name) => `test/e2e/${name}.test.ts`),
     prepare: prepareEndToEnd,
