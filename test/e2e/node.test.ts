@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { listCgroupPaths } from '../support/kubernetes/cgroup.ts';
+import { CONTROL_PLANE } from '../support/kubernetes/kubeadm.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { readSandbox } from '../support/kubernetes/sandbox.ts';
