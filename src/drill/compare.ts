@@ -105,7 +105,7 @@ function refuseOriginal({ id, settings }: ClusterClient, { cluster }: Manifest):
   if (id !== cluster.id) return;
   throw new Failure(
     'configuration',
-    'etcd-endpoint-unusable',
+    'config-invalid',
     `the etcd at ${settings.endpoints.join(', ')} is the original cluster (ID ${id}). Use one that was restored from the ` +
       'backup, with a new --initial-cluster-token',
   );
