@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { toArchiveName } from '../../../src/backup/catalog.ts';
-import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
+import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
@@ -12,38 +12,31 @@ import { startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { flipMiddleBit } from '../../support/backups/three-backups.ts';
 import { age } from '../../support/tools/tools.ts';
+import { createAgeKey } from '../../support/backups/age.ts';
+import { BACKUP_ONLY } from '../../support/run/settings.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { mask } from './helpers.ts';
 
 /** BACKUP_FILES in the store. Each test has its own cluster name, and so its own directory. */
 
 const stack = new AsyncDisposableStack();
-let site: BackedUpCluster;
-let scratch: string;
-let pki: string;
-let key: string;
-let settings: Record<string, string>;
-
-before(async () => {
-  site = stack.use(await startBackedUpCluster());
-  scratch = stack.use(await scratchFolder('files')).path;
-  [pki, key] = [join(scratch, 'pki'), join(scratch, 'key.txt')];
-  await writeFile(key, await runProgram(await age('age-keygen'), []));
-  const [recipient = ''] = /age1\w+/.exec(await readFile(key, 'utf8')) ?? [];
-  await mkdir(join(pki, 'etcd'), { recursive: true });
-  await writeFile(join(pki, 'ca.crt'), 'certificate', { mode: 0o644 });
-  await writeFile(join(pki, 'etcd/ca.key'), 'private key', { mode: 0o600 });
-  await symlink('ca.crt', join(pki, 'link.crt'));
-  settings = { BACKUP_AGE_RECIPIENTS: recipient, BACKUP_FILES: pki };
-});
-
 after(() => stack.disposeAsync());
+const site = stack.use(await startBackedUpCluster());
+const scratch = stack.use(await scratchFolder('files')).path;
+const pki = join(scratch, 'pki');
+const { file: key, recipient } = await createAgeKey(scratch, 'key.txt');
+await mkdir(join(pki, 'etcd'), { recursive: true });
+await writeFile(join(pki, 'ca.crt'), 'certificate', { mode: 0o644 });
+await writeFile(join(pki, 'etcd/ca.key'), 'private key', { mode: 0o600 });
+await symlink('ca.crt', join(pki, 'link.crt'));
+const settings = { BACKUP_AGE_RECIPIENTS: recipient, BACKUP_FILES: pki };
 
 /** Changes the revision first, so that two backups of one second have different names. */
 async function backUp(env: Record<string, string>) {
   await site.cluster.etcdctl('put', 'key', 'value');
-  const only = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
-  const result = await runJob({ ...site.cluster.env, ...site.env, ...only, ...settings, ...env });
-  const { backup, warnings } = assertRunEnded(result, 0, 'nothing-needed');
-  return { name: backup?.name ?? '', warnings: warnings.join('\n') };
+  const result = await runJob({ ...site.cluster.env, ...site.env, ...BACKUP_ONLY, ...settings, ...env });
+  const { backup, warnings, warningCodes } = assertRunEnded(result, 0, 'nothing-needed');
+  return { name: backup?.name ?? '', warning: warnings[warningCodes.indexOf('backup-files-missing')] };
 }
 
 const run = async (code: number, args: string[], env: Record<string, string>) =>
@@ -53,18 +46,17 @@ const expectFiles = (...names: string[]): string[] =>
   names.flatMap((name) => [name, toArchiveName(name), `${name}.json`]).toSorted();
 
 test('BACKUP_FILES needs encryption and absolute paths', async () => {
-  assert.match(
-    (await run(2, ['run'], { BACKUP_FILES: pki })).stdout,
-    /BACKUP_FILES needs BACKUP_AGE_RECIPIENTS/,
-  );
-  for (const BACKUP_FILES of ['pki', '/', '/a,,/b'])
-    assert.match((await run(2, ['run'], { ...settings, BACKUP_FILES })).stdout, /absolute paths/);
+  const paths = ['pki', '/', '/a,,/b'].map((BACKUP_FILES) => ({ ...settings, BACKUP_FILES }));
+  for (const env of [{ BACKUP_FILES: pki }, ...paths]) {
+    const { configuration } = assertRunEnded(await run(2, ['run'], env), 2, 'failed', 'config-invalid');
+    assert.partialDeepStrictEqual(configuration, [{ variable: 'BACKUP_FILES' }]);
+  }
 });
 
 test('age and tar open the BACKUP_FILES archive, and verify detects damage to it', async () => {
   const env = { CLUSTER_NAME: 'open' };
-  const { name, warnings } = await backUp(env);
-  assert.doesNotMatch(warnings, /BACKUP_FILES/);
+  const { name, warning } = await backUp(env);
+  assert.equal(warning, undefined);
   const archive = join(site.root, 'open', toArchiveName(name));
   const out = join(scratch, 'out');
   await mkdir(out);
@@ -74,11 +66,11 @@ test('age and tar open the BACKUP_FILES archive, and verify detects damage to it
   assert.equal(await readFile(join(out, pki, 'link.crt'), 'utf8'), 'certificate');
   await run(0, ['verify'], env);
   await flipMiddleBit(archive);
-  assert.match((await run(4, ['verify'], env)).stdout, /snapshot is intact, but its files are not/);
+  assertMentions((await run(4, ['verify'], env)).stdout, toArchiveName(name));
   await run(0, ['fetch', 'latest', join(out, 'snapshot.db')], env);
 });
 
-test('BACKUP_FILES paths that cannot be stored cause a warning, and the backup and the other files are stored', async () => {
+test('BACKUP_FILES paths that cannot be stored cause a warning, and the backup and the other files are stored', async (t) => {
   const odd = join(scratch, 'odd');
   await mkdir(odd);
   await symlink(odd, join(odd, 'loop'));
@@ -86,11 +78,10 @@ test('BACKUP_FILES paths that cannot be stored cause a warning, and the backup a
   await writeFile(join(odd, 'large'), Buffer.alloc(9 * 2 ** 20));
   const env = { CLUSTER_NAME: 'odd' };
   const some = await backUp({ ...env, BACKUP_FILES: `${scratch}/missing,${odd},${pki}` });
-  assert.match(
-    some.warnings,
-    /missing \(no such file.*fifo \(not a regular.*large \(more than.*loop \(a link/,
-  );
-  assert.match((await run(0, ['verify'], env)).stderr, /is missing these BACKUP_FILES: .*missing/);
+  const omitted = [`${scratch}/missing`, ...['fifo', 'large', 'loop'].map((name) => join(odd, name))];
+  assertMentions(some.warning, ...omitted);
+  t.assert.snapshot(mask(some.warning ?? ''));
+  assertMentions((await run(0, ['verify'], env)).stderr, `${scratch}/missing`);
   const none = await backUp({ ...env, BACKUP_FILES: `${scratch}/missing` });
   assert.deepEqual(await listFiles(site.root, 'odd'), [
     ...expectFiles(some.name),
@@ -125,7 +116,7 @@ test('a damaged archive does not prevent the copy of its snapshot', async () => 
   await mkdir(env.BACKUP_COPY_STORE);
   const { name } = await backUp({ CLUSTER_NAME: 'damaged' });
   await flipMiddleBit(join(site.root, 'damaged', toArchiveName(name)));
-  assert.match((await run(4, ['copy'], env)).stderr, /was copied without its files/);
+  assertMentions((await run(4, ['copy'], env)).stderr, toArchiveName(name));
   await run(0, ['fetch', name, join(scratch, 'copied.db'), '--store', 'copy'], env);
 });
 

@@ -13,6 +13,7 @@ import { assertUnlocked } from '../../support/run/lock.ts';
 import { hasMessage } from '../../support/run/log-lines.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 const BACKUP = { args: ['backup'] };
 const HISTORY = { keys: 20, valueBytes: 16_384, overwrites: 5 };
@@ -44,7 +45,7 @@ describe('the backup command', { concurrency: 3 }, () => {
     });
     await backUpEarlier(env);
     const report = assertRunEnded(await runJob(env, BACKUP), 0, 'ok');
-    const unchanged = ['skipped', /backup command changes nothing in etcd/] as const;
+    const unchanged = ['skipped', 'step-disabled'] as const;
     assertSteps(report, {
       backup: 'done',
       prune: 'done',
@@ -58,7 +59,7 @@ describe('the backup command', { concurrency: 3 }, () => {
     await assertUnlocked(proxied.cluster);
 
     assert.deepEqual([runs.take().length, backups.take().length], [0, 2]);
-    assert.match(chat.take().at(-1)?.text ?? '', /^etcd-upkeep backup .*Next step: Start a run/s);
+    assertMentions(chat.take().at(-1)?.text, 'etcd-upkeep backup', 'NOSPACE');
     assert.deepEqual((await readdir(folder.path)).toSorted(), ['copy', 'etcd.backup.prom']);
     const metrics = await readFile(join(folder.path, 'etcd.backup.prom'), 'utf8');
     assert.match(metrics, /^etcd_upkeep_backup_last_success_timestamp_seconds\{cluster=/m);
@@ -71,7 +72,10 @@ describe('the backup command', { concurrency: 3 }, () => {
       BACKUP_ENABLED: 'false',
       BACKUP_SKIP_CONFIRMED: 'true',
     };
-    assert.match(assertRunEnded(await runJob(env, BACKUP), 2, 'failed').summary, /BACKUP_ENABLED is false/);
+    assertMentions(
+      assertRunEnded(await runJob(env, BACKUP), 2, 'failed', 'config-invalid').summary,
+      'BACKUP_ENABLED',
+    );
   });
 
   for (const isFull of [false, true]) {
@@ -85,7 +89,7 @@ describe('the backup command', { concurrency: 3 }, () => {
       const compaction = holdCalls(proxied, 'KV/Compact');
       await using run = await startJob(env);
       await snapshot.reached();
-      assertRunEnded(await runJob({ ...env, LOCK_WAIT: '1s' }, BACKUP), 6, 'busy');
+      assertRunEnded(await runJob({ ...env, LOCK_WAIT: '1s' }, BACKUP), 6, 'busy', 'lock-held');
 
       snapshot.release();
       await compaction.reached();
@@ -97,8 +101,8 @@ describe('the backup command', { concurrency: 3 }, () => {
       const { backup } = assertRunEnded(await run.finished, 0, 'ok');
       const report = assertRunEnded(skipped, 0, 'nothing-needed');
       assert.equal(report.backupOfOtherRun?.name, backup?.name);
-      assert.match(report.summary, /^Skipped: another run is in progress, and has stored/);
-      assertRunEnded(held, 6, 'busy');
+      assertMentions(report.summary, backup?.name ?? assert.fail());
+      assertRunEnded(held, 6, 'busy', 'lock-held');
       assert.equal((await listFiles(proxied.store)).length, 4);
     });
   }

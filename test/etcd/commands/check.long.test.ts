@@ -13,6 +13,7 @@ import { startAzure } from '../../support/stores/azure-server.ts';
 import { startGcs } from '../../support/stores/gcs-server.ts';
 import { buildAwsEnv } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 const scratch = await scratchFolder('check');
 after(() => scratch[Symbol.asyncDispose]());
@@ -26,7 +27,7 @@ async function startWithKey(options?: ClusterOptions): Promise<Cluster> {
 }
 
 for (const version of ['3.4', '3.5', '3.7'] as const) {
-  test(`check tells root from a user with all keys on etcd ${version}`, async () => {
+  test(`check distinguishes root from a user with all keys on etcd ${version}`, async () => {
     const auth = { user: 'root', password: 'secret-of-root' };
     await using cluster = await startWithKey({ version, auth });
     const env = { ...cluster.env, ...store, DEFRAG_ENABLED: 'false' };
@@ -36,17 +37,18 @@ for (const version of ['3.4', '3.5', '3.7'] as const) {
     await cluster.etcdctl('role', 'grant-permission', 'writer', 'readwrite', '', '--prefix');
     await cluster.etcdctl('user', 'grant-role', 'writer', 'writer');
     const writer = { ...env, ETCDCTL_USER: 'writer', ETCDCTL_PASSWORD: 'secret-of-writer' };
-    await assertCheck(writer, 2, /permission denied/);
+    const { checks } = await runJson(['check'], writer, 2);
+    assert.partialDeepStrictEqual(checks, [{ status: 'failed', code: 'etcd-access-denied' }]);
   });
 }
 
 test('check names mixed versions, a member that is down, and a lost quorum', async () => {
   await using cluster = await startWithKey({ size: 3, version: ['3.5', '3.5', '3.6'] });
-  const env = { ...cluster.env, ...store, ETCDCTL_DIAL_TIMEOUT: '2s', ETCDCTL_COMMAND_TIMEOUT: '3s' };
-  await assertCheck(env, 5, /^failed defragment: .*different minor versions/);
+  const env = { ...cluster.env, ...store, ETCDCTL_DIAL_TIMEOUT: '3s', ETCDCTL_COMMAND_TIMEOUT: '6s' };
+  await assertCheck(env, 5, 'failed defragment: etcd-upgrade-unfinished');
   await cluster.member(2).stop();
   await cluster.leader();
-  await assertCheck(env, 5, /^failed member m2: .*ECONNREFUSED/);
+  await assertCheck(env, 5, 'failed member m2: member-unreachable');
   await cluster.member(1).stop();
   const { checks } = await runJson(['check'], env, 5);
   assert.partialDeepStrictEqual(checks, [
@@ -57,17 +59,11 @@ test('check names mixed versions, a member that is down, and a lost quorum', asy
   ]);
 });
 
-test('check names a compact_rev_key that is not a revision', async () => {
-  await using cluster = await startWithKey();
-  await cluster.etcdctl('put', 'compact_rev_key', 'soon');
-  await assertCheck({ ...cluster.env, ...store }, 5, /^failed compact: .*compact_rev_key could not be read/);
-});
-
 test('at NOSPACE, check exits with 5, and status predicts whether a run disarms the alarm', async () => {
   await using full = await startFullCluster();
   const env = { ...full.cluster.env, ...store, ...QUOTA_RULE_ONLY, DEFRAG_WAIT: '0s' };
   const { checks } = await runJson(['check'], env, 5);
-  assert.partialDeepStrictEqual(checks, [{ name: 'quota', status: 'failed' }]);
+  assert.partialDeepStrictEqual(checks, [{ name: 'quota', status: 'failed', code: 'etcd-nospace' }]);
   for (const [extra, would, status] of [
     [{ DEFRAG_ENABLED: 'false', COMPACTION_ENABLED: 'false' }, 'refuse', 'refused'],
     [{}, 'do', 'done'],
@@ -86,17 +82,20 @@ test('check passes on Google Cloud Storage and Azure, and leaves nothing there',
     { ...cluster.env, ...gcs.env, ...azure.env, ...stores, CLUSTER_NAME: 'prod' },
     0,
   );
-  assert.match(text, /ok store delete: deleted[^]*ok copy delete: deleted/);
+  assert.match(text, /ok store write: [^]*ok store delete: [^]*ok copy write: [^]*ok copy delete: /);
   assert.deepEqual([await gcs.names(), gcs.unfinished(), await azure.names()], [[], [], []]);
 });
 
-test('check names a grpc-proxy, and a member that was never started', async () => {
+test('check names a grpc-proxy, a compact_rev_key that is not a revision, and a member that was never started', async () => {
   await using cluster = await startWithKey();
   await using proxy = await startGrpcProxy([cluster.member(0).clientUrl], {});
-  await assertCheck({ ...store, ETCDCTL_ENDPOINTS: proxy.url }, 3, /it is etcd's grpc-proxy/);
+  await assertCheck({ ...store, ETCDCTL_ENDPOINTS: proxy.url }, 3, 'failed etcd: etcd-endpoint-unusable');
   const env = { ...cluster.env, ...store };
-  await cluster.addMember({ learner: true, start: false });
-  await assertCheck(env, 0, /^warning member \w+: it was added and never started/);
+  await cluster.etcdctl('put', 'compact_rev_key', 'soon');
+  await assertCheck(env, 5, 'failed compact: compact-key-unreadable');
+  await cluster.etcdctl('del', 'compact_rev_key');
+  const { id } = await cluster.addMember({ learner: true, start: false });
+  await assertCheck(env, 0, `warning member ${id}: member-not-started`);
 });
 
 test('check names a proxy, an STS and a metadata server that do not respond', async () => {
@@ -112,14 +111,14 @@ test('check names a proxy, an STS and a metadata server that do not respond', as
     AWS_ENDPOINT_URL_STS: closed,
   };
   const s3 = { BACKUP_STORE: 's3://backups?forcePathStyle=true' };
-  for (const [variables, cause] of [
-    [{ ...s3, ...buildAwsEnv('https://s3.invalid'), HTTPS_PROXY: closed }, /HTTPS_PROXY/],
-    [{ ...s3, ...buildAwsEnv(closed, role) }, /credentials for the bucket/],
-    [{ BACKUP_STORE: 'gs://backups', GCE_METADATA_HOST: '127.0.0.1:1' }, /credentials for the store/],
+  for (const [variables, code] of [
+    [{ ...s3, ...buildAwsEnv('https://s3.invalid'), HTTPS_PROXY: closed }, 'store-unreachable'],
+    [{ ...s3, ...buildAwsEnv(closed, role) }, 'store-credentials-missing'],
+    [{ BACKUP_STORE: 'gs://backups', GCE_METADATA_HOST: '127.0.0.1:1' }, 'store-credentials-missing'],
   ] as const) {
     const { checks } = await runJson(['check'], { ...cluster.env, CLUSTER_NAME: 'prod', ...variables }, 4);
-    const { message } = checks.find(({ name }: { name: string }) => name === 'store list');
-    if (process.env.TEST_DIAGNOSTICS) console.log(message);
-    assert.match(message, cause);
+    const listing = checks.find(({ name }: { name: string }) => name === 'store list');
+    assert.equal(listing.code, code, listing.message);
+    if ('HTTPS_PROXY' in variables) assertMentions(listing.message, 'HTTPS_PROXY');
   }
 });

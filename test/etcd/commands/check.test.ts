@@ -19,20 +19,20 @@ import { runAsNonRoot, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 const auth = { user: 'root', password: 'the password of root' };
-const cluster = await startCluster({ tls: true, auth });
-const scratch = await scratchFolder('check');
-after(async () => {
-  await cluster[Symbol.asyncDispose]();
-  await scratch[Symbol.asyncDispose]();
-});
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const cluster = stack.use(await startCluster({ tls: true, auth }));
+const scratch = stack.use(await scratchFolder('check'));
 await fill(cluster, { keys: 20, valueBytes: 10_000 });
 const pki = cluster.pki ?? assert.fail();
 const path = (name: string): string => join(scratch.path, name);
 const env = { ...cluster.env, CLUSTER_NAME: 'prod', BACKUP_STORE: `file://${path('store')}` };
 const NO_PASSWORD = { ETCDCTL_USER: '', ETCDCTL_PASSWORD: '' };
 const NOWHERE = { ETCDCTL_ENDPOINTS: 'https://127.0.0.1:1', ETCDCTL_DIAL_TIMEOUT: '1s' };
+const INVALID = 'failed configuration: config-invalid';
 
 test('a good setup passes in 80 columns, changes nothing, and reports to no sink', async () => {
   await using empty = await scratchFolder('store');
@@ -54,7 +54,6 @@ test('a good setup passes in 80 columns, changes nothing, and reports to no sink
     '',
     80,
   );
-  if (process.env.TEST_DIAGNOSTICS) console.log(shown);
   assert.equal(code, 0, shown);
   const stores = ['store', 'copy'].flatMap((store) =>
     ['list', 'write', 'read', 'delete', 'space'].map((action) => `${store} ${action}`),
@@ -73,55 +72,68 @@ test('a good setup passes in 80 columns, changes nothing, and reports to no sink
 test('all problems are reported at once, and the exit code is that of the first one in a run', async () => {
   await writeFile(path('file'), '');
   const broken = { ...env, BACKUP_STORE: `file://${path('file')}/store` };
-  const store = /^failed store list: .*is a file, not a directory/;
-  const etcd = /^failed etcd: no endpoint in ETCDCTL_ENDPOINTS responded.*ECONNREFUSED/;
+  const store = 'failed store list: store-file-unexpected';
+  const etcd = 'failed etcd: etcd-unreachable';
   await assertCheck(broken, 4, store);
   await assertCheck({ ...broken, ...NOWHERE }, 3, etcd, store);
-  await assertCheck({ ...broken, ...NOWHERE, QUOTA_BYTES: 'much' }, 2, /QUOTA_BYTES is/, etcd, store);
-  await assertCheck({ ...env, BACKUP_COPY_STORE: broken.BACKUP_STORE }, 5, /^failed copy list: /);
+  const text = await assertCheck({ ...broken, ...NOWHERE, QUOTA_BYTES: 'much' }, 2, INVALID, etcd, store);
+  assertMentions(text, 'QUOTA_BYTES', 'ECONNREFUSED', path('file'));
+  await assertCheck(
+    { ...env, BACKUP_COPY_STORE: broken.BACKUP_STORE },
+    5,
+    'failed copy list: store-file-unexpected',
+  );
 });
 
 test('an invalid address is one problem, and its default is not tested instead', async () => {
-  const text = await assertCheck(
-    { ETCDCTL_ENDPOINTS: 'ftp://etcd', BACKUP_STORE: 'ftp://first', BACKUP_COPY_STORE: 'ftp://second' },
-    2,
-    /ETCDCTL_ENDPOINTS has the item/,
-    /BACKUP_STORE is /,
-    /BACKUP_COPY_STORE is /,
-  );
+  const invalid = {
+    ETCDCTL_ENDPOINTS: 'ftp://etcd',
+    BACKUP_STORE: 'ftp://first',
+    BACKUP_COPY_STORE: 'ftp://second',
+  };
+  const text = await assertCheck(invalid, 2, INVALID, INVALID, INVALID);
+  assertMentions(text, ...Object.keys(invalid));
   assert.match(text, /skipped etcd: .*\nskipped store: .*\nskipped copy: /);
 });
 
 test('without etcd and CLUSTER_NAME, a directory is still tested', async () => {
-  const text = await assertCheck({ ...env, ...NOWHERE, CLUSTER_NAME: '' }, 3, /^failed etcd/);
+  const text = await assertCheck(
+    { ...env, ...NOWHERE, CLUSTER_NAME: '' },
+    3,
+    'failed etcd: etcd-unreachable',
+  );
   assert.match(text, /^ok store delete/m);
   assert.ok(!(await readdir(scratch.path)).some((name) => name === 'store' || name.startsWith('.')));
 });
 
 test('a wrong CA, an expired certificate and a silent member exit with 3', async () => {
   const other = await createAuthority(path('other'));
-  await assertCheck({ ...env, ETCDCTL_CACERT: other.ca }, 3, /no CA in ETCDCTL_CACERT signed/);
+  await assertCheck({ ...env, ETCDCTL_CACERT: other.ca }, 3, 'failed etcd: etcd-ca-untrusted');
   const { cert, key } = await pki.authority.client({ name: 'old', validity: 'expired' });
-  await assertCheck(
-    { ...env, ETCDCTL_CERT: cert, ETCDCTL_KEY: key },
-    3,
-    /^warning client certificate: .* expired on/,
-    /^failed etcd: /,
-  );
+  const expired = [
+    'warning client certificate: certificate-expiring',
+    'failed etcd: etcd-client-cert-rejected',
+  ] as const;
+  await assertCheck({ ...env, ETCDCTL_CERT: cert, ETCDCTL_KEY: key }, 3, ...expired);
   await using silent = await startSilentServer();
-  await assertCheck({ ...env, ...NOWHERE, ETCDCTL_ENDPOINTS: `https://${silent.address}` }, 3, /within 1 s/);
+  const ETCDCTL_ENDPOINTS = `https://${silent.address}`;
+  await assertCheck({ ...env, ...NOWHERE, ETCDCTL_ENDPOINTS }, 3, 'failed etcd: etcd-unreachable');
 });
 
 test('a wrong password, or a user without the root role, exits with 2', async () => {
-  const text = await assertCheck({ ...env, ETCDCTL_PASSWORD: 'a wrong one' }, 2, /authentication failed/);
+  const text = await assertCheck(
+    { ...env, ETCDCTL_PASSWORD: 'a wrong one' },
+    2,
+    'failed etcd: etcd-access-denied',
+  );
   assert.ok(!text.includes('a wrong one'));
   await cluster.etcdctl('user', 'add', 'client:secret-of-client');
   await cluster.etcdctl('role', 'add', 'writer');
   await cluster.etcdctl('role', 'grant-permission', 'writer', 'readwrite', '', '--prefix');
   await cluster.etcdctl('user', 'grant-role', 'client', 'writer');
-  const denied = /^failed permissions m0: .*permission denied.*root role/;
+  const denied = 'failed permissions m0: etcd-access-denied';
   await assertCheck({ ...env, ETCDCTL_USER: 'client', ETCDCTL_PASSWORD: 'secret-of-client' }, 2, denied);
-  await assertCheck({ ...env, ...NO_PASSWORD }, 2, /permission denied.*common name of ETCDCTL_CERT/);
+  assertMentions(await assertCheck({ ...env, ...NO_PASSWORD }, 2, denied), 'ETCDCTL_CERT');
   await cluster.etcdctl('user', 'grant-role', 'client', 'root');
   await assertCheck({ ...env, ...NO_PASSWORD }, 0);
 });
@@ -129,10 +141,11 @@ test('a wrong password, or a user without the root role, exits with 2', async ()
 test('a store that is full, read-only, or of another user exits with 4', async () => {
   await using disk = await mountTmpfs(path('disk'), 'size=64k');
   const small = { ...env, BACKUP_STORE: `file://${disk.path}` };
-  await assertCheck(small, 4, /^failed store space: not enough space in .*disk\/prod: /);
+  assertMentions(await assertCheck(small, 4, 'failed store space: store-full'), 'disk/prod');
   assert.deepEqual(await readdir(disk.path), []);
   await disk.remount('ro,size=64m');
-  await assertCheck(small, 4, /^failed store write: .*disk\/prod: the file system is read-only/);
+  const denied = 'failed store write: store-access-denied';
+  assertMentions(await assertCheck(small, 4, denied), 'disk/prod');
 
   await chmod(scratch.path, 0o755);
   await mkdir(path('of-root'), { mode: 0o755 });
@@ -143,79 +156,62 @@ test('a store that is full, read-only, or of another user exits with 4', async (
     CLUSTER_NAME: 'prod',
     BACKUP_STORE: `file://${path('of-root')}`,
   };
-  await runAsNonRoot(() =>
-    assertCheck(
-      foreign,
-      2,
-      /ETCDCTL_KEY .*permission denied/,
-      /ETCDCTL_CERT is not set/,
-      /^failed store write: .*of-root\/prod: permission denied/,
-    ),
-  );
+  const text = await runAsNonRoot(() => assertCheck(foreign, 2, INVALID, INVALID, denied));
+  assertMentions(text, 'ETCDCTL_KEY', 'ETCDCTL_CERT', 'of-root/prod');
 });
 
 test('the age key must open the newest backup, or match a recipient if there is none', async () => {
-  const [key, other] = [
-    await createAgeKey(scratch.path, 'key'),
-    await createAgeKey(scratch.path, 'other-key'),
-  ];
+  const key = await createAgeKey(scratch.path, 'key');
+  const other = await createAgeKey(scratch.path, 'other-key');
   const encrypted = { ...env, BACKUP_STORE: `file://${path('age')}`, BACKUP_AGE_RECIPIENTS: key.recipient };
   const withKey = (file: string) => ({ ...encrypted, BACKUP_AGE_IDENTITY_FILE: file });
   assert.match(await assertCheck(encrypted, 0), /^skipped age key/m);
-  assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: matches a recipient/m);
-  await assertCheck(withKey(other.file), 2, /^failed age key: it cannot decrypt new backups/);
-  await assertCheck(withKey(path('no-key')), 2, /^failed age key: BACKUP_AGE_IDENTITY_FILE /);
+  assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: /m);
+  const wrongKey = 'failed age key: backup-key-missing';
+  assertMentions(await assertCheck(withKey(other.file), 2, wrongKey), other.recipient);
+  await assertCheck(withKey(path('no-key')), 2, 'failed age key: config-invalid');
 
   assert.equal((await runJob(encrypted)).code, 0);
-  assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: decrypts \d+T.*\.age$/m);
-  await assertCheck(withKey(other.file), 2, /^failed age key: .*the given identity does not decrypt it/);
+  assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: .*\d+T.*\.age\b/m);
+  assertMentions(await assertCheck(withKey(other.file), 2, wrongKey), '.db.zst.age', key.recipient);
   const rotated = { ...withKey(key.file), BACKUP_AGE_RECIPIENTS: other.recipient };
-  await assertCheck(rotated, 0, /^warning age key: it cannot decrypt new backups/);
+  await assertCheck(rotated, 0, 'warning age key: backup-key-missing');
 
   await truncate((await readSingleBackup(path('age'))).file, 10);
-  await assertCheck(withKey(key.file), 0, /^warning store retention: .*truncated/);
+  await assertCheck(withKey(key.file), 0, 'warning store retention: store-file-unexpected');
 });
 
 test('backups of another cluster under the same name are a warning', async () => {
   const foreign = fakeManifest({ at: Date.now() - 60_000, cluster: { name: 'prod', id: 'abc' } });
   await putFakeBackups(path('shared/prod'), [foreign]);
-  await assertCheck(
-    { ...env, BACKUP_STORE: `file://${path('shared')}` },
-    0,
-    /^warning store retention: .*backup of the cluster prod \(abc\)/,
-  );
+  const shared = { ...env, BACKUP_STORE: path('shared') };
+  assertMentions(await assertCheck(shared, 0, 'warning store retention: store-file-unexpected'), 'abc');
 });
 
 test('paths that a run would only warn about are warnings', async () => {
-  const { recipient } = await createAgeKey(scratch.path, 'files-key');
-  await assertCheck(
-    {
-      ...env,
-      BACKUP_AGE_RECIPIENTS: recipient,
-      BACKUP_FILES: `${pki.ca},${path('no-file')}`,
-      METRICS_TEXTFILE: path('no-directory/etcd.prom'),
-    },
-    0,
-    /^warning BACKUP_FILES: a backup would omit .*no-file/,
-    /^warning METRICS_TEXTFILE: .*no-directory/,
-  );
+  const paths = {
+    BACKUP_AGE_RECIPIENTS: (await createAgeKey(scratch.path, 'files-key')).recipient,
+    BACKUP_FILES: `${pki.ca},${path('no-file')}`,
+    METRICS_TEXTFILE: path('no-directory/etcd.prom'),
+  };
+  const warnings = [
+    'warning BACKUP_FILES: backup-files-missing',
+    'warning METRICS_TEXTFILE: sink-failed',
+  ] as const;
+  assertMentions(await assertCheck({ ...env, ...paths }, 0, ...warnings), 'no-file', 'no-directory');
 });
 
 test('a wrong ETCD_DATA_DIR exits with 5 if a member would be defragmented', async () => {
   const eager = { ...env, DEFRAG_MIN_DB_SIZE: '0', DEFRAG_MIN_FRAGMENTATION: '0' };
-  await assertCheck(
-    { ...eager, ETCD_DATA_DIR: scratch.path },
-    5,
-    /^warning cluster: .*is not the data directory/,
-    /^failed defragment: .*ETCD_DATA_DIR could not be checked/,
-  );
+  const unknown = ['warning cluster: etcd-disk-unknown', 'failed defragment: etcd-disk-unknown'] as const;
+  await assertCheck({ ...eager, ETCD_DATA_DIR: scratch.path }, 5, ...unknown);
   const text = await assertCheck({ ...eager, ETCD_DATA_DIR: cluster.member(0).dataDir }, 0);
   assert.match(text, /^ok etcd disk: /m);
 });
 
 test('a lock without a lease exits with 6', async () => {
   await cluster.etcdctl('put', 'etcd-upkeep/lock', 'by hand');
-  await assertCheck(env, 6, /^failed lock: .*never expires/);
+  await assertCheck(env, 6, 'failed lock: lock-stuck');
   await cluster.etcdctl('del', 'etcd-upkeep/lock');
 });
 
@@ -237,9 +233,9 @@ test('--notify sends a test message, and fails if the webhook refuses it or is n
 test("check and a run warn if Kubespray's cleanup matches the store", async () => {
   await mkdir(path('kubespray/etcd-2026-01-02_03:04:05'), { recursive: true });
   const atRisk = { ...env, BACKUP_STORE: path('kubespray/etcd-upkeep') };
-  await assertCheck(atRisk, 0, /^warning store location: .*etcd_backup_retention_count/);
+  await assertCheck(atRisk, 0, 'warning store location: store-misplaced');
   const { report } = await runJob(atRisk, { args: ['backup'] });
-  assert.match(String(report?.['warnings']), /etcd_backup_retention_count/);
+  assertMentions(String(report?.['warningCodes']), 'store-misplaced');
   await assertCheck({ ...env, BACKUP_STORE: path('kubespray/upkeep') }, 0);
 });
 
@@ -251,28 +247,19 @@ test("in a pod on Kubespray, a run warns about the default directory, and the pr
   const inPod = (directory: string, parent: string, certificate: object, ...args: string[]) => {
     const script =
       'mount --bind "$0" "$BACKUP_STORE" && mount --bind "$1" /var/backups && shift && exec "$@" 2>&1';
-    const command = [
-      'sh',
-      '-c',
-      script,
-      join(node, directory),
-      parent,
-      process.execPath,
-      getJobScript(),
-      ...args,
-    ];
-    return runProgram('unshare', ['--mount', ...command], {
+    const job = [process.execPath, getJobScript(), ...args];
+    return runProgram('unshare', ['--mount', 'sh', '-c', script, join(node, directory), parent, ...job], {
       cwd: REPOSITORY,
       env: plainEnv({ ...env, ...certificate, BACKUP_STORE: path('backups'), TERMINATION_LOG: '/dev/null' }),
     });
   };
   await using empty = await scratchFolder('empty');
   const kubespray = { ETCDCTL_CERT: cert, ETCDCTL_KEY: key };
-  assert.doesNotMatch(await inPod('etcd-upkeep', empty.path, {}, 'backup'), /Kubespray/);
-  assert.match(await inPod('etcd-upkeep', empty.path, kubespray, 'backup'), /etcd_backup_retention_count/);
+  assert.doesNotMatch(await inPod('etcd-upkeep', empty.path, {}, 'backup'), /store-misplaced/);
+  assert.match(await inPod('etcd-upkeep', empty.path, kubespray, 'backup'), /store-misplaced/);
   assert.match(await inPod('upkeep', node, kubespray, 'list'), /--store \/var\/backups\/etcd-upkeep/);
-  assert.match(
+  assertMentions(
     await inPod('upkeep', node, kubespray, 'list', '--store=/var/backups/etcd-upkeep'),
-    /\.db\.zst/,
+    '.db.zst',
   );
 });

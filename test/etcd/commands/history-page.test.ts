@@ -1,18 +1,20 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { openPage, type Page } from '../../support/tools/chromium.ts';
+import { openPage } from '../../support/tools/chromium.ts';
 import { fakeHundredNights, fakeManifest, putFakeBackups } from '../../support/backups/fake-manifests.ts';
-import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
-import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import { DAY_MS, MIB } from '../../support/util/units.ts';
+import type { Manifest } from '../../../src/backup/manifest.ts';
+import { createStore, pluck, run } from './helpers.ts';
 
-const SCHEMES = ['light', 'dark'] as const;
-type Scheme = (typeof SCHEMES)[number];
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const page = stack.use(await openPage());
+const now = Date.now();
 
-/** What the page tells of itself, in the browser. */
+/** Measures the page in the browser. */
 const MEASURE = `JSON.stringify({
   page: getComputedStyle(document.body).backgroundColor,
   text: getComputedStyle(document.body).color,
@@ -35,29 +37,12 @@ const MEASURE = `JSON.stringify({
   overflows: document.documentElement.scrollWidth > document.documentElement.clientWidth,
 })`;
 
-interface Box {
-  width: number;
-  height: number;
-}
-
-interface Seen {
-  page: string;
-  text: string;
-  line: string;
-  svgs: Box[];
-  bars: number;
-  bands: number;
-  stretches: number;
-  gaps: number;
-  runs: number;
-  outside: string[];
-  invalid: number;
-  rows: number;
-  overflows: boolean;
-}
-
-async function look(file: string, scheme: Scheme, width = 1200): Promise<Seen> {
-  await using page = await openPage();
+/** Opens the history page of these backups, which must log nothing and send no request. Returns its measurements. */
+async function measurePage(manifests: Manifest[], scheme: 'light' | 'dark', width = 1200) {
+  await using store = await createStore();
+  await putFakeBackups(store.folder, manifests);
+  const url = pathToFileURL(join(store.path, 'history.html'));
+  await writeFile(url, (await run(['history', '--last', '100', '-o', 'html'], store.env)).stdout);
   await page.send('Emulation.setDeviceMetricsOverride', {
     width,
     height: 900,
@@ -67,84 +52,43 @@ async function look(file: string, scheme: Scheme, width = 1200): Promise<Seen> {
   await page.send('Emulation.setEmulatedMedia', {
     features: [{ name: 'prefers-color-scheme', value: scheme }],
   });
-  const url = pathToFileURL(file).href;
-  await page.send('Page.navigate', { url });
-  await page.event('Page.loadEventFired');
+  await page.navigate(url.href);
   const { result } = await page.send('Runtime.evaluate', { expression: MEASURE });
-  assertQuiet(page, url);
-  assert.ok(typeof result === 'object' && result !== null && 'value' in result, JSON.stringify(result));
-  return JSON.parse(String(result.value));
-}
-
-/** No word on the console, and nothing asked for but the page itself. */
-function assertQuiet(page: Page, url: string): void {
   for (const event of ['Log.entryAdded', 'Runtime.consoleAPICalled', 'Runtime.exceptionThrown'])
     assert.deepEqual(page.events(event), [], event);
-  const asked = page.events('Network.requestWillBeSent').map(({ documentURL }) => documentURL);
-  assert.deepEqual(asked, [url]);
+  assert.deepEqual(pluck(page.events('Network.requestWillBeSent'), 'documentURL'), [url.href]);
+  const found = JSON.parse(Object(result).value);
+  assert.deepEqual([found.outside, found.invalid], [[], 0]);
+  return found;
 }
 
-/** Of a colour as the browser tells it, from 0 to 255. */
-const brightness = (colour: string): number =>
-  (colour.match(/[\d.]+/g) ?? []).slice(0, 3).reduce((sum, part) => sum + Number(part), 0) / 3;
+/** The brightness of a CSS color, from 0 to 255. */
+const brightness = (color: string): number =>
+  (color.match(/[\d.]+/g) ?? []).slice(0, 3).reduce((sum, part) => sum + Number(part), 0) / 3;
 
-describe('the page of the history in a browser', () => {
-  const now = Date.now();
-  let scratch: Scratch;
-
-  async function pageOf(name: string, manifests: ReturnType<typeof fakeHundredNights>): Promise<string> {
-    await putFakeBackups(join(scratch.path, name, 'prod'), manifests);
-    const env = { BACKUP_STORE: `file://${join(scratch.path, name)}` };
-    const { stdout } = assertCommandEnded(
-      await runCommand(['history', '--last', '100', '-o', 'html'], env),
-      0,
-    );
-    const file = join(scratch.path, `${name}.html`);
-    await writeFile(file, stdout);
-    return file;
-  }
-
-  before(async () => {
-    scratch = await scratchFolder('page');
+for (const scheme of ['light', 'dark'] as const)
+  test(`the history page shows a hundred runs in ${scheme}, and sends no request`, async () => {
+    const seen = await measurePage(fakeHundredNights(now), scheme);
+    assert.deepEqual([seen.svgs.length, seen.bars, seen.gaps, seen.rows], [5, 94, 4, 100]);
+    for (const { width, height } of seen.svgs) assert.ok(width > 900 && height > 180, `${width}x${height}`);
+    assert.equal(seen.bands, 2 * 8, 'seven resources and all others, live and history');
+    assert.equal(seen.runs, 7, 'the line starts again after each gap and each restart');
+    assert.equal(seen.stretches, 11, 'the bands also start again after a backup without usage data');
+    const [ground, text] = [brightness(seen.page), brightness(seen.text)];
+    assert.ok(scheme === 'light' ? ground > 240 && text < 60 : ground < 40 && text > 200, seen.page);
+    assert.ok(Math.abs(brightness(seen.line) - ground) > 60, `${seen.line} on ${seen.page}`);
   });
 
-  after(() => scratch[Symbol.asyncDispose]());
+test('the history page shows a single run, also on a phone', async () => {
+  const one = [fakeManifest({ at: now - DAY_MS, database: { inUse: 100 * MIB, quota: 2048 * MIB } })];
+  const seen = await measurePage(one, 'light', 390);
+  assert.equal(seen.svgs.length, 3, 'no plot of revisions per day, which takes two backups');
+  assert.deepEqual([seen.bars, seen.rows, seen.overflows], [0, 1, false]);
+});
 
-  for (const scheme of SCHEMES) {
-    test(`the history page shows a hundred runs in ${scheme}, and sends no request`, async () => {
-      const seen = await look(await pageOf(`hundred-${scheme}`, fakeHundredNights(now)), scheme);
-      assert.equal(seen.svgs.length, 5);
-      for (const { width, height } of seen.svgs) assert.ok(width > 900 && height > 180, `${width}x${height}`);
-      assert.equal(seen.bars, 94);
-      assert.equal(seen.bands, 2 * 8, 'seven resources and all others, live and history');
-      assert.equal(seen.stretches, 11, 'and so do the bands, also where nobody looked inside');
-      assert.equal(seen.gaps, 4);
-      assert.equal(seen.runs, 7, 'the line begins anew after each gap and each restart');
-      assert.deepEqual(seen.outside, []);
-      assert.equal(seen.invalid, 0);
-      assert.equal(seen.rows, 100);
-      const [ground, text] = [brightness(seen.page), brightness(seen.text)];
-      assert.ok(scheme === 'light' ? ground > 240 && text < 60 : ground < 40 && text > 200, seen.page);
-      assert.ok(Math.abs(brightness(seen.line) - ground) > 60, `${seen.line} on ${seen.page}`);
-    });
-  }
-
-  test('the history page shows a single run, also on a phone', async () => {
-    const one = [fakeManifest({ at: now - DAY_MS, database: { inUse: 100 * MIB, quota: 2048 * MIB } })];
-    const seen = await look(await pageOf('one', one), 'light', 390);
-    assert.equal(seen.svgs.length, 3, 'no plot of revisions per day, which takes two backups');
-    assert.deepEqual([seen.bars, seen.rows, seen.invalid, seen.overflows], [0, 1, 0, false]);
-    assert.deepEqual(seen.outside, []);
-  });
-
-  test('the history page says that there are no backups if the store is empty', async () => {
-    const seen = await look(await pageOf('none', []), 'dark');
-    assert.equal(seen.svgs.length, 0);
-    assert.ok(brightness(seen.page) < 40);
-  });
-
-  test('the history page shows only a table if all runs are dated in the future', async () => {
-    const seen = await look(await pageOf('future', [fakeManifest({ at: now + 9 * DAY_MS })]), 'light');
-    assert.deepEqual([seen.svgs.length, seen.rows], [0, 1]);
-  });
+test('the history page has no plot if the store is empty, or if all runs are dated in the future', async () => {
+  const empty = await measurePage([], 'dark');
+  const future = await measurePage([fakeManifest({ at: now + 9 * DAY_MS })], 'light');
+  assert.deepEqual([empty.svgs, future.svgs, future.rows], [[], [], 1]);
+  assert.ok(brightness(empty.page) < 40);
 });

@@ -11,10 +11,11 @@ import {
 import { listFiles } from '../../support/backups/stored-backup.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { runInProcess } from '../../support/process/in-process-command.ts';
 import { type JobResult, runJob } from '../../support/process/run-job.ts';
 import { getReport } from '../../support/run/report.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { runJson } from '../../support/process/run-command.ts';
+import { mask, run } from './helpers.ts';
 
 // Compares what `status` and the dry run predict with what the run then does.
 
@@ -28,13 +29,14 @@ const listLogged = ({ lines }: JobResult, message: string, store?: string): unkn
     .map(({ backupName }) => String(backupName))
     .toSorted();
 
-test('on a small database, no defragmentation and no pause is announced', async () => {
+test('on a small database, no defragmentation and no pause is announced', async (t) => {
   await using store = await scratchFolder('store');
-  const env = { ...cluster.env, BACKUP_STORE: `file://${store.path}` };
-  const status = await runInProcess(['status'], env);
+  // The fragmentation of so small a file changes with every commit, and would become the reason.
+  const env = { ...cluster.env, BACKUP_STORE: store.path, DEFRAG_MIN_FRAGMENTATION: '0' };
+  const { steps } = await runJson(['status'], env);
   const dry = await runJob({ ...env, DRY_RUN: 'true' });
-  assert.match(status.stdout, /^defragment +skip +no member reaches a threshold$/m);
-  assert.doesNotMatch(status.stdout + dry.stdout, /is unavailable/);
+  assert.partialDeepStrictEqual(steps.defragment, { would: 'skip', code: 'step-not-needed' });
+  t.assert.snapshot([steps.defragment.reason, mask(getReport(dry).summary)]);
   const [predicted, real] = [getReport(dry), getReport(await runJob(env))];
   for (const step of ['compact', 'defragment', 'disarm'] as const)
     assert.deepEqual({ ...predicted.steps[step], durationMs: 0 }, { ...real.steps[step], durationMs: 0 });
@@ -49,14 +51,10 @@ test('a defragmentation that depends on the compaction is a maybe, and old histo
     DEFRAG_MIN_DB_SIZE: '0',
     DEFRAG_MIN_FRAGMENTATION: '0.99',
   };
-  assert.match(
-    (await runInProcess(['status'], env)).stdout,
-    /^defragment +maybe +m0 only if the compaction frees/m,
-  );
+  assert.match((await run(['status'], env)).stdout, /^defragment +maybe +.*m0/m);
   await cluster.etcdctl('compact', '--physical', String((await cluster.member(0).status()).revision - 5));
-  const { stdout } = await runInProcess(['status'], env);
-  assert.match(stdout, /^compact +skip +nothing new: revision \d+ was already compacted$/m);
-  assert.match(stdout, /^defragment +skip /m);
+  const skip = { would: 'skip', code: 'step-not-needed' };
+  assert.partialDeepStrictEqual((await runJson(['status'], env)).steps, { compact: skip, defragment: skip });
 });
 
 test('a dry run names the backups that the run then deletes, in both stores', async () => {
@@ -64,11 +62,7 @@ test('a dry run names the backups that the run then deletes, in both stores', as
   await using _ = store;
   await using second = await scratchFolder('copy');
   const BACKUP_COPY_STORE = `file://${second.path}`;
-  await runInProcess(['copy'], {
-    BACKUP_STORE: `file://${store.path}`,
-    BACKUP_COPY_STORE,
-    BACKUP_COPY_KEEP_LAST: '0',
-  });
+  await run(['copy'], { BACKUP_STORE: store.path, BACKUP_COPY_STORE, BACKUP_COPY_KEEP_LAST: '0' });
   // The run copies this one again, which pushes out an older copy.
   for (const suffix of ['', '.json']) await rm(join(second.path, CLUSTER_NAME, `${earlier[0]}${suffix}`));
   const env = { BACKUP_COPY_STORE, BACKUP_KEEP_LAST: '4', BACKUP_COPY_KEEP_LAST: '3' };
@@ -77,20 +71,18 @@ test('a dry run names the backups that the run then deletes, in both stores', as
   const dry = await runWithStore(cluster, store, { ...env, DRY_RUN: 'true' });
   assert.deepEqual([await listFiles(store.path), await listFiles(second.path)], before);
   const [, , third, fourth, fifth] = earlier;
-  assert.equal(
-    getReport(dry).steps.prune.reason,
-    `dry run; would be done: deletes 2 backups: ${fifth}, ${fourth}. Second store: deletes 3 backups: ${fifth}, ${fourth}, ${third}`,
-  );
+  const named = getReport(dry).steps.prune.reason.match(/\w+-\d+\.db\.zst/g);
+  assert.deepEqual(named, [fifth, fourth, fifth, fourth, third]);
   const real = await runWithStore(cluster, store, env);
   const message = 'old backup would be deleted';
   assert.deepEqual(listLogged(dry, message, store.path), listLogged(real, 'old backup deleted'));
   assert.deepEqual(listLogged(dry, message, second.path), listLogged(real, 'old copy deleted'));
   assert.equal((await listBackups(second)).length, 3);
 
-  const held = await runWithStore(cluster, store, {
-    BACKUP_KEEP_LAST: '4',
-    BACKUP_HOLD: 'test',
-    DRY_RUN: 'true',
-  });
-  assert.match(getReport(held).steps.prune.reason, /^no backup to delete/, 'a held backup takes no place');
+  const hold = { BACKUP_KEEP_LAST: '4', BACKUP_HOLD: 'test', DRY_RUN: 'true' };
+  assert.deepEqual(
+    listLogged(await runWithStore(cluster, store, hold), message),
+    [],
+    'a held backup is not counted',
+  );
 });

@@ -1,21 +1,19 @@
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
+import { readdir } from 'node:fs/promises';
+import { after, test } from 'node:test';
 import { STEP_NAMES } from '../../../src/run/plan/steps.ts';
 import { assertUntouched, captureState } from '../../support/etcd/cluster-state.ts';
-import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { REPOSITORY } from '../../support/util/repository.ts';
-import {
-  assertCommandEnded,
-  assertCommandRefused,
-  runJson,
-  runCommand,
-} from '../../support/process/run-command.ts';
-import { getJobScript } from '../../support/process/run-job.ts';
-import { plainEnv, runProgram } from '../../support/process/run-program.ts';
+import { runJson, runCommand } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { waitForStableSize } from '../../support/etcd/stable-size.ts';
 import { listFiles } from '../../support/backups/stored-backup.ts';
+import { startFullCluster } from '../../support/etcd/full-cluster.ts';
+import { runOnTerminal } from '../../support/process/on-terminal.ts';
+import { assertRunEnded } from '../../support/run/assertions.ts';
+import { BACKUP_ONLY } from '../../support/run/settings.ts';
+import { mask, pluck, refuse, run } from './helpers.ts';
 
 const POLICY = {
   COMPACTION_RETENTION: '2',
@@ -24,143 +22,110 @@ const POLICY = {
   CLUSTER_NAME: 'prod',
 };
 
-describe('status', () => {
-  let cluster: Cluster;
+const cluster = await startCluster({ size: 3, tls: true });
+after(() => cluster[Symbol.asyncDispose]());
+await fill(cluster, { keys: 20, valueBytes: 10_000, overwrites: 5 });
+await waitForStableSize(cluster);
 
-  before(async () => {
-    cluster = await startCluster({ size: 3, tls: true });
-    await fill(cluster, { keys: 100, valueBytes: 10_000, overwrites: 5 });
-    await waitForStableSize(cluster);
-  });
+test('status reports the members and what a run would do and why, and changes nothing', async () => {
+  await using store = await scratchFolder('store');
+  const traces = await captureState(cluster);
+  const env = { ...cluster.env, ...POLICY, BACKUP_STORE: `file://${store.path}` };
+  const status = await runJson(['status'], env);
+  const leader = await cluster.leader();
+  assert.deepEqual(status.cluster, { name: 'prod', id: (await leader.status()).clusterId });
+  assert.equal(status.revision, traces.revision);
+  assert.equal(status.compactRevision, 0);
+  assert.equal(status.consistency, 'agreed');
+  assert.deepEqual([status.alarms, status.problems, status.warnings], [[], [], []]);
+  assert.equal(status.members.length, 3);
+  for (const member of status.members) {
+    assert.equal(member.role, member.id === leader.id ? 'leader' : 'follower');
+    assert.match(member.version, /^3\.6\./);
+    assert.ok(member.dbSize >= member.dbSizeInUse && member.dbSizeInUse > 1_000_000);
+    assert.equal(member.fragmentation, 1 - member.dbSizeInUse / member.dbSize);
+    assert.deepEqual(member.quota, { kind: 'known', bytes: 2 ** 31 });
+    assert.equal(member.quotaUsage, member.dbSize / 2 ** 31);
+    assert.equal(member.defragment, true);
+    assert.match(member.reason, /DEFRAG_MIN_FRAGMENTATION/);
+  }
+  assert.deepEqual(Object.keys(status.steps), ['backup', 'prune', 'compact', 'defragment', 'disarm']);
+  assert.deepEqual(pluck(Object.values(status.steps), 'would'), ['do', 'do', 'do', 'do', 'skip']);
+  assert.deepEqual(await listFiles(store.path), []);
+  await assertUntouched(cluster, traces);
+});
 
-  after(() => cluster[Symbol.asyncDispose]());
+test('status prints two tables', async (t) => {
+  const { stdout, stderr } = await run(['status'], { ...cluster.env, ...POLICY });
+  assert.match(stdout, /^m0 .*\nm1 .*\nm2 /m);
+  t.assert.snapshot(
+    mask(stderr + stdout.replace(/^(m\d +)leader/m, '$1follower').replaceAll(/\bm\d\b/g, 'MEMBER')),
+  );
+});
 
-  test('status reports the members and what a run would do and why, and changes nothing', async () => {
-    await using store = await scratchFolder('store');
-    const traces = await captureState(cluster);
-    const env = { ...cluster.env, ...POLICY, BACKUP_STORE: `file://${store.path}` };
-    const status = await runJson(['status'], env);
-    const leader = await cluster.leader();
-    assert.deepEqual(status.cluster, { name: 'prod', id: (await leader.status()).clusterId });
-    assert.equal(status.revision, traces.revision);
-    assert.equal(status.compactRevision, 0);
-    assert.equal(status.consistency, 'agreed');
-    assert.deepEqual([status.alarms, status.problems, status.warnings], [[], [], []]);
-    assert.equal(status.members.length, 3);
-    for (const member of status.members) {
-      assert.equal(member.role, member.id === leader.id ? 'leader' : 'follower');
-      assert.match(member.version, /^3\.6\./);
-      assert.ok(member.dbSize >= member.dbSizeInUse && member.dbSizeInUse > 5_000_000);
-      assert.equal(member.fragmentation, 1 - member.dbSizeInUse / member.dbSize);
-      assert.deepEqual(member.quota, { kind: 'known', bytes: 2 ** 31 });
-      assert.equal(member.quotaUsage, member.dbSize / 2 ** 31);
-      assert.equal(member.defragment, true);
-      assert.match(member.reason, /DEFRAG_MIN_FRAGMENTATION/);
-    }
-    const would = Object.entries<{ would: string }>(status.steps).map(([name, step]) => [name, step.would]);
-    assert.deepEqual(would, [
-      ['backup', 'do'],
-      ['prune', 'do'],
-      ['compact', 'do'],
-      ['defragment', 'do'],
-      ['disarm', 'skip'],
-    ]);
-    assert.deepEqual(await listFiles(store.path), []);
-    await assertUntouched(cluster, traces);
-  });
+test('a dry run in a terminal shows every step, as status does', async () => {
+  const { shown } = await runOnTerminal([], { ...cluster.env, ...POLICY, DRY_RUN: 'true' }, '');
+  for (const step of STEP_NAMES.filter((name) => name !== 'inspect'))
+    assert.match(shown, new RegExp(`${step} +skipped +\\w`));
+});
 
-  test('status prints two tables', async () => {
-    const { stdout, stderr } = assertCommandEnded(
-      await runCommand(['status'], { ...cluster.env, ...POLICY }),
-      0,
-    );
-    assert.match(stderr, /^warning: COMPACTION_RETENTION=2 means 2 revisions[^\n]*\n$/);
-    assert.match(
-      stdout,
-      /^prod: revision \d+, compacted to 0\nthe members that responded have the same data$/m,
-    );
-    assert.match(stdout, /^MEMBER +ROLE +VERSION +SIZE +IN USE +FRAGMENTED +QUOTA +OF QUOTA$/m);
-    assert.match(stdout, /^m\d +leader +3\.6\.\d+ +\d+\.\d MiB +\d+\.\d MiB +[\d.]+ % +2\.0 GiB +[\d.]+ %$/m);
-    assert.match(stdout, /^STEP +PLAN +DETAILS$/m);
-    for (const step of STEP_NAMES) assert.match(stdout, new RegExp(`^${step} +(do|skip) +\\w`, 'm'));
-    assert.match(stdout, /^compact +do +keeps 2 revisions \(COMPACTION_RETENTION\)$/m);
-    assert.match(stdout, /^ {2}m\d now +do +.* can be reclaimed/m);
-  });
+test('status reflects the configuration', async () => {
+  const env = { ...cluster.env, ...BACKUP_ONLY, CONSISTENCY_CHECK: 'false' };
+  const off = { would: 'skip', code: 'step-disabled' };
+  const expected = { consistency: 'not-checked', steps: { compact: off, defragment: off } };
+  assert.partialDeepStrictEqual(await runJson(['status'], env), expected);
+});
 
-  test('a dry run in a terminal shows every step, as status does', async () => {
-    const env = { ...plainEnv(), ...cluster.env, ...POLICY, DRY_RUN: 'true', TERM: 'xterm' };
-    const stdout = await runProgram(
-      'script',
-      ['-qec', `${process.execPath} ${getJobScript()}`, '/dev/null'],
-      {
-        env,
-        cwd: REPOSITORY,
-      },
-    );
-    for (const step of STEP_NAMES.filter((name) => !['inspect', 'prune', 'disarm'].includes(name)))
-      assert.match(stdout, new RegExp(`^${step} +skipped +dry run; would be done: \\w`, 'm'));
-    assert.match(stdout, /^prune +skipped +no backup to delete/m);
-    assert.match(stdout, /^disarm +skipped +no NOSPACE alarm/m);
-  });
+test('flags alone configure a run on etcd with TLS, and its report names them', async () => {
+  await using store = await scratchFolder('store');
+  const flags = ['endpoints', 'cacert', 'cert', 'key'].map(
+    (flag) => `--${flag}=${cluster.env[`ETCDCTL_${flag.toUpperCase()}`]}`,
+  );
+  flags.push('--store', store.path, '--cluster', 'prod');
+  const env = { BACKUP_STORE: 'overridden', CLUSTER_NAME: 'overridden' };
 
-  test('status reflects the configuration', async () => {
-    const env = {
-      ...cluster.env,
-      COMPACTION_ENABLED: 'false',
-      DEFRAG_ENABLED: 'false',
-      CONSISTENCY_CHECK: 'false',
-    };
-    const { steps, consistency } = await runJson(['status'], env);
-    assert.equal(consistency, 'not-checked');
-    assert.deepEqual(steps.compact, { would: 'skip', reason: 'COMPACTION_ENABLED is false' });
-    assert.deepEqual(steps.defragment, { would: 'skip', reason: 'DEFRAG_ENABLED is false' });
-  });
+  assertRunEnded(await runCommand([...flags, '--dry-run'], { ...env, DRY_RUN: 'false' }), 0, 'dry-run');
+  assertRunEnded(await runCommand(flags, { DRYRUN: 'true' }), 2, 'failed', 'config-invalid');
+  const wrong = assertRunEnded(await runCommand([...flags, '--key=/missing.key']), 2, 'failed');
+  assert.equal(wrong.configuration?.[0]?.variable, '--key');
+  assert.deepEqual(await readdir(store.path), []);
 
-  test('status exits with 5 if a member is down, and names it', async () => {
-    const [member] = await cluster.followers();
-    assert.ok(member);
-    await member.stop();
-    try {
-      const status = await runJson(['status'], { ...cluster.env, ...POLICY }, 5);
-      assert.match(status.problems.join(), new RegExp(`member ${member.name} .*: `));
-      assert.equal(status.steps.backup.would, 'do');
-      assert.equal(status.steps.compact.would, 'refuse');
-      assert.equal(status.members.find(({ id }: { id: string }) => id === member.id).dbSize, undefined);
-      const { stdout } = assertCommandEnded(await runCommand(['status'], { ...cluster.env, ...POLICY }), 5);
-      assert.match(stdout, new RegExp(`^PROBLEM +member ${member.name} `, 'm'));
-      assert.match(stdout, /^compact +refuse +the cluster is unhealthy/m);
-    } finally {
-      await member.start();
-      await cluster.waitHealthy();
-    }
-  });
+  assertRunEnded(await runCommand([...flags, 'run'], env), 0, 'nothing-needed');
+  assert.deepEqual(await readdir(store.path), ['prod']);
+});
+
+// The last test that uses the cluster: the member stays down.
+test('status exits with 5 if a member is down, and names it', async () => {
+  const [member = assert.fail()] = await cluster.followers();
+  await member.stop();
+  const { problemCodes, steps, members } = await runJson(['status'], { ...cluster.env, ...POLICY }, 5);
+  assert.deepEqual(
+    [problemCodes, steps.backup.would, steps.compact.would],
+    [['member-unreachable'], 'do', 'refuse'],
+  );
+  assert.equal(members.find(({ id }: { id: string }) => id === member.id).dbSize, undefined);
+  const { stdout } = await run(['status'], { ...cluster.env, ...POLICY }, 5);
+  assert.match(stdout, new RegExp(`^PROBLEM .*${member.name} .*\\[member-unreachable\\]$`, 'm'));
+  assert.match(stdout, /^compact +refuse .*\[cluster-unhealthy\]$/m);
 });
 
 test('status exits with 5 for an alarm, even if a run would disarm it', async () => {
-  await using cluster = await startCluster({ quotaBytes: 16 * 2 ** 20 });
-  await fill(cluster, { keys: 64, valueBytes: 65_536, overwrites: 20 }).catch(() => undefined); // until it is full
-  const status = await runJson(['status'], { ...cluster.env, ...POLICY }, 5);
-  assert.deepEqual(
-    status.alarms.map(({ type }: { type: string }) => type),
-    ['NOSPACE'],
-  );
-  assert.equal(status.steps.disarm.would, 'do');
-  const { stdout } = assertCommandEnded(await runCommand(['status'], { ...cluster.env, ...POLICY }), 5);
-  assert.match(stdout, /^ALARM +NOSPACE on m0 /m);
+  await using full = await startFullCluster();
+  const env = { ...full.cluster.env, ...POLICY };
+  const { alarms, steps } = await runJson(['status'], env, 5);
+  assert.deepEqual([pluck(alarms, 'type'), steps.disarm.would], [['NOSPACE'], 'do']);
+  assert.match((await run(['status'], env, 5)).stdout, /^ALARM +NOSPACE .*m0 /m);
 });
 
 test('status reports an unreachable etcd or a wrong configuration only on standard error', async () => {
   const nowhere = { ETCDCTL_ENDPOINTS: 'http://127.0.0.1:1', ETCDCTL_DIAL_TIMEOUT: '1s' };
-  await assertCommandRefused(
-    ['status'],
-    nowhere,
-    3,
-    /^etcd-upkeep: no endpoint in ETCDCTL_ENDPOINTS responded/,
-  );
-  await assertCommandRefused(
+  await refuse(['status'], nowhere, 3, 'etcd-unreachable');
+  await refuse(
     ['status'],
     { QUOTA_BYTES: 'much', DRY_RUN: 'yes' },
     2,
-    /DRY_RUN is .*\nQUOTA_BYTES is /,
+    'config-invalid',
+    'DRY_RUN',
+    'QUOTA_BYTES',
   );
 });

@@ -2,50 +2,33 @@ import assert from 'node:assert/strict';
 import { readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import type { Etcd3 } from 'etcd3';
 import { formatManifest, type Manifest, parseManifest } from '../../../src/backup/manifest.ts';
 import type { Usage } from '../../../src/bolt/usage/usage.ts';
-import { type AgeKey, createAgeKey } from '../../support/backups/age.ts';
-import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
+import { createAgeKey } from '../../support/backups/age.ts';
+import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { connectEtcd } from '../../support/etcd/client.ts';
-import {
-  assertCommandEnded,
-  assertCommandRefused,
-  runJson,
-  runCommand,
-} from '../../support/process/run-command.ts';
-import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
+import { runJson } from '../../support/process/run-command.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { readReferenceUsage } from '../../support/etcd/reference-usage.ts';
-
-let backedUp: BackedUpCluster;
-let client: Etcd3;
-let scratch: Scratch;
-let age: AgeKey;
-let name: string;
-let encrypted: string;
+import { flipMiddleBit } from '../../support/backups/three-backups.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { pluck, refuse, run } from './helpers.ts';
 
 const BINARY = Buffer.from([0x61, 0xff, 0x00, 0x1b, 0x5b, 0x32, 0x4a]);
 const EVIL = '/registry/pods/shop/evil\u001b[2J\u202e';
 
-before(async () => {
-  backedUp = await startBackedUpCluster();
-  scratch = await scratchFolder('usage');
-  age = await createAgeKey(scratch.path, 'key');
-  client = await connectEtcd(backedUp.cluster, backedUp.cluster.member(0));
-  await write();
-  name = await backedUp.backUp();
-  encrypted = await backedUp.backUp({ BACKUP_AGE_RECIPIENTS: age.recipient });
-});
-
-after(async () => {
-  client.close();
-  await backedUp[Symbol.asyncDispose]();
-  await scratch[Symbol.asyncDispose]();
-});
-
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const backedUp = stack.use(await startBackedUpCluster());
+const age = await createAgeKey(stack.use(await scratchFolder('usage')).path, 'key');
+const client = await connectEtcd(backedUp.cluster, backedUp.cluster.member(0));
+stack.defer(() => client.close());
 const put = (key: string | Buffer, bytes: number) => client.put(key).value(Buffer.alloc(bytes, 'v'));
+await write();
+const name = await backedUp.backUp();
+const encrypted = await backedUp.backUp({ BACKUP_AGE_RECIPIENTS: age.recipient });
 
-/** Of everything that etcd can write something: changed, deleted and made again, several keys in one transaction. */
+/** Writes keys that are changed, deleted and created again, and several in one transaction. */
 async function write(): Promise<void> {
   const pods = (first: number, step: number, bytes: number): Promise<unknown> =>
     Promise.all(
@@ -77,8 +60,8 @@ async function write(): Promise<void> {
   await put('/registry/pods/shop/empty', 0);
 }
 
-/** By the list of what was written. */
-function placeOf(key: string): { resource: string; namespace: string } {
+/** Classifies the keys that `write` creates. */
+function classifyKey(key: string): { resource: string; namespace: string } {
   const [, , first = '', second = '', third = ''] = key.split('/');
   if (!key.startsWith('/registry/')) return { resource: '(other keys)', namespace: '' };
   if (first === 'services')
@@ -88,13 +71,10 @@ function placeOf(key: string): { resource: string; namespace: string } {
   return { resource: first, namespace: first === 'nodes' ? '' : second };
 }
 
-const named = (rows: Record<string, unknown>[], by: string) =>
+const indexBy = (rows: Record<string, unknown>[], by: string) =>
   Object.fromEntries(rows.map(({ [by]: its, ...figures }) => [its, figures]));
 
-const byKey = (list: Record<string, unknown>[], field: string) =>
-  new Map(list.map((one) => [one.key, one[field]]));
-
-const textOf = (hex: string): string =>
+const decodeKey = (hex: string): string =>
   hex === BINARY.toString('hex') ? 'a\udcff\u0000\u001b[2J' : Buffer.from(hex, 'hex').toString();
 
 async function rewriteManifest(changes: Partial<Manifest>): Promise<void> {
@@ -109,49 +89,37 @@ test('usage counts the same in a backup as etcd reports', async () => {
     ['usage', name, '--top', '1000'],
     backedUp.env,
   );
-  const asked = await readReferenceUsage(client, revision, placeOf);
+  const expected = await readReferenceUsage(client, revision, classifyKey);
   assert.deepEqual([backup, source], [name, 'backup']);
-  assert.deepEqual(usage.total, asked.total);
-  assert.ok(
-    asked.total.historyBytes > 0 && asked.total.keys < asked.revisions.size,
-    JSON.stringify(asked.total),
-  );
-  assert.deepEqual(named(usage.resources, 'resource'), asked.byResource);
-  assert.deepEqual(named(usage.namespaces, 'namespace'), asked.byNamespace);
-  assert.deepEqual(
-    byKey(usage.largest, 'bytes'),
-    new Map([...asked.bytes].map(([key, bytes]) => [textOf(key), bytes])),
-  );
-  assert.deepEqual(
-    byKey(usage.mostRevised, 'revisions'),
-    new Map([...asked.revisions].map(([key, revisions]) => [textOf(key), revisions])),
-  );
+  assert.deepEqual(usage.total, expected.total);
+  assert.ok(expected.total.historyBytes > 0 && expected.total.keys < expected.revisions.size);
+  assert.deepEqual(indexBy(usage.resources, 'resource'), expected.byResource);
+  assert.deepEqual(indexBy(usage.namespaces, 'namespace'), expected.byNamespace);
   for (const [list, field] of [
-    [usage.largest, 'bytes'],
-    [usage.mostRevised, 'revisions'],
+    ['largest', 'bytes'],
+    ['mostRevised', 'revisions'],
   ] as const) {
-    const scores = list.map((one: Record<string, number>) => one[field]);
+    const [keys, scores] = [pluck(usage[list], 'key'), pluck(usage[list], field).map(Number)];
+    const wanted = new Map([...expected[field]].map(([key, score]) => [decodeKey(key), score]));
+    assert.deepEqual(new Map(keys.map((key, index) => [key, scores[index]])), wanted);
     assert.deepEqual(
       scores,
-      scores.toSorted((a: number, b: number) => b - a),
+      scores.toSorted((a, b) => b - a),
     );
   }
 });
 
 test('a run counts the same usage, and its manifest has the top entries of each list', async () => {
   const read = await runJson(['usage', name, '--top', '51'], backedUp.env);
-  const told = await runJson(['usage', name], backedUp.env);
-  assert.deepEqual([read.source, told.source], ['backup', 'manifest']);
+  const stored = await runJson(['usage', name], backedUp.env);
+  assert.deepEqual([read.source, stored.source], ['backup', 'manifest']);
   for (const list of ['largest', 'mostRevised']) read[list].pop();
-  assert.deepEqual(told, { ...read, source: 'manifest' });
+  assert.deepEqual(stored, { ...read, source: 'manifest' });
 });
 
 test('usage prints tables, the largest entries first, with advice', async () => {
-  const { stdout, stderr } = assertCommandEnded(
-    await runCommand(['usage', name, '--top', '60'], backedUp.env),
-    0,
-  );
-  assert.match(stderr, new RegExp(`^prod at revision \\d+, .* ago\n.*${name}$`, 'm'));
+  const { stdout, stderr } = await run(['usage', name, '--top', '60'], backedUp.env);
+  assertMentions(stderr, 'prod', name);
   assert.match(
     stdout,
     /^RESOURCE +SHARE +LIVE +HISTORY +KEYS +REVISIONS\nnodes +\d[\d.]* % +273\.4 KiB +68\.4 KiB +4 +6$/m,
@@ -165,12 +133,7 @@ test('usage prints tables, the largest entries first, with advice', async () => 
 
 test('usage reads an encrypted backup with its identity, and reports a missing identity', async () => {
   const args = ['usage', encrypted, '--top', '70'];
-  await assertCommandRefused(
-    args,
-    backedUp.env,
-    2,
-    /cannot be used: it is encrypted .*BACKUP_AGE_IDENTITY_FILE/,
-  );
+  await refuse(args, backedUp.env, 2, 'backup-key-missing', 'BACKUP_AGE_IDENTITY_FILE');
   const { backup } = await runJson(args, { ...backedUp.env, BACKUP_AGE_IDENTITY_FILE: age.file });
   assert.equal(backup, encrypted);
 });
@@ -179,7 +142,7 @@ test('usage separates objects from other keys by OBJECT_PREFIX', async () => {
   const env = { ...backedUp.env, OBJECT_PREFIX: '/registry/pods' };
   const { resources } = await runJson(['usage', name, '--top', '70'], env);
   assert.ok(resources.some(({ resource }: { resource: string }) => resource === 'ns-1'));
-  await assertCommandRefused(['usage'], { ...backedUp.env, OBJECT_PREFIX: 'a b' }, 2, /OBJECT_PREFIX/);
+  await refuse(['usage'], { ...backedUp.env, OBJECT_PREFIX: 'a b' }, 2, 'config-invalid', 'OBJECT_PREFIX');
 });
 
 describe('usage from the manifest', () => {
@@ -197,21 +160,14 @@ describe('usage from the manifest', () => {
   before(() => rewriteManifest({ usage }));
 
   test('usage -o json prints all usage data of the manifest without reading the backup', async () => {
-    const { source, total, resources, namespaces, largest, mostRevised } = await runJson(
-      ['usage', name],
-      backedUp.env,
-    );
-    assert.deepEqual(
-      { source, total, resources, namespaces, largest, mostRevised },
-      { source: 'manifest', ...usage },
-    );
+    assert.partialDeepStrictEqual(await runJson(['usage', name], backedUp.env), {
+      source: 'manifest',
+      ...usage,
+    });
   });
 
-  test('a usage table has ten rows and a sum of the rest, or as many rows as --top says', async () => {
-    const { stdout } = assertCommandEnded(await runCommand(['usage', name], backedUp.env), 0);
-    assert.match(stdout, /^r9 [^]*^other +50 % +100 B +400 B +10 +50\nall +100 %/m);
-    assert.match(stdout, /^80 % is history: .*COMPACTION_RETENTION/m);
-    assert.equal(stdout.match(/\/registry\//g)?.length, 20);
+  test('a usage table has ten rows and a sum of the rest, or as many rows as --top says', async (t) => {
+    t.assert.snapshot((await run(['usage', name], backedUp.env)).stdout);
     const { resources, largest } = await runJson(['usage', name, '--top=3'], backedUp.env);
     assert.deepEqual([resources.length, largest.length], [4, 3]);
   });
@@ -221,26 +177,17 @@ describe('usage from the manifest', () => {
     const file = join(backedUp.folder, name);
     const whole = await readFile(file);
     await truncate(file, whole.length - 1);
-    await assertCommandRefused(['usage', name], backedUp.env, 4, /cannot be used/);
-    const damaged = Buffer.from(whole);
-    damaged.writeUInt8(damaged.readUInt8(whole.length - 50) ^ 1, whole.length - 50);
-    await writeFile(file, damaged);
-    await assertCommandRefused(['usage', name, '--top', '51'], backedUp.env, 4, /cannot be used/);
+    await refuse(['usage', name], backedUp.env, 4, 'backup-damaged', name);
+    await writeFile(file, whole);
+    await flipMiddleBit(file);
+    await refuse(['usage', name, '--top', '51'], backedUp.env, 4, 'backup-damaged', name);
     await writeFile(file, whole);
   });
 });
 
 test('usage points out Events that fill the database', async () => {
-  const events = { resource: 'events', keys: 90, revisions: 90, liveBytes: 900, historyBytes: 0 };
-  const { resource: _resource, ...total } = events;
-  const usage = {
-    total,
-    resources: [events],
-    namespaces: [{ namespace: '', ...total }],
-    largest: [],
-    mostRevised: [],
-  };
-  await rewriteManifest({ usage });
-  const { stdout } = assertCommandEnded(await runCommand(['usage', name], backedUp.env), 0);
-  assert.match(stdout, /^100 % are Events: .*--event-ttl/m);
+  const total = { keys: 90, revisions: 90, liveBytes: 900, historyBytes: 0 };
+  const groups = { resources: [{ resource: 'events', ...total }], namespaces: [{ namespace: '', ...total }] };
+  await rewriteManifest({ usage: { total, ...groups, largest: [], mostRevised: [] } });
+  assertMentions((await run(['usage', name], backedUp.env)).stdout, '--event-ttl');
 });

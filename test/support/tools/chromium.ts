@@ -5,9 +5,9 @@ import { installMissing } from './debian.ts';
 import { endProcess, guardProcess } from '../process/process-guard.ts';
 import { plainEnv, runProgram } from '../process/run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
+import { awaitOrTimeOut, waitUntil } from '../util/wait.ts';
 
 const INSTALLED = '/usr/bin/chromium';
-const RESPONSE_TIMEOUT_MS = 60_000;
 
 /** Flags that turn off the browser's own network traffic, so that only the requests of the page are seen. */
 const FLAGS = [
@@ -36,9 +36,9 @@ interface Message {
 /** A page of a headless browser, by the DevTools protocol. */
 export interface Page extends AsyncDisposable {
   send(method: string, params?: object): Promise<Record<string, unknown>>;
-  /** The first such event, past or to come. */
-  event(method: string): Promise<Record<string, unknown>>;
-  /** All such events so far. */
+  /** Loads a URL, and waits for its load event. */
+  navigate(url: string): Promise<void>;
+  /** All such events since the last navigation started. */
   events(method: string): Record<string, unknown>[];
 }
 
@@ -77,7 +77,12 @@ export async function openPage(): Promise<Page> {
     const sessionId = String(attached['sessionId']);
     const send: Page['send'] = (method, params) => pipe.send(method, params, sessionId);
     for (const domain of ['Page', 'Runtime', 'Log', 'Network']) await send(`${domain}.enable`);
-    return { send, event: pipe.event, events: pipe.events, [Symbol.asyncDispose]: dispose };
+    const navigate = async (url: string): Promise<void> => {
+      pipe.past.length = 0;
+      await send('Page.navigate', { url });
+      await waitUntil('the load event', () => pipe.events('Page.loadEventFired').length > 0);
+    };
+    return { send, navigate, events: pipe.events, [Symbol.asyncDispose]: dispose };
   } catch (error) {
     await dispose();
     throw error;
@@ -88,7 +93,6 @@ export async function openPage(): Promise<Page> {
 function connectDevTools(to: Duplex, from: Duplex) {
   const waiting = new Map<number, (message: Message) => void>();
   const past: Message[] = [];
-  const listeners = new Set<() => void>();
   let count = 0;
   let unfinished = '';
   from.setEncoding('utf8').on('data', (text: string) => {
@@ -99,14 +103,13 @@ function connectDevTools(to: Duplex, from: Duplex) {
       if (message.id === undefined) past.push(message);
       else waiting.get(message.id)?.(message);
     }
-    for (const listener of listeners) listener();
   });
 
   async function send(method: string, params: object = {}, sessionId?: string) {
     const id = (count += 1);
     const response = new Promise<Message>((resolve) => waiting.set(id, resolve));
     to.write(`${JSON.stringify({ id, method, params, sessionId })}\0`);
-    const { result = {}, error } = await withTimeout(response, method);
+    const { result = {}, error } = await awaitOrTimeOut(response, method);
     if (error) throw new Error(`${method}: ${error.message}`);
     return result;
   }
@@ -114,31 +117,5 @@ function connectDevTools(to: Duplex, from: Duplex) {
   const events = (method: string): Record<string, unknown>[] =>
     past.flatMap((message) => (message.method === method ? [message.params ?? {}] : []));
 
-  function event(method: string) {
-    const found = new Promise<Record<string, unknown>>((resolve) => {
-      const check = (): void => {
-        const [first] = events(method);
-        if (first === undefined) return;
-        listeners.delete(check);
-        resolve(first);
-      };
-      listeners.add(check);
-      check();
-    });
-    return withTimeout(found, method);
-  }
-
-  return { send, event, events };
-}
-
-async function withTimeout<T>(work: Promise<T>, what: string): Promise<T> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`the browser did not answer: ${what}`)), RESPONSE_TIMEOUT_MS);
-  });
-  try {
-    return await Promise.race([work, late]);
-  } finally {
-    clearTimeout(timer);
-  }
+  return { send, events, past };
 }
