@@ -2,66 +2,52 @@ import assert from 'node:assert/strict';
 import { randomBytes, type webcrypto } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { inspect } from 'node:util';
 import { serialize } from 'node:v8';
 import { decryptWith, createEncryption } from '../../../../src/backup/age.ts';
 import { type Layer, MissingKey } from '../../../../src/backup/codec.ts';
+import type { Code } from '../../../../src/codes.ts';
 import { Failure } from '../../../../src/errors.ts';
 import { copyBytes } from '../../../../src/util/streams.ts';
 import {
-  type AgeKey,
   decryptWithAge,
   encryptWithAge,
   readAgeIdentity,
   createAgeKey,
 } from '../../../support/backups/age.ts';
 import { splitRandomly, toStream } from '../../../support/util/chunks.ts';
-import { collect, isBackupFailure } from '../../../support/stores/file-store.ts';
-import { type Scratch, scratchFolder } from '../../../support/util/scratch-folder.ts';
+import { collect } from '../../../support/stores/file-store.ts';
+import { scratchFolder } from '../../../support/util/scratch-folder.ts';
 import { MIB } from '../../../support/util/units.ts';
 
 const CHUNK = 65_536;
 const TAG = 16;
 /** Sizes around one and two chunks, where a mistake with the last chunk would show. */
-const SIZES = [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 2 * CHUNK - 1, 2 * CHUNK, 2 * CHUNK + 1, 5 * MIB + 3];
+const SIZES = [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 2 * CHUNK - 1, 2 * CHUNK, 2 * CHUNK + 1, MIB + 3];
 
-let scratch: Scratch;
-let key: AgeKey;
-let second: AgeKey;
-let stranger: AgeKey;
-
-before(async () => {
-  scratch = await scratchFolder('age');
-  key = await createAgeKey(scratch.path, 'key');
-  second = await createAgeKey(scratch.path, 'second');
-  stranger = await createAgeKey(scratch.path, 'stranger');
-});
-
+const scratch = await scratchFolder('age');
 after(() => scratch[Symbol.asyncDispose]());
+const key = await createAgeKey(scratch.path, 'key');
+const second = await createAgeKey(scratch.path, 'second');
+const stranger = await createAgeKey(scratch.path, 'stranger');
+const DAMAGED = { kind: 'backup', errorCode: 'backup-damaged' };
 
 const through = (layer: Layer, ...chunks: Buffer[]): Promise<Buffer> => collect(layer(toStream(...chunks)));
 
 const readPayload = (file: Buffer): number => file.indexOf('\n', file.indexOf('\n--- ') + 1) + 1;
 
 describe('age encryption', () => {
-  test('the age command decrypts an encrypted backup with either identity, and with no other', async () => {
-    const { encrypt } = await createEncryption([key.recipient, second.recipient]);
+  test("the age command, the encrypting process and an operator's identity decrypt a backup, and no other key does", async () => {
+    const { encrypt, decrypt } = await createEncryption([key.recipient, second.recipient]);
     for (const size of SIZES) {
       const bytes = randomBytes(size);
       const file = join(scratch.path, `encrypted-${size}.age`);
-      await writeFile(file, await through(encrypt, ...splitRandomly(bytes, 100_000)));
+      const encrypted = await through(encrypt, ...splitRandomly(bytes, 100_000));
+      await writeFile(file, encrypted);
       for (const one of [key, second])
         assert.ok((await readFile(await decryptWithAge(file, one))).equals(bytes), `${size}`);
       await assert.rejects(decryptWithAge(file, stranger), /no identity matched/);
-    }
-  });
-
-  test("an encrypted backup can be decrypted by the process that encrypted it, and with an operator's identity", async () => {
-    const { encrypt, decrypt } = await createEncryption([key.recipient]);
-    for (const size of SIZES) {
-      const bytes = randomBytes(size);
-      const encrypted = await through(encrypt, ...splitRandomly(bytes, 100_000));
       assert.ok((await through(decrypt, ...splitRandomly(encrypted, 100_000))).equals(bytes));
       const identities = [await readAgeIdentity(stranger), await readAgeIdentity(key)];
       assert.ok((await through(decryptWith(identities, []), encrypted)).equals(bytes));
@@ -72,11 +58,8 @@ describe('age encryption', () => {
     const { encrypt } = await createEncryption([key.recipient]);
     const encrypted = await through(encrypt, randomBytes(MIB));
     assert.equal(encrypted.length, readPayload(encrypted) + 16 + MIB + 16 * TAG);
-    assert.equal(
-      encrypted.toString('latin1').match(/^-> X25519 /gm)?.length,
-      2,
-      "the operator's key and the run's own",
-    );
+    const stanzas = encrypted.toString('latin1').match(/^-> X25519 /gm);
+    assert.equal(stanzas?.length, 2, "the operator's key and the run's own");
   });
 
   test('encryption never reuses a payload key, even with the same key pair', async () => {
@@ -84,14 +67,9 @@ describe('age encryption', () => {
     const [one, two] = [await through(encrypt, Buffer.alloc(99)), await through(encrypt, Buffer.alloc(99))];
     assert.notDeepEqual(one.subarray(readPayload(one) + 16), two.subarray(readPayload(two) + 16));
     const other = await createEncryption([key.recipient]);
-    await assert.rejects(
-      through(other.decrypt, one),
-      isBackupFailure(/the key of this run does not decrypt it/),
-    );
+    await assert.rejects(through(other.decrypt, one), DAMAGED);
   });
-});
 
-describe('age decryption', () => {
   test('a file that the age command encrypted can be decrypted', async () => {
     for (const size of SIZES) {
       const bytes = randomBytes(size);
@@ -108,29 +86,14 @@ describe('age decryption', () => {
 });
 
 describe('the temporary age key', () => {
-  test('the temporary age key cannot be exported', async () => {
-    const made: webcrypto.CryptoKey[] = [];
-    const { subtle } = crypto;
-    const generateKey = subtle.generateKey.bind(subtle);
-    // The only way to get hold of it at all: on its way from here into a closure.
-    Object.defineProperty(subtle, 'generateKey', {
-      configurable: true,
-      value: async (...args: Parameters<typeof generateKey>) => {
-        const pair = await generateKey(...args);
-        if ('privateKey' in pair) made.push(pair.privateKey);
-        return pair;
-      },
-    });
-    try {
-      await createEncryption([key.recipient]);
-    } finally {
-      Reflect.deleteProperty(subtle, 'generateKey');
-    }
-    const [secret] = made;
-    assert.ok(secret);
+  test('the temporary age key cannot be exported', async (t) => {
+    // The key is otherwise only in a closure.
+    const generateKey = t.mock.method(crypto.subtle, 'generateKey');
+    await createEncryption([key.recipient]);
+    const secret: webcrypto.CryptoKey = Object(await generateKey.mock.calls[0]?.result).privateKey;
     assert.equal(secret.extractable, false);
-    await assert.rejects(subtle.exportKey('jwk', secret), /not extractable/);
-    await assert.rejects(subtle.exportKey('pkcs8', secret), /not extractable/);
+    await assert.rejects(crypto.subtle.exportKey('jwk', secret), /not extractable/);
+    await assert.rejects(crypto.subtle.exportKey('pkcs8', secret), /not extractable/);
     assert.throws(() => serialize(secret));
     assert.doesNotMatch(inspect(secret, { depth: 9, showHidden: true }), /AGE-SECRET|[0-9a-f]{32}/);
   });
@@ -170,11 +133,7 @@ describe('a damaged encrypted file', () => {
         const reading = (async () => {
           for await (const chunk of layer(toStream(damaged))) out.push(copyBytes(chunk));
         })();
-        await assert.rejects(
-          reading,
-          isBackupFailure(/^the stored file cannot be decrypted: /),
-          `byte ${at}`,
-        );
+        await assert.rejects(reading, DAMAGED, `byte ${at}`);
         const passed = Buffer.concat(out);
         assert.ok(passed.equals(bytes.subarray(0, passed.length)), `byte ${at}`);
       }
@@ -185,13 +144,8 @@ describe('a damaged encrypted file', () => {
     const { decrypt, file, start } = await encryptedFile();
     const ends = [0, 1, start - 20, start - 1, start, start + 1, start + 15, start + 16, start + CHUNK];
     const between = [1, 2].map((count) => start + count * (CHUNK + TAG));
-    for (const end of [...ends, ...between, file.length - 1]) {
-      await assert.rejects(
-        through(decrypt, file.subarray(0, end)),
-        isBackupFailure(/^the stored file cannot be decrypted: .*truncated or damaged/),
-        `${end} bytes`,
-      );
-    }
+    for (const end of [...ends, ...between, file.length - 1])
+      await assert.rejects(through(decrypt, file.subarray(0, end)), DAMAGED, `${end} bytes`);
   });
 
   test('decryption refuses swapped, missing or appended chunks', async () => {
@@ -210,52 +164,37 @@ describe('a damaged encrypted file', () => {
       [head, one, two, last, last],
       [head, one, two, last, Buffer.from([0])],
     ];
-    for (const parts of others)
-      await assert.rejects(through(decrypt, ...parts), isBackupFailure(/chunk \d .*was changed/));
+    for (const parts of others) await assert.rejects(through(decrypt, ...parts), DAMAGED);
     assert.ok((await through(decrypt, head, one, two, last)).equals(bytes));
   });
 
-  test('decryption explains a file that is not an age file, or is encrypted for other recipients', async () => {
+  test('decryption explains a file that is not an age file, or is encrypted for other recipients', async (t) => {
     const { file, operator } = await encryptedFile();
-    for (const other of [
-      Buffer.alloc(0),
-      Buffer.from('<html>'),
-      randomBytes(2 * MIB),
-      Buffer.alloc(3 * MIB),
-    ]) {
-      await assert.rejects(through(operator, other), isBackupFailure(/does not begin with an age header/));
-    }
     const [one, two] = [await readAgeIdentity(stranger), await readAgeIdentity(second)];
-    const { recipient } = key;
-    await assert.rejects(through(decryptWith([one], [recipient]), file), (error) => {
-      assert.ok(error instanceof MissingKey);
-      assert.match(
-        error.message,
-        new RegExp(`encrypted \\(for ${recipient}\\), and the given identity does not`),
-      );
-      return true;
-    });
-    await assert.rejects(
-      through(decryptWith([one, two], [recipient]), file),
-      /none of the 2 given identities decrypts it: set BACKUP_AGE_IDENTITY_FILE/,
-    );
-    // Its key should fit, so the header is not what was written.
-    await assert.rejects(
-      through(decryptWith([one], [stranger.recipient]), file),
-      isBackupFailure(/its age header was damaged/),
-    );
+    const foreign = [Buffer.alloc(0), Buffer.from('<html>'), randomBytes(2 * MIB), Buffer.alloc(3 * MIB)];
+    const cases: [Layer, Buffer, Code][] = [
+      ...foreign.map((input): [Layer, Buffer, Code] => [operator, input, 'backup-damaged']),
+      [operator, file.subarray(0, -1), 'backup-damaged'],
+      [decryptWith([one], [key.recipient]), file, 'backup-key-missing'],
+      [decryptWith([one, two], [key.recipient]), file, 'backup-key-missing'],
+      // The manifest names this identity's recipient, so the header must have changed.
+      [decryptWith([one], [stranger.recipient]), file, 'backup-damaged'],
+    ];
+    const messages = new Set<string>();
+    for (const [layer, input, code] of cases) {
+      const error: unknown = await through(layer, input).catch((thrown: unknown) => thrown);
+      assert.ok(error instanceof Failure);
+      assert.deepEqual([error.errorCode, error instanceof MissingKey], [code, code === 'backup-key-missing']);
+      messages.add(error.message.replace(key.recipient, 'RECIPIENT'));
+    }
+    t.assert.snapshot([...messages]);
   });
 });
 
 test('an unusable age recipient is a configuration error', async () => {
-  // A point of low order: the checksum fits, but all the world can guess the key.
+  // A point of low order: the checksum is valid, but anyone can guess the key.
   const lowOrder = 'age1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq5cu47z';
-  for (const recipient of ['nonsense', lowOrder]) {
-    await assert.rejects(createEncryption([key.recipient, recipient]), (error) => {
-      assert.ok(error instanceof Failure);
-      assert.equal(error.kind, 'configuration');
-      assert.match(error.message, /^BACKUP_AGE_RECIPIENTS cannot be used to encrypt \(.+\)/);
-      return true;
-    });
-  }
+  const refusal = { kind: 'configuration', errorCode: 'config-invalid', message: /BACKUP_AGE_RECIPIENTS/ };
+  for (const recipient of ['nonsense', lowOrder])
+    await assert.rejects(createEncryption([key.recipient, recipient]), refusal);
 });

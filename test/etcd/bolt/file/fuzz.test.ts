@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { before, test } from 'node:test';
+import { test } from 'node:test';
 import { SEED } from '../../../runner/seed.ts';
 import { SMALL_RECIPES, LARGE_RECIPES } from '../../../support/bolt/recipes.ts';
 import { appendChecksum } from '../../../support/bolt/file.ts';
@@ -13,18 +13,14 @@ import { scratchFolder } from '../../../support/util/scratch-folder.ts';
 /** A small sample of the mutations that `npm run fuzz` makes. */
 
 const COUNT = 2000;
-/** etcd takes most of a second to start. */
-const STARTED = 3;
 
 const bases = new Map<string, Buffer>();
 const holds = new Map<string, Verdict>();
-before(async () => {
-  for (const [name, recipe] of Object.entries(SMALL_RECIPES)) {
-    const made = await createDatabase(recipe);
-    bases.set(name, made.file);
-    holds.set(name, made.holds);
-  }
-});
+for (const [name, recipe] of Object.entries(SMALL_RECIPES)) {
+  const made = await createDatabase(recipe);
+  bases.set(name, made.file);
+  holds.set(name, made.holds);
+}
 
 test("the structure check accepts an intact database in chunks of any size, and with a snapshot's trailer", () => {
   for (const [name, file] of bases) {
@@ -69,7 +65,7 @@ test('the structure check finds a database damaged wherever it is truncated', ()
     }
 });
 
-test(`the structure check of ${COUNT} mutated databases never crashes, and accepts none that bbolt or etcd refuses`, async (t) => {
+test(`the structure check of ${COUNT} mutated databases never crashes, and accepts none that bbolt or etcd refuses`, async () => {
   await using judge = await startReferenceChecker();
   await using folder = await scratchFolder('fuzz');
   const accepted: Buffer[] = [];
@@ -86,22 +82,13 @@ test(`the structure check of ${COUNT} mutated databases never crashes, and accep
     failures.map(({ seed: at, base, done, why }) => ({ seed: at, base, done, why })),
     [],
   );
-  assert.ok(
-    (outcomes.intact ?? 0) > COUNT / 10 && (outcomes.intact ?? 0) < COUNT / 2,
-    JSON.stringify(outcomes),
-  );
-  for (const [index, file] of accepted
-    .filter((_, at) => at % 60 === 0)
-    .slice(0, STARTED)
-    .entries())
-    await t.test(
-      `etcd runs on a mutated database that the structure check accepted (${index + 1})`,
-      async () => {
-        const path = join(folder.path, `${index}.db`);
-        await writeFile(path, appendChecksum(file));
-        await using cluster = await restoreSnapshot(path);
-        const [member] = cluster.members;
-        assert.ok(((await member?.status())?.revision ?? 0) > 0);
-      },
-    );
+  const { intact = 0 } = outcomes;
+  assert.ok(intact > COUNT / 10 && intact < COUNT / 2, JSON.stringify(outcomes));
+  // A real etcd starts on three of the accepted databases.
+  for (const file of accepted.filter((_, index) => index % 70 === 0)) {
+    const path = join(folder.path, 'accepted.db');
+    await writeFile(path, appendChecksum(file));
+    await using cluster = await restoreSnapshot(path);
+    assert.ok((await cluster.member(0).status()).revision > 0);
+  }
 });

@@ -28,26 +28,29 @@ function connect(cluster: Cluster): Connection & Disposable {
   return Object.assign(connection, { [Symbol.dispose]: () => connection.close() });
 }
 
+const write = (connection: Connection, seed: number, writes: number, compactions = false) =>
+  writeHistory(connection, createRandom(seed).next, { writes, compactions });
+
 interface Snapshot extends WalkedDatabase {
   file: Buffer;
 }
 
-async function snapshotOf(cluster: Cluster): Promise<Snapshot> {
+async function saveSnapshot(cluster: Cluster): Promise<Snapshot> {
   const path = join(cluster.folder, SNAPSHOT);
   await cluster.etcdctl('snapshot', 'save', path);
   const file = (await readFile(path)).subarray(0, -TRAILER_BYTES);
   return { file, ...walkDatabase(file) };
 }
 
-/** What the member says, unless that is of another time: of the compaction itself, or nothing. */
-async function saidAt(
+/** The member's hash. Undefined at the compact revision, where it reports an older hash or an error. */
+async function readMemberHash(
   connection: Connection,
   revision: number,
   compactRevision: number,
 ): Promise<HashKV | undefined> {
   try {
-    const said = await readHashKV(connection, revision, TIMEOUT_MS);
-    if (said.compactRevision === compactRevision) return said;
+    const reported = await readHashKV(connection, revision, TIMEOUT_MS);
+    if (reported.compactRevision === compactRevision) return reported;
   } catch (error) {
     assert.equal(toEtcdError(error).code, 'compacted'); // etcd 3.4 at its compact revision
   }
@@ -56,21 +59,21 @@ async function saidAt(
 }
 
 /** Compares the hashes at some of the revisions that the member still has, including the first and the last. */
-async function compare(connection: Connection, database: Snapshot, most = 40): Promise<number> {
+async function compare(connection: Connection, database: Snapshot, maxRevisions = 40): Promise<number> {
   const { scheduledCompactRevision: compactRevision, revision: last, leaves } = database;
   const random = createRandom(last).next;
   const first = Math.max(1, compactRevision);
-  const step = Math.max(1, Math.floor((last - first) / most));
+  const step = Math.max(1, Math.floor((last - first) / maxRevisions));
   let compared = 0;
   for (let revision = last; revision >= first; revision -= revision === first + 1 ? 1 : step) {
-    const said = await saidAt(connection, revision, compactRevision);
+    const reported = await readMemberHash(connection, revision, compactRevision);
     const ranks = [...leaves.keys()].toSorted(() => random() - 0.5);
     const at = { revision, compactRevision };
     const computed = computeHashKv(database, at, ranks);
     if (revision === last)
       assert.deepEqual(streamHashKv(database.file, at, CHUNK_BYTES), computed, 'as it streams by');
-    if (said === undefined || (computed.kind === 'not-computed' && computed.why === 'no-keys')) continue;
-    assert.deepEqual(computed, { kind: 'computed', ...said }, `at revision ${revision}`);
+    if (reported === undefined || (computed.kind === 'not-computed' && computed.why === 'no-keys')) continue;
+    assert.deepEqual(computed, { kind: 'computed', ...reported }, `at revision ${revision}`);
     compared += 1;
   }
   return compared;
@@ -80,32 +83,29 @@ for (const version of ['3.4', '3.5', '3.6', '3.7'] as const) {
   test(`the HashKV computed from a snapshot equals that of etcd ${version}`, async () => {
     await using cluster = await startCluster({ version });
     using connection = connect(cluster);
-    assert.equal(await compare(connection, await snapshotOf(cluster)), 1, 'before anything was written');
+    assert.equal(await compare(connection, await saveSnapshot(cluster)), 1, 'before anything was written');
 
-    await writeHistory(connection, createRandom(1).next, { writes: 40, compactions: false });
+    await write(connection, 1, 40);
     await deleteEverything(connection);
-    const uncompacted = await snapshotOf(cluster);
+    const uncompacted = await saveSnapshot(cluster);
     assert.equal(uncompacted.finishedCompactRevision, -1);
     assert.ok((await compare(connection, uncompacted)) >= 20, 'before the first compaction');
 
     for (let seed = 2; seed <= 4; seed += 1) {
-      await writeHistory(connection, createRandom(seed).next, { writes: 200, compactions: true });
-      const database = await snapshotOf(cluster);
+      await write(connection, seed, 200, true);
+      const database = await saveSnapshot(cluster);
       assert.ok(database.leaves.length > 1);
       assert.ok((await compare(connection, database)) > 0, `seed ${seed}`);
     }
 
-    const { deletedAt } = await writeHistory(connection, createRandom(5).next, {
-      writes: 60,
-      compactions: false,
-    });
+    const { deletedAt } = await write(connection, 5, 60);
     assert.ok(deletedAt > 0);
     await compact(connection, deletedAt);
-    await writeHistory(connection, createRandom(6).next, { writes: 30, compactions: false });
-    assert.ok((await compare(connection, await snapshotOf(cluster))) >= 20, 'compacted at a deletion');
+    await write(connection, 6, 30);
+    assert.ok((await compare(connection, await saveSnapshot(cluster))) >= 20, 'compacted at a deletion');
 
     await compact(connection, await deleteEverything(connection));
-    const empty = await snapshotOf(cluster);
+    const empty = await saveSnapshot(cluster);
     const at = { revision: empty.revision, compactRevision: empty.finishedCompactRevision };
     assert.deepEqual(computeHashKv(empty, at), { kind: 'not-computed', why: 'no-keys' });
   });
@@ -115,16 +115,13 @@ test('the computed HashKV stays the same while a compaction is in progress', asy
   const slow = ['--compaction-batch-limit=150', '--compaction-sleep-interval=1500ms'];
   await using cluster = await startCluster({ extraArgs: slow });
   using connection = connect(cluster);
-  const { revision } = await writeHistory(connection, createRandom(7).next, {
-    writes: 300,
-    compactions: false,
-  });
+  const { revision } = await write(connection, 7, 300);
   await compact(connection, revision - 30, false);
-  const early = await snapshotOf(cluster);
+  const early = await saveSnapshot(cluster);
   assert.notEqual(early.scheduledCompactRevision, early.finishedCompactRevision);
   assert.ok((await compare(connection, early)) >= 20);
   await compact(connection, revision - 30);
-  const late = await snapshotOf(cluster);
+  const late = await saveSnapshot(cluster);
   assert.equal(late.scheduledCompactRevision, late.finishedCompactRevision);
   assert.ok(late.entries < early.entries);
   const at = { revision, compactRevision: revision - 30 };
@@ -134,8 +131,8 @@ test('the computed HashKV stays the same while a compaction is in progress', asy
 test('the computed HashKV equals that of a member that was restored with a higher revision', async () => {
   await using cluster = await startCluster();
   using connection = connect(cluster);
-  await writeHistory(connection, createRandom(8).next, { writes: 200, compactions: true });
-  await snapshotOf(cluster);
+  await write(connection, 8, 200, true);
+  await saveSnapshot(cluster);
   const folder = join(cluster.folder, 'restored');
   const higher = ['--bump-revision', '1000', '--mark-compacted', '--data-dir', folder];
   const args = ['snapshot', 'restore', join(cluster.folder, SNAPSHOT), ...higher];
@@ -144,8 +141,8 @@ test('the computed HashKV equals that of a member that was restored with a highe
   await writeFile(restored, appendChecksum(await readFile(join(folder, 'member/snap/db'))));
   await using again = await startCluster({ snapshot: restored });
   using other = connect(again);
-  await writeHistory(other, createRandom(9).next, { writes: 40, compactions: false });
-  const database = await snapshotOf(again);
+  await write(other, 9, 40);
+  const database = await saveSnapshot(again);
   assert.ok(database.scheduledCompactRevision > 1000);
   assert.ok((await compare(other, database)) >= 20);
 });
@@ -153,12 +150,9 @@ test('the computed HashKV equals that of a member that was restored with a highe
 test('etcd reports an older compact revision for a HashKV at the revision of its compaction', async () => {
   await using cluster = await startCluster();
   using connection = connect(cluster);
-  const { revision } = await writeHistory(connection, createRandom(10).next, {
-    writes: 20,
-    compactions: false,
-  });
+  const { revision } = await write(connection, 10, 20);
   await compact(connection, revision - 5);
   await compact(connection, revision);
-  const said = await readHashKV(connection, revision, TIMEOUT_MS);
-  assert.deepEqual(said, { ...said, revision, compactRevision: revision - 5 });
+  const reported = await readHashKV(connection, revision, TIMEOUT_MS);
+  assert.deepEqual(reported, { ...reported, revision, compactRevision: revision - 5 });
 });
