@@ -100,7 +100,7 @@ test('check names a grpc-proxy, a compact_rev_key that is not a revision, and a 
 
 test('check names a proxy, an STS and a metadata server that do not respond', async () => {
   await using cluster = await startWithKey();
-  const closed = 'http://127.0.0.1:1';
+  const [closed, credentialServer] = ['http://127.0.0.1:1', '127.0.0.1:2'];
   const token = `${scratch.path}/token`;
   await writeFile(token, 'a-token');
   const role = {
@@ -108,17 +108,17 @@ test('check names a proxy, an STS and a metadata server that do not respond', as
     AWS_SECRET_ACCESS_KEY: '',
     AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/backup',
     AWS_WEB_IDENTITY_TOKEN_FILE: token,
-    AWS_ENDPOINT_URL_STS: closed,
+    AWS_ENDPOINT_URL_STS: `http://${credentialServer}`,
   };
   const s3 = { BACKUP_STORE: 's3://backups?forcePathStyle=true' };
-  for (const [variables, code] of [
-    [{ ...s3, ...buildAwsEnv('https://s3.invalid'), HTTPS_PROXY: closed }, 'store-unreachable'],
-    [{ ...s3, ...buildAwsEnv(closed, role) }, 'store-credentials-missing'],
-    [{ BACKUP_STORE: 'gs://backups', GCE_METADATA_HOST: '127.0.0.1:1' }, 'store-credentials-missing'],
+  for (const [variables, cause] of [
+    [{ ...s3, ...buildAwsEnv('https://s3.invalid'), HTTPS_PROXY: closed }, 'HTTPS_PROXY'],
+    [{ ...s3, ...buildAwsEnv(closed, role) }, credentialServer],
+    [{ BACKUP_STORE: 'gs://backups', GCE_METADATA_HOST: credentialServer }, credentialServer],
   ] as const) {
     const { checks } = await runJson(['check'], { ...cluster.env, CLUSTER_NAME: 'prod', ...variables }, 4);
     const listing = checks.find(({ name }: { name: string }) => name === 'store list');
-    assert.equal(listing.code, code, listing.message);
-    if ('HTTPS_PROXY' in variables) assertMentions(listing.message, 'HTTPS_PROXY');
+    assert.equal(listing.code, 'store-unreachable', listing.message);
+    assertMentions(listing.message, cause);
   }
 });
