@@ -9,14 +9,17 @@ const BUILD_TIMEOUT_MS = 10 * 60_000;
 /** Layers that nothing has used for so long make room; those of the dependencies are worth keeping for a while. */
 const KEEP_LAYERS = '72h';
 
+/** The part of `podman image inspect` that the tests use, and the image's name. */
 export interface Image {
   name: string;
-  bytes: number;
-  user: string;
-  workingDir: string;
-  entrypoint: string[];
-  labels: Record<string, string>;
-  env: string[];
+  Size: number;
+  Config: {
+    User: string;
+    WorkingDir: string;
+    Entrypoint: string[];
+    Labels: Record<string, string>;
+    Env: string[];
+  };
 }
 
 /** What a release tells the build; a build by hand leaves them out. */
@@ -30,10 +33,10 @@ export async function buildImage(name = 'localhost/etcd-upkeep:test'): Promise<I
   await prepareEngine();
   await prepareBase();
   await prepareEtcdutl();
-  printStatus('building the image (about 20 s, less with a warm cache)');
+  printStatus('building the image (about 30 s, less with a warm cache)');
   await build(name, BUILD_ARGS);
   await runEngine('podman', ['image', 'prune', '--force', '--filter', `until=${KEEP_LAYERS}`]);
-  return inspect(name);
+  return { ...JSON.parse(await runEngine('podman', ['image', 'inspect', name]))[0], name };
 }
 
 /** Throws with the output of the failed step. */
@@ -58,31 +61,4 @@ async function certificateVolumes(): Promise<string[]> {
   const npmrc = join(CACHE, 'npmrc');
   await replaceFile(npmrc, 'cafile=/usr/local/etc/npm-ca.pem\n');
   return [`--volume=${extra}:/usr/local/etc/npm-ca.pem:ro`, `--volume=${npmrc}:/usr/local/etc/npmrc:ro`];
-}
-
-async function inspect(name: string): Promise<Image> {
-  const [found]: Inspected[] = JSON.parse(await runEngine('podman', ['image', 'inspect', name]));
-  if (found === undefined) throw new Error(`podman knows no image ${name}`);
-  const { User, WorkingDir, Entrypoint, Labels, Env } = found.Config;
-  return {
-    name,
-    bytes: found.Size,
-    user: User,
-    workingDir: WorkingDir,
-    entrypoint: Entrypoint,
-    labels: Labels,
-    env: Env,
-  };
-}
-
-/** The part of podman's answer that is used. */
-interface Inspected {
-  Size: number;
-  Config: {
-    User: string;
-    WorkingDir: string;
-    Entrypoint: string[];
-    Labels: Record<string, string>;
-    Env: string[];
-  };
 }

@@ -21,9 +21,7 @@ export interface ContainerOptions {
 export interface ContainerResult {
   /** 125 to 127 are podman's own. */
   code: number | null;
-  /** All of stdout: a line that is not JSON fails the test. */
-  lines: LogLine[];
-  /** The last line. */
+  /** The last line of stdout. A line that is not JSON fails the test. */
   report: LogLine | undefined;
   stdout: string;
   stderr: string;
@@ -46,7 +44,7 @@ const RESTRICTIONS = [
 
 /** Starts a container. It is killed when it runs for more than two minutes, whatever becomes of this process. */
 export function startContainer(image: Image, options: ContainerOptions = {}): Container {
-  const { user = image.user, env = {}, program, readable = {}, writable = {} } = options;
+  const { user = image.Config.User, env = {}, program, readable = {}, writable = {} } = options;
   const name = `etcd-upkeep-test-${randomUUID()}`;
   const args = [
     '--rm',
@@ -72,8 +70,11 @@ export function startContainer(image: Image, options: ContainerOptions = {}): Co
       text(child.stderr),
       once(child, 'close'),
     ]);
-    const lines = stdout.split('\n').filter(Boolean).map(parseLine);
-    return { code: child.exitCode, lines, report: lines.at(-1), stdout, stderr };
+    const lines = stdout
+      .split('\n')
+      .filter(Boolean)
+      .map((line): LogLine => JSON.parse(line));
+    return { code: child.exitCode, report: lines.at(-1), stdout, stderr };
   }
 
   return {
@@ -90,12 +91,4 @@ export function runContainer(image: Image, options?: ContainerOptions): Promise<
 
 function mounts(paths: Record<string, string>, mode: 'ro' | 'rw'): string[] {
   return Object.entries(paths).map(([inside, outside]) => `--volume=${outside}:${inside}:${mode}`);
-}
-
-function parseLine(line: string): LogLine {
-  try {
-    return JSON.parse(line);
-  } catch (error) {
-    throw new Error(`not a log line on stdout: ${line}`, { cause: error });
-  }
 }

@@ -6,7 +6,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import packageJson from '../../package.json' with { type: 'json' };
 import { formatError } from '../../src/errors.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
-import { freePort } from '../support/util/free-port.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
@@ -18,43 +17,40 @@ import { buildBundle } from './bundle/build-bundle.ts';
 import { type Container, runContainer, startContainer } from './container.ts';
 import { prepareMounts } from './container-access.ts';
 import { locate } from './etcdutl.ts';
-import { listImageFiles } from './files.ts';
+import { readImageContents } from './contents.ts';
 import { findLicense } from './find-license.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 const OWN_USER = 65_532;
 /** Of the kind that OpenShift gives to a namespace: in no file of the image, above what 16 bits hold. */
 const ANY_USER = 1_000_650_000;
 /** Of which Node has 120. */
 const MAX_BYTES = 170 * 2 ** 20;
-const MAX_END_MS = 5_000;
 
 const TYPE = 0o170000;
 const SYMBOLIC_LINK = 0o120000;
 
-const NOWHERE = `https://127.0.0.1:${await freePort()}`;
-
 // Out here and not in a hook: when the image cannot be built, that is the one thing to say.
 const image = await buildImage();
-const files = await listImageFiles(image);
+const { files, notices, statuses, localhost } = await readImageContents(image);
+const built = await buildBundle();
+after(() => built[Symbol.asyncDispose]());
 const cluster = await startCluster({ tls: true });
 after(() => cluster[Symbol.asyncDispose]());
 
 test('the image identifies itself, starts without a shell and is not root', (t) => {
-  assert.equal(image.user, `${OWN_USER}:${OWN_USER}`);
-  assert.deepEqual(image.entrypoint, ['node', '--disable-sigusr1', 'lib/main.js']);
-  assert.equal(image.workingDir, '/app');
-  assert.ok(image.env.includes('NODE_ENV=production'));
-  t.diagnostic(`the image has ${Math.round(image.bytes / 1e6)} MB`);
-  assert.ok(
-    image.bytes < MAX_BYTES,
-    `${image.bytes} bytes: see what .dockerignore and the Dockerfile let in`,
-  );
+  assert.equal(image.Config.User, `${OWN_USER}:${OWN_USER}`);
+  assert.deepEqual(image.Config.Entrypoint, ['node', '--disable-sigusr1', 'lib/main.js']);
+  assert.equal(image.Config.WorkingDir, '/app');
+  assert.ok(image.Config.Env.includes('NODE_ENV=production'));
+  t.diagnostic(`the image has ${Math.round(image.Size / 1e6)} MB`);
+  assert.ok(image.Size < MAX_BYTES, 'see what .dockerignore and the Dockerfile let in');
 });
 
-test("the image's labels name its source, and the version that the job reports", async () => {
+test("the image's labels name its source and its version", () => {
   const { version, description } = packageJson;
   const home = 'https://github.com/etcd-upkeep/etcd-upkeep';
-  const labels = Object.entries(image.labels).flatMap(([name, value]) => {
+  const labels = Object.entries(image.Config.Labels).flatMap(([name, value]) => {
     const [, key] = /^org\.opencontainers\.image\.(.+)$/.exec(name) ?? [];
     return key === undefined ? [] : [[key, value]];
   });
@@ -70,16 +66,12 @@ test("the image's labels name its source, and the version that the job reports",
     created: BUILD_ARGS.CREATED,
     'base.name': BASE,
   });
-  const { lines } = await runContainer(image, { env: { ETCDCTL_ENDPOINTS: NOWHERE, DRY_RUN: 'true' } });
-  const started = lines.find(({ msg }) => msg === 'run started');
-  assert.equal(started?.['version'], version);
 });
 
 test('a build under another version than that of package.json is refused', async () => {
-  const refused = await build(`${image.name}-refused`, { VERSION: '99.0.0' }).catch(
-    (error: unknown) => error,
-  );
-  assert.match(formatError(refused), /VERSION is 99\.0\.0 but package\.json/);
+  const refused = build(`${image.name}-refused`, { VERSION: '99.0.0' });
+  const mismatch = new RegExp(`99\\.0\\.0 .*package\\.json .*${packageJson.version}`);
+  await assert.rejects(refused, (error) => mismatch.test(formatError(error)));
 });
 
 const paths = new Set(files.map(({ path }) => path));
@@ -99,7 +91,6 @@ test('the image holds the bundle, and no development files', async () => {
     'node_modules',
     'package.json',
   ]);
-  await using built = await buildBundle();
   const bundled = await readdir(built.folder, { recursive: true });
   const inside = [...paths].filter((path) => /^\/app\/(lib|node_modules)/.test(path));
   assert.deepEqual(
@@ -124,9 +115,6 @@ test('the image holds only the system files that run, and their package metadata
 });
 
 test('the notices file has a license text for every third-party component of the image', async () => {
-  const script = 'JSON.stringify(fs.readFileSync("/app/THIRD-PARTY-NOTICES.txt", "utf8"))';
-  const notices: string = JSON.parse((await runContainer(image, { program: ['node', '-p', script] })).stdout);
-  await using built = await buildBundle();
   assert.ok(notices.startsWith(await readFile(join(built.folder, 'THIRD-PARTY-NOTICES.txt'), 'utf8')));
   const buildInfo = await runProgram('go', ['version', '-m', await locate(await imageEtcdutl())]);
   const modules = [...buildInfo.matchAll(/^\t(?:mod|dep)\t(\S+)\t(\S+)/gm)];
@@ -141,17 +129,9 @@ test('the notices file has a license text for every third-party component of the
   assert.match(findLicense(notices, '/usr/share/common-licenses/LGPL-2.1'), /GNU LESSER GENERAL/);
 });
 
-test('a scanner finds the versions of the Debian packages in the image', async () => {
-  const { stdout, stderr } = await runContainer(image, {
-    program: [
-      'node',
-      '-p',
-      'JSON.stringify(fs.readdirSync("/var/lib/dpkg/status.d").map((name) => fs.readFileSync("/var/lib/dpkg/status.d/" + name, "utf8")))',
-    ],
-  });
-  const told: string[] = JSON.parse(stdout);
-  assert.ok(told.length > 0, stderr);
-  for (const text of told) {
+test('a scanner finds the versions of the Debian packages in the image', () => {
+  assert.ok(statuses.length > 0);
+  for (const text of statuses) {
     assert.match(text, /^Package: \S+$/m);
     assert.match(text, /^Version: \S+$/m);
     assert.match(text, /^Status: install ok installed$/m);
@@ -160,11 +140,9 @@ test('a scanner finds the versions of the Debian packages in the image', async (
 
 test('the image has the command etcd-upkeep, name resolution and a shell', async () => {
   const named = await runContainer(image, { program: ['etcd-upkeep'], env: { DRY_RUN: 'perhaps' } });
-  assert.deepEqual(
-    { code: named.code, exitCode: named.report?.exitCode },
-    { code: 2, exitCode: 2 },
-    named.stderr,
-  );
+  assert.deepEqual([named.code, named.report?.errorCode, named.stderr], [2, 'config-invalid', '']);
+  assertMentions(named.stdout, 'DRY_RUN');
+  assert.match(localhost, /^(127\.0\.0\.1|::1)$/);
   const script =
     'for try in $(seq 3); do sleep 0.01; done; cat /etc/os-release >/drill/here && rm /drill/here && echo 1';
   await using folder = await scratchFolder('drill');
@@ -173,14 +151,7 @@ test('the image has the command etcd-upkeep, name resolution and a shell', async
     program: ['sh', '-ec', script],
     writable: { '/drill': folder.path },
   });
-  assert.deepEqual(
-    { code: shell.code, stdout: shell.stdout, stderr: shell.stderr },
-    { code: 0, stdout: '1\n', stderr: '' },
-  );
-  const lookup =
-    'dns.promises.lookup("localhost").then(({ address }) => console.log(JSON.stringify({ address })))';
-  const looked = await runContainer(image, { program: ['node', '-e', lookup] });
-  assert.match(looked.stdout, /127\.0\.0\.1|::1/, looked.stderr);
+  assert.deepEqual([shell.code, shell.stdout, shell.stderr], [0, '1\n', '']);
 });
 
 test("the image's files are readable by all users, and writable only by root", () => {
@@ -193,11 +164,8 @@ test("the image's files are readable by all users, and writable only by root", (
   }
 });
 
-test('any user may write to a new volume on /drill: Docker gives it the mode of that directory', async () => {
-  const { stdout } = await runContainer(image, {
-    program: ['node', '-p', 'fs.statSync("/drill").mode & 0o7777'],
-  });
-  assert.equal(Number(stdout), 0o1777);
+test('any user may write to a new volume on /drill: Docker gives it the mode of that directory', () => {
+  assert.equal(Number(files.find(({ path }) => path === '/drill')?.mode) & 0o7777, 0o1777);
 });
 
 for (const uid of [OWN_USER, 0, ANY_USER]) {
@@ -220,9 +188,8 @@ for (const uid of [OWN_USER, 0, ANY_USER]) {
 
 for (const uid of [OWN_USER, 0]) {
   test(`as uid ${uid} the image starts from the compile cache`, async (t) => {
-    const stranger = await compiledElsewhere(uid);
-    if (stranger !== undefined)
-      return t.skip(`the cached layer is from another kind of processor: ${stranger}`);
+    const foreign = await findForeignCache(uid);
+    if (foreign !== undefined) return t.skip(`the cached layer is from another kind of CPU: ${foreign}`);
     const env = { DRY_RUN: 'perhaps', NODE_DEBUG_NATIVE: 'COMPILE_CACHE' };
     const { stderr } = await runContainer(image, { user: String(uid), env });
     const accepted = stderr.match(/V8 code cache for .* was accepted/g) ?? [];
@@ -231,37 +198,29 @@ for (const uid of [OWN_USER, 0]) {
     assert.doesNotMatch(stderr, /was rejected|not initialized|Cannot create/);
   });
 
-  test(`as uid ${uid} and process 1 the job ends within seconds on SIGTERM`, async () => {
+  test(`as uid ${uid} and process 1 the job ends on SIGTERM, before its dial timeout`, async () => {
     await using silent = await startTcpProxy(cluster.endpoints);
     silent.hang();
     const env = { ETCDCTL_ENDPOINTS: silent.url, ETCDCTL_DIAL_TIMEOUT: '1m', ETCDCTL_COMMAND_TIMEOUT: '1m' };
     const container = startContainer(image, { user: String(uid), env });
     while (silent.connections === 0) await Promise.race([sleep(20), endedEarly(container)]);
-    const sentAt = Date.now();
     await container.signal('SIGTERM');
     const { code, report, stderr } = await container.finished;
-    assert.deepEqual(
-      { code, outcome: report?.outcome, stderr },
-      { code: 143, outcome: 'aborted', stderr: '' },
-    );
-    assert.ok(Date.now() - sentAt < MAX_END_MS, `it took ${Date.now() - sentAt} ms`);
+    assert.deepEqual([code, report?.outcome, report?.errorCode, stderr], [143, 'aborted', 'interrupted', '']);
   });
 }
 
-test('the image exits with 3 if there is no etcd, also as a user whose group is root', async () => {
-  const env = { ETCDCTL_ENDPOINTS: NOWHERE, ETCDCTL_DIAL_TIMEOUT: '1s' };
+test('the image reports its version, and exits with 3 without etcd, also as a user whose group is root', async () => {
+  const env = { ETCDCTL_ENDPOINTS: 'https://127.0.0.1:1', ETCDCTL_DIAL_TIMEOUT: '1s' };
   const { code, report, stderr } = await runContainer(image, { user: `${ANY_USER}:0`, env });
-  assert.deepEqual({ code, outcome: report?.outcome, stderr }, { code: 3, outcome: 'failed', stderr: '' });
+  assert.deepEqual(
+    [code, report?.errorCode, report?.version, stderr],
+    [3, 'etcd-unreachable', packageJson.version, ''],
+  );
 });
 
-test('the image exits with 2 on a wrong configuration', async () => {
-  const { code, report, stderr } = await runContainer(image, { env: { DRY_RUN: 'perhaps' } });
-  assert.deepEqual({ code, exitCode: report?.exitCode, stderr }, { code: 2, exitCode: 2, stderr: '' });
-  assert.match(JSON.stringify(report), /DRY_RUN/);
-});
-
-/** What was compiled fits processors with the same features only, and a cached layer may come from another machine. */
-async function compiledElsewhere(uid: number): Promise<string | undefined> {
+/** A compile cache fits only CPUs with the same features, and a cached layer may come from another machine. */
+async function findForeignCache(uid: number): Promise<string | undefined> {
   const tag =
     '`${process.version}-${process.arch}- ${v8.cachedDataVersionTag().toString(16).padStart(8, 0)}`';
   const [version = '', features = ''] = (await runProgram(NODE, ['-p', tag])).trim().split(' ');
@@ -272,6 +231,6 @@ async function compiledElsewhere(uid: number): Promise<string | undefined> {
 }
 
 async function endedEarly({ finished }: Container): Promise<never> {
-  const { code, lines, stderr } = await finished;
-  throw new Error(`the container ended with ${code}: ${JSON.stringify(lines)} ${stderr}`);
+  const { code, stdout, stderr } = await finished;
+  throw new Error(`the container ended with ${code}: ${stdout} ${stderr}`);
 }

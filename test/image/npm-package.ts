@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
 import { cp, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { startCluster } from '../support/etcd/cluster.ts';
+import { runJob } from '../support/process/run-job.ts';
+import { assertRunEnded } from '../support/run/assertions.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { findLicense } from './find-license.ts';
@@ -62,4 +66,19 @@ export async function assertOnlyBundle(installed: string): Promise<void> {
   assert.match(findLicense(notices, 'npm: pino '), /MIT/);
   const kib = Number.parseInt(await runProgram('du', ['-sk', installed]), 10);
   assert.ok(kib < MAX_KIB, `${kib} KiB`);
+}
+
+/** Asserts that an installed package takes and lists a backup, and writes nothing into its own directory. */
+export async function assertBacksUp(installed: string, command: string): Promise<void> {
+  await using cluster = await startCluster({ tls: true });
+  await using store = await scratchFolder('store');
+  const env = { ...cluster.env, BACKUP_STORE: `file://${store.path}`, CLUSTER_NAME: 'prod' };
+  const files = await readdir(installed, { recursive: true });
+  const run = await runJob(env, { script: command });
+  assertRunEnded(run, 0, 'nothing-needed');
+  assert.equal(run.stderr, '');
+  const list = await runJob(env, { script: command, args: ['list', '-o', 'json'] });
+  assert.equal(list.code, 0, list.stderr);
+  assert.match(list.stdout, /\.db\.zst"/);
+  assert.deepEqual(await readdir(installed, { recursive: true }), files);
 }

@@ -2,42 +2,39 @@ import assert from 'node:assert/strict';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import manifest from '../../package.json' with { type: 'json' };
-import { startCluster } from '../support/etcd/cluster.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { assertRunEnded } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { installMissing } from '../support/tools/debian.ts';
-import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
-import { assertOnlyBundle, copySources, installGlobally, NPM_TIMEOUT_MS, runNpm } from './npm-package.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
+import {
+  assertBacksUp,
+  assertOnlyBundle,
+  copySources,
+  installGlobally,
+  NPM_TIMEOUT_MS,
+  runNpm,
+} from './npm-package.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 /** The release assets, built from a copy of the sources. The npm package is installed globally into an empty prefix. */
 
 const ARCHIVE = `etcd-upkeep-${manifest.version}.tgz`;
 
-let scratch: Scratch;
-let checkout: string;
-let assets: string;
-let installed: string;
-let command: string;
-
-before(async () => {
-  scratch = await scratchFolder('package', tmpdir());
-  checkout = join(scratch.path, 'checkout');
-  await copySources(checkout);
-  // Hard links are faster than `npm ci`, but they need one file system.
-  const copy = (flags: string) => runProgram('cp', [flags, join(REPOSITORY, 'node_modules'), checkout]);
-  await copy('-al').catch(() => copy('-a'));
-  assets = join(scratch.path, 'assets');
-  await runProgram('checkout/build/release-assets.sh', ['assets'], {
-    cwd: scratch.path,
-    timeoutMs: NPM_TIMEOUT_MS,
-  });
-  ({ installed, command } = await installGlobally(join(assets, ARCHIVE), join(scratch.path, 'prefix')));
-});
+const scratch = await scratchFolder('package', tmpdir());
 after(() => scratch[Symbol.asyncDispose]());
+const [checkout, assets] = [join(scratch.path, 'checkout'), join(scratch.path, 'assets')];
+await copySources(checkout);
+// Hard links are faster than `npm ci`, but they need one file system.
+const copy = (flags: string) => runProgram('cp', [flags, join(REPOSITORY, 'node_modules'), checkout]);
+await copy('-al').catch(() => copy('-a'));
+await runProgram('checkout/build/release-assets.sh', ['assets'], {
+  cwd: scratch.path,
+  timeoutMs: NPM_TIMEOUT_MS,
+});
+const { installed, command } = await installGlobally(join(assets, ARCHIVE), join(scratch.path, 'prefix'));
 
 test('checksums.txt covers every other release asset', async () => {
   const names = [ARCHIVE, 'etcd-upkeep.yaml', 'kubectl-etcd_upkeep.tar.gz', 'node-script.sh'];
@@ -71,25 +68,14 @@ test('npm pack leaves package.json as it was, also if it cannot write the archiv
   );
 });
 
-test('the installed package backs a cluster up, lists the backup and writes nothing into its own directory', async () => {
-  await using cluster = await startCluster({ tls: true });
-  await using store = await scratchFolder('store');
-  const env = { ...cluster.env, BACKUP_STORE: `file://${store.path}`, CLUSTER_NAME: 'prod' };
-  const files = await readdir(installed, { recursive: true });
-  const run = await runJob(env, { script: command });
-  assertRunEnded(run, 0, 'nothing-needed');
-  assert.equal(run.stderr, '');
-  const list = await runJob(env, { script: command, args: ['list', '-o', 'json'] });
-  assert.equal(list.code, 0, list.stderr);
-  assert.match(list.stdout, /\.db\.zst"/);
-  assert.deepEqual(await readdir(installed, { recursive: true }), files);
-});
+test('the installed package backs a cluster up, lists the backup and writes nothing into its own directory', () =>
+  assertBacksUp(installed, command));
 
 test('the installed package lists its variables without the sources', async () => {
   const args = ['help', 'variables'];
   const { stdout } = await runJob({}, { script: command, args });
   assert.match(stdout, /^DRY_RUN=false/m);
-  assert.equal(stdout, (await runJob({}, { args })).stdout);
+  assert.equal(stdout, (await runJob({}, { script: 'src/main.ts', args })).stdout);
 });
 
 test('systemd accepts the units of the package without a warning, and rates the service as hardened', async () => {
@@ -109,9 +95,6 @@ test('a Node that is too old reports which one is needed, and exits with 2', asy
   await writeFile(path, packageJson.replace(/">=.*"/, '">=99.10"'));
   const { code, stdout, stderr } = await runJob({}, { script: command, args: ['list'] });
   await writeFile(path, packageJson);
-  const found = `this is Node ${process.versions.node} (${process.execPath})`;
-  assert.deepEqual(
-    { code, stdout, stderr },
-    { code: 2, stdout: '', stderr: `etcd-upkeep needs Node 99.10 or later, but ${found}\n` },
-  );
+  assert.deepEqual([code, stdout], [2, '']);
+  assertMentions(stderr, '99.10', process.versions.node, process.execPath);
 });

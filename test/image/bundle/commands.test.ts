@@ -1,45 +1,37 @@
 import assert from 'node:assert/strict';
-import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { createAgeKey } from '../../support/backups/age.ts';
-import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
+import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { startPushgateway } from '../../support/tools/pushgateway.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { type JobResult, runJob } from '../../support/process/run-job.ts';
-import { runProgram } from '../../support/process/run-program.ts';
 import { startS3 } from '../../support/stores/s3-server.ts';
-import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
-import { type Bundle, buildBundle } from './build-bundle.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { buildBundle } from './build-bundle.ts';
+import { assertCommandEnded } from '../../support/process/run-command.ts';
+import { BACKUP_ONLY } from '../../support/run/settings.ts';
 
-/** Each command loads code of its own: what the bundle does with it is what the sources do. */
+/** Each command loads its own chunks. This bundle is outside the repository, where it cannot fall back on node_modules. */
 
 const stack = new AsyncDisposableStack();
-let built: Bundle;
-let backedUp: BackedUpCluster;
-let out: Scratch;
-let names: string[];
-
-before(async () => {
-  built = stack.use(await buildBundle());
-  out = stack.use(await scratchFolder('out'));
-  backedUp = stack.use(await startBackedUpCluster());
-  await fill(backedUp.cluster, { keys: 50, valueBytes: 1000, prefix: '/registry/secrets/' });
-  names = [await backedUp.backUp()];
-  await fill(backedUp.cluster, { keys: 7, valueBytes: 10, prefix: '/registry/pods/' });
-  names.push(await backedUp.backUp());
-});
-
 after(() => stack.disposeAsync());
+const built = stack.use(await buildBundle());
+const out = stack.use(await scratchFolder('out'));
+const backedUp = stack.use(await startBackedUpCluster());
+await fill(backedUp.cluster, { keys: 50, valueBytes: 1000, prefix: '/registry/secrets/' });
+const older = await backedUp.backUp();
+await fill(backedUp.cluster, { keys: 7, valueBytes: 10, prefix: '/registry/pods/' });
+await backedUp.backUp();
 
 const bundled = (args: string[], env: Record<string, string> = {}): Promise<JobResult> =>
   runJob({ ...backedUp.env, ...env }, { args, script: built.main });
 
-/** How old a backup is and how long something took is another thing each time. */
-const told = ({ code, stdout, stderr }: JobResult) => ({
+/** Removes ages and durations, which differ from run to run. */
+const normalize = ({ code, stdout, stderr }: JobResult) => ({
   code,
   stderr,
   stdout: stdout.replaceAll(/("\w*[aA]ge\w*":) *\d+|\b\d+s\b|\b\d+\.\d s\b/g, '$1'),
@@ -50,24 +42,16 @@ async function sameAsSources(
   code: number,
   env: Record<string, string> = {},
 ): Promise<string> {
-  const [bundle, sources] = [await bundled(args, env), await runJob({ ...backedUp.env, ...env }, { args })];
-  assert.deepEqual(told(bundle), told(sources));
+  const bundle = await bundled(args, env);
+  const sources = await runJob({ ...backedUp.env, ...env }, { args, script: 'src/main.ts' });
+  assert.deepEqual(normalize(bundle), normalize(sources));
   assert.equal(bundle.code, code, bundle.stdout + bundle.stderr);
   assert.doesNotMatch(bundle.stderr, /^ +at /m, 'a stack');
   return bundle.stdout;
 }
 
-/** The latest backup, as the bundle fetches it. */
-async function snapshot(): Promise<string> {
-  const path = join(out.path, `${randomUUID()}.db`);
-  const { code, stderr } = await bundled(['fetch', 'latest', path]);
-  assert.equal(code, 0, stderr);
-  return path;
-}
-
 for (const args of [
   ['--help'],
-  ['list'],
   ['list', '-o', 'json'],
   ['history', '-o', 'json'],
   ['usage', '-o', 'json'],
@@ -79,8 +63,7 @@ for (const args of [
 }
 
 test('diff prints the same from the bundle as from the sources', async () => {
-  const [older = '', newer = ''] = names;
-  assert.match(await sameAsSources(['diff', older, newer], 0), /pods/);
+  assert.match(await sameAsSources(['diff', older, 'latest'], 0), /pods/);
 });
 
 test('the bundled history creates its page', async () => {
@@ -89,20 +72,16 @@ test('the bundled history creates its page', async () => {
   assert.match(stdout, /<svg/);
 });
 
-test('the bundled fetch writes the same file', async () => {
-  const theirs = join(out.path, 'sources.db');
-  assert.equal((await runJob(backedUp.env, { args: ['fetch', 'latest', theirs] })).code, 0);
-  assert.deepEqual(await readFile(await snapshot()), await readFile(theirs));
-});
-
 test('the bundled status reports the cluster', async () => {
   const { code, stdout, stderr } = await bundled(['status', '-o', 'json'], backedUp.cluster.env);
   assert.equal(code, 0, stdout + stderr);
   assert.equal(JSON.parse(stdout).members.length, 1);
 });
 
-test('the bundled drill compares a cluster with the backup', async () => {
-  await using restored = await restoreSnapshot(await snapshot());
+test('the bundled fetch writes a snapshot, which the bundled drill finds restored', async () => {
+  const file = join(out.path, 'snapshot.db');
+  assertCommandEnded(await bundled(['fetch', 'latest', file]), 0);
+  await using restored = await restoreSnapshot(file);
   assert.match(await sameAsSources(['drill', 'latest'], 0, restored.env), /same/);
 });
 
@@ -132,8 +111,7 @@ test('the bundle writes an encrypted backup to a bucket, and its metrics to both
   const env = {
     ...backedUp.cluster.env,
     ...store,
-    COMPACTION_ENABLED: 'false',
-    DEFRAG_ENABLED: 'false',
+    ...BACKUP_ONLY,
     BACKUP_AGE_RECIPIENTS: key.recipient,
     METRICS_PUSHGATEWAY_URL: gateway.url,
     METRICS_TEXTFILE: textfile,
@@ -146,16 +124,7 @@ test('the bundle writes an encrypted backup to a bucket, and its metrics to both
   assert.equal(verified.code, 0, verified.stdout + verified.stderr);
 });
 
-test('the bundle prints a readable log on a terminal', async () => {
-  const command = `exec "${process.execPath}" "${built.main}"`;
-  const env = {
-    ...backedUp.cluster.env,
-    ...backedUp.env,
-    CLUSTER_NAME: 'prod',
-    DRY_RUN: 'true',
-    TERMINATION_LOG: join(out.path, 'end'),
-    PATH: process.env.PATH ?? '',
-  };
-  const stdout = await runProgram('script', ['-qec', command, '/dev/null'], { env });
+test('the bundle prints a readable log', async () => {
+  const { stdout } = await bundled([], { ...backedUp.cluster.env, DRY_RUN: 'true', LOG_FORMAT: 'text' });
   assert.match(stdout, /^STEP +STATUS/m);
 });

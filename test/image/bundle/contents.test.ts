@@ -1,27 +1,25 @@
 import assert from 'node:assert/strict';
 import { readdir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { listBundledPackages } from '../../../build/packages.ts';
-import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { findLicense } from '../find-license.ts';
-import { type Bundle, buildBundle } from './build-bundle.ts';
+import { buildBundle } from './build-bundle.ts';
+import { buildAwsEnv } from '../../support/stores/s3-server.ts';
 
 const NATIVE = /^node_modules\/@node-rs\/crc32/;
 const MAX_BYTES = 6 * 2 ** 20;
 
-let built: Bundle;
-
-before(async () => {
-  built = await buildBundle();
-});
+const built = await buildBundle();
 after(() => built[Symbol.asyncDispose]());
+const lock = JSON.parse(await readFile(join(REPOSITORY, 'package-lock.json'), 'utf8'));
 
 const filterLicences = (files: string[]): string[] =>
   files.filter((file) => /^(licen[cs]e|notice)/i.test(file));
@@ -37,10 +35,6 @@ interface PackageJson {
 const readPackageJson = async (folder: string): Promise<PackageJson> =>
   JSON.parse(await readFile(join(folder, 'package.json'), 'utf8'));
 
-/** What the bundle is made of. */
-const inputs = (): string[] =>
-  Object.values(built.metafile.outputs).flatMap((output) => Object.keys(output.inputs));
-
 describe("the bundle's packages", () => {
   test('the bundle has the name, version and licence of each bundled package, and of no other', async () => {
     const packages = listBundledPackages(built.metafile);
@@ -54,7 +48,6 @@ describe("the bundle's packages", () => {
       2,
       'the package, and its part for this machine',
     );
-    const lock = JSON.parse(await readFile(join(REPOSITORY, 'package-lock.json'), 'utf8'));
     for (const path of found) {
       const { name, version, license } = await readPackageJson(join(built.folder, path));
       assert.ok(path.endsWith(`node_modules/${name}`), path);
@@ -63,10 +56,9 @@ describe("the bundle's packages", () => {
     }
   });
 
-  test('no bundled package is marked as dev in the lock file', async () => {
-    const lock = JSON.parse(await readFile(join(REPOSITORY, 'package-lock.json'), 'utf8'));
-    const isDev = (path: string): boolean => lock.packages[path].dev || lock.packages[path].devOptional;
-    assert.deepEqual(listBundledPackages(built.metafile).filter(isDev), []);
+  test('no bundled package is marked as dev in the lock file', () => {
+    for (const path of listBundledPackages(built.metafile))
+      assert.ok(!lock.packages[path].dev && !lock.packages[path].devOptional, path);
   });
 
   test('npm sbom --omit dev lists every bundled package', async () => {
@@ -117,7 +109,8 @@ describe("the bundle's packages", () => {
 });
 
 test('the bundle has no .proto parser, and no development code', () => {
-  const unwanted = inputs().filter((input) =>
+  const inputs = Object.values(built.metafile.outputs).flatMap((output) => Object.keys(output.inputs));
+  const unwanted = inputs.filter((input) =>
     /protobufjs\/(src\/(parse|tokenize)|ext\/descriptor)|proto-loader\/|^(test|\.cache)\/|^node_modules\/(esbuild|typescript|@peculiar|@aws-sdk\/lib-storage)\//.test(
       input,
     ),
@@ -130,58 +123,38 @@ test('the bundle is smaller than 6 MiB', () => {
   assert.ok(bytes < MAX_BYTES, `${bytes} bytes`);
 });
 
-describe('what is loaded', () => {
-  let cluster: Cluster;
-  before(async () => {
-    cluster = await startCluster();
-  });
-  after(() => cluster[Symbol.asyncDispose]());
-
-  /** The packages in the chunks that a run loads. */
-  async function listLoadedPackages(env: Record<string, string>, code: number): Promise<string[]> {
-    await using scratch = await scratchFolder('loaded');
-    const list = join(scratch.path, 'list');
-    const preload = `import { appendFileSync } from 'node:fs';
+/** The packages in the chunks that a run loads. */
+async function listLoadedPackages(env: Record<string, string>, code: number): Promise<string[]> {
+  await using cluster = await startCluster();
+  await using scratch = await scratchFolder('loaded');
+  const list = join(scratch.path, 'list');
+  const preload = `import { appendFileSync } from 'node:fs';
       import { registerHooks } from 'node:module';
       registerHooks({ load(url, context, next) { appendFileSync(${JSON.stringify(list)}, url + '\\n'); return next(url, context); } });`;
-    const result = await runJob(
-      { ...cluster.env, BACKUP_STORE: `file://${scratch.path}`, CLUSTER_NAME: 'prod', ...env },
-      { script: built.main, nodeArgs: [`--import=data:text/javascript,${encodeURIComponent(preload)}`] },
-    );
-    assertRunEnded(result, code, code === 0 ? 'nothing-needed' : 'failed');
-    const loaded = new Set((await readFile(list, 'utf8')).split('\n'));
-    const chunks = Object.entries(built.metafile.outputs).filter(([path]) =>
-      loaded.has(pathToFileURL(join(REPOSITORY, path)).href),
-    );
-    return listBundledPackages({ ...built.metafile, outputs: Object.fromEntries(chunks) });
-  }
+  const result = await runJob(
+    { ...cluster.env, BACKUP_STORE: `file://${scratch.path}`, CLUSTER_NAME: 'prod', ...env },
+    { script: built.main, nodeArgs: [`--import=data:text/javascript,${encodeURIComponent(preload)}`] },
+  );
+  assertRunEnded(result, code, code === 0 ? 'nothing-needed' : 'failed');
+  const loaded = new Set((await readFile(list, 'utf8')).split('\n'));
+  const chunks = Object.entries(built.metafile.outputs).filter(([path]) =>
+    loaded.has(pathToFileURL(join(REPOSITORY, path)).href),
+  );
+  return listBundledPackages({ ...built.metafile, outputs: Object.fromEntries(chunks) });
+}
 
-  const LAZY = /node_modules\/(@aws|@smithy|@noble|age-encryption|prom-client|yaml)\b/;
+const LAZY = /node_modules\/(@aws|@smithy|@noble|age-encryption|prom-client|yaml)\b/;
 
-  test('a run into a directory loads no code for buckets, encryption or metrics', async () => {
-    const packages = await listLoadedPackages({}, 0);
-    assert.ok(
-      packages.includes('node_modules/etcd3') && packages.includes('node_modules/pino'),
-      packages.join(),
-    );
-    assert.deepEqual(
-      packages.filter((name) => LAZY.test(name)),
-      [],
-    );
-  });
+test('a run into a directory loads no code for buckets, encryption or metrics', async () => {
+  const packages = await listLoadedPackages({}, 0);
+  assert.partialDeepStrictEqual(new Set(packages), new Set(['node_modules/etcd3', 'node_modules/pino']));
+  assert.doesNotMatch(packages.join(), LAZY);
+});
 
-  test('a run with S3 and metrics loads their packages', async () => {
-    await using out = await scratchFolder('metrics');
-    const env = {
-      METRICS_TEXTFILE: join(out.path, 'etcd.prom'),
-      AWS_ENDPOINT_URL_S3: 'http://127.0.0.1:1',
-      BACKUP_STORE: 's3://none',
-    };
-    const packages = await listLoadedPackages(
-      { ...env, AWS_REGION: 'none', AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b' },
-      4,
-    );
-    for (const name of ['@aws-sdk/client-s3', 'prom-client'])
-      assert.ok(packages.includes(`node_modules/${name}`), name);
-  });
+test('a run with S3 and metrics loads their packages', async () => {
+  await using out = await scratchFolder('metrics');
+  const env = { ...buildAwsEnv('http://127.0.0.1:1'), BACKUP_STORE: 's3://none' };
+  const packages = await listLoadedPackages({ ...env, METRICS_TEXTFILE: join(out.path, 'etcd.prom') }, 4);
+  for (const name of ['@aws-sdk/client-s3', 'prom-client'])
+    assert.ok(packages.includes(`node_modules/${name}`), name);
 });

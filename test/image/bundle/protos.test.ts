@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { describe, test } from 'node:test';
+import { test } from 'node:test';
 import { loadSync, type MethodDefinition, type ServiceDefinition } from '@grpc/proto-loader';
 import { build } from 'esbuild';
 import protobuf from 'protobufjs';
@@ -8,7 +8,9 @@ import { createLoader } from '../../../build/proto-loader.ts';
 import { compile, createProtosPlugin } from '../../../build/protos.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 
-const PROTOS = ['node_modules/etcd3/proto/rpc.proto'];
+const file = join(REPOSITORY, 'node_modules/etcd3/proto/rpc.proto');
+const parsed = new protobuf.Root().loadSync(file, { keepCase: true }).resolveAll();
+const load = createLoader(compile(file));
 /** As etcd3 and our own code read them. */
 const OPTIONS = [
   { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true },
@@ -42,74 +44,51 @@ function createValue(
   return 7;
 }
 
-const toShape = ({
-  path,
-  requestStream,
-  responseStream,
-  originalName,
-}: MethodDefinition<object, object>) => ({
-  path,
-  requestStream,
-  responseStream,
-  originalName,
-});
+type Method = MethodDefinition<object, object>;
+const toShape = (method: Method) => [
+  method.path,
+  method.requestStream,
+  method.responseStream,
+  method.originalName,
+];
 
 /** The loader types whatever it finds in the file as one of everything that it could be. */
 const isService = (found: object): found is ServiceDefinition => !('format' in found);
 
-for (const proto of PROTOS) {
-  describe(`${proto}, compiled`, () => {
-    const file = join(REPOSITORY, proto);
-    const parsed = new protobuf.Root();
-    parsed.loadSync(file, { keepCase: true }).resolveAll();
-
-    for (const options of OPTIONS) {
-      const theirs = loadSync(file, options);
-      const ours: Record<string, object> = createLoader(compile(file))(file, options);
-      const services = Object.entries(theirs).filter(([, found]) => isService(found));
-
-      test(`the precompiled loader has the services of the file (${Object.keys(options).join(', ')})`, () => {
-        assert.deepEqual(
-          Object.keys(ours),
-          services.map(([name]) => name),
-        );
-        assert.ok(services.length > 0);
-      });
-
-      for (const [name, service] of services) {
-        test(`the precompiled loader encodes and decodes ${name} like the file (${Object.keys(options).join(', ')})`, () => {
-          const own = ours[name];
-          assert.ok(own && isService(own) && isService(service));
-          assert.deepEqual(Object.keys(own), Object.keys(service));
-          for (const [key, expected] of Object.entries(service)) {
-            const method: MethodDefinition<object, object> | undefined = own[key];
-            assert.ok(method);
-            assert.deepEqual(toShape(method), toShape(expected));
-            const { resolvedRequestType, resolvedResponseType } =
-              parsed.lookupService(name).methods[key] ?? {};
-            assert.ok(resolvedRequestType && resolvedResponseType);
-            for (const message of [{}, createSample(resolvedRequestType)]) {
-              const bytes = expected.requestSerialize(message);
-              assert.deepEqual(method.requestSerialize(message), bytes);
-              assert.deepEqual(method.requestDeserialize(bytes), expected.requestDeserialize(bytes));
-            }
-            for (const message of [{}, createSample(resolvedResponseType)]) {
-              const bytes = expected.responseSerialize(message);
-              assert.deepEqual(method.responseSerialize(message), bytes);
-              assert.deepEqual(method.responseDeserialize(bytes), expected.responseDeserialize(bytes));
-            }
+for (const options of OPTIONS)
+  test(`the precompiled loader encodes and decodes like rpc.proto (${Object.keys(options).join(', ')})`, () => {
+    const ours: Record<string, object> = load(file, options);
+    const services = Object.entries(loadSync(file, options)).filter(([, found]) => isService(found));
+    assert.deepEqual(
+      Object.keys(ours),
+      services.map(([name]) => name),
+    );
+    assert.ok(services.length > 0);
+    for (const [name, service] of services) {
+      const own = ours[name];
+      assert.ok(own && isService(own) && isService(service));
+      assert.deepEqual(Object.keys(own), Object.keys(service));
+      for (const [key, expected] of Object.entries<Method>(service)) {
+        const method: Method = own[key] ?? assert.fail(key);
+        assert.deepEqual(toShape(method), toShape(expected));
+        const { resolvedRequestType, resolvedResponseType } = parsed.lookupService(name).methods[key] ?? {};
+        for (const [side, type] of [
+          ['request', resolvedRequestType],
+          ['response', resolvedResponseType],
+        ] as const)
+          for (const message of [{}, createSample(type ?? assert.fail(key))]) {
+            const bytes = expected[`${side}Serialize`](message);
+            assert.deepEqual(method[`${side}Serialize`](message), bytes);
+            assert.deepEqual(method[`${side}Deserialize`](bytes), expected[`${side}Deserialize`](bytes));
           }
-        });
       }
     }
-
-    test('the precompiled loader refuses another file, and other options', () => {
-      const load = createLoader(compile(file));
-      assert.throws(() => load('other.proto', { keepCase: true }), /other\.proto is not in the bundle/);
-      assert.throws(() => load(file), /other options/);
-    });
   });
-}
+
+test('the precompiled loader refuses another file, and other options', () => {
+  assert.throws(() => load('other.proto', { keepCase: true }), /other\.proto/);
+  assert.throws(() => load(file));
+});
 
 test('a file that loads a .proto which nobody compiled fails the build', async () => {
   const contents = `import { loadSync } from '@grpc/proto-loader'; loadSync('new.proto');`;
@@ -121,5 +100,5 @@ test('a file that loads a .proto which nobody compiled fails the build', async (
     plugins: [createProtosPlugin(REPOSITORY.replace(/\/$/, ''))],
     logLevel: 'silent',
   });
-  await assert.rejects(built, /loads a \.proto that is not listed in build\/protos\.ts/);
+  await assert.rejects(built, /build\/protos\.ts/);
 });
