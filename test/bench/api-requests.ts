@@ -8,7 +8,7 @@ import { fill, fillRevisions } from '../support/etcd/fill.ts';
 import { startApiServer } from '../support/kubernetes/apiserver.ts';
 import { type Bench, printProgress } from './context.ts';
 import { type Api, connectApi } from './corpus/api.ts';
-import { QUOTA_BYTES } from './database.ts';
+import { buildClusterOptions } from './database.ts';
 import { measureRun } from './job.ts';
 import { runTimedCommand } from './measure.ts';
 import { formatSeconds, type Row } from './rows.ts';
@@ -69,15 +69,8 @@ async function measure(
   env: Record<string, string>,
 ): Promise<Tally> {
   await using stack = new AsyncDisposableStack();
-  const options = {
-    size: 3,
-    tls: true,
-    quotaBytes: QUOTA_BYTES,
-    dataDir: bench.folder,
-    unsafeNoFsync: false,
-  };
   const extraArgs = [...ETCD_DEFAULTS, ...(bench.mlock ? ['--memory-mlock'] : [])];
-  const etcd = stack.use(await startCluster({ ...options, extraArgs }));
+  const etcd = stack.use(await startCluster({ ...buildClusterOptions(bench.folder, 3), extraArgs }));
   // Outside of /registry/, because the API servers could not decode these values.
   const objects = parseSize(size) / OBJECT_BYTES;
   const values = { valueBytes: OBJECT_BYTES, compressible: true };

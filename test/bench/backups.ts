@@ -1,30 +1,43 @@
-import { type Bench, printProgress } from './context.ts';
+import { type Bench, printProgress, type DataKind } from './context.ts';
 import { listCpuSeconds, listSeconds } from './costs.ts';
 import type { Trial } from './goals.ts';
-import type { BackupRun } from './job.ts';
-import { runTimedCommand, type Timing } from './measure.ts';
+import { backUp, type Format } from './job.ts';
+import { runTimedCommand, type Timing, sumTimings } from './measure.ts';
 import { measurePairs } from './pairs.ts';
+import type { Cluster } from '../support/etcd/cluster.ts';
+import { startS3 } from '../support/stores/s3-server.ts';
+import { startDatabase } from './database.ts';
+import { type Artifact, compress, compressAndEncrypt, saveSnapshot, sync, upload, ZSTD } from './peers.ts';
+import { type BenchStore, createBucketStore, createFileStore } from './stores.ts';
 
-export interface BackupCase {
+interface BackupCase {
   /** The label of the store and the format. */
   what: string;
   /** The label of the baseline tools. */
   against: string;
-  /** A run that only takes a backup. */
-  ours: () => Promise<BackupRun>;
-  theirs: () => Promise<Timing>;
+  hasGoals?: true;
+  store: BenchStore;
+  format: Format;
+  /** What the baseline does after `etcdctl snapshot save`. */
+  theirs: (saved: Artifact) => Promise<Timing[]>;
 }
 
 /**
  * Measures the complete process, which also verifies the backup, and then only the stream, which is what the baseline
  * does.
  */
-export async function runBackupTrials(
+async function runBackupTrials(
   bench: Bench,
-  { what, against, ours, theirs }: BackupCase,
-): Promise<[time: Trial, processor: Trial, ...Trial[]]> {
+  cluster: Cluster,
+  { what, against, hasGoals, store, format, theirs }: BackupCase,
+): Promise<Trial[]> {
+  const ours = async () => {
+    await store.clear();
+    return backUp(bench, cluster, store, format);
+  };
   const pairs = await measurePairs(bench.runs, ours, async () => {
-    const spent = await theirs();
+    const saved = await saveSnapshot(bench, cluster);
+    const spent = sumTimings([saved.spent, ...(await theirs(saved))]);
     await runTimedCommand('sync', []); // otherwise the disk still writes the baseline's files while the job is measured
     printProgress(`baseline, ${what}: ${spent.seconds.toFixed(2)} s, ${spent.cpuSeconds.toFixed(2)} s CPU`);
     return spent;
@@ -32,25 +45,77 @@ export async function runBackupTrials(
   const total = pairs.ours.map((run) => run.total);
   const seconds = listSeconds(pairs.theirs);
   const bytes = pairs.ours[0]?.rawBytes ?? Number.NaN;
+  const toTrial = (label: string, job: number[], baseline: number[], goal?: Trial['goal']): Trial => ({
+    what: `backup ${what}${label}`,
+    ours: job,
+    theirs: baseline,
+    bytes,
+    ...(hasGoals && goal && { goal }),
+  });
+  const readBack = pairs.ours.map(({ readBackSeconds }) => readBackSeconds);
   return [
-    { what: `backup ${what}, against ${against}`, ours: listSeconds(total), theirs: seconds, bytes },
-    {
-      what: `backup ${what}: CPU time`,
-      ours: listCpuSeconds(total),
-      theirs: listCpuSeconds(pairs.theirs),
-      bytes,
-    },
-    {
-      what: `backup ${what}: time until it is durable`,
-      ours: listSeconds(pairs.ours),
-      theirs: seconds,
-      bytes,
-    },
-    {
-      what: `backup ${what}: time to read it back`,
-      ours: pairs.ours.map(({ readBackSeconds }) => readBackSeconds),
-      theirs: [],
-      bytes,
-    },
+    toTrial(`, against ${against}`, listSeconds(total), seconds, 'backup'),
+    toTrial(': CPU time', listCpuSeconds(total), listCpuSeconds(pairs.theirs), 'backupCpu'),
+    toTrial(': time until it is durable', listSeconds(pairs.ours), seconds),
+    toTrial(': time to read it back', readBack, []),
   ];
+}
+
+const SAVE = '`etcdctl snapshot save`';
+
+async function runCases(bench: Bench, data: DataKind, cases: readonly BackupCase[]): Promise<Trial[]> {
+  await using cluster = await startDatabase(bench, data);
+  await saveSnapshot(bench, cluster); // warm-up: the first side would wait for pages that etcd has not mapped yet
+  const trials: Trial[] = [];
+  for (const one of cases) trials.push(...(await runBackupTrials(bench, cluster, one)));
+  return trials;
+}
+
+async function compressAndSync(saved: Artifact): Promise<Timing[]> {
+  const { file, spent } = await compress(saved.file);
+  return [spent, await sync(file)];
+}
+
+/** Compares default backups to a disk with etcdctl and zstd. */
+export function benchBackup(bench: Bench, data: DataKind): Promise<Trial[]> {
+  const labels = { what: 'to disk', against: `${SAVE}, ${ZSTD}, \`sync\`` };
+  return runCases(bench, data, [
+    { ...labels, hasGoals: true, store: createFileStore(bench), format: 'zstd', theirs: compressAndSync },
+  ]);
+}
+
+/** Compares uncompressed backups to a disk with etcdctl. */
+export function benchPlain(bench: Bench, data: DataKind): Promise<Trial[]> {
+  const labels = { what: 'to disk, not compressed', against: SAVE };
+  return runCases(bench, data, [
+    { ...labels, store: createFileStore(bench), format: 'none', theirs: async () => [] },
+  ]);
+}
+
+/**
+ * Compares the job's single-pass backup to a bucket with the baseline's separate steps, which use the disk. For both, the
+ * server stores it in the tests' scratch space, in memory if there is enough. It shares the CPUs with etcd and the uploader.
+ */
+export async function benchS3(bench: Bench, data: DataKind): Promise<Trial[]> {
+  await using server = await startS3();
+  const toCase = (
+    format: Format,
+    label: string,
+    encode: (file: string) => Promise<Artifact>,
+  ): BackupCase => ({
+    what: `to S3, ${format}`,
+    against: `${SAVE},${label} upload`,
+    store: createBucketStore(server),
+    format,
+    theirs: async (saved) => {
+      const { file, spent } = await encode(saved.file);
+      await server.clear();
+      return [spent, await upload(server, file)];
+    },
+  });
+  return await runCases(bench, data, [
+    toCase('zstd', ` ${ZSTD},`, compress),
+    toCase('zstd and age', ` ${ZSTD} piped into \`age\`,`, (file) => compressAndEncrypt(file, bench)),
+    toCase('none', '', async (file) => ({ file, spent: sumTimings([]) })),
+  ]);
 }

@@ -7,16 +7,12 @@ const TIMEOUT_MS = 60_000;
 const KEYS = 100;
 const VALUE = 'x'.repeat(100);
 
-export interface Clients {
-  /** Stops the clients, and returns the duration of each write in seconds. */
-  stop(): Promise<number[]>;
-}
-
 /**
- * Starts three clients, each connected to another member. Like a controller, each writes, waits for the response, and
+ * Returns the work's result, and the seconds of each client write during it. There are three clients,
+ * each connected to another member. Like a controller, each writes, waits for the response, and
  * writes again after 5 ms. So a member that does not respond delays one write, however long that takes.
  */
-async function startClients({ members, access }: Cluster): Promise<Clients> {
+export async function timeWritesDuring<T>({ members, access }: Cluster, work: () => Promise<T>) {
   const connections = await Promise.all(members.map((member) => openConnection(member, access)));
   const writes: number[] = [];
   const stopping = new AbortController();
@@ -29,14 +25,10 @@ async function startClients({ members, access }: Cluster): Promise<Clients> {
   }
 
   const writing = connections.map(write);
-  return {
-    stop: async () => {
-      stopping.abort();
-      await Promise.all(writing);
-      for (const connection of connections) connection[Symbol.dispose]();
-      return writes;
-    },
-  };
+  const result = await work().finally(() => stopping.abort());
+  await Promise.all(writing);
+  for (const connection of connections) connection[Symbol.dispose]();
+  return { result, writes };
 }
 
 /** Retries a failed write, as an API server's client does, because a leader change drops some writes. */
@@ -57,12 +49,5 @@ async function put(connection: Connection, key: number): Promise<number> {
 export const getNthSlowest = (seconds: readonly number[], n: number): number =>
   seconds.toSorted((a, b) => b - a)[n - 1] ?? Number.NaN;
 
-/** Returns the work's result, and the duration of each client write during it. */
-export async function timeWritesDuring<T>(
-  cluster: Cluster,
-  work: () => Promise<T>,
-): Promise<{ result: T; writes: number[] }> {
-  const clients = await startClients(cluster);
-  const result = await work();
-  return { result, writes: await clients.stop() };
-}
+export const computeP99 = (seconds: readonly number[]): number =>
+  getNthSlowest(seconds, Math.ceil(seconds.length / 100));

@@ -10,19 +10,21 @@ const LIVE_OBJECTS = 2_000;
 /** More than any benchmark fills. */
 export const QUOTA_BYTES = 16 * 2 ** 30;
 
+export const buildClusterOptions = (dataDir: string, size: number) => ({
+  size,
+  dataDir,
+  tls: true,
+  quotaBytes: QUOTA_BYTES,
+  unsafeNoFsync: false,
+});
+
 /** Starts TLS members whose databases have about that size, most of it history. An object corpus has a fixed size. */
 export async function startDatabase(
   { folder, size: usualSize }: Bench,
   data: DataKind,
   { size = usualSize, members = 1 } = {},
 ): Promise<Cluster> {
-  const options = {
-    size: members,
-    tls: true,
-    quotaBytes: QUOTA_BYTES,
-    dataDir: folder,
-    unsafeNoFsync: false,
-  };
+  const options = buildClusterOptions(folder, members);
   const cluster = isScalable(data)
     ? await filled(await startCluster(options), data, size)
     : await startCluster({ ...options, snapshot: await getCorpusFile(data, printProgress) });

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { request } from 'node:http';
 import { join } from 'node:path';
 import type { FleetReport } from '../../src/fleet/report.ts';
 import { mapConcurrently } from '../../src/util/async.ts';
@@ -73,11 +72,7 @@ async function putClusters(url: string, count: number): Promise<void> {
   });
 }
 
-const put = (url: string, content: string): Promise<void> =>
-  new Promise((resolve, reject) => {
-    const sending = request(url, { method: 'PUT' }, (response) => {
-      if (response.resume().statusCode === 200) resolve();
-      else reject(new Error(`MinIO responded to PUT ${url} with ${response.statusCode}`));
-    });
-    sending.on('error', reject).end(content);
-  });
+async function put(url: string, body: string): Promise<void> {
+  const response = await fetch(url, { method: 'PUT', body });
+  assert.equal(response.status, 200, await response.text());
+}

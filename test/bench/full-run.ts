@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../support/etcd/cluster.ts';
-import { getNthSlowest, timeWritesDuring } from './clients.ts';
+import { computeP99, getNthSlowest, timeWritesDuring } from './clients.ts';
 import { type Bench, type DataKind, printProgress } from './context.ts';
 import { listCpuSeconds, listSeconds } from './costs.ts';
 import { startDatabase } from './database.ts';
@@ -63,7 +63,7 @@ export async function benchFullRun(bench: Bench, data: DataKind): Promise<Trial[
 
 function idleTrials(idle: number[]): Trial[] {
   const found = {
-    'slowest 1 %': getNthSlowest(idle, Math.ceil(idle.length / 100)),
+    'slowest 1 %': computeP99(idle),
     median: median(idle),
     longest: getNthSlowest(idle, 1),
   };
@@ -84,7 +84,7 @@ async function measureOnThreeMembers(
   const idle = await timeWritesDuring(cluster, () => sleep(IDLE_MS));
   const run = await timeWritesDuring(cluster, () => work(cluster));
   const { seconds, cpuSeconds } = run.result;
-  const slowest = getNthSlowest(run.writes, Math.ceil(run.writes.length / 100));
+  const slowest = computeP99(run.writes);
   printProgress(
     `${data} on three members, ${who}: ${seconds.toFixed(2)} s, ${run.writes.length} writes, 1 % of them above ${slowest.toFixed(3)} s`,
   );

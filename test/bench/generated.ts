@@ -34,8 +34,6 @@ export async function benchGenerated(bench: Bench): Promise<Row[]> {
       const peaks = DEPTHS.map((one) => formatMebibytes(getMedian(one, ({ peakRssBytes }) => peakRssBytes)));
       rows.push(
         buildFigureRow(`${depth} of a generated ${size}: CPU time of reading`, formatSeconds(seconds)),
-      );
-      rows.push(
         buildFigureRow(
           `${depth} of a generated ${size}: peak memory, and of a process that only makes the file`,
           `${peaks[DEPTHS.indexOf(depth)]} and ${peaks[0]}`,
@@ -51,15 +49,8 @@ const getCpuSeconds = ({ cpuSeconds }: Cost): number | undefined => cpuSeconds;
 async function read(size: string, depth: Depth): Promise<Cost> {
   const bytes = parseSize(size);
   const keys = Math.round((bytes / 2 ** 30) * KEYS);
-  const result = await runJob(
-    {},
-    {
-      script: 'test/bench/read-generated.ts',
-      args: [String(bytes), String(keys), depth],
-      nodeArgs: NODE_ARGS,
-      timeoutMs: TIMEOUT_MS,
-    },
-  );
+  const [script, args] = ['test/bench/read-generated.ts', [String(bytes), String(keys), depth]];
+  const result = await runJob({}, { script, args, nodeArgs: NODE_ARGS, timeoutMs: TIMEOUT_MS });
   assert.equal(result.code, 0, result.stderr);
   const { seconds, cpuSeconds, peakRssBytes } = result;
   printProgress(

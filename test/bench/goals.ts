@@ -6,7 +6,7 @@ import type { ShaMode } from './sha.ts';
 /** The highest acceptable ratio to the baseline, with and without SHA instructions. */
 const GOALS = {
   backup: { what: 'backup with its verification: time', on: 1, off: 1.1 },
-  backupProcessor: { what: 'the same, CPU time', on: 1.25, off: 1.25 },
+  backupCpu: { what: 'the same, CPU time', on: 1.25, off: 1.25 },
   run: { what: 'full run: time', on: 1.25, off: 1.25 },
   writes: { what: 'slowest 1 % of writes during a full run', on: 0.3, off: 0.3 },
   verify: { what: '`verify`: time', on: 1.2, off: 1.2 },

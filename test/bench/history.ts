@@ -31,7 +31,8 @@ export async function startClusterWithHistory({ folder }: Bench): Promise<Cluste
   const size = createSizeGenerator();
   const before = 2 * KEYS;
   await write(cluster, 0, before, size);
-  await compact(cluster);
+  const { revision } = await cluster.member(0).status();
+  await cluster.etcdctl('compact', '--physical', '--command-timeout=60s', String(revision));
   // The compaction keeps what is live at that point, and everything written afterwards.
   await write(cluster, before, before + REVISIONS - KEYS, size);
   await runTimedCommand('sync', []); // otherwise the disk is still busy while the first backup is measured
@@ -82,14 +83,4 @@ function createSizeGenerator(): () => number {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
     return Math.round(MIN_VALUE_BYTES * (MAX_VALUE_BYTES / MIN_VALUE_BYTES) ** (state / 2 ** 32));
   };
-}
-
-async function compact(cluster: Cluster): Promise<void> {
-  const { revision } = await cluster.member(0).status();
-  const client = await connectEtcd(cluster, await cluster.leader());
-  try {
-    await client.kv.compact({ revision: String(revision), physical: true });
-  } finally {
-    client.close();
-  }
 }

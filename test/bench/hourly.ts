@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { stat } from 'node:fs/promises';
 import { formatBytes } from '../../src/util/format.ts';
-import { getNthSlowest, timeWritesDuring } from './clients.ts';
+import { computeP99, getNthSlowest, timeWritesDuring } from './clients.ts';
 import { type Bench, printProgress } from './context.ts';
 import { getMedianPeak, listCpuSeconds, listSeconds } from './costs.ts';
 import { formatDatabase, startDatabase } from './database.ts';
@@ -12,8 +12,6 @@ import { buildComparisonRow, buildFigureRow, formatMebibytes, formatSeconds, typ
 import { createFileStore } from './stores.ts';
 
 const sum = (values: readonly number[]): number => values.reduce((total, one) => total + one, 0);
-const computeP99 = (writes: readonly number[]): number =>
-  getNthSlowest(writes, Math.ceil(writes.length / 100));
 
 function totalRow(what: string, ours: number[], theirs: number[], format: (value: number) => string): Row {
   return [what, format(sum(ours)), format(sum(theirs)), (sum(ours) / sum(theirs)).toFixed(2), ''];

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
-import { bundle } from '../../build/bundle.ts';
+import { join, resolve } from 'node:path';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
-import { runJob } from '../support/process/run-job.ts';
+import { getJobScript, runJob } from '../support/process/run-job.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { runTimedCommand, type Timing } from './measure.ts';
 import { median } from './pairs.ts';
@@ -20,18 +20,15 @@ const args = ['guard'];
  */
 export async function benchIdleCheck(): Promise<Row[]> {
   await using scratch = await scratchFolder('quiet-look');
-  const app = join(scratch.path, 'app');
-  await bundle(app);
-  const script = join(app, 'lib/main.js');
   await using cluster = await startCluster({ size: 3, tls: true });
   const env = { ...cluster.env, NODE_COMPILE_CACHE: join(scratch.path, 'cache') };
-  const check = () => runTimedCommand(process.execPath, [script, ...args], env);
+  const check = () => runTimedCommand(process.execPath, [resolve(REPOSITORY, getJobScript()), ...args], env);
   await check(); // fills the cache of compiled sources
   const spent: Timing[] = [];
   for (let run = 0; run < CHECKS; run += 1) spent.push(await check());
-  const { peakRssBytes } = await runJob(env, { args, script });
+  const { peakRssBytes } = await runJob(env, { args, isCold: true });
   const cpuSeconds = median(spent.map((timing) => timing.cpuSeconds));
-  const requests = await countRequests(script);
+  const requests = await countRequests();
   return [
     buildFigureRow('an idle guard check, in all', formatSeconds(median(spent.map(({ seconds }) => seconds)))),
     buildFigureRow('an idle guard check, CPU time', formatSeconds(cpuSeconds)),
@@ -48,10 +45,10 @@ export async function benchIdleCheck(): Promise<Row[]> {
   ];
 }
 
-async function countRequests(script: string): Promise<number> {
+async function countRequests(): Promise<number> {
   await using proxied = await startProxiedCluster({ size: 3 });
   for (const proxy of proxied.proxies) proxy.reset();
-  const { code, stdout } = await runJob(proxied.env(), { args, script });
+  const { code, stdout } = await runJob(proxied.env(), { args });
   assert.equal(code, 0, stdout);
   return proxied.proxies.reduce((sum, { calls }) => sum + calls.length, 0);
 }

@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
 import type { Report } from '../../src/run/report.ts';
 import type { Cluster } from '../support/etcd/cluster.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { type JobResult, runJob } from '../support/process/run-job.ts';
-import { plainEnv } from '../support/process/run-program.ts';
 import { getReport } from '../support/run/report.ts';
-import { type Bench, printProgress } from './context.ts';
+import { type Bench, printProgress, type DataKind } from './context.ts';
 import { formatMebibytes } from './rows.ts';
 import { getShaEnv } from './sha.ts';
-import type { BenchStore } from './stores.ts';
+import { type BenchStore, createFileStore } from './stores.ts';
+import { BACKUP_ONLY } from '../support/run/settings.ts';
+import { startDatabase } from './database.ts';
 
 const TIMEOUT_MS = 600_000;
 
@@ -22,12 +21,8 @@ export async function precompile(app: string): Promise<void> {
   compileCache = { NODE_COMPILE_CACHE: join(app, '.compile-cache') };
   const unreachable = { ETCDCTL_ENDPOINTS: 'http://127.0.0.1:1', ETCDCTL_DIAL_TIMEOUT: '1s' };
   const loadAll = join(REPOSITORY, 'build/load-all.ts');
-  const child = spawn(process.execPath, ['--import', loadAll, 'lib/main.js'], {
-    cwd: app,
-    env: plainEnv({ ...compileCache, ...unreachable, TERMINATION_LOG: '/dev/null' }),
-    stdio: 'ignore',
-  });
-  const [code] = await once(child, 'exit');
+  const options = { script: join(app, 'lib/main.js'), nodeArgs: ['--import', loadAll] };
+  const { code } = await runJob({ ...compileCache, ...unreachable }, options);
   assert.equal(code, 3, 'the job should find no etcd');
 }
 
@@ -43,19 +38,10 @@ export async function measureRun(
   env: Record<string, string> = {},
   args: string[] = [],
 ): Promise<JobRun> {
-  const result = await runJob(
-    { ...getShaEnv(), ...compileCache, ...cluster.env, ...store.env, COMPACTION_RETENTION: '100', ...env },
-    { args, timeoutMs: TIMEOUT_MS },
-  );
-  assert.equal(result.code, 0, result.stdout);
-  return { ...toCost(result), report: getReport(result) };
+  const result = await runStoreCommand(store, args, { ...cluster.env, COMPACTION_RETENTION: '100', ...env });
+  const { seconds, cpuSeconds, peakRssBytes } = result;
+  return { seconds, cpuSeconds, peakRssBytes, report: getReport(result) };
 }
-
-const toCost = ({ seconds, cpuSeconds, peakRssBytes }: Cost): Cost => ({
-  seconds,
-  cpuSeconds,
-  peakRssBytes,
-});
 
 /** The compression and encryption of a backup. */
 export type Format = 'none' | 'zstd' | 'none and age' | 'zstd and age';
@@ -89,8 +75,7 @@ export async function backUp(
 ): Promise<BackupRun> {
   const { report, ...total } = await measureRun(cluster, store, {
     ...buildFormatEnv(way, bench),
-    COMPACTION_ENABLED: 'false',
-    DEFRAG_ENABLED: 'false',
+    ...BACKUP_ONLY,
     ...env,
   });
   assert.ok(report.backup, 'there is a backup');
@@ -103,16 +88,25 @@ export async function backUp(
   return { seconds: streamSeconds, readBackSeconds, rawBytes, name, peakRssBytes, total };
 }
 
-/** Runs a command on the store, and returns its standard output and its cost. */
+/** Runs a command on the store. It starts a new process, whose time, CPU time and memory are the measurement. */
 export async function runStoreCommand(
   store: Pick<BenchStore, 'env'>,
   args: string[],
   env: Record<string, string> = {},
-): Promise<Cost & { stdout: string }> {
+): Promise<JobResult> {
   const result = await runJob(
     { ...getShaEnv(), ...compileCache, ...store.env, ...env },
-    { args, timeoutMs: TIMEOUT_MS },
+    { args, timeoutMs: TIMEOUT_MS, isCold: true },
   );
-  assert.equal(result.code, 0, result.stderr);
+  assert.equal(result.code, 0, result.stdout + result.stderr);
   return result;
+}
+
+/** Replaces the file store's content with one backup. The cluster is stopped afterwards, so that it uses no CPU. */
+export async function createBackup(bench: Bench, data: DataKind, size = bench.size) {
+  await using cluster = await startDatabase(bench, data, { size });
+  const store = createFileStore(bench);
+  await store.clear();
+  const backup = await backUp(bench, cluster, store, 'zstd');
+  return { ...backup, file: join(bench.store, 'bench', backup.name) };
 }

@@ -71,8 +71,7 @@ async function putBackups({ client, bucket }: S3Server, cluster: string, count: 
 }
 
 function countRequests({ requests }: S3Proxy): string {
-  const counts = new Map<string, number>();
-  for (const { operation } of requests) counts.set(operation, (counts.get(operation) ?? 0) + 1);
-  const kinds = [...counts].map(([operation, count]) => `${count} ${operation}`).join(', ');
+  const groups = Map.groupBy(requests, ({ operation }) => operation);
+  const kinds = [...groups].map(([operation, { length }]) => `${length} ${operation}`).join(', ');
   return `${requests.length} requests (${kinds})`;
 }

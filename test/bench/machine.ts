@@ -17,20 +17,14 @@ export function startStealMeter(): () => string {
   const before = readCpuTime();
   return () => {
     const now = readCpuTime();
-    if (before === undefined || now === undefined) return 'an unknown share';
     const share = (now.stolen - before.stolen) / Math.max(1, now.all - before.all);
     return `${(100 * share).toFixed(1)} %`;
   };
 }
 
-/** The CPU time since boot, in ticks. Undefined if the system does not report it. */
-function readCpuTime(): { all: number; stolen: number } | undefined {
-  let text: string;
-  try {
-    text = readFileSync('/proc/stat', 'utf8');
-  } catch {
-    return undefined; // not Linux
-  }
+/** The CPU time since boot, in ticks. */
+function readCpuTime(): { all: number; stolen: number } {
+  const text = readFileSync('/proc/stat', 'utf8');
   // cpu user nice system idle iowait irq softirq steal; the guests' time that follows is in the first two
   const ticks = text.split('\n', 1)[0]?.trim().split(/\s+/).slice(1, 9).map(Number) ?? [];
   return { all: ticks.reduce((sum, value) => sum + value, 0), stolen: ticks[7] ?? 0 };

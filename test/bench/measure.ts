@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
+import { freePort } from '../support/util/free-port.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { plainEnv } from '../support/process/run-program.ts';
 import { getShaEnv } from './sha.ts';
@@ -58,10 +59,8 @@ export async function measureFirstCall(
   how: 'killed' | 'to the end' = 'killed',
 ): Promise<number> {
   const server = createServer();
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const address = server.address();
-  const port = typeof address === 'object' && address !== null ? address.port : 0;
+  const port = await freePort();
+  await once(server.listen(port, '127.0.0.1'), 'listening');
   const began = performance.now();
   const child = spawn(process.execPath, [script], {
     cwd: REPOSITORY,

@@ -26,12 +26,8 @@ async function findMinio(): Promise<string> {
   return binary;
 }
 
-export interface Minio extends AsyncDisposable {
-  readonly url: string;
-}
-
 /** Starts MinIO on loopback, with one bucket. It accepts unsigned uploads, which fill it in half the time. */
-export async function startMinio(directory: string): Promise<Minio> {
+export async function startMinio(directory: string) {
   const address = `127.0.0.1:${await freePort()}`;
   const url = `http://${address}`;
   const env = {

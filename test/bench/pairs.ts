@@ -6,19 +6,13 @@ export function median(values: readonly number[]): number {
   return (lower + upper) / 2;
 }
 
-/** Measurements that were taken in pairs, one for the job and one for the baseline. */
-export interface Pairs<Ours, Theirs> {
-  ours: Ours[];
-  theirs: Theirs[];
-}
-
 /** Measures both sides repeatedly, alternating which one runs first. */
 export async function measurePairs<Ours, Theirs>(
   count: number,
   ours: () => Promise<Ours>,
   theirs: () => Promise<Theirs>,
-): Promise<Pairs<Ours, Theirs>> {
-  const pairs: Pairs<Ours, Theirs> = { ours: [], theirs: [] };
+) {
+  const pairs: { ours: Ours[]; theirs: Theirs[] } = { ours: [], theirs: [] };
   for (let pair = 0; pair < count; pair += 1) {
     if (pair % 2 === 0) pairs.ours.push(await ours());
     pairs.theirs.push(await theirs());
@@ -27,16 +21,8 @@ export async function measurePairs<Ours, Theirs>(
   return pairs;
 }
 
-export interface Comparison {
-  ours: number;
-  theirs: number;
-  /** The median of the ratios of the pairs, which differs from the ratio of the medians. */
-  ratio: number;
-  lowest: number;
-  highest: number;
-}
-
-export function compare(ours: readonly number[], theirs: readonly number[]): Comparison {
+/** `ratio` is the median of the ratios of the pairs, which differs from the ratio of the medians. */
+export function compare(ours: readonly number[], theirs: readonly number[]) {
   const ratios = ours.map((value, index) => value / (theirs[index] ?? Number.NaN));
   return {
     ours: median(ours),

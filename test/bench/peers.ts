@@ -74,8 +74,7 @@ export async function upload(server: S3Server, file: string): Promise<Timing> {
   const script = join(REPOSITORY, 'test/bench/upload.ts');
   const args = [script, await installSdk(), server.bucket, file];
   const how = { env: plainEnv({ ...getShaEnv(), ...server.env() }), timeoutMs: 600_000 };
-  const spent: Timing = JSON.parse(await runProgram(process.execPath, args, how));
-  return spent;
+  return JSON.parse(await runProgram(process.execPath, args, how));
 }
 
 /** What an operator's script does: save, compress, compact, defragment one member after another. */

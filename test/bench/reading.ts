@@ -3,9 +3,8 @@ import { join } from 'node:path';
 import { etcdutl } from '../support/tools/tools.ts';
 import { type Bench, type DataKind, printProgress } from './context.ts';
 import { listCpuSeconds, listSeconds } from './costs.ts';
-import { startDatabase } from './database.ts';
 import type { Trial } from './goals.ts';
-import { backUp, type Cost, runStoreCommand } from './job.ts';
+import { createBackup, type Cost, runStoreCommand } from './job.ts';
 import { runTimedCommand, type Timing, sumTimings } from './measure.ts';
 import { measurePairs } from './pairs.ts';
 import { sync } from './peers.ts';
@@ -22,7 +21,7 @@ interface ReadCase {
 /** `verify` and `fetch` of a backup on a disk, against decompressing it and having etcdutl read the file. */
 export async function benchReading(bench: Bench, data: DataKind): Promise<Trial[]> {
   const store = createFileStore(bench);
-  const stored = await createBackup(bench, data);
+  const { file: stored } = await createBackup(bench, data);
   const fetched = join(bench.folder, 'fetched.db');
   const decoded = join(bench.folder, 'peer.db');
   const tool = await etcdutl();
@@ -53,15 +52,6 @@ export async function benchReading(bench: Bench, data: DataKind): Promise<Trial[
   ];
   await rm(fetched);
   return trials;
-}
-
-/** Takes a backup and returns its file. The cluster is stopped afterwards, so that it uses no CPU. */
-async function createBackup(bench: Bench, data: DataKind): Promise<string> {
-  await using cluster = await startDatabase(bench, data);
-  const store = createFileStore(bench);
-  await store.clear();
-  const { name } = await backUp(bench, cluster, store, 'zstd');
-  return join(bench.store, store.env.CLUSTER_NAME ?? '', name);
 }
 
 async function runTrials(bench: Bench, { name, against, ours, theirs }: ReadCase): Promise<Trial[]> {

@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import { installMissing } from '../support/tools/debian.ts';
 import { etcdutl } from '../support/tools/tools.ts';
 import { type Bench, printProgress } from './context.ts';
-import { startDatabase } from './database.ts';
-import { backUp, runStoreCommand } from './job.ts';
+import { createBackup, runStoreCommand } from './job.ts';
 import { runTimedCommand, sumTimings } from './measure.ts';
 import { measurePairs } from './pairs.ts';
 import { buildComparisonRow, buildFigureRow, formatMebibytes, type Row } from './rows.ts';
@@ -16,8 +15,7 @@ const SIZE = '2Gi';
 export async function benchRestore(bench: Bench): Promise<Row[]> {
   await installMissing('the bench', { time: '/usr/bin/time', zstd: '/usr/bin/zstd' });
   const store = createFileStore(bench);
-  const { name, rawBytes } = await createBackup(bench);
-  const backup = join(bench.store, 'bench', name);
+  const { name, rawBytes, file: backup } = await createBackup(bench, bench.filling, SIZE);
   const [bin, work] = [join(bench.folder, 'bin'), join(bench.folder, 'restored')];
   // GNU time records the memory and the CPU time of the etcdutl that the restore starts.
   const usage = join(bin, 'usage');
@@ -83,10 +81,4 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
       `${bare.seconds.toFixed(2)} s, ${formatMebibytes(bare.peakRssBytes)}`,
     ),
   ];
-}
-
-async function createBackup(bench: Bench) {
-  await using cluster = await startDatabase(bench, bench.filling, { size: SIZE });
-  await createFileStore(bench).clear();
-  return await backUp(bench, cluster, createFileStore(bench), 'zstd');
 }

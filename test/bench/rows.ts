@@ -11,13 +11,8 @@ export const buildFigureRow = (what: string, ours: string): Row => [what, ours, 
 /** A row with only the job's seconds. */
 export function buildSecondsRow(what: string, seconds: readonly number[], bytes?: number): Row {
   const middle = median(seconds);
-  return [
-    what,
-    formatSeconds(middle),
-    '',
-    '',
-    bytes === undefined ? '' : formatSeconds(perGib(middle, bytes)),
-  ];
+  const each = bytes === undefined ? '' : formatSeconds(perGib(middle, bytes));
+  return [what, formatSeconds(middle), '', '', each];
 }
 
 /** The medians of seconds that were taken in pairs, and of their ratios. */

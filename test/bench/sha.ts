@@ -1,5 +1,5 @@
-import { readFileSync } from 'node:fs';
-import { access, writeFile } from 'node:fs/promises';
+import { existsSync, readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CACHE } from '../support/tools/tools.ts';
 
@@ -11,6 +11,10 @@ export type ShaMode = 'on' | 'off';
  * CPUID's leaf 7, https://docs.openssl.org/3.5/man3/OPENSSL_ia32cap/. Go: `sha` in Go's src/internal/cpu/cpu_x86.go.
  */
 const WITHOUT = { OPENSSL_ia32cap: ':~0x20000000', GODEBUG: 'cpu.sha=off' };
+
+const BUILT_ETCD = join(CACHE, 'etcd-3.6');
+/** The path of etcd, as `npm run tools` found or built it. */
+const ETCD = process.env.ETCD_3_6_BIN ?? (existsSync(BUILT_ETCD) ? BUILT_ETCD : 'etcd');
 
 let env: Record<string, string> = {};
 
@@ -40,20 +44,6 @@ export async function useSha(sha: ShaMode, folder: string): Promise<void> {
   env = sha === 'off' && findShaFlag() !== undefined ? WITHOUT : {};
   const settings = Object.entries(env).map(([name, value]) => `export ${name}='${value}'\n`);
   const script = join(folder, 'etcd');
-  await writeFile(script, `#!/bin/sh\n${settings.join('')}exec '${await ETCD}' "$@"\n`, { mode: 0o755 });
+  await writeFile(script, `#!/bin/sh\n${settings.join('')}exec '${ETCD}' "$@"\n`, { mode: 0o755 });
   process.env.ETCD_3_6_BIN = script;
-}
-
-const ETCD = findEtcd();
-
-/** The path of etcd, as `npm run tools` found or built it. */
-async function findEtcd(): Promise<string> {
-  const built = join(CACHE, 'etcd-3.6');
-  return (
-    process.env.ETCD_3_6_BIN ??
-    (await access(built).then(
-      () => built,
-      () => 'etcd',
-    ))
-  );
 }

@@ -46,13 +46,15 @@ export async function connectApi(url: string, authority: string, token: string):
     return session;
   });
   let next = 0;
-  const send = async (call: Call): Promise<void> => {
+  /** Returns the status, which must be a success or one of `accepted`. */
+  const request = async (call: Call, accepted: number[] = []): Promise<number> => {
     const session = sessions[next++ % CONNECTIONS];
     if (session === undefined) throw new Error('no connection');
     const { status, text } = await readResponse(session, call, token);
-    if (status < 200 || status > 299)
-      throw new ApiError(`${call.method} ${call.path}: ${status} ${text}`, status);
+    if ((status >= 200 && status < 300) || accepted.includes(status)) return status;
+    throw new Error(`${call.method} ${call.path}: ${status} ${text}`);
   };
+  const send = async (call: Call): Promise<void> => void (await request(call));
   return {
     create: (path, manager, body) =>
       send({ method: 'POST', path: `${path}?fieldManager=${manager}`, type: 'application/json', body }),
@@ -69,26 +71,11 @@ export async function connectApi(url: string, authority: string, token: string):
         path: graceSeconds === undefined ? path : `${path}?gracePeriodSeconds=${graceSeconds}`,
       }),
     get: (path) => send({ method: 'GET', path }),
-    serves: (path) =>
-      send({ method: 'GET', path }).then(
-        () => true,
-        (error: unknown) => {
-          if (error instanceof ApiError && NOT_YET.includes(error.status)) return false;
-          throw error;
-        },
-      ),
+    serves: async (path) => (await request({ method: 'GET', path }, NOT_YET)) < 300,
     [Symbol.dispose]: () => {
       for (const session of sessions) session.destroy();
     },
   };
-}
-
-class ApiError extends Error {
-  readonly status: number;
-  constructor(message: string, status: number) {
-    super(message);
-    this.status = status;
-  }
 }
 
 function readResponse(

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
-import { access, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -14,7 +15,7 @@ const SOURCES = import.meta.dirname;
 export async function getCorpusFile(corpus: Corpus, print: (text: string) => void): Promise<string> {
   const name = `${corpus}-${await hashSources()}.db`;
   const file = join(CACHE, name);
-  if (await exists(file)) return file;
+  if (existsSync(file)) return file;
   await mkdir(CACHE, { recursive: true });
   await using folder = await scratchFolder('corpus', CACHE);
   const temporary = join(folder.path, name);
@@ -35,9 +36,3 @@ async function hashSources(): Promise<string> {
     hash.update(`${file}\0`).update(await readFile(join(SOURCES, file)));
   return hash.digest('hex').slice(0, 12);
 }
-
-const exists = (path: string): Promise<boolean> =>
-  access(path).then(
-    () => true,
-    () => false,
-  );
