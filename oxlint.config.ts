@@ -33,6 +33,20 @@ const RUN_RULES = [
   { files: 'src/run/steps/*/**', group: ['../*.ts'], message: NO_OTHER_STEP },
 ];
 
+/** `src/restore/plan/` may import any type, but only code that does no I/O. */
+const RESTORE_PLAN_RULE = {
+  group: [
+    'node:*',
+    'node:*/*',
+    '../**',
+    '!node:{crypto,path}',
+    '!../ticket.ts',
+    '!../../{errors,backup/loss,etcd/versions,kubernetes/encryption,util/format,util/json}.ts',
+  ],
+  allowTypeImports: true,
+  message: 'The decisions of a restore are computed from plain data: gather the facts in the caller.',
+};
+
 /** Files that need the wall clock for a date. Timeouts must not use it: they never end if the clock is set back. */
 const DATES = [
   // Retry-After can be a date.
@@ -137,6 +151,10 @@ export default defineConfig({
         rules: { 'no-restricted-imports': ['error', listRestrictions('run', [pattern])] },
       }),
     ),
+    {
+      files: ['src/restore/plan/**'],
+      rules: { 'no-restricted-imports': ['error', listRestrictions('restore', [RESTORE_PLAN_RULE])] },
+    },
     {
       files: ['src/**'],
       rules: {

@@ -1,43 +1,35 @@
 import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { Failure } from '../errors.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { parseHost } from './cluster/discover.ts';
 import { checkVersion } from './cluster/join.ts';
-import { mergePeers } from './cluster/peers.ts';
-import { chooseRevision, estimateNewDataBytes } from './data/build.ts';
-import { findEtcdutl, type MemberSettings } from './data/etcdutl.ts';
 import {
   chooseToken,
   formatInitialCluster,
-  formatMembers,
+  mergePeers,
   parseInitialCluster,
   toPeer,
-} from './data/members.ts';
-import { unrecoverableError, measureRecovery } from './data/replay.ts';
+} from './plan/members.ts';
+import { chooseRevision, estimateNewDataBytes } from './plan/backup.ts';
+import { findEtcdutl, type MemberSettings } from './data/etcdutl.ts';
+import { measureRecovery, unrecoverableError } from './data/replay.ts';
 import type { Snapshot } from './data/snapshot.ts';
 import { DATA, nameOldData } from './data/swap.ts';
 import { unpackFiles } from './data/pki.ts';
 import { checkFree } from './host/files.ts';
 import { type Journal, removeRemains, removeWork } from './journal.ts';
 import { checkCertificates } from './preflight/certificates.ts';
+import { type Diagnosis, refuseForceNewCluster, refuseHealthy, refuseNewerPeer } from './plan/diagnosis.ts';
 import {
-  type Diagnosis,
   diagnose,
-  estimateRevision,
+  findReasonToLeave,
   findRecoverableData,
   readPeerRevisions,
-  refuseHealthy,
+  waitForRestoreToBegin,
 } from './preflight/diagnose.ts';
 import { planFiles } from './preflight/files.ts';
-import { checkTicket, waitForRestoreToBegin } from './preflight/join.ts';
-import { planRestore } from './preflight/plan.ts';
-import {
-  describeBackupPlan,
-  describeJoinPlan,
-  describeRecoveryPlan,
-  listNextSteps,
-} from './preflight/plan-text.ts';
+import { planRestore } from './preflight/backup.ts';
+import { describeBackupPlan, describeJoinPlan, describeRecoveryPlan, listNextSteps } from './plan/text.ts';
 import type { Target } from './target.ts';
 import { decodeTicket, type Ticket, toMinorVersion } from './ticket.ts';
 import { formatAge } from '../util/format.ts';
@@ -47,6 +39,7 @@ import { chooseRemedy, selectBackup } from './choose.ts';
 import { canPrompt, confirm } from '../cli/prompt.ts';
 import { findNodeStore } from '../repository/node-directory.ts';
 import { findSnapshotOnNode } from './source/node-store.ts';
+import { decideJoin, expiredTicketError, findTicketDoubt } from './plan/join.ts';
 
 /** Diagnoses, shows the plan, and writes the journal if the operator agrees. Until then nothing is changed. */
 export async function beginRestore(
@@ -103,7 +96,7 @@ async function planBackup(
       ? { ...(await diagnose(target, all)), isHealthy: first.isHealthy }
       : first;
   if (!given.replaceHealthy) refuseHealthy(diagnosis);
-  refuseForceNewCluster(target, diagnosis.peers.length > 0);
+  refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
   const [peer] = await readPeerRevisions(target, diagnosis.clusters, true);
   const known = [
     plan.revision,
@@ -154,17 +147,11 @@ async function planRecovery(
   const own = await findRecoverableData(target, diagnosis);
   if (typeof own === 'string') throw unrecoverableError(target, own);
   const [best] = await readPeerRevisions(target, diagnosis.clusters);
-  if (best !== undefined && best.revision > estimateRevision(own) && !given.replaceHealthy)
-    throw new Failure(
-      'refused',
-      'restore-newer-data',
-      `${formatMembers([best.peer])} has newer data: revision ${best.revision}, and this member has ${own.revision}. Nothing ` +
-        'was changed. Run --from-member there. To use this member anyway, stop etcd there first',
-    );
-  refuseForceNewCluster(target, diagnosis.peers.length > 0);
+  refuseNewerPeer(own, best, given.replaceHealthy);
+  refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
   await checkCertificates(node, target, now);
   await checkFree(data, await measureRecovery(join(data, DATA), own));
-  context.print(describeRecoveryPlan(target, diagnosis, own));
+  context.print(describeRecoveryPlan(target, diagnosis, own, new Date()));
   if (!given.yes) await confirm(context, target);
   return {
     ...createJournal(diagnosis, `the data of ${target.member.name}`, listNextSteps(target)),
@@ -186,52 +173,24 @@ async function planJoin(
   ticket: Ticket | undefined,
 ): Promise<Journal> {
   const { node, member, data } = target;
-  const { peers, isHealthy, healthyCluster, own } = diagnosis;
-  if (member.isFuture)
-    throw new Failure(
-      'configuration',
-      'restore-no-etcd',
-      'etcd is not set up on this machine: add it with kubeadm join --control-plane',
-    );
-  if (peers.length === 0)
-    throw new Failure(
-      'configuration',
-      'argument-invalid',
-      'this node has no record of another member. Specify a node of the cluster: etcd-upkeep restore --join HOST',
-    );
-  refuseForceNewCluster(target, true);
-  if (ticket !== undefined) await checkTicket(target, diagnosis, ticket);
-  if (healthyCluster !== undefined) await checkVersion(target, healthyCluster);
+  const { waitsForRestore, fields } = decideJoin(member, diagnosis, given, ticket);
+  const doubt = ticket && findTicketDoubt(diagnosis, ticket);
+  if (doubt === 'used' || (doubt && (await findReasonToLeave(target, diagnosis)) === undefined))
+    throw expiredTicketError(doubt);
+  if (diagnosis.healthyCluster !== undefined) await checkVersion(target, diagnosis.healthyCluster);
   await checkCertificates(node, target, new Date());
   await checkFree(data, estimateNewDataBytes(0));
   context.print(describeJoinPlan(target, diagnosis));
   if (!given.yes) await confirm(context, target);
-  if (isHealthy && !given.replaceHealthy && !ticket) await waitForRestoreToBegin(target, diagnosis);
-  const oldClusterId =
-    isHealthy && own.members.length > 1 && given.replaceHealthy ? own.data?.clusterId : undefined;
-  return {
-    ...createJournal(diagnosis, ticket?.backup ?? `${member.name} from its peers`, []),
-    method: 'join',
-    phase: 'stop',
-    isHostGiven: given.host !== undefined,
-    acceptsOlder: given.host !== undefined && given.replaceHealthy,
-    ...(ticket && { ticket }),
-    ...(oldClusterId && { oldClusterId }),
-  };
+  if (waitsForRestore) await waitForRestoreToBegin(target, diagnosis);
+  const backup = ticket?.backup ?? `${member.name} from its peers`;
+  return { ...createJournal(diagnosis, backup, []), method: 'join', phase: 'stop', ...fields };
 }
 
 function createJournal({ hasData, peers }: Diagnosis, backup: string, afterwards: string[]) {
   const startedAt = new Date().toISOString();
   const oldData = nameOldData(startedAt);
-  return {
-    format: 2,
-    backup,
-    startedAt,
-    oldData,
-    hadNoData: !hasData,
-    afterwards,
-    peers,
-  } as const;
+  return { format: 2, backup, startedAt, oldData, hadNoData: !hasData, afterwards, peers } as const;
 }
 
 /** The first node starts as the only member. */
@@ -246,17 +205,6 @@ const createMemberSettings = (
   initialCluster: formatInitialCluster([toPeer(member)]),
   token: chooseToken(member, peers.length > 0 ? [] : known, now),
 });
-
-/** @throws Failure `refused` if etcd would drop all other members at each start */
-export function refuseForceNewCluster({ member }: Target, hasPeers: boolean): void {
-  if (!member.forcesNewCluster || !hasPeers) return;
-  throw new Failure(
-    'refused',
-    'restore-node-misconfigured',
-    'etcd on this node has --force-new-cluster, so it would remove all other members at each start. Remove that setting, ' +
-      'and run the same command again',
-  );
-}
 
 /** The node's own store is the default, and may have been out of use since the backups moved elsewhere. */
 function describeOldBackup({ node }: Target, { backup }: Snapshot, now: Date): string {

@@ -3,9 +3,10 @@ import { join, resolve } from 'node:path';
 import { openDatabase } from '../bolt/database.ts';
 import { Failure } from '../errors.ts';
 import { syncDirectory } from '../util/fs.ts';
-import { buildData, chooseRevision, estimatePeakBytes } from './data/build.ts';
+import { buildData } from './data/build.ts';
+import { chooseRevision, estimatePeakBytes } from './plan/backup.ts';
 import type { Etcdutl } from './data/etcdutl.ts';
-import { checkFree, exists, move, listDirectory } from './host/files.ts';
+import { checkFree, exists, listDirectory, move } from './host/files.ts';
 import type { Snapshot } from './data/snapshot.ts';
 
 /** Holds unfinished files. The next restore into the directory removes it. */

@@ -7,7 +7,7 @@ import { ignoreErrors, replaceFile, syncDirectory } from '../util/fs.ts';
 import { stringifyJson } from '../util/format.ts';
 import type { MemberSettings } from './data/etcdutl.ts';
 import { exists, listDirectory } from './host/files.ts';
-import type { Peer } from './data/members.ts';
+import type { Peer } from './plan/members.ts';
 import type { Ticket } from './ticket.ts';
 
 /**

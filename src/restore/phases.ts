@@ -2,33 +2,31 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Failure } from '../errors.ts';
 import { addMember, promoteMember } from './cluster/join.ts';
-import {
-  announceRestore,
-  rivalsError,
-  describeRivals,
-  findRivals,
-  waitForOldCluster,
-} from './cluster/old-cluster.ts';
+import { announceRestore, findRivals, waitForOldCluster } from './cluster/old-cluster.ts';
+import { describeRivals, rivalsError } from './plan/rivals.ts';
 import { verifyMember } from './cluster/verify.ts';
 import { waitForPeers } from './cluster/peers.ts';
-import { buildData, chooseRevision } from './data/build.ts';
+import { buildData } from './data/build.ts';
+import { chooseRevision } from './plan/backup.ts';
 import { findEtcdutl } from './data/etcdutl.ts';
 import type { MemberData } from './data/member-data.ts';
 import { prepareReplay, readOwnData } from './data/replay.ts';
 import { copyOwnership, DATA, NEW, swapData } from './data/swap.ts';
-import { REPLAY_CLUSTER_ID, readWal } from './data/wal.ts';
+import { REPLAY_CLUSTER_ID } from './plan/members.ts';
+import { readWal } from './data/wal.ts';
 import { startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
 import { exists } from './host/files.ts';
 import { checkEtcdHealth, type Health } from './host/health.ts';
 import {
   type JoinJournal,
   type Journal,
-  PHASES,
   type Phase,
-  type RestoreJournal,
+  PHASES,
   removeRemains,
+  type RestoreJournal,
 } from './journal.ts';
 import type { Target } from './target.ts';
+import { refusalError } from './plan/errors.ts';
 
 /** A journal of format 1 restores all members at once. */
 const NEEDS_PEERS =
@@ -116,8 +114,7 @@ async function runPhase(
       return removeRemains(target.data);
     case 'undo':
     case 'restart':
-      throw new Failure(
-        'refused',
+      throw refusalError(
         'restore-unfinished',
         'this restore is being undone: run etcd-upkeep restore --undo again to finish the undo',
       );

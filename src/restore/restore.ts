@@ -5,18 +5,17 @@ import { loadEtcdAccess } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';
 import type { EtcdAccess } from '../etcd/admin.ts';
 import type { RestoreArguments } from './arguments.ts';
-import { listPeers } from './cluster/old-cluster.ts';
+import { listPeers } from './plan/rivals.ts';
 import { SCRIPT_WAIT_MS } from './cluster/peers.ts';
 import { findEtcdutl } from './data/etcdutl.ts';
 import { formatCompactTime } from './data/swap.ts';
-import { type Distribution, findDistribution, createSnapshotPath } from './host/distributions.ts';
+import { createSnapshotPath, type Distribution, findDistribution } from './host/distributions.ts';
 import { checkFree } from './host/files.ts';
 import { type Node, openNode } from './host/paths.ts';
-import { checkEmpty, restoreInto, formatStartCommand } from './into.ts';
+import { checkEmpty, formatStartCommand, restoreInto } from './into.ts';
 import { type Journal, readJournal } from './journal.ts';
 import { runPhases } from './phases.ts';
-import { diagnose } from './preflight/diagnose.ts';
-import { findReasonToLeave } from './preflight/join.ts';
+import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
 import { openTarget, type Target } from './target.ts';
 import { decodeTicket } from './ticket.ts';
 import { findUndoable, undoRestore } from './undo.ts';
@@ -24,12 +23,14 @@ import { formatSeconds, formatWhen } from '../util/format.ts';
 import { getSystemCode } from '../util/fs.ts';
 import { createMonotonicClock } from '../util/async.ts';
 import type { CommandContext } from '../cli/output.ts';
-import { beginRestore, hasSource, refuseForceNewCluster } from './begin.ts';
+import { beginRestore, hasSource } from './begin.ts';
+import { refuseForceNewCluster } from './plan/diagnosis.ts';
 import { selectBackup } from './choose.ts';
 import { canPrompt, confirm } from '../cli/prompt.ts';
 import { describeResult, describeUndo } from './result.ts';
 import { adviseOnNode, findSnapshotOnNode, saveMember, useNodeStore } from './source/node-store.ts';
 import { findSnapshot } from './source/find.ts';
+import { layoutError, refusalError, stepError } from './plan/errors.ts';
 
 /** How long --start waits for old members that are still stopping. */
 const START_WAIT_MS = 10_000;
@@ -43,16 +44,10 @@ export async function restore(given: RestoreArguments, context: CommandContext):
     return EXIT.ok;
   } catch (error) {
     context.signal.throwIfAborted();
-    throw isSystemError(error)
-      ? new Failure(
-          'step',
-          'restore-step-failed',
-          `the restore stopped: ${error.message}. Correct that, and run the same command again`,
-          {
-            cause: error,
-          },
-        )
-      : error;
+    if (!isSystemError(error)) throw error;
+    throw stepError(`the restore stopped: ${error.message}. Correct that, and run the same command again`, {
+      cause: error,
+    });
   }
 }
 
@@ -147,14 +142,13 @@ async function findUnfinished(
         ? phase === 'add' && !journal.clusterId
         : given.join && ['wait', 'start', 'look'].includes(phase);
     if (mayReplace) return undefined;
-    throw new Failure(
-      'refused',
+    throw refusalError(
       'restore-unfinished',
       `a restore of ${backup} is not finished (started ${formatWhen(startedAt)}). To continue it, run etcd-upkeep restore. ` +
         'To go back to the old data, run etcd-upkeep restore --undo',
     );
   }
-  refuseForceNewCluster(target, listPeers(journal).length > 0);
+  refuseForceNewCluster(target.member, listPeers(journal).length > 0);
   context.note(`continuing the restore of ${backup} (started ${formatWhen(startedAt)})`);
   return journal;
 }
@@ -209,9 +203,7 @@ async function fetchForDistribution(
 ): Promise<void> {
   const { undo: undoes, start, accept, join, fromMember, ticket, initialCluster } = given;
   if (undoes || start || accept || join || fromMember || (ticket ?? initialCluster) !== undefined)
-    throw new Failure(
-      'configuration',
-      'restore-layout-unsupported',
+    throw layoutError(
       `etcd on this node belongs to ${distribution.name}, so etcd-upkeep restore can only fetch a backup for it. Nothing was ` +
         `changed. See the ${distribution.name} documentation for the other steps`,
     );

@@ -1,11 +1,12 @@
 import { join } from 'node:path';
-import { announceRestore, findRivals, formatJoinCommand, listPeers } from './cluster/old-cluster.ts';
+import { announceRestore, findRivals } from './cluster/old-cluster.ts';
+import { formatJoinCommand, listPeers } from './plan/rivals.ts';
 import { readMemberData } from './data/member-data.ts';
 import { DATA } from './data/swap.ts';
-import { isSameMember, type Peer, toPeer } from './data/members.ts';
+import { isSameMember, listOthers, type Peer, toPeer } from './plan/members.ts';
 import { exists } from './host/files.ts';
 import type { Journal } from './journal.ts';
-import { formatNames } from './preflight/plan-text.ts';
+import { formatNames } from './plan/text.ts';
 import type { Target } from './target.ts';
 import { encodeTicket } from './ticket.ts';
 import type { UndoResult } from './undo.ts';
@@ -46,13 +47,10 @@ If it is not, run this on every restored node: etcd-upkeep restore --undo. Then 
   return `${done}\n${kept}${steps && `\nYour next steps:\n${steps}`}`;
 }
 
-const listOtherPeers = ({ member }: Target, journal: Journal): Peer[] =>
-  listPeers(journal).filter((peer) => !isSameMember(peer, toPeer(member)));
-
 /** The old members that have not joined yet. */
 async function listMissingPeers(target: Target, journal: Journal): Promise<Peer[]> {
   const { data } = await readMemberData(join(target.data, DATA));
-  return listOtherPeers(target, journal).filter(
+  return listOthers(target.member, listPeers(journal)).filter(
     (peer) => !data?.members.some((one) => isSameMember(one, peer)),
   );
 }
@@ -65,7 +63,7 @@ async function describePause(target: Target, journal: Journal): Promise<string> 
   if (journal.method === 'join' || journal.ticket === undefined)
     return `${stopped} They come from the first node.\n${start}`;
   const command = await announceRestore(target, await findRivals(target, journal));
-  return `${stopped} Without a terminal, it does not start by itself. If you have not yet, run this on ${formatNames(listOtherPeers(target, journal))}:
+  return `${stopped} Without a terminal, it does not start by itself. If you have not yet, run this on ${formatNames(listOthers(target.member, listPeers(journal)))}:
 
   etcd-upkeep restore --ticket ${encodeTicket(journal.ticket)} --yes
 

@@ -1,6 +1,5 @@
 import { lstat, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Failure } from '../errors.ts';
 import type { EtcdAccess } from '../etcd/admin.ts';
 import { ignoreErrors } from '../util/fs.ts';
 import { assumeNewMachine, findControlPlane } from './host/find-control-plane.ts';
@@ -8,6 +7,7 @@ import type { ControlPlane } from './host/member.ts';
 import type { Node } from './host/paths.ts';
 import { type Journal, readJournal, WORK, writeJournal } from './journal.ts';
 import { lockDataDirectory, type RestoreLock } from './lock.ts';
+import { layoutError } from './plan/errors.ts';
 
 /** The node being restored: its etcd member, data directory, journal and progress output. */
 export interface Target extends ControlPlane, RestoreLock {
@@ -60,9 +60,7 @@ async function checkOneDisk(node: Node, data: string): Promise<void> {
   const found = await ignoreErrors(['ENOENT'], () => lstat(member));
   if (found === undefined) return;
   if (found.isDirectory() && found.dev === (await lstat(data)).dev) return;
-  throw new Failure(
-    'configuration',
-    'restore-layout-unsupported',
+  throw layoutError(
     `${node.toHostPath(member)} is a symlink or a mount point, so it cannot be swapped by renaming. Restore into a directory ` +
       'on that disk with --into DIR, and move its files manually',
   );

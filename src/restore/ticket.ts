@@ -1,5 +1,5 @@
-import { Failure } from '../errors.ts';
 import { getAt, getString, tryParseJson } from '../util/json.ts';
+import { argumentError } from './plan/errors.ts';
 
 /**
  * Instructs another node to join a restore. The first node prints it if it runs without a terminal. It holds no secret.
@@ -27,9 +27,7 @@ export const encodeTicket = (ticket: Ticket): string =>
 export function decodeTicket(text: string): Ticket {
   const ticket = tryParseJson(Buffer.from(text, 'base64url'));
   if (isTicket(ticket)) return ticket;
-  throw new Failure(
-    'configuration',
-    'argument-invalid',
+  throw argumentError(
     '--ticket is incomplete. Copy all of it: etcd-upkeep restore on the first node prints it again',
   );
 }

@@ -1,22 +1,15 @@
 import { join } from 'node:path';
-import { Failure } from '../errors.ts';
 import { leaveCluster } from './cluster/join.ts';
-import { listPeers } from './cluster/old-cluster.ts';
-import {
-  hasQuorum,
-  listVoters,
-  mergePeers,
-  type RunningCluster,
-  surveyPeers,
-  waitForPeers,
-} from './cluster/peers.ts';
-import { type MemberData, readMemberData } from './data/member-data.ts';
-import { formatMembers, isSameMember } from './data/members.ts';
+import { listPeers } from './plan/rivals.ts';
+import { mergePeers, type RunningCluster } from './plan/members.ts';
+import { surveyPeers, waitForPeers } from './cluster/peers.ts';
+import { readMemberData } from './data/member-data.ts';
 import { DATA, hasOldData, listOldData, nameUndoneData, swapBack } from './data/swap.ts';
 import { launchEtcd, startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
 import { exists, listDirectory } from './host/files.ts';
 import { type Journal, removeRemains, removeWork } from './journal.ts';
 import type { Target } from './target.ts';
+import { describeBlocker, isMemberRemoved, needsOldData, noOldDataError } from './plan/undo.ts';
 
 /** How long a script waits for the same command on the other nodes. */
 const UNDO_WAIT_MS = 15_000;
@@ -80,11 +73,7 @@ export async function undoRestore(target: Target, from: Journal): Promise<UndoRe
 
   note('starting etcd and the API server on the old data');
   await startAll(target);
-  const isRemoved =
-    journal.method === 'join' &&
-    journal.isRejoin === true &&
-    journal.clusterId === (old?.clusterId ?? journal.clusterId) &&
-    !clusters.some(({ members }) => members.some(({ id }) => id === old?.memberId));
+  const isRemoved = isMemberRemoved(journal, old, clusters);
   if (isRemoved) await launchEtcd(target);
   // While there is earlier old data, the journal stays until the end: a repeated --undo must not go back a second time.
   if ((await listOldData(data)).length === 0) await removeWork(data);
@@ -101,16 +90,8 @@ export async function undoRestore(target: Target, from: Journal): Promise<UndoRe
 
 async function putOldDataBack(target: Target, journal: Journal): Promise<Journal> {
   const { node, data, note, record } = target;
-  // Restored data that nobody has accepted need not stay in place if there was nothing before it.
-  const isInUse = journal.phase === 'look' ? !journal.hadNoData : ['clean', 'done'].includes(journal.phase);
-  if (isInUse && !(await hasOldData(target, journal)))
-    throw new Failure(
-      'refused',
-      'restore-nothing-to-do',
-      `there is no old data in ${node.toHostPath(data)} to go back to: there was none, or it was removed. For another ` +
-        `backup, ${journal.phase === 'done' ? '' : 'first run etcd-upkeep restore --accept, and then '}run etcd-upkeep ` +
-        'restore NAME --replace-healthy',
-    );
+  if (needsOldData(journal) && !(await hasOldData(target, journal)))
+    throw noOldDataError(journal, node.toHostPath(data));
   // Before the stop: in a cluster of two, the removal needs this member's vote.
   if (journal.method === 'join' && ['add', 'swap', 'start'].includes(journal.phase))
     await leaveCluster(target, journal);
@@ -119,22 +100,4 @@ async function putOldDataBack(target: Target, journal: Journal): Promise<Journal
   await stopControlPlane(target);
   await swapBack(target, undoing);
   return undoing;
-}
-
-/**
- * Names a cluster that could accept writes beside the old one. If both have the same voting nodes, only one of them can have
- * a majority, so the nodes can go back one by one.
- */
-function describeBlocker(old: MemberData, clusters: readonly RunningCluster[]): string | undefined {
-  const voters = listVoters(old.members);
-  const hasSameVoters = ({ members }: RunningCluster): boolean =>
-    listVoters(members).length === voters.length &&
-    listVoters(members).every((member) => voters.some((voter) => isSameMember(member, voter)));
-  const rival = clusters.find(
-    (cluster) => cluster.id !== old.clusterId && hasQuorum(cluster) && !hasSameVoters(cluster),
-  );
-  return (
-    rival &&
-    `${formatMembers(rival.running)} can accept writes in another cluster. Run etcd-upkeep restore --undo there, or join that cluster with etcd-upkeep restore --join`
-  );
 }

@@ -3,7 +3,7 @@ import { toEtcdError } from '../../etcd/errors.ts';
 import { pause } from '../../util/async.ts';
 import { probeEndpoint, readTls } from '../host/health.ts';
 import type { Target } from '../target.ts';
-import { hasQuorum, listClientUrls, type RunningCluster } from './peers.ts';
+import { hasQuorum, listClientUrls, type RunningCluster } from '../plan/members.ts';
 
 /**
  * Sends requests to the first of these client URLs that accepts a connection.

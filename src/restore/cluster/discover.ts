@@ -1,13 +1,12 @@
 import { createServer as createHttpServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { isIPv6 } from 'node:net';
-import { Failure } from '../../errors.ts';
 import { pause } from '../../util/async.ts';
-import { isSameMember, type Peer, parseInitialCluster, toPeer } from '../data/members.ts';
+import { findSelf, listOthers, mergePeers, parseInitialCluster, type Peer, toPeer } from '../plan/members.ts';
 import { readTls } from '../host/health.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { Target } from '../target.ts';
-import { mergePeers } from './peers.ts';
+import { argumentError } from '../plan/errors.ts';
 
 /** How long to listen for peers. etcd dials a member that is down several times a second. */
 const LISTEN_MS = 1500;
@@ -15,12 +14,12 @@ const LISTEN_MS = 1500;
 /** The other members that this node knows of: by its data, by its settings, or because they try to reach it. */
 export async function discoverPeers(target: Target, inData: readonly Peer[]): Promise<Peer[]> {
   const { member } = target;
-  const listOthers = (peers: readonly Peer[]): Peer[] =>
-    peers.filter((peer) => !isSameMember(peer, toPeer(member)));
   // The settings are those of the first start, so they can name members that were removed long ago.
-  if (listOthers(inData).length > 0) return mergePeers(listOthers(inData));
-  const configured = listOthers(readConfiguredPeers(member));
-  return configured.length > 0 || member.isFuture ? configured : listOthers(await listenForPeers(target));
+  if (listOthers(member, inData).length > 0) return mergePeers(listOthers(member, inData));
+  const configured = listOthers(member, readConfiguredPeers(member));
+  return configured.length > 0 || member.isFuture
+    ? configured
+    : listOthers(member, await listenForPeers(target));
 }
 
 function readConfiguredPeers({ initialCluster }: LocalMember): Peer[] {
@@ -67,17 +66,11 @@ export function parseHost(host: string, member: LocalMember): Peer {
     host.includes('://') ? host : `${own.protocol}//${isIPv6(host) ? `[${host}]` : host}`,
   );
   if (url === null || !url.protocol.startsWith('http') || url.pathname !== '/' || url.username !== '')
-    throw new Failure(
-      'configuration',
-      'argument-invalid',
+    throw argumentError(
       `--join ${JSON.stringify(host)} should be a host, HOST:PORT, or a peer URL such as https://10.0.0.1:2380`,
     );
   const peer = { name: '', peerUrls: [`${url.protocol}//${url.hostname}:${url.port || own.port}`] };
-  if (isSameMember(peer, toPeer(member)))
-    throw new Failure(
-      'configuration',
-      'argument-invalid',
-      `--join ${host} is this node: specify a node whose etcd is running`,
-    );
+  if (findSelf(member, [peer]))
+    throw argumentError(`--join ${host} is this node: specify a node whose etcd is running`);
   return peer;
 }

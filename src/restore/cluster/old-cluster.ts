@@ -1,23 +1,12 @@
 import { join } from 'node:path';
-import { Failure } from '../../errors.ts';
-import { formatMembers, isSameMember, type Peer, parseInitialCluster, toPeer } from '../data/members.ts';
+import { isSameMember, listClientUrls, type RunningCluster, toPeer } from '../plan/members.ts';
 import { DATA, NEW } from '../data/swap.ts';
 import { readWal } from '../data/wal.ts';
-import type { Journal, RestoreJournal } from '../journal.ts';
+import type { RestoreJournal } from '../journal.ts';
 import type { Target } from '../target.ts';
 import { tryWithClient } from './client.ts';
-import { hasQuorum, listClientUrls, type RunningCluster, surveyPeers, waitForPeers } from './peers.ts';
-
-// Never two writable clusters: the first node starts only while no other cluster on its peers has a quorum.
-
-export const listPeers = ({ peers, ticket }: Journal): Peer[] =>
-  peers ?? (ticket === undefined ? [] : parseInitialCluster(ticket.initialCluster));
-
-/** The command that makes a node join the cluster of this member. */
-export function formatJoinCommand({ peerUrls }: Peer): string {
-  const { hostname, host, port } = new URL(peerUrls[0] ?? '');
-  return `etcd-upkeep restore --join ${port === '2380' ? hostname.replaceAll(/[[\]]/g, '') : host}`;
-}
+import { surveyPeers, waitForPeers } from './peers.ts';
+import { describeRivals, formatJoinCommand, listPeers, rivalsError, selectRivals } from '../plan/rivals.ts';
 
 /** The clusters on other nodes that must stop before the restored one starts. */
 export async function findRivals(target: Target, journal: RestoreJournal): Promise<RunningCluster[]> {
@@ -26,28 +15,8 @@ export async function findRivals(target: Target, journal: RestoreJournal): Promi
   const restored = journal.phase === 'start' ? join(target.data, DATA) : join(target.work, NEW);
   // Before the start, other members of the restored cluster can be running only with format 1.
   const ownId = journal.phase === 'start' || journal.format === 1 ? (await readWal(restored)).clusterId : '';
-  // A journal of format 1 restores all members at once, so it needs each of them.
-  return clusters.filter((cluster) => cluster.id !== ownId && (journal.format === 1 || hasQuorum(cluster)));
+  return selectRivals(clusters, ownId, journal.format);
 }
-
-export function describeRivals(rivals: readonly RunningCluster[], command: string): string {
-  const facts = rivals.map(({ members, running, problem }) => {
-    const where = formatMembers(running);
-    if (problem !== undefined) return `etcd may still run on ${where}: its peer port is open (${problem})`;
-    // Members that etcdutl has listed have a name, but no client URL until they have had a quorum.
-    return members.length === 1 || members.every(({ clientUrls }) => clientUrls.length === 0)
-      ? `etcd on ${where} runs its own cluster: it was restored separately, or it lost its data`
-      : `etcd still runs on the old data of ${where}`;
-  });
-  return `${facts.join('; ')}. Two clusters would accept writes. Only one node is restored: on the others, run ${command}`;
-}
-
-export const rivalsError = (description: string): Failure =>
-  new Failure(
-    'refused',
-    'restore-second-cluster',
-    `etcd was not started here: ${description}. Then run the same command here, or repeat --start. To join the other cluster instead, run etcd-upkeep restore --join here`,
-  );
 
 /** Notifies the members of other clusters that they may stop for this restore. @returns the command to run on them */
 export async function announceRestore(target: Target, rivals: readonly RunningCluster[]): Promise<string> {

@@ -2,28 +2,19 @@ import { formatError, getErrorCode } from '../../errors.ts';
 import type { ClusterMember } from '../../etcd/admin.ts';
 import { getAt } from '../../util/json.ts';
 import { pause } from '../../util/async.ts';
-import { isSameMember, type Peer, parseMembers, toPeer } from '../data/members.ts';
+import {
+  listOthers,
+  mergePeers,
+  parseMembers,
+  type Peer,
+  type PeerSurvey,
+  type RunningCluster,
+  toPeer,
+} from '../plan/members.ts';
 import { readTls, sendGet } from '../host/health.ts';
 import type { Target } from '../target.ts';
 
 // Finds out what runs on the other nodes. It uses etcd's peer port, which needs no password and responds without a quorum.
-
-/** A cluster, as one of its running members lists it. */
-export interface RunningCluster {
-  /** Undefined if servers listen on the peer ports, but do not say what they are. */
-  id: string | undefined;
-  members: readonly ClusterMember[];
-  /** The members on other nodes that run, or may run. */
-  running: readonly ClusterMember[];
-  /** Why some of them could not be identified, such as a TLS error. */
-  problem?: string;
-}
-
-export interface PeerSurvey {
-  clusters: RunningCluster[];
-  /** Peers whose machines do not respond at all. Their etcd can be running behind a network fault, or start later. */
-  silent: Peer[];
-}
 
 type PeerResponse =
   | { clusterId: string; members: ClusterMember[] }
@@ -36,10 +27,9 @@ const SILENT = ['ABORT_ERR', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFO
 
 /** Requests the member list from these peers, and then from the members in it. It never contacts this node. */
 export async function surveyPeers(target: Target, peers: readonly Peer[]): Promise<PeerSurvey> {
-  const self = toPeer(target.member);
   const responses = new Map<string, PeerResponse>();
   const requestAll = async (some: readonly Peer[]): Promise<void> => {
-    const urls = some.filter((peer) => !isSameMember(peer, self)).flatMap(({ peerUrls }) => peerUrls);
+    const urls = listOthers(target.member, some).flatMap(({ peerUrls }) => peerUrls);
     const missing = [...new Set(urls)].filter((url) => !responses.has(url));
     await Promise.all(missing.map(async (url) => responses.set(url, await requestMembers(target, url))));
   };
@@ -63,7 +53,7 @@ export async function surveyPeers(target: Target, peers: readonly Peer[]): Promi
     listViews().map((view) => [[view.clusterId, ...view.members.map(({ id }) => id)].join(), view]),
   );
   const clusters = [...distinct.values()].map(({ clusterId, members }) => toCluster(clusterId, members));
-  const all = mergePeers([self], peers);
+  const all = mergePeers([toPeer(target.member)], peers);
   const unidentified = toCluster(
     undefined,
     all.map((peer) => ({ ...peer, id: '', clientUrls: [], isLearner: false })),
@@ -75,22 +65,6 @@ export async function surveyPeers(target: Target, peers: readonly Peer[]): Promi
     silent: all.slice(1).filter(isSilent),
   };
 }
-
-/** Joins lists of peers. Of two entries for one member, the first stays. */
-export function mergePeers(...lists: (readonly Peer[])[]): Peer[] {
-  const all = lists.flat().map(({ name, peerUrls }) => ({ name, peerUrls }));
-  return all.filter((peer, index) => all.findIndex((other) => isSameMember(peer, other)) === index);
-}
-
-export const listVoters = (members: readonly ClusterMember[]): ClusterMember[] =>
-  members.filter(({ isLearner }) => !isLearner);
-
-/** Whether the cluster can accept writes without this node. */
-export const hasQuorum = ({ members, running }: RunningCluster): boolean =>
-  2 * listVoters(running).length > listVoters(members).length;
-
-export const listClientUrls = ({ running }: RunningCluster): string[] =>
-  listVoters(running).flatMap(({ clientUrls }) => clientUrls);
 
 async function requestMembers(target: Target, url: string): Promise<PeerResponse> {
   try {

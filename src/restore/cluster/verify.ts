@@ -1,10 +1,9 @@
 import { join } from 'node:path';
-import { Failure, formatWarning } from '../../errors.ts';
+import { formatWarning } from '../../errors.ts';
 import { type AdminClient, LONG_CALL_TIMEOUT_MS, type MemberState } from '../../etcd/admin.ts';
 import { AUTH_DISABLED_WARNING, toEtcdError } from '../../etcd/errors.ts';
 import { pause } from '../../util/async.ts';
 import { readMemberData } from '../data/member-data.ts';
-import { formatMembers, isSameMember, toPeer } from '../data/members.ts';
 import { DATA } from '../data/swap.ts';
 import { readWal, type WalIdentity } from '../data/wal.ts';
 import { findLockHolder } from '../host/processes.ts';
@@ -12,7 +11,8 @@ import type { Journal } from '../journal.ts';
 import type { Target } from '../target.ts';
 import { withClient } from './client.ts';
 import { RESTORE_KEY } from './old-cluster.ts';
-import { listVoters } from './peers.ts';
+import { listVoters } from '../plan/members.ts';
+import { compareAlarms, compareState, listStaleAlarms, verifyError } from '../plan/verify.ts';
 
 /** The attempts to verify. A member that has just joined or defragmented can cause an election. */
 const ATTEMPTS = 4;
@@ -31,7 +31,7 @@ export async function verifyMember(target: Target, journal: Journal): Promise<vo
   const expected = await readWal(directory);
   const verify = async (client: AdminClient): Promise<void> => {
     const state = await client.readState();
-    compareState(target, journal, expected, state);
+    compareState(target.member, journal, expected, state);
     if (client.isPasswordUnused) note(formatWarning(AUTH_DISABLED_WARNING));
     const members = listVoters(state.members)
       .map(({ name }) => name)
@@ -39,7 +39,9 @@ export async function verifyMember(target: Target, journal: Journal): Promise<vo
       .join(', ');
     const verified = `verified: revision ${state.revision}, voting members ${members}`;
     if (journal.method === 'join') {
-      const [remaining] = await disarmRemoved(client, state);
+      const stale = listStaleAlarms(state);
+      for (const alarm of stale) await client.disarm(alarm);
+      const remaining = state.alarms.find((alarm) => !stale.includes(alarm));
       // A full cluster cannot be defragmented until all its members are back.
       if (journal.isRejoin && remaining?.type === 'NOSPACE' && remaining.memberId !== state.memberId)
         return note(
@@ -78,44 +80,11 @@ async function verifyFiles(
   const { data, problem } = await readMemberData(join(target.data, DATA));
   if (data === undefined)
     throw verifyError(`etcd refused a request (${reason}), and its data cannot be read (${problem})`);
-  compareState(target, journal, expected, data);
+  compareState(target.member, journal, expected, data);
   compareAlarms(data.alarms);
   target.note(
     `verified in etcd's files: revision ${data.revision}, no alarm. A write could not be tested (${reason}): that needs ETCDCTL_USER and ETCDCTL_PASSWORD, or ETCDCTL_CERT and ETCDCTL_KEY`,
   );
-}
-
-function compareState({ member }: Target, journal: Journal, expected: WalIdentity, state: MemberState): void {
-  const { clusterId, memberId, revision, members } = state;
-  if (clusterId !== expected.clusterId || memberId !== expected.memberId)
-    throw verifyError(
-      `member ${memberId} of cluster ${clusterId} responds, but the restored data belongs to member ${expected.memberId} of cluster ${expected.clusterId}`,
-    );
-  const lowest = journal.revision ?? (journal.method === 'join' ? 0 : journal.bumpRevision);
-  if (revision < lowest) throw verifyError(`its revision is ${revision}, and should be at least ${lowest}`);
-  // Other nodes may be joining, so the list can be longer. It can be shorter too: a node first removes its old member.
-  const own = toPeer(member);
-  if (!members.some((one) => isSameMember(one, own) && !one.isLearner))
-    throw verifyError(`its members are ${formatMembers(members)}, without a voting ${formatMembers([own])}`);
-}
-
-function compareAlarms([alarm]: MemberState['alarms']): void {
-  if (alarm !== undefined)
-    throw verifyError(
-      `the cluster has the alarm ${alarm.type} for member ${alarm.memberId}. See etcd-upkeep status`,
-    );
-}
-
-/** An alarm outlives its member, and the member that this node replaced may have raised one. @returns the other alarms */
-async function disarmRemoved(
-  client: AdminClient,
-  { alarms, members }: MemberState,
-): Promise<MemberState['alarms']> {
-  const stale = alarms.filter(
-    ({ memberId }) => memberId !== '0' && !members.some(({ id }) => id === memberId),
-  );
-  for (const alarm of stale) await client.disarm(alarm);
-  return alarms.filter((alarm) => !stale.includes(alarm));
 }
 
 /**
@@ -148,10 +117,3 @@ async function testWrite(client: AdminClient): Promise<void> {
   await client.put(RESTORE_KEY, '');
   await client.delete(RESTORE_KEY);
 }
-
-const verifyError = (difference: string): Failure =>
-  new Failure(
-    'step',
-    'restore-not-verified',
-    `the restore could not be verified, so the API server stays stopped: ${difference}`,
-  );

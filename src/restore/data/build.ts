@@ -5,18 +5,9 @@ import { openDatabase } from '../../bolt/database.ts';
 import { Failure, formatError } from '../../errors.ts';
 import { checkFree, listDirectory, move } from '../host/files.ts';
 import type { Etcdutl, MemberSettings } from './etcdutl.ts';
-import type { Snapshot } from './snapshot.ts';
+import { estimateNewDataBytes } from '../plan/backup.ts';
 
-/** etcd preallocates two WAL files of 64 MiB each. */
-const WAL_BYTES = 128 * 2 ** 20;
 const UNFINISHED = 'unfinished-';
-
-/** The disk space for a member whose database has this size. */
-export const estimateNewDataBytes = (databaseBytes: number): number => databaseBytes + WAL_BYTES;
-
-/** The peak disk space of a restore: the fetched snapshot and the new data. */
-export const estimatePeakBytes = ({ bytes, isLocal }: Snapshot): number =>
-  (isLocal ? 0 : bytes) + estimateNewDataBytes(bytes);
 
 export interface NewData {
   etcdutl: Etcdutl;
@@ -76,19 +67,4 @@ async function checkData(directory: string, expected: number): Promise<void> {
     const message = `the restored database ${path} is not usable: ${formatError(error)}. Nothing was changed`;
     throw new Failure('step', 'restore-not-verified', message, { cause: error });
   }
-}
-
-/** The usual revision margin: more than an API server writes between the plan and its stop, and under 3 h of the clock. */
-const MARGIN = 10_000_000;
-/** The margin that etcd's manual recommends. */
-const LARGE_MARGIN = 1_000_000_000;
-
-/**
- * Chooses the first revision of a restored cluster. It must be above every revision that a client remembers, also if
- * the old data is gone. So it follows the clock: 1000 for each second since 1970, which is more than a cluster writes.
- * @param known The highest revision in the snapshot and in the old data.
- */
-export function chooseRevision(known: number, now: Date): number {
-  const clock = now.getTime();
-  return Math.max(clock, known + (known > clock + LARGE_MARGIN ? LARGE_MARGIN : MARGIN));
 }

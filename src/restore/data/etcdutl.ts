@@ -1,5 +1,7 @@
 import { Failure } from '../../errors.ts';
 import { runProgram } from '../host/programs.ts';
+import { isAtLeast } from '../plan/backup.ts';
+import { stepError } from '../plan/errors.ts';
 
 /** The member that the data is built for, and its cluster. */
 export interface MemberSettings {
@@ -69,20 +71,12 @@ export async function findEtcdutl(path: string | undefined, signal: AbortSignal)
         signal: ending,
       });
       if (restored?.code === 0) return;
-      throw new Failure(
-        'step',
-        'restore-step-failed',
+      throw stepError(
         `etcdutl could not restore ${snapshot}: ${extractReason(restored?.output ?? '')}. Nothing was changed. Correct that, and ` +
           'run the same command again',
       );
     },
   };
-}
-
-/** Compares the first two numbers of a version. */
-export function isAtLeast(version: string, major: number, minor: number): boolean {
-  const [, first, second] = /^v?(\d+)\.(\d+)/.exec(version) ?? [];
-  return Number(first) > major || (Number(first) === major && Number(second) >= minor);
 }
 
 /** Finds the error message among etcdutl's log lines. */

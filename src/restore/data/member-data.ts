@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { type Database, openDatabase } from '../../bolt/database.ts';
 import { NotADatabase } from '../../bolt/file/layout.ts';
 import { formatError, formatWarning, withCode } from '../../errors.ts';
-import { type MemberState, parseAlarm } from '../../etcd/admin.ts';
+import { type ClusterMember, type MemberState, parseAlarm } from '../../etcd/admin.ts';
 import { Message } from '../../etcd/grpc/message.ts';
 import type { Alarm } from '../../etcd/types.ts';
 import { exists } from '../host/files.ts';
-import { readStoredMembers, readRemovedMembers } from './members.ts';
 import { readWal, type Wal } from './wal.ts';
+import { compareNames, parseMembers } from '../plan/members.ts';
 
 /** What the directory `member` holds. */
 export interface MemberData extends MemberState {
@@ -59,10 +59,6 @@ export async function readMemberData(member: string): Promise<DataResult> {
   }
 }
 
-/** The number of requests that only the WAL holds. With a CORRUPT alarm, etcd would apply none of them. */
-export const countPendingEntries = ({ wal, alarms }: MemberData): number =>
-  alarms.some(({ type }) => type === 'CORRUPT') ? 0 : wal.pendingEntries;
-
 /** Each key of the bucket is an AlarmMember message. */
 export const readStoredAlarms = async (database: Database): Promise<Alarm[]> =>
   [...(await database.readBucket('alarm')).keys()].flatMap((key) =>
@@ -85,3 +81,13 @@ export async function describeAlarms(snapshot: string): Promise<string | undefin
     ),
   );
 }
+
+/** The members that a database lists, sorted by name. */
+export async function readStoredMembers(database: Database): Promise<ClusterMember[]> {
+  const values = [...(await database.readBucket('members')).values()];
+  return values.flatMap((json) => parseMembers(json.toString())).toSorted(compareNames);
+}
+
+/** The IDs of the members that were removed from a cluster. */
+export const readRemovedMembers = async (database: Database): Promise<{ id: string }[]> =>
+  [...(await database.readBucket('members_removed')).keys()].map((id) => ({ id }));

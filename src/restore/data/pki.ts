@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { chmod, link, lstat, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { ArchivedFile } from '../../backup/files.ts';
-import { Failure } from '../../errors.ts';
 import { ignoreErrors, syncDirectory } from '../../util/fs.ts';
+import { refusalError } from '../plan/errors.ts';
 
 /**
  * Compares an archived file with the node's. Modes are not compared.
@@ -18,8 +18,7 @@ export async function compareFile(
     const status = await ignoreErrors(['ENOENT'], () => lstat(join(root, parent)));
     if (status === undefined) return 'missing';
     if (!status.isDirectory())
-      throw new Failure(
-        'refused',
+      throw refusalError(
         'restore-node-misconfigured',
         `${path} cannot be unpacked: ${parent} is a symlink or a file. Make it a directory, and run the same command again`,
       );

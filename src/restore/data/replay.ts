@@ -4,8 +4,9 @@ import { Failure, formatError } from '../../errors.ts';
 import { getSystemCode } from '../../util/fs.ts';
 import { checkFree, listDirectory, move } from '../host/files.ts';
 import type { Target } from '../target.ts';
-import { estimateNewDataBytes } from './build.ts';
-import { countPendingEntries, type MemberData, readMemberData } from './member-data.ts';
+import { estimateNewDataBytes } from '../plan/backup.ts';
+import { countPendingEntries } from '../plan/diagnosis.ts';
+import { type MemberData, readMemberData } from './member-data.ts';
 import { copyOwnership, DATA, NEW } from './swap.ts';
 import { copyWalForReplay } from './wal.ts';
 

@@ -4,6 +4,7 @@ import { crc32c } from '@node-rs/crc32';
 import { toRawId } from '../../etcd/admin.ts';
 import { encodeMessage, Message } from '../../etcd/grpc/message.ts';
 import { listDirectory } from '../host/files.ts';
+import { REPLAY_CLUSTER_ID } from '../plan/members.ts';
 
 // Reads and writes etcd's write-ahead log (server/storage/wal), whose format is the same in 3.4 to 3.7. An etcd that finds
 // a WAL ignores all --initial-cluster flags. So a restore never has to edit a manifest, a unit or a configuration file.
@@ -13,8 +14,6 @@ const CONF_CHANGE_ENTRY = 1;
 const REMOVE_NODE = 1;
 const FIRST_SEGMENT = '0000000000000000-0000000000000000.wal';
 const LENGTH_BYTES = 8;
-/** The cluster ID of a copy that only applies its WAL. Old members cannot reach it, and --join does not take it. */
-export const REPLAY_CLUSTER_ID = '1';
 
 /** The IDs in a WAL's metadata, in hexadecimal. */
 export interface WalIdentity {

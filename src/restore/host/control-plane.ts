@@ -8,6 +8,7 @@ import type { Node } from './paths.ts';
 import { findLockHolder, isBoundTo, listListeners, type SocketAddress } from './processes.ts';
 import type { Target } from '../target.ts';
 import { COMPONENTS, moveAside, moveBack, readBindAddress } from './static-pods.ts';
+import { stepError } from '../plan/errors.ts';
 
 // Stops and starts the control plane of this node. Every step can be repeated.
 
@@ -51,9 +52,7 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
       leftoverAt = now + LEFTOVER_MS;
     }
     if (now - began > STOP_TIMEOUT_MS)
-      throw new Failure(
-        'step',
-        'restore-step-failed',
+      throw stepError(
         `${running.join(', ')} did not stop within ${STOP_TIMEOUT_MS / 60_000} minutes, so the data was not changed. Restart ` +
           'kubelet (systemctl restart kubelet), and run the same command again',
       );
@@ -143,9 +142,7 @@ function watchEtcd({ node, data, pods }: Target): () => Promise<string | undefin
 export async function launchEtcd({ node, member, pods, data, signal, note }: Target): Promise<void> {
   // Without data, etcd would start a new, empty cluster.
   if (!(await exists(join(data, 'member'))))
-    throw new Failure(
-      'step',
-      'restore-step-failed',
+    throw stepError(
       `there is no data in ${node.toHostPath(data)}, so etcd was not started: run etcd-upkeep restore --undo`,
     );
   const etcd = pods.get('etcd');

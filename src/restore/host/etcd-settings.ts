@@ -1,11 +1,12 @@
 import { open, readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parse } from 'yaml';
-import { Failure } from '../../errors.ts';
+import type { Failure } from '../../errors.ts';
 import { getAt } from '../../util/json.ts';
 import { ignoreErrors } from '../../util/fs.ts';
 import { type Command, parseFlags, UNKNOWN, unwrapCommand } from './command-line.ts';
 import type { Node } from './paths.ts';
+import { layoutError } from '../plan/errors.ts';
 
 // Reads etcd's settings with the precedence of etcd's server/etcdmain/config.go.
 
@@ -23,9 +24,7 @@ export interface Launch extends Command {
 export type ReadSetting = (flag: string) => string | undefined;
 
 export const uncertainError = (source: string, why: string): Failure =>
-  new Failure(
-    'configuration',
-    'restore-layout-unsupported',
+  layoutError(
     `etcd's settings cannot be determined from ${source}: ${why}. Nothing was changed. Restore into a directory with ` +
       '--into DIR, and swap the data manually',
   );

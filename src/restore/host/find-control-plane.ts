@@ -9,6 +9,7 @@ import type { Node } from './paths.ts';
 import { findOtherDatabase } from './processes.ts';
 import { findStaticPods, type StaticPod } from './static-pods.ts';
 import { findUnit } from './systemd.ts';
+import { misconfiguredError } from '../plan/errors.ts';
 
 const KUBEADM_DATA = '/var/lib/etcd';
 
@@ -39,9 +40,7 @@ export async function findControlPlane(node: Node): Promise<ControlPlane> {
     node.toLocalPath(join(member.dataDir, 'member/snap/db')),
   );
   if (other === undefined) return { member, pods };
-  throw new Failure(
-    'configuration',
-    'restore-node-misconfigured',
+  throw misconfiguredError(
     `the running etcd (process ${other.pid}) uses ${other.path}, but its settings specify the data directory ` +
       `${member.dataDir}. Nothing was changed. If the settings are correct, stop that etcd (after systemctl daemon-reload, ` +
       'if it is a unit). Otherwise correct them. Then run the same command again',
@@ -80,9 +79,7 @@ async function findWithoutPod(node: Node, pods: ControlPlane['pods']): Promise<L
   const missing = `there is no etcd manifest in ${node.toHostPath(node.manifests)}`;
   const putBack = `If you moved manifests away, move all of them to ${node.toHostPath(node.stopped)}, and run the same command again`;
   if (hasData && (future !== undefined || pods.size > 0))
-    throw new Failure(
-      'configuration',
-      'restore-node-misconfigured',
+    throw misconfiguredError(
       `${missing}, but ${KUBEADM_DATA} has etcd's data. Nothing was changed. ${putBack}. If that data is obsolete, rename ` +
         `${KUBEADM_DATA}/member`,
     );
@@ -106,9 +103,7 @@ function movedError(node: Node, moved: ReadonlyMap<string, string>): Failure {
   const paths = [...moved.values()].map((path) =>
     /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`,
   );
-  return new Failure(
-    'configuration',
-    'restore-node-misconfigured',
+  return misconfiguredError(
     `${node.toHostPath(node.manifests)} has no manifest for ${[...moved.keys()].join(', ')}, so the restore could not start ` +
       'the control plane. Nothing was changed. If these are the current manifests, move them, and run the same command ' +
       `again: mkdir -p ${stopped} && mv ${paths.join(' ')} ${stopped}/`,
@@ -120,9 +115,7 @@ async function checkOneFileSystem({ manifests, stopped, toHostPath }: Node): Pro
   const nearest = (await exists(stopped)) ? stopped : dirname(stopped);
   if (!(await exists(manifests)) || !(await exists(nearest))) return;
   if ((await stat(manifests)).dev === (await stat(nearest)).dev) return;
-  throw new Failure(
-    'configuration',
-    'restore-node-misconfigured',
+  throw misconfiguredError(
     `${toHostPath(manifests)} and ${toHostPath(stopped)} are on different file systems, so the manifests cannot be moved ` +
       `atomically. Nothing was changed. Make ${toHostPath(stopped)} a symlink to a new directory next to the manifests`,
   );

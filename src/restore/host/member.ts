@@ -1,8 +1,8 @@
-import { Failure } from '../../errors.ts';
 import { type Launch, readEtcdSettings, uncertainError } from './etcd-settings.ts';
 import type { Node } from './paths.ts';
 import { type SocketAddress, toConnectHost } from './processes.ts';
 import type { Component, StaticPod } from './static-pods.ts';
+import { layoutError } from '../plan/errors.ts';
 
 interface TlsFiles {
   ca: string;
@@ -60,9 +60,7 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
   if (dataDir === undefined)
     throw uncertainError(source, `its data directory ${given} is not a known path on the node`);
   if (read('wal-dir'))
-    throw new Failure(
-      'configuration',
-      'restore-layout-unsupported',
+    throw layoutError(
       `${source} has --wal-dir, so etcd's data is in two places, which cannot be swapped atomically. Restore into a ` +
         'directory with --into DIR, and move the files manually',
     );
@@ -83,9 +81,7 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
   };
   const clients = listUrls('listen-client-urls', DEFAULT_CLIENT_URL);
   if (clients.length === 0)
-    throw new Failure(
-      'configuration',
-      'restore-layout-unsupported',
+    throw layoutError(
       `${source} has only unix sockets in --listen-client-urls, so the result of a restore cannot be checked. Add a ` +
         'TCP URL, or restore into a directory with --into DIR',
     );

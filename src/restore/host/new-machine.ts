@@ -1,11 +1,12 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
-import { Failure } from '../../errors.ts';
 import { ignoreErrors } from '../../util/fs.ts';
 import { exists } from './files.ts';
 import type { LocalMember } from './member.ts';
 import type { Node } from './paths.ts';
+import { extractAddress } from '../plan/members.ts';
+import { misconfiguredError } from '../plan/errors.ts';
 
 // A new machine has no etcd yet. The restore writes the data, and `kubeadm init` sets up the control plane on it.
 
@@ -63,9 +64,6 @@ export function parseCertificate(content: Uint8Array): X509Certificate | undefin
   }
 }
 
-/** Returns the host of a URL, without the brackets of an IPv6 address. */
-export const extractAddress = (url: string): string => new URL(url).hostname.replace(/^\[(.*)\]$/, '$1');
-
 export const isLocalAddress = (address: string): boolean =>
   Object.values(networkInterfaces()).some((addresses) => addresses?.some((one) => one.address === address));
 
@@ -77,16 +75,6 @@ export async function detectIdentity(): Promise<NodeIdentity> {
     .flatMap((addresses) => addresses ?? [])
     .find(({ internal, address }) => !internal && !/^(fe80:|169\.254\.)/.test(address));
   if (found === undefined)
-    throw new Failure(
-      'configuration',
-      'restore-node-misconfigured',
-      'this machine has no IP address for etcd. Configure its network first',
-    );
+    throw misconfiguredError('this machine has no IP address for etcd. Configure its network first');
   return { name: hostname().toLowerCase(), address: found.address };
 }
-
-/** kubeadm refuses a directory with data unless it is told to ignore that. */
-export const describeSetUp = ({ name, peerUrls }: LocalMember): string =>
-  'Set up the control plane on this data. Add the flags of the original installation, or put these settings into its --config: ' +
-  `kubeadm init --ignore-preflight-errors=DirAvailable--var-lib-etcd --node-name=${name} ` +
-  `--apiserver-advertise-address=${extractAddress(peerUrls)}`;

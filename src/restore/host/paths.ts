@@ -8,6 +8,7 @@ import { getString } from '../../util/json.ts';
 import { ignoreErrors } from '../../util/fs.ts';
 import { exists } from './files.ts';
 import { type ProgramResult, runProgram } from './programs.ts';
+import { argumentError, misconfiguredError } from '../plan/errors.ts';
 
 /** The machine whose etcd is restored. If the command runs in a container, the machine's files are below `root`. */
 export interface Node {
@@ -43,17 +44,13 @@ export async function openNode(given: string | undefined, path: string | undefin
     );
   const mounted = given ?? ((await exists(MOUNTED)) ? MOUNTED : '/');
   const root = await realpath(mounted).catch(() => {
-    throw new Failure(
-      'configuration',
-      'argument-invalid',
+    throw argumentError(
       `${mounted} does not exist: --root must be the directory that contains the node's files`,
     );
   });
   const toLocalPath = (hostPath: string): string => resolveInRoot(root, hostPath);
   if (!(await exists(toLocalPath('/proc/1/net/tcp'))))
-    throw new Failure(
-      'configuration',
-      'restore-node-misconfigured',
+    throw misconfiguredError(
       `${toLocalPath('/proc')} does not show the node's processes: mount all of the node's file systems, with rbind`,
     );
   return {
@@ -89,12 +86,7 @@ function resolveInRoot(root: string, path: string): string {
     const next = join(resolved, name);
     const target = readLink(join(root, next));
     if (target === undefined) resolved = next;
-    else if (links === MAX_LINKS)
-      throw new Failure(
-        'configuration',
-        'restore-node-misconfigured',
-        `${path} has a symlink loop. Correct the links`,
-      );
+    else if (links === MAX_LINKS) throw misconfiguredError(`${path} has a symlink loop. Correct the links`);
     else {
       links += 1;
       resolved = target.startsWith('/') ? '/' : dirname(next);

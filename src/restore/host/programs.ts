@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { Failure } from '../../errors.ts';
+import { stepError } from '../plan/errors.ts';
 
 /** The result of a program. */
 export interface ProgramResult {
@@ -27,12 +27,7 @@ export function runProgram(
       else if (error === null) resolve({ code: 0, output });
       else if (error.code === 'ENOENT') resolve(undefined);
       else if (typeof error.code === 'number') resolve({ code: error.code, output });
-      else
-        reject(
-          new Failure('step', 'restore-step-failed', `${file} did not finish: ${error.message}`, {
-            cause: error,
-          }),
-        );
+      else reject(stepError(`${file} did not finish: ${error.message}`, { cause: error }));
     });
   });
 }

@@ -1,13 +1,14 @@
 import { mkdir, readFile, stat } from 'node:fs/promises';
 import { basename, join, relative, resolve } from 'node:path';
 import { parse } from 'yaml';
-import { Failure, formatError } from '../../errors.ts';
+import { formatError } from '../../errors.ts';
 import { getAt, getList, getString } from '../../util/json.ts';
 import { ignoreErrors } from '../../util/fs.ts';
 import { type Command, parseFlags, UNKNOWN, unwrapCommand } from './command-line.ts';
 import { exists, listDirectory, move } from './files.ts';
 import type { Node } from './paths.ts';
 import type { SocketAddress } from './processes.ts';
+import { misconfiguredError } from '../plan/errors.ts';
 
 /** The static pods that a restore stops, in the order in which they start again. */
 export const COMPONENTS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
@@ -52,9 +53,7 @@ export async function findStaticPods(node: Node): Promise<Map<Component, StaticP
       if (pod === undefined) continue;
       const other = pods.get(pod.component);
       if (other !== undefined && other.file !== file)
-        throw new Failure(
-          'configuration',
-          'restore-node-misconfigured',
+        throw misconfiguredError(
           `${node.toHostPath(node.manifests)} has two manifests for ${pod.component}: ${other.file} and ${file}. kubelet starts ` +
             'every file there, so after a restore both would run. Move the unused one to another directory',
         );
@@ -75,7 +74,7 @@ export async function readStaticPod(node: Node, path: string): Promise<StaticPod
     return parsePod(basename(path), parse(await readFile(local, 'utf8'), { logLevel: 'error' }));
   } catch (error) {
     const message = `${path} cannot be read: ${formatError(error)}. Correct it, or move it away`;
-    throw new Failure('configuration', 'restore-node-misconfigured', message, { cause: error });
+    throw misconfiguredError(message, { cause: error });
   }
 }
 

@@ -1,13 +1,13 @@
 import { readFile, readlink } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, dirname, join, matchesGlob, resolve } from 'node:path';
-import { Failure } from '../../errors.ts';
 import { ignoreErrors } from '../../util/fs.ts';
 import { UNKNOWN } from './command-line.ts';
 import { type Launch, uncertainError } from './etcd-settings.ts';
 import { exists, listDirectory } from './files.ts';
 import type { Node } from './paths.ts';
 import { expandVariables, parseEnvironmentFile, parseServiceSection, splitWords } from './unit-syntax.ts';
+import { misconfiguredError } from '../plan/errors.ts';
 
 const UNIT = 'etcd.service';
 /** The unit search path of systemd.unit(5). Earlier directories take precedence. */
@@ -39,11 +39,7 @@ export async function findUnit(node: Node): Promise<Launch | undefined> {
   const text = await readText(node, file);
   if (text === undefined) return undefined;
   if (text === '')
-    throw new Failure(
-      'configuration',
-      'restore-node-misconfigured',
-      `${file} is masked, so etcd cannot start. Run: systemctl unmask etcd`,
-    );
+    throw misconfiguredError(`${file} is masked, so etcd cannot start. Run: systemctl unmask etcd`);
   const assignments = [text, ...(await readDropIns(node, name))].flatMap(parseServiceSection);
   /** An empty assignment resets a list. */
   const list = (wanted: string): string[] => {
@@ -129,11 +125,7 @@ async function buildEnvironment(
     const all = await listDirectory(node.toLocalPath(dirname(pattern)));
     const names = all.filter((name) => matchesGlob(name, basename(pattern))).toSorted();
     if (names.length === 0 && !setting.startsWith('-'))
-      throw new Failure(
-        'configuration',
-        'restore-node-misconfigured',
-        `${unit} needs ${pattern}, which is missing, so etcd cannot start. Create it`,
-      );
+      throw misconfiguredError(`${unit} needs ${pattern}, which is missing, so etcd cannot start. Create it`);
     for (const file of names)
       for (const [name, value] of await readEnvironmentFile(node, join(dirname(pattern), file)))
         env.set(name, value);

@@ -1,9 +1,9 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { Failure } from '../../errors.ts';
 import { ignoreErrors } from '../../util/fs.ts';
 import type { ControlPlane } from '../host/member.ts';
 import type { Node } from '../host/paths.ts';
+import { refusalError } from '../plan/errors.ts';
 
 /** The flags of Kubernetes components that name their own certificates. */
 const CERTIFICATE_FLAGS = ['tls-cert-file', 'etcd-certfile', 'kubelet-client-certificate'];
@@ -27,8 +27,7 @@ export async function checkCertificates(
     if (!text) continue;
     const { validFromDate, validToDate } = new X509Certificate(text);
     if (validFromDate > now || validToDate < now)
-      throw new Failure(
-        'refused',
+      throw refusalError(
         'certificate-expiring',
         `the certificate ${path} is valid from ${formatDay(validFromDate)} to ${formatDay(validToDate)}, but the date on ` +
           `this node is ${formatDay(now)}: the control plane would not start again. Nothing was changed. Correct the clock, or renew the certificate ` +

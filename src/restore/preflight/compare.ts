@@ -1,10 +1,10 @@
-import { isIgnoredKey, createMemoryBudget, createKeyIds } from '../../bolt/keys.ts';
+import { createKeyIds, createMemoryBudget, isIgnoredKey } from '../../bolt/keys.ts';
 import { Failure } from '../../errors.ts';
 import { detectEncryption } from '../../kubernetes/encryption.ts';
 import { parseResource } from '../../util/etcd-keys.ts';
 import type { Database, Revision } from '../../bolt/database.ts';
 import { readFailurePolicies, readToken, readUid } from './objects.ts';
-import type { EncryptedSecrets, EncryptedValue } from './encryption-keys.ts';
+import type { EncryptedSecrets, EncryptedValue } from '../plan/encryption-keys.ts';
 
 /** What the restore does to an object: it disappears, comes back, or returns to an older state. */
 export type Fate = 'gone' | 'back' | 'older';

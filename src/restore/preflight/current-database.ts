@@ -4,7 +4,7 @@ import { isTls } from '../../config/etcd.ts';
 import { readFreeBytes } from '../../util/fs.ts';
 import { GrpcSession } from '../../etcd/grpc/session.ts';
 import { readSnapshotChunks } from '../../etcd/snapshot/chunks.ts';
-import { estimateNewDataBytes } from '../data/build.ts';
+import { estimateNewDataBytes } from '../plan/backup.ts';
 import { exists } from '../host/files.ts';
 import { findLockHolder } from '../host/processes.ts';
 import type { Target } from '../target.ts';

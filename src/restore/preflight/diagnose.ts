@@ -1,51 +1,34 @@
 import { join } from 'node:path';
 import { openDatabase } from '../../bolt/database.ts';
-import { Failure, formatError } from '../../errors.ts';
+import { formatError } from '../../errors.ts';
 import { isHealthyCluster, tryWithClient } from '../cluster/client.ts';
 import { discoverPeers } from '../cluster/discover.ts';
-import { formatJoinCommand } from '../cluster/old-cluster.ts';
 import {
+  formatMembers,
   listClientUrls,
+  listOthers,
   mergePeers,
-  type PeerSurvey,
+  type Peer,
   type RunningCluster,
-  readPeerRevision,
-  surveyPeers,
-} from '../cluster/peers.ts';
-import {
-  countPendingEntries,
-  type DataResult,
-  type MemberData,
-  readMemberData,
-} from '../data/member-data.ts';
-import { formatMembers, isSameMember, type Peer, toPeer } from '../data/members.ts';
+} from '../plan/members.ts';
+import { readPeerRevision, surveyPeers, waitForPeers } from '../cluster/peers.ts';
+import { type MemberData, readMemberData } from '../data/member-data.ts';
 import { DATA } from '../data/swap.ts';
 import { exists } from '../host/files.ts';
 import { checkEtcdHealth } from '../host/health.ts';
 import { findLockHolder } from '../host/processes.ts';
 import type { Target } from '../target.ts';
-
-/** The state of this member and its peers. */
-export interface Diagnosis extends PeerSurvey {
-  /** Whether the directory `member` exists. */
-  hasData: boolean;
-  own: DataResult;
-  /** Whether etcd on this node accepts writes, or would without NOSPACE. */
-  isHealthy: boolean;
-  /** The other members. */
-  peers: Peer[];
-  /** A cluster that is healthy without this node. */
-  healthyCluster: RunningCluster | undefined;
-  /** That cluster's revision, if it is lower than this member's. Members that lost their data can start such a cluster. */
-  olderRevision: number | undefined;
-}
+import { hasNotice } from '../cluster/old-cluster.ts';
+import type { Diagnosis, PeerRevision } from '../plan/diagnosis.ts';
+import { listOtherClusters, listRunningPeers } from '../plan/join.ts';
+import { refusalError } from '../plan/errors.ts';
 
 /** Reads this member's data, and probes its peers. It changes nothing. @param given Replaces the search for peers. */
 export async function diagnose(target: Target, given?: readonly Peer[]): Promise<Diagnosis> {
   const { node, member, data, signal } = target;
   const own = await readMemberData(join(data, DATA));
   const all = given ?? (await discoverPeers(target, own.members));
-  const peers = mergePeers(all).filter((peer) => !isSameMember(peer, toPeer(member)));
+  const peers = listOthers(member, mergePeers(all));
   const [{ isHealthy }, survey] = await Promise.all([
     checkEtcdHealth(node, member, signal),
     surveyPeers(target, peers),
@@ -67,51 +50,18 @@ export async function diagnose(target: Target, given?: readonly Peer[]): Promise
   };
 }
 
-/** @throws Failure `refused` if this member or a cluster on its peers is healthy */
-export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, own }: Diagnosis): void {
-  if (isHealthy)
-    throw new Failure(
-      'refused',
-      'restore-cluster-healthy',
-      'etcd on this node is healthy: a restore would discard everything that was written since the backup. Nothing was ' +
-        'changed. If its data is wrong or lost, add --replace-healthy. To recover a few objects, see "Recover one object" ' +
-        'in the manual',
-    );
-  if (healthyCluster === undefined) return;
-  const { running, problem } = healthyCluster;
-  const [joinCommand] = running.map(formatJoinCommand);
-  if (olderRevision !== undefined)
-    throw new Failure(
-      'refused',
-      'restore-newer-data',
-      `the cluster on ${formatMembers(running)} is healthy, but it has only revision ${olderRevision}, and this member has ` +
-        `${own.data?.revision}. Nothing was changed. If those members have lost their data, run etcd-upkeep restore ` +
-        `--from-member --replace-healthy here. If their data is correct, run ${joinCommand} --replace-healthy`,
-    );
-  throw new Failure(
-    'refused',
-    'restore-join-instead',
-    `the cluster on ${formatMembers(running)} ${problem ? `may be healthy (${problem})` : 'is healthy'}, and only this ` +
-      `member is not. Nothing was changed. To repair this member without losing data, run ${joinCommand}. ` +
-      'To replace the data of the entire cluster, add --replace-healthy',
-  );
-}
-
 /** The running peers with their revisions, newest first. With `onePerCluster`, only one member of each cluster is probed. */
 export async function readPeerRevisions(
   target: Target,
   clusters: readonly RunningCluster[],
   onePerCluster = false,
-): Promise<{ peer: Peer; revision: number }[]> {
+): Promise<PeerRevision[]> {
   const peers = mergePeers(...clusters.map(({ running }) => (onePerCluster ? running.slice(0, 1) : running)));
   const found = await Promise.all(
     peers.map(async (peer) => ({ peer, revision: (await readPeerRevision(target, peer)) ?? 0 })),
   );
   return found.toSorted((a, b) => b.revision - a.revision);
 }
-
-/** The highest revision that a member can reach with its WAL: each entry is at most one write. */
-export const estimateRevision = (data: MemberData): number => data.revision + countPendingEntries(data);
 
 /** This member's data, if a new cluster can start from it. Otherwise the reason. */
 export async function findRecoverableData(
@@ -132,4 +82,36 @@ export async function findRecoverableData(
     signal.throwIfAborted();
     return formatError(error);
   }
+}
+
+/** Why this member should leave its cluster even if that is healthy. Undefined if there is no reason. */
+export async function findReasonToLeave(
+  target: Target,
+  diagnosis: Pick<Diagnosis, 'own' | 'clusters'>,
+): Promise<string | undefined> {
+  if (await hasNotice(target, target.member.clientUrls, listRunningPeers(diagnosis)))
+    return 'another node is being restored';
+  for (const cluster of listOtherClusters(diagnosis)) {
+    const state = await tryWithClient(target, listClientUrls(cluster), (client) => client.readState());
+    if (state !== undefined && state.revision > (diagnosis.own.data?.revision ?? 0))
+      return `the cluster on ${formatMembers(cluster.running)} has replaced this member's cluster`;
+  }
+  return undefined;
+}
+
+/** How long a script's --join waits for a restore to begin while the cluster is healthy. */
+const BEGIN_WAIT_MS = 30_000;
+
+/** @throws Failure `refused` if no restore begins, without a terminal */
+export async function waitForRestoreToBegin(target: Target, { own, peers }: Diagnosis): Promise<void> {
+  const missing = await waitForPeers(target, BEGIN_WAIT_MS, async () => {
+    const { clusters } = await surveyPeers(target, peers);
+    if ((await findReasonToLeave(target, { own, clusters })) !== undefined) return undefined;
+    return 'etcd on this node is healthy, so it keeps running until a restore begins on another node';
+  });
+  if (missing !== undefined)
+    throw refusalError(
+      'restore-cluster-healthy',
+      `${missing}. Nothing was changed. To stop it now and wait for that restore, add --replace-healthy`,
+    );
 }

@@ -1,7 +1,7 @@
 import type { ArchivedFile } from '../../backup/files.ts';
 import { Failure } from '../../errors.ts';
 import { escapeControls } from '../../util/format.ts';
-import { parseInitialCluster } from '../data/members.ts';
+import { extractAddress, parseInitialCluster } from '../plan/members.ts';
 import type { Snapshot } from '../data/snapshot.ts';
 import { compareFile } from '../data/pki.ts';
 import { exists } from '../host/files.ts';
@@ -9,15 +9,14 @@ import type { LocalMember } from '../host/member.ts';
 import {
   createFutureMember,
   ETCD_CA_KEY,
-  extractAddress,
   isLocalAddress,
-  PEER_CERTIFICATE,
-  PKI,
   parseCertificate,
   parseIdentity,
+  PEER_CERTIFICATE,
+  PKI,
 } from '../host/new-machine.ts';
 import type { Node } from '../host/paths.ts';
-import { formatParagraphs } from './plan-text.ts';
+import { formatParagraphs } from '../plan/text.ts';
 
 /** What a restore does with the BACKUP_FILES on a new machine. */
 export interface FilePlan {

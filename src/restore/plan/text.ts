@@ -1,14 +1,14 @@
 import { join } from 'node:path';
 import { alignColumns, formatBytes, formatCount, formatDuration, formatWhen } from '../../util/format.ts';
-import { formatJoinCommand } from '../cluster/old-cluster.ts';
-import { estimatePeakBytes } from '../data/build.ts';
-import { countPendingEntries, type MemberData } from '../data/member-data.ts';
-import { formatInitialCluster, formatMembers, type Peer, toPeer } from '../data/members.ts';
-import { describeSetUp } from '../host/new-machine.ts';
+import type { MemberData } from '../data/member-data.ts';
+import type { Snapshot } from '../data/snapshot.ts';
+import type { LocalMember } from '../host/member.ts';
+import { estimatePeakBytes, type RestorePlan } from './backup.ts';
+import { countPendingEntries, type Diagnosis } from './diagnosis.ts';
+import { extractAddress, formatInitialCluster, formatMembers, type Peer, toPeer } from './members.ts';
+import { formatJoinCommand } from './rivals.ts';
+import type { ContentDifference } from '../preflight/compare.ts';
 import type { Target } from '../target.ts';
-import type { ContentDifference } from './compare.ts';
-import type { Diagnosis } from './diagnose.ts';
-import type { RestorePlan } from './plan.ts';
 
 /** The maximum number of names in each list. */
 const MAX_NAMED = 10;
@@ -77,13 +77,18 @@ export function describeBackupPlan(
   );
 }
 
-export function describeRecoveryPlan(target: Target, diagnosis: Diagnosis, data: MemberData): string {
+export function describeRecoveryPlan(
+  target: Target,
+  diagnosis: Diagnosis,
+  data: MemberData,
+  now: Date,
+): string {
   const pending = countPendingEntries(data);
   const source = `the data of this member: revision ${data.revision}${pending ? `, and WAL entries: ${pending}` : ''}`;
   return formatParagraphs(
     formatRows(target, diagnosis, [
       ['RECOVERS', source],
-      ['WRITTEN', formatWhen(data.modifiedAt.toISOString())],
+      ['WRITTEN', formatWhen(data.modifiedAt.toISOString(), now)],
     ]),
     'The data is verified and stored as a backup first. Writes that only other members received are lost. If you can start ' +
       'a majority of the members instead, nothing is lost.',
@@ -118,10 +123,8 @@ function describeConsequences({ member, pods }: Target, { peers, silent }: Diagn
 export const formatNames = (peers: readonly Peer[]): string =>
   peers.map(({ name, peerUrls }) => name || peerUrls.join()).join(' and ');
 
-const describeAge = (
-  { takenAt, etcdVersion, cluster }: { takenAt: string; etcdVersion: string; cluster: string },
-  now: Date,
-) => `${formatWhen(takenAt, now)}, of ${cluster} with etcd ${etcdVersion}`;
+const describeAge = ({ takenAt, etcdVersion, cluster }: NonNullable<Snapshot['backup']>, now: Date) =>
+  `${formatWhen(takenAt, now)}, of ${cluster} with etcd ${etcdVersion}`;
 
 const describeEtcd = ({ member }: Target): string =>
   member.isFuture
@@ -168,29 +171,25 @@ export function listNextSteps({ member }: Target, plan?: RestorePlan): string[] 
   const [lostVolumes, oldVolumes] = [list('persistentvolumes', 'gone'), list('persistentvolumes', 'back')];
   const [newNodes, oldNodes] = [list('nodes', 'gone'), list('nodes', 'back')];
   return [
-    ...(member.isFuture ? [describeSetUp(member)] : []),
-    ...(member.isFuture && plan?.hasAlarms
-      ? [
-          'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm',
-        ]
-      : []),
+    member.isFuture && describeSetUp(member),
+    member.isFuture &&
+      plan?.hasAlarms &&
+      'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm',
     'Restart kubelet on every node, workers too: systemctl restart kubelet. Otherwise pods keep running that the cluster does not know.',
-    ...(requiredWebhooks.length > 0
-      ? [`Nothing can be created until these webhooks respond: ${shorten(requiredWebhooks)}`]
-      : []),
-    ...(foreignTokens.length > 0
-      ? [`Recreate these Secrets, whose tokens the API server refuses: ${shorten(foreignTokens)}`]
-      : []),
-    ...(lostVolumes === ''
-      ? []
-      : [`These volumes still exist, but no object refers to them: ${lostVolumes}`]),
-    ...(oldVolumes === ''
-      ? []
-      : [`These volumes are listed again, but their data may be gone: ${oldVolumes}`]),
-    ...(newNodes === ''
-      ? []
-      : [`These nodes joined since, and register again when kubelet restarts: ${newNodes}`]),
-    ...(oldNodes === '' ? [] : [`These nodes were removed since, and are listed again: ${oldNodes}`]),
+    requiredWebhooks.length > 0 &&
+      `Nothing can be created until these webhooks respond: ${shorten(requiredWebhooks)}`,
+    foreignTokens.length > 0 &&
+      `Recreate these Secrets, whose tokens the API server refuses: ${shorten(foreignTokens)}`,
+    lostVolumes && `These volumes still exist, but no object refers to them: ${lostVolumes}`,
+    oldVolumes && `These volumes are listed again, but their data may be gone: ${oldVolumes}`,
+    newNodes && `These nodes joined since, and register again when kubelet restarts: ${newNodes}`,
+    oldNodes && `These nodes were removed since, and are listed again: ${oldNodes}`,
     'Take a backup.',
-  ];
+  ].flatMap((step) => step || []);
 }
+
+/** kubeadm refuses a directory with data unless it is told to ignore that. */
+const describeSetUp = ({ name, peerUrls }: LocalMember): string =>
+  'Set up the control plane on this data. Add the flags of the original installation, or put these settings into its --config: ' +
+  `kubeadm init --ignore-preflight-errors=DirAvailable--var-lib-etcd --node-name=${name} ` +
+  `--apiserver-advertise-address=${extractAddress(peerUrls)}`;

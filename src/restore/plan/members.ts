@@ -1,9 +1,8 @@
 import { createHash } from 'node:crypto';
-import type { Database } from '../../bolt/database.ts';
-import { Failure } from '../../errors.ts';
 import type { ClusterMember } from '../../etcd/admin.ts';
 import { getAt, getList, getString } from '../../util/json.ts';
 import type { LocalMember } from '../host/member.ts';
+import { argumentError } from './errors.ts';
 
 /** A member's name and address, as --initial-cluster gives them. */
 export type Peer = Pick<ClusterMember, 'name' | 'peerUrls'>;
@@ -22,19 +21,20 @@ export function parseMembers(json: string): ClusterMember[] {
   }));
 }
 
-const compareNames = (a: Peer, b: Peer): number => (a.name < b.name ? -1 : 1);
-
-/** The members that a database lists, sorted by name. */
-export async function readStoredMembers(database: Database): Promise<ClusterMember[]> {
-  const values = [...(await database.readBucket('members')).values()];
-  return values.flatMap((json) => parseMembers(json.toString())).toSorted(compareNames);
-}
+export const compareNames = (a: Peer, b: Peer): number => (a.name < b.name ? -1 : 1);
 
 export const toPeer = ({ name, peerUrls }: LocalMember): Peer => ({ name, peerUrls: peerUrls.split(',') });
 
 /** etcd identifies members by their peer URLs: a name can change, and need not be unique. */
 export const isSameMember = (a: Pick<Peer, 'peerUrls'>, b: Pick<Peer, 'peerUrls'>): boolean =>
   a.peerUrls.some((url) => b.peerUrls.includes(url));
+
+/** Finds this node's member in a list. */
+export const findSelf = <T extends Peer>(member: LocalMember, members: readonly T[]): T | undefined =>
+  members.find((one) => isSameMember(one, toPeer(member)));
+
+export const listOthers = (member: LocalMember, peers: readonly Peer[]): Peer[] =>
+  peers.filter((peer) => !isSameMember(peer, toPeer(member)));
 
 /** Names members for a message: `cp-2 (https://10.0.0.2:2380) and cp-3 (...)`. */
 export const formatMembers = (peers: readonly Peer[]): string =>
@@ -52,9 +52,7 @@ export function parseInitialCluster(text: string): Peer[] {
   for (const part of text.split(',')) {
     const [, name, url] = /^([^=]+)=(https?:\/\/[^/]+:\d+)$/.exec(part.trim()) ?? [];
     if (name === undefined || url === undefined)
-      throw new Failure(
-        'configuration',
-        'argument-invalid',
+      throw argumentError(
         `--initial-cluster has the invalid entry ${JSON.stringify(part)}: it should be NAME=https://ADDRESS:2380 for each member, ` +
           'separated by commas',
       );
@@ -85,6 +83,41 @@ export function chooseToken(
   return kept ?? `restored-${now.getTime()}`;
 }
 
-/** The IDs of the members that were removed from a cluster. */
-export const readRemovedMembers = async (database: Database): Promise<{ id: string }[]> =>
-  [...(await database.readBucket('members_removed')).keys()].map((id) => ({ id }));
+/** A cluster, as one of its running members lists it. */
+export interface RunningCluster {
+  /** Undefined if servers listen on the peer ports, but do not say what they are. */
+  id: string | undefined;
+  members: readonly ClusterMember[];
+  /** The members on other nodes that run, or may run. */
+  running: readonly ClusterMember[];
+  /** Why some of them could not be identified, such as a TLS error. */
+  problem?: string;
+}
+
+export interface PeerSurvey {
+  clusters: RunningCluster[];
+  /** Peers whose machines do not respond at all. Their etcd can be running behind a network fault, or start later. */
+  silent: Peer[];
+}
+
+/** Joins lists of peers. Of two entries for one member, the first stays. */
+export function mergePeers(...lists: (readonly Peer[])[]): Peer[] {
+  const all = lists.flat().map(({ name, peerUrls }) => ({ name, peerUrls }));
+  return all.filter((peer, index) => all.findIndex((other) => isSameMember(peer, other)) === index);
+}
+
+export const listVoters = (members: readonly ClusterMember[]): ClusterMember[] =>
+  members.filter(({ isLearner }) => !isLearner);
+
+/** Whether the cluster can accept writes without this node. */
+export const hasQuorum = ({ members, running }: RunningCluster): boolean =>
+  2 * listVoters(running).length > listVoters(members).length;
+
+export const listClientUrls = ({ running }: RunningCluster): string[] =>
+  listVoters(running).flatMap(({ clientUrls }) => clientUrls);
+
+/** Returns the host of a URL, without the brackets of an IPv6 address. */
+export const extractAddress = (url: string): string => new URL(url).hostname.replace(/^\[(.*)\]$/, '$1');
+
+/** The cluster ID of a copy that only applies its WAL. Old members cannot reach it, and --join does not take it. */
+export const REPLAY_CLUSTER_ID = '1';

@@ -1,12 +1,9 @@
 import { createDecipheriv } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
 import { parse } from 'yaml';
-import { Failure } from '../../errors.ts';
 import { detectEncryption } from '../../kubernetes/encryption.ts';
 import { getAt, getList, getString } from '../../util/json.ts';
-import type { ControlPlane } from '../host/member.ts';
-import type { Node } from '../host/paths.ts';
+import { refusalError } from './errors.ts';
 
 /** A value that kube-apiserver encrypted, and its key in etcd. */
 export interface EncryptedValue {
@@ -68,26 +65,16 @@ export type EncryptedSecrets = ReadonlyMap<string, EncryptedValue>;
 
 /**
  * Checks that the API server has each key that the backup's Secrets are encrypted with, by decrypting one Secret per key.
+ * @param config the content of its --encryption-provider-config, which is at `path`
  * @throws Failure `refused` if a key is missing, or has another secret
  */
-export async function checkEncryption(
-  node: Node,
-  { pods }: Pick<ControlPlane, 'pods'>,
-  used: EncryptedSecrets,
-): Promise<void> {
-  const server = pods.get('kube-apiserver');
-  if (server === undefined || used.size === 0) return;
-  const path = server.getFlag('encryption-provider-config');
-  const known =
-    path === undefined
-      ? new Map<string, Buffer[]>()
-      : parseKeys(await readFile(node.toLocalPath(server.toHostPath(path)), 'utf8'));
+export function refuseMissingKeys(used: EncryptedSecrets, path: string | undefined, config: string): void {
+  const known = parseKeys(config);
   const missing = [...used].flatMap(([name, value]) =>
     known.get(name)?.some((secret) => canDecrypt(secret, value) !== false) ? [] : [name],
   );
   if (missing.length === 0) return;
-  throw new Failure(
-    'refused',
+  throw refusalError(
     'restore-keys-missing',
     `the backup has Secrets that are encrypted with the key ${missing.join(', ')}, which ` +
       `${path ?? 'the API server, without --encryption-provider-config,'} does not have, or has with a different secret: no Secret ` +
