@@ -4,6 +4,7 @@ import { COMMANDS } from '../../../src/cli.ts';
 import { parseInvocation } from '../../../src/cli/arguments.ts';
 import { parseHost } from '../../../src/restore/cluster/discover.ts';
 import { createFutureMember } from '../../../src/restore/host/new-machine.ts';
+import { decodeTicket } from '../../../src/restore/ticket.ts';
 
 const read = async (...args: string[]) => Object(await parseInvocation(COMMANDS, 'restore', args)).args;
 
@@ -17,7 +18,7 @@ test('--before takes the times that list and the names of backups show', async (
     assert.equal((await read('--before', time)).before.toISOString(), '2026-12-22T14:30:00.000Z', time);
   assert.equal((await read('--before=2026-12-22')).before.toISOString(), '2026-12-22T00:00:00.000Z');
   for (const time of ['', 'yesterday', '1', '22.12.2026', '2026-02-30', '2026-13-01', '2026-12-22T25:00'])
-    await assert.rejects(read(`--before=${time}`), /should be a time/, time);
+    await assert.rejects(read(`--before=${time}`), { errorCode: 'argument-invalid' }, time);
 });
 
 test('the host of --join is optional, and is no backup', async () => {
@@ -69,5 +70,10 @@ test("a host gets the scheme and the port of this member's peer URL", () => {
   }))
     assert.deepEqual(parseHost(host, member).peerUrls, [url]);
   for (const host of ['', 'root@cp-1', '/var/restore/snapshot.db', 'cp 1', '10.0.0.2'])
-    assert.throws(() => parseHost(host, member), /--join/, host);
+    assert.throws(() => parseHost(host, member), { errorCode: 'argument-invalid' }, host);
+});
+
+test('an incomplete ticket is refused', () => {
+  for (const text of ['{"format":2,"backup":"na', '{"format":2,"backup":"name"}'])
+    assert.throws(() => decodeTicket(btoa(text)), { errorCode: 'argument-invalid' }, text);
 });

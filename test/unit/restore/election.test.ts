@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { test } from 'node:test';
 import { isHealthyCluster } from '../../../src/restore/cluster/client.ts';
-import type { Target } from '../../../src/restore/target.ts';
+import { fakeTarget } from './facts.ts';
 
 // A real election is too short to meet reliably, so a server replays the responses of etcd's /health.
 
@@ -21,14 +21,8 @@ async function checkCluster(responses: string[], electionMs?: number) {
   await once(server, 'listening');
   const clientUrls = [`http://127.0.0.1:${Object(server.address()).port}`];
   const members = ['a', 'b', 'c'].map((id) => ({ id, name: id, peerUrls: [], clientUrls, isLearner: false }));
-  const fields: object = { access: {}, pods: new Map(), member: {}, signal: new AbortController().signal };
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the check uses only these fields
-  const target = fields as Target;
-  const isHealthy = await isHealthyCluster(
-    target,
-    { id: '1', members, running: members.slice(1) },
-    electionMs,
-  );
+  const cluster = { id: '1', members, running: members.slice(1) };
+  const isHealthy = await isHealthyCluster(fakeTarget(), cluster, electionMs);
   return { isHealthy, requests };
 }
 

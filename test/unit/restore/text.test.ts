@@ -1,0 +1,73 @@
+import { test } from 'node:test';
+import type { RestorePlan } from '../../../src/restore/plan/backup.ts';
+import { expiredTicketError } from '../../../src/restore/plan/join.ts';
+import { describeOwnData, proposeRemedy } from '../../../src/restore/plan/remedy.ts';
+import { describeRivals, rivalsError } from '../../../src/restore/plan/rivals.ts';
+import * as text from '../../../src/restore/plan/text.ts';
+import { noOldDataError } from '../../../src/restore/plan/undo.ts';
+import type { RestorableBackup } from '../../../src/restore/source/find.ts';
+import {
+  ALL,
+  fake,
+  fakeData,
+  fakeDiagnosis,
+  fakeTarget,
+  NOW,
+  QUORUM,
+  RESTORED,
+  SELF,
+  THREE,
+  TWO,
+} from './facts.ts';
+
+const takenAt = '2026-12-22T02:00:00Z';
+const KUBEADM = fakeTarget(SELF, new Map([['kube-apiserver', fake({ file: 'kube-apiserver.yaml' })]]));
+const NEW_MACHINE = fakeTarget({ ...SELF, isFuture: true });
+const names = { gone: ['newer'], back: Array.from({ length: 11 }, (_, index) => `old-${index}`) };
+const backup = { cluster: 'prod', takenAt, etcdVersion: '3.6.4', location: '' };
+const resources = [{ resource: 'nodes', gone: 1, back: 11, older: 2 }];
+const named = new Map(['nodes', 'persistentvolumes'].map((resource) => [resource, names]));
+const PLAN = fake<RestorePlan>({
+  snapshot: fake({ name: 'NAME', bytes: 2 ** 30, backup }),
+  revision: 90,
+  members: ALL,
+  validUntil: NOW,
+  foreignTokens: ['default/token'],
+  compared: fake({ requiredWebhooks: ['policy'], difference: { resources, named } }),
+  lostData: true,
+});
+const DAMAGED = { ...PLAN, hasAlarms: true, lostData: false, foreignTokens: [], notCompared: 'PROBLEM' };
+DAMAGED.compared = fake({ requiredWebhooks: [] });
+
+test('the plans', (t) => {
+  t.assert.snapshot({
+    backup: text.describeBackupPlan(PLAN, KUBEADM, fakeDiagnosis({ silent: [THREE] }), NOW),
+    'new machine': text.describeBackupPlan(
+      DAMAGED,
+      NEW_MACHINE,
+      fakeDiagnosis({ hasData: false, peers: [] }),
+      NOW,
+    ),
+    recovery: text.describeRecoveryPlan(
+      fakeTarget({ ...SELF, unit: 'etcd' }),
+      fakeDiagnosis(),
+      fakeData({}, 2),
+      NOW,
+    ),
+    join: text.describeJoinPlan(KUBEADM, fakeDiagnosis({ isHealthy: true })),
+    'next steps': [text.listNextSteps(KUBEADM, PLAN), text.listNextSteps(NEW_MACHINE, DAMAGED)],
+  });
+});
+
+test('the diagnosis', (t) => {
+  const held = fake<RestorableBackup>({ name: 'NAME', takenAt, revision: 90, isBeforeLoss: true });
+  t.assert.snapshot([
+    describeOwnData(fakeDiagnosis(), fakeData()),
+    describeOwnData(fakeDiagnosis({ peers: [] }), 'PROBLEM'),
+    proposeRemedy(fakeData(), undefined, [], NOW).text,
+    proposeRemedy(fakeData(), { peer: TWO, revision: 101 }, [held], NOW).text,
+    rivalsError(describeRivals([QUORUM, RESTORED, { ...RESTORED, problem: 'PROBLEM' }], 'COMMAND')).message,
+    ...(['used', 'all-running'] as const).map((doubt) => expiredTicketError(doubt).message),
+    ...(['look', 'done'] as const).map((phase) => noOldDataError(fake({ phase }), 'DIR').message),
+  ]);
+});
