@@ -1,3 +1,4 @@
+import { writeSync } from 'node:fs';
 import files from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 
@@ -5,6 +6,7 @@ import { syncBuiltinESMExports } from 'node:module';
 
 const last = Number(process.env['DIE_AFTER']);
 let count = 0;
+process.on('exit', () => writeSync(2, `steps: ${count}\n`));
 
 function countCalls(owner: object, name: string): void {
   const original = Reflect.get(owner, name);
@@ -18,5 +20,8 @@ function countCalls(owner: object, name: string): void {
 
 countCalls(files, 'rename');
 syncBuiltinESMExports();
-const { AdminClient } = await import('../../../src/etcd/admin.ts');
-for (const name of ['removeMember', 'addLearner', 'promoteMember']) countCalls(AdminClient.prototype, name);
+// The bundle has its own copy of the class.
+if (process.argv[1]?.endsWith('.ts')) {
+  const { AdminClient } = await import('../../../src/etcd/admin.ts');
+  for (const name of ['removeMember', 'addLearner', 'promoteMember']) countCalls(AdminClient.prototype, name);
+}

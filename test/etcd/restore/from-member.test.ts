@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { describe, test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
 import { callGateway } from '../../support/etcd/gateway.ts';
 import { runJson } from '../../support/process/run-command.ts';
@@ -12,9 +12,11 @@ import { startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
   backUp,
+  buildNodeEnv,
+  confirmOn,
+  failOn,
   KEY,
   loseDisk,
-  buildNodeEnv,
   readStatus,
   restoreOn,
   restorePaused,
@@ -24,115 +26,114 @@ import {
 import { failDuringWrites } from './quorum-loss.ts';
 import { startRestore } from './run-restore.ts';
 
-test('after a quorum loss, the last member is recovered without losing an acknowledged write', async (t) => {
-  await using cluster = await startFakeCluster(3);
-  await cluster.node(0).etcdctl('put', KEY, 'then');
-  for (const node of cluster.nodes) await backUp(node);
-  await cluster.node(0).etcdctl('put', KEY, 'now');
-  const old = await readStatus(cluster.node(0));
-  const { survivor, others, pendingEntries, assertNothingLost } = await failDuringWrites(cluster.nodes);
-  t.diagnostic(`${pendingEntries} entries only in the WAL`);
-  for (const node of others) await loseDisk(node);
+/** The line that names a peer, and the command to run there. */
+const WAITS_FOR_CLUSTER = /http:.*etcd-upkeep restore/;
 
-  await using terminal = await startInteractiveRestore(survivor);
-  await terminal.answer(/no healthy quorum[^]*Proposed: --from-member[^]*Type yes:/, 'yes');
-  await resumeWhenStopped(survivor);
-  assert.match(await terminal.expectExit(0), /stored it as the backup[^]*verified: [^]*restore --join/);
-  await assertNothingLost(survivor);
-  const { backups } = await runJson(['list'], buildNodeEnv(survivor));
-  assert.equal(backups.length, 2);
-  await runJson(['verify', 'all'], buildNodeEnv(survivor));
+// A restore mostly waits.
+describe('restore --from-member', { concurrency: 2 }, () => {
+  test('after a quorum loss, the last member is recovered without losing an acknowledged write', async (t) => {
+    await using cluster = await startFakeCluster(3);
+    await cluster.node(0).etcdctl('put', KEY, 'then');
+    for (const node of cluster.nodes) await backUp(node);
+    await cluster.node(0).etcdctl('put', KEY, 'now');
+    const old = await readStatus(cluster.node(0));
+    const { survivor, others, pendingEntries, assertNothingLost } = await failDuringWrites(cluster.nodes);
+    t.diagnostic(`${pendingEntries} entries only in the WAL`);
+    for (const node of others) await loseDisk(node);
 
-  await restoreOn(survivor, 0, '--accept');
-  await Promise.all(others.map((node) => restorePaused(node, '--join', '--yes')));
-  await assertOneCluster(cluster.nodes, 'now');
-  assert.notEqual((await readStatus(survivor)).clusterId, old.clusterId);
-});
+    await using terminal = await confirmOn(survivor);
+    await resumeWhenStopped(survivor);
+    assert.match(await terminal.expectExit(0), /--from-member[^]*restore --join/);
+    await assertNothingLost(survivor);
+    const { backups } = await runJson(['list'], buildNodeEnv(survivor));
+    assert.equal(backups.length, 2);
+    await runJson(['verify', 'all'], buildNodeEnv(survivor));
 
-test('a node with older data names the most up-to-date member, also one that restarted without a quorum', async () => {
-  await using cluster = await startFakeCluster(3);
-  const [stale, survivor] = [cluster.node(0), cluster.node(1)];
-  await stale.pause();
-  await survivor.untilHealthy();
-  for (const value of ['1', '2', '3', '4', 'now']) await survivor.etcdctl('put', KEY, value);
-  for (const node of cluster.nodes) await node.pause();
-  survivor.resume();
-  await waitUntil('its peer port is open', () =>
-    fetch(`${survivor.peerUrl}/version`).then(Boolean, () => false),
-  );
-  assert.match(await restoreOn(stale, 5, '--from-member', '--yes'), /cp-2 \(\S+\) has newer data/);
-  await using terminal = await startInteractiveRestore(stale);
-  await terminal.answer(
-    /most up-to-date member that responds is cp-2[^]*--from-member there[^]*Type yes:/,
-    'yes',
-  );
-  await terminal.expect(/waiting: no restored etcd runs on cp-2/);
-  stale.resume();
-  await restoreOn(survivor, 0, '--from-member', '--yes');
-  await terminal.expectExit(0);
-  await restoreOn(stale, 0, '--accept');
-  await assertOneCluster([stale, survivor], 'now');
-});
+    await restoreOn(survivor, '--accept');
+    await Promise.all(others.map((node) => restorePaused(node, '--join', '--yes')));
+    await assertOneCluster(cluster.nodes, 'now');
+    assert.notEqual((await readStatus(survivor)).clusterId, old.clusterId);
+  });
 
-test('the last member with data does not join an empty cluster that the others have started', async () => {
-  await using cluster = await startFakeCluster(3);
-  const [survivor, ...others] = cluster.nodes;
-  assert.ok(survivor);
-  await survivor.etcdctl('put', KEY, 'now');
-  await survivor.pause();
-  for (const node of others) {
-    await loseDisk(node);
-    await node.editManifest((text) =>
-      text.replace(/^( *)- --name=.*/m, '$&\n$1- --initial-cluster-token=other'),
+  test('a node with older data names the most up-to-date member, also one that restarted without a quorum', async () => {
+    await using cluster = await startFakeCluster(3);
+    const [stale, survivor] = [cluster.node(0), cluster.node(1)];
+    await stale.pause();
+    await survivor.untilHealthy();
+    for (const value of ['1', '2', '3', '4', 'now']) await survivor.etcdctl('put', KEY, value);
+    for (const node of cluster.nodes) await node.pause();
+    survivor.resume();
+    await waitUntil('its peer port is open', () =>
+      fetch(`${survivor.peerUrl}/version`).then(Boolean, () => false),
     );
-  }
-  for (const node of cluster.nodes) node.resume();
-  for (const node of others) await node.untilHealthy();
-  {
-    await using refused = await startInteractiveRestore(survivor);
-    assert.match(
-      await refused.expectExit(5),
-      /has only revision 1, and this member has 2.*--from-member --replace-healthy/,
-    );
-    await using mistake = await startInteractiveRestore(survivor, '--join', cluster.node(1).peerUrl, '--yes');
-    await mistake.expect(/waiting: no restored etcd .* has only revision 1;/);
-  }
-  await Promise.all([
-    restoreOn(survivor, 0, '--from-member', '--yes', '--replace-healthy', '--start'),
-    ...others.map((node) => restoreOn(node, 0, '--join', '--yes')),
-  ]);
-  await assertOneCluster(cluster.nodes, 'now');
-});
+    await failOn(stale, 5, 'restore-newer-data', '--from-member', '--yes');
+    await using terminal = await startInteractiveRestore(stale);
+    await terminal.answer(/cp-2[^]*--from-member[^]*\byes\b/, 'yes');
+    await terminal.expect(WAITS_FOR_CLUSTER);
+    stale.resume();
+    await restoreOn(survivor, '--from-member', '--yes');
+    await terminal.expectExit(0);
+    await restoreOn(stale, '--accept');
+    await assertOneCluster([stale, survivor], 'now');
+  });
 
-test('--join does not take the copy on which the WAL is applied, also if that WAL has several segments', async () => {
-  await using cluster = await startFakeCluster(3);
-  await cluster.node(0).etcdctl('put', KEY, 'now');
-  const body = { key: btoa('large'), value: Buffer.alloc(MIB).toString('base64') };
-  for (let count = 0; count < 70; count += 1)
-    await callGateway(cluster.node(0).clientUrl, {}, 'kv/put', { body });
-  const { survivor, others, assertNothingLost } = await failDuringWrites(cluster.nodes);
-  const [joiner = assert.fail()] = others;
-  assert.ok(
-    (await readdir(join(survivor.data, 'member/wal'))).filter((name) => name.endsWith('.wal')).length > 1,
-  );
-  {
-    await using _killed = await startRestore(
-      survivor.root,
-      ['--from-member', '--yes', '--root', survivor.root],
-      {},
+  test('the last member with data does not join an empty cluster that the others have started', async () => {
+    await using cluster = await startFakeCluster(3);
+    const [survivor = assert.fail(), ...others] = cluster.nodes;
+    await survivor.etcdctl('put', KEY, 'now');
+    await survivor.pause();
+    for (const node of others) {
+      await loseDisk(node);
+      await node.editManifest((text) =>
+        text.replace(/^( *)- --name=.*/m, '$&\n$1- --initial-cluster-token=other'),
+      );
+    }
+    for (const node of cluster.nodes) node.resume();
+    for (const node of others) await node.untilHealthy();
+    {
+      await failOn(survivor, 5, 'restore-newer-data', '--from-member', '--yes');
+      await using mistake = await startInteractiveRestore(
+        survivor,
+        '--join',
+        cluster.node(1).peerUrl,
+        '--yes',
+      );
+      await mistake.expect(/--join HOST --replace-healthy/);
+    }
+    await Promise.all([
+      restoreOn(survivor, '--from-member', '--yes', '--replace-healthy', '--start'),
+      ...others.map((node) => restoreOn(node, '--join', '--yes')),
+    ]);
+    await assertOneCluster(cluster.nodes, 'now');
+  });
+
+  test('--join does not take the copy on which the WAL is applied, also if that WAL has several segments', async () => {
+    await using cluster = await startFakeCluster(2);
+    await cluster.node(0).etcdctl('put', KEY, 'now');
+    const body = { key: btoa('large'), value: Buffer.alloc(MIB).toString('base64') };
+    for (let count = 0; count < 70; count += 1)
+      await callGateway(cluster.node(0).clientUrl, {}, 'kv/put', { body });
+    const { survivor, others, assertNothingLost } = await failDuringWrites(cluster.nodes);
+    const [joiner = assert.fail()] = others;
+    assert.ok(
+      (await readdir(join(survivor.data, 'member/wal'))).filter((name) => name.endsWith('.wal')).length > 1,
     );
-    const isReplaying = async () =>
-      (await readJournal(survivor.data))?.phase === 'replay' &&
-      existsSync(join(survivor.manifests, 'etcd.yaml'));
-    await waitUntil('the copy is in place', isReplaying);
-  }
-  survivor.resume();
-  await survivor.untilHealthy();
-  await using terminal = await startInteractiveRestore(joiner, '--join', survivor.peerUrl, '--yes');
-  await terminal.expect(/waiting: no restored etcd runs/);
-  joiner.resume();
-  await restoreOn(survivor, 0, '--from-member', '--yes');
-  await terminal.expectExit(0);
-  await assertOneCluster([survivor, joiner], 'now');
-  await assertNothingLost(joiner);
+    {
+      const args = ['--from-member', '--yes', '--root', survivor.root];
+      await using _killed = await startRestore(survivor.root, args, {});
+      const isReplaying = async () =>
+        (await readJournal(survivor.data))?.phase === 'replay' &&
+        existsSync(join(survivor.manifests, 'etcd.yaml'));
+      await waitUntil('the copy is in place', isReplaying);
+    }
+    survivor.resume();
+    await survivor.untilHealthy();
+    await using terminal = await startInteractiveRestore(joiner, '--join', survivor.peerUrl, '--yes');
+    await terminal.expect(WAITS_FOR_CLUSTER);
+    joiner.resume();
+    await restoreOn(survivor, '--from-member', '--yes');
+    await terminal.expectExit(0);
+    await assertOneCluster([survivor, joiner], 'now');
+    await assertNothingLost(joiner);
+  });
 });

@@ -14,14 +14,11 @@ import { freePort } from '../../support/util/free-port.ts';
 import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
 import { endProcess, guardProcess } from '../../support/process/process-guard.ts';
-import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { plainEnv } from '../../support/process/run-program.ts';
-import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { etcdBinary } from '../../support/tools/tools.ts';
-import { pause } from '../../../src/util/async.ts';
-import { STATIC_PODS, startFakeNode } from './fake-node.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 import { createHost, formatPod, writeHostFiles } from './host-files.ts';
-import { runRestore } from './run-restore.ts';
+import { assertRunsOn, FORCE, restoreOn, startSavedNode } from './operator.ts';
 
 const { signal } = new AbortController();
 
@@ -119,12 +116,7 @@ test('etcd and the API server are probed over IPv6, and an etcd on other data th
     `--config-file=${node.toLocalPath('/real.json')}`,
   ]);
   const { member, pods } = await findControlPlane(node);
-  let health = await checkEtcdHealth(node, member, signal);
-  for (let tries = 0; tries < 200 && !health.isHealthy; tries += 1) {
-    await pause(50);
-    health = await checkEtcdHealth(node, member, signal);
-  }
-  assert.ok(health.isHealthy, health.detail);
+  await waitUntil('etcd is healthy', async () => (await checkEtcdHealth(node, member, signal)).isHealthy);
   const tls = { cert: await readFile(cert), key: await readFile(key) };
   using _api = await listen(
     api,
@@ -135,21 +127,16 @@ test('etcd and the API server are probed over IPv6, and an etcd on other data th
 
   await findControlPlane(node);
   await writeHostFiles(node.root, { '/etc/etcd/config': formatConfig(() => '/elsewhere') });
-  await assert.rejects(
-    findControlPlane(node),
-    /running etcd .* uses \S+\/var\/lib\/etcd\/member\/snap\/db, but .* \/elsewhere/,
-  );
+  await assert.rejects(findControlPlane(node), {
+    errorCode: 'restore-node-misconfigured',
+    message: /\/elsewhere/,
+  });
   await rm(node.toLocalPath('/var/lib/etcd/member'), { recursive: true });
   await assert.doesNotReject(findControlPlane(node), 'deleted data is a reason for a restore');
 });
 
 test('a node with a proxy on a virtual IP, IPv6, a symlinked parent and k3s leftovers is restored and undone', async () => {
-  await using out = await scratchFolder('restore');
-  await using node = await startFakeNode();
-  const file = join(out.path, 'saved.db');
-  await node.etcdctl('put', 'key', 'then');
-  await node.etcdctl('snapshot', 'save', file);
-  await node.etcdctl('put', 'key', 'now');
+  await using node = await startSavedNode();
   await node.pause();
   const edit = async (name: string, change: (text: string) => string): Promise<string> => {
     const text = change(await readFile(join(node.manifests, name), 'utf8'));
@@ -174,13 +161,9 @@ test('a node with a proxy on a virtual IP, IPv6, a symlinked parent and k3s left
   using _etcd = await listen(Number(port), '127.0.0.2');
   node.resume();
   await node.untilHealthy();
-  for (const [args, value] of [
-    [[file, '--replace-healthy'], 'then'],
-    [['--undo'], 'now'],
-  ] as const) {
-    assertCommandEnded(await runRestore(out.path, [...args, '--yes', '--root', node.root], {}), 0);
-    await node.untilRunning(...STATIC_PODS);
-    assert.equal((await node.etcdctl('get', 'key', '--print-value-only')).trim(), value);
-  }
+  await restoreOn(node, node.file, ...FORCE);
+  await assertRunsOn(node, 'then');
+  await restoreOn(node, '--undo', '--yes');
+  await assertRunsOn(node, 'now');
   assert.deepEqual(await readdir(join(node.root, 'srv')), ['link']);
 });

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFile, utimes } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { describe, test } from 'node:test';
+import { test } from 'node:test';
+import { isFailure } from '../../../src/errors.ts';
 import { findDistribution } from '../../../src/restore/host/distributions.ts';
 import { findControlPlane } from '../../../src/restore/host/find-control-plane.ts';
 import { getApiServerUrl } from '../../../src/restore/host/health.ts';
@@ -45,8 +46,8 @@ const API_SERVER = formatPod('kube-apiserver', { command: ['kube-apiserver'] });
 
 type Expected = { [Key in keyof LocalMember]?: LocalMember[Key] | undefined };
 
-/** Each case has the node's files, and the expected settings or the refusal. */
-const CASES: Record<string, [HostFiles, Expected | RegExp]> = {
+/** Each case has the node's files, and the expected settings. */
+const CASES: Record<string, [HostFiles, Expected]> = {
   "Debian's unit": [DEBIAN, { name: hostname(), dataDir: '/var/lib/etcd/default', unit: 'etcd' }],
   "Debian's unit with /etc/default/etcd": [
     {
@@ -215,43 +216,51 @@ const CASES: Record<string, [HostFiles, Expected | RegExp]> = {
     { forcesNewCluster: undefined },
   ],
   ETCD_FORCE_NEW_CLUSTER: [unit('', 'Environment=ETCD_FORCE_NEW_CLUSTER=True'), { forcesNewCluster: true }],
-  'a wrapper script': [{ ...unit(''), '/usr/bin/etcd': '#!/bin/sh\ndocker run etcd' }, /is a wrapper script/],
-  'docker run': [{ [UNIT]: service('ExecStart=/usr/bin/docker run etcd --data-dir=/a') }, /through docker/],
-  'a script of several commands': [pod(['sh', '-c', 'cd /data; etcd']), /through sh/],
-  'the output of a command': [
-    pod(['sh', '-c', 'etcd --data-dir=/data/$(hostname)']),
-    /--data-dir is only known at run time/,
-  ],
-  'unknown arguments': [pod(['sh', '-c', 'etcd --data-dir=/data $FLAGS']), /only known at run time/],
-  'a value from the downward API': [
-    pod(['etcd', '--data-dir=/data'], { env: [{ name: 'ETCD_NAME', valueFrom: { fieldRef: {} } }] }),
-    /--name is only known at run time/,
-  ],
-  'data outside a hostPath volume': [pod(['etcd', '--data-dir=/database']), /not a known path on the node/],
-  'a chroot': [unit('', 'RootDirectory=/jail'), /it has RootDirectory=/],
-  'a masked unit': [{ ...DEBIAN, [UNIT]: '-> /dev/null' }, /systemctl unmask etcd/],
-  'a missing EnvironmentFile': [unit('', 'EnvironmentFile=/etc/etcd.env'), /etcd\.env, which is missing/],
-  'a comment that may hide the next variable': [
-    { ...DEBIAN, '/etc/default/etcd': '# old \\\nETCD_DATA_DIR=/a\n' },
-    /a comment ends in a backslash/,
-  ],
-  'a missing configuration file': [unit('--config-file=/etc/etcd/c'), /the file is missing/],
-  'only unix sockets': [unit('--listen-client-urls=unix://s:0'), /only unix sockets/],
-  'a loop of symlinks': [{ ...unit('--data-dir=/loop/etcd'), '/loop': '-> /loop' }, /symlink loop/],
 };
 
-describe("etcd's settings", () => {
-  for (const [title, [files, expected]] of Object.entries(CASES))
-    test(`etcd's settings ${expected instanceof RegExp ? 'are refused' : 'are read'}: ${title}`, async () => {
-      await using node = await createHost(files);
-      if (expected instanceof RegExp) {
-        await assert.rejects(findControlPlane(node), { kind: 'configuration', message: expected });
-        return;
-      }
-      const { member } = await findControlPlane(node);
-      for (const [key, value] of Object.entries(expected))
-        assert.deepEqual(Reflect.get(member, key), value, key);
-    });
+test("etcd's settings are read", async () => {
+  for (const [title, [files, expected]] of Object.entries(CASES)) {
+    await using node = await createHost(files);
+    const { member } = await findControlPlane(node);
+    for (const [key, value] of Object.entries(expected))
+      assert.deepEqual(Reflect.get(member, key), value, `${title}: ${key}`);
+  }
+});
+
+/** Asserts that each node is refused. @returns the codes and messages */
+async function listRefusals(cases: Record<string, HostFiles>, common: HostFiles = {}) {
+  const refusals: Record<string, string> = {};
+  for (const [title, files] of Object.entries(cases)) {
+    await using node = await createHost({ ...common, ...files });
+    assert.equal(await findDistribution(node), undefined, title);
+    const error: unknown = await findControlPlane(node).catch((thrown: unknown) => thrown);
+    assert.ok(isFailure(error, 'configuration'), title);
+    refusals[title] = `${error.errorCode}: ${error.message.replaceAll(node.root, '')}`;
+  }
+  return refusals;
+}
+
+test("etcd's settings are refused if they are uncertain, or cannot be restored", async (t) => {
+  const cases = {
+    'a wrapper script': { ...unit(''), '/usr/bin/etcd': '#!/bin/sh\ndocker run etcd' },
+    'docker run': { [UNIT]: service('ExecStart=/usr/bin/docker run etcd --data-dir=/a') },
+    'a script of several commands': pod(['sh', '-c', 'cd /data; etcd']),
+    'the output of a command': pod(['sh', '-c', 'etcd --data-dir=/data/$(hostname)']),
+    'unknown arguments': pod(['sh', '-c', 'etcd --data-dir=/data $FLAGS']),
+    'the downward API': pod(['etcd', '--data-dir=/data'], {
+      env: [{ name: 'ETCD_NAME', valueFrom: { fieldRef: {} } }],
+    }),
+    'data outside a hostPath volume': pod(['etcd', '--data-dir=/database']),
+    'a chroot': unit('', 'RootDirectory=/jail'),
+    'a masked unit': { ...DEBIAN, [UNIT]: '-> /dev/null' },
+    'a missing EnvironmentFile': unit('', 'EnvironmentFile=/etc/etcd.env'),
+    'a continued comment': { ...DEBIAN, '/etc/default/etcd': '# old \\\nETCD_DATA_DIR=/a\n' },
+    'a missing configuration file': unit('--config-file=/etc/etcd/c'),
+    'only unix sockets': unit('--listen-client-urls=unix://s:0'),
+    'a loop of symlinks': { ...unit('--data-dir=/loop/etcd'), '/loop': '-> /loop' },
+    'a second manifest': { [POD]: ETCD, [`${POD}.bak`]: ETCD },
+  };
+  t.assert.snapshot(await listRefusals(cases));
 });
 
 test('the API server is probed at its bind address or on loopback, never at the advertised address', async () => {
@@ -278,39 +287,21 @@ async function createPki(): Promise<HostFiles> {
 
 const DATA = { '/var/lib/etcd/member/snap/db': 'data' };
 
-test('a node whose manifests were moved away is not taken for a new machine', async () => {
+test('a node whose manifests were moved away is not taken for a new machine', async (t) => {
   const pki = await createPki();
-  const cases: [HostFiles, RegExp][] = [
-    [
-      { '/etc/kubernetes/etcd.yaml': ETCD },
-      /mv \/etc\/kubernetes\/etcd\.yaml \/etc\/kubernetes\/stopped-for-restore\//,
-    ],
-    [{ [`${MANIFESTS}/.etcd.yaml`]: ETCD }, /mv \S+\/\.etcd\.yaml /],
-    [
-      { '/home/old/etcd.yaml': ETCD, '/etc/kubernetes/kube-apiserver.bak': API_SERVER },
-      /mv \/etc\/kubernetes\/kube-apiserver\.bak \/home\/old\/etcd\.yaml /,
-    ],
-    [{ [POD]: ETCD, '/home/kube-apiserver.yaml': API_SERVER }, /mv \/home\/kube-apiserver\.yaml /],
-    [
-      { [`${MANIFESTS}/kube-apiserver.yaml`]: API_SERVER },
-      /although this node has kube-apiserver.*stopped-for-restore/,
-    ],
-    [DATA, /has etcd's data.*stopped-for-restore/],
-    [{ ...DATA, '/var/lib/etcd/restore/journal.json': '{}' }, /has etcd's data/],
-    [{ ...DATA, ...DEBIAN }, /has etcd's data/],
-  ];
+  const cases = {
+    'in the parent directory': { '/etc/kubernetes/etcd.yaml': ETCD },
+    hidden: { [`${MANIFESTS}/.etcd.yaml`]: ETCD },
+    'in two places': { '/home/old/etcd.yaml': ETCD, '/etc/kubernetes/kube-apiserver.bak': API_SERVER },
+    'only the API server': { [POD]: ETCD, '/home/kube-apiserver.yaml': API_SERVER },
+    'only etcd': { [`${MANIFESTS}/kube-apiserver.yaml`]: API_SERVER },
+    data: DATA,
+    'data and a journal': { ...DATA, '/var/lib/etcd/restore/journal.json': '{}' },
+    'data and a unit': { ...DATA, ...DEBIAN },
+  };
   // The logs of the static pod etcd-cp-1 look like those of a StatefulSet.
   const logs = { '/var/log/pods/kube-system_etcd-cp-1_0123abcd/etcd/0.log': '' };
-  for (const [files, message] of cases) {
-    await using node = await createHost({
-      ...pki,
-      ...logs,
-      ...files,
-      '/var/lib/rancher/k3s/server/token': '',
-    });
-    assert.equal(await findDistribution(node), undefined);
-    await assert.rejects(findControlPlane(node), { kind: 'configuration', message });
-  }
+  t.assert.snapshot(await listRefusals(cases, { ...pki, ...logs, '/var/lib/rancher/k3s/server/token': '' }));
   await using node = await createHost({ ...pki, '/home/etcd.yaml': 'not: a pod' });
   assert.equal((await findControlPlane(node)).member.isFuture, true);
 });

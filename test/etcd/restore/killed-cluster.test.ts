@@ -3,7 +3,6 @@ import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
-import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { waitUntil } from '../../support/util/wait.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
 import { assertOneCluster, KEY, restoreOn } from './operator.ts';
@@ -36,11 +35,10 @@ async function runAndKill(node: FakeNode, step: number, args: string[]): Promise
   let isOver = false;
   const isStopped = async () => isOver || (await readdir(node.manifests)).length === 0;
   const resumed = waitUntil('the control plane is stopped', isStopped).then(() => !isOver && node.resume());
-  const result = await killAfterRenames(step, node.root, [...args, '--root', node.root]);
+  const isKilled = await killAfterRenames(step, node.root, args);
   isOver = true;
   await resumed;
-  if (result.signal === null) assertCommandEnded(result, 0);
-  return result.signal !== null;
+  return isKilled;
 }
 
 async function complete(node: FakeNode, args: string[]): Promise<void> {
@@ -50,7 +48,7 @@ async function complete(node: FakeNode, args: string[]): Promise<void> {
     'the phase stop is over',
     async () => !isEarly || (await readJournal(node.data))?.phase !== 'stop',
   );
-  await Promise.all([phase === 'done' || restoreOn(node, 0, ...args), resumed.then(node.resume)]);
+  await Promise.all([phase === 'done' || restoreOn(node, ...args), resumed.then(node.resume)]);
 }
 
 async function resetData(node: FakeNode): Promise<void> {
@@ -78,7 +76,7 @@ test('restore --join can be killed after any rename', async (t) => {
         `step ${step}: a learner is left`,
       );
       node.resume();
-      await restoreOn(node, 0, '--join', '--yes');
+      await restoreOn(node, '--join', '--yes');
     } else await complete(node, ['--join', '--yes']);
     await assertOneCluster(nodes, 'now');
     const kept = (await readdir(node.data)).find((name) => name.startsWith('member-before-restore-')) ?? '';

@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, openSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
+import { closeSync, createReadStream, openSync } from 'node:fs';
+import { readdir, readFile, stat } from 'node:fs/promises';
 import { createServer } from 'node:https';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,7 +11,7 @@ import { endProcess, guardProcess } from '../../support/process/process-guard.ts
 import { plainEnv } from '../../support/process/run-program.ts';
 import { waitUntil } from '../../support/util/wait.ts';
 
-const POLL_MS = 20;
+const POLL_MS = 50;
 /** Keeps an etcd that crashes at its start from using a whole CPU. */
 const BACKOFF_MS = 1000;
 
@@ -31,7 +31,8 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
   const left: string[] = [];
   const member = join(etcd.data, 'member');
   const pods = new Map<string, Pod>();
-  let looks = false;
+  let isActive = false;
+  let syncing = Promise.resolve();
   let nextStart = 0;
   const running = (): string[] => [...pods].flatMap(([name, pod]) => (pod.runs() ? [name] : [])).toSorted();
 
@@ -46,10 +47,10 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
     if (performance.now() < nextStart) return;
     nextStart = performance.now() + BACKOFF_MS;
     started.push(await hashDirectory(member));
-    if (looks) pods.set(name, startProcess([etcd.program, ...own], join(root, 'etcd.log')));
+    if (isActive) pods.set(name, startProcess([etcd.program, ...own], join(root, 'etcd.log')));
   }
 
-  async function look(): Promise<void> {
+  async function syncPods(): Promise<void> {
     const files = await readdir(manifests);
     const wanted = files.flatMap((file) => /^(\w.*)\.yaml$/.exec(file)?.[1] ?? []);
     for (const [name, pod] of pods) {
@@ -57,12 +58,14 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
       await pod.end();
       if (name === 'etcd') left.push(await hashDirectory(member));
     }
-    for (const name of wanted) if (looks && !pods.get(name)?.runs()) await start(name).catch(() => undefined); // it was moved meanwhile
+    for (const name of wanted)
+      if (isActive && !pods.get(name)?.runs()) await start(name).catch(() => undefined); // it was moved meanwhile
   }
 
   const loop = (async () => {
     while (!ending.signal.aborted) {
-      if (looks) await look();
+      if (isActive) syncing = syncPods();
+      await syncing;
       await sleep(POLL_MS);
     }
   })();
@@ -70,10 +73,10 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
   const untilRunning = (...names: string[]): Promise<void> =>
     waitUntil(`only ${names.join(', ')} run`, () => running().join() === names.toSorted().join());
   async function pause(signal?: NodeJS.Signals): Promise<void> {
-    looks = false;
+    isActive = false;
     const endAll = () => Promise.all([...pods.values()].map((pod) => pod.end(signal)));
     await endAll();
-    await sleep(5 * POLL_MS); // A pod may have been starting.
+    await syncing; // A pod may have been starting.
     await endAll();
   }
   return {
@@ -88,7 +91,7 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
     /** Ends all that runs, and does not look at the manifests until `resume`. */
     pause,
     resume: (): void => {
-      looks = true;
+      isActive = true;
     },
     async [Symbol.asyncDispose]() {
       ending.abort();
@@ -131,13 +134,17 @@ async function startServer(args: string[]): Promise<Pod> {
   };
 }
 
-/** A hash of every name and byte below a folder. */
+/** Hashes the names, sizes and first 256 KiB of all files. The rest of a WAL is preallocated space. */
 async function hashDirectory(folder: string): Promise<string> {
   const hash = createHash('sha256');
   const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => []);
   for (const path of entries.map((entry) => join(entry.parentPath, entry.name)).toSorted()) {
     hash.update(path.slice(folder.length));
-    hash.update(await readFile(path).catch(() => ''));
+    hash.update(`${(await stat(path).catch(() => undefined))?.size}`);
+    for (const chunk of await createReadStream(path, { end: 2 ** 18 })
+      .toArray()
+      .catch(() => []))
+      hash.update(chunk);
   }
   return hash.digest('hex');
 }

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { assertMentions } from '../../support/util/mentions.ts';
 import { toArchiveName } from '../../../src/backup/catalog.ts';
 import { type ArchivedFile, writeArchive } from '../../../src/backup/files.ts';
 import { parseStore } from '../../../src/config/stores/store.ts';
@@ -14,6 +15,7 @@ import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { age } from '../../support/tools/tools.ts';
+import { createHost, type HostFiles } from './host-files.ts';
 import { runRestore } from './run-restore.ts';
 
 /** A restore on a machine that has nothing but the age key and the store. */
@@ -25,7 +27,6 @@ let scratch: string;
 let name: string;
 let recipient: string;
 let pki: ArchivedFile[];
-let machines = 0;
 
 const createFile = (path: string, text: string, mode = 0o600): ArchivedFile => ({
   path,
@@ -68,17 +69,7 @@ async function storeFiles(files: readonly ArchivedFile[], paths = [PKI]): Promis
   );
 }
 
-async function createMachine(files: Record<string, string> = {}): Promise<string> {
-  machines += 1;
-  const root = join(scratch, `machine-${machines}`);
-  await mkdir(root);
-  await symlink('/proc', join(root, 'proc'));
-  for (const [path, text] of Object.entries(files)) {
-    await mkdir(dirname(join(root, path)), { recursive: true });
-    await writeFile(join(root, path), text);
-  }
-  return root;
-}
+const createMachine = async (files: HostFiles = {}) => stack.use(await createHost(files)).root;
 
 async function restore(root: string, code: number, ...args: string[]): Promise<string> {
   const env = { ...site.env, BACKUP_AGE_IDENTITY_FILE: join(scratch, 'key.txt') };
@@ -111,24 +102,20 @@ test('the plan shows the files, and they are unpacked with their modes only afte
   assert.ok(printed.includes(`--node-name=${hostname().toLowerCase()} `), printed);
 });
 
-test('a machine that takes the old name and address gets the old certificate', async () => {
+test('a machine that takes the old name and address gets the old certificate', async (t) => {
   await storeFiles(pki);
   const root = await createMachine();
-  const printed = await restore(root, 0, '--yes', '--initial-cluster', 'cp-9=https://192.0.2.99:2380');
-  assert.match(
-    printed,
-    /192\.0\.2\.99 is not an address of this machine[^]*--node-name=cp-9 --apiserver-advertise-address=192\.0\.2\.99/,
-  );
+  const args = ['--initial-cluster', 'cp-9=https://192.0.2.99:2380'];
+  t.assert.snapshot((await restore(root, 2, ...args)).replace(/^[^]*?\n\n/, ''));
+  const printed = await restore(root, 0, '--yes', ...args);
+  assertMentions(printed, '--node-name=cp-9 --apiserver-advertise-address=192.0.2.99');
   assert.ok(existsSync(join(root, PKI, 'etcd/peer.key')));
 });
 
 test('a file that differs stays, and does not get the key of the backup', async () => {
   await storeFiles(pki);
   const root = await createMachine({ [`${PKI}/sa.pub`]: 'mine' });
-  assert.match(
-    await restore(root, 0, '--yes'),
-    /differ from the backup.*\n {2}\/etc\/kubernetes\/pki\/sa\.pub/,
-  );
+  assertMentions(await restore(root, 0, '--yes'), `\n  ${PKI}/sa.pub`);
   assert.equal(await readFile(join(root, PKI, 'sa.pub'), 'utf8'), 'mine');
   assert.ok(!existsSync(join(root, PKI, 'sa.key')));
 });
@@ -137,20 +124,23 @@ test('nothing is written outside of the listed paths, or through a symlink', asy
   for (const path of [`${PKI}/../../cron.d/job`, '/etc/kubernetes/pki-other/file']) {
     await storeFiles([...pki, createFile(path, 'text')]);
     const root = await createMachine();
-    assert.match(await restore(root, 4, '--yes'), /outside the listed paths/);
+    assertMentions(await restore(root, 4, '--yes'), '[backup-damaged]', path.slice(1));
     assert.ok(!existsSync(join(root, 'etc')));
   }
   await storeFiles(pki);
   const root = await createMachine({ '/etc/kubernetes/pki/other': '', '/elsewhere/other': '' });
   await symlink('../../../elsewhere', join(root, PKI, 'etcd'));
-  assert.match(await restore(root, 5, '--yes'), /pki\/etcd is a symlink/);
+  assertMentions(await restore(root, 5, '--yes'), '[restore-node-misconfigured]', 'pki/etcd');
   assert.deepEqual(await readdir(join(root, 'elsewhere')), ['other']);
 });
 
-test('without the PKI a machine is refused, and with only its own CA it needs no archive', async () => {
+test('without the PKI a machine is refused, and with its own CA or certificate it needs no archive', async () => {
   await storeFiles([createFile('/etc/kubernetes/enc/config.yaml', 'keys')], ['/etc/kubernetes/enc']);
-  assert.match(await restore(await createMachine(), 2, '--yes'), /does not include \/etc\/kubernetes\/pki/);
+  assertMentions(await restore(await createMachine(), 2, '--yes'), '[restore-keys-missing]');
   await rm(join(site.folder, toArchiveName(name)));
   const root = await createMachine({ [`${PKI}/etcd/ca.key`]: 'the key of the CA' });
-  assert.match(await restore(root, 0, '--yes'), /No files are unpacked[^]*kubeadm init/);
+  assertMentions(await restore(root, 0, '--yes'), toArchiveName(name), 'kubeadm init');
+  const certificate = pki.find(({ path }) => path.endsWith('peer.crt'))?.content ?? [];
+  const named = await createMachine({ [`${PKI}/etcd/peer.crt`]: Buffer.from(certificate) });
+  assertMentions(await restore(named, 0, '--yes'), 'cp-9=https://192.0.2.99:2380');
 });

@@ -1,26 +1,55 @@
 import assert from 'node:assert/strict';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { assertCommandEnded } from '../../support/process/run-command.ts';
-import { runJob } from '../../support/process/run-job.ts';
+import type { Code } from '../../../src/codes.ts';
+import { assertCommandEnded, getPrintedCode } from '../../support/process/run-command.ts';
+import { getJobScript, runJob } from '../../support/process/run-job.ts';
+import { plainEnv } from '../../support/process/run-program.ts';
+import { openTerminal } from '../../support/process/terminal.ts';
 import { waitUntil } from '../../support/util/wait.ts';
-import { STATIC_PODS, type FakeNode } from './fake-node.ts';
-import { runRestore, startInTerminal } from './run-restore.ts';
+import { type FakeNode, type NodeOptions, STATIC_PODS, startFakeNode } from './fake-node.ts';
+import { createPath, runRestore } from './run-restore.ts';
 
 /** What an operator does on fake nodes, and what is checked afterwards. */
 
 export const KEY = '/registry/configmaps/default/one';
-export const CONFIRM_PROMPT = /Type yes:/;
+export const FORCE = ['--replace-healthy', '--yes'];
+export const CONFIRM_PROMPT = /(?<!-)\byes\b/;
 
-/** Runs `restore` on a node without a terminal, and asserts its exit code. @returns both output streams */
-export async function restoreOn(node: FakeNode, code: number, ...args: string[]): Promise<string> {
-  const result = await runRestore(node.root, [...args, '--root', node.root], {});
-  const { stdout, stderr } = assertCommandEnded(result, code);
-  return `${stderr}${stdout}`;
+type Host = { root: string };
+
+/** Starts a node whose key is `now`, and `then` in the snapshot `file`. */
+export async function startSavedNode(options?: NodeOptions) {
+  const node = await startFakeNode(options);
+  await node.etcdctl('put', KEY, 'then');
+  const file = await saveSnapshot(node);
+  await node.etcdctl('put', KEY, 'now');
+  return { ...node, file };
 }
 
-export const startInteractiveRestore = (node: FakeNode, ...args: string[]) =>
-  startInTerminal(node.root, [...args, '--root', node.root]);
+/** Runs `restore` without a terminal, and asserts how it ends. @returns both output streams */
+export async function failOn({ root }: Host, exitCode: number, code: Code | undefined, ...args: string[]) {
+  const result = assertCommandEnded(await runRestore(root, [...args, '--root', root], {}), exitCode);
+  if (code !== undefined) assert.equal(getPrintedCode(result), code, result.stderr);
+  return `${result.stderr}${result.stdout}`;
+}
+
+export const restoreOn = (node: Host, ...args: string[]) => failOn(node, 0, undefined, ...args);
+
+export async function startInteractiveRestore({ root }: Host, ...args: string[]) {
+  const env = plainEnv({ PATH: await createPath(root) });
+  return openTerminal([process.execPath, getJobScript(), 'restore', ...args, '--root', root], env);
+}
+
+/** Starts `restore` in a terminal, and confirms its plan. */
+export async function confirmOn(node: Host, ...args: string[]) {
+  const terminal = await startInteractiveRestore(node, ...args);
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
+  return terminal;
+}
+
+export const findTicket = (output: string): string =>
+  /--ticket (\S+)/.exec(output)?.[1] ?? assert.fail(output);
 
 /** The environment of the chart's job on this node. */
 export const buildNodeEnv = ({ root }: FakeNode) => ({
@@ -54,13 +83,16 @@ export async function readStatus(node: FakeNode): Promise<{ clusterId: string; r
   return { clusterId: read('ClusterID'), revision: Number(read('Revision')) };
 }
 
+export async function assertRunsOn(node: FakeNode, value: string): Promise<void> {
+  await node.untilRunning(...STATIC_PODS);
+  await node.untilHealthy();
+  assert.equal(await readKey(node), value, node.name);
+}
+
 /** Asserts that these nodes are the voting members of one cluster, hold the same data, and run their control planes. */
 export async function assertOneCluster(nodes: readonly FakeNode[], value: string): Promise<void> {
   const [first = assert.fail()] = nodes;
-  for (const node of nodes) {
-    await node.untilRunning(...STATIC_PODS);
-    await node.untilHealthy();
-  }
+  for (const node of nodes) await assertRunsOn(node, value);
   await first.etcdctl('put', 'test', 'write');
   const members = (await first.etcdctl('member', 'list')).trim().split('\n');
   const expected = nodes.map(
@@ -70,7 +102,7 @@ export async function assertOneCluster(nodes: readonly FakeNode[], value: string
   const { revision } = await readStatus(first);
   const hashes = new Set();
   for (const node of nodes) {
-    assert.equal(await readKey(node), value, node.name);
+    await readKey(node); // waits until the member has applied the write
     const fields = await node.etcdctl('endpoint', 'hashkv', `--rev=${revision}`, '--write-out=fields');
     hashes.add(/"Hash" : (\d+)/.exec(fields)?.[1] ?? assert.fail(fields));
   }
@@ -91,7 +123,7 @@ export async function resumeWhenStopped(node: FakeNode): Promise<void> {
 
 /** Like `restoreOn`, for a node that is paused. */
 export const restorePaused = async (node: FakeNode, ...args: string[]): Promise<string> =>
-  (await Promise.all([restoreOn(node, 0, ...args), resumeWhenStopped(node)]))[0];
+  (await Promise.all([restoreOn(node, ...args), resumeWhenStopped(node)]))[0];
 
 /** On its first node, kubeadm names no other member. */
 export const forgetPeers = (node: FakeNode): Promise<void> =>

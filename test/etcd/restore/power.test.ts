@@ -6,16 +6,14 @@ import { test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
 import { sha256 } from '../../support/util/chunks.ts';
 import { mountRecorded, listRecordedStates, WITH_FUSE } from '../../support/stores/mount-refusing.ts';
-import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { startFakeNode } from './fake-node.ts';
-import { runRestore } from './run-restore.ts';
+import { assertRunsOn, FORCE, restoreOn, startSavedNode } from './operator.ts';
 
 /** By inode: the states of a disk share their files. */
 const hashes = new Map<number, string>();
 
 /** The hash of each file in a folder, by its path. */
-async function filesIn(folder: string): Promise<Map<string, string>> {
+async function hashFiles(folder: string): Promise<Map<string, string>> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => []);
   const files = new Map<string, string>();
   for (const path of entries.filter((one) => one.isFile()).map((one) => join(one.parentPath, one.name))) {
@@ -28,8 +26,8 @@ async function filesIn(folder: string): Promise<Map<string, string>> {
 }
 
 /** Whether a folder has at least these files: etcd creates more when it starts. */
-async function has(folder: string, files: Map<string, string>): Promise<boolean> {
-  const found = await filesIn(folder);
+async function hasFiles(folder: string, files: Map<string, string>): Promise<boolean> {
+  const found = await hashFiles(folder);
   return [...files].every(([path, hash]) => found.get(path) === hash);
 }
 
@@ -38,41 +36,39 @@ test(
   WITH_FUSE,
   async () => {
     await using out = await scratchFolder('power');
-    await using node = await startFakeNode();
-    const at = (name: string) => join(out.path, name);
-    const [disk, states, backup] = [at('disk'), at('states'), at('backup.db')];
-    await node.etcdctl('put', 'key', 'then');
-    await node.etcdctl('snapshot', 'save', backup);
-    await node.etcdctl('put', 'key', 'now');
+    await using node = await startSavedNode();
+    const [disk, states] = [join(out.path, 'disk'), join(out.path, 'states')];
     await node.pause();
     await rename(node.data, disk);
     {
       await using _ = await mountRecorded(disk, node.data, states);
       node.resume();
-      const args = [backup, '--yes', '--replace-healthy', '--root', node.root];
-      assertCommandEnded(await runRestore(out.path, args, {}), 0);
-      await node.untilHealthy();
-      assert.equal((await node.etcdctl('get', 'key', '--print-value-only')).trim(), 'then');
+      await restoreOn(node, node.file, ...FORCE);
+      await assertRunsOn(node, 'then');
       await node.pause();
     }
     const all = await listRecordedStates(states);
-    const old = await filesIn(join(all[0] ?? '', 'member'));
+    const old = await hashFiles(join(all[0] ?? '', 'member'));
     const built = all.map((state) => join(state, 'restore/new/member'));
-    const restored = await filesIn(built.findLast((folder) => existsSync(folder)) ?? '');
+    const restored = await hashFiles(built.findLast((folder) => existsSync(folder)) ?? '');
     assert.ok(old.has('snap/db') && restored.has('snap/db'));
     const seen = new Set();
     for (const data of all) {
       const member = join(data, 'member');
-      const is = (await has(member, old)) ? 'old' : (await has(member, restored)) ? 'new' : 'neither';
+      const is = (await hasFiles(member, old))
+        ? 'old'
+        : (await hasFiles(member, restored))
+          ? 'new'
+          : 'neither';
       seen.add(is);
       if (is !== 'neither') continue;
       const before = (await readdir(data)).find((name) => name.startsWith('member-before-')) ?? 'none';
       assert.ok(await readJournal(data), data);
-      assert.ok(await has(join(data, before), old), data);
-      assert.ok(await has(join(data, 'restore/new/member'), restored), data);
+      assert.ok(await hasFiles(join(data, before), old), data);
+      assert.ok(await hasFiles(join(data, 'restore/new/member'), restored), data);
     }
     assert.deepEqual([...seen], ['old', 'neither', 'new']);
     const synced = all.findLast((state) => / sync [^/]*$/.test(state)) ?? '';
-    assert.ok(await has(join(synced, 'member'), restored), 'the new database was synced');
+    assert.ok(await hasFiles(join(synced, 'member'), restored), 'the new database was synced');
   },
 );

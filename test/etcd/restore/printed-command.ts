@@ -1,21 +1,12 @@
 import { spawn } from 'node:child_process';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '../../support/util/free-port.ts';
 import { endProcess, guardProcess } from '../../support/process/process-guard.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
 import { type EtcdVersion, etcdBinary, etcdctl } from '../../support/tools/tools.ts';
-
-interface StartedEtcd extends AsyncDisposable {
-  etcdctl(...args: string[]): Promise<string>;
-  revision(): Promise<number>;
-}
+import { waitUntil } from '../../support/util/wait.ts';
 
 /** Runs the command that `restore --into` printed, at free ports: those in the command may be in use. */
-export async function runPrintedCommand(
-  printed: string,
-  folder: string,
-  version: EtcdVersion = '3.6',
-): Promise<StartedEtcd> {
+export async function runPrintedCommand(printed: string, folder: string, version: EtcdVersion = '3.6') {
   const [, command = ''] = /\n {2}(etcd [^]*)/.exec(printed) ?? [];
   const [client, peer] = [await freePort(), await freePort()];
   const script = `${command.trim().replaceAll('2379', String(client))} --listen-peer-urls=http://127.0.0.1:${peer}`;
@@ -32,22 +23,17 @@ export async function runPrintedCommand(
   });
   const run = async (...args: string[]): Promise<string> =>
     runProgram(await etcdctl(), [`--endpoints=http://127.0.0.1:${client}`, ...args], { env: plainEnv() });
-  while (
-    !(await run('alarm', 'list')
-      .then(() => 'up')
-      .catch(() => ''))
-  ) {
+  await waitUntil('etcd responds', () => {
     if (child.exitCode !== null) throw new Error(`the printed command failed:\n${script}\n${log}`);
-    await sleep(50);
-  }
+    return run('alarm', 'list').then(
+      () => true,
+      () => false,
+    );
+  });
   return {
     etcdctl: run,
-    async revision() {
-      const [answer]: [{ Status: { header: { revision: number } } }] = JSON.parse(
-        await run('endpoint', 'status', '--write-out=json'),
-      );
-      return answer.Status.header.revision;
-    },
+    revision: async (): Promise<number> =>
+      JSON.parse(await run('endpoint', 'status', '--write-out=json'))[0].Status.header.revision,
     [Symbol.asyncDispose]: () => endProcess(child, 'SIGTERM'),
   };
 }

@@ -10,8 +10,8 @@ import { callGateway } from '../../support/etcd/gateway.ts';
 import { createRandom } from '../../support/util/random.ts';
 import { waitUntil } from '../../support/util/wait.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
-import { assertOneCluster, KEY, restoreOn, saveSnapshot } from './operator.ts';
-import { startRestore } from './run-restore.ts';
+import { assertOneCluster, findTicket, KEY, restoreOn, saveSnapshot } from './operator.ts';
+import { startDyingRestore, startRestore } from './run-restore.ts';
 
 /**
  * Random restores, joins, undos, kills and power failures on three nodes, while a client writes to each of them. Old data is
@@ -60,15 +60,14 @@ test(`a random restore scenario with seed ${SEED}`, async (t) => {
     while (!ending.signal.aborted) {
       if ((await writeEverywhere(nodes)).size > 1)
         violations.push(`two writable clusters after step ${log.length}`);
-      await sleep(50);
+      await sleep(100);
     }
   })();
   using _ = { [Symbol.dispose]: () => ending.abort() };
 
   async function run(node: FakeNode, args: string[]): Promise<void> {
-    const env = { DIE_AFTER: String(random.next() < 0.35 ? 1 + random.below(22) : 0) };
-    const all = [...args, '--yes', '--root', node.root];
-    await using job = await startRestore(node.root, all, env, ['--import=./test/etcd/restore/die-after.ts']);
+    const steps = random.next() < 0.35 ? 1 + random.below(22) : 0;
+    await using job = await startDyingRestore(steps, node.root, [...args, '--yes']);
     const timer = setTimeout(() => job.kill('SIGKILL'), COMMAND_MS);
     const { code, stderr } = await job.finished;
     clearTimeout(timer);
@@ -142,10 +141,10 @@ test(`a random restore scenario with seed ${SEED}`, async (t) => {
     await waitUntil(`${node.name} is undone`, isOver);
   }
   const members = nodes.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
-  const output = await restoreOn(cluster.node(0), 0, file, '--yes', '--initial-cluster', members);
-  const [, ticket = ''] = /--ticket (\S+)/.exec(output) ?? [];
-  await Promise.all(nodes.slice(1).map((node) => restoreOn(node, 0, '--ticket', ticket, '--yes')));
+  const output = await restoreOn(cluster.node(0), file, '--yes', '--initial-cluster', members);
+  const ticket = findTicket(output);
+  await Promise.all(nodes.slice(1).map((node) => restoreOn(node, '--ticket', ticket, '--yes')));
   for (const node of nodes) node.resume();
-  await Promise.all(nodes.map((node) => restoreOn(node, 0, '--start', '--yes')));
+  await Promise.all(nodes.map((node) => restoreOn(node, '--start', '--yes')));
   await assertOneCluster(nodes, 'then');
 });

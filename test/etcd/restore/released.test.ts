@@ -1,4 +1,3 @@
-import assert from 'node:assert/strict';
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -8,8 +7,16 @@ import { runJob } from '../../support/process/run-job.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
-import { assertOneCluster, KEY, restoreOn, saveSnapshot, startInteractiveRestore } from './operator.ts';
-import { createBinDirectory } from './run-restore.ts';
+import {
+  assertOneCluster,
+  failOn,
+  findTicket,
+  KEY,
+  restoreOn,
+  saveSnapshot,
+  startInteractiveRestore,
+} from './operator.ts';
+import { createPath } from './run-restore.ts';
 
 /** A restore of three nodes that the release 5b24b2d began is finished or undone. The tests build on each other. */
 
@@ -35,50 +42,49 @@ before(async () => {
 after(() => stack.disposeAsync());
 
 async function runReleased(node: FakeNode, code: number, ...args: string[]): Promise<string> {
-  const env = { PATH: `${await createBinDirectory(node.root)}:${process.env.PATH}` };
+  const env = { PATH: await createPath(node.root) };
   const result = await runJob(env, { script, args: ['restore', ...args, '--root', node.root] });
   return assertCommandEnded(result, code).stdout;
 }
 
-const findTicket = (output: string): string => /--ticket (\S+)/.exec(output)?.[1] ?? assert.fail(output);
 const begin = async (node = cluster.node(0)) =>
   findTicket(await runReleased(node, 0, file, '--replace-healthy', '--yes'));
-const runEverywhere = (code: number, ...args: string[]) =>
-  Promise.all(cluster.nodes.map((node) => restoreOn(node, code, ...args)));
+const runEverywhere = (...args: string[]) =>
+  Promise.all(cluster.nodes.map((node) => restoreOn(node, ...args)));
 
 test('the release refuses a ticket of this version, from which it would build a second cluster', async () => {
-  const ticket = findTicket(await restoreOn(cluster.node(0), 0, file, '--replace-healthy', '--yes'));
+  const ticket = findTicket(await restoreOn(cluster.node(0), file, '--replace-healthy', '--yes'));
   await runReleased(cluster.node(1), 2, file, '--ticket', ticket, '--yes');
-  await restoreOn(cluster.node(0), 0, '--undo');
+  await restoreOn(cluster.node(0), '--undo');
 });
 
 test('all nodes were prepared by the release: they start, and go back', async () => {
   const ticket = await begin();
   for (const node of cluster.nodes.slice(1)) await runReleased(node, 0, file, '--ticket', ticket, '--yes');
-  await runEverywhere(0, '--start', '--yes');
+  await runEverywhere('--start', '--yes');
   await assertOneCluster(cluster.nodes, 'then');
-  await runEverywhere(0, '--undo', '--yes');
+  await runEverywhere('--undo', '--yes');
   await assertOneCluster(cluster.nodes, 'now');
 });
 
-test('each node was restored on its own by the release: --start names the cause, and --undo goes back', async () => {
+test('each node was restored on its own by the release: --start is refused, and --undo goes back', async () => {
   for (const node of cluster.nodes) await begin(node);
   {
     await using first = await startInteractiveRestore(cluster.node(0), '--start');
-    await first.expect(/waiting for etcd: it needs a majority .* restored separately/);
-    assert.match(await restoreOn(cluster.node(1), 5, '--start'), /cp-1 \(\S+\).* restored separately/);
+    await first.expect(/etcd-upkeep restore --join/);
+    await failOn(cluster.node(1), 5, 'restore-second-cluster', '--start');
   }
-  await runEverywhere(0, '--undo', '--yes');
+  await runEverywhere('--undo', '--yes');
   await assertOneCluster(cluster.nodes, 'now');
 });
 
 test('only the first node was prepared by the release: the others use its ticket, or --join', async () => {
   const ticket = await begin();
-  await restoreOn(cluster.node(1), 0, file, '--ticket', ticket, '--yes');
+  await restoreOn(cluster.node(1), file, '--ticket', ticket, '--yes');
   await Promise.all([
-    restoreOn(cluster.node(0), 0, '--start', '--yes'),
-    restoreOn(cluster.node(1), 0, '--start', '--yes'),
-    restoreOn(cluster.node(2), 0, '--join', '--yes', '--replace-healthy'),
+    restoreOn(cluster.node(0), '--start', '--yes'),
+    restoreOn(cluster.node(1), '--start', '--yes'),
+    restoreOn(cluster.node(2), '--join', '--yes', '--replace-healthy'),
   ]);
   await assertOneCluster(cluster.nodes, 'then');
 });

@@ -1,48 +1,45 @@
 import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Job, type JobResult, getJobScript, startJob } from '../../support/process/run-job.ts';
-import { plainEnv } from '../../support/process/run-program.ts';
-import { openTerminal } from '../../support/process/terminal.ts';
+import { assertCommandEnded } from '../../support/process/run-command.ts';
+import { COMPILE_CACHE, getJobScript, runJob, startJob } from '../../support/process/run-job.ts';
 import { etcdutl } from '../../support/tools/tools.ts';
 
-/** Starts `etcd-upkeep restore` with those arguments, and etcdutl on its PATH. */
-export async function startRestore(
-  folder: string,
-  args: string[],
-  env: Record<string, string>,
-  nodeArgs: string[] = [],
-): Promise<Job> {
-  const bin = await createBinDirectory(folder);
-  return startJob({ ...env, PATH: `${bin}:${process.env.PATH}` }, { nodeArgs, args: ['restore', ...args] });
-}
+type Env = Record<string, string>;
 
-export async function runRestore(
-  folder: string,
-  args: string[],
-  env: Record<string, string>,
-): Promise<JobResult> {
-  const job = await startRestore(folder, args, env);
-  return job.finished;
-}
-
-/** Runs it until it has renamed so many files, and kills it then. */
-export async function killAfterRenames(renames: number, folder: string, args: string[]): Promise<JobResult> {
-  const env = { DIE_AFTER: String(renames) };
-  const job = await startRestore(folder, args, env, ['--import=./test/etcd/restore/die-after.ts']);
-  return job.finished;
-}
-
-/** Starts `etcd-upkeep restore` in a terminal, as an operator does. */
-export async function startInTerminal(folder: string, args: string[]) {
-  const env = plainEnv({ PATH: `${await createBinDirectory(folder)}:${process.env.PATH}` });
-  return openTerminal([process.execPath, getJobScript(), 'restore', ...args], env);
-}
-
-/** A folder for the PATH. */
-export async function createBinDirectory(folder: string): Promise<string> {
-  const bin = join(folder, 'bin');
+/** Returns a PATH that has etcdutl. */
+export async function createPath(directory: string): Promise<string> {
+  const bin = join(directory, 'bin');
   await mkdir(bin, { recursive: true });
-  const link = join(bin, 'etcdutl');
-  await symlink(await etcdutl(), link).catch(() => undefined); // another restore made it
-  return bin;
+  await symlink(await etcdutl(), join(bin, 'etcdutl')).catch(() => undefined); // it already exists
+  return `${bin}:${process.env.PATH}`;
+}
+
+export const startRestore = async (directory: string, args: string[], env: Env) =>
+  startJob({ ...env, PATH: await createPath(directory) }, { args: ['restore', ...args] });
+
+/** The restore of a node needs its own process, because it holds its lock until that exits. */
+export const runRestore = async (directory: string, args: string[], env: Env) =>
+  runJob(
+    { ...env, PATH: await createPath(directory) },
+    { args: ['restore', ...args], isCold: !args.includes('--into') },
+  );
+
+/** Starts a restore that kills itself after so many steps. Changes of members count only if it runs from the sources. */
+export async function startDyingRestore(
+  steps: number,
+  root: string,
+  args: string[],
+  script = getJobScript(),
+) {
+  const env = { ...COMPILE_CACHE, DIE_AFTER: String(steps), PATH: await createPath(root) };
+  const nodeArgs = ['--import=./test/etcd/restore/die-after.ts'];
+  return startJob(env, { script, nodeArgs, args: ['restore', ...args, '--root', root] });
+}
+
+/** @returns false if the restore finished before that step */
+export async function killAfterRenames(steps: number, root: string, args: string[]): Promise<boolean> {
+  const job = await startDyingRestore(steps, root, args, args.includes('--join') ? 'src/main.ts' : undefined);
+  const result = await job.finished;
+  if (result.signal !== 'SIGKILL') assertCommandEnded(result, 0);
+  return result.signal === 'SIGKILL';
 }

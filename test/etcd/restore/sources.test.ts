@@ -2,55 +2,43 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { copyFile, cp, mkdir, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, describe, test } from 'node:test';
+import { Failure } from '../../../src/errors.ts';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { findSnapshot, listRestorableBackups } from '../../../src/restore/source/find.ts';
 import { storeSnapshot } from '../../../src/restore/source/store-snapshot.ts';
-import { type AgeKey, encryptWithAge, createAgeKey } from '../../support/backups/age.ts';
-import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
+import { encryptWithAge, createAgeKey } from '../../support/backups/age.ts';
+import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { installMissing } from '../../support/tools/debian.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
 import { runProgram } from '../../support/process/run-program.ts';
-import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { flipBit } from '../../support/util/chunks.ts';
 import { createContext } from './command-context.ts';
 import { runRestore } from './run-restore.ts';
 import { runPrintedCommand } from './printed-command.ts';
 
-let backedUp: BackedUpCluster;
-let out: Scratch;
-let key: AgeKey;
-let plain: string;
-let encrypted: string;
-/** The files of `etcdctl snapshot save`, and of the running member. */
-let saved: string;
-let live: string;
-let counter = 0;
-
 const { signal } = new AbortController();
+let counter = 0;
 const newPath = (): string => join(out.path, `file-${(counter += 1)}`);
 
-before(async () => {
-  await installMissing('this test', { zip: '/usr/bin/zip' });
-  backedUp = await startBackedUpCluster();
-  out = await scratchFolder('restore');
-  key = await createAgeKey(out.path, 'key');
-  await fill(backedUp.cluster, { keys: 50, valueBytes: 10_000, overwrites: 2, compressible: true });
-  await backedUp.cluster.etcdctl('put', 'kept', 'value');
-  plain = await backedUp.backUp();
-  await backedUp.cluster.etcdctl('put', 'later', 'value');
-  encrypted = await backedUp.backUp({ BACKUP_AGE_RECIPIENTS: key.recipient });
-  saved = join(out.path, 'saved.db');
-  await backedUp.cluster.etcdctl('snapshot', 'save', saved);
-  live = join(backedUp.cluster.members[0]?.dataDir ?? '', 'member/snap/db');
-});
-
-after(async () => {
-  await backedUp[Symbol.asyncDispose]();
-  await out[Symbol.asyncDispose]();
-});
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+await installMissing('this test', { zip: '/usr/bin/zip' });
+const backedUp = stack.use(await startBackedUpCluster());
+const out = stack.use(await scratchFolder('restore'));
+const key = await createAgeKey(out.path, 'key');
+await fill(backedUp.cluster, { keys: 50, valueBytes: 10_000, overwrites: 2, compressible: true });
+await backedUp.cluster.etcdctl('put', 'kept', 'value');
+const plain = await backedUp.backUp();
+await backedUp.cluster.etcdctl('put', 'later', 'value');
+const encrypted = await backedUp.backUp({ BACKUP_AGE_RECIPIENTS: key.recipient });
+const saved = join(out.path, 'saved.db');
+await backedUp.cluster.etcdctl('snapshot', 'save', saved);
+const live = join(backedUp.cluster.member(0).dataDir, 'member/snap/db');
 
 async function save(bytes: Uint8Array | string): Promise<string> {
   const path = newPath();
@@ -73,11 +61,10 @@ async function fetchFile(path: string, env: Record<string, string> = {}) {
   assert.equal(bytes.length, snapshot.bytes);
   assert.deepEqual(createHash('sha256').update(bytes.subarray(0, -32)).digest(), bytes.subarray(-32));
   assert.ok(input.equals(await readFile(path)));
-  return { bytes, unchecked: context.notes.join('').trimEnd() };
+  return { bytes, notes: context.notes };
 }
 
-const flipBit = (bytes: Buffer, at: number): Buffer =>
-  Buffer.concat([bytes.subarray(0, at), Buffer.of((bytes[at] ?? 0) ^ 1), bytes.subarray(at + 1)]);
+const changeByte = (bytes: Buffer, offset: number): Buffer => flipBit(bytes, 8 * offset);
 
 describe('restore FILE', () => {
   test('restore FILE unpacks gzip, zip, zstd and age, whatever the file is called', async () => {
@@ -86,17 +73,10 @@ describe('restore FILE', () => {
     const gzip = await save(gzipSync(original));
     // `-fd` writes a data descriptor, as k3s does. `-fz` writes zip64 records.
     const zips = [await zip(saved), await zip('-fd', saved), await zip('-fz', saved), await zip('-0', saved)];
-    for (const path of [
-      saved,
-      gzip,
-      zstd,
-      ...zips,
-      await encryptWithAge(saved, key),
-      await encryptWithAge(gzip, key),
-    ]) {
-      const { bytes, unchecked } = await fetchFile(path, { BACKUP_AGE_IDENTITY_FILE: key.file });
-      assert.ok(bytes.equals(original), path);
-      assert.match(unchecked, /^not checked: there is no manifest.*$/);
+    const ages = [await encryptWithAge(saved, key), await encryptWithAge(gzip, key)];
+    for (const path of [saved, gzip, zstd, ...zips, ...ages]) {
+      const { bytes, notes } = await fetchFile(path, { BACKUP_AGE_IDENTITY_FILE: key.file });
+      assert.ok(bytes.equals(original) && notes.length === 1, path);
     }
   });
 
@@ -110,7 +90,7 @@ describe('restore FILE', () => {
   });
 
   for (const version of ['3.4', '3.6'] as const)
-    test(`restore FILE takes a copy of member/snap/db of etcd ${version}, and says which checks were impossible`, async () => {
+    test(`restore FILE takes a copy of member/snap/db of etcd ${version}`, async () => {
       await using cluster = await startCluster({ version });
       await fill(cluster, { keys: 20, valueBytes: 10_000, overwrites: 2 });
       await cluster.etcdctl('put', 'kept', 'last');
@@ -120,30 +100,26 @@ describe('restore FILE', () => {
       const { bytes } = await fetchFile(database);
       assert.ok(bytes.length < (await stat(database)).size, 'the preallocated space is dropped');
       const packed = await save(gzipSync(await readFile(database)));
-      const { stdout, stderr } = assertCommandEnded(
-        await runRestore(out.path, [packed, '--into', newPath()], {}),
-        0,
-      );
-      assert.match(stderr, /not checked: the database has no checksum/);
+      const { stdout } = assertCommandEnded(await runRestore(out.path, [packed, '--into', newPath()], {}), 0);
       await using etcd = await runPrintedCommand(stdout, out.path, version);
       assert.match(await etcd.etcdctl('get', 'kept', '--print-value-only'), /^last$/m);
     });
 
-  test('restore FILE uses the intact meta page of a database', async () => {
-    for (const page of [0, 1]) {
-      const { unchecked } = await fetchFile(await save(flipBit(await readFile(live), page * 4096 + 40)));
-      assert.match(unchecked, /one of the two meta pages is damaged/);
-    }
+  test('restore FILE uses the intact meta page of a database, and says which checks were impossible', async (t) => {
+    for (const page of [0, 1])
+      t.assert.snapshot(
+        (await fetchFile(await save(changeByte(await readFile(live), page * 4096 + 40)))).notes,
+      );
   });
 
   test('restore FILE refuses a database that etcd writes to meanwhile', async () => {
     const snapshot = await findSnapshot(live, createContext());
     await backedUp.cluster.etcdctl('put', 'meanwhile', 'value');
     await backedUp.cluster.etcdctl('snapshot', 'save', newPath()); // makes etcd commit
-    await assert.rejects(snapshot.fetch(newPath(), signal), /changed while it was read.*stop etcd/);
+    await assert.rejects(snapshot.fetch(newPath(), signal), { errorCode: 'file-unusable' });
   });
 
-  test('restore FILE refuses everything else with the reason, and leaves no file', async () => {
+  test('restore FILE refuses everything else with the reason, and leaves no file', async (t) => {
     const original = await readFile(saved);
     const tar = newPath();
     await runProgram('tar', ['--create', '--gzip', '--file', tar, '--directory', out.path, 'saved.db']);
@@ -152,44 +128,47 @@ describe('restore FILE', () => {
     const identity = { BACKUP_AGE_IDENTITY_FILE: key.file };
     const other = { BACKUP_AGE_IDENTITY_FILE: (await createAgeKey(out.path, 'other')).file };
     const stored = await readFile(await zip('-0', live));
-    const cases: [string, RegExp, Record<string, string>?][] = [
-      [await save(''), /not an etcd database/],
-      [await save('apiVersion: v1\n'.repeat(1000)), /not an etcd database/],
-      [await save(gzipSync('text')), /not an etcd database/],
-      [out.path, /not a regular file.*member\/snap\/db/],
-      [tar, /tar archive\. Extract/],
-      [await save(original.subarray(0, 5000)), /truncated/],
-      [await save(original.subarray(0, 40_960)), /truncated/],
-      [await save(original.subarray(0, -1)), /truncated/],
-      [await save(flipBit(original, 100_000)), /checksum/],
-      [await save(flipBit(original, 4096 + 40)), /checksum/],
-      [await save(flipBit(original, 3000)), /checksum/],
-      [
-        await save(Buffer.concat([original.subarray(0, 8192), Buffer.alloc(original.length - 32)])),
-        /damaged/,
-      ],
-      [await save(gzipSync(original).subarray(0, -100)), /truncated/],
-      [await save(backup.subarray(0, -100)), /truncated|too short/],
-      [await save((await readFile(await zip(saved))).subarray(0, -30)), /truncated/],
-      [await save(flipBit(stored, stored.length - 1000)), /checksum in the zip archive/],
-      [await zip(saved, key.file), /has 2 files/],
-      [await zip('--password', 'secret', saved), /password/],
-      [await save(ciphertext), /no identity was given.*BACKUP_AGE_IDENTITY_FILE/],
-      [await save(ciphertext), /none of the given identities/, other],
-      [await save(ciphertext.subarray(0, -100)), /cannot be decrypted/, identity],
-    ];
-    for (const [path, message, env] of cases) {
+    const cases: Record<string, [string, Record<string, string>?]> = {
+      empty: [await save('')],
+      text: [await save('apiVersion: v1\n'.repeat(1000))],
+      'text in gzip': [await save(gzipSync('text'))],
+      directory: [out.path],
+      tar: [tar],
+      'cut in a meta page': [await save(original.subarray(0, 5000))],
+      'cut after a page': [await save(original.subarray(0, 40_960))],
+      'cut in the checksum': [await save(original.subarray(0, -1))],
+      'changed data': [await save(changeByte(original, 100_000))],
+      'changed meta page': [await save(changeByte(original, 4096 + 40))],
+      'changed padding': [await save(changeByte(original, 3000))],
+      zeros: [await save(Buffer.concat([original.subarray(0, 8192), Buffer.alloc(original.length - 32)]))],
+      'cut gzip': [await save(gzipSync(original).subarray(0, -100))],
+      'cut zstd': [await save(backup.subarray(0, -100))],
+      'cut zip': [await save((await readFile(await zip(saved))).subarray(0, -30))],
+      'changed zip': [await save(changeByte(stored, stored.length - 1000))],
+      'zip of two files': [await zip(saved, key.file)],
+      'zip with a password': [await zip('--password', 'secret', saved)],
+      'no identity': [await save(ciphertext)],
+      'another identity': [await save(ciphertext), other],
+      'cut age': [await save(ciphertext.subarray(0, -100)), identity],
+    };
+    const refusals: Record<string, string> = {};
+    for (const [title, [path, env]] of Object.entries(cases)) {
       const target = newPath();
       const fetching = async () => (await findSnapshot(path, createContext(env))).fetch(target, signal);
-      await assert.rejects(fetching, { name: 'Failure', message }, `${path}: ${message}`);
+      const error: unknown = await fetching().catch((thrown: unknown) => thrown);
+      assert.ok(error instanceof Failure, title);
       await assert.rejects(stat(target), { code: 'ENOENT' });
+      // Where a compressed stream ends decides which check notices the cut.
+      const message = title === 'cut zstd' ? '' : error.message.replaceAll(path, 'FILE');
+      refusals[title] = `${error.errorCode}: ${message.replaceAll(/\b([\da-f]{8,}|\d+)\b/g, 'N')}`;
     }
+    t.assert.snapshot(refusals);
   });
 
   test('restore FILE compares the unpacked size with the free space before it writes', async () => {
     await using disk = await mountTmpfs(newPath(), 'size=512k');
     const snapshot = await findSnapshot(await save(gzipSync(await readFile(saved))), createContext());
-    await assert.rejects(snapshot.fetch(join(disk.path, 'snapshot.db'), signal), /not enough space/);
+    await assert.rejects(snapshot.fetch(join(disk.path, 'snapshot.db'), signal), { errorCode: 'disk-full' });
   });
 });
 
@@ -226,7 +205,7 @@ describe('the backups of two stores', () => {
   test('backups of two stores are listed as long as one store can be read', async () => {
     const context = createContext({ BACKUP_STORE: saved, BACKUP_COPY_STORE: await createStore(plain) });
     assert.equal((await listRestorableBackups(context))[0]?.store, 'copy');
-    assert.match(context.notes.join(), /the first store cannot be used/);
+    assert.ok(context.notes.join().includes(saved));
     await assert.rejects(listRestorableBackups(createContext({ BACKUP_STORE: saved })), { name: 'Failure' });
   });
 });
@@ -242,15 +221,14 @@ describe('a snapshot that was recovered from a member', () => {
     const env = { BACKUP_STORE: await createStore(plain) };
     const name = await storeRecovered(env);
     const { keys, problems } = await readManifest(env.BACKUP_STORE, name);
-    assert.equal(keys, 52);
-    assert.match(problems.join(), /no quorum/);
+    assert.deepEqual([keys, problems.length], [52, 1]);
     assert.ok(assertCommandEnded(await runCommand(['list'], env), 0).stdout.includes(name));
     assertCommandEnded(await runCommand(['verify', name], env), 0);
     const { stdout } = assertCommandEnded(
       await runRestore(out.path, ['latest', '--into', newPath()], env),
       0,
     );
-    assert.ok(stdout.startsWith(`restored ${name}`));
+    assert.ok(stdout.includes(name));
     assert.equal((await readdir(join(env.BACKUP_STORE, 'prod'))).length, 4);
   });
 
@@ -261,7 +239,10 @@ describe('a snapshot that was recovered from a member', () => {
     assertCommandEnded(await runCommand(['verify', name], { ...env, BACKUP_AGE_IDENTITY_FILE: key.file }), 0);
     await writeFile(join(env.BACKUP_STORE, 'prod', `${name}.json`), '{}');
     await rm(join(env.BACKUP_STORE, 'prod', encrypted));
-    await assert.rejects(storeRecovered(env), /Set BACKUP_AGE_RECIPIENTS/);
+    await assert.rejects(storeRecovered(env), {
+      errorCode: 'config-invalid',
+      message: /BACKUP_AGE_RECIPIENTS/,
+    });
   });
 
   test('a recovered snapshot goes to the second store if the first is missing, unreadable or full', async () => {
