@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { loadConfig, readConfiguration } from '../../../src/config/config.ts';
-import type { Environment } from '../../../src/config/environment.ts';
-import { ConfigurationError } from '../../../src/config/environment.ts';
+import { type Environment, ConfigurationError } from '../../../src/config/environment.ts';
 import { toExitCode } from '../../../src/errors.ts';
-import { listProblems } from './support.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { listProblems, listVariables, assertRefused, withValues } from './support.ts';
 
 const defaults = {
   etcd: {
@@ -155,31 +155,9 @@ const wrong: Readonly<Record<string, readonly string[]>> = {
   CONSISTENCY_CHECK: notBoolean,
   BACKUP_ENABLED: notBoolean,
   BACKUP_SKIP_CONFIRMED: notBoolean,
-  BACKUP_STORE: [
-    'backups',
-    './backups',
-    '//host/backups',
-    '/my%20backups',
-    'file://backups',
-    'file://host/backups',
-    'file:///backups?x=1',
-    'file:///backups#x',
-    'file:///a%2Fb',
-    'file:///a%00b',
-    'file:///a%zz',
-    's3:///prefix',
-    'ftp://bucket',
-  ],
   OBJECT_COUNTS: notBoolean,
   OBJECT_PREFIX: ['/a b/', '/ü/', '/\n/'],
-  METRICS_PUSHGATEWAY_URL: [
-    'gateway:9091',
-    'ftp://gateway',
-    'http:gateway',
-    'http:///x',
-    'http://',
-    'http://a#b',
-  ],
+  METRICS_PUSHGATEWAY_URL: ['gateway:9091', 'ftp://a', 'http:a', 'http:///x', 'http://', 'http://a#b'],
   METRICS_TEXTFILE: ['etcd.prom', '/textfile/etcd.txt', '/a\0b.prom'],
   BACKUP_COMPRESSION: ['gzip', 'zstd:19'],
   BACKUP_AGE_RECIPIENTS: ['age1qqqq'],
@@ -213,13 +191,7 @@ describe('what is given', () => {
 
   test('an empty variable counts as unset', () => {
     const names = [...others.map(([variable]) => variable), ...Object.keys(wrong)];
-    const more = [
-      'ETCDCTL_CACERT',
-      'ETCDCTL_CERT',
-      'ETCDCTL_KEY',
-      'ETCDCTL_PASSWORD',
-      'ETCDCTL_DISCOVERY_SRV',
-    ];
+    const more = ['CACERT', 'CERT', 'KEY', 'PASSWORD', 'DISCOVERY_SRV'].map((name) => `ETCDCTL_${name}`);
     const empty = Object.fromEntries([...names, ...more].map((name) => [name, '']));
     assert.deepEqual(loadConfig(empty), defaults);
   });
@@ -227,101 +199,62 @@ describe('what is given', () => {
   for (const [variable, value, path, expected] of others) {
     test(`the configuration accepts ${variable}=${value}`, () => {
       const config = loadConfig({ [variable]: value });
-      assert.deepEqual(at(config, path), expected);
-      assert.notDeepEqual(
-        at(defaults, path),
-        expected,
-        'the table should hold something other than the default',
-      );
+      assert.deepEqual(getAtPath(config, path), expected);
+      assert.notDeepEqual(getAtPath(defaults, path), expected, 'the row has the default');
       assert.deepEqual(config.warnings, []);
     });
   }
 });
 
 describe('what is refused', () => {
-  for (const [variable, values] of Object.entries(wrong)) {
-    test(`the configuration refuses ${variable}: ${JSON.stringify(values)}`, () => {
-      for (const value of values) {
-        const problems = listProblems({ [variable]: value });
-        assert.deepEqual(
-          problems.map((problem) => problem.variable),
-          [variable],
-          value,
-        );
-        assert.doesNotMatch(problems[0]?.message ?? '', /env-var|[\r\n]/);
-      }
-    });
-  }
-
-  test('a configuration error shows the value and what is allowed', () => {
-    assert.deepEqual(said({ DRY_RUN: 'yes' }), ['DRY_RUN is "yes"; it should be true or false']);
-    assert.deepEqual(said({ LOCK_TTL: '2h' }), ['LOCK_TTL is "2h"; it should be from 1s to 1h']);
-    assert.deepEqual(said({ BACKUP_COMPRESSION: 'gzip' }), [
-      'BACKUP_COMPRESSION is "gzip"; it should be one of [none, zstd]',
-    ]);
-    assert.deepEqual(said({ ETCDCTL_CACERT: '/none/ca.crt' }), [
-      'ETCDCTL_CACERT is "/none/ca.crt"; it should be a file, but does not exist',
-    ]);
-    assert.deepEqual(said({ BACKUP_STORE: 'ftp://bucket' }), [
-      'BACKUP_STORE is "ftp://bucket"; it should be file:///dir or s3://bucket/prefix or gs://bucket/prefix or ' +
-        'azblob://container/prefix',
-    ]);
+  test('every invalid value is refused by name, in one line', () => {
+    for (const [variable, env] of withValues(wrong)) {
+      const problems = listProblems(env);
+      assert.deepEqual(
+        problems.map((one) => one.variable),
+        [variable],
+        env[variable],
+      );
+      assert.doesNotMatch(problems[0]?.message ?? '', /env-var|[\r\n]/);
+    }
   });
 
-  test('a configuration error reports all problems at once, one line each', () => {
-    const env = Object.fromEntries(Object.entries(wrong).map(([variable, values]) => [variable, values[0]]));
-    const error = errorOf({
-      ...env,
+  test('a configuration error reports all problems at once, each with the value and what is allowed', (t) => {
+    const env = {
+      ...Object.fromEntries(Object.entries(wrong).map(([variable, values]) => [variable, values[0]])),
       ETCDCTL_ENDPOINTS: 'nowhere',
       ETCDCTL_PASSWORD: 'x',
       ETCDCTL_CACERTS: '/ca',
-    });
-    const expected = [
-      ...Object.keys(env),
-      'ETCDCTL_ENDPOINTS',
-      'ETCDCTL_PASSWORD',
-      'ETCDCTL_CACERTS',
-    ].toSorted();
-    assert.deepEqual(error.problems.map(({ variable }) => variable).toSorted(), expected);
-    const lines = error.message.split('\n').slice(1);
-    assert.deepEqual(
-      lines,
-      error.problems.map(({ variable, message }) => `${variable} ${message}`),
-    );
-    assert.equal(toExitCode(error), 2);
+    };
+    const error = getError(env);
+    assert.deepEqual(listVariables(env).toSorted(), Object.keys(env).toSorted());
+    assert.deepEqual([toExitCode(error), error.errorCode], [2, 'config-invalid']);
+    t.assert.snapshot(error.message);
   });
 });
 
-describe('how many backups are kept', () => {
-  const rows: [env: Environment, keep: object][] = [
-    [{}, { last: 7, hourly: 0, daily: 7, weekly: 4, monthly: 0 }],
-    [
-      { BACKUP_KEEP_LAST: '', BACKUP_KEEP_DAILY: '' },
-      { last: 7, hourly: 0, daily: 7, weekly: 4, monthly: 0 },
-    ],
-    [{ BACKUP_KEEP_LAST: '7' }, { last: 7, hourly: 0, daily: 0, weekly: 0, monthly: 0 }],
-    [{ BACKUP_KEEP_LAST: '0' }, { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 }],
-    [{ BACKUP_KEEP_DAILY: '0' }, { last: 7, hourly: 0, daily: 0, weekly: 0, monthly: 0 }],
-    [{ BACKUP_KEEP_HOURLY: '24' }, { last: 7, hourly: 24, daily: 7, weekly: 4, monthly: 0 }],
-    [{ BACKUP_KEEP_MONTHLY: '12' }, { last: 7, hourly: 0, daily: 7, weekly: 4, monthly: 12 }],
-    [{ BACKUP_KEEP_MONTHLY: '0' }, { last: 7, hourly: 0, daily: 7, weekly: 4, monthly: 0 }],
-    [
-      { BACKUP_KEEP_HOURLY: '24', BACKUP_KEEP_DAILY: '0' },
-      { last: 0, hourly: 24, daily: 0, weekly: 0, monthly: 0 },
-    ],
-    [
-      { BACKUP_KEEP_HOURLY: '24', BACKUP_KEEP_LAST: '3' },
-      { last: 3, hourly: 24, daily: 0, weekly: 0, monthly: 0 },
-    ],
-    [{ BACKUP_KEEP_WEEKLY: '8' }, { last: 7, hourly: 0, daily: 0, weekly: 8, monthly: 0 }],
-    [
-      { BACKUP_KEEP_MONTHLY: '0', BACKUP_KEEP_DAILY: '2' },
-      { last: 7, hourly: 0, daily: 2, weekly: 0, monthly: 0 },
-    ],
+test('setting a retention rule turns the defaults of other rules off, unless it only adds to them', () => {
+  const rows: [rules: Record<string, string>, lastHourlyDailyWeeklyMonthly: number[]][] = [
+    [{ LAST: '7' }, [7, 0, 0, 0, 0]],
+    [{ LAST: '0' }, [0, 0, 0, 0, 0]],
+    [{ DAILY: '0' }, [7, 0, 0, 0, 0]],
+    [{ HOURLY: '24' }, [7, 24, 7, 4, 0]],
+    [{ MONTHLY: '12' }, [7, 0, 7, 4, 12]],
+    [{ MONTHLY: '0' }, [7, 0, 7, 4, 0]],
+    [{ HOURLY: '24', DAILY: '0' }, [0, 24, 0, 0, 0]],
+    [{ HOURLY: '24', LAST: '3' }, [3, 24, 0, 0, 0]],
+    [{ WEEKLY: '8' }, [7, 0, 0, 8, 0]],
+    [{ MONTHLY: '0', DAILY: '2' }, [7, 0, 2, 0, 0]],
   ];
-  for (const [env, keep] of rows) {
-    test(`the retention rules with ${JSON.stringify(env)}`, () =>
-      assert.deepEqual(loadConfig(env).backup.keep, keep));
+  for (const [rules, [last, hourly, daily, weekly, monthly]] of rows) {
+    const env = Object.fromEntries(
+      Object.entries(rules).map(([rule, count]) => [`BACKUP_KEEP_${rule}`, count]),
+    );
+    assert.deepEqual(
+      loadConfig(env).backup.keep,
+      { last, hourly, daily, weekly, monthly },
+      JSON.stringify(env),
+    );
   }
 });
 
@@ -330,20 +263,11 @@ describe('a run without a backup', () => {
   const confirmed = { ...off, BACKUP_SKIP_CONFIRMED: 'true' };
   const readOnly = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false' };
 
-  test('a run without a backup is refused while the cluster would be changed, in a dry run too', () => {
-    for (const more of [
-      {},
-      { COMPACTION_ENABLED: 'false' },
-      { DEFRAG_ENABLED: 'false' },
-      { DRY_RUN: 'true' },
-    ]) {
-      assert.match(listProblems({ ...off, ...more })[0]?.message ?? '', /BACKUP_SKIP_CONFIRMED=true/);
-    }
-  });
-
-  test('a run without a backup is refused if it is to be held', () => {
-    const [problem] = listProblems({ ...confirmed, BACKUP_HOLD: 'before 1.37' });
-    assert.equal(problem?.variable, 'BACKUP_HOLD');
+  test('a run without a backup is refused if it changes the cluster, also as a dry run, or is to be held', (t) => {
+    const changing = [{}, { COMPACTION_ENABLED: 'false' }, { DEFRAG_ENABLED: 'false' }, { DRY_RUN: 'true' }];
+    for (const more of changing)
+      assertMentions(listProblems({ ...off, ...more })[0]?.message, 'BACKUP_SKIP_CONFIRMED=true');
+    assertRefused(t, [['BACKUP_ENABLED', off], ...withValues({ BACKUP_HOLD: ['before 1.37'] }, confirmed)]);
   });
 
   test('a run without a backup is allowed where it is confirmed or nothing is changed', () => {
@@ -373,7 +297,7 @@ describe('secrets', () => {
 
   for (const env of environments) {
     test(`secrets are not shown: ${Object.keys(env).join(', ')} ${Object.values(env)[0]?.slice(0, 12)}`, () => {
-      const error = errorOf(env);
+      const error = getError(env);
       const everything = `${error.message} ${JSON.stringify(error.problems)} ${error.stack}`;
       for (const part of ['s3cr', 'et?pa', 'pa#ss']) assert.ok(!everything.includes(part), everything);
     });
@@ -382,23 +306,23 @@ describe('secrets', () => {
 
 describe('the reporting settings of an invalid configuration', () => {
   test('an invalid configuration keeps its log level, or falls back to info', () => {
-    assert.equal(reportingOf({ LOG_LEVEL: 'debug' }).logLevel, 'debug');
+    assert.equal(getReporting({ LOG_LEVEL: 'debug' }).logLevel, 'debug');
     for (const level of [undefined, '', 'loud'])
-      assert.equal(reportingOf({ LOG_LEVEL: level }).logLevel, 'info');
+      assert.equal(getReporting({ LOG_LEVEL: level }).logLevel, 'info');
   });
 
   test("an invalid configuration keeps the cluster's name and the termination log", () => {
-    const { clusterName, terminationLog } = reportingOf({
+    const { clusterName, terminationLog } = getReporting({
       CLUSTER_NAME: 'prod',
       TERMINATION_LOG: '/tmp/end',
     });
     assert.deepEqual([clusterName, terminationLog], ['prod', '/tmp/end']);
-    const fallback = reportingOf({ CLUSTER_NAME: 'a/b', TERMINATION_LOG: '' });
+    const fallback = getReporting({ CLUSTER_NAME: 'a/b', TERMINATION_LOG: '' });
     assert.deepEqual([fallback.clusterName, fallback.terminationLog], [undefined, '/dev/termination-log']);
   });
 
   test('an invalid configuration keeps every valid sink', () => {
-    const { sinks } = reportingOf({ METRICS_TEXTFILE: 'etcd.prom', HEARTBEAT_URL: 'https://hc.example/id' });
+    const { sinks } = getReporting({ METRICS_TEXTFILE: 'etcd.prom', HEARTBEAT_URL: 'https://hc.example/id' });
     assert.deepEqual(sinks, {
       pushgatewayUrl: undefined,
       textfile: undefined,
@@ -409,41 +333,25 @@ describe('the reporting settings of an invalid configuration', () => {
   test('the reporting settings are the same as in a valid configuration', () => {
     const configuration = readConfiguration({ LOG_LEVEL: 'warn', CLUSTER_NAME: 'prod' });
     assert.ok(configuration.ok);
-    const { isBackupOnly, logFormat, logLevel, clusterName, terminationLog, sinks } = configuration.config;
-    assert.deepEqual(configuration.reporting, {
-      isBackupOnly,
-      logFormat,
-      logLevel,
-      clusterName,
-      terminationLog,
-      sinks,
-    });
+    assert.partialDeepStrictEqual(configuration.config, configuration.reporting);
   });
 });
 
-/** Of a configuration that is refused. */
-function reportingOf(env: Environment) {
+/** The reporting settings of an invalid configuration. */
+function getReporting(env: Environment) {
   const configuration = readConfiguration({ ...env, DRY_RUN: 'maybe' });
   assert.ok(!configuration.ok && configuration.error instanceof ConfigurationError);
   return configuration.reporting;
 }
 
-function said(env: Environment): string[] {
-  return listProblems(env).map(({ variable, message }) => `${variable} ${message}`);
-}
-
-function errorOf(env: Environment): ConfigurationError {
-  try {
-    loadConfig(env);
-  } catch (error) {
-    if (error instanceof ConfigurationError) return error;
-    throw error;
-  }
-  return assert.fail('the environment should have been refused');
+function getError(env: Environment): ConfigurationError {
+  const configuration = readConfiguration(env);
+  assert.ok(!configuration.ok && configuration.error instanceof ConfigurationError);
+  return configuration.error;
 }
 
 /** The value at a path of names with dots between them. */
-function at(value: unknown, path: string): unknown {
+function getAtPath(value: unknown, path: string): unknown {
   return path.split('.').reduce((inner: unknown, name) => {
     assert.ok(typeof inner === 'object' && inner !== null && name in inner, `${path}: no ${name}`);
     return Reflect.get(inner, name);

@@ -1,14 +1,12 @@
 import assert from 'node:assert/strict';
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { loadConfig } from '../../../src/config/config.ts';
 import { type Environment, listPublicValues, listSecrets } from '../../../src/config/environment.ts';
-import type { S3StoreConfig } from '../../../src/config/stores/s3-store.ts';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
-import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { listProblems } from './support.ts';
+import type { S3StoreConfig } from '../../../src/config/stores/s3-store.ts';
+import { listProblems, assertRefused, assertWarned, withValues, writeScratchFile } from './support.ts';
 
+const token = writeScratchFile('token', 'token');
 const CLUSTER = { CLUSTER_NAME: 'prod' };
 const COPY = { ...CLUSTER, BACKUP_COPY_STORE: 's3://copies/etcd' };
 const FIRST_KEYS = {
@@ -82,15 +80,12 @@ describe('the second store', () => {
     assert.equal(config.access?.credentials.kind, 'secret');
   });
 
-  test('the second store exchanges the token of the pod for an identity of its own in Azure', async () => {
-    await using scratch = await scratchFolder('token');
-    const tokenFile = join(scratch.path, 'token');
-    await writeFile(tokenFile, 'token');
+  test('the second store exchanges the token of the pod for an identity of its own in Azure', () => {
     const { config } = loadCopy({
       ...CLUSTER,
       AZURE_CLIENT_ID: 'first',
       AZURE_TENANT_ID: 'tenant',
-      AZURE_FEDERATED_TOKEN_FILE: tokenFile,
+      AZURE_FEDERATED_TOKEN_FILE: token,
       BACKUP_COPY_STORE: 'azblob://copies',
       BACKUP_COPY_AZURE_STORAGE_ACCOUNT: 'secondone',
       BACKUP_COPY_AZURE_CLIENT_ID: 'second',
@@ -100,7 +95,7 @@ describe('the second store', () => {
       kind: 'federated',
       clientId: 'second',
       tenantId: 'tenant',
-      tokenFile,
+      tokenFile: token,
     });
   });
 
@@ -118,72 +113,164 @@ describe('the second store', () => {
   test('an invalid second store does not block reading the first one', () => {
     const settings = loadStoreSettings({ BACKUP_COPY_STORE: 'ftp://copies' });
     assert.equal(settings.store.kind, 'file');
-    assert.throws(() => settings.copy(), /BACKUP_COPY_STORE is "ftp:\/\/copies"; it should be file:/);
+    assert.throws(() => settings.copy(), { errorCode: 'config-invalid', message: /BACKUP_COPY_STORE/ });
   });
 });
 
-describe('a second store is refused', () => {
-  const wrong: Record<string, [env: Environment, variable: string, message: RegExp]> = {
-    'that is the first one': [
-      { BACKUP_STORE: 'file:///backups', BACKUP_COPY_STORE: '/backups/' },
-      'BACKUP_COPY_STORE',
-      /^is the same location as the first store/,
+test('an invalid second store is refused under the names of its own variables', (t) => {
+  const values = { BACKUP_COPY_KEEP_DAILY: ['all', 'BACKUP_KEEP_LAST'], BACKUP_COPY_TIMEOUT: ['30'] };
+  const port = { BACKUP_COPY_STORE: 's3://copies:9000', BACKUP_COPY_AWS_ENDPOINT_URL: 'http://127.0.0.1:2' };
+  const halfRole = {
+    AWS_WEB_IDENTITY_TOKEN_FILE: '/token',
+    BACKUP_COPY_AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/copy',
+  };
+  assertRefused(t, [
+    ...withValues(values, COPY),
+    ['BACKUP_COPY_STORE', { BACKUP_STORE: 'file:///backups', BACKUP_COPY_STORE: '/backups/' }],
+    ['BACKUP_COPY_STORE', { BACKUP_COPY_KEEP_LAST: '3' }],
+    ['BACKUP_COPY_STORE', OWN_KEYS],
+    ['BACKUP_COPY_STORE', { ...CLUSTER, BACKUP_STORE: '/first', ...port }],
+    ['BACKUP_COPY_AWS_SECRET_ACCESS_KEY', { ...COPY, ...FIRST_KEYS, BACKUP_COPY_AWS_ACCESS_KEY_ID: 'x' }],
+    ['BACKUP_COPY_AWS_WEB_IDENTITY_TOKEN_FILE', { ...COPY, ...halfRole }],
+    ['CLUSTER_NAME', { BACKUP_COPY_STORE: 's3://copies' }],
+  ]);
+});
+
+const profiles = writeScratchFile(
+  'profiles',
+  `[profile first]
+endpoint_url = https://first.test # a comment
+[profile second]
+region = eu-west-3
+services = own
+[services own]
+s3 =
+  endpoint_url = https://second.test
+sts =
+  endpoint_url = https://sts.second.test
+`,
+);
+
+const S3 = { CLUSTER_NAME: 'prod', BACKUP_STORE: 's3://backups', BACKUP_COPY_STORE: 's3://copies' };
+const [FIRST, SECOND, AWS] = [
+  'https://first.test',
+  'https://second.test',
+  'https://s3.eu-west-1.amazonaws.com',
+];
+const ARN = 'arn:aws:iam::123456789012:role/etcd';
+const ROLE = { AWS_ROLE_ARN: ARN, AWS_WEB_IDENTITY_TOKEN_FILE: token };
+const OWN_ROLE = { BACKUP_COPY_AWS_ROLE_ARN: ARN, BACKUP_COPY_AWS_WEB_IDENTITY_TOKEN_FILE: token };
+const AZURE = {
+  CLUSTER_NAME: 'prod',
+  BACKUP_STORE: 'azblob://backups',
+  BACKUP_COPY_STORE: 'azblob://copies',
+  AZURE_STORAGE_ACCOUNT: 'firstone',
+  AZURE_CLIENT_ID: 'first',
+  AZURE_TENANT_ID: 'tenant',
+  AZURE_CLIENT_SECRET: 'hidden',
+};
+const OWN_IDENTITY = {
+  BACKUP_COPY_AZURE_STORAGE_ACCOUNT: 'secondone',
+  BACKUP_COPY_AZURE_CLIENT_ID: 'second',
+  BACKUP_COPY_AZURE_TENANT_ID: 'other',
+  BACKUP_COPY_AZURE_CLIENT_SECRET: 'also-hidden',
+};
+const STACK = {
+  AZURE_STORAGE_SERVICE_ENDPOINT: 'https://firstone.blob.stack.test',
+  AZURE_AUTHORITY_HOST: 'https://login.stack.test',
+};
+
+describe('the STS of a second store with its own role', () => {
+  const cases: Record<string, [env: Environment, sts: string | undefined]> = {
+    'is that of AWS for a copy in AWS': [
+      { AWS_ENDPOINT_URL: FIRST, BACKUP_COPY_AWS_ENDPOINT_URL: AWS },
+      undefined,
     ],
-    'that has rules and no address': [
-      { BACKUP_COPY_KEEP_LAST: '3' },
-      'BACKUP_COPY_STORE',
-      /^is not set, but BACKUP_COPY_KEEP_LAST is/,
+    'is its own general endpoint': [
+      { AWS_ENDPOINT_URL: FIRST, BACKUP_COPY_AWS_ENDPOINT_URL: SECOND },
+      SECOND,
     ],
-    'that has a key and no address': [OWN_KEYS, 'BACKUP_COPY_STORE', /but BACKUP_COPY_AWS_ACCESS_KEY_ID is/],
-    'with half a key': [
-      { ...COPY, ...FIRST_KEYS, BACKUP_COPY_AWS_ACCESS_KEY_ID: 'second' },
-      'BACKUP_COPY_AWS_SECRET_ACCESS_KEY',
-      /^is not set, but BACKUP_COPY_AWS_ACCESS_KEY_ID is/,
-    ],
-    'with half a role': [
+    'is the shared server': [{ AWS_ENDPOINT_URL: FIRST, BACKUP_COPY_AWS_ENDPOINT_URL_S3: FIRST }, FIRST],
+    'is that of AWS if only the endpoint for S3 is set': [{ AWS_ENDPOINT_URL_S3: FIRST }, undefined],
+    'is not the STS that the first store uses': [
       {
-        ...COPY,
-        AWS_WEB_IDENTITY_TOKEN_FILE: '/token',
-        BACKUP_COPY_AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/copy',
+        ...ROLE,
+        AWS_ENDPOINT_URL_S3: FIRST,
+        AWS_ENDPOINT_URL_STS: 'https://sts.first.test',
+        BACKUP_COPY_AWS_ENDPOINT_URL_S3: AWS,
       },
-      'BACKUP_COPY_AWS_WEB_IDENTITY_TOKEN_FILE',
-      /^is not set, but BACKUP_COPY_AWS_ROLE_ARN is/,
+      undefined,
     ],
-    'with a wrong rule': [
-      { ...COPY, BACKUP_COPY_KEEP_DAILY: 'all' },
-      'BACKUP_COPY_KEEP_DAILY',
-      /^is "all"; it should be/,
-    ],
-    'with a wrong rule that looks like the name of a variable': [
-      { ...COPY, BACKUP_COPY_KEEP_DAILY: 'BACKUP_KEEP_LAST' },
-      'BACKUP_COPY_KEEP_DAILY',
-      /^is "BACKUP_KEEP_LAST"; it should be/,
-    ],
-    'with a port in its URL': [
+    "is not the first store's server": [
       {
-        ...COPY,
-        BACKUP_STORE: '/first',
-        BACKUP_COPY_STORE: 's3://copies:9000',
-        BACKUP_COPY_AWS_ENDPOINT_URL: 'http://127.0.0.1:2',
+        ...FIRST_KEYS,
+        AWS_ENDPOINT_URL_S3: FIRST,
+        AWS_ENDPOINT_URL_STS: FIRST,
+        BACKUP_COPY_AWS_ENDPOINT_URL_S3: AWS,
       },
-      'BACKUP_COPY_STORE',
-      /set BACKUP_COPY_AWS_ENDPOINT_URL_S3$/,
+      undefined,
     ],
-    'with a wrong timeout': [{ ...COPY, BACKUP_COPY_TIMEOUT: '30' }, 'BACKUP_COPY_TIMEOUT', /^is "30"/],
-    'in a bucket for a cluster without a name': [
-      { BACKUP_COPY_STORE: 's3://copies' },
-      'CLUSTER_NAME',
-      /^is required with BACKUP_COPY_STORE=s3:/,
+    'is inherited if both stores are in AWS': [
+      { ...ROLE, AWS_ENDPOINT_URL_STS: 'https://sts.private.test', BACKUP_COPY_AWS_ENDPOINT_URL_S3: AWS },
+      'https://sts.private.test',
+    ],
+    'can be set for it alone': [
+      { AWS_ENDPOINT_URL_STS: FIRST, BACKUP_COPY_AWS_ENDPOINT_URL_STS: SECOND },
+      SECOND,
     ],
   };
-  for (const [what, [env, variable, message]] of Object.entries(wrong)) {
-    test(`a second store ${what} is refused`, () => {
-      const problems = listProblems(env);
-      assert.deepEqual(
-        problems.map((problem) => problem.variable),
-        [variable],
-      );
-      assert.match(problems[0]?.message ?? '', message);
+  for (const [title, [env, endpoint]] of Object.entries(cases)) {
+    test(title, () => {
+      assert.deepEqual(loadS3Copy({ ...S3, ...OWN_ROLE, ...env }).access?.own?.sts, { endpoint });
     });
   }
+});
+
+test('the profile of a second store sets its endpoint, its STS and its region', () => {
+  const { access } = loadS3Copy({
+    ...S3,
+    AWS_ENDPOINT_URL: FIRST,
+    BACKUP_COPY_AWS_CONFIG_FILE: profiles,
+    BACKUP_COPY_AWS_PROFILE: 'second',
+  });
+  const own = { endpoint: SECOND, sts: { endpoint: 'https://sts.second.test' } };
+  assert.partialDeepStrictEqual(access, { region: 'eu-west-3', own });
+});
+
+test("a second store in another Azure cloud does not use the first store's authority", () => {
+  const { config } = loadCopy({ ...AZURE, ...STACK, ...OWN_IDENTITY });
+  assert.partialDeepStrictEqual(config, {
+    access: { credentials: { authority: 'https://login.microsoftonline.com' } },
+  });
+});
+
+describe('the warning about two stores', () => {
+  const google = { CLUSTER_NAME: 'prod', BACKUP_STORE: 'gs://backups/a' };
+  const toSecond = { ...S3, BACKUP_COPY_AWS_ENDPOINT_URL: SECOND };
+  const account = { BACKUP_COPY_AZURE_STORAGE_ACCOUNT: 'secondone' };
+
+  test('a warning names credentials that go to another server, and what both stores share', (t) => {
+    const otherCloud = { ...OWN_IDENTITY, BACKUP_COPY_AZURE_STORAGE_SERVICE_ENDPOINT: SECOND };
+    assertWarned(t, 'config-suspicious', [
+      [{ ...toSecond, ...FIRST_KEYS, AWS_ENDPOINT_URL: FIRST }, 'first.test', 'second.test'],
+      [{ ...toSecond, AWS_CONFIG_FILE: profiles, AWS_PROFILE: 'first' }, 'first.test', 'second.test'],
+      [{ ...S3, ...OWN_ROLE, AWS_ENDPOINT_URL: FIRST }, 'first.test'],
+      [{ ...S3, BACKUP_COPY_STORE: 's3://backups/b' }, 'backups'],
+      [{ ...google, BACKUP_COPY_STORE: 'gs://backups/b' }, 'backups'],
+      [AZURE, 'firstone'],
+      [{ ...AZURE, ...STACK, ...account }, 'secondone', 'BACKUP_COPY_AZURE_CLIENT_ID'],
+      [{ ...AZURE, ...STACK, ...otherCloud }, 'BACKUP_COPY_AZURE_AUTHORITY_HOST'],
+    ]);
+  });
+
+  test('two buckets or accounts in one cloud, or two servers with their own credentials, cause no warning', () => {
+    for (const env of [
+      { ...S3, ...FIRST_KEYS, BACKUP_COPY_AWS_ENDPOINT_URL: AWS },
+      { ...google, BACKUP_COPY_STORE: 'gs://copies' },
+      { ...AZURE, ...account },
+      { ...toSecond, ...FIRST_KEYS, ...OWN_ROLE, AWS_ENDPOINT_URL: FIRST },
+      { ...toSecond, ...FIRST_KEYS, BACKUP_STORE: '/backups' },
+    ])
+      assert.deepEqual(loadConfig(env).warnings, []);
+  });
 });
