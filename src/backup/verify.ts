@@ -61,7 +61,11 @@ export async function verifyStored(
   await using digest = storedDigest ? wrapDigest(() => storedDigest) : await createDigest(stored.size);
   await requireAsWritten(digest.tap(pending.read()), written, readBackMismatchError, signal, (chunks) =>
     drain(tapChunks(chunks, onChunk)),
-  );
+  ).catch((error: unknown) => {
+    // The file was just written, so the remedy is to check the store, not to use another backup.
+    if (!(error instanceof Failure) || error.errorCode !== 'backup-damaged') throw error;
+    throw new Failure('backup', 'store-damages-data', error.message, { cause: error });
+  });
   return { proof: { [READ_BACK]: true }, stored: await digest.end() };
 }
 
