@@ -54,14 +54,14 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/backup/verify.ts',
     find: 'decoded.end(), snapshot',
     replace: 'snapshot, snapshot',
-    tests: ['test/unit/backup/fingerprints.test.ts', 'test/unit/backup/stored.test.ts'],
+    tests: ['test/unit/backup/stored.test.ts'],
   },
   {
     name: 'backup-accepts-short-snapshot',
     file: 'src/backup/write.ts',
     find: 'raw.size !== announcedBytes',
     replace: 'raw.size > announcedBytes',
-    tests: ['test/unit/backup/write.test.ts'],
+    tests: ['test/unit/backup/stored.test.ts'],
   },
   {
     name: 'backup-ignores-different-hash',
@@ -123,14 +123,14 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/backup/copy.ts',
     find: 'digest, stored,',
     replace: 'digest, digest,',
-    tests: ['test/stores/copy/commands.test.ts'],
+    tests: ['test/unit/backup/retention-model.test.ts'],
   },
   {
     name: 'copy-prunes-despite-doubts',
     file: 'src/run/steps/copy.ts',
     find: '!mayDelete',
     replace: 'false',
-    tests: ['test/stores/copy/run.test.ts'],
+    tests: ['test/unit/backup/retention-model.test.ts'],
   },
 
   // The lock

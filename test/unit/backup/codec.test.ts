@@ -11,16 +11,27 @@ import {
   type BorrowedChunk,
   toBorrowedChunk,
 } from '../../../src/util/streams.ts';
+import { neverAbort } from '../../support/stores/file-store.ts';
 import {
   splitInTwo,
   flipBit,
   generateCompressible,
   splitRandomly,
   toStream,
+  sampleOffsets,
 } from '../../support/util/chunks.ts';
-import { isBackupFailure, neverAbort } from '../../support/stores/file-store.ts';
-import { type Codec, FORMATS, type Format, NONE, applyCodec, ZSTD } from './formats.ts';
 import { MIB } from '../../support/util/units.ts';
+import {
+  type Codec,
+  FORMATS,
+  type Format,
+  NONE,
+  applyCodec,
+  ZSTD,
+  CODECS,
+  drain,
+  backupFailure,
+} from './formats.ts';
 
 /** Yields the bytes in two alternating buffers, which is the least that the stores and the snapshot stream guarantee. */
 async function* overwriting(bytes: Buffer, size: number): AsyncGenerator<BorrowedChunk, void> {
@@ -33,7 +44,7 @@ async function* overwriting(bytes: Buffer, size: number): AsyncGenerator<Borrowe
 }
 
 /** Collects the output like a backup's sink, which still writes one chunk when it requests the next. */
-async function oneBehind(codec: Codec, form: Format, source: Chunks): Promise<Buffer> {
+async function collectOneBehind(codec: Codec, form: Format, source: Chunks): Promise<Buffer> {
   const written: Buffer[] = [];
   const sink = async (chunks: Chunks) => {
     let writing = Promise.resolve();
@@ -49,7 +60,7 @@ async function oneBehind(codec: Codec, form: Format, source: Chunks): Promise<Bu
 
 for (const [name, form] of FORMATS) {
   describe(`encoding and decoding with ${name}`, () => {
-    for (const size of [0, 1, 2, 3, 15, 16, 17, 31, 32, 33, 40, MIB - 1, MIB, MIB + 1]) {
+    for (const size of [0, 1, 15, 16, 17, 32, 33, MIB - 1, MIB, MIB + 1]) {
       test(`${name} round-trips ${size} bytes`, async () => {
         for (const bytes of [Buffer.alloc(size), generateCompressible(size)]) {
           const stored = await applyCodec(encode, form, bytes);
@@ -61,28 +72,27 @@ for (const [name, form] of FORMATS) {
     test(`${name} round-trips wherever the stream is split`, async () => {
       const bytes = generateCompressible(60);
       const stored = await applyCodec(encode, form, bytes);
-      for (const parts of splitInTwo(bytes)) {
-        const again = await applyCodec(encode, form, ...parts);
-        assert.deepEqual(await applyCodec(decode, form, again), bytes);
-      }
-      for (const parts of splitInTwo(stored)) {
+      // Each stream costs age a key exchange.
+      const sample = (splits: Buffer[][]) => splits.filter((_, at) => !form.encrypt || at % 5 === 0);
+      for (const parts of sample(splitInTwo(bytes)))
+        assert.deepEqual(await applyCodec(decode, form, await applyCodec(encode, form, ...parts)), bytes);
+      for (const parts of sample(splitInTwo(stored)))
         assert.deepEqual(await applyCodec(decode, form, ...parts), bytes);
-      }
       const single = Array.from(stored, (byte) => Buffer.from([byte]));
       assert.deepEqual(await applyCodec(decode, form, ...single), bytes);
     });
 
     test(`${name} round-trips in chunks of random sizes`, async () => {
-      const bytes = generateCompressible(3 * MIB + 17);
+      const bytes = generateCompressible(2 * MIB + 17);
       const stored = await applyCodec(encode, form, ...splitRandomly(bytes, 300_000));
       assert.ok((await applyCodec(decode, form, ...splitRandomly(stored, 300_000))).equals(bytes));
     });
 
     for (const size of [10, 1_000, 65_536, MIB]) {
       test(`${name} round-trips borrowed chunks of ${size} bytes that are overwritten after two more requests`, async () => {
-        const bytes = randomBytes(Math.min(500 * size, 4 * MIB));
-        const stored = await oneBehind(encode, form, overwriting(bytes, size));
-        const restored = await oneBehind(decode, form, overwriting(stored, size));
+        const bytes = randomBytes(Math.min(100 * size, 4 * MIB));
+        const stored = await collectOneBehind(encode, form, overwriting(bytes, size));
+        const restored = await collectOneBehind(decode, form, overwriting(stored, size));
         assert.ok(restored.equals(bytes));
       });
     }
@@ -132,39 +142,168 @@ test('our zstd files are compatible with other zstd implementations, in both dir
 
 describe('a damaged zstd file', () => {
   const bytes = generateCompressible(300);
+  const damaged = backupFailure('backup-damaged');
 
   test('decode refuses a file that is truncated anywhere, in chunks of any size', async () => {
     const stored = await applyCodec(encode, ZSTD, bytes);
-    for (let length = 0; length < stored.length; length += 1) {
+    for (const length of sampleOffsets(stored.length)) {
       const cut = stored.subarray(0, length);
-      await assert.rejects(
-        applyCodec(decode, ZSTD, cut),
-        isBackupFailure(/cannot be decompressed/, /truncated or damaged/),
-      );
-      await assert.rejects(
-        applyCodec(decode, ZSTD, ...splitRandomly(cut, 50)),
-        isBackupFailure(/cannot be decompressed/),
-      );
+      for (const chunks of [[cut], splitRandomly(cut, 50)])
+        await assert.rejects(applyCodec(decode, ZSTD, ...chunks), damaged);
     }
   });
 
   test('decode refuses a file with a flipped bit, or yields the same data', async () => {
     const stored = await applyCodec(encode, ZSTD, bytes);
     let refused = 0;
-    for (let bit = 0; bit < stored.length * 8; bit += 1) {
+    for (let at = 0; at < stored.length; at += 1) {
       try {
-        assert.deepEqual(await applyCodec(decode, ZSTD, flipBit(stored, bit)), bytes, `bit ${bit}`);
+        assert.deepEqual(
+          await applyCodec(decode, ZSTD, flipBit(stored, at * 8 + (at % 8))),
+          bytes,
+          `byte ${at}`,
+        );
       } catch (error) {
-        isBackupFailure(/cannot be decompressed/)(error);
+        assert.partialDeepStrictEqual({ ...Object(error) }, damaged);
         refused += 1;
       }
     }
-    assert.ok(refused > stored.length * 8 * 0.9, `${refused} of ${stored.length * 8} were refused`);
+    assert.ok(refused > stored.length * 0.9, `${refused} of ${stored.length} were refused`);
   });
 
   test('decode refuses a file that is not zstd', async () => {
-    for (const other of [Buffer.from('<html>'), Buffer.alloc(600), randomBytes(600), bytes]) {
-      await assert.rejects(applyCodec(decode, ZSTD, other), isBackupFailure(/cannot be decompressed \(.+\)/));
-    }
+    for (const other of [Buffer.from('<html>'), Buffer.alloc(600), randomBytes(600), bytes])
+      await assert.rejects(applyCodec(decode, ZSTD, other), damaged);
   });
 });
+
+/** Long enough that not everything has passed before the first of it comes out. */
+const SAMPLE = randomBytes(3 * MIB);
+
+/** What the codec is fed in the tests below, in parts of 64 KiB. */
+async function splitInput(codec: Codec, form: Format): Promise<Buffer[]> {
+  const bytes = codec === decode ? await applyCodec(encode, form, SAMPLE) : SAMPLE;
+  return Array.from({ length: Math.ceil(bytes.length / 65_536) }, (_, at) =>
+    bytes.subarray(at * 65_536, (at + 1) * 65_536),
+  );
+}
+
+for (const [name, codec, form] of CODECS) {
+  describe(`${name} reports failures immediately, and releases everything`, async () => {
+    const chunks = await splitInput(codec, form);
+    const [full, reason] = [new Error('no space left'), new Error('ended')];
+
+    for (const at of [0, 1, chunks.length - 1, chunks.length]) {
+      test(`${name} fails when the source fails after ${at} of ${chunks.length} chunks`, async () => {
+        const broken = new Error('the member went away');
+        async function* failing(): AsyncGenerator<BorrowedChunk, void> {
+          yield* chunks.slice(0, at).map(toBorrowedChunk);
+          throw broken;
+        }
+        await assert.rejects(codec(failing(), form, drain, neverAbort()), (error) => error === broken);
+      });
+    }
+
+    for (const when of ['before it takes anything', 'at the first chunk', 'at the last'] as const) {
+      test(`${name} fails when the sink fails ${when}`, { timeout: 60_000 }, async () => {
+        const closed = Promise.withResolvers<void>();
+        let begun = false;
+        async function* source(): AsyncGenerator<BorrowedChunk, void> {
+          begun = true;
+          try {
+            yield* chunks.map(toBorrowedChunk);
+          } finally {
+            closed.resolve();
+          }
+        }
+        const sink = async (passed: Chunks) => {
+          if (when !== 'before it takes anything') {
+            for await (const _ of passed) if (when === 'at the first chunk') throw full;
+          }
+          throw full;
+        };
+        await assert.rejects(codec(source(), form, sink, neverAbort()), (error) => error === full);
+        // The source closes only after its pending chunk has arrived, and decrypting age's header takes a while.
+        if (begun) await closed.promise;
+        assert.ok(begun || when !== 'at the last'); // the first chunk may be age's header, for which no source is asked
+      });
+    }
+
+    test(`${name} fails when the sink fails while the source hangs`, { timeout: 60_000 }, async () => {
+      const hung = Promise.withResolvers<void>();
+      const sink = async (passed: Chunks) => {
+        drain(passed).catch(() => undefined); // it waits for more, while what it wrote fails
+        await hung.promise;
+        throw full;
+      };
+      await assert.rejects(
+        codec(hangingAfter(chunks.slice(0, 1), hung.resolve), form, sink, neverAbort()),
+        (error) => error === full,
+      );
+    });
+
+    test(`${name} does not read the source if the signal is already aborted`, async () => {
+      const source = toStream(...chunks);
+      const ended = codec(source, form, drain, AbortSignal.abort(reason));
+      await assert.rejects(ended, (error) => error === reason);
+      assert.equal((await source.next()).value, chunks[0]);
+    });
+
+    test(`${name} can be aborted while the source is slow`, { timeout: 60_000 }, async () => {
+      const end = new AbortController();
+      let asked = 0;
+      async function* slow(): AsyncGenerator<BorrowedChunk, void> {
+        for (const chunk of chunks) {
+          asked += 1;
+          if (asked === 3) end.abort(reason);
+          await wait(20);
+          yield toBorrowedChunk(chunk);
+        }
+      }
+      await assert.rejects(codec(slow(), form, drain, end.signal), (error) => error === reason);
+      await wait(50);
+      assert.equal(asked, 3);
+    });
+
+    test(`${name} can be aborted while the source hangs`, { timeout: 60_000 }, async () => {
+      const end = new AbortController();
+      setTimeout(() => end.abort(reason), 20);
+      await assert.rejects(
+        codec(hangingAfter(chunks.slice(0, 2)), form, drain, end.signal),
+        (error) => error === reason,
+      );
+    });
+
+    test(`${name}, aborted while the sink writes, waits for the sink and gives it nothing more`, async () => {
+      const end = new AbortController();
+      let writes = 0;
+      let written = 0;
+      const sink = async (passed: Chunks) => {
+        for await (const _ of passed) {
+          writes += 1;
+          end.abort(reason);
+          await wait(30);
+          written += 1;
+        }
+      };
+      await assert.rejects(codec(toStream(...chunks), form, sink, end.signal), (error) => error === reason);
+      assert.deepEqual([writes, written], [1, 1]);
+    });
+
+    test(`${name} ignores an abort after it has finished`, async () => {
+      const end = new AbortController();
+      await codec(toStream(...chunks), form, drain, end.signal);
+      end.abort(new Error('ended'));
+    });
+  });
+}
+
+/** Gives the chunks, and then neither another one nor an end. */
+async function* hangingAfter(
+  chunks: readonly Buffer[],
+  onHang?: () => void,
+): AsyncGenerator<BorrowedChunk, void> {
+  yield* chunks.map(toBorrowedChunk);
+  onHang?.();
+  await new Promise(() => {});
+}

@@ -27,10 +27,12 @@ const buildRuns = (sizes: readonly (number | undefined)[]): PastRun[] =>
 const rising = (nights: number, perNight = 10): number[] =>
   Array.from({ length: nights }, (_, day) => 100 + day * perNight);
 
+const mapRuns = (change: (night: PastRun, index: number) => PastRun) => buildRuns(rising(10)).map(change);
+
 describe('a forecast', () => {
   test('a forecast reports the days until the quota, and the number of backups that it is based on', () => {
-    const told = computeForecast(buildRuns(rising(10)), 390 * MIB, NOW);
-    assert.deepEqual(told, { kind: 'days', days: 20, bytesPerDay: 10 * MIB, runs: 10, nights: 10 });
+    const forecast = computeForecast(buildRuns(rising(10)), 390 * MIB, NOW);
+    assert.deepEqual(forecast, { kind: 'days', days: 20, bytesPerDay: 10 * MIB, runs: 10, nights: 10 });
   });
 
   test('a forecast is not affected by one outlier or by gaps', () => {
@@ -38,16 +40,16 @@ describe('a forecast', () => {
     sizes[7] = 900;
     sizes[3] = undefined;
     sizes[12] = undefined;
-    const told = computeForecast(buildRuns(sizes), 390 * MIB, NOW);
-    assert.ok(told.kind === 'days');
-    assert.ok(Math.abs(told.days - 10) < 1, String(told.days));
-    assert.equal(told.nights, 18);
+    const forecast = computeForecast(buildRuns(sizes), 390 * MIB, NOW);
+    assert.ok(forecast.kind === 'days');
+    assert.ok(Math.abs(forecast.days - 10) < 1, String(forecast.days));
+    assert.equal(forecast.nights, 18);
   });
 
   test('a forecast is 0 days if the quota is already reached', () => {
-    const told = computeForecast(buildRuns(rising(10)), 150 * MIB, NOW);
-    assert.ok(told.kind === 'days');
-    assert.equal(told.days, 0);
+    const forecast = computeForecast(buildRuns(rising(10)), 150 * MIB, NOW);
+    assert.ok(forecast.kind === 'days');
+    assert.equal(forecast.days, 0);
   });
 
   test('a forecast does not depend on the order of the backups', () => {
@@ -58,54 +60,45 @@ describe('a forecast', () => {
     );
   });
 
-  const silent: [string, PastRun[], number | undefined, RegExp][] = [
-    ['no nights at all', [], 390 * MIB, /needs 5 backups, and has 0/],
-    ['too few nights', buildRuns(rising(4)), 390 * MIB, /needs 5 backups, and has 4/],
-    ['no quota, or none that anybody told', buildRuns(rising(10)), undefined, /^the quota is unknown$/],
+  const unknown: [string, PastRun[], number | undefined][] = [
+    ['no nights at all', [], 390 * MIB],
+    ['too few nights', buildRuns(rising(4)), 390 * MIB],
+    ['no quota', buildRuns(rising(10)), undefined],
     [
       'nights within one day',
-      buildRuns(rising(10)).map((night, index) => ({ ...night, at: START + index * 60_000 })),
+      mapRuns((night, index) => ({ ...night, at: START + index * 60_000 })),
       390 * MIB,
-      /less than 3 days/,
     ],
     [
       'a cluster that was restored a few nights ago',
-      buildRuns(rising(10)).map((night, index) =>
-        index < 8 ? { ...night, revision: night.revision + 1e6 } : night,
-      ),
+      mapRuns((night, index) => (index < 8 ? { ...night, revision: night.revision + 1e6 } : night)),
       390 * MIB,
-      /needs 5 backups, and has 2/,
     ],
     [
       'a cluster that was restored with a raised revision',
-      buildRuns(rising(10)).map((night, index) =>
-        index < 8 ? night : { ...night, revision: night.revision + START },
-      ),
+      mapRuns((night, index) => (index < 8 ? night : { ...night, revision: night.revision + START })),
       390 * MIB,
-      /needs 5 backups, and has 2/,
     ],
     [
       'nights after a long gap',
-      buildRuns(rising(10)).map((night, index) =>
-        index < 7 ? { ...night, at: night.at - 60 * DAY } : night,
-      ),
+      mapRuns((night, index) => (index < 7 ? { ...night, at: night.at - 60 * DAY } : night)),
       390 * MIB,
-      /needs 5 backups, and has 3/,
     ],
   ];
-  for (const [what, nights, quota, why] of silent) {
-    test(`a forecast is unknown for ${what}`, () => {
-      const told = computeForecast(nights, quota, NOW);
-      assert.ok(told.kind === 'unknown');
-      assert.match(told.why, why);
+  test('a forecast is unknown without a quota, or without enough comparable backups', (t) => {
+    const reasons = unknown.map(([what, nights, quota]) => {
+      const forecast = computeForecast(nights, quota, NOW);
+      assert.ok(forecast.kind === 'unknown', what);
+      return `${what}: ${forecast.why}`;
     });
-  }
+    t.assert.snapshot(reasons.join('\n'));
+  });
 
   const flat: [string, readonly number[]][] = [
     ['shrinks', rising(10).toReversed()],
     ['stays', rising(10, 0)],
     ['goes up and down', Array.from({ length: 20 }, (_, day) => (day % 2 === 0 ? 100 : 120))],
-    ['grows so little that nobody lives to see it', rising(10, 0.01)],
+    ['grows very slowly', rising(10, 0.01)],
   ];
   for (const [what, sizes] of flat) {
     test(`a forecast has no date for a database that ${what}`, () => {
@@ -117,10 +110,10 @@ describe('a forecast', () => {
     const nights = buildRuns(rising(20)).map((night, index) =>
       index >= 5 && index < 8 ? { ...night, at: night.at + 300 * DAY } : night,
     );
-    const told = computeForecast(nights, 390 * MIB, NOW);
-    assert.ok(told.kind === 'days');
-    assert.equal(told.nights, 17);
-    assert.ok(Math.abs(told.days - 10) < 1, String(told.days));
+    const forecast = computeForecast(nights, 390 * MIB, NOW);
+    assert.ok(forecast.kind === 'days');
+    assert.equal(forecast.nights, 17);
+    assert.ok(Math.abs(forecast.days - 10) < 1, String(forecast.days));
   });
 });
 

@@ -1,8 +1,9 @@
 import { createEncryption } from '../../../src/backup/age.ts';
 import { decode, type Encoding, encode } from '../../../src/backup/codec.ts';
+import type { Code } from '../../../src/codes.ts';
 import type { Chunks } from '../../../src/util/streams.ts';
-import { toStream } from '../../support/util/chunks.ts';
 import { collect, neverAbort } from '../../support/stores/file-store.ts';
+import { toStream, sampleOffsets } from '../../support/util/chunks.ts';
 
 export type Format = Encoding;
 export type Codec = (
@@ -34,3 +35,10 @@ export async function applyCodec(codec: Codec, form: Format, ...chunks: Buffer[]
 export async function drain(chunks: Chunks): Promise<void> {
   for await (const _ of chunks);
 }
+
+/** A backup failure with this code, as `assert.rejects` expects it. */
+export const backupFailure = (errorCode: Code) => ({ kind: 'backup', errorCode });
+
+/** Every seventh of the sampled offsets, and the last one. */
+export const sampleSparsely = (length: number): number[] =>
+  sampleOffsets(length).filter((at, index) => index % 7 === 0 || at === length - 1);

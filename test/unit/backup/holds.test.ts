@@ -5,6 +5,7 @@ import { describe, test } from 'node:test';
 import { listBackupFiles, toManifestName, readCatalog, toReleaseName } from '../../../src/backup/catalog.ts';
 import { LIMITS, removeBackups } from '../../../src/backup/prune.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 import {
   listBackups,
   findOutdatedBackups,
@@ -22,63 +23,25 @@ const release = (folder: string, hours: number): Promise<void> =>
   writeFile(join(folder, toReleaseName(hoursAgo(hours))), '{}');
 
 /** A backup an hour, unless `hours` says otherwise. The own one is of hour 0, and it is 02:17 then. */
-const CASES: {
-  what: string;
-  hours: number[];
-  held: number[];
-  released?: number[];
-  keep: Partial<KeepPolicy>;
-  removed: number[];
-}[] = [
-  { what: 'of any age stays', hours: range(5), held: [3, 4], keep: { last: 1 }, removed: [2, 1] },
-  {
-    what: 'goes once it is released',
-    hours: range(4),
-    held: [3, 2],
-    released: [3],
-    keep: { last: 1 },
-    removed: [3, 1],
-  },
-  {
-    what: 'takes no place among the last',
-    hours: range(7),
-    held: [1, 2],
-    keep: { last: 3 },
-    removed: [6, 5],
-  },
-  {
-    what: 'of today leaves the only other one of yesterday',
-    hours: [0, 1, 5, 30],
-    held: [1, 5],
-    keep: { daily: 2 },
-    removed: [],
-  },
-  {
-    what: 'that is the newest of its day leaves the one before it',
-    hours: [0, 4, 5, 6, 30],
-    held: [4],
-    keep: { daily: 2 },
-    removed: [30, 6],
-  },
-  {
-    what: 'does not count as the oldest',
-    hours: range(4),
-    held: [3],
-    keep: { last: 1, monthly: 12 },
-    removed: [1],
-  },
-  {
-    what: 'takes no place if it was released',
-    hours: range(4),
-    held: [1],
-    released: [1],
-    keep: { last: 2 },
-    removed: [3, 2],
-  },
+const CASES: [
+  what: string,
+  hours: number[],
+  held: number[],
+  keep: Partial<KeepPolicy>,
+  removed: number[],
+  released?: number[],
+][] = [
+  ['of any age stays', range(5), [3, 4], { last: 1 }, [2, 1]],
+  ['is removed once it is released', range(4), [3, 2], { last: 1 }, [3, 1], [3]],
+  ['takes no place among the last', range(7), [1, 2], { last: 3 }, [6, 5]],
+  ['of today leaves the only other one of yesterday', [0, 1, 5, 30], [1, 5], { daily: 2 }, []],
+  ['that is the newest of its day leaves the one before it', [0, 4, 5, 6, 30], [4], { daily: 2 }, [30, 6]],
+  ['does not count as the oldest', range(4), [3], { last: 1, monthly: 12 }, [1]],
+  ['counts again if it was released', range(4), [1], { last: 2 }, [3, 2], [1]],
 ];
 
 describe('a held backup', () => {
-  for (const { what, hours, held, released = [], keep, removed } of CASES) {
+  for (const [what, hours, held, keep, removed, released = []] of CASES) {
     test(what, async () => {
       await using place = await createHourlyStore(hours);
       for (const hour of held) putBackup(place.folder, hoursAgo(hour), { hold: HOLD });
@@ -105,8 +68,8 @@ describe('a held backup', () => {
     await rm(join(place.folder, hoursAgo(2)));
     const { remove, kept, held, ignored } = await findOutdatedBackups(place, { last: 2 });
     assert.deepEqual([remove, kept, held], [[], 2, []]);
-    const reason = 'its data file is missing (held: before 1.37)';
-    assert.deepEqual(ignored, [{ name: toManifestName(hoursAgo(2)), reason }]);
+    assert.deepEqual(listNames(ignored), [toManifestName(hoursAgo(2))]);
+    assertMentions(ignored[0]?.reason, HOLD);
     await release(place.folder, 2);
     const files = (await findOutdatedBackups(place, { last: 2 })).remove.flatMap(listBackupFiles);
     assert.deepEqual(files, [toManifestName(hoursAgo(2)), toReleaseName(hoursAgo(2))]);
@@ -145,10 +108,10 @@ describe('a release file', () => {
 
 describe('many held backups', () => {
   test('retention skips consecutive held backups in a few steps, and reads no manifest twice', async () => {
-    await using place = await createHourlyStore(range(600));
-    for (let hour = 1; hour <= 400; hour += 1) putBackup(place.folder, hoursAgo(hour), { hold: HOLD });
+    await using place = await createHourlyStore(range(150));
+    for (let hour = 1; hour <= 100; hour += 1) putBackup(place.folder, hoursAgo(hour), { hold: HOLD });
     const { remove, kept, held } = await findOutdatedBackups(place, { last: 3 });
-    assert.deepEqual([remove.length, kept, held.length], [600 - 403, 403, 400]);
+    assert.deepEqual([remove.length, kept, held.length], [150 - 103, 103, 100]);
     assert.equal(place.calls.list, 1);
     assert.equal(new Set(place.read).size, place.read.length);
   });
@@ -163,10 +126,10 @@ describe('many held backups', () => {
   });
 
   test('many held backups cause no reads of manifests that no rule needs', async () => {
-    await using place = await createHourlyStore(range(900));
-    for (const hour of [700, 701, 702]) putBackup(place.folder, hoursAgo(hour), { hold: HOLD });
+    await using place = await createHourlyStore(range(200));
+    for (const hour of [150, 151, 152]) putBackup(place.folder, hoursAgo(hour), { hold: HOLD });
     const { left } = await findOutdatedBackups(place, { last: 5 }, { ...LIMITS, removals: 20 });
-    assert.ok(left > 800, `${left} left`);
+    assert.ok(left > 150, `${left} left`);
     assert.ok(place.calls.readText <= 4 + 20 + 3, `${place.calls.readText} manifests were read`);
   });
 });

@@ -1,17 +1,18 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { formatBackupName, type CatalogEntry, readCatalog } from '../../../src/backup/catalog.ts';
-import { findLatest } from '../../../src/backup/validate.ts';
+import { findLatest, AHEAD } from '../../../src/backup/validate.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { overrideMethods } from '../../support/stores/file-store.ts';
 import { CLUSTER, putBackup } from '../../support/backups/sample-manifest.ts';
+import { overrideMethods } from '../../support/stores/file-store.ts';
 import { createEmptyStore } from '../../support/stores/small-store.ts';
+import { listNames } from './counting-store.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const NOW = Date.UTC(2026, 10, 22, 8);
 
-const nameOf = (hours: number): string =>
+const toName = (hours: number): string =>
   formatBackupName({
     at: new Date(NOW - hours * HOUR),
     revision: 100_000 - Math.floor(hours),
@@ -21,7 +22,7 @@ const nameOf = (hours: number): string =>
 /** Backups this many hours before now, each of the ID beside it. */
 async function putAll(store: Store, backups: Record<number, string>): Promise<void> {
   for (const [hours, id] of Object.entries(backups))
-    await putBackup(store, nameOf(Number(hours)), { cluster: { ...CLUSTER, id } });
+    await putBackup(store, toName(Number(hours)), { cluster: { ...CLUSTER, id } });
 }
 
 async function findLatestBackup(store: Store) {
@@ -36,33 +37,27 @@ describe('the latest backup', () => {
     await using place = await createEmptyStore();
     await putAll(place.store, { 3: CLUSTER.id, 2: CLUSTER.id, 1: CLUSTER.id });
     const latest = await findLatestBackup(place.store);
-    assert.equal(getLatestName(latest), nameOf(1));
+    assert.equal(getLatestName(latest), toName(1));
     assert.deepEqual(latest.kind === 'found' && latest.passedOver, []);
   });
 
   test('findLatest skips a backup without a manifest', async () => {
     await using place = await createEmptyStore();
     await putAll(place.store, { 3: CLUSTER.id });
-    await place.store.writeText(nameOf(1), 'without a manifest');
+    await place.store.writeText(toName(1), 'without a manifest');
     const latest = await findLatestBackup(place.store);
-    assert.equal(getLatestName(latest), nameOf(3));
+    assert.equal(getLatestName(latest), toName(3));
     assert.ok(latest.kind === 'found');
-    assert.deepEqual(
-      latest.passedOver.map(({ name }) => name),
-      [nameOf(1)],
-    );
+    assert.deepEqual(listNames(latest.passedOver), [toName(1)]);
   });
 
   test('findLatest accepts a backup dated up to ten minutes in the future', async () => {
     await using place = await createEmptyStore();
     await putAll(place.store, { 3: CLUSTER.id, [-9 / 60]: CLUSTER.id, [-11 / 60]: CLUSTER.id });
     const latest = await findLatestBackup(place.store);
-    assert.equal(getLatestName(latest), nameOf(-9 / 60));
+    assert.equal(getLatestName(latest), toName(-9 / 60));
     assert.ok(latest.kind === 'found');
-    assert.deepEqual(
-      latest.passedOver.map(({ name, problem }) => [name, /dated in the future/.test(problem)]),
-      [[nameOf(-11 / 60), true]],
-    );
+    assert.deepEqual(latest.passedOver, [{ name: toName(-11 / 60), problem: AHEAD }]);
   });
 
   test('findLatest finds nothing if all backups are dated in the future', async () => {
@@ -74,7 +69,7 @@ describe('the latest backup', () => {
 
 describe('findLatest among 10,000 backups', () => {
   const entries: CatalogEntry[] = Array.from({ length: 10_000 }, (_, hours) => ({
-    name: nameOf(hours),
+    name: toName(hours),
     at: new Date(NOW - hours * HOUR),
     revision: 100_000 - hours,
     compression: 'zstd',
@@ -105,18 +100,18 @@ describe('findLatest among 10,000 backups', () => {
 
   test('findLatest skips 10,000 manifests without data files, and finds the good backup before them', async () => {
     await using place = await createEmptyStore();
-    await putBackup(place.store, nameOf(60_000));
+    await putBackup(place.store, toName(60_000));
     const alone = entries.map((entry) => ({ ...entry, storedSize: undefined }));
     const repository = { store: place.store, cluster: CLUSTER.name };
     const latest = await findLatest(repository, [...alone, ...(await readCatalog(place.store))], NOW);
-    assert.equal(getLatestName(latest), nameOf(60_000));
+    assert.equal(getLatestName(latest), toName(60_000));
   });
 
   test('findLatest reads only the newest of 10,000 good backups', async () => {
     await using place = await createEmptyStore();
-    for (let hours = 0; hours < 60; hours += 1) await putBackup(place.store, nameOf(hours));
+    for (let hours = 0; hours < 60; hours += 1) await putBackup(place.store, toName(hours));
     const { latest, reads } = await countReads((name) => place.store.readText(name));
-    assert.equal(getLatestName(latest), nameOf(0));
+    assert.equal(getLatestName(latest), toName(0));
     assert.ok(reads >= 50 && reads < 60, `${reads}`);
   });
 });

@@ -4,6 +4,7 @@ import { MAX_STRING_LENGTH } from '../../../src/backup/fields.ts';
 import { formatManifest, parseManifest } from '../../../src/backup/manifest.ts';
 import { sumFigures } from '../../../src/bolt/usage/usage.ts';
 import { buildManifest } from '../../support/backups/sample-manifest.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 test('parseManifest reads what formatManifest wrote', () => {
   const manifest = buildManifest();
@@ -40,7 +41,7 @@ test('parseManifest accepts fields of a later version', () => {
 });
 
 /** The sample with the field at `path` set to `value`, or left out. */
-function changed(path: string, value?: unknown): string {
+function withField(path: string, value?: unknown): string {
   const manifest: Record<string, unknown> = { ...buildManifest() };
   const [first = '', second] = path.split('.');
   if (second === undefined) manifest[first] = value;
@@ -48,98 +49,93 @@ function changed(path: string, value?: unknown): string {
   return JSON.stringify(manifest);
 }
 
-const BROKEN: [path: string, value: unknown, problem: string][] = [
-  ['format', 2, '"format" is not 1'],
-  ['format', '1', '"format" is not 1'],
-  ['format', undefined, '"format" is missing'],
-  ['name', 5, '"name" is not a string'],
-  ['cluster', undefined, '"cluster" is not an object'],
-  ['cluster', ['a'], '"cluster" is not an object'],
-  ['cluster.id', 12, '"cluster.id" is not a string'],
-  ['cluster.name', undefined, '"cluster.name" is missing'],
-  ['member.id', null, '"member.id" is not a string'],
-  ['etcdVersion', 3.6, '"etcdVersion" is not a string'],
-  ['revision', '4711', '"revision" is not an integer of at least 0'],
-  ['revision', -1, '"revision" is not an integer of at least 0'],
-  ['revision', 1.5, '"revision" is not an integer of at least 0'],
-  ['revision', 2 ** 53, '"revision" is not an integer of at least 0'],
-  ['raftTerm', null, '"raftTerm" is not an integer of at least 0'],
-  ['raftAppliedIndex', undefined, '"raftAppliedIndex" is missing'],
-  ['startedAt', 'yesterday', '"startedAt" is not a time in UTC'],
-  ['startedAt', '2026-03-05T02:15:00+01:00', '"startedAt" is not a time in UTC'],
-  ['finishedAt', '2026-13-05T02:15:00Z', '"finishedAt" is not a time in UTC'],
-  ['raw.size', -5, '"raw.size" is not an integer of at least 0'],
-  ['raw.sha256', 'A'.repeat(64), '"raw.sha256" is not a SHA-256 in hex'],
-  ['stored.size', '5', '"stored.size" is not an integer of at least 0'],
-  ['stored.sha256', 'b'.repeat(63), '"stored.sha256" is not a SHA-256 in hex'],
-  ['compression', 'lz4', '"compression" is not none or zstd or gzip'],
-  ['encryption', null, '"encryption" is not an object'],
-  ['encryption.recipients', 'age1x', '"encryption.recipients" is not a list of strings'],
-  ['keys', undefined, '"keys" is missing'],
-  ['hashKV', null, '"hashKV" is not an object'],
-  ['hashKV.compactRevision', -2, '"hashKV.compactRevision" is not an integer of at least -1'],
-  ['node', 7, '"node" is not a string'],
-  ['problems', [1], '"problems" is not a list of strings'],
-  ['createdBy.name', 'another', '"createdBy.name" is not etcd-upkeep'],
+const long = 'x'.repeat(MAX_STRING_LENGTH + 1);
+const BROKEN: [path: string, value: unknown][] = [
+  ['format', 2],
+  ['format', '1'],
+  ['format', undefined],
+  ['name', 5],
+  ['cluster', undefined],
+  ['cluster', ['a']],
+  ['cluster.id', 12],
+  ['cluster.name', undefined],
+  ['member.id', null],
+  ['etcdVersion', 3.6],
+  ['revision', '4711'],
+  ['revision', -1],
+  ['revision', 1.5],
+  ['revision', 2 ** 53],
+  ['raftTerm', null],
+  ['raftAppliedIndex', undefined],
+  ['startedAt', 'yesterday'],
+  ['startedAt', '2026-03-05T02:15:00+01:00'],
+  ['finishedAt', '2026-13-05T02:15:00Z'],
+  ['raw.size', -5],
+  ['raw.sha256', 'A'.repeat(64)],
+  ['stored.size', '5'],
+  ['stored.sha256', 'b'.repeat(63)],
+  ['compression', 'lz4'],
+  ['encryption', null],
+  ['encryption.recipients', 'age1x'],
+  ['keys', undefined],
+  ['hashKV', null],
+  ['hashKV.compactRevision', -2],
+  ['node', 7],
+  ['problems', [1]],
+  ['createdBy.name', 'another'],
+
+  ['name', long],
+  ['cluster.name', long],
+  ['cluster.id', 'f'.repeat(17)],
+  ['member.id', ''],
+  ['member.name', long],
+  ['node', long],
+  ['problems', [long]],
+  ['problems', Array.from({ length: 101 }, () => 'x')],
+  ['encryption.recipients', Array.from({ length: 5000 }, () => 'x')],
+  ['startedAt', `2026-03-05T02:15:00.${'0'.repeat(500)}Z`],
+  ['startedAt', '2026-02-30T02:15:00Z'],
+  ['keys', 1e308],
+  ['raw.size', 2 ** 53],
 ];
 
-for (const [path, value, problem] of BROKEN) {
-  test(`parseManifest refuses ${path} = ${JSON.stringify(value)}`, () => {
-    assert.deepEqual(parseManifest(changed(path, value)), { ok: false, problem });
-  });
+function getProblem(text: string): string {
+  const parsed = parseManifest(text);
+  return parsed.ok ? assert.fail(`accepted: ${text.slice(0, 2000)}`) : parsed.problem;
 }
 
-test('parseManifest refuses anything but a JSON object', () => {
+test('parseManifest refuses an invalid or oversized field, and names it', (t) => {
+  const problems = BROKEN.map(([path, value]) => {
+    const problem = getProblem(withField(path, value));
+    assertMentions(problem, path);
+    return `${JSON.stringify(value)?.slice(0, 30)}: ${problem}`;
+  });
+  t.assert.snapshot(problems.join('\n'));
+});
+
+test('parseManifest refuses anything but a JSON object, and JSON that is nested deeper than the stack', (t) => {
   const cut = formatManifest(buildManifest()).slice(0, 100);
-  for (const text of ['', 'bytes', cut, '\0\0\0']) {
-    assert.deepEqual(parseManifest(text), { ok: false, problem: 'it is not JSON' });
-  }
-  for (const text of ['null', '[]', '"text"', '1']) {
-    assert.deepEqual(parseManifest(text), { ok: false, problem: 'it is not a JSON object' });
-  }
+  const deep = '['.repeat(500_000);
+  const nested = `{"problems": ${deep}${']'.repeat(500_000)}}`;
+  t.assert.snapshot(['', 'bytes', cut, '\0\0\0', deep, 'null', '[]', '"text"', '1', nested].map(getProblem));
 });
 
 test('names from Object.prototype are not manifest fields', () => {
-  const { name: _name, ...rest } = buildManifest();
-  const text = JSON.stringify(rest).replace('{', '{"__proto__":{"name":"20260305T021500Z-4711.db.zst"},');
-  assert.deepEqual(parseManifest(text), { ok: false, problem: '"name" is missing' });
+  assertMentions(
+    getProblem(withField('name').replace('{', `{"__proto__":{"name":"${buildManifest().name}"},`)),
+    'name',
+  );
 });
 
 test('parseManifest accepts a compression that this version cannot read', () => {
   const compression = 'gzip';
-  assert.deepEqual(parseManifest(changed('compression', compression)), {
+  assert.deepEqual(parseManifest(withField('compression', compression)), {
     ok: true,
     value: buildManifest({ compression }),
   });
 });
 
 describe('an oversized manifest', () => {
-  const long = 'x'.repeat(MAX_STRING_LENGTH + 1);
-  const TOO_LARGE: [path: string, value: unknown, problem: string][] = [
-    ['name', long, '"name" is not a string of at most 1024 characters'],
-    ['cluster.name', long, '"cluster.name" is not a string of at most 1024 characters'],
-    ['cluster.id', 'f'.repeat(17), '"cluster.id" is not an etcd ID in hex'],
-    ['member.id', '', '"member.id" is not an etcd ID in hex'],
-    ['member.name', long, '"member.name" is not a string of at most 1024 characters'],
-    ['node', long, '"node" is not a string of at most 1024 characters'],
-    ['problems', [long], '"problems" is not a list of strings of at most 1024 characters'],
-    ['problems', Array.from({ length: 101 }, () => 'x'), '"problems" is not a list of at most 100 strings'],
-    [
-      'encryption.recipients',
-      Array.from({ length: 5000 }, () => 'x'),
-      '"encryption.recipients" is not a list of at most 4096 strings',
-    ],
-    ['startedAt', `2026-03-05T02:15:00.${'0'.repeat(500)}Z`, '"startedAt" is not a time in UTC'],
-    ['startedAt', '2026-02-30T02:15:00Z', '"startedAt" is not a time in UTC'],
-    ['keys', 1e308, '"keys" is not an integer of at least 0'],
-    ['raw.size', 2 ** 53, '"raw.size" is not an integer of at least 0'],
-  ];
-  for (const [path, value, problem] of TOO_LARGE) {
-    test(`parseManifest refuses an oversized ${path}: ${problem}`, () => {
-      assert.deepEqual(parseManifest(changed(path, value)), { ok: false, problem });
-    });
-  }
-
   test('formatManifest truncates oversized fields, so that the manifest can be read again', () => {
     const manifest = buildManifest({
       member: { id: '1', name: long },
@@ -182,12 +178,5 @@ describe('an oversized manifest', () => {
       });
       assert.equal(largest[0]?.key.slice(0, 150), name(0).slice(0, 150));
     }
-  });
-
-  test('parseManifest refuses JSON that is nested deeper than the stack', () => {
-    const deep = '['.repeat(500_000);
-    assert.deepEqual(parseManifest(deep), { ok: false, problem: 'it is not JSON' });
-    const nested = `{"problems": ${deep}${']'.repeat(500_000)}}`;
-    assert.equal(parseManifest(nested).ok, false);
   });
 });

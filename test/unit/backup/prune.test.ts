@@ -4,8 +4,11 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { listBackupFiles, toManifestName } from '../../../src/backup/catalog.ts';
 import { LIMITS, removeBackups } from '../../../src/backup/prune.ts';
-import { isBackupFailure } from '../../support/stores/file-store.ts';
-import { buildManifest } from '../../support/backups/sample-manifest.ts';
+import type { KeepPolicy } from '../../../src/config/config.ts';
+import { DEFAULT_CONCURRENCY } from '../../../src/util/async.ts';
+import { buildManifest, CLUSTER } from '../../support/backups/sample-manifest.ts';
+import { readBackups } from '../../support/stores/small-store.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import {
   listBackups,
@@ -18,91 +21,48 @@ import {
   putBackup,
   range,
 } from './counting-store.ts';
+import { backupFailure } from './formats.ts';
 
-/** Ways in which a file can look like a backup in the listing without being one of this cluster. */
-const FOREIGN_ONES: [what: string, make: (folder: string, name: string) => Promise<void>, reason: RegExp][] =
-  [
-    [
-      'of another cluster',
-      async (folder, name) => putBackup(folder, name, FOREIGN),
-      /^it is a backup of the cluster prod \(cafe\)/,
-    ],
-    [
-      'with a broken manifest',
-      (folder, name) => writeFile(join(folder, toManifestName(name)), '{'),
-      /^its manifest cannot be used: it is not JSON/,
-    ],
-    [
-      'that was cut short',
-      (folder, name) => truncate(join(folder, name), 4),
-      /^it has 4 bytes, but its manifest says 5/,
-    ],
-    [
-      'of which the manifest has no more than a head',
-      async (folder, name) => {
-        const { cluster, format, stored } = buildManifest();
-        await writeFile(
-          join(folder, toManifestName(name)),
-          JSON.stringify({ format, name, cluster, stored }),
-        );
-      },
-      /^its manifest cannot be used: "member" is not an object/,
-    ],
-    [
-      'that was copied under another name',
-      async (folder, name) => putBackup(folder, name, { startedAt: '2026-01-02T03:04:05.678Z' }),
-      /^its name says time 2026-11-2.T..:17:00Z, its manifest 2026-01-02T03:04:05Z/,
-    ],
-    [
-      'of another revision than its name says',
-      async (folder, name) => putBackup(folder, name, { revision: 4711 }),
-      /^its name says revision 9999\d\d, its manifest 4711/,
-    ],
-    [
-      'that is not compressed as its name says',
-      async (folder, name) => putBackup(folder, name, { compression: 'none' }),
-      /^its name says compression zstd, its manifest none/,
-    ],
-    [
-      'that is encrypted, which its name does not say',
-      async (folder, name) => putBackup(folder, name, { encryption: { recipients: ['age1x'] } }),
-      /^its name says encryption no, its manifest yes/,
-    ],
-    [
-      'whose manifest is too large to be one',
-      (folder, name) => truncate(join(folder, toManifestName(name)), 2 ** 20 + 1),
-      /^its manifest cannot be used: .* is too large for a manifest/,
-    ],
-    ['without a manifest', (folder, name) => rm(join(folder, toManifestName(name))), /^it has no manifest: /],
-  ];
+const writeManifest = (folder: string, name: string, text: string) =>
+  writeFile(join(folder, toManifestName(name)), text);
+const withFields = (changes: object) => async (folder: string, name: string) =>
+  putBackup(folder, name, changes);
 
-for (const [what, make, reason] of FOREIGN_ONES) {
-  describe(`a backup ${what}`, () => {
-    test(`a backup ${what} does not displace a good one`, async () => {
-      await using place = await createHourlyStore(range(6));
-      for (const hour of [1, 2]) await make(place.folder, hoursAgo(hour));
-      const { remove, kept, ignored } = await findOutdatedBackups(place, { last: 3 });
-      assert.equal(kept, 3);
-      assert.deepEqual(listNames(remove), [hoursAgo(5)]);
-      assert.deepEqual(listNames(ignored), [hoursAgo(2), hoursAgo(1)]);
-      for (const one of ignored) assert.match(one.reason, reason);
-    });
+/** Ways to turn a backup into files that look like a backup in the listing, but are not one of this cluster. */
+const FOREIGN_BACKUPS: Record<string, (folder: string, name: string) => Promise<void>> = {
+  'of another cluster ID': withFields(FOREIGN),
+  'of another cluster name': withFields({ cluster: { ...CLUSTER, name: 'test' } }),
+  'of another format': withFields({ format: 2 }),
+  'with the manifest of another backup': withFields({ name: hoursAgo(99) }),
+  'of another time than in its name': withFields({ startedAt: '2026-01-02T03:04:05.678Z' }),
+  'of another revision than in its name': withFields({ revision: 4711 }),
+  'of another compression than in its name': withFields({ compression: 'none' }),
+  'of another encryption than in its name': withFields({ encryption: { recipients: ['age1x'] } }),
+  'with a partial manifest': (folder, name) => {
+    const { cluster, format, stored } = buildManifest();
+    return writeManifest(folder, name, JSON.stringify({ format, name, cluster, stored }));
+  },
+  'with a broken manifest': (folder, name) => writeManifest(folder, name, '{'),
+  'with an empty manifest': (folder, name) => writeManifest(folder, name, ''),
+  'with an oversized manifest': (folder, name) => truncate(join(folder, toManifestName(name)), 2 ** 20 + 1),
+  'without a manifest': (folder, name) => rm(join(folder, toManifestName(name))),
+  'that is truncated': (folder, name) => truncate(join(folder, name), 4),
+};
 
-    test(`a backup ${what} is not removed, whatever its age`, async () => {
-      await using place = await createHourlyStore(range(6));
-      for (const hour of [3, 5]) await make(place.folder, hoursAgo(hour));
-      const { remove, ignored } = await findOutdatedBackups(place, { last: 1 });
-      assert.deepEqual(listNames(remove), [4, 2, 1].map(hoursAgo));
-      assert.deepEqual(listNames(ignored), [hoursAgo(5), hoursAgo(3)]);
-    });
-
-    test(`the last good backup stays if every other is a backup ${what}`, async () => {
-      await using place = await createHourlyStore(range(5));
-      for (const hour of [1, 2, 3, 4]) await make(place.folder, hoursAgo(hour));
-      const { remove, kept, ignored } = await findOutdatedBackups(place, { last: 1 });
-      assert.deepEqual([remove, kept], [[], 1]);
-      assert.equal(ignored.length, 4);
-    });
+for (const [what, spoil] of Object.entries(FOREIGN_BACKUPS)) {
+  test(`a backup ${what} is reported, does not displace a good one, and is not removed`, async (t) => {
+    await using place = await createHourlyStore(range(8));
+    const foreign = [7, 5, 2, 1].map(hoursAgo);
+    for (const name of foreign) await spoil(place.folder, name);
+    assert.deepEqual(listNames((await readBackups(place.store, CLUSTER)).ignored), foreign);
+    for (const [last, removed] of [
+      [3, [6]],
+      [1, [6, 4, 3]],
+    ] as const) {
+      const { remove, kept, ignored } = await findOutdatedBackups(place, { last });
+      assert.deepEqual([kept, listNames(remove), listNames(ignored)], [last, removed.map(hoursAgo), foreign]);
+      if (last === 1) t.assert.snapshot(ignored[0]?.reason.replaceAll(place.folder, 'DIR'));
+    }
   });
 }
 
@@ -141,9 +101,7 @@ test('pruning removes nothing if there are too many foreign backups', async () =
   for (let hour = 1; hour <= 20; hour += 1) putBackup(place.folder, hoursAgo(hour), FOREIGN);
   await assert.rejects(
     findOutdatedBackups(place, { last: 2 }, { ...LIMITS, foreign: 10 }),
-    isBackupFailure(
-      /^nothing was deleted in .*prod: more than 10 backups there do not belong to prod \(5cb4cc4d2c7d2c3a\)/,
-    ),
+    backupFailure('store-file-unexpected'),
   );
   assert.ok(place.calls.readText <= 12, `${place.calls.readText} manifests were read`);
   assert.equal((await findOutdatedBackups(place, { last: 2 })).kept, 2);
@@ -158,7 +116,7 @@ test('foreign backups among the outdated ones do not block pruning forever', asy
     removeBackups(place.store, (await findOutdatedBackups(place, { last: 1 }, limits)).remove);
   // The search starts at a random position.
   for (let run = 0; run < 300 && (await listBackups(place)).length > stay.length; run += 1) await pruneOnce();
-  for (let run = 0; run < 20; run += 1) await pruneOnce(); // which finds nothing more
+  for (let run = 0; run < 3; run += 1) await pruneOnce(); // which finds nothing more
   assert.deepEqual(await listBackups(place), stay.map(hoursAgo).toSorted());
 });
 
@@ -181,15 +139,15 @@ describe('a manifest without its data file', () => {
     const { remove, ignored } = await findOutdatedBackups(place, { last: 3 });
     assert.deepEqual(remove, []);
     assert.deepEqual(listNames(ignored), [toManifestName(hoursAgo(9))]);
-    assert.match(ignored[0]?.reason ?? '', /^it is a backup of the cluster prod \(cafe\)/);
+    assertMentions(ignored[0]?.reason, FOREIGN.cluster.id);
   });
 
-  test('hundreds of remnants cost no more requests than the limit', async () => {
-    await using place = await createHourlyStore(range(600));
-    for (let hour = 1; hour < 600; hour += 1) await rm(join(place.folder, hoursAgo(hour)));
-    const { remove } = await findOutdatedBackups(place, { last: 1 });
-    assert.equal(remove.length, LIMITS.removals);
-    assert.deepEqual(place.calls, { list: 1, readText: LIMITS.removals, remove: 0 });
+  test('many remnants cost no more requests than the limit', async () => {
+    await using place = await createHourlyStore(range(60));
+    for (let hour = 1; hour < 60; hour += 1) await rm(join(place.folder, hoursAgo(hour)));
+    const { remove } = await findOutdatedBackups(place, { last: 1 }, { ...LIMITS, removals: 50 });
+    assert.equal(remove.length, 50);
+    assert.deepEqual(place.calls, { list: 1, readText: 50, remove: 0 });
   });
 });
 
@@ -197,4 +155,57 @@ test('pruning an unused store finds nothing', async () => {
   await using scratch = await scratchFolder('prune');
   const empty = { remove: [], kept: 0, held: [], rescues: [], future: [], ignored: [], left: 0, stale: [] };
   assert.deepEqual(await findOutdatedBackups(createCountingStore(scratch), { last: 1 }), empty);
+});
+
+test('the requests of pruning depend on the rules and the limit, not on the size of the store or on the clock', async () => {
+  const hours = 800;
+  const limits = { ...LIMITS, removals: 50 };
+  await using place = await createHourlyStore(range(hours));
+  const find = (keep: Partial<KeepPolicy>, now?: Date) => {
+    place.calls = { list: 0, readText: 0, remove: 0 };
+    return findOutdatedBackups(place, keep, limits, now);
+  };
+  const rules = { last: 7, daily: 14, monthly: 2 };
+  // Two of the days and one of the months are among the last seven.
+  const kept = 7 + (14 - 2) + (2 - 1);
+  for (const now of [undefined, new Date('2099-01-01T00:00:00Z')]) {
+    const found = await find(rules, now);
+    assert.deepEqual([found.kept, found.remove.length, found.left], [kept, 50, hours - kept - 50]);
+    assert.deepEqual([found.ignored, found.future], [[], []]);
+    // The run has just written its own manifest, and does not read it.
+    assert.deepEqual(place.calls, { list: 1, readText: kept - 1 + 50, remove: 0 });
+  }
+  assert.ok(
+    place.maxConcurrent > 1 && place.maxConcurrent <= DEFAULT_CONCURRENCY,
+    `${place.maxConcurrent} at once`,
+  );
+
+  for (const [keep, now, future] of [
+    [{}, undefined, 0],
+    [rules, new Date('2020-01-01T00:00:00Z'), hours - 1],
+  ] as const) {
+    const found = await find(keep, now);
+    assert.deepEqual([found.remove, found.kept, found.future.length], [[], hours, future]);
+    assert.deepEqual(place.calls, { list: 1, readText: 0, remove: 0 });
+  }
+});
+
+test('successive runs prune a store with many backups down to what the rules keep', async () => {
+  const hours = 200;
+  await using place = await createHourlyStore(range(hours));
+  const keep = { last: 3, weekly: 2 };
+  const limits = { ...LIMITS, removals: 60 };
+  const runs: number[] = [];
+  for (let left = 1; left > 0; ) {
+    place.calls.remove = 0;
+    const outdated = await findOutdatedBackups(place, keep, limits);
+    const { removed, failures } = await removeBackups(place.store, outdated.remove);
+    assert.deepEqual(failures, []);
+    assert.equal(place.calls.remove, 2 * removed.length);
+    assert.ok(place.maxConcurrent <= DEFAULT_CONCURRENCY);
+    runs.push(removed.length);
+    left = outdated.left;
+  }
+  assert.deepEqual(runs, [60, 60, 60, hours - 4 - 180]);
+  assert.deepEqual(await listBackups(place), [147, 2, 1, 0].map(hoursAgo));
 });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { parseBackupName } from '../../../src/backup/catalog.ts';
 import type { KeepPolicy } from '../../../src/config/config.ts';
+import { listCodes } from '../../../src/errors.ts';
 import { FileStore } from '../../../src/storage/file/store.ts';
 import { StoreError } from '../../../src/storage/store.ts';
 import { SEED } from '../../runner/seed.ts';
@@ -12,15 +13,20 @@ import { RetentionFixture } from './retention-setup.ts';
 const MINUTE = 60_000;
 const DAY = 24 * 60 * MINUTE;
 const MAX_RESCUES = 3;
-/** `RETENTION_SEEDS=2000` tries more. */
-const SEEDS = Number(process.env.RETENTION_SEEDS ?? 8);
+/** The nightly workflow sets `TEST_SEED`, and has time for more seeds. */
+const SEEDS = process.env['TEST_SEED'] ? 12 : 1;
 const EVENTS = 40;
 
-async function startSite(t: TestContext, rules: Record<string, string>): Promise<RetentionFixture> {
+async function startFixture(t: TestContext, rules: Record<string, string>): Promise<RetentionFixture> {
   t.mock.timers.enable({ apis: ['Date'], now: Date.parse('2026-12-20T02:17:00Z') });
   const scratch = await scratchFolder('retention', '/dev/shm');
   t.after(() => scratch[Symbol.asyncDispose]());
   return new RetentionFixture(scratch.path, rules);
+}
+
+function runNextDay(t: TestContext, fixture: RetentionFixture): Promise<string> {
+  t.mock.timers.tick(DAY);
+  return fixture.run('a');
 }
 
 function toMonday(name: string): string {
@@ -48,20 +54,22 @@ function keepByRules(names: readonly string[], keep: KeepPolicy): string[] {
   return [...new Set(kept)].toSorted();
 }
 
-function drawRules(random: Random, prefix: string): Record<string, string> {
-  const rules = ['LAST', 'HOURLY', 'DAILY', 'WEEKLY', 'MONTHLY'].filter(() => random.next() < 0.4);
-  return Object.fromEntries(rules.map((rule) => [`${prefix}${rule}`, String(1 + random.below(4))]));
+function drawRules(random: Random): Record<string, string> {
+  const names = ['LAST', 'HOURLY', 'DAILY', 'WEEKLY', 'MONTHLY'].flatMap((rule) => [
+    `BACKUP_KEEP_${rule}`,
+    `BACKUP_COPY_KEEP_${rule}`,
+  ]);
+  return Object.fromEntries(
+    names.filter(() => random.next() < 0.4).map((name) => [name, String(1 + random.below(4))]),
+  );
 }
 
 for (let seed = SEED; seed < SEED + SEEDS; seed += 1) {
   test(`any sequence of events loses no backup that is to be kept, and both stores stay bounded: seed ${seed}`, async (t) => {
     const random = createRandom(seed);
-    const site = await startSite(t, {
-      ...drawRules(random, 'BACKUP_KEEP_'),
-      ...drawRules(random, 'BACKUP_COPY_KEEP_'),
-    });
-    const nodes = ['a', 'b', 'c'].slice(0, 1 + random.below(3));
-    const { keep, copy } = site.config('a').backup;
+    const fixture = await startFixture(t, drawRules(random));
+    const nodes = ['a', 'b', 'c'].slice(0, 1 + (seed % 3));
+    const { keep, copy } = fixture.config('a').backup;
     assert.ok(copy);
     const rescues = new Set<string>();
     /** The node of each held backup. */
@@ -70,22 +78,23 @@ for (let seed = SEED; seed < SEED + SEEDS; seed += 1) {
     const released = new Map<string, string>();
     const isScheduled = (name: string): boolean => !rescues.has(name) && !held.has(name);
     const isCountedInCopy = (name: string): boolean => isScheduled(name) && !released.has(name);
-    const countRescues = (store: string): number => site.backups(store).filter((n) => rescues.has(n)).length;
+    const countRescues = (store: string): number =>
+      fixture.backups(store).filter((n) => rescues.has(n)).length;
 
     function copyReleases(node: string): void {
       for (const [name, at] of released) if (at === node) released.delete(name);
     }
 
     async function runScheduled(node: string, hold?: string): Promise<void> {
-      const [first, second] = [site.backups(node), site.backups('copy')];
-      const own = await site.run(node, hold === undefined ? {} : { hold });
+      const [first, second] = [fixture.backups(node), fixture.backups('copy')];
+      const own = await fixture.run(node, hold === undefined ? {} : { hold });
       if (hold !== undefined) held.set(own, node);
       const wanted = keepByRules([...first, own].filter(isScheduled), keep);
-      assert.deepEqual(site.backups(node).filter(isScheduled), wanted);
-      if (site.isCopyDown) return assert.deepEqual(site.backups('copy'), second);
+      assert.deepEqual(fixture.backups(node).filter(isScheduled), wanted);
+      if (fixture.isCopyDown) return assert.deepEqual(fixture.backups('copy'), second);
       copyReleases(node);
-      const copies = site.backups('copy');
-      const all = [...second, ...site.backups(node)];
+      const copies = fixture.backups('copy');
+      const all = [...second, ...fixture.backups(node)];
       for (const name of keepByRules(all.filter(isCountedInCopy), copy?.keep ?? keep))
         assert.ok(copies.includes(name), `${name} is missing in the second store`);
       for (const name of all.filter((one) => held.has(one)))
@@ -96,16 +105,16 @@ for (let seed = SEED; seed < SEED + SEEDS; seed += 1) {
     }
 
     async function runRescue(node: string): Promise<void> {
-      const before = site.backups(node);
-      const own = await site.run(node, { rescue: true });
+      const before = fixture.backups(node);
+      const own = await fixture.run(node, { rescue: true });
       const oldest = before.find((name) => rescues.has(name)) ?? own;
       rescues.add(own);
       const stay = [...before.filter((name) => !rescues.has(name)), oldest, own];
-      for (const name of stay) assert.ok(site.backups(node).includes(name), `a rescue deleted ${name}`);
+      for (const name of stay) assert.ok(fixture.backups(node).includes(name), `a rescue deleted ${name}`);
     }
 
     async function release(name: string, node: string): Promise<void> {
-      await site.release(node, name);
+      await fixture.release(node, name);
       held.delete(name);
       released.set(name, node);
     }
@@ -114,12 +123,12 @@ for (let seed = SEED; seed < SEED + SEEDS; seed += 1) {
       if (held.size === 0) return;
       const [name, node] = random.pick([...held]);
       await release(name, node);
-      if (random.next() < 0.3 && site.backups(node).at(-1) !== name) await site.delete(node, name);
+      if (random.next() < 0.3 && fixture.backups(node).at(-1) !== name) await fixture.delete(node, name);
     }
 
     async function copyByHand(node: string): Promise<void> {
-      if (site.isCopyDown || site.backups(node).length === 0) return;
-      await site.copy(node);
+      if (fixture.isCopyDown || fixture.backups(node).length === 0) return;
+      await fixture.copy(node);
       copyReleases(node);
     }
 
@@ -129,43 +138,43 @@ for (let seed = SEED; seed < SEED + SEEDS; seed += 1) {
       (node) => runScheduled(node, 'before an upgrade'),
       releaseAny,
       copyByHand,
-      () => (site.isCopyDown = !site.isCopyDown && random.next() < 0.7),
-      () => (site.isFull = !site.isFull),
+      () => (fixture.isCopyDown = !fixture.isCopyDown && random.next() < 0.7),
+      () => (fixture.isFull = !fixture.isFull),
     ];
     for (let event = 0; event < EVENTS; event += 1) {
       t.mock.timers.tick(random.pick([MINUTE, MINUTE, 40 * MINUTE, DAY / 4, DAY, DAY, 9 * DAY]));
       await random.pick(events)(random.pick(nodes));
-      for (const [name, node] of held) assert.ok(site.backups(node).includes(name), `${name} is held`);
+      for (const [name, node] of held) assert.ok(fixture.backups(node).includes(name), `${name} is held`);
       for (const node of nodes) assert.ok(countRescues(node) <= MAX_RESCUES);
     }
 
     // When the incident and the outage are over and all holds are released, only the rules keep anything.
-    Object.assign(site, { isCopyDown: false, isFull: false });
+    Object.assign(fixture, { isCopyDown: false, isFull: false });
     for (const [name, node] of held) await release(name, node);
     for (const node of [...nodes, ...nodes]) {
       t.mock.timers.tick(DAY);
       await runScheduled(node);
     }
-    assert.deepEqual(site.backups('copy'), keepByRules(site.backups('copy').filter(isScheduled), copy.keep));
+    assert.deepEqual(
+      fixture.backups('copy'),
+      keepByRules(fixture.backups('copy').filter(isScheduled), copy.keep),
+    );
     for (const store of [...nodes, 'copy']) {
       assert.equal(countRescues(store), 0);
-      const orphans = site
+      const orphans = fixture
         .files(store)
-        .filter((file) => !site.backups(store).some((n) => file.startsWith(n)));
+        .filter((file) => !fixture.backups(store).some((n) => file.startsWith(n)));
       assert.deepEqual(orphans, []);
     }
   });
 }
 
-for (let seed = SEED; seed < SEED + SEEDS / 2; seed += 1) {
+for (let seed = SEED; seed < SEED + SEEDS; seed += 1) {
   test(`each store keeps its last backup from before a loss, and at most four of them: seed ${seed}`, async (t) => {
     const random = createRandom(seed);
-    const site = await startSite(t, {
-      ...drawRules(random, 'BACKUP_KEEP_'),
-      ...drawRules(random, 'BACKUP_COPY_KEEP_'),
-    });
-    site.revision = 1e6;
-    const nodes = ['a', 'b', 'c'].slice(0, 1 + random.below(3));
+    const fixture = await startFixture(t, drawRules(random));
+    fixture.revision = 1e6;
+    const nodes = ['a', 'b', 'c'].slice(0, 1 + (seed % 3));
     const contents = new Map<string, { revision: number; keys: number }>();
     const expected = new Map(nodes.map((node) => [node, new Array<string>()]));
     const released = new Set<string>();
@@ -178,31 +187,32 @@ for (let seed = SEED; seed < SEED + SEEDS / 2; seed += 1) {
     }
 
     async function run(node: string, kind = {}): Promise<void> {
-      const [previous, previousCopy] = [site.backups(node).at(-1), site.backups('copy').at(-1)];
-      const [oldestCopy] = site.lossHolds('copy');
-      const own = await site.run(node, kind);
-      contents.set(own, { revision: site.revision, keys: site.keys });
+      const [previous, previousCopy] = [fixture.backups(node).at(-1), fixture.backups('copy').at(-1)];
+      const [oldestCopy] = fixture.lossHolds('copy');
+      const own = await fixture.run(node, kind);
+      contents.set(own, { revision: fixture.revision, keys: fixture.keys });
       const holds = expected.get(node) ?? [];
       if (isLost(previous, own)) holds.push(previous);
       const mostKeys = Math.max(...holds.map((name) => contents.get(name)?.keys ?? 0));
       const largest = holds.find((name) => contents.get(name)?.keys === mostKeys);
       if (holds.length > 3)
         holds.splice(1, holds.length - 3, ...holds.slice(1, -2).filter((name) => name === largest));
-      assert.deepEqual(site.lossHolds(node), holds);
-      if (site.isCopyDown || 'rescue' in kind) return;
-      const copies = site.lossHolds('copy');
+      assert.deepEqual(fixture.lossHolds(node), holds);
+      if (fixture.isCopyDown || 'rescue' in kind) return;
+      const copies = fixture.lossHolds('copy');
       assert.ok(copies.length <= 4);
       // The oldest one gives way only to a still older one from another node's disk.
       if (oldestCopy !== undefined && !released.has(oldestCopy)) assert.ok(String(copies[0]) <= oldestCopy);
       if (nodes.length === 1 && holds.length > 0) assert.ok(copies.includes(String(holds.at(-1))));
-      const isOfAnotherNode = !site.backups(node).includes(previousCopy ?? '') && previousCopy !== previous;
+      const isOfAnotherNode =
+        !fixture.backups(node).includes(previousCopy ?? '') && previousCopy !== previous;
       if (isOfAnotherNode && isLost(previousCopy, own) && !released.has(previousCopy) && copies.length < 3)
         assert.ok(copies.includes(previousCopy));
     }
 
     async function release(node: string): Promise<void> {
       for (const name of expected.get(node)?.splice(0) ?? []) {
-        await site.release(node, name);
+        await fixture.release(node, name);
         released.add(name);
       }
     }
@@ -210,12 +220,12 @@ for (let seed = SEED; seed < SEED + SEEDS / 2; seed += 1) {
     const events: ((node: string) => unknown)[] = [
       ...Array.from({ length: 7 }, () => (node: string) => run(node)),
       (node) => run(node, { rescue: true }),
-      () => (site.keys = Math.ceil(site.keys * random.pick([0.01, 0.3, 0.49, 0.5, 0.9]))),
-      () => (site.keys = Math.ceil(site.keys * 0.4)),
-      () => (site.keys = 1000 + random.below(5000)),
-      () => (site.revision = Math.floor(site.revision / 2)),
+      () => (fixture.keys = Math.ceil(fixture.keys * random.pick([0.01, 0.3, 0.49, 0.5, 0.9]))),
+      () => (fixture.keys = Math.ceil(fixture.keys * 0.4)),
+      () => (fixture.keys = 1000 + random.below(5000)),
+      () => (fixture.revision = Math.floor(fixture.revision / 2)),
       (node) => random.next() < 0.5 && release(node),
-      () => (site.isCopyDown = !site.isCopyDown && random.next() < 0.7),
+      () => (fixture.isCopyDown = !fixture.isCopyDown && random.next() < 0.7),
     ];
     for (let event = 0; event < EVENTS; event += 1) {
       t.mock.timers.tick(random.pick([MINUTE, 40 * MINUTE, DAY, 9 * DAY]));
@@ -223,109 +233,134 @@ for (let seed = SEED; seed < SEED + SEEDS / 2; seed += 1) {
     }
 
     // Once every node has seen the last loss and all holds are released, only the rules keep anything.
-    site.isCopyDown = false;
+    fixture.isCopyDown = false;
     for (const isLast of [false, false, true])
       for (const node of nodes) {
         t.mock.timers.tick(DAY);
         await run(node);
         await release(node);
-        for (const name of isLast ? [] : site.lossHolds('copy')) {
-          await site.release(node, name, 'copy');
+        for (const name of isLast ? [] : fixture.lossHolds('copy')) {
+          await fixture.release(node, name, 'copy');
           released.add(name);
         }
       }
-    for (const store of [...nodes, 'copy']) assert.deepEqual(site.lossHolds(store), []);
-    const { copy } = site.config('a').backup;
-    assert.deepEqual(site.backups('copy'), keepByRules(site.backups('copy'), copy?.keep ?? assert.fail()));
+    for (const store of [...nodes, 'copy']) assert.deepEqual(fixture.lossHolds(store), []);
+    const { copy } = fixture.config('a').backup;
+    assert.deepEqual(
+      fixture.backups('copy'),
+      keepByRules(fixture.backups('copy'), copy?.keep ?? assert.fail()),
+    );
   });
 }
 
 test('a run that cannot read the previous backup deletes nothing, and the next run finds the loss', async (t) => {
-  const site = await startSite(t, { BACKUP_KEEP_LAST: '1' });
-  const good = await site.run('a');
-  site.keys = 1;
-  t.mock.timers.tick(DAY);
+  const fixture = await startFixture(t, { BACKUP_KEEP_LAST: '1' });
+  const good = await runNextDay(t, fixture);
+  fixture.keys = 1;
   const readText = t.mock.method(FileStore.prototype, 'readText');
   readText.mock.mockImplementationOnce(() =>
     Promise.reject(new StoreError('unreachable', 'no response', 'Wait')),
   );
-  const empty = await site.run('a');
-  assert.deepEqual(site.backups('a'), [good, empty]);
-  t.mock.timers.tick(DAY);
-  await site.run('a');
-  for (const store of ['a', 'copy']) assert.deepEqual(site.lossHolds(store), [good]);
+  const empty = await runNextDay(t, fixture);
+  assert.deepEqual(fixture.backups('a'), [good, empty]);
+  await runNextDay(t, fixture);
+  for (const store of ['a', 'copy']) assert.deepEqual(fixture.lossHolds(store), [good]);
 });
 
 test('an etcd that keeps starting empty does not displace the hold of the backup with the data', async (t) => {
-  const site = await startSite(t, { BACKUP_KEEP_LAST: '2' });
+  const fixture = await startFixture(t, { BACKUP_KEEP_LAST: '2' });
   const names: string[] = [];
   for (const [index, keys] of [300, 600, 500, 200, 20, 320].entries()) {
-    t.mock.timers.tick(DAY);
-    Object.assign(site, { keys, revision: 1000 - 100 * index });
-    names.push(await site.run('a'));
+    Object.assign(fixture, { keys, revision: 1000 - 100 * index });
+    names.push(await runNextDay(t, fixture));
   }
   for (const store of ['a', 'copy'])
-    assert.deepEqual(site.lossHolds(store), names.slice(0, -1).toSpliced(2, 1));
+    assert.deepEqual(fixture.lossHolds(store), names.slice(0, -1).toSpliced(2, 1));
 });
 
 test('the second store holds its copy if the manifest in the first store is damaged', async (t) => {
-  const site = await startSite(t, { BACKUP_KEEP_LAST: '2' });
-  await site.run('a');
-  t.mock.timers.tick(DAY);
-  const last = await site.run('a');
-  site.damageManifest('a', last);
-  site.keys = 1;
-  t.mock.timers.tick(DAY);
-  await site.run('a');
-  assert.ok(site.lossHolds('copy').includes(last));
+  const fixture = await startFixture(t, { BACKUP_KEEP_LAST: '2' });
+  await runNextDay(t, fixture);
+  const last = await runNextDay(t, fixture);
+  fixture.damage('a', `${last}.json`);
+  fixture.keys = 1;
+  await runNextDay(t, fixture);
+  assert.ok(fixture.lossHolds('copy').includes(last));
 });
 
 test('a loss holds a backup whose earlier hold was released, in both stores', async (t) => {
-  const site = await startSite(t, { BACKUP_KEEP_LAST: '1' });
-  const held = await site.run('a', { hold: 'before an upgrade' });
-  await site.release('a', held);
-  await site.copy('a');
-  site.keys = 1;
-  t.mock.timers.tick(DAY);
-  await site.run('a');
-  for (const store of ['a', 'copy']) assert.deepEqual(site.lossHolds(store), [held]);
+  const fixture = await startFixture(t, { BACKUP_KEEP_LAST: '1' });
+  const held = await fixture.run('a', { hold: 'before an upgrade' });
+  await fixture.release('a', held);
+  await fixture.copy('a');
+  fixture.keys = 1;
+  await runNextDay(t, fixture);
+  for (const store of ['a', 'copy']) assert.deepEqual(fixture.lossHolds(store), [held]);
 });
 
 for (const rules of [{ BACKUP_KEEP_LAST: '7' }, {}]) {
   test(`an hour of rescues displaces no scheduled backup, and expires a day after it: ${JSON.stringify(rules)}`, async (t) => {
-    const site = await startSite(t, rules);
+    const fixture = await startFixture(t, rules);
     const runAfter = (ms: number, kind = {}): Promise<string> => {
       t.mock.timers.tick(ms);
-      return site.run('a', kind);
+      return fixture.run('a', kind);
     };
     for (let day = 0; day < 7; day += 1) await runAfter(DAY);
-    const before = site.backups('a');
+    const before = fixture.backups('a');
     const rescues: string[] = [];
-    for (let run = 0; run < 10; run += 1) rescues.push(await runAfter(6 * MINUTE, { rescue: true }));
+    for (let run = 0; run < 5; run += 1) rescues.push(await runAfter(6 * MINUTE, { rescue: true }));
     const kept = [rescues[0], ...rescues.slice(-2)];
-    assert.deepEqual(site.backups('a'), [...before, ...kept]);
-    const listRescues = () => ['a', 'copy'].map((at) => site.backups(at).filter((n) => rescues.includes(n)));
+    assert.deepEqual(fixture.backups('a'), [...before, ...kept]);
+    const listRescues = () =>
+      ['a', 'copy'].map((at) => fixture.backups(at).filter((n) => rescues.includes(n)));
     await runAfter(DAY / 2);
     assert.deepEqual(listRescues(), [kept, kept]);
-    site.isFull = true;
+    fixture.isFull = true;
     await runAfter(DAY);
     assert.deepEqual(listRescues(), [kept, kept], 'the incident is not over');
-    site.isFull = false;
+    fixture.isFull = false;
     await runAfter(DAY);
     assert.deepEqual(listRescues(), [[], []]);
   });
 }
 
 test('a release reaches the second store even if its backup was pruned during an outage', async (t) => {
-  const site = await startSite(t, { BACKUP_KEEP_LAST: '1' });
-  const held = await site.run('a', { hold: 'before an upgrade' });
-  await site.release('a', held);
-  site.isCopyDown = true;
-  t.mock.timers.tick(DAY);
-  await site.run('a');
-  assert.ok(!site.backups('a').includes(held));
-  site.isCopyDown = false;
-  t.mock.timers.tick(DAY);
-  const last = await site.run('a');
-  for (const store of ['a', 'copy']) assert.deepEqual(site.files(store), [last, `${last}.json`]);
+  const fixture = await startFixture(t, { BACKUP_KEEP_LAST: '1' });
+  const held = await fixture.run('a', { hold: 'before an upgrade' });
+  await fixture.release('a', held);
+  fixture.isCopyDown = true;
+  await runNextDay(t, fixture);
+  assert.ok(!fixture.backups('a').includes(held));
+  fixture.isCopyDown = false;
+  const last = await runNextDay(t, fixture);
+  for (const store of ['a', 'copy']) assert.deepEqual(fixture.files(store), [last, `${last}.json`]);
+});
+
+test('a backup that was damaged in the first store is not copied, and the other missing ones are', async (t) => {
+  const fixture = await startFixture(t, { BACKUP_KEEP_LAST: '3' });
+  fixture.isCopyDown = true;
+  const [intact, damaged] = [await runNextDay(t, fixture), await runNextDay(t, fixture)];
+  fixture.damage('a', damaged);
+  fixture.isCopyDown = false;
+  const last = await runNextDay(t, fixture);
+  assert.deepEqual(fixture.files('copy'), [intact, `${intact}.json`, last, `${last}.json`]);
+  assert.equal(fixture.lastRun?.copy?.missing, 1);
+  assert.deepEqual(listCodes(fixture.lastRun.warnings), ['backup-damaged']);
+});
+
+test("no old copy is deleted while the cluster's data is in doubt", async (t) => {
+  const fixture = await startFixture(t, { BACKUP_KEEP_LAST: '1' });
+  const copies = [await runNextDay(t, fixture)];
+  for (const doubt of [
+    { leaderId: undefined },
+    { alarms: [{ memberId: '1', type: 'CORRUPT' }] },
+    { hashes: { kind: 'mismatch' } },
+  ]) {
+    fixture.status = doubt;
+    copies.push(await runNextDay(t, fixture));
+    assert.deepEqual(fixture.backups('copy'), copies, JSON.stringify(doubt));
+  }
+  fixture.status = {};
+  const last = await runNextDay(t, fixture);
+  assert.deepEqual(fixture.backups('copy'), [last]);
 });

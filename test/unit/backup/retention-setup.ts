@@ -7,12 +7,12 @@ import { copyBackups as copyCommand } from '../../../src/commands/copy.ts';
 import { deleteBackups } from '../../../src/commands/delete.ts';
 import { releaseBackups } from '../../../src/commands/release.ts';
 import { loadConfig } from '../../../src/config/config.ts';
+import { RunRecorder } from '../../../src/run/recorder.ts';
 import { compareWithPrevious } from '../../../src/run/steps/backup/compare.ts';
 import { copyToSecondStore } from '../../../src/run/steps/copy.ts';
-import { RunRecorder } from '../../../src/run/recorder.ts';
 import { prune } from '../../../src/run/steps/prune.ts';
-import { openFileStore, neverAbort } from '../../support/stores/file-store.ts';
 import { deriveNameFields, CLUSTER, buildManifest } from '../../support/backups/sample-manifest.ts';
+import { openFileStore, neverAbort } from '../../support/stores/file-store.ts';
 
 const DATA = 'bytes';
 const STORED = { size: DATA.length, sha256: createHash('sha256').update(DATA).digest('hex') };
@@ -27,6 +27,10 @@ const partial = (value: object): never => value as never;
 export class RetentionFixture {
   isCopyDown = false;
   isFull = false;
+  /** Overrides fields of the cluster's status. */
+  status = {};
+  /** The state of the last run. */
+  lastRun: RunRecorder['state'] | undefined;
   revision = 0;
   keys = 1000;
   private readonly root: string;
@@ -54,8 +58,9 @@ export class RetentionFixture {
     );
   }
 
-  damageManifest = (store: string, name: string): void =>
-    writeFileSync(join(this.root, store, CLUSTER.name, toManifestName(name)), '{');
+  /** Overwrites a file with other bytes of the size of a data file. */
+  damage = (store: string, file: string): void =>
+    writeFileSync(join(this.root, store, CLUSTER.name, file), DATA.toUpperCase());
 
   config = (node: string) => loadConfig(this.env(node));
 
@@ -72,25 +77,19 @@ export class RetentionFixture {
     const directory = join(this.root, node, CLUSTER.name);
     mkdirSync(directory, { recursive: true });
     const alarms = this.isFull ? [{ memberId: '1', type: 'NOSPACE' }] : [];
-    const cluster = { alarms, leaderId: '1', hashes: { kind: 'agreed' } };
+    const cluster = { alarms, leaderId: '1', hashes: { kind: 'agreed' }, ...this.status };
     const config = this.config(node);
     const recorder = new RunRecorder('0.0.0', new Date(), partial(log));
     const context = { log, recorder, signal: neverAbort(), isRescue: kind.rescue === true };
     const store = openFileStore({ directory: join(this.root, node), cluster: CLUSTER.name });
-    const run = {
-      ...context,
-      config,
-      cluster,
-      store,
-      client: CLUSTER,
-      clusterName: CLUSTER.name,
-    };
+    const run = { ...context, config, cluster, store, client: CLUSTER, clusterName: CLUSTER.name };
     Object.assign(manifest, await compareWithPrevious(partial(run), manifest));
     writeFileSync(join(directory, name), DATA);
     writeFileSync(join(directory, toManifestName(name)), formatManifest(manifest));
     await prune(partial(run), partial({ kind: 'verified', manifest }));
     recorder.record(partial({ backup: { name }, cluster: CLUSTER, clusterStatus: cluster }));
     await copyToSecondStore(config, partial(context));
+    this.lastRun = recorder.state;
     return name;
   }
 
