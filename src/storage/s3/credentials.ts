@@ -185,7 +185,12 @@ function noCredentialsError(error: Error, access: Access): Failure {
     return new Failure('configuration', 'store-credentials-missing', `${problem}. ${advice}`, {
       cause: error,
     });
-  return new StoreError('access', problem, advice, error);
+  return new NoCredentialsError('access', problem, advice, error);
+}
+
+/** No server provided credentials, so the store has not refused any. */
+class NoCredentialsError extends StoreError {
+  override readonly errorCode = 'store-credentials-missing';
 }
 
 const CHECK_TRUST =
