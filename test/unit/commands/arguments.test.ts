@@ -1,13 +1,20 @@
 import assert from 'node:assert/strict';
+import { cp, readdir } from 'node:fs/promises';
+import { join, relative } from 'node:path';
 import { describe, test } from 'node:test';
 import packageJson from '../../../package.json' with { type: 'json' };
 import { COMMANDS } from '../../../src/cli.ts';
-import { parseInvocation } from '../../../src/cli/arguments.ts';
+import { parseInvocation, findCommand } from '../../../src/cli/arguments.ts';
 import { loadCommands } from '../../../src/cli/command.ts';
-import { toExitCode } from '../../../src/errors.ts';
-import { type CommandResult, runInProcess } from '../../support/process/in-process-command.ts';
+import { COMMAND_FLAGS } from '../../../src/cli/flags.ts';
+import { OWN_VARIABLES } from '../../../src/config/variables.ts';
+import { formatError } from '../../../src/errors.ts';
+import { locateRelease } from '../../support/contract/contract.ts';
+import { runInProcess } from '../../support/process/in-process-command.ts';
+import { assertCommandEnded } from '../../support/process/run-command.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
-async function parse([name = '', ...args]: string[], table = COMMANDS) {
+async function parseArguments([name = '', ...args]: string[], table = COMMANDS) {
   const invocation = await parseInvocation(table, name, args);
   assert.ok('command' in invocation);
   return invocation;
@@ -42,51 +49,7 @@ describe('the arguments', () => {
   ];
   for (const [args, call] of calls) {
     test(`the arguments "${args.join(' ')}" are accepted`, async () =>
-      assert.deepEqual((await parse(args)).args, call));
-  }
-
-  const wrong: [string[], RegExp][] = [
-    [['runn'], /unknown command "runn"[^]*status[^]*fetch/],
-    [[''], /unknown command ""/],
-    [['-o', 'json'], /unknown command "-o"/],
-    [['toString'], /unknown command "toString"/],
-    [['run', 'now'], /run: unexpected argument "now"/],
-    [['run', '-o', 'json'], /run has no option --output/],
-    [['list', '--none'], /list: Unknown option '--none'/],
-    [['list', '-x'], /list: Unknown option '-x'/],
-    [['list', '-o'], /list: Option '-o, --output <value>' argument missing/],
-    [['list', '-o', 'yaml'], /--output "yaml" should be table, wide or json/],
-    [['list', '-o', 'html'], /--output "html" should be table, wide or json/],
-    [['list', '--last', '3'], /list has no option --last/],
-    [['history', '-o', 'yaml'], /--output "yaml" should be table, json or html/],
-    [['history', '--last', '0'], /--last "0" should be an integer from 1 to 400/],
-    [['history', '--last', '401'], /--last "401" should be/],
-    [['history', '--last', '3x'], /--last "3x" should be/],
-    [['usage', '--top', '0'], /usage: --top "0" should be an integer from 1 to 1000/],
-    [['list', '--top', '3'], /list has no option --top/],
-    [['list', '--receipt', 'x'], /list has no option --receipt/],
-    [['verify', 'a', 'b'], /verify: unexpected argument "b"/],
-    [['delete'], /delete needs an argument/],
-    [['fetch', 'latest'], /fetch needs 2 arguments[^]*NAME\|latest FILE/],
-    [['fetch', 'latest', 'a', 'b'], /unexpected argument "b"/],
-    [['fetch', 'latest', 'f', '--receipt', './f'], /--receipt/],
-    [['fleet', '--max-age=1h', '--max-age=26h'], /--max-age/],
-    [['diff', 'latest'], /diff needs 2 arguments[^]*OLDER\|FILE NEWER\|latest/],
-    [['diff', 'latest', 'a'], /latest can only be the second/],
-    [['diff', 'a', 'b', '--top', '0'], /diff: --top "0" should be an integer from 1 to 1000000/],
-    [['verify', '--all'], /verify has no option --all/],
-    [['drill', '--watch', 'done'], /--receipt/],
-    [['drill', 'latest', '--receipt', 'r'], /--receipt, not both/],
-  ];
-  for (const [args, words] of wrong) {
-    test(`the arguments "${args.join(' ')}" are refused with the usage`, async () => {
-      await assert.rejects(parse(args), (error: Error) => {
-        assert.equal(toExitCode(error), 2);
-        assert.match(error.message, words);
-        assert.match(error.message, /\nUsage: etcd-upkeep/);
-        return true;
-      });
-    });
+      assert.deepEqual((await parseArguments(args)).args, call));
   }
 });
 
@@ -98,13 +61,13 @@ test('fetch and restore fall back to the second store, and --store copy selects 
     ['restore'],
     ['restore', '--store=copy'],
   ];
-  const choices = await Promise.all(calls.map(async (args) => (await parse(args)).storeChoice));
+  const choices = await Promise.all(calls.map(async (args) => (await parseArguments(args)).storeChoice));
   assert.deepEqual(choices, ['first', 'copy', 'first-or-copy', 'first-or-copy', 'copy']);
 });
 
 test('a valid command line loads no other command', async () => {
   const table = { ...COMMANDS, other: () => assert.fail('another command was loaded') };
-  await parse(['list', '-o', 'json'], table);
+  await parseArguments(['list', '-o', 'json'], table);
   assert.ok('help' in (await parseInvocation(table, 'list', ['--help'])));
 });
 
@@ -120,11 +83,8 @@ test('an option name has the same type and short form in every command', async (
 });
 
 /** Runs a command, and asserts its exit code. */
-async function runExpecting(code: number, ...call: Parameters<typeof runInProcess>): Promise<CommandResult> {
-  const result = await runInProcess(...call);
-  assert.equal(result.code, code, result.stderr);
-  return result;
-}
+const runExpecting = async (code: number, ...call: Parameters<typeof runInProcess>) =>
+  assertCommandEnded(await runInProcess(...call), code);
 
 describe('help', () => {
   for (const args of [['--help'], ['-h'], ['help']]) {
@@ -166,6 +126,182 @@ for (const argument of ['--version', 'version']) {
 
 test('an unknown command exits with 2, and prints the overview only on standard error', async () => {
   const { stdout, stderr } = await runExpecting(2, ['snapshot']);
+  await assert.rejects(parseArguments(['-o', 'json']), { errorCode: 'argument-invalid' });
   assert.equal(stdout, '');
-  assert.match(stderr, /^etcd-upkeep: unknown command "snapshot"\n\nUsage: [^]*\n  verify /);
+  assert.match(stderr, /^etcd-upkeep: .*"snapshot".*\n\nUsage: [^]*\n  verify /);
+});
+
+const STORE = join(locateRelease('5b24b2d'), 'store');
+
+async function parseLine(line: string, env: Record<string, string> = {}) {
+  const { name, args } = findCommand(COMMANDS, line.split(' '));
+  const invocation = await parseInvocation(COMMANDS, name, args, env);
+  assert.ok('command' in invocation);
+  return { name, ...invocation };
+}
+
+test('every command that reads settings has flags', () => {
+  assert.deepEqual(
+    Object.keys(COMMANDS).filter((name) => !Object.hasOwn(COMMAND_FLAGS, name)),
+    ['apiserver', 'browse', 'kubeconfig', 'node-script', 'completion'],
+  );
+});
+
+const ACCEPTED: [line: string, name: string, env: Record<string, string>][] = [
+  ['--dry-run', 'run', { DRY_RUN: 'true' }],
+  ['--dry-run guard', 'guard', { DRY_RUN: 'true' }],
+  ['run --dry-run=false', 'run', { DRY_RUN: 'false' }],
+  ['--endpoints a:1 status --endpoints=b:2,c:3', 'status', { ETCDCTL_ENDPOINTS: 'a:1,b:2,c:3' }],
+  ['--cacert=a --cert b --key c', 'run', { ETCDCTL_CACERT: 'a', ETCDCTL_CERT: 'b', ETCDCTL_KEY: 'c' }],
+  ['--cluster status -o json list', 'list', { CLUSTER_NAME: 'status' }],
+  ['--store first list', 'list', {}],
+  ['copy --store s3://a --store /b#1', 'copy', { BACKUP_STORE: 'file:///b%231' }],
+  ['verify -- --cluster=a', 'verify', {}],
+];
+for (const [line, name, env] of ACCEPTED) {
+  test(`"${line}" runs ${name}, and overrides its variables`, async () => {
+    const given = { DRY_RUN: 'given', ETCDCTL_ENDPOINTS: 'given', CLUSTER_NAME: 'given' };
+    const invocation = await parseLine(line, given);
+    assert.deepEqual([invocation.name, invocation.env], [name, { ...given, ...env }]);
+  });
+}
+
+const REFUSED = [
+  '',
+  'toString',
+  'run now',
+  'run -o json',
+  'list --none',
+  'list -x',
+  'list -o',
+  'list -o yaml',
+  'list -o html',
+  'list --last 3',
+  'history -o yaml',
+  'history --last 0',
+  'history --last 401',
+  'history --last 3x',
+  'usage --top 0',
+  'list --top 3',
+  'list --receipt x',
+  'verify a b',
+  'delete',
+  'fetch latest',
+  'fetch latest a b',
+  'fetch latest f --receipt ./f',
+  'fleet --max-age=1h --max-age=26h',
+  'diff latest',
+  'diff latest a',
+  'diff a b --top 0',
+  'verify --all',
+  'drill --watch done',
+  'drill latest --receipt r',
+  '--dry-run delete a',
+  'restore --dry-run=true',
+  'delete a --dryrun',
+  'list --endpoints a:1',
+  '--dry-run=client',
+  '--dry-run false',
+  '--dry-run stauts',
+  '--endpoints=',
+  '--cluster=""',
+  '--cluster status',
+  '--cluster --dry-run',
+  'run --store copy',
+  'list --store cpy',
+  '--dryrun',
+  '--ca-cert x status',
+  'status -w json',
+  '--cluster-name x',
+  '--keep-last 3',
+  '--keep-dayly=3',
+  '--user root:secret status',
+  '--password secret',
+  '--compaction-retention=1h',
+  '--auto-compaction-retention=1h',
+  '--no-defrag',
+  'list --region x',
+  '--insecure-skip-tls-verify',
+  '--frobnicate',
+];
+test('an invalid command line is refused with the reason and the usage, and without a password', async (t) => {
+  const messages: string[] = [];
+  for (const line of REFUSED) {
+    const parsing = parseLine(line);
+    await assert.rejects(parsing, { kind: 'configuration', errorCode: 'argument-invalid' }, line);
+    const message = await parsing.then(String, formatError);
+    assert.doesNotMatch(message, /secret/, line);
+    if (line !== '--cluster status') assert.match(message, /\nUsage: etcd-upkeep/, line);
+    messages.push(`${line}\n  ${message.split('\n\n')[0]}`);
+  }
+  t.assert.snapshot(messages.join('\n'));
+});
+
+test('an unknown flag that is spelt like a variable names that variable', async () => {
+  for (const name of Object.keys(OWN_VARIABLES).filter((one) => !['DRY_RUN', 'KUBECONFIG'].includes(one))) {
+    const flag = `--${name.toLowerCase().replaceAll('_', '-')}`;
+    await assert.rejects(parseLine(`${flag}=1`), { message: new RegExp(`^.*\\b${name}\\b`) });
+  }
+});
+
+test('--store selects one store, and the second one is not a fallback for it', async () => {
+  await using empty = await scratchFolder('empty');
+  const env = { BACKUP_STORE: empty.path, BACKUP_COPY_STORE: STORE };
+  const fetch = async (file: string, ...flags: string[]) =>
+    (await runInProcess(['fetch', 'latest', join(empty.path, file), ...flags], env)).code;
+  assert.equal(await fetch('a', '--store', 'first'), 4);
+  assert.equal(await fetch('b', '--store', empty.path), 4);
+  assert.equal(await fetch('c'), 0);
+  assert.equal(await fetch('d', '--store', `./${relative('.', STORE)}`), 0);
+  assert.equal((await parseLine(`list --store ${STORE}`, env)).storeChoice, 'copy');
+  assert.equal((await parseLine('run --store /other', env)).env['BACKUP_COPY_STORE'], STORE);
+});
+
+test('delete changes nothing with --dry-run, and warns that it ignores DRY_RUN', async () => {
+  await using store = await scratchFolder('store');
+  await cp(STORE, store.path, { recursive: true });
+  const before = await readdir(store.path, { recursive: true });
+  const { backups } = JSON.parse((await runInProcess(['list', '--store', store.path, '-o', 'json'])).stdout);
+  const args = ['delete', backups.at(-1).name, '--store', store.path];
+  assert.equal((await runInProcess([...args, '--yes', '--dry-run'])).code, 2);
+  assert.match((await runInProcess(args, { DRY_RUN: 'true' })).stderr, /DRY_RUN.*\[config-suspicious\]/);
+  assert.deepEqual(await readdir(store.path, { recursive: true }), before);
+});
+
+test('an error about a value names the flag, and the variable if that was used', async () => {
+  const env = { ETCDCTL_CACERT: '/missing/ca.crt' };
+  const { code, stderr } = await runInProcess(['status', '--endpoints=ftp://a:1', '--cluster', 'a/b'], env);
+  assert.equal(code, 2);
+  for (const name of ['--endpoints', '--cluster', 'ETCDCTL_CACERT'])
+    assert.match(stderr, new RegExp(`^${name} `, 'm'));
+  assert.match((await runInProcess(['list', '--store', 'ftp://a'])).stderr, /^--store .*"ftp:\/\/a"/m);
+});
+
+test('no error shows a password from the command line', async () => {
+  for (const args of [
+    ['status', '--endpoints=https://root:hunter2222@a:1'],
+    ['status', '--endpoints', 'a:1,', 'https://root:hunter2222@b:1'],
+    ['list', '--store', 's3://id:hunter2222@bucket'],
+    ['list', '--store=s3://bucket?secretKey=hunter2222', '--cluster=a/hunter2222'],
+    ['s3://id:hunter2222@bucket'],
+  ]) {
+    const { code, stdout, stderr } = await runInProcess(args, { AWS_EC2_METADATA_DISABLED: 'true' });
+    assert.equal(code, 2, stderr);
+    assert.doesNotMatch(stdout + stderr, /hunter/);
+  }
+});
+
+test('help variables describes every variable, with its default', async () => {
+  const { stdout } = await runInProcess(['help', 'variables']);
+  for (const [name, variable] of Object.entries<{ parse: unknown; default?: string }>(OWN_VARIABLES)) {
+    const heading = variable.default === undefined ? name : `${name}=${variable.default}`;
+    assert.ok(
+      stdout.split('\n').some((line) => line.split(' ')[0] === heading),
+      heading,
+    );
+  }
+  assert.match(stdout, /^DRY_RUN=false {2}\(--dry-run\)\n {4}\w/m);
+  assert.match(stdout, /none, zstd/);
+  assert.match(stdout, /^AWS_REGION$/m);
+  assert.doesNotMatch(stdout, /docs\/|\*\/|^.{81}/m);
 });

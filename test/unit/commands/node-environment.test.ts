@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { loadNodeEnvironment } from '../../../src/node/environment.ts';
 import type { Failure } from '../../../src/errors.ts';
+import { loadNodeEnvironment } from '../../../src/node/environment.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 const SECRET_VOLUME = '/var/lib/kubelet/pods/1234/volumes/kubernetes.io~secret/store-ca';
@@ -54,7 +55,7 @@ test("a file of a deleted volume comes from the static pod's directory, or is re
   const run = describeContainer(2, ['AWS_CA_BUNDLE=/store-ca/ca.crt'], { '/store-ca': SECRET_VOLUME });
   const alone = await load({ 'state/run-a.json': run });
   assert.equal(alone.env['AWS_CA_BUNDLE'], undefined);
-  assert.match(alone.notes, /AWS_CA_BUNDLE is ignored/);
+  assertMentions(alone.notes, 'AWS_CA_BUNDLE');
   const guard = describeContainer(1, [], { '/store-ca': '/etc/guard/store-ca' }, ['node', 'guard']);
   const { env } = await load({ 'state/run-a.json': run, 'state/run-b.json': guard });
   assert.equal(env['AWS_CA_BUNDLE'], '/etc/guard/store-ca/ca.crt');
@@ -85,7 +86,7 @@ test('with releases of two clusters, CLUSTER_NAME chooses, and none is guessed',
   };
   const { env, notes } = await load(files);
   assert.equal(env['ETCDCTL_ENDPOINTS'], undefined);
-  assert.match(notes, /Set CLUSTER_NAME to one of \["b","a"\]/);
+  assertMentions(notes, 'CLUSTER_NAME', '["b","a"]');
   assert.equal((await load(files, ['CLUSTER_NAME=a'])).env['ETCDCTL_ENDPOINTS'], 'http://a:2379');
 });
 
@@ -156,8 +157,8 @@ test('an unclear line of /var/restore/env is refused with its number, and withou
   for (const line of lines)
     await assert.rejects(
       load({ [SETTINGS]: `# comment\r\n\r\n${line}` }),
-      ({ kind, message }: Failure) =>
-        kind === 'configuration' && /line 3 /.test(message) && !/s3cret/.test(message),
+      ({ errorCode, message }: Failure) =>
+        errorCode === 'config-invalid' && /line 3 /.test(message) && !/s3cret/.test(message),
       line,
     );
 });

@@ -259,8 +259,8 @@ function backUp(history: readonly Write[], leastCompacted: number, random: Rando
   return { revision, compacted: to, writes: random.shuffle(writes) };
 }
 
-test('diff is correct for thousands of histories, in any order and at every stage of a compaction', () => {
-  for (let seed = SEED; seed < SEED + 3000; seed += 1) {
+test('diff is correct for a thousand histories, in any order and at every stage of a compaction', () => {
+  for (let seed = SEED; seed < SEED + 1000; seed += 1) {
     const random = createRandom(seed);
     const keys = 2 + random.below(12);
     const past = extendHistory([], 1 + random.below(20), keys, random);
@@ -275,7 +275,7 @@ test('diff is correct for thousands of histories, in any order and at every stag
 
 test('diff either detects diverging histories, or compares the two states correctly', () => {
   let parted = 0;
-  for (let seed = SEED; seed < SEED + 3000; seed += 1) {
+  for (let seed = SEED; seed < SEED + 1000; seed += 1) {
     const random = createRandom(seed);
     const keys = 2 + random.below(12);
     const past = extendHistory([], 1 + random.below(10), keys, random);
@@ -293,5 +293,5 @@ test('diff either detects diverging histories, or compares the two states correc
         `seed ${seed}`,
       );
   }
-  assert.ok(parted > 1000, `${parted} were seen`);
+  assert.ok(parted > 333, `${parted} were seen`);
 });

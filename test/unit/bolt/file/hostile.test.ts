@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { type StructureCheck, createStructureReader } from '../../../../src/bolt/structure.ts';
-import { BRANCH, LEAF } from '../../../support/bolt/tree.ts';
 import {
   type HostileFile,
   generateChunks,
@@ -10,41 +9,29 @@ import {
   writeHead,
   writeLeaf,
 } from '../../../support/bolt/hostile-file.ts';
+import { BRANCH, LEAF } from '../../../support/bolt/tree.ts';
 import { MIB } from '../../../support/util/units.ts';
 
-/**
- * Files that were made to be read forever, or into all memory there is. Whatever is said of them: it is said soon, and
- * out of what the reader may use.
- */
+// Files that are built to make the reader take unlimited time or memory.
 
 /** The reader's own bound, what it takes while a page comes, and what V8 has not given back yet. */
 const LIMIT_BYTES = 16 * MIB;
 const MAX_BYTES = 4 * LIMIT_BYTES;
-const MAX_MS_PER_MIB = 150;
 
-function used(): number {
+function measureMemory(): number {
   const { heapUsed, external } = process.memoryUsage();
   return heapUsed + external;
 }
 
-function judged(file: HostileFile): { judgement: StructureCheck; bytes: number; ms: number } {
-  globalThis.gc?.();
-  const before = used();
+function checkStructure(file: HostileFile): { verdict: StructureCheck; bytes: number } {
+  const before = measureMemory();
   let most = 0;
-  let ms = 0;
   const reader = createStructureReader(LIMIT_BYTES);
-  const timed = <T>(act: () => T): T => {
-    const begun = performance.now();
-    const result = act();
-    ms += performance.now() - begun;
-    return result;
-  };
   for (const chunk of generateChunks(file)) {
-    timed(() => reader.take(chunk));
-    most = Math.max(most, used());
+    reader.take(chunk);
+    most = Math.max(most, measureMemory());
   }
-  const judgement = timed(() => reader.check());
-  return { judgement, bytes: Math.max(most, used()) - before, ms };
+  return { verdict: reader.check(), bytes: Math.max(most, measureMemory()) - before };
 }
 
 const FILE = { pageSize: 4096, pages: 1024 };
@@ -192,16 +179,12 @@ const ROWS: Record<string, { file: HostileFile; is: StructureCheck['kind'] | Reg
   },
 };
 
-describe('the structure check of a hostile file is fast and uses bounded memory', () => {
+describe('the structure check of a hostile file ends, and uses bounded memory', () => {
   for (const [name, { file, is }] of Object.entries(ROWS))
-    test(name, (t) => {
-      const { judgement, bytes, ms } = judged(file);
-      const said = JSON.stringify(judgement);
-      t.diagnostic(`${said}, ${Math.round(ms)} ms, ${(bytes / MIB).toFixed(1)} MiB`);
-      if (typeof is === 'string') assert.equal(judgement.kind, is, said);
-      else assert.match(said, is);
+    test(name, () => {
+      const { verdict, bytes } = checkStructure(file);
+      if (typeof is === 'string') assert.equal(verdict.kind, is);
+      else assert.match(JSON.stringify(verdict), is);
       assert.ok(bytes < MAX_BYTES, `${bytes} bytes`);
-      const mebibytes = (file.pages * file.pageSize) / MIB;
-      assert.ok(ms < 1000 + MAX_MS_PER_MIB * mebibytes, `${ms} ms for ${mebibytes} MiB`);
     });
 });

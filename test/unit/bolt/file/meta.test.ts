@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { createMetaReader, NotADatabase } from '../../../../src/bolt/file/layout.ts';
+import { createLeafReader } from '../../../../src/bolt/leaves.ts';
 import { SEED } from '../../../runner/seed.ts';
-import { createRandom } from '../../../support/util/random.ts';
 import { type BoltOptions, buildBoltFile, META } from '../../../support/bolt/file.ts';
+import { writeLeaf } from '../../../support/bolt/hostile-file.ts';
+import { createRandom } from '../../../support/util/random.ts';
 
 /** What the file says of its own length, read in these parts. */
 function readSize(...parts: Buffer[]): number | undefined {
@@ -12,15 +14,16 @@ function readSize(...parts: Buffer[]): number | undefined {
   return head.getDatabaseBytes();
 }
 
-const refuses = (file: Buffer, why: RegExp): void =>
-  assert.throws(
-    () => readSize(file),
-    (error) => {
-      assert.ok(error instanceof NotADatabase);
-      assert.match(error.message, why);
-      return true;
-    },
-  );
+/** Asserts that the file is not a database, and returns the reason. */
+function getRefusal(file: Buffer): string {
+  try {
+    readSize(file);
+  } catch (error) {
+    if (error instanceof NotADatabase) return error.message;
+    throw error;
+  }
+  return assert.fail('the file was accepted');
+}
 
 /** Both metas changed. */
 const both = (change: (meta: Buffer) => void): BoltOptions => ({ pages: 3, change });
@@ -59,37 +62,34 @@ describe('the meta pages of a database', () => {
 });
 
 describe('files that are not a database', () => {
-  const rows: [name: string, options: BoltOptions, why: RegExp][] = [
-    ['with another magic number', both((meta) => meta.writeUInt32LE(0xed0cdaee, META.magic)), /magic number/],
-    ['of another format', both((meta) => meta.writeUInt32LE(3, META.version)), /format 3 instead of 2/],
-    ['with pages of no bytes', both((meta) => meta.writeUInt32LE(0, META.pageSize)), /size is 0 bytes/],
-    ['with pages of 256 bytes', both((meta) => meta.writeUInt32LE(256, META.pageSize)), /size is 256 bytes/],
-    ['with pages of 600 bytes', both((meta) => meta.writeUInt32LE(600, META.pageSize)), /size is 600 bytes/],
-    ['with pages of 2 GiB', both((meta) => meta.writeUInt32LE(2 ** 31, META.pageSize)), /size is 2147483648/],
-    ['of no pages', both((meta) => meta.writeBigUInt64LE(0n, META.pages)), /root is page 2 of 0/],
-    [
-      'of more pages than there can be',
-      both((meta) => meta.writeBigUInt64LE(2n ** 64n - 1n, META.pages)),
-      /number of pages is 18446744073709551615/,
-    ],
-    ['with its root in a meta page', both((meta) => meta.writeBigUInt64LE(1n, META.root)), /root is/],
-    ['with its root behind its end', both((meta) => meta.writeBigUInt64LE(3n, META.root)), /page 3 of 3/],
+  const rows: [name: string, options: BoltOptions][] = [
+    ['with another magic number', both((meta) => meta.writeUInt32LE(0xed0cdaee, META.magic))],
+    ['of another format', both((meta) => meta.writeUInt32LE(3, META.version))],
+    ['with pages of no bytes', both((meta) => meta.writeUInt32LE(0, META.pageSize))],
+    ['with pages of 256 bytes', both((meta) => meta.writeUInt32LE(256, META.pageSize))],
+    ['with pages of 600 bytes', both((meta) => meta.writeUInt32LE(600, META.pageSize))],
+    ['with pages of 2 GiB', both((meta) => meta.writeUInt32LE(2 ** 31, META.pageSize))],
+    ['of no pages', both((meta) => meta.writeBigUInt64LE(0n, META.pages))],
+    ['of more pages than there can be', both((meta) => meta.writeBigUInt64LE(2n ** 64n - 1n, META.pages))],
+    ['with its root in a meta page', both((meta) => meta.writeBigUInt64LE(1n, META.root))],
+    ['with its root behind its end', both((meta) => meta.writeBigUInt64LE(3n, META.root))],
     [
       'with two metas of other lengths',
       { pages: 3, change: (meta, index) => void meta.writeBigUInt64LE(BigInt(3 + index), META.pages) },
-      /do not belong together/,
     ],
     [
       'with two metas of one number, as no snapshot has them',
       both((meta) => meta.writeBigUInt64LE(9n, META.transaction)),
-      /not those of a snapshot/,
     ],
   ];
-  for (const [name, options, why] of rows) test(name, () => refuses(buildBoltFile(options), why));
+  test('a file with invalid meta pages is refused with the reason', (t) =>
+    t.assert.snapshot(
+      rows.map(([name, options]) => `${name}: ${getRefusal(buildBoltFile(options))}`).join('\n'),
+    ));
 
   test('a file without its second meta page is not a database', () => {
     const file = buildBoltFile({ pages: 3 });
-    refuses(Buffer.concat([file.subarray(0, 512), Buffer.alloc(1024)]), /magic number/);
+    getRefusal(Buffer.concat([file.subarray(0, 512), Buffer.alloc(1024)]));
   });
 
   test('a file with any flipped bit in a meta page is not a database', () => {
@@ -98,7 +98,7 @@ describe('files that are not a database', () => {
         for (let bit = 0; bit < 8; bit += 1) {
           const file = buildBoltFile({ pages: 3 });
           file.writeUInt8(file.readUInt8(at) ^ (1 << bit), at);
-          refuses(file, /magic number|format|checksum/);
+          getRefusal(file);
         }
   });
 
@@ -111,12 +111,40 @@ describe('files that are not a database', () => {
     ] as const) {
       const file = buildBoltFile({ pages: 3 });
       file.writeUInt8(value, at);
-      refuses(file, /wrong type/);
+      getRefusal(file);
     }
   });
 
   test('a file of zeros or text is not a database', () => {
-    refuses(Buffer.alloc(512), /magic number/);
-    refuses(Buffer.from('HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n'.padEnd(99)), /magic number/);
+    getRefusal(Buffer.alloc(512));
+    getRefusal(Buffer.from('HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n'.padEnd(99)));
   });
+});
+
+/** A member that deleted much keeps a large file whose pages are free but for a few. */
+test('the leaf reader scans a database of mostly free pages only once', () => {
+  const pages = 2 ** 20;
+  const pageSize = 512;
+  const structure = { meta: { pageSize, pages, root: 2, littleEndian: true }, leaves: Uint32Array.of(3) };
+  const reader = createLeafReader(structure, { entry: () => assert.fail('there is none') });
+  // A scan of the free pages for each of these chunks would take many minutes.
+  const chunk = Buffer.alloc(1024);
+  const timeout = performance.now() + 60_000;
+  for (let at = 0; at < pages * pageSize; at += chunk.length) {
+    reader.take(chunk);
+    assert.ok(performance.now() < timeout, 'the reader hangs');
+  }
+  assert.equal(reader.end(), 'changed', 'it was not there');
+});
+
+/** With `--max-request-bytes` raised, four such values can be in one. */
+test('the leaf reader distinguishes a leaf that is too large from one that changed', () => {
+  const pageSize = 4096;
+  const pages = 4 + 2 ** 26 / pageSize;
+  const structure = { meta: { pageSize, pages, root: 2, littleEndian: true }, leaves: Uint32Array.of(3) };
+  const reader = createLeafReader(structure, { entry: () => assert.fail('there is none') });
+  const chunk = Buffer.alloc(2 ** 16);
+  writeLeaf(chunk.subarray(3 * pageSize), 3, [], pages - 4);
+  for (let at = 0; at < pages * pageSize; at += chunk.length, chunk.fill(0)) reader.take(chunk);
+  assert.equal(reader.end(), 'too-large');
 });

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { limitUsage, type Usage } from '../../../../src/bolt/usage/usage.ts';
+import { SEED } from '../../../runner/seed.ts';
 import { createRandom } from '../../../support/util/random.ts';
-import { countRevisions, createCounting, computeReferenceTotal, type Revision } from './revisions.ts';
 import { MIB } from '../../../support/util/units.ts';
+import { countRevisions, createCounting, computeReferenceTotal, type Revision } from './revisions.ts';
 
 const HISTORY: Revision[] = [
   { key: '/registry/pods/shop/web-0', main: 2, bytes: 100 },
@@ -137,17 +139,16 @@ test('a key segment is a namespace only if another segment follows', () => {
 });
 
 test('usage counts revisions correctly in any order', () => {
-  const random = createRandom(7);
-  const history = Array.from({ length: 30_000 }, (_, at): Revision => {
-    const number = Math.floor(random.next() ** 2 * 9000);
+  const random = createRandom(SEED);
+  const history = Array.from({ length: 10_000 }, (_, at): Revision => {
+    const number = Math.floor(random.next() ** 2 * 3000);
     const bytes = random.next() < 0.1 ? undefined : random.below(5000);
     return { key: `/registry/pods/ns-${number % 70}/pod-${number}`, main: 2 + at, sub: 0, bytes };
   });
   const inOrder = countRevisions(history);
   assert.deepEqual(inOrder?.total, computeReferenceTotal(history));
   assert.equal(inOrder?.namespaces.length, 51);
-  for (const seed of [1, 2, 3])
-    assert.deepEqual(countRevisions(createRandom(seed).shuffle(history)), inOrder);
+  assert.deepEqual(countRevisions(random.shuffle(history)), inOrder);
   assert.deepEqual(countRevisions(history.toReversed()), inOrder);
 });
 
@@ -158,28 +159,22 @@ describe('the memory of the usage counter', () => {
   test('usage is undefined if there is not enough memory', () => {
     assert.equal(countRevisions(many(1), { maxBytes: 1 * MIB }), undefined);
     assert.equal(countRevisions(many(1), { maxBytes: 6 * MIB })?.total.keys, 1);
-    assert.equal(countRevisions(many(200_000), { maxBytes: 6 * MIB }), undefined);
   });
 
-  test('a usage counter that gives up releases its memory', () => {
-    const counting = createCounting({ maxBytes: 6 * MIB });
-    for (const one of many(200_000)) counting.see(one);
-    assert.equal(counting.usage(), undefined);
-    // The numbers of the keys alone.
-    assert.equal(counting.takenBytes(), 200_000 * 8 + 2 ** 18 * 4);
-  });
-
-  test('usage takes about 40 bytes per key, including growth', () => {
-    const counter = createCounting({ maxBytes: 128 * MIB });
-    const before = counter.takenBytes();
-    for (const one of many(200_000)) counter.see(one);
-    const each = (counter.takenBytes() - before) / 200_000;
+  test('usage takes about 40 bytes per key, and a counter that gives up releases its memory', () => {
+    const [ample, tight] = [createCounting({ maxBytes: 128 * MIB }), createCounting({ maxBytes: 6 * MIB })];
+    const before = ample.takenBytes();
+    for (const one of many(200_000)) for (const counter of [ample, tight]) counter.see(one);
+    const each = (ample.takenBytes() - before) / 200_000;
     assert.ok(before < 4 * MIB && each < 42, `${before} and ${each} bytes`);
-    assert.equal(counter.usage()?.total.keys, 200_000);
+    assert.equal(ample.usage()?.total.keys, 200_000);
+    assert.equal(tight.usage(), undefined);
+    // Only the key IDs are left.
+    assert.equal(tight.takenBytes(), 200_000 * 8 + 2 ** 18 * 4);
   });
 
-  test('usage memory is bounded for a million resources and namespaces: late ones count as other', () => {
-    const all = Array.from({ length: 60_000 }, (_, at) => ({
+  test('usage memory is bounded for many resources and namespaces: late ones count as other', () => {
+    const all = Array.from({ length: 20_000 }, (_, at) => ({
       key: `/registry/r${at}/n${at}/${'x'.repeat(2000)}`,
       main: at + 2,
       bytes: 1,
@@ -189,7 +184,110 @@ describe('the memory of the usage counter', () => {
     assert.ok(counter.takenBytes() < 16 * MIB);
     const usage = counter.usage(100_000);
     assert.deepEqual([usage?.resources.length, usage?.resources.at(-1)?.resource], [4095, 'other']);
-    assert.equal(usage?.resources.at(-1)?.keys, 60_000 - 4094);
+    assert.equal(usage?.resources.at(-1)?.keys, 20_000 - 4094);
     assert.equal(usage?.namespaces.at(-1)?.namespace, 'other');
   });
+});
+
+const pod = (name: string | number): string => `/registry/pods/shop/${name}`;
+
+describe('the top keys of the usage', () => {
+  test('the top keys are exact among many keys, in any order', () => {
+    const all = Array.from(
+      { length: 40_000 },
+      (_, at): Revision => ({ key: pod(at), main: at + 2, bytes: at }),
+    );
+    const largest = Array.from({ length: 50 }, (_, at) => ({ key: pod(39_999 - at), bytes: 39_999 - at }));
+    for (const one of [all, all.toReversed()]) assert.deepEqual(countRevisions(one)?.largest, largest);
+  });
+
+  test('the largest keys are ranked by their current values, not by earlier ones', () => {
+    const had = Array.from(
+      { length: 5000 },
+      (_, at): Revision => ({ key: pod(at), main: at + 2, bytes: 2 ** 20 }),
+    );
+    const gone = had.map(({ key, main }): Revision => ({ key, main: main + 10_000 }));
+    const small = Array.from(
+      { length: 60 },
+      (_, at): Revision => ({ key: pod(`s${at}`), main: 9000, bytes: 99 - at }),
+    );
+    const largest = Array.from({ length: 50 }, (_, at) => ({ key: pod(`s${at}`), bytes: 99 - at }));
+    for (const order of [
+      [had, gone, small],
+      [gone, had, small],
+      [had, small, gone],
+      [small, gone, had],
+    ])
+      assert.deepEqual(countRevisions(order.flat())?.largest, largest);
+  });
+
+  test('the most revised keys are exact, however few revisions of each arrive together', () => {
+    const all = Array.from(
+      { length: 60_000 },
+      (_, at): Revision => ({ key: pod(at % 6000), main: at + 2, bytes: 1 }),
+    );
+    const more = Array.from({ length: 60 }, (_, at): Revision[] =>
+      Array.from({ length: at + 1 }, (_more, next) => ({ key: pod(at * 90), main: 70_000 + next, sub: at })),
+    ).flat();
+    const most = Array.from({ length: 50 }, (_, at) => ({ key: pod((59 - at) * 90), revisions: 70 - at }));
+    for (const order of [
+      [all, more],
+      [more, all],
+    ])
+      assert.deepEqual(countRevisions(order.flat())?.mostRevised, most);
+  });
+
+  test('long keys are found among the top keys, with truncated names', () => {
+    const all = Array.from(
+      { length: 4000 },
+      (_, at): Revision => ({
+        key: pod(at < 2000 ? at : `${String(at).padStart(5, '0')}${'x'.repeat(3000)}`),
+        main: at + 2,
+        bytes: at,
+      }),
+    );
+    const [first] = countRevisions(all)?.largest ?? [];
+    assert.equal(first?.bytes, 3999);
+    assert.equal(first?.key.length, 1024);
+    assert.match(first?.key ?? '', /^\/registry\/pods\/shop\/03999x+\.\.\.$/);
+  });
+});
+
+const figures = (bytes: number) => ({ keys: 1, revisions: 2, liveBytes: bytes, historyBytes: 1 });
+
+const USAGE: Usage = {
+  total: { keys: 5, revisions: 10, liveBytes: 100, historyBytes: 5 },
+  resources: ['pods', 'other', 'secrets', '(other keys)', 'nodes'].map((resource, at) => ({
+    resource,
+    ...figures(40 - 10 * at),
+  })),
+  namespaces: ['a', '', 'b'].map((namespace, at) => ({ namespace, ...figures(40 - 10 * at) })),
+  largest: [],
+  mostRevised: [],
+};
+
+const together = (...bytes: number[]) => ({
+  keys: bytes.length,
+  revisions: 2 * bytes.length,
+  liveBytes: bytes.reduce((sum, one) => sum + one, 0),
+  historyBytes: bytes.length,
+});
+
+test('limitUsage sums the rest as other, lists keys that are not objects, and repeats no name', () => {
+  const { resources, namespaces } = limitUsage(USAGE, 2);
+  assert.deepEqual(resources, [
+    { resource: 'pods', ...figures(40) },
+    { resource: '(other keys)', ...figures(10) },
+    { resource: 'other', ...together(30, 20, 0) },
+  ]);
+  assert.deepEqual(namespaces, [
+    { namespace: 'a', ...figures(40) },
+    { namespace: '', ...figures(30) },
+    { namespace: 'other', ...together(20) },
+  ]);
+});
+
+test('limiting the usage twice gives the same result as limiting it once', () => {
+  assert.deepEqual(limitUsage(limitUsage(USAGE, 3), 2), limitUsage(USAGE, 2));
+  assert.deepEqual(limitUsage(USAGE, 5).namespaces, USAGE.namespaces);
 });

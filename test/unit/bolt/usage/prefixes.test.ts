@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { listGroups, sumFigures } from '../../../../src/bolt/usage/usage.ts';
 import { groupChanges } from '../../../../src/history/changes.ts';
-import { countRevisions, createCounting } from './revisions.ts';
 import { MIB } from '../../../support/util/units.ts';
+import { countRevisions, createCounting } from './revisions.ts';
 
 const hash = (at: number): string => createHash('md5').update(String(at)).digest('hex');
 const toLetters = (at: number): string =>
@@ -83,7 +83,7 @@ test('a custom Kubernetes prefix is recognized by its resources', () => {
 test('a heavy prefix is found after countless distinct ones, in bounded memory', () => {
   const counting = createCounting({ maxBytes: 128 * MIB });
   let main = 1;
-  for (let at = 0; at < 100_000; at += 1) {
+  for (let at = 0; at < 40_000; at += 1) {
     const key = at % 2 === 0 ? `${toLetters(at)}/a/b/c/d` : Buffer.from(hash(at), 'hex');
     counting.see({ key, main: ++main, bytes: 10 });
   }

@@ -19,18 +19,18 @@ export interface Revision {
 
 /** Converts a revision to an entry whose key lies among other bytes. */
 function toEntry({ key, main, sub = 0, bytes }: Revision): Entry {
-  const name = Buffer.from(key);
+  const around = typeof key === 'string' ? Buffer.from(`//${key}/x`) : Buffer.from([47, 47, ...key, 47, 120]);
   return {
     main,
     sub,
     isTombstone: bytes === undefined,
-    bytes: Buffer.concat([Buffer.from('//'), name, Buffer.from('/x')]),
+    bytes: around,
     keyAt: 2,
-    keyLength: name.length,
+    keyLength: around.length - 4,
     keyId: -1,
     valueLength: bytes ?? 0,
     recordAt: 0,
-    recordEnd: name.length + 4,
+    recordEnd: around.length,
   };
 }
 

@@ -1,23 +1,19 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
-import { createServer, type IncomingHttpHeaders } from 'node:http';
-import type { Socket } from 'node:net';
+import type { RequestListener } from 'node:http';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { after, describe, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { test, after } from 'node:test';
 import { loadStoreSettings } from '../../../../src/config/settings.ts';
-import { toExitCode } from '../../../../src/errors.ts';
 import { openS3Store } from '../../../../src/storage/s3/store.ts';
-import type { StoreErrorCode } from '../../../../src/storage/store.ts';
-import { neverAbort, isStoreError } from '../../../support/stores/file-store.ts';
-import { freePort } from '../../../support/util/free-port.ts';
-import { ACCESS_KEY, buildAwsEnv } from '../../../support/stores/s3-server.ts';
-import { scratchFolder } from '../../../support/util/scratch-folder.ts';
 import { withEnv } from '../../../support/process/env.ts';
+import { neverAbort } from '../../../support/stores/file-store.ts';
+import { buildAwsEnv, ACCESS_KEY } from '../../../support/stores/s3-server.ts';
+import { assertMentions } from '../../../support/util/mentions.ts';
+import { scratchFolder } from '../../../support/util/scratch-folder.ts';
+import { startServer, describeRejection, respondWith } from '../support.ts';
 
-// Nothing here gets as far as S3. STS and the metadata service are raw servers: there is no real one to be had.
+// S3, STS and the metadata service are mock servers on loopback. The SDK reads a file of the same name only once.
 
 const folder = await scratchFolder('credentials');
 after(() => folder[Symbol.asyncDispose]());
@@ -31,226 +27,195 @@ const WEB_IDENTITY = {
   AWS_WEB_IDENTITY_TOKEN_FILE: token,
 };
 
-const tokenIn = ({ 'x-amz-security-token': sent }: IncomingHttpHeaders): string[] => [sent ?? []].flat();
+const STS = `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
+<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>ASIAOFTHECOPY</AccessKeyId>
+<SecretAccessKey>secret</SecretAccessKey><SessionToken>session-of-the-copy</SessionToken>
+<Expiration>2099-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleWithWebIdentityResult>
+</AssumeRoleWithWebIdentityResponse>`;
 
-/** What a store that is opened in this environment says first. */
-async function said(env: Record<string, string>): Promise<unknown> {
+/** The first store's: each of them would be found before the copy's. */
+const OF_FIRST = { AWS_SESSION_TOKEN: 'session-of-the-first', AWS_PROFILE: 'of-the-first' };
+
+test("requests to a second store use its own credentials, whatever the first store's are", async (context) => {
+  const { mock: warned } = context.mock.method(console, 'warn');
+  using sts = await startServer(respondWith(200, STS));
+  using bucket = await startServer(respondWith(403, '<Error><Code>AccessDenied</Code></Error>'));
+  const profiles = join(folder.path, 'two-profiles');
+  await writeFile(
+    profiles,
+    '[of-the-first]\naws_access_key_id = FIRST\naws_secret_access_key = x\n' +
+      '[own]\naws_access_key_id = OWNPROFILE\naws_secret_access_key = x\n',
+  );
+  const own: Record<string, [env: Record<string, string>, key: string, session?: string]> = {
+    'a key': [{ AWS_ACCESS_KEY_ID: 'OWNKEY', AWS_SECRET_ACCESS_KEY: 'x' }, 'OWNKEY'],
+    'a profile': [{ AWS_PROFILE: 'own' }, 'OWNPROFILE'],
+    'a role': [
+      { AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/copy', AWS_WEB_IDENTITY_TOKEN_FILE: token },
+      'ASIAOFTHECOPY',
+      'session-of-the-copy',
+    ],
+  };
+  using _ = withEnv({
+    ...buildAwsEnv('http://127.0.0.1:1', OF_FIRST),
+    AWS_SHARED_CREDENTIALS_FILE: profiles,
+    AWS_ENDPOINT_URL_STS: sts.url,
+  });
+  for (const [what, [env, key, session]] of Object.entries(own)) {
+    const settings = loadStoreSettings({
+      ...process.env,
+      BACKUP_COPY_STORE: 's3://copies?forcePathStyle=true',
+      BACKUP_COPY_AWS_ENDPOINT_URL: bucket.url,
+      ...Object.fromEntries(Object.entries(env).map(([name, value]) => [`BACKUP_COPY_${name}`, value])),
+    });
+    const config = settings.copy()?.config;
+    assert.ok(config?.kind === 's3', what);
+    await assert.rejects(openS3Store({ config, cluster: 'prod', signal: neverAbort() }).prepare());
+    const headers = bucket.requests.at(-1);
+    assert.match(headers?.authorization ?? '', new RegExp(`Credential=${key}/`), what);
+    assert.equal(headers?.['x-amz-security-token'], session, what);
+  }
+  assert.equal(warned.callCount(), 0);
+});
+
+test("the token of a second store goes to its own STS, and never to the first store's server", async () => {
+  using first = await startServer(respondWith(200, STS));
+  using second = await startServer(respondWith(200, STS));
+  const profiles = join(folder.path, 'role-profiles');
+  const role = 'arn:aws:iam::123456789012:role/copy';
+  await writeFile(
+    profiles,
+    `[profile own]\nrole_arn = ${role}\nweb_identity_token_file = ${token}\nendpoint_url = ${second.url}\n` +
+      '[profile empty]\nregion = us-east-1\n',
+  );
+  using _ = withEnv({
+    ...buildAwsEnv(first.url),
+    AWS_ENDPOINT_URL: first.url,
+    AWS_ROLE_ARN: role,
+    AWS_WEB_IDENTITY_TOKEN_FILE: token,
+    AWS_USE_FIPS_ENDPOINT: 'true',
+  });
+  const listCopy = async (env: Record<string, string>) => {
+    second.requests.length = 0;
+    const config = loadStoreSettings({
+      ...process.env,
+      BACKUP_STORE: 's3://backups',
+      BACKUP_COPY_STORE: 's3://copies?forcePathStyle=true',
+      ...Object.fromEntries(Object.entries(env).map(([name, value]) => [`BACKUP_COPY_${name}`, value])),
+    }).copy()?.config;
+    assert.ok(config?.kind === 's3');
+    await assert.rejects(openS3Store({ config, cluster: 'prod', signal: neverAbort() }).list());
+    assert.deepEqual(first.requests, []);
+    return second.requests.map((headers) => headers['x-amz-security-token']);
+  };
+  const exchanged = [undefined, 'session-of-the-copy'];
+  const ownRole = { AWS_ROLE_ARN: role, AWS_WEB_IDENTITY_TOKEN_FILE: token };
+  assert.deepEqual(await listCopy({ ...ownRole, AWS_ENDPOINT_URL: second.url }), exchanged);
+  assert.deepEqual(await listCopy({ AWS_CONFIG_FILE: profiles, AWS_PROFILE: 'own' }), exchanged);
+  // A profile without credentials must not fall back to the first store's token.
+  const empty = { AWS_CONFIG_FILE: profiles, AWS_PROFILE: 'empty', AWS_ENDPOINT_URL: second.url };
+  assert.deepEqual(await listCopy(empty), []);
+});
+
+/** Opens a store in this environment, and sends its first request. */
+async function prepareStore(env: Record<string, string | undefined>): Promise<void> {
   using _ = withEnv({ ...buildAwsEnv(NOBODY), ...env });
   const { store } = loadStoreSettings({
     ...process.env,
     BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true',
   });
   assert.ok(store.kind === 's3');
-  const error = await openS3Store({ config: store, cluster: 'prod', signal: neverAbort() })
-    .prepare()
-    .then(
-      () => undefined,
-      (reason: unknown) => reason,
-    );
-  assert.doesNotMatch(String(error), /s3:ListBucket|could not list/, 'nothing was asked of the bucket');
-  return error;
+  await openS3Store({ config: store, cluster: 'prod', signal: neverAbort() }).prepare();
 }
 
-async function server(
-  status: number,
-  body: string,
-): Promise<AsyncDisposable & { url: string; asked: number }> {
-  const sent = createServer((_, answer) => {
-    handle.asked += 1;
-    answer.writeHead(status, { 'content-type': 'text/xml' }).end(body);
-  });
-  sent.listen(0, '127.0.0.1');
-  await once(sent, 'listening');
-  const address = sent.address();
-  const handle = {
-    url: `http://127.0.0.1:${typeof address === 'object' ? address?.port : 0}`,
-    asked: 0,
-    [Symbol.asyncDispose]: async () => {
-      sent.close();
-      sent.closeAllConnections();
-    },
+const respondEndlessly =
+  (status: number): RequestListener =>
+  (_, response) => {
+    const chunks = new Readable({ read: () => chunks.push(Buffer.alloc(2 ** 16, '{')) });
+    chunks.pipe(response.on('error', () => undefined).writeHead(status));
   };
-  return handle;
-}
 
-/** Answers without an end, whatever it is asked. `left`: until nobody is there any more. */
-async function startEndlessServer(
-  status: number,
-): Promise<AsyncDisposable & { url: string; left: () => Promise<void> }> {
-  const sent = createServer((_, answer) => {
-    answer.on('error', () => undefined);
-    answer.writeHead(status);
-    Readable.from(same(Buffer.alloc(2 ** 16, '{'))).pipe(answer);
-  });
-  const open = new Set<Socket>();
-  sent.on('connection', (socket) => {
-    open.add(socket);
-    socket.on('close', () => open.delete(socket));
-  });
-  sent.listen(0, '127.0.0.1');
-  await once(sent, 'listening');
-  const address = sent.address();
-  return {
-    url: `http://127.0.0.1:${typeof address === 'object' ? address?.port : 0}`,
-    left: async () => {
-      while (open.size > 0) await sleep(5);
-    },
-    [Symbol.asyncDispose]: async () => {
-      sent.close();
-      sent.closeAllConnections();
-    },
-  };
-}
-
-function* same(piece: Buffer): Generator<Buffer, void> {
-  for (;;) yield piece;
-}
-
-const refusal = (code: string): string =>
-  `<ErrorResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><Error><Type>Sender</Type><Code>${code}</Code>` +
-  '<Message>as the test wants it</Message></Error><RequestId>1</RequestId></ErrorResponse>';
-
-describe('STS', () => {
-  for (const [status, name, code, words] of [
-    [
-      403,
-      'AccessDenied',
-      'access',
-      /STS does not allow this token to use the role in AWS_ROLE_ARN \(AccessDenied, .*trust policy/,
-    ],
-    [
-      400,
-      'InvalidIdentityToken',
-      'access',
-      /does not accept the token in AWS_WEB_IDENTITY_TOKEN_FILE.*identity provider/,
-    ],
-    [400, 'ExpiredTokenException', 'access', /token in AWS_WEB_IDENTITY_TOKEN_FILE.* has expired.*projected/],
-    [400, 'IDPCommunicationError', 'unreachable', /cannot reach the cluster's identity provider/],
-    [400, 'ValidationError', 'access', /the request was refused \(ValidationError.*AWS_ROLE_ARN/],
-    [503, 'ServiceUnavailable', 'unreachable', /the server failed or is overloaded/],
-  ] as const satisfies (readonly [number, string, StoreErrorCode, RegExp])[]) {
-    test(`the STS error ${status} ${name} is not reported as a fault of the bucket`, async () => {
-      await using sts = await server(status, refusal(name));
-      const error = await said({ ...WEB_IDENTITY, AWS_ENDPOINT_URL_STS: sts.url });
-      isStoreError(code, /^could not get credentials for the bucket/, words)(error);
-      assert.ok(sts.asked > 0);
-    });
-  }
-
-  test('an endless response of STS is refused', async () => {
-    for (const status of [200, 403, 500]) {
-      await using sts = await startEndlessServer(status);
-      const error = await said({ ...WEB_IDENTITY, AWS_ENDPOINT_URL_STS: sts.url });
-      isStoreError('unreachable', /the response has more than 16\.0 MiB/)(error);
-      await sts.left();
-    }
-  });
-
-  test('an unreachable STS is reported', async () => {
-    const error = await said({
-      ...WEB_IDENTITY,
-      AWS_ENDPOINT_URL_STS: `http://127.0.0.1:${await freePort()}`,
-    });
-    isStoreError('unreachable', /could not be reached.*ECONNREFUSED/)(error);
-  });
+const withSts = (url: string) => ({ ...WEB_IDENTITY, AWS_ENDPOINT_URL_STS: url });
+const withAgent = (url: string) => ({ ...NO_KEYS, AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/role` });
+const withMetadata = (url: string) => ({
+  ...NO_KEYS,
+  AWS_EC2_METADATA_DISABLED: 'false',
+  AWS_EC2_METADATA_SERVICE_ENDPOINT: url,
 });
 
-describe('credentials', () => {
-  test('AWS keys in variables take precedence over AWS_PROFILE, as with the aws command', async () => {
-    const signedBy: string[] = [];
-    const bucket = createServer(({ headers }, answer) => {
-      signedBy.push(/Credential=(\w+)\//.exec(headers.authorization ?? '')?.[1] ?? '', ...tokenIn(headers));
-      answer.writeHead(403).end();
-    });
-    await once(bucket.listen(await freePort(), '127.0.0.1'), 'listening');
-    const address = bucket.address();
-    const profiles = join(folder.path, 'profiles');
-    await writeFile(profiles, '[other]\naws_access_key_id = AKIAOFTHEPROFILE\naws_secret_access_key = x\n');
-    const env = {
-      AWS_SHARED_CREDENTIALS_FILE: profiles,
-      AWS_PROFILE: 'other',
-      AWS_SESSION_TOKEN: 'a-token',
-    };
-    const url = `http://127.0.0.1:${typeof address === 'object' ? address?.port : 0}`;
-    using _ = withEnv({ ...buildAwsEnv(url), ...env });
-    const given = { ...process.env, BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true' };
-    const { store } = loadStoreSettings(given);
-    assert.ok(store.kind === 's3');
-    await assert.rejects(openS3Store({ config: store, cluster: 'prod', signal: neverAbort() }).prepare());
-    bucket.close();
-    assert.deepEqual(new Set(signedBy), new Set([ACCESS_KEY, 'a-token']));
-  });
+const formatStsError = (code: string): string =>
+  `<ErrorResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><Error><Type>Sender</Type><Code>${code}</Code>` +
+  '<Message>No.</Message></Error><RequestId>1</RequestId></ErrorResponse>';
 
-  test('missing AWS credentials are a configuration error if no server can provide any', async () => {
-    const error = await said(NO_KEYS);
-    assert.equal(toExitCode(error), 2);
-    assert.match(
-      String(error),
-      /no credentials were found for the bucket: no variable for them is set.*AWS_ACCESS_KEY_ID/,
-    );
+for (const [status, name, code] of [
+  [403, 'AccessDenied', 'access'],
+  [400, 'InvalidIdentityToken', 'access'],
+  [400, 'ExpiredTokenException', 'access'],
+  [400, 'IDPCommunicationError', 'unreachable'],
+  [400, 'ValidationError', 'access'],
+  [503, 'ServiceUnavailable', 'unreachable'],
+] as const) {
+  test(`the STS error ${status} ${name} is not reported as a fault of the bucket`, async (t) => {
+    using sts = await startServer(respondWith(status, formatStsError(name)));
+    const message = await describeRejection(prepareStore(withSts(sts.url)), code);
+    assert.doesNotMatch(message, /s3:ListBucket/);
+    assert.ok(sts.requests.length > 0);
+    t.assert.snapshot(message);
   });
+}
 
-  test('an AWS profile without credentials is a configuration error that names the variable', async () => {
-    const config = join(folder.path, 'config');
-    await writeFile(config, '[profile empty]\nregion = eu-central-1\n');
-    const error = await said({ ...NO_KEYS, AWS_CONFIG_FILE: config, AWS_PROFILE: 'empty' });
-    assert.equal(toExitCode(error), 2);
-    assert.match(String(error), /no credentials were found for the bucket, although AWS_PROFILE is set/);
-  });
+test('an unreachable STS is reported', async (t) =>
+  t.assert.snapshot(await describeRejection(prepareStore(withSts('http://127.0.0.1:2')), 'unreachable')));
 
-  test('a metadata service without AWS credentials is not a configuration error', async () => {
-    await using metadata = await server(404, 'no role');
-    const error = await said({
-      ...NO_KEYS,
-      AWS_EC2_METADATA_DISABLED: 'false',
-      AWS_EC2_METADATA_SERVICE_ENDPOINT: metadata.url,
-    });
-    isStoreError(
-      'access',
-      /no credentials were found.*metadata service of this machine returned none.*AWS_ACCESS_KEY_ID/,
-    )(error);
-    assert.ok(metadata.asked > 0);
-  });
+test('an endless response of STS, a credentials agent or the metadata service is refused', async () => {
+  for (const [withServer, status] of [
+    [withSts, 200],
+    [withSts, 403],
+    [withSts, 500],
+    [withAgent, 200],
+  ] as const) {
+    using server = await startServer(respondEndlessly(status));
+    assertMentions(await describeRejection(prepareStore(withServer(server.url)), 'unreachable'), '16.0 MiB');
+    await server.waitUntilIdle();
+  }
+  using metadata = await startServer(respondEndlessly(200));
+  await assert.rejects(prepareStore(withMetadata(metadata.url)), { errorCode: 'store-credentials-missing' });
+  await metadata.waitUntilIdle();
+});
 
-  test('an endless response of a credentials agent or of the metadata service is refused', async () => {
-    await using endless = await startEndlessServer(200);
-    const agent = { ...NO_KEYS, AWS_CONTAINER_CREDENTIALS_FULL_URI: `${endless.url}/role` };
-    isStoreError('unreachable', /more than 16\.0 MiB/)(await said(agent));
-    const metadata = {
-      ...NO_KEYS,
-      AWS_EC2_METADATA_DISABLED: 'false',
-      AWS_EC2_METADATA_SERVICE_ENDPOINT: endless.url,
-    };
-    isStoreError('access', /metadata service of this machine returned none/)(await said(metadata));
-    await endless.left();
-  });
+test('AWS keys in variables take precedence over AWS_PROFILE, as with the aws command', async () => {
+  using bucket = await startServer(respondWith(403, ''));
+  const profiles = join(folder.path, 'profiles');
+  await writeFile(profiles, '[other]\naws_access_key_id = AKIAOFTHEPROFILE\naws_secret_access_key = x\n');
+  const env = { AWS_SHARED_CREDENTIALS_FILE: profiles, AWS_PROFILE: 'other', AWS_SESSION_TOKEN: 'a-token' };
+  await assert.rejects(prepareStore({ ...buildAwsEnv(bucket.url), ...env }));
+  assert.ok(bucket.requests.length > 0);
+  for (const headers of bucket.requests) {
+    assertMentions(headers.authorization, `Credential=${ACCESS_KEY}/`);
+    assert.equal(headers['x-amz-security-token'], 'a-token');
+  }
+});
 
-  test('a credentials agent without AWS credentials is named, and is not a configuration error', async () => {
-    await using agent = await server(403, 'no');
-    const error = await said({ ...NO_KEYS, AWS_CONTAINER_CREDENTIALS_FULL_URI: agent.url });
-    isStoreError(
-      'access',
-      /no credentials were found.*although AWS_CONTAINER_CREDENTIALS_FULL_URI is set/,
-    )(error);
-    assert.ok(agent.asked > 0);
-  });
+test('missing credentials are a configuration error only if no server could provide any', async (t) => {
+  const config = join(folder.path, 'config');
+  await writeFile(config, '[profile empty]\nregion = eu-central-1\n');
+  using metadata = await startServer(respondWith(404, 'no role'));
+  using agent = await startServer(respondWith(403, 'no'));
+  for (const [env, expected] of [
+    [NO_KEYS, 'configuration'],
+    [{ ...NO_KEYS, AWS_CONFIG_FILE: config, AWS_PROFILE: 'empty' }, 'configuration'],
+    [withMetadata(metadata.url), 'access'],
+    [withAgent(agent.url), 'access'],
+  ] as const) {
+    const request = prepareStore(env);
+    await assert.rejects(request, { errorCode: 'store-credentials-missing' });
+    t.assert.snapshot(await describeRejection(request, expected));
+  }
+  assert.ok(metadata.requests.length > 0 && agent.requests.length > 0);
+});
 
-  test('a malformed address in the AWS configuration is a configuration error', async () => {
-    const config = join(folder.path, 'malformed'); // the SDK reads a file of the same name only once
-    await writeFile(config, '[default]\nendpoint_url = minio.local:9000\n');
-    using _ = withEnv({ ...buildAwsEnv(NOBODY), AWS_CONFIG_FILE: config, AWS_ENDPOINT_URL_S3: undefined });
-    const { store } = loadStoreSettings({
-      ...process.env,
-      BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true',
-    });
-    assert.ok(store.kind === 's3');
-    await assert.rejects(
-      openS3Store({ config: store, cluster: 'prod', signal: neverAbort() }).prepare(),
-      (error: unknown) => {
-        assert.equal(toExitCode(error), 2, String(error));
-        assert.match(String(error), /endpoint is not a URL.*endpoint_url/);
-        return true;
-      },
-    );
-  });
+test('a malformed address in the AWS configuration is a configuration error', async () => {
+  const config = join(folder.path, 'malformed');
+  await writeFile(config, '[default]\nendpoint_url = minio.local:9000\n');
+  const request = prepareStore({ AWS_CONFIG_FILE: config, AWS_ENDPOINT_URL_S3: undefined });
+  assertMentions(await describeRejection(request, 'configuration'), 'endpoint_url', '[config-invalid]');
 });

@@ -1,10 +1,49 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
-import { type ComputedHash, computeCrc, createHashKVReader } from '../../../../src/bolt/hash.ts';
-import { createMemoryBudget, createKeyIds, withKeyIds } from '../../../../src/bolt/keys.ts';
-import type { Entry } from '../../../../src/bolt/leaves.ts';
-import { SEED } from '../../../runner/seed.ts';
-import { type Random, createRandom } from '../../../support/util/random.ts';
+import { randomBytes } from 'node:crypto';
+import { test, describe } from 'node:test';
+import { combineCrcs, computeCrc, type ComputedHash, createHashKVReader } from '../../../src/bolt/hash.ts';
+import { createMemoryBudget, createKeyIds, withKeyIds } from '../../../src/bolt/keys.ts';
+import type { Entry } from '../../../src/bolt/leaves.ts';
+import { SEED } from '../../runner/seed.ts';
+import { createRandom, type Random } from '../../support/util/random.ts';
+import { MIB } from '../../support/util/units.ts';
+
+test('computeCrc is CRC-32C', () => {
+  // The check value of every catalogue of CRCs, and two of RFC 3720.
+  assert.equal(computeCrc(Buffer.from('123456789')), 0xe3069283);
+  assert.equal(computeCrc(Buffer.alloc(32)), 0x8a9136aa);
+  assert.equal(computeCrc(Buffer.alloc(32, 0xff)), 0x62a8ab43);
+});
+
+test('computeCrc continues from an earlier CRC', () => {
+  assert.equal(computeCrc(Buffer.from('56789'), computeCrc(Buffer.from('1234'))), 0xe3069283);
+});
+
+test('combineCrcs gives the CRC of two joined segments of any lengths', () => {
+  const lengths = [0, 1, 2, 31, 4095, 4096, 4097, 16 * MIB - 1, 16 * MIB, 17 * MIB + 5];
+  const second = randomBytes(18 * MIB);
+  const first = Buffer.from('what stands before');
+  for (const length of lengths) {
+    const chunk = second.subarray(0, length);
+    assert.equal(
+      combineCrcs(computeCrc(first), computeCrc(chunk), length),
+      computeCrc(chunk, computeCrc(first)),
+      `${length} bytes`,
+    );
+  }
+});
+
+test('combineCrcs gives the CRC of many joined segments', () => {
+  const random = createRandom(SEED);
+  const whole = randomBytes(100_000);
+  let crc = 0;
+  for (let at = 0; at < whole.length; ) {
+    const chunk = whole.subarray(at, at + random.below(3000));
+    crc = combineCrcs(crc, computeCrc(chunk), chunk.length);
+    at += chunk.length;
+  }
+  assert.equal(crc, computeCrc(whole));
+});
 
 /** A revision of a key, and the bytes of both its own key and its value. */
 interface Written extends Pick<Entry, 'main' | 'sub' | 'isTombstone'> {
@@ -46,7 +85,7 @@ interface Seen {
   perLeaf?: number;
 }
 
-function computed(
+function computeHash(
   all: readonly Written[],
   revision: number,
   compactRevision: number,
@@ -113,7 +152,7 @@ describe('the computed HashKV', () => {
       const reached = random.below(compactRevision + 2) - 1;
       const keep = keptAt(all, compactRevision);
       const left = all.filter((it) => it.main > reached || keep.has(it));
-      const found = computed(left, revision, compactRevision, {
+      const found = computeHash(left, revision, compactRevision, {
         shuffle: (ranks) => random.shuffle(ranks),
         perLeaf: 1 + random.below(9),
       });
@@ -129,7 +168,7 @@ describe('the computed HashKV', () => {
   });
 
   test('the HashKV of an empty database is the CRC of the bucket name', () => {
-    assert.deepEqual(computed([], 1, -1), is(computeCrc(Buffer.from('key')), 1, -1));
+    assert.deepEqual(computeHash([], 1, -1), is(computeCrc(Buffer.from('key')), 1, -1));
   });
 
   test('HashKV includes only the deletion of a key that was deleted later', () => {
@@ -137,27 +176,27 @@ describe('the computed HashKV', () => {
     const expected = computeCrc(
       Buffer.concat([Buffer.from('key'), ...all.slice(1).map(({ record }) => record)]),
     );
-    assert.deepEqual(computed(all, 4, 3), is(expected, 4, 3));
+    assert.deepEqual(computeHash(all, 4, 3), is(expected, 4, 3));
   });
 
   test('HashKV excludes a deletion at the compact revision, which older versions of etcd have removed', () => {
     const all = [written(2, 'a'), written(3, 'b'), written(4, 'a', true), written(5, 'c')];
     const without = all.filter(({ isTombstone }) => !isTombstone);
-    assert.deepEqual(computed(all, 5, 4), computed(without.slice(1), 5, 4));
+    assert.deepEqual(computeHash(all, 5, 4), computeHash(without.slice(1), 5, 4));
   });
 
   test('HashKV is not computed after a compaction if no key exists, because etcd then hashes what is left so far', () => {
     const all = [written(2, 'a'), written(3, 'a', true)];
-    assert.deepEqual(computed(all, 3, 2), { kind: 'not-computed', why: 'no-keys' });
-    assert.deepEqual(computed(all, 3, -1), is(hashByRev(all, 3, -1), 3, -1));
+    assert.deepEqual(computeHash(all, 3, 2), { kind: 'not-computed', why: 'no-keys' });
+    assert.deepEqual(computeHash(all, 3, -1), is(hashByRev(all, 3, -1), 3, -1));
   });
 
   test('HashKV is not computed if it exceeds the memory budget', () => {
     const all = Array.from({ length: 200 }, (_, index) => written(index + 2, `key-${index}`));
     const tooLarge = { kind: 'not-computed', why: 'too-large' };
-    assert.deepEqual(computed(all, 300, 200, { maxBytes: 4000 }), tooLarge);
-    assert.deepEqual(computed(all, 300, -1, { maxBytes: 4000 }), is(hashByRev(all, 300, -1), 300, -1));
-    for (const maxBytes of [300, 0, -1]) assert.deepEqual(computed(all, 300, -1, { maxBytes }), tooLarge);
-    assert.deepEqual(computed(all, 300, 200), is(hashByRev(all, 300, 200), 300, 200));
+    assert.deepEqual(computeHash(all, 300, 200, { maxBytes: 4000 }), tooLarge);
+    assert.deepEqual(computeHash(all, 300, -1, { maxBytes: 4000 }), is(hashByRev(all, 300, -1), 300, -1));
+    for (const maxBytes of [300, 0, -1]) assert.deepEqual(computeHash(all, 300, -1, { maxBytes }), tooLarge);
+    assert.deepEqual(computeHash(all, 300, 200), is(hashByRev(all, 300, 200), 300, 200));
   });
 });

@@ -1,11 +1,150 @@
 import assert from 'node:assert/strict';
-import { mkdir, readdir, readFile, rename, rm, symlink, truncate, utimes, writeFile } from 'node:fs/promises';
+import fs, {
+  lstat,
+  readdir,
+  rm,
+  stat,
+  symlink,
+  writeFile,
+  mkdir,
+  readFile,
+  rename,
+  truncate,
+  utimes,
+} from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
-import { describe, test } from 'node:test';
-import { collect, isBackupFailure, openFileStore, NAME } from '../../../support/stores/file-store.ts';
-import { createPreparedStore } from '../../../support/stores/scratch-store.ts';
-import { runProgram } from '../../../support/process/run-program.ts';
-import { HOUR_MS } from '../../../support/util/units.ts';
+import { describe, test, mock } from 'node:test';
+import { verifyText } from '../../../src/storage/store.ts';
+import { runProgram } from '../../support/process/run-program.ts';
+import { collect, NAME, isStoreError, openFileStore } from '../../support/stores/file-store.ts';
+import {
+  assertNoOpenFiles,
+  createStore,
+  listOpenFiles,
+  createPreparedStore,
+} from '../../support/stores/scratch-store.ts';
+import { MIB, HOUR_MS } from '../../support/util/units.ts';
+
+const readMode = async (path: string) => (await stat(path)).mode & 0o7777;
+
+describe('a file', () => {
+  test('a pending file is read back from the disk, so a change there is seen', async () => {
+    await using place = await createPreparedStore();
+    const pending = await place.store.create(NAME);
+    await pending.write(Buffer.from('what was written'));
+    await pending.flush();
+    const [temporary = ''] = await readdir(place.folder);
+    await writeFile(join(place.folder, temporary), 'what rotted');
+    assert.equal((await collect(pending.read())).toString(), 'what rotted');
+    await pending.discard();
+    assert.deepEqual(await readdir(place.folder), []);
+  });
+
+  test('a text file is read back before it is published', async () => {
+    await using place = await createPreparedStore();
+    const pending = await place.store.create('text');
+    await pending.write(Buffer.from('written'));
+    await verifyText(pending, 'written', '/text');
+    const [temporary = ''] = await readdir(place.folder);
+    await writeFile(join(place.folder, temporary), 'rotten!');
+    await assert.rejects(verifyText(pending, 'written', '/text'), isStoreError('damaged'));
+    await pending.discard();
+  });
+
+  test('a pending file is not read back through a link that was put in its place', async () => {
+    await using place = await createPreparedStore();
+    const pending = await place.store.create(NAME);
+    const [temporary = ''] = await readdir(place.folder);
+    await writeFile(join(place.directory, 'other'), 'of another');
+    await pending.discard();
+    await symlink(join(place.directory, 'other'), join(place.folder, temporary));
+    await assert.rejects(collect(pending.read()), isStoreError('not-a-file'));
+  });
+
+  test('a stored file has mode 0600 and its directory 0700, whatever the umask', async () => {
+    for (const umask of [0o000, 0o022, 0o777]) {
+      await using place = await createStore('made');
+      const before = process.umask(umask);
+      try {
+        await place.store.prepare();
+        const pending = await place.store.create(NAME);
+        await pending.publish();
+        await place.store.writeText('text', 'text');
+      } finally {
+        process.umask(before);
+      }
+      assert.equal(await readMode(place.directory), 0o700);
+      assert.equal(await readMode(place.folder), 0o700);
+      assert.equal(await readMode(join(place.folder, NAME)), 0o600);
+      assert.equal(await readMode(join(place.folder, 'text')), 0o600);
+    }
+  });
+
+  test('a pending file never replaces a link either, nor what it points to', async () => {
+    await using place = await createPreparedStore();
+    await symlink(join(place.directory, 'elsewhere'), join(place.folder, NAME));
+    const pending = await place.store.create(NAME);
+    await pending.write(Buffer.from('bytes'));
+    await assert.rejects(pending.publish(), isStoreError('taken'));
+    await pending.discard();
+    assert.ok((await lstat(join(place.folder, NAME))).isSymbolicLink());
+    assert.deepEqual(await readdir(place.directory), ['prod']);
+  });
+
+  test('discard succeeds if the files or their directory are already gone', async () => {
+    await using place = await createPreparedStore();
+    const pending = await place.store.create(NAME);
+    await rm(place.folder, { recursive: true });
+    await pending.discard();
+    assert.deepEqual(await place.store.list(), []);
+  });
+
+  test('a pending file leaves no descriptor open, even if a reader stopped half-way', async () => {
+    await using place = await createPreparedStore();
+    // Node closes what was forgotten when it collects garbage, and says so: that would hide the mistake here.
+    const warnings: Error[] = [];
+    process.on('warning', (warning) => warnings.push(warning));
+    const pending = await place.store.create(NAME);
+    for (let count = 0; count < 4; count += 1) await pending.write(Buffer.alloc(MIB));
+    const abandoned = pending.read();
+    await abandoned[Symbol.asyncIterator]().next();
+    pending.read(); // never started
+    assert.equal((await listOpenFiles(place.folder)).length, 2);
+    await pending.discard();
+    await assertNoOpenFiles(place.folder);
+
+    await place.store.writeText('text', 'text');
+    await assert.rejects(place.store.writeText('text', 'again'));
+    await place.store.readText('text');
+    const published = await place.store.create(NAME);
+    await collect(published.read());
+    await published.publish();
+    await assertNoOpenFiles(place.folder);
+    assert.deepEqual(warnings, []);
+  });
+});
+
+test('a backup is published where hard links are refused with 524, which Node has no name for', async () => {
+  // NFS reports it. No file system that a test can mount does: FUSE allows no number above 511.
+  const code = 'Unknown system error -524';
+  const { mock: calls } = mock.method(fs, 'link', async () => {
+    throw Object.assign(new Error(`${code}: ${code}, link`), { code, errno: -524, syscall: 'link' });
+  });
+  syncBuiltinESMExports();
+  try {
+    await using place = await createStore();
+    await place.store.prepare();
+    await place.store.writeText(NAME, 'text');
+    assert.equal(calls.callCount(), 2, 'prepare tries it, too');
+    await assert.rejects(place.store.writeText(NAME, 'other'), isStoreError('taken'));
+    assert.equal(await place.store.readText(NAME), 'text');
+    assert.deepEqual(await readdir(place.folder), [NAME]);
+  } finally {
+    calls.restore();
+    syncBuiltinESMExports();
+  }
+});
 
 const anyName = (): boolean => true;
 
@@ -33,11 +172,8 @@ describe('listing, reading and removing', () => {
     const target = join(place.directory, 'target');
     await writeFile(target, 'of another');
     await symlink(target, join(place.folder, NAME));
-    await assert.rejects(place.store.readText(NAME), isBackupFailure(/it is a symbolic link/));
-    await assert.rejects(
-      place.store.remove(NAME),
-      isBackupFailure(/was not removed: it is not a regular file/),
-    );
+    await assert.rejects(place.store.readText(NAME), isStoreError('not-a-file'));
+    await assert.rejects(place.store.remove(NAME), isStoreError('not-a-file'));
     assert.equal(await readFile(target, 'utf8'), 'of another');
     assert.deepEqual(await readdir(place.folder), [NAME]);
   });
@@ -47,8 +183,8 @@ describe('listing, reading and removing', () => {
     await mkdir(join(place.folder, 'folder'));
     await runProgram('mkfifo', [join(place.folder, 'pipe')]);
     for (const name of ['folder', 'pipe']) {
-      await assert.rejects(place.store.readText(name), isBackupFailure(/is not a regular file/));
-      await assert.rejects(place.store.remove(name), isBackupFailure(/is not a regular file/));
+      await assert.rejects(place.store.readText(name), isStoreError('not-a-file'));
+      await assert.rejects(place.store.remove(name), isStoreError('not-a-file'));
     }
   });
 
@@ -58,21 +194,11 @@ describe('listing, reading and removing', () => {
     await truncate(join(place.folder, 'large'), 2 ** 20);
     assert.equal((await place.store.readText('large'))?.length, 2 ** 20);
     await truncate(join(place.folder, 'large'), 2 ** 20 + 1);
-    await assert.rejects(place.store.readText('large'), isBackupFailure(/too large for a manifest/));
+    await assert.rejects(place.store.readText('large'), isStoreError('too-large'));
   });
 
   test('a file store treats special characters in names literally', async () => {
-    const odd = [
-      'with blank',
-      '100%25',
-      'ünïcödé 名前 😀',
-      '*?[a]',
-      '$(id);`id`',
-      '-rf',
-      'line\nfeed',
-      '"\'\\',
-      '..a',
-    ];
+    const odd = ['a b', '100%25', 'ünïcödé 名前 😀', '*?[a]', '$(id);`id`', '-rf', 'a\nb', '"\'\\', '..a'];
     for (const name of odd) {
       await using place = await createPreparedStore(name);
       const store = openFileStore({ directory: place.directory, cluster: name });
@@ -118,7 +244,7 @@ describe("a link or a file in place of the cluster's directory", () => {
     await place.store.writeText(NAME, 'of another');
     await rename(place.folder, join(place.directory, 'elsewhere'));
     await symlink('elsewhere', place.folder);
-    const refused = isBackupFailure(/\/prod is a symbolic link/, /Remove the link/);
+    const refused = isStoreError('not-a-folder');
     await assert.rejects(place.store.prepare(), refused);
     await assert.rejects(place.store.create('new'), refused);
     await assert.rejects(place.store.writeText('new', 'text'), refused);
@@ -134,7 +260,7 @@ describe("a link or a file in place of the cluster's directory", () => {
     await using place = await createPreparedStore();
     await rm(place.folder, { recursive: true });
     await symlink('nowhere', place.folder);
-    await assert.rejects(place.store.prepare(), isBackupFailure(/is a symbolic link/));
+    await assert.rejects(place.store.prepare(), isStoreError('not-a-folder'));
     assert.deepEqual(await readdir(place.directory), ['prod']);
   });
 
@@ -150,8 +276,8 @@ describe("a link or a file in place of the cluster's directory", () => {
 });
 
 /** A run that is killed while it writes. */
-async function killedRun(directory: string): Promise<void> {
-  const file = new URL('../../../../src/storage/file/store.ts', import.meta.url).href;
+async function killWhileWriting(directory: string): Promise<void> {
+  const file = new URL('../../../src/storage/file/store.ts', import.meta.url).href;
   const script = `
     const { FileStore } = await import(${JSON.stringify(file)});
     const { signal } = new AbortController();
@@ -162,26 +288,27 @@ async function killedRun(directory: string): Promise<void> {
   await assert.rejects(runProgram(process.execPath, ['--input-type=module', '-e', script]), /SIGKILL/);
 }
 
-const storeAt = (directory: string, offsetMs: number) =>
+const openWithClockOffset = (directory: string, offsetMs: number) =>
   openFileStore({ directory, cluster: 'prod', now: () => Date.now() + offsetMs });
 
 describe('temporary files of dead runs', () => {
   test('temporary files of killed runs are not listed, and are removed once they are old enough', async () => {
     await using place = await createPreparedStore();
-    await killedRun(place.directory);
+    await killWhileWriting(place.directory);
     const [leftover = ''] = await readdir(place.folder);
     assert.match(leftover, /^\.20260305T021500Z-4711\.db\.zst\.etcd-upkeep-[0-9a-f]{16}\.part$/);
     assert.deepEqual(await place.store.list(), []);
     assert.deepEqual(await place.store.removeLeftovers(HOUR_MS, anyName), []);
     assert.deepEqual(
-      await storeAt(place.directory, -24 * HOUR_MS).removeLeftovers(HOUR_MS, anyName),
+      await openWithClockOffset(place.directory, -24 * HOUR_MS).removeLeftovers(HOUR_MS, anyName),
       [],
       'a clock that is behind',
     );
     assert.deepEqual(await readdir(place.folder), [leftover]);
-    assert.deepEqual(await storeAt(place.directory, 2 * HOUR_MS).removeLeftovers(HOUR_MS, anyName), [
-      leftover,
-    ]);
+    assert.deepEqual(
+      await openWithClockOffset(place.directory, 2 * HOUR_MS).removeLeftovers(HOUR_MS, anyName),
+      [leftover],
+    );
     assert.deepEqual(await readdir(place.folder), []);
   });
 
@@ -208,7 +335,10 @@ describe('temporary files of dead runs', () => {
     await symlink('../target', join(place.folder, `.link.etcd-upkeep-${hex}.part`));
     await mkdir(join(place.folder, `.folder.etcd-upkeep-${hex}.part`));
     const before = await readdir(place.folder);
-    assert.deepEqual(await storeAt(place.directory, 2 * HOUR_MS).removeLeftovers(HOUR_MS, anyName), []);
+    assert.deepEqual(
+      await openWithClockOffset(place.directory, 2 * HOUR_MS).removeLeftovers(HOUR_MS, anyName),
+      [],
+    );
     assert.deepEqual(await readdir(place.folder), before);
     assert.equal(await readFile(join(place.directory, 'target'), 'utf8'), 'of another');
   });

@@ -6,8 +6,12 @@ import {
   createMemoryBudget,
   createKeyIds,
   withKeyIds,
-} from '../../../../src/bolt/keys.ts';
-import type { EntryVisitor } from '../../../../src/bolt/leaves.ts';
+  createKeyHasher,
+  isIgnoredKey,
+  formatKey,
+} from '../../../src/bolt/keys.ts';
+import type { EntryVisitor } from '../../../src/bolt/leaves.ts';
+import { stringifyJson } from '../../../src/util/format.ts';
 
 const key = (number: number): Buffer => Buffer.from(`/registry/pods/shop/web-${number}`);
 const getKeyId = (keys: ReturnType<typeof createKeyIds>, number: number): number => {
@@ -83,4 +87,71 @@ test('a key budget reserves memory as keys arrive, and has none for a key withou
   assert.deepEqual([hasRoom(-1), budget.getReserved()], [false, 0]);
   assert.deepEqual([hasRoom(2), hasRoom(0), hasRoom(-1), budget.getReserved()], [true, true, false, 72]);
   assert.deepEqual([hasRoom(4), hasRoom(3), budget.getReserved()], [false, true, 96]);
+});
+
+/** What HalfSipHash's own program in C says of the bytes 0, 1, 2, ... with the seed 0 to 7, with 1 and 3 rounds. */
+const VECTORS: [length: number, low: number, high: number][] = [
+  [0, 0x21d0a576, 0x2af72023],
+  [1, 0x8d74e887, 0x9733d36f],
+  [2, 0xe11fee78, 0x32d73c5d],
+  [3, 0xa339523e, 0x3e6cde6b],
+  [4, 0xa0db24eb, 0x05ae8c71],
+  [7, 0x0a2d053c, 0x8ff14cb2],
+  [8, 0x31a8cd3d, 0x5f7aec1d],
+  [63, 0x20c4123c, 0xc1c51419],
+];
+
+test('the key hasher is HalfSipHash-1-3', () => {
+  const print = createKeyHasher(Uint8Array.from([0, 1, 2, 3, 4, 5, 6, 7]));
+  const bytes = Buffer.from(Array.from({ length: 70 }, (_, index) => index - 5));
+  for (const [length, low, high] of VECTORS) {
+    print.update(bytes, 5, length);
+    assert.deepEqual([print.low, print.high], [low, high], `${length} bytes`);
+  }
+});
+
+test('each key hasher has a new seed', () => {
+  const prints = Array.from({ length: 20 }, () => {
+    const print = createKeyHasher();
+    print.update(Buffer.from('key'), 0, 3);
+    return `${print.low} ${print.high}`;
+  });
+  assert.equal(new Set(prints).size, prints.length);
+});
+
+test('the lock key, keys below it and the empty key are ignored', () => {
+  const bytes = Buffer.from('x etcd-upkeep/lock/7 etcd-upkeep/loc');
+  const isOf = (keyAt: number, end: number): boolean =>
+    isIgnoredKey({ bytes, keyAt, keyLength: end - keyAt });
+  assert.equal(isOf(2, 18), true);
+  assert.equal(isOf(2, 20), true);
+  assert.equal(isOf(2, 2), true);
+  assert.equal(isOf(2, 17), false);
+  assert.equal(isOf(21, bytes.length), false);
+  assert.equal(isOf(0, 18), false);
+});
+
+describe('formatKey', () => {
+  const texts: [what: string, key: Buffer | string, text: string][] = [
+    ['UTF-8', '/registry/größe/✓/😀', '/registry/größe/✓/😀'],
+    ['control characters', 'a\u0000\n\u001b[2J', 'a\u0000\n\u001b[2J'],
+    ['bytes that are no UTF-8', Buffer.from([0x61, 0xff, 0xc3, 0xbc, 0xc3]), 'a\udcffü\udcc3'],
+    ['a surrogate, which UTF-8 does not have', Buffer.from([0xed, 0xb3, 0xbf]), '\udced\udcb3\udcbf'],
+    ['nothing', '', ''],
+  ];
+  for (const [what, bytes, text] of texts) {
+    test(`formatKey formats ${what}`, () => {
+      const formatted = formatKey(Buffer.from(bytes));
+      assert.equal(formatted, text);
+      assert.equal(JSON.parse(stringifyJson(formatted)), text);
+    });
+  }
+
+  test('formatKey keeps up to 1,024 characters, and truncates between two characters', () => {
+    assert.equal(formatKey(Buffer.from('x'.repeat(1024))), 'x'.repeat(1024));
+    assert.equal(formatKey(Buffer.from('x'.repeat(1025))), `${'x'.repeat(1021)}...`);
+    assert.equal(formatKey(Buffer.from(`${'x'.repeat(1019)}😀😀`)), `${'x'.repeat(1019)}...`);
+    assert.equal(formatKey(Buffer.alloc(5000, 0xff)), `${'\udcff'.repeat(1021)}...`);
+    assert.equal(formatKey(Buffer.alloc(5000, 0x80)).length, 1021);
+  });
 });
