@@ -187,7 +187,8 @@ export class HeldKeyWatch {
     if (this.renewals.isRenewed(leaseId, left))
       return this.waitForTurn({ value: holder, id: leaseId, revision });
     const { seconds } = left;
-    if (performance.now() > this.deadline) throw lockHeldError(holder, explainLongLease(seconds));
+    if (performance.now() > this.deadline)
+      throw lockHeldError(holder, explainLongLease(seconds), seconds > 0 ? 'lock-held' : 'lock-stuck');
     if (this.renewals.isFirst() && !this.waits) this.logWaiting({ holder, secondsLeft: seconds });
   }
 
@@ -231,8 +232,11 @@ const explainLongLease = (seconds: number): string =>
 const explainHeld = (holder: string, why: string): string =>
   `another run holds the lock ${LOCK_KEY} (${holder}): ${why}`;
 
-const lockHeldError = (holder: string, why: string): Failure =>
-  new Failure('locked', 'lock-stuck', explainHeld(holder, why));
+const lockHeldError = (
+  holder: string,
+  why: string,
+  code: 'lock-held' | 'lock-stuck' = 'lock-stuck',
+): Failure => new Failure('locked', code, explainHeld(holder, why));
 
 /** How much longer than its remaining seconds a lease can exist: etcd checks for expired ones twice a second. */
 const EXPIRY_SLACK_MS = 5_000;

@@ -222,7 +222,9 @@ export class BlobReader {
 }
 
 const damagedStreamError = (what: string): EtcdError =>
-  new EtcdError('other', `${what}: it was damaged in transit. Check the network`);
+  new EtcdError('other', `${what}: it was damaged in transit. Check the network`, {
+    errorCode: 'snapshot-damaged',
+  });
 
 /** Reads a protobuf varint. Above 2^53 the value is not exact. */
 function readVarint(bytes: Buffer, start: number, end: number): { value: number; next: number } | undefined {

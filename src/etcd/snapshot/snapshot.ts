@@ -61,7 +61,10 @@ async function startSnapshot(session: GrpcSession, expected: Identity): Promise<
     if (describeIdentityMismatch(expected, status) !== undefined) throw otherMemberError(endpoint);
     const chunks = readSnapshotChunks(session);
     const first = await chunks.next();
-    if (first.done) throw new EtcdError('other', 'the snapshot stream ended before its first byte');
+    if (first.done)
+      throw new EtcdError('other', 'the snapshot stream ended before its first byte', {
+        errorCode: 'snapshot-damaged',
+      });
     const { announced, chunk } = first.value;
     return {
       announcedBytes: announced,

@@ -1,6 +1,7 @@
 import { isBackupFile } from '../../backup/catalog.ts';
 import { truncateUsage } from '../../backup/manifest.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../backup/verify.ts';
+import type { Code } from '../../codes.ts';
 import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
 import type { BackupSource } from '../plan/backup.ts';
 import { Failure, formatError, isBug, toDiagnostic, withCode } from '../../errors.ts';
@@ -56,6 +57,7 @@ interface FailedAttempt {
   member: Member;
   next: Member;
   why: string;
+  code: Code;
 }
 
 /** Backs up from the best member or, if that one fails, from the next best, all within BACKUP_TIMEOUT. */
@@ -74,7 +76,12 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
     } catch (error) {
       if (signal.aborted || !isFaultOfMember(error)) throw error;
       const next = run.plan.sources[1] ?? best;
-      failedAttempt = { member: best.member, next: next.member, why: formatError(error) };
+      failedAttempt = {
+        member: best.member,
+        next: next.member,
+        why: formatError(error),
+        code: toDiagnostic(error).code,
+      };
       warnOfSecondAttempt(run, failedAttempt);
       return await backUpFrom(limited, next);
     }
@@ -126,14 +133,14 @@ async function backUpFrom(run: Run, source: BackupSource): Promise<SourcedBackup
 const isFaultOfMember = (error: unknown): boolean =>
   error instanceof EtcdError || error instanceof WrongSnapshot;
 
-function warnOfSecondAttempt({ log, recorder }: Run, { member, next, why }: FailedAttempt): void {
+function warnOfSecondAttempt({ log, recorder }: Run, { member, next, why, code }: FailedAttempt): void {
   const again = next === member ? 'from the same member' : `from ${formatMember(next)}`;
   log.warn(
     { member: formatMember(member), reason: why, next: formatMember(next) },
     'backup broke off, begun once more',
   );
   recorder.warn(
-    'snapshot-damaged',
+    code === 'database-damaged' ? code : 'snapshot-damaged',
     `the backup of ${formatMember(member)} was interrupted (${why}) and was retried ${again}`,
   );
 }

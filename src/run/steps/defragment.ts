@@ -200,7 +200,7 @@ function evaluateResult(
 ): MemberOutcome & { failure?: Failure } {
   const { error, after, ms } = result;
   if (error !== undefined && !mayHaveBeenDone(error.code))
-    return toFailedOutcome('defrag-failed', `etcd did not defragment it: ${error.message}`, error);
+    return toFailedOutcome(error.errorCode, `etcd did not defragment it: ${error.message}`, error);
   if (after === undefined) return toFailedOutcome('defrag-unresponsive', explainNoResponse(result), error);
   if (error === undefined) return { defragmented: true, reason: 'defragmented' };
   if (after instanceof EtcdError)
