@@ -3,6 +3,7 @@ import { type Cluster, startCluster } from './cluster.ts';
 import { assertRunEnded } from '../run/assertions.ts';
 import { runJob } from '../process/run-job.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
+import { BACKUP_ONLY } from '../run/settings.ts';
 
 /** A cluster, and a store that real runs put backups of it into. */
 export interface BackedUpCluster extends AsyncDisposable {
@@ -17,9 +18,6 @@ export interface BackedUpCluster extends AsyncDisposable {
   backUp(env?: Record<string, string>): Promise<string>;
 }
 
-/** Settings with which a run only takes a backup. */
-const BACKUP_ONLY = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false', CLUSTER_NAME: 'prod' };
-
 export async function startBackedUpCluster(): Promise<BackedUpCluster> {
   const stack = new AsyncDisposableStack();
   try {
@@ -32,7 +30,13 @@ export async function startBackedUpCluster(): Promise<BackedUpCluster> {
       folder: join(scratch.path, 'prod'),
       env,
       async backUp(extra) {
-        const result = await runJob({ ...cluster.env, ...BACKUP_ONLY, ...env, ...extra });
+        const result = await runJob({
+          ...cluster.env,
+          ...BACKUP_ONLY,
+          CLUSTER_NAME: 'prod',
+          ...env,
+          ...extra,
+        });
         return assertRunEnded(result, 0, 'nothing-needed').backup?.name ?? '';
       },
       [Symbol.asyncDispose]: () => stack.disposeAsync(),

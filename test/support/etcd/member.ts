@@ -110,7 +110,7 @@ export function createMember(spec: MemberSpec): Member {
   async function waitHealthy(timeoutMs = START_TIMEOUT_MS): Promise<void> {
     const deadline = Date.now() + timeoutMs;
     const url = `${spec.httpUrl}/health?exclude=NOSPACE&exclude=CORRUPT`;
-    let last = 'nothing answered';
+    let last = 'no response';
     while (Date.now() < deadline) {
       if (!runs()) throw new Error(`${spec.name} (etcd ${version}) is not running\n${await log()}`);
       const response = await request(url, { tls: spec.access.tls, timeoutMs: PROBE_TIMEOUT_MS }).catch(

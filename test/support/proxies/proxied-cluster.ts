@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type CallHook, type CallProxy, startCallProxy } from './call-proxy.ts';
 import type { ClusterOptions } from '../etcd/cluster-layout.ts';
-import { type Cluster, startCluster } from '../etcd/cluster.ts';
+import { type Cluster, startCluster, type Member } from '../etcd/cluster.ts';
 import { type Scratch, scratchFolder } from '../util/scratch-folder.ts';
 import { awaitOrTimeOut } from '../util/wait.ts';
 
@@ -80,4 +80,30 @@ export function holdCalls(proxied: ProxiedCluster, method: string): HeldCalls {
     return released.promise;
   });
   return { reached: () => awaitOrTimeOut(arrived.promise, `a call of ${method}`), release: released.resolve };
+}
+
+/** Runs the action once, at the first call of that method. Every such call waits for its end. */
+export function beforeFirst(
+  proxied: ProxiedCluster,
+  method: string,
+  action: (memberName: string) => unknown,
+): void {
+  let acting: Promise<unknown> | undefined;
+  proxied.before(method, async (name) => {
+    acting ??= Promise.resolve(action(name));
+    await acting;
+  });
+}
+
+/** How many calls of that method have arrived at all members. */
+export const countCalls = ({ proxies }: ProxiedCluster, method: string): number =>
+  proxies.flatMap(({ calls }) => calls).filter((call) => call === method).length;
+
+export const findMember = ({ cluster }: ProxiedCluster, nameOrId: string): Member =>
+  cluster.members.find(({ name, id }) => name === nameOrId || id === nameOrId) ?? assert.fail(nameOrId);
+
+/** The member that a MoveLeader request names in its one field, a varint. */
+export function findTransferee(proxied: ProxiedCluster, request: Buffer): Member {
+  const id = [...request.subarray(6)].reduceRight((sum, byte) => (sum << 7n) | BigInt(byte & 0x7f), 0n);
+  return findMember(proxied, id.toString(16));
 }

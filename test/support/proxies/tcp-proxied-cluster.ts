@@ -1,5 +1,6 @@
 import { type Cluster, startCluster } from '../etcd/cluster.ts';
 import { startTcpProxy, type TcpProxy } from './tcp-proxy.ts';
+import type { ClusterOptions } from '../etcd/cluster-layout.ts';
 
 /** A cluster with a TCP proxy in front of every member, for faults on the wire. */
 export interface TcpProxiedCluster extends AsyncDisposable {
@@ -8,8 +9,8 @@ export interface TcpProxiedCluster extends AsyncDisposable {
   readonly proxies: readonly TcpProxy[];
 }
 
-/** Starts three members that advertise their proxies. */
-export async function startTcpProxiedCluster(): Promise<TcpProxiedCluster> {
+/** Starts members that advertise their proxies; three by default. */
+export async function startTcpProxiedCluster(options: ClusterOptions = {}): Promise<TcpProxiedCluster> {
   const stack = new AsyncDisposableStack();
   const proxies: TcpProxy[] = [];
   const advertise = async ({ index, clientUrl }: { index: number; clientUrl: string }) => {
@@ -18,7 +19,7 @@ export async function startTcpProxiedCluster(): Promise<TcpProxiedCluster> {
     return proxy.url;
   };
   try {
-    const cluster = stack.use(await startCluster({ size: 3, advertise }));
+    const cluster = stack.use(await startCluster({ size: 3, advertise, ...options }));
     return { cluster, proxies, [Symbol.asyncDispose]: () => stack.disposeAsync() };
   } catch (error) {
     await stack.disposeAsync();

@@ -3,7 +3,7 @@ import type { Code } from '../../../src/codes.ts';
 import { assertUntouched, captureState } from '../etcd/cluster-state.ts';
 import type { Cluster } from '../etcd/cluster.ts';
 import { assertRunEnded, assertSteps } from './assertions.ts';
-import { type Job, type JobResult, type LogLine, startJob } from '../process/run-job.ts';
+import { type Job, type JobResult, type LogLine, startJob, runJob } from '../process/run-job.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { listFiles } from '../backups/stored-backup.ts';
 import { LOW_THRESHOLDS } from './settings.ts';
@@ -24,21 +24,21 @@ export interface FailedBackup {
 export async function assertBackupFails(
   cluster: Cluster,
   env: Record<string, string> = {},
-  during: (job: Job, store: string) => Promise<void> = async () => {},
+  during?: (job: Job, store: string) => Promise<void>,
   repair: () => Promise<void> = async () => {},
 ): Promise<FailedBackup> {
   await using store = await scratchFolder('store');
   const traces = await captureState(cluster);
-  await using job = await startJob({
+  const all = {
     ...cluster.env,
     ...LOW_THRESHOLDS,
-    ETCDCTL_DIAL_TIMEOUT: '3s',
-    ETCDCTL_COMMAND_TIMEOUT: '6s',
+    ETCDCTL_COMMAND_TIMEOUT: '10s',
     BACKUP_STORE: `file://${store.path}`,
     ...env,
-  });
-  await during(job, store.path);
-  const result = await job.finished;
+  };
+  await using job = during && (await startJob(all));
+  if (job) await during?.(job, store.path);
+  const result = await (job?.finished ?? runJob(all));
   const report = assertRunEnded(result, 4, 'failed');
   assertSteps(report, {
     backup: 'failed',

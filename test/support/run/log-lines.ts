@@ -8,3 +8,5 @@ export const hasMessage =
   (msg: string) =>
   (line: LogLine): boolean =>
     line.msg === msg;
+
+export const isWaitingForLock = hasMessage('lock is held, waiting for it to expire or be renewed');

@@ -3,13 +3,18 @@ import type { MemberReport, Report } from '../../../src/run/report.ts';
 import type { JobResult } from '../process/run-job.ts';
 
 /** Most tests keep only a few revisions so that they need few writes. The warning about that is not their subject. */
-const isAboutTinyRetention = (warning: unknown): boolean => /revisions, not hours/.test(String(warning));
+const TINY_RETENTION = /^COMPACTION_RETENTION=\d\d?\b/;
 
 /** The job's report with its type. Throws with all of its output if it wrote none. */
 export function getReport({ code, report, stdout, stderr }: JobResult): Report {
   if (report === undefined || !isReport(report))
     throw new Error(`the job ended with ${code} and no report\n${stdout}\n${stderr}`);
-  return { ...report, warnings: report.warnings.filter((warning) => !isAboutTinyRetention(warning)) };
+  const isKept = (_: unknown, index: number) => !TINY_RETENTION.test(report.warnings[index] ?? '');
+  return {
+    ...report,
+    warnings: report.warnings.filter(isKept),
+    warningCodes: report.warningCodes?.filter(isKept),
+  };
 }
 
 /** Other fields are not checked here: a missing one fails the test that reads it. */
