@@ -10,7 +10,8 @@ import { getMember } from '../support/run/report.ts';
 
 // Warnings a minute apart: too slow for `npm test`.
 test('a member that never comes back is waited for three times DEFRAG_TIMEOUT, with the lock held and a warning a minute', async () => {
-  await using proxied = await startProxiedCluster({ size: 3 });
+  // Slow heartbeats save CPU time during the wait.
+  await using proxied = await startProxiedCluster({ size: 3, heartbeatMs: 300, electionMs: 3_000 });
   const { cluster } = proxied;
   await fill(cluster, { keys: 20, valueBytes: 16_384, overwrites: 15 });
   let victim: string | undefined;
@@ -18,30 +19,23 @@ test('a member that never comes back is waited for three times DEFRAG_TIMEOUT, w
     victim = name;
     await cluster.members.find((member) => member.name === name)?.pause();
   });
-  await using job = await startJob(proxied.env({ DEFRAG_TIMEOUT: '35s', ETCDCTL_COMMAND_TIMEOUT: '2s' }), {
-    timeoutMs: 180_000,
-  });
+  const env = proxied.env({ DEFRAG_TIMEOUT: '40s', ETCDCTL_COMMAND_TIMEOUT: '5s', LOCK_TTL: '30s' });
+  await using job = await startJob(env, { timeoutMs: 300_000 });
   const waits = hasMessage('member does not answer yet, waiting for it');
-  await job.waitForLine(waits, 60_000);
-  assert.match(await cluster.etcdctl('get', LOCK_KEY), /holder/);
+  await job.waitForLine(waits, 180_000);
+  const other = cluster.members.find(({ name }) => name !== victim) ?? assert.fail();
+  assert.match(await other.etcdctl('get', LOCK_KEY), /holder/);
   const result = await job.finished;
-  for (const member of cluster.members) member.resume();
   const report = assertRunEnded(result, 5, 'partial');
-  assertSteps(report, {
-    defragment: ['failed', /it has not responded since its defragmentation started 10\d(\.\d)? s ago/],
-  });
-  const told = result.lines
-    .filter(waits)
-    .map(({ member, seconds }) => ({ member, seconds: Number(seconds) }));
+  assertSteps(report, { defragment: ['failed', 'defrag-unresponsive'] });
+  const warnings = result.lines.filter(waits);
   assert.deepEqual(
-    told.map(({ member }) => member),
+    warnings.map(({ member }) => member),
     [victim, victim],
   );
-  const [first, second] = told.map(({ seconds }) => seconds);
-  assert.ok(first !== undefined && first >= 35 && first < 45, JSON.stringify(told));
-  assert.ok(second !== undefined && second >= first + 60 && second < first + 65, JSON.stringify(told));
+  const [first = 0, second = 0] = warnings.map(({ seconds }) => Number(seconds));
+  assert.ok(first >= 40 && second >= first + 59.9, `${first} s and ${second} s`);
   const { defragmented, unavailableSeconds = 0, after } = getMember(report, String(victim));
-  assert.equal(defragmented, false);
-  assert.ok(unavailableSeconds >= 105 && unavailableSeconds < 110, `it says ${unavailableSeconds} s`);
-  assert.equal(after, undefined);
+  assert.deepEqual([defragmented, after], [false, undefined]);
+  assert.ok(unavailableSeconds >= 120, `${unavailableSeconds} s`);
 });

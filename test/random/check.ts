@@ -100,7 +100,8 @@ function findFalseClaims(
   const hasHappened = (kind: Change['kind'], member: string) =>
     changes.some((change) => change.kind === kind && change.member === member && change.end !== undefined);
   const isStored = stored.some(({ manifest }) => manifest.name === backup?.name);
-  const reached = steps.compact.reason.startsWith('another client') ? compaction?.to : compaction?.target;
+  // Another client may have compacted further.
+  const reached = Math.max(compaction?.to ?? 0, compaction?.target ?? 0);
   const wasCompacted = changes.some(({ revision }) => revision === reached);
   return [
     ...claimed
