@@ -5,10 +5,9 @@ import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
-import { runJob } from '../support/process/run-job.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { readSingleBackup } from '../support/backups/stored-backup.ts';
 import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
+import { runInNewStore } from '../support/run/new-store.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 /** Members that serve https, and also plain http behind a counting proxy. They advertise only http. */
 const stack = new AsyncDisposableStack();
@@ -34,50 +33,39 @@ await fill(cluster, { keys: 20, valueBytes: 10_000, overwrites: 10 });
 const policy = { COMPACTION_RETENTION: '5', DEFRAG_ENABLED: 'false' };
 const settings = { ...cluster.env, ...policy };
 const sentInPlainText = (): number => plain.reduce((sum, { bytesFromServer }) => sum + bytesFromServer, 0);
-const told = (index: number): RegExp =>
-  new RegExp(`it advertises plain text \\(${plain[index]?.url}\\), .*--advertise-client-urls`);
 
 test('members that advertise http are contacted at their configured https endpoints, and the report warns', async () => {
-  await using store = await scratchFolder('store');
   const endpoints = cluster.members.map(({ clientUrl }) => clientUrl);
-  const env = { ...settings, ETCDCTL_ENDPOINTS: endpoints.join(), BACKUP_STORE: `file://${store.path}` };
-  const report = assertRunEnded(await runJob(env), 0, 'ok');
+  const report = assertRunEnded(
+    await runInNewStore({ ...settings, ETCDCTL_ENDPOINTS: endpoints.join() }),
+    0,
+    'ok',
+  );
   assertSteps(report, { backup: 'done', compact: 'done' });
   assert.equal(sentInPlainText(), 0);
-  assert.equal(report.warnings.length, 3);
-  for (const [index, endpoint] of endpoints.entries())
-    assert.ok(
-      report.warnings.some(
-        (text) => text.includes(`is reached through ${endpoint}`) && told(index).test(text),
-      ),
-    );
-  await readSingleBackup(store.path);
+  assert.deepEqual(report.warningCodes, Array(3).fill('member-address-unusable'));
+  assertMentions(
+    report.warnings.join(),
+    ...endpoints,
+    ...plain.map(({ url }) => url),
+    '--advertise-client-urls',
+  );
 });
 
 test('members that advertise http, with one https endpoint: that member is backed up, the others are left alone, exit 5', async () => {
-  await using store = await scratchFolder('store');
   const before = await captureState(cluster);
   const { clientUrl, id } = cluster.member(1);
-  const env = { ...settings, ETCDCTL_ENDPOINTS: clientUrl, BACKUP_STORE: `file://${store.path}` };
-  const report = assertRunEnded(await runJob(env), 5, 'partial');
+  const result = await runInNewStore({ ...settings, ETCDCTL_ENDPOINTS: clientUrl });
+  const report = assertRunEnded(result, 5, 'partial');
   assertSteps(report, { backup: 'done', compact: 'refused' });
   assert.equal(sentInPlainText(), 0);
-  assert.equal(report.problems.length, 2);
-  for (const index of [0, 2]) {
-    const { name } = cluster.member(index);
-    assert.ok(report.problems.some((text) => text.startsWith(`member ${name} `) && told(index).test(text)));
-  }
-  assert.equal((await readSingleBackup(store.path)).manifest.member.id, id);
+  assert.deepEqual(report.problemCodes, Array(2).fill('member-address-unusable'));
+  assertMentions(report.problems.join(), cluster.member(0).advertisedUrl, cluster.member(2).advertisedUrl);
+  assert.equal(report.backup?.member.id, id);
   await assertUntouched(cluster, before, { locked: true });
 });
 
 test('advertised http addresses are used without a warning if the configured endpoint is http', async () => {
-  await using store = await scratchFolder('store');
-  const given = plain[0]?.url ?? '';
-  const report = assertRunEnded(
-    await runJob({ ...policy, ETCDCTL_ENDPOINTS: given, BACKUP_STORE: `file://${store.path}` }),
-    0,
-    'ok',
-  );
-  assert.deepEqual(report.warnings, []);
+  const result = await runInNewStore({ ...policy, ETCDCTL_ENDPOINTS: cluster.member(0).advertisedUrl });
+  assert.deepEqual(assertRunEnded(result, 0, 'ok').warnings, []);
 });

@@ -7,58 +7,38 @@ import { fill } from '../support/etcd/fill.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { type PeerProxy, startPeerProxy } from '../support/proxies/peer-proxy.ts';
 import { assertRunEnded } from '../support/run/assertions.ts';
-import { runJob } from '../support/process/run-job.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { listFiles, readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { runInNewStore } from '../support/run/new-store.ts';
 
-test('if members are reachable only through a load balancer, the backup is of the member whose revision it records', async () => {
-  await using place = await startPlace();
-  await using balancer = await startBalancer((turn) => place.targets[turn % 2]);
-  await using store = await scratchFolder('store');
-  const report = assertRunEnded(await runJob(environment(balancer, store)), 5, 'partial');
-  const backup = await readSingleBackup(store.path);
+test('if members are reachable only through a load balancer, only the inspected member is backed up', async () => {
+  await using followers = await startUnequalFollowers();
+  await using alternating = await startBalancer((turn) => followers.targets[turn % 2]);
+  const result = await runInNewStore({ ETCDCTL_ENDPOINTS: alternating.url });
+  const report = assertRunEnded(result, 5, 'partial');
+  const backup = await readSingleBackup(result.store);
   assert.equal(backup.manifest.member.id, report.members.find(({ version }) => version !== undefined)?.id);
   await using restored = await restoreBackup(backup);
-  const { revision } = await restored.member(0).status();
-  assert.ok(
-    revision >= backup.manifest.revision,
-    `revision ${backup.manifest.revision} is promised, ${revision} is there`,
-  );
-});
+  assert.ok((await restored.member(0).status()).revision >= backup.manifest.revision);
 
-test('if a load balancer routes to the inspected member only once, no backup is reported, exit 4', async () => {
-  await using place = await startPlace();
-  await using balancer = await startBalancer((turn) => place.targets[Math.min(turn, 1)]);
-  await using store = await scratchFolder('store');
-  const report = assertRunEnded(await runJob(environment(balancer, store)), 4, 'failed');
-  assert.match(
-    report.error ?? '',
-    /did not reach the inspected member, .* behind a load balancer: use the members' own endpoints/,
-  );
-  assert.deepEqual(await listFiles(store.path), []);
+  await using onlyOnce = await startBalancer((turn) => followers.targets[Math.min(turn, 1)]);
+  const failed = await runInNewStore({ ETCDCTL_ENDPOINTS: onlyOnce.url });
+  assertRunEnded(failed, 4, 'failed', 'etcd-endpoint-unusable');
+  assert.deepEqual(await listFiles(failed.store), []);
 });
 
 test('a load balancer in front of reachable members is bypassed, so it cannot misdirect the snapshot', async () => {
   await using cluster = await startCluster({ size: 3 });
-  await fill(cluster, { keys: 5, valueBytes: 10_000, overwrites: 5 });
-  const [follower] = await cluster.followers();
+  const [follower, other] = await cluster.followers();
   const leader = await cluster.leader();
   await using balancer = await startBalancer((turn) => (turn === 0 ? follower : leader)?.clientUrl);
-  await using store = await scratchFolder('store');
   // With one follower left, the backup is from the member that the balancer reached first.
-  await cluster.members.find((member) => member !== follower && member !== leader)?.stop();
-  assertRunEnded(await runJob(environment(balancer, store)), 5, 'partial');
-  assert.equal((await readSingleBackup(store.path)).manifest.member.id, follower?.id);
-});
-
-const environment = (balancer: { url: string }, store: { path: string }): Record<string, string> => ({
-  ETCDCTL_ENDPOINTS: balancer.url,
-  ETCDCTL_DIAL_TIMEOUT: '3s',
-  BACKUP_STORE: `file://${store.path}`,
+  await other?.stop();
+  const report = assertRunEnded(await runInNewStore({ ETCDCTL_ENDPOINTS: balancer.url }), 5, 'partial');
+  assert.equal(report.backup?.member.id, follower?.id);
 });
 
 /** A follower that is up to date and one that lags; the URLs that the members advertise are dead. */
-async function startPlace(): Promise<AsyncDisposable & { targets: string[] }> {
+async function startUnequalFollowers(): Promise<AsyncDisposable & { targets: string[] }> {
   const stack = new AsyncDisposableStack();
   const peerProxies: PeerProxy[] = [];
   const cluster = stack.use(

@@ -1,21 +1,17 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
-import { runJob } from '../support/process/run-job.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { readSingleBackup } from '../support/backups/stored-backup.ts';
-
-/** Each member's flags, to which one is added before it is started anew. */
-const flags: string[][] = [[], [], []];
-
-const stack = new AsyncDisposableStack();
-after(() => stack.disposeAsync());
-const cluster = stack.use(await startCluster({ size: 3, extraArgs: (index) => flags[index] ?? [] }));
+import { callGateway } from '../support/etcd/gateway.ts';
+import { runInNewStore } from '../support/run/new-store.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 test('a member that was restarted as a new cluster with its old ID does not count as a member', async () => {
+  const flags: string[][] = [[], [], []];
+  await using cluster = await startCluster({ size: 3, extraArgs: (index) => flags[index] ?? [] });
   await fill(cluster, { keys: 20, valueBytes: 1_000 });
   const [lost] = await cluster.followers();
   assert.ok(lost);
@@ -29,7 +25,8 @@ test('a member that was restarted as a new cluster with its old ID does not coun
   assert.equal(anew.memberId, lost.id);
   assert.notEqual(anew.clusterId, before?.clusterId);
   // It has applied more than the others, so that its responses would take precedence.
-  for (let put = 0; put < 60; put += 1) await lost.etcdctl('put', 'other', String(put));
+  for (let put = 0; put < 60; put += 1)
+    await callGateway(lost.clientUrl, {}, 'kv/put', { body: { key: btoa('other') } });
 
   // Also where its endpoint is given, together with the others or first.
   for (const endpoints of [
@@ -37,21 +34,13 @@ test('a member that was restarted as a new cluster with its old ID does not coun
     cluster.endpoints,
     `${lost.clientUrl},${cluster.endpoints}`,
   ]) {
-    await using store = await scratchFolder('store');
-    const result = await runJob({
-      ...cluster.env,
-      ETCDCTL_ENDPOINTS: endpoints,
-      BACKUP_STORE: `file://${store.path}`,
-      COMPACTION_RETENTION: '2',
-      CONSISTENCY_CHECK: 'false',
-    });
+    const env = { ETCDCTL_ENDPOINTS: endpoints, COMPACTION_RETENTION: '2', CONSISTENCY_CHECK: 'false' };
+    const result = await runInNewStore(env);
     const report = assertRunEnded(result, 5, 'partial');
     assertSteps(report, { backup: 'done', compact: 'refused', defragment: 'refused' });
-    const [problem, ...others] = report.problems;
-    const told = `^member ${lost.name} .*: a member of another cluster \\(${anew.clusterId}\\) responds there$`;
-    assert.match(problem ?? '', new RegExp(told));
-    assert.deepEqual(others, []);
-    const { manifest } = await readSingleBackup(store.path);
+    assert.deepEqual(report.problemCodes, ['member-of-other-cluster']);
+    assertMentions(report.problems[0], lost.name, anew.clusterId);
+    const { manifest } = await readSingleBackup(result.store);
     assert.notEqual(manifest.member.id, lost.id);
     assert.equal(manifest.cluster.id, before?.clusterId);
     assert.equal(manifest.keys, 20 + 1, 'with the lock');

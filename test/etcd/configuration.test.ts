@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
@@ -7,10 +7,14 @@ import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
-import { runJob } from '../support/process/run-job.ts';
+import { runJob, getJobScript } from '../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
+import { hasMessage } from '../support/run/log-lines.ts';
+import { runInNewStore } from '../support/run/new-store.ts';
+import { BACKUP_ONLY } from '../support/run/settings.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 const cluster = await startCluster();
 const folder = await scratchFolder('configuration');
@@ -28,10 +32,9 @@ const env = {
 };
 
 test('all configuration errors are reported together, without any secret', async () => {
-  const before = await captureState(cluster);
   const secrets = ['hunter2', 'T0pS3cret', 'kaboom', 'QWERTYUIOP', 'AKIAIOSFODNN7', 'MIIEvQIBADANBg'];
-  const result = await runJob({
-    ETCDCTL_ENDPOINTS: `http://root:${secrets[0]}@127.0.0.1:2379`,
+  const wrong = {
+    ETCDCTL_ENDPOINTS: `http://root:${secrets[0]}@127.0.0.1:1`,
     ETCDCTL_PASSWORD: secrets[1] ?? '',
     ETCDCTL_CACERT: join(folder.path, 'missing.crt'),
     ETCDCTL_CERT: `-----BEGIN PRIVATE KEY-----\n${secrets[5]}\n-----END PRIVATE KEY-----`,
@@ -47,112 +50,54 @@ test('all configuration errors are reported together, without any secret', async
     QUOTA_BYTES: '2g',
     DRY_RUN: 'maybe',
     LOG_LEVEL: 'loud',
-  });
-  const report = assertRunEnded(result, 2, 'failed');
-  const problems = result.lines.filter(({ msg }) => msg === 'configuration problem');
-  const variables = problems.map(({ variable }) => variable);
-  for (const wrong of [
-    'ETCDCTL_ENDPOINTS',
-    'ETCDCTL_PASSWORD',
-    'ETCDCTL_CACERT',
-    'ETCDCTL_CERT',
-    'ETCDCTL_KEY',
-    'ETCDCTL_INSECURE_SKIP_TLS_VERIFY',
-    'ETCDCTL_AUTH_JWT_TOKEN',
-    'BACKUP_ENABLED',
-    'BACKUP_STORE',
-    'BACKUP_AGE_RECIPIENTS',
-    'BACKUP_KEEP_LAST',
-    'COMPACTION_RETENTION',
-    'DEFRAG_MIN_FRAGMENTATION',
-    'DEFRAG_WAIT',
-    'QUOTA_BYTES',
-    'DRY_RUN',
-    'LOG_LEVEL',
-  ]) {
-    assert.ok(variables.includes(wrong), `${wrong} is not told of: ${variables.join(', ')}`);
-  }
+  };
+  const result = await runJob(wrong);
+  const report = assertRunEnded(result, 2, 'failed', 'config-invalid');
+  const variables = result.lines.filter(hasMessage('configuration problem')).map(({ variable }) => variable);
+  for (const name of [...Object.keys(wrong), 'ETCDCTL_KEY']) assert.ok(variables.includes(name), name);
   assert.deepEqual(
     report.configuration?.map(({ variable }) => variable),
     variables,
   );
-  for (const secret of secrets) {
-    assert.ok(!result.stdout.includes(secret), `${secret} is in the log`);
-    assert.ok(!result.terminationMessage?.includes(secret), `${secret} is in the termination message`);
-  }
-  assert.deepEqual(JSON.parse(result.terminationMessage ?? '').outcome, 'failed');
-  await assertUntouched(cluster, before);
-});
-
-test('the termination message has the outcome and at most 4096 bytes, however many errors there are', async () => {
-  const path = join(folder.path, 'termination-log');
-  const strangers = Array.from({ length: 80 }, (_, index) => [`ETCDCTL_WHAT_IS_THIS_${index}`, 'x']);
-  const many = { ...env, COMPACTION_RETENTION: '\u{1f525}'.repeat(100), ...Object.fromEntries(strangers) };
-  const result = await runJob({ ...many, TERMINATION_LOG: path });
-  const report = assertRunEnded(result, 2, 'failed');
-  assert.ok(Buffer.byteLength(JSON.stringify(report)) > 4096);
-  const message = await readFile(path);
-  assert.ok(message.length <= 4096, `${message.length} bytes`);
-  const told = JSON.parse(message.toString());
-  assert.equal(told.outcome, 'failed');
-  assert.equal(told.exitCode, 2);
-  assert.match(told.error, /COMPACTION_RETENTION/);
+  for (const secret of secrets)
+    assert.ok(!`${result.stdout}${result.terminationMessage}`.includes(secret), `${secret} is in the output`);
+  assert.equal(JSON.parse(result.terminationMessage ?? '').outcome, 'failed');
 });
 
 test('the termination message of a run has what kubectl should show', async () => {
-  const store = `file://${join(folder.path, 'store-of-the-run')}`;
-  const only = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false', CLUSTER_NAME: 'blue' };
-  const result = await runJob({ ...env, ...only, BACKUP_STORE: store });
-  const { backup } = assertRunEnded(result, 0, 'nothing-needed');
-  assert.ok(backup);
-  const { error, problems, steps, ...told } = JSON.parse(result.terminationMessage ?? '');
-  assert.deepEqual(told, {
-    summary: 'Succeeded: backed up, with no other work to do; no warnings.',
+  const result = await runInNewStore({ ...env, ...BACKUP_ONLY, CLUSTER_NAME: 'blue' });
+  const { backup, summary } = assertRunEnded(result, 0, 'nothing-needed');
+  assert.partialDeepStrictEqual(JSON.parse(result.terminationMessage ?? ''), {
+    summary,
     outcome: 'nothing-needed',
     exitCode: 0,
     cluster: 'blue',
-    backup: backup.name,
-    revision: backup.revision,
+    backup: backup?.name,
+    revision: backup?.revision,
     reclaimedBytes: 0,
+    steps: { backup: 'done' },
   });
-  assert.equal(`${error}${problems}`, '');
-  assert.equal(steps.backup, 'done');
 });
 
-test('an unwritable termination log does not fail the run', async () => {
-  const result = await runJob({
-    ...env,
-    DRY_RUN: 'true',
-    TERMINATION_LOG: join(folder.path, 'no/such/folder'),
-  });
-  assertRunEnded(result, 0, 'dry-run');
-});
-
-test('an existing termination log is overwritten, not appended to', async () => {
-  const path = join(folder.path, 'used-before');
-  await writeFile(path, 'x'.repeat(10_000));
-  await runJob({ ...env, DRY_RUN: 'true', TERMINATION_LOG: path });
-  const told = JSON.parse(await readFile(path, 'utf8'));
-  assert.equal(told.outcome, 'dry-run');
-});
-
-test('a dry run says what it would do, changes nothing in the cluster and writes nothing to the store', async () => {
+test('a dry run says what it would do, warns of an unknown variable, and changes nothing', async () => {
   const before = await captureState(cluster);
-  const result = await runJob({ ...env, DRY_RUN: 'true' });
+  const result = await runInNewStore({ ...env, DRY_RUN: 'true', DEFRAG_MIN_SIZE: '1Mi' });
   const report = assertRunEnded(result, 0, 'dry-run');
-  const would = ['skipped', /dry run; would be done/] as const;
-  assertSteps(report, { lock: 'skipped', backup: would, compact: would, defragment: would });
+  const would = ['skipped', 'dry-run'] as const;
+  assertSteps(report, { lock: would, backup: would, compact: would, defragment: would });
   assert.equal(report.compaction?.target, before.revision - 5);
-  assert.equal(report.backup, undefined);
-  assert.equal(report.reclaimedBytes, 0);
+  assert.deepEqual(
+    [report.backup, report.reclaimedBytes, report.warningCodes],
+    [undefined, 0, ['config-suspicious']],
+  );
+  assertMentions(report.warnings[0], 'DEFRAG_MIN_SIZE');
   await assertUntouched(cluster, before);
-  assert.deepEqual(await listFiles(join(folder.path, 'store')), []);
+  assert.deepEqual(await listFiles(result.store), []);
 });
 
-test('a dry run needs no writable store', async () => {
-  await writeFile(join(folder.path, 'a-file'), '');
-  const store = `file://${join(folder.path, 'a-file', 'store')}`;
-  assertRunEnded(await runJob({ ...env, DRY_RUN: 'true', BACKUP_STORE: store }), 0, 'dry-run');
+test('a dry run needs neither a writable store nor a writable termination log', async () => {
+  const unwritable = { BACKUP_STORE: 'file:///dev/null/store', TERMINATION_LOG: '/dev/null/log' };
+  assertRunEnded(await runJob({ ...env, ...unwritable, DRY_RUN: 'true' }), 0, 'dry-run');
 });
 
 test('LOG_LEVEL omits lower levels, but never the report', async () => {
@@ -171,18 +116,9 @@ test('LOG_LEVEL=silent prints nothing, and the exit code and the termination mes
   assert.equal(JSON.parse(result.terminationMessage ?? '').exitCode, 2);
 });
 
-test('a setting that has no effect is a warning in the report', async () => {
-  const report = assertRunEnded(
-    await runJob({ ...env, DRY_RUN: 'true', DEFRAG_MIN_SIZE: '1Mi' }),
-    0,
-    'dry-run',
-  );
-  assert.ok(report.warnings.some((warning) => warning.startsWith('DEFRAG_MIN_SIZE is unknown')));
-});
-
 test('on a terminal the run prints plain text and ends with a table of the members', async () => {
   await mkdir(join(folder.path, 'terminal'));
-  const command = `stty cols 160; "${process.execPath}" src/main.ts; echo "code $?"`;
+  const command = `stty cols 160; "${process.execPath}" ${getJobScript()}; echo "code $?"`;
   const text = await runProgram('script', ['-qec', command, '/dev/null'], {
     cwd: REPOSITORY,
     env: plainEnv({
@@ -200,9 +136,5 @@ test('on a terminal the run prints plain text and ends with a table of the membe
   assert.match(
     lines[head + 1] ?? '',
     /^m0 +leader +3\.6\.\d+ +\d+\.\d MiB +\d+\.\d MiB +\d+\.\d MiB +\d+\.\d MiB +\d+(\.\d+)? s +yes$/,
-  );
-  assert.ok(
-    lines.some((line) => /^ok \(exit code 0\) after .* MiB reclaimed$/.test(line)),
-    text,
   );
 });

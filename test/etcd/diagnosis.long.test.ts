@@ -10,6 +10,8 @@ import { MIB } from '../support/util/units.ts';
 import { waitUntil } from '../support/util/wait.ts';
 import { startFakeNode } from './restore/fake-node.ts';
 import { runRestore } from './restore/run-restore.ts';
+import { hasMessage } from '../support/run/log-lines.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 const SMALL = {
   COMPACTION_RETENTION: '10',
@@ -29,15 +31,15 @@ for (const remedy of ['promote', 'remove'])
     const voter = cluster.member(0);
     const store = `file://${join(cluster.folder, 'backups')}`;
     const env = { ...SMALL, ETCDCTL_ENDPOINTS: voter.clientUrl, BACKUP_STORE: store };
-    const advice = new RegExp(`earner m1 \\(${learner.id}\\).*etcdctl member ${remedy} ${learner.id}`);
+    const advice = `etcdctl member ${remedy} ${learner.id}`;
 
-    assert.match((await runJson(['status'], env, 5)).steps.disarm.reason, advice);
-    const refused = await runJob(env);
-    assertSteps(assertRunEnded(refused, 5, 'partial'), { defragment: 'done', disarm: ['refused', advice] });
-    assert.doesNotMatch(refused.stdout, /lower COMPACTION_RETENTION/);
+    assertMentions((await runJson(['status'], env, 5)).steps.disarm.reason, advice);
+    const refused = assertRunEnded(await runJob(env), 5, 'partial');
+    assertSteps(refused, { defragment: 'done', disarm: ['refused', 'learner-full'] });
     // If the learner's size is unknown, only its alarm shows that it is full.
-    const unseen = await runJob({ ...env, DISCOVER_MEMBERS: 'false' });
-    assertSteps(assertRunEnded(unseen, 5, 'partial'), { disarm: ['failed', advice] });
+    const unseen = assertRunEnded(await runJob({ ...env, DISCOVER_MEMBERS: 'false' }), 5, 'partial');
+    assertSteps(unseen, { disarm: ['failed', 'learner-full'] });
+    for (const { steps } of [refused, unseen]) assertMentions(steps.disarm.reason, advice);
 
     await voter.etcdctl('member', remedy, learner.id);
     assertSteps(assertRunEnded(await runJob(env), 0, 'ok'), { disarm: 'done' });
@@ -54,15 +56,15 @@ for (const version of ['3.5', '3.6'] as const)
     await cluster.leader();
     const run = await runJob({ ...cluster.env, BACKUP_STORE: `file://${join(cluster.folder, 'backups')}` });
     assert.deepEqual(assertRunEnded(run, 0, 'nothing-needed').warnings, []);
-    assert.doesNotMatch(run.stdout, /hash of the backup not compared/);
+    assert.ok(!run.lines.some(hasMessage('hash of the backup not compared')));
   });
 
-test('with a password and without authentication, restore warns and still tests a write', async () => {
+test('with a password and without authentication, restore warns and succeeds', async () => {
   await using node = await startFakeNode();
   const file = join(node.root, 'saved.db');
   await node.etcdctl('snapshot', 'save', file);
   const args = [file, '--replace-healthy', '--yes', '--root', node.root];
   const env = { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD: 'unused password' };
   const { stderr } = assertCommandEnded(await runRestore(node.root, args, env), 0);
-  assert.match(stderr, /warning: etcd's authentication is not enabled[^]*no alarm, one write/);
+  assertMentions(stderr, '[etcd-auth-disabled]');
 });

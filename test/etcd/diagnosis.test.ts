@@ -10,6 +10,7 @@ import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
+import { hasMessage } from '../support/run/log-lines.ts';
 
 const PASSWORD = { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD: 'unused password' };
 const { signal } = new AbortController();
@@ -25,10 +26,12 @@ test('a password without authentication is a warning in every client', async () 
   const env = { ...withStore(cluster), ...PASSWORD };
   const report = assertRunEnded(await runJob(env), 0, 'nothing-needed');
   assertSteps(report, { backup: 'done' });
-  assert.match(report.warnings.join('\n'), /^etcd's authentication is not enabled, so ETCDCTL_USER[^\n]*$/);
+  assert.deepEqual(report.warningCodes, ['etcd-auth-disabled']);
 
   const { etcd } = loadConfig(env);
-  assert.deepEqual((await probeCluster(etcd, undefined, signal)).warnings, report.warnings);
+  assert.partialDeepStrictEqual((await probeCluster(etcd, undefined, signal)).warnings, [
+    { code: 'etcd-auth-disabled' },
+  ]);
   using admin = await AdminClient.connect(etcd.endpoints, etcd, signal);
   assert.deepEqual([await admin.get('service/leader'), admin.isPasswordUnused], ['a', true]);
 
@@ -47,10 +50,9 @@ test('a backup without keys is a warning, although it contains the lock', async 
   const put = await fetch(`${cluster.endpoints}/v2/keys/service/leader?value=a`, { method: 'PUT' });
   assert.equal(put.status, 201);
   const env = { ...withStore(cluster), ...PASSWORD };
-  const noKeys = /etcd has no keys, so a backup of it is empty.*v2 API/;
-  assert.match(assertRunEnded(await runJob(env), 0, 'nothing-needed').warnings.join('\n'), noKeys);
+  assert.ok(assertRunEnded(await runJob(env), 0, 'nothing-needed').warningCodes.includes('etcd-empty'));
   await cluster.etcdctl('put', 'etcd-upkeep/lock', 'another run');
-  assert.match((await runJson(['status'], env)).warnings.join('\n'), noKeys);
+  assert.ok((await runJson(['status'], env)).warningCodes.includes('etcd-empty'));
 });
 
 test('an idle etcd 3.4 that was compacted to its newest revision is compared without a warning', async () => {
@@ -62,5 +64,5 @@ test('an idle etcd 3.4 that was compacted to its newest revision is compared wit
   assert.equal((await runJson(['status'], env)).consistency, 'agreed');
   const run = await runJob(env);
   assert.deepEqual(assertRunEnded(run, 0, 'nothing-needed').warnings, []);
-  assert.doesNotMatch(run.stdout, /hash of the backup not compared/);
+  assert.ok(!run.lines.some(hasMessage('hash of the backup not compared')));
 });

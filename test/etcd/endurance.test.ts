@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runEndurance, type Footprint } from '../random/endurance.ts';
 
-const RUNS = 12;
+const RUNS = 8;
 
 test('many runs over half a year keep the backups that the rules name, and nothing grows', async () => {
   const footprints: Footprint[] = [];

@@ -7,12 +7,13 @@ import { enableFailPoint } from '../support/etcd/fail-point.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
-import { type JobResult, runJob, startJob } from '../support/process/run-job.ts';
+import { type JobResult, runJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
 import { getMember } from '../support/run/report.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
 import { waitUntil } from '../support/util/wait.ts';
+import { listLoggedMembers } from '../support/run/log-lines.ts';
 
 const KEYS = '/registry/';
 /** Small enough that a compaction takes several steps. */
@@ -33,7 +34,8 @@ describe('a member that dies during an operation', () => {
     test(`a member that dies in a defragmentation, ${when}, is not reported as defragmented, and the next run defragments it`, async () => {
       const { member, result, next } = await runWithDeath(cluster, point);
       const report = assertRunEnded(result, 5, 'partial');
-      assertSteps(report, { backup: 'done', compact: 'done', defragment: 'failed' });
+      assertSteps(report, { backup: 'done', compact: 'done', defragment: ['failed', 'defrag-failed'] });
+      assert.equal(listLoggedMembers(result.lines, 'member defragmenting').at(-1), member.name);
       assert.equal(getMember(report, member.name).defragmented, false);
       assert.ok(getMember(assertRunEnded(next, 0, 'ok'), member.name).defragmented);
       assert.deepEqual(await readdir(join(member.dataDir, 'member/snap')), ['db']);
@@ -52,7 +54,7 @@ async function runWithDeath(
   cluster: Cluster,
   point: string,
 ): Promise<{ member: Member; result: JobResult; next: JobResult }> {
-  await fill(cluster, { prefix: `${KEYS}${point}/`, keys: 400, valueBytes: 4096, overwrites: 3 });
+  await fill(cluster, { prefix: `${KEYS}${point}/`, keys: 100, valueBytes: 4096, overwrites: 3 });
   const written = await readKeys(cluster, KEYS);
   await using store = await scratchFolder('store');
   const env = {
@@ -66,10 +68,10 @@ async function runWithDeath(
   };
   const [member = cluster.member(0)] = await cluster.followers();
   await enableFailPoint(member, point);
-  await using job = await startJob(env);
+  const running = runJob(env);
   await waitUntil(`${member.name} dies at ${point}`, () => !member.running);
   await member.start();
-  const result = await job.finished;
+  const result = await running;
   await assertSame(cluster, written);
 
   const next = await runJob(env);

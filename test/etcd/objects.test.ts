@@ -3,16 +3,17 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import type { Report } from '../../src/run/report.ts';
-import { connectEtcd } from '../support/etcd/client.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { deleteAll } from '../support/etcd/fill.ts';
 import { assertRunEnded } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
 import { BACKUP_ONLY } from '../support/run/settings.ts';
+import { callGateway } from '../support/etcd/gateway.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 /** Without the structure check, objects are counted by requests to etcd. */
-const BY_ASKING = { BACKUP_CHECK_STRUCTURE: 'false' };
+const BY_REQUESTS = { BACKUP_CHECK_STRUCTURE: 'false' };
 
 const some = (prefix: string, count: number): string[] =>
   Array.from({ length: count }, (_, index) => `${prefix}/default/o${index}`);
@@ -31,11 +32,11 @@ describe('object counts', () => {
   });
 
   async function put(keys: readonly string[]): Promise<void> {
-    const client = await connectEtcd(cluster, cluster.member(0));
-    try {
-      for (const key of keys) await client.put(key).value('x');
-    } finally {
-      client.close();
+    for (let at = 0; at < keys.length; at += 128) {
+      const success = keys.slice(at, at + 128).map((key) => ({
+        request_put: { key: Buffer.from(key).toString('base64'), value: btoa('x') },
+      }));
+      await callGateway(cluster.member(0).clientUrl, {}, 'kv/txn', { body: { success } });
     }
   }
 
@@ -44,7 +45,7 @@ describe('object counts', () => {
     return assertRunEnded(await runJob(env), 0, 'nothing-needed');
   }
 
-  test('objects are counted by resource, the most frequent first', async () => {
+  test('objects are counted by resource, the most frequent first, both from the backup and by requests', async () => {
     await put([
       ...some('/registry/pods', 5),
       ...some('/registry/podtemplates', 2),
@@ -58,6 +59,8 @@ describe('object counts', () => {
       'compact_rev_key',
     ]);
     const { objects } = await run();
+    const requested = (await run(BY_REQUESTS)).objects;
+    assert.deepEqual([requested?.total, requested?.byResource], [objects?.total, objects?.byResource]);
     assert.equal(objects?.total, 23);
     assert.deepEqual(objects.byResource, {
       'certificates.cert-manager.io': 6,
@@ -81,16 +84,6 @@ describe('object counts', () => {
     ]);
   });
 
-  test('object counts from the backup equal those from etcd', async () => {
-    await put([
-      ...some('/registry/pods', 2),
-      ...some('/registry/events', 4),
-      '/registry/apps.example/kinds/a',
-      '/elsewhere/c',
-    ]);
-    assert.deepEqual((await run()).objects, (await run(BY_ASKING)).objects);
-  });
-
   test('objects with unusual names are counted too', async () => {
     const names = ['po ds', 'a"b', 'ü', 'x\ny', '', '日本.example/本'];
     await put(names.map((name) => `/registry/${name}/default/x`));
@@ -106,7 +99,7 @@ describe('object counts', () => {
     ]);
   });
 
-  test('counting 300 custom resources costs one request each, and the report names the largest', async () => {
+  test('300 custom resources cost no request if the backup was scanned, and one each otherwise', async () => {
     const resources = Array.from(
       { length: 300 },
       (_, index) => `group${index % 30}.example.com/kind${index}`,
@@ -115,29 +108,32 @@ describe('object counts', () => {
       ...resources.map((resource) => `/registry/${resource}/default/x`),
       ...some('/registry/configmaps', 5),
     ]);
-    const asked = await rangesServed();
-    const { objects } = await run(BY_ASKING);
+    const before = await countRanges();
+    await run();
+    const asked = await countRanges();
+    assert.ok(asked - before < 30, `${asked - before} Range requests`);
+    const { objects } = await run(BY_REQUESTS);
     assert.equal(objects?.total, 305);
     assert.equal(Object.keys(objects.byResource).length, 50);
     assert.equal(Object.keys(objects.byResource)[0], 'configmaps');
-    const requests = (await rangesServed()) - asked;
+    const requests = (await countRanges()) - asked;
     assert.ok(requests >= 300 && requests < 330, `${requests} Range requests`);
   });
 
   test('counting any number of resources costs at most 500 requests, and the report stays short', async () => {
     await put(Array.from({ length: 600 }, (_, index) => `/registry/kind${index}/default/x`));
-    const asked = await rangesServed();
+    const asked = await countRanges();
     const METRICS_TEXTFILE = join(store.path, 'etcd.prom');
-    const { objects } = await run({ ...BY_ASKING, METRICS_TEXTFILE });
+    const { objects } = await run({ ...BY_REQUESTS, METRICS_TEXTFILE });
     assert.equal(objects?.total, 600);
-    const requests = (await rangesServed()) - asked;
+    const requests = (await countRanges()) - asked;
     assert.ok(requests <= 520, `${requests} Range requests`);
     const series = (await readFile(METRICS_TEXTFILE, 'utf8')).match(/^etcd_upkeep_objects\{.*$/gm) ?? [];
     assert.equal(series.length, 51);
     assert.match(series.at(-1) ?? '', /resource="other".*\} 550$/);
   });
 
-  async function rangesServed(): Promise<number> {
+  async function countRanges(): Promise<number> {
     const answer = await fetch(`${cluster.member(0).clientUrl}/metrics`);
     const line = /^grpc_server_started_total\{grpc_method="Range".*\} (\S+)$/m.exec(await answer.text());
     return Number(line?.[1] ?? 0);
@@ -145,7 +141,7 @@ describe('object counts', () => {
 
   test('the report notes when most objects are Events', async () => {
     await put([...some('/registry/events', 6), ...some('/registry/pods', 4)]);
-    assert.match((await run()).objects?.note ?? '', /^60 % of all objects are Events: .*--event-ttl/);
+    assertMentions((await run()).objects?.note, '60 %', '--event-ttl');
     await put(some('/registry/secrets', 4));
     assert.equal((await run()).objects?.note, undefined);
   });
@@ -159,6 +155,7 @@ describe('object counts', () => {
   test('an empty cluster has no objects, and none are counted if counting is off', async () => {
     assert.deepEqual((await run()).objects, { total: 0, byResource: {}, resources: [] });
     await put(some('/registry/pods', 2));
-    assert.equal((await run({ OBJECT_COUNTS: 'false' })).objects, undefined);
+    for (const env of [{}, BY_REQUESTS])
+      assert.equal((await run({ ...env, OBJECT_COUNTS: 'false' })).objects, undefined);
   });
 });

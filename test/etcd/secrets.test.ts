@@ -12,6 +12,8 @@ import {
 import { freePort } from '../support/util/free-port.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
+import { getReport } from '../support/run/report.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 // test/unit/run/secrets.test.ts checks the output of the commands without a process.
 
@@ -59,7 +61,7 @@ describe('a run reveals no secret', () => {
       HEARTBEAT_URL: `http://me:${user.value}@${sink.host}/ping/${path.value}?key=${query.value}`,
     });
     assert.equal(result.code, 3, result.stdout);
-    assert.match(result.stdout, /METRICS_PUSHGATEWAY_URL: 127\.0\.0\.1:\d+ returned 403/);
+    assertMentions(getReport(result).warnings.join(), 'METRICS_PUSHGATEWAY_URL', 403);
     assertNoLeak(result, [password, path, query, user], sink.bodies);
   });
 

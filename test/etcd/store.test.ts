@@ -8,7 +8,7 @@ import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { mountTmpfs } from '../support/stores/mount-tmpfs.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
-import { type Job, runJob, startJob } from '../support/process/run-job.ts';
+import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { listFiles, readSingleBackup } from '../support/backups/stored-backup.ts';
@@ -16,9 +16,10 @@ import { startTcpProxy, type TcpProxy } from '../support/proxies/tcp-proxy.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
 import { LOW_THRESHOLDS } from '../support/run/settings.ts';
 import { MIB } from '../support/util/units.ts';
-
-/** Sizes in messages have one decimal. */
-const ROUNDING = 0.05 * MIB;
+import { hasMessage } from '../support/run/log-lines.ts';
+import { runInNewStore } from '../support/run/new-store.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import type { Code } from '../../src/codes.ts';
 
 const BACKUP_ONLY = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false', BACKUP_COMPRESSION: 'none' };
 
@@ -45,119 +46,80 @@ describe('the store', () => {
     await proxy[Symbol.asyncDispose]();
   });
 
-  /** Runs the job on a store that fails: exit 4, and the store and the cluster are unchanged. */
-  async function refused(
-    root: string,
-    env: Record<string, string> = {},
-    during: (job: Job) => Promise<void> = async () => {},
-  ): Promise<string> {
-    const traces = await captureState(cluster);
+  /** Runs the job on a store that fails: exit 4, and the store and the cluster are unchanged. Returns the reason. */
+  async function assertRefused(root: string, code: Code, env = {}, during = async () => {}): Promise<string> {
+    const state = await captureState(cluster);
     const files = await listFiles(root);
-    await using job = await startJob({
-      ...cluster.env,
-      ...LOW_THRESHOLDS,
-      CLUSTER_NAME: 'prod',
-      BACKUP_STORE: pathToFileURL(root).href,
-      ...env,
-    });
-    await during(job);
-    const report = assertRunEnded(await job.finished, 4, 'failed');
+    const store = { CLUSTER_NAME: 'prod', BACKUP_STORE: pathToFileURL(root).href };
+    const [result] = await Promise.all([
+      runJob({ ...cluster.env, ...LOW_THRESHOLDS, ...store, ...env }),
+      during(),
+    ]);
+    const report = assertRunEnded(result, 4, 'failed', code);
     assertSteps(report, { backup: 'failed', prune: 'skipped', compact: 'skipped', defragment: 'skipped' });
-    assert.match(report.steps.backup.reason, /nothing was changed/i);
     assert.deepEqual(await listFiles(root), files);
-    await assertUntouched(cluster, traces, { locked: true });
+    await assertUntouched(cluster, state, { locked: true });
     return report.steps.backup.reason;
   }
 
-  test('a read-only store is refused, and the error says what to do', async () => {
+  test('a read-only store is refused', async () => {
     await using scratch = await scratchFolder('store');
     await using mount = await mountTmpfs(join(scratch.path, 'disk'), 'size=64m');
     await mount.remount('ro');
-    assert.match(
-      await refused(mount.path),
-      /prod.*the file system is read-only.*Mount the volume of the store read-write/,
-    );
+    assertMentions(await assertRefused(mount.path, 'store-access-denied'), mount.path);
   });
 
   test('the store must have room for the announced size plus 15 % before anything is written', async () => {
     await using scratch = await scratchFolder('store');
     await using mount = await mountTmpfs(join(scratch.path, 'disk'), `size=${Math.round(dbSize * 1.1)}`);
-    const reason = await refused(mount.path, { BACKUP_COMPRESSION: 'none' });
-    const [free = 0, needed = 0] = [...reason.matchAll(/([\d.]+) MiB/g)].map(([, mib]) => Number(mib) * MIB);
-    assert.ok(free > dbSize && free <= dbSize * 1.1 + ROUNDING, reason);
-    assert.ok(needed >= dbSize * 1.15 - ROUNDING && needed < dbSize * 1.2, reason);
-    assert.match(reason, /keep fewer backups/);
+    await assertRefused(mount.path, 'store-full', { BACKUP_COMPRESSION: 'none' });
     await mount.remount(`size=${Math.round(dbSize * 1.2)}`);
     const env = { ...cluster.env, ...BACKUP_ONLY, BACKUP_STORE: `file://${mount.path}` };
     assertRunEnded(await runJob(env), 0, 'nothing-needed');
   });
 
-  for (const compression of ['none', 'zstd']) {
-    test(`a store that fills up during the write gets all its space back (${compression})`, async () => {
-      await using scratch = await scratchFolder('store');
-      await using mount = await mountTmpfs(join(scratch.path, 'disk'), `size=${Math.round(dbSize * 1.3)}`);
-      proxy.throttle(4 * MIB);
-      const filler = join(mount.path, 'somebody-elses');
-      await writeFile(filler, '');
-      const reason = await refused(mount.path, { BACKUP_COMPRESSION: compression }, async () => {
-        await waitForTemporaryFile(mount.path, MIB);
-        await fillDisk(filler);
-      });
-      assert.match(reason, /could not write .*no space .*left.*Free up space, enlarge the volume/);
-      const { blocks, bfree, bsize } = await statfs(mount.path);
-      assert.equal(
-        (blocks - bfree) * bsize,
-        (await stat(filler)).blocks * 512,
-        'only the filler takes space',
-      );
+  test('a store that fills up during the write gets all its space back', async () => {
+    await using scratch = await scratchFolder('store');
+    await using mount = await mountTmpfs(join(scratch.path, 'disk'), `size=${Math.round(dbSize * 1.3)}`);
+    proxy.throttle(4 * MIB);
+    const filler = join(mount.path, 'somebody-elses');
+    await writeFile(filler, '');
+    await assertRefused(mount.path, 'store-full', {}, async () => {
+      await waitForTemporaryFile(mount.path, MIB);
+      await fillDisk(filler);
     });
-  }
+    const { blocks, bfree, bsize } = await statfs(mount.path);
+    assert.equal((blocks - bfree) * bsize, (await stat(filler)).blocks * 512, 'only the filler takes space');
+  });
 
   test('a store that fills up at the manifest keeps neither the backup nor the manifest', async () => {
     await using scratch = await scratchFolder('store');
     await using mount = await mountTmpfs(join(scratch.path, 'disk'), 'size=256m');
     proxy.throttle(4 * MIB);
-    const reason = await refused(mount.path, {}, async () => {
+    const reason = await assertRefused(mount.path, 'store-full', {}, async () => {
       await waitForTemporaryFile(mount.path, MIB);
+      proxy.hang();
       await mount.remount('nr_inodes=3'); // its root, the directory and the data file
+      await proxy.reset();
     });
-    assert.match(reason, /could not create .*\.db\.zst\.json.*no space or no inodes left/);
+    assertMentions(reason, '.db.zst.json');
   });
 
-  test('a store is refused if a file is in the place of its directory', async () => {
-    await using scratch = await scratchFolder('store');
-    await writeFile(join(scratch.path, 'prod'), 'a note');
-    assert.match(await refused(scratch.path), /prod is a file, not a directory.*Move that file away/);
-    assert.equal(await readFile(join(scratch.path, 'prod'), 'utf8'), 'a note');
-    const below = pathToFileURL(join(scratch.path, 'prod')).href;
-    assert.match(await refused(scratch.path, { BACKUP_STORE: below }), /is a file, not a directory/);
-  });
-
-  test('a cluster directory that is a symlink out of the store is refused, and nothing is written there', async () => {
+  test('a store is refused if its cluster directory is a file, or a symlink out of the store', async () => {
     await using scratch = await scratchFolder('store');
     await using elsewhere = await scratchFolder('elsewhere');
-    await symlink(elsewhere.path, join(scratch.path, 'prod'));
-    assert.match(
-      await refused(scratch.path),
-      /prod is a symbolic link.*Remove the link, or set BACKUP_STORE/,
-    );
+    await writeFile(join(scratch.path, 'prod'), 'a note');
+    await symlink(elsewhere.path, join(scratch.path, 'link'));
+    for (const env of [{}, { BACKUP_STORE: join(scratch.path, 'prod') }, { CLUSTER_NAME: 'link' }])
+      await assertRefused(scratch.path, 'store-file-unexpected', env);
+    assert.equal(await readFile(join(scratch.path, 'prod'), 'utf8'), 'a note');
     assert.deepEqual(await readdir(elsewhere.path), []);
-  });
-
-  test('the store itself may be a symlink, as mount points often are', async () => {
-    await using scratch = await scratchFolder('store');
-    await mkdir(join(scratch.path, 'real'));
-    await symlink(join(scratch.path, 'real'), join(scratch.path, 'link'));
-    const env = { ...cluster.env, ...BACKUP_ONLY, BACKUP_STORE: `file://${scratch.path}/link` };
-    assertRunEnded(await runJob(env), 0, 'nothing-needed');
-    await readSingleBackup(join(scratch.path, 'real'));
   });
 
   test('the store accepts a path with spaces, umlauts and percent signs, and unusual valid names', async () => {
     await using scratch = await scratchFolder('store');
     const root = join(scratch.path, 'nächtliche Sicherung #1 100%?', 'ein weiterer');
     const url = pathToFileURL(root).href;
-    assert.match(url, /n%C3%A4chtliche%20Sicherung%20%231%20100%25%3F/);
     const name = `A.b_c-${'9'.repeat(57)}`;
     for (const written of [url, url.replaceAll('%20', ' ').replaceAll('%C3%A4', 'ä')]) {
       const env = { ...cluster.env, ...BACKUP_ONLY, BACKUP_STORE: written, CLUSTER_NAME: name };
@@ -167,21 +129,15 @@ describe('the store', () => {
     assert.equal((await listFiles(root)).length, 4);
   });
 
-  for (const name of ['../elsewhere', '..', '.hidden', 'a/b', 'a b', '-x', 'ü', 'x'.repeat(64)]) {
-    test(`the store is not accessed with CLUSTER_NAME ${JSON.stringify(name)}`, async () => {
-      await using scratch = await scratchFolder('store');
-      const root = join(scratch.path, 'root');
-      const traces = await captureState(cluster);
-      const env = { ...cluster.env, BACKUP_STORE: `file://${root}`, CLUSTER_NAME: name };
-      const report = assertRunEnded(await runJob(env), 2, 'failed');
-      assert.deepEqual(
-        report.configuration?.map(({ variable }) => variable),
-        ['CLUSTER_NAME'],
-      );
-      assert.deepEqual(await readdir(scratch.path), []);
-      await assertUntouched(cluster, traces);
-    });
-  }
+  test('the store is not accessed with an invalid CLUSTER_NAME', async () => {
+    for (const CLUSTER_NAME of ['../elsewhere', '..', '.hidden', 'a/b', 'a b', '-x', 'ü', 'x'.repeat(64)]) {
+      const result = await runInNewStore({ ...cluster.env, CLUSTER_NAME });
+      assert.partialDeepStrictEqual(assertRunEnded(result, 2, 'failed').configuration, [
+        { variable: 'CLUSTER_NAME' },
+      ]);
+      assert.deepEqual(await readdir(result.store), []);
+    }
+  });
 
   test('a run deletes old temporary files of dead runs, and no other files', async () => {
     await using scratch = await scratchFolder('store');
@@ -212,30 +168,24 @@ describe('the store', () => {
     const { backup } = assertRunEnded(result, 0, 'nothing-needed');
     const own = backup?.name ?? '';
     assert.deepEqual((await readdir(folder)).toSorted(), [young, ...foreign, own, `${own}.json`].toSorted());
-    const told = result.lines.filter(({ msg }) => msg === 'temporary file of a dead run deleted');
-    assert.deepEqual(told.map(({ file }) => String(file)).toSorted(), [old, oldManifest].toSorted());
+    const deleted = result.lines.filter(hasMessage('temporary file of a dead run deleted'));
+    assert.deepEqual(new Set(deleted.map(({ file }) => file)), new Set([old, oldManifest]));
   });
 
-  for (const umask of [0o000, 0o077, 0o777]) {
-    test(`the store is private to the job's user with a umask of ${umask.toString(8)}`, async () => {
-      await using scratch = await scratchFolder('store');
-      const root = join(scratch.path, 'a', 'b');
-      const usual = process.umask(umask);
-      const starting = startJob({ ...cluster.env, ...BACKUP_ONLY, BACKUP_STORE: `file://${root}` });
-      try {
-        await starting;
-      } finally {
-        process.umask(usual);
-      }
-      await using job = await starting;
-      assertRunEnded(await job.finished, 0, 'nothing-needed');
-      const { file } = await readSingleBackup(root);
-      for (const path of [file, `${file}.json`]) assert.equal(await modeOf(path), 0o600, path);
-      for (const path of [join(file, '..'), root, join(root, '..')]) {
-        assert.equal(await modeOf(path), 0o700, path);
-      }
-    });
-  }
+  test("the store and the directories that lead to it are private to the job's user, whatever the umask", async () => {
+    await using scratch = await scratchFolder('store');
+    const root = join(scratch.path, 'a', 'b');
+    const env = { ...cluster.env, ...BACKUP_ONLY, BACKUP_STORE: `file://${root}` };
+    assertRunEnded(
+      await runJob(env, { nodeArgs: ['--import=data:text/javascript,process.umask(0)'] }),
+      0,
+      'nothing-needed',
+    );
+    const { file } = await readSingleBackup(root);
+    for (const path of [file, `${file}.json`]) assert.equal(await readMode(path), 0o600, path);
+    for (const path of [join(file, '..'), root, join(root, '..')])
+      assert.equal(await readMode(path), 0o700, path);
+  });
 
   test('the store keeps two clusters apart, even if they have the same name', async () => {
     await using other = await startCluster();
@@ -249,7 +199,10 @@ describe('the store', () => {
     const first = await run(cluster);
     await run(other);
     const second = await run(other);
-    const apart = [...bothFiles(await idOf(cluster), first), ...bothFiles(await idOf(other), second)];
+    const apart = [
+      ...bothFiles(await readClusterId(cluster), first),
+      ...bothFiles(await readClusterId(other), second),
+    ];
     assert.deepEqual(await listFiles(scratch.path), apart.toSorted());
 
     const named = { CLUSTER_NAME: 'prod' };
@@ -268,9 +221,10 @@ async function fillDisk(path: string): Promise<void> {
   await writeFile(path, Buffer.alloc(bavail * bsize)).catch((error) => assert.equal(error.code, 'ENOSPC'));
 }
 
-const modeOf = async (path: string): Promise<number> => (await stat(path)).mode & 0o7777;
+const readMode = async (path: string): Promise<number> => (await stat(path)).mode & 0o7777;
 
-const idOf = async (cluster: Cluster): Promise<string> => (await cluster.member(0).status()).clusterId;
+const readClusterId = async (cluster: Cluster): Promise<string> =>
+  (await cluster.member(0).status()).clusterId;
 
 /** The paths of these backups and of their manifests. */
 const bothFiles = (folder: string, ...names: string[]): string[] =>

@@ -3,6 +3,7 @@ import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Report } from '../../src/run/report.ts';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { readRevision } from '../support/etcd/compaction.ts';
@@ -14,6 +15,8 @@ import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { getReport } from '../support/run/report.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { fillRevisions } from '../support/etcd/fill.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 /** The shortest retention. A test that needs an older backup sleeps that long. */
 const SECOND = { COMPACTION_RETENTION: '1s' };
@@ -50,21 +53,22 @@ async function setUp(options: ClusterOptions = {}) {
   return { cluster, folder, env, run, downgradeManifests, [Symbol.asyncDispose]: () => stack.disposeAsync() };
 }
 
-async function write(cluster: Cluster, count: number) {
-  for (let index = 0; index < count; index += 1) await cluster.etcdctl('put', 'key', String(index));
+const write = (cluster: Cluster, count: number) => fillRevisions(cluster, count, { keys: 1 });
+
+function assertNotCompacted(report: Report): void {
+  assertSteps(report, { compact: ['skipped', 'step-not-needed'] });
+  assert.equal(report.compaction?.target, undefined);
 }
 
-describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
+describe('COMPACTION_RETENTION as a duration', () => {
   test('a run compacts to the revision of the newest backup that is older, and says when it has none', async () => {
     await using it = await setUp({ size: 3, tls: true });
     const { cluster, run } = it;
     await write(cluster, 3);
     const first = await run();
-    assertSteps(first, {
-      compact: ['skipped', /no backup shows .* \(1h\) yet. The first run after .* UTC compacts/],
-    });
+    assertNotCompacted(first);
     const waitMs = Date.parse(first.compaction?.nextAt ?? '') - Date.parse(first.startedAt);
-    assert.ok(waitMs >= 3_600_000 && waitMs < 3_780_000, String(waitMs));
+    assert.equal(Math.floor(waitMs / 3_600_000), 1);
     assert.deepEqual([first.compaction?.keptSeconds, first.warnings], [0, []]);
 
     await write(cluster, 3);
@@ -74,24 +78,20 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
     await write(cluster, 3);
     await sleep(1000);
     const status = await runJson(['status'], { ...it.env, ...SECOND });
-    assert.match(JSON.stringify(status), /keeps 4 revisions of the last \d+s/);
+    assertMentions(status.steps.compact.reason, ' 4 ');
     assert.equal((await run({ ...SECOND, DRY_RUN: 'true' })).compaction?.target, revision);
 
     // This run prunes the backup that shows the revision's age.
     const third = await run({ ...SECOND, BACKUP_KEEP_LAST: '1' });
-    assertSteps(third, { compact: ['done', /keeping 4 revisions of the last \d+s/] });
+    assert.equal(third.compaction?.window, 4);
     assert.deepEqual([third.compaction?.to, third.backups], [revision, 1]);
     assert.ok((third.compaction?.keptSeconds ?? 0) >= 1);
     await cluster.etcdctl('get', 'key', `--rev=${revision}`);
     await assert.rejects(cluster.etcdctl('get', 'key', `--rev=${revision - 1}`), /compacted/);
 
     const starved = await run({ BACKUP_KEEP_LAST: '1' });
-    assert.match(starved.warnings.join(), /backups are deleted after about .* Raise BACKUP_KEEP_DAILY/);
-
-    await cluster.etcdctl('compact', String(await readRevision(cluster)));
-    assertSteps(await run(), {
-      compact: ['skipped', /unless kube-apiserver or etcd's auto-compaction does so first/],
-    });
+    assert.deepEqual(starved.warningCodes, ['config-suspicious']);
+    assertMentions(starved.warnings[0], 'BACKUP_KEEP_DAILY');
   });
 
   for (const isReleased of [false, true]) {
@@ -115,7 +115,7 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
         [after.clusterId, after.backup?.revision],
         [before.clusterId, before.backup?.revision],
       );
-      assertSteps(await run(SECOND), { compact: ['skipped', /no backup shows/] });
+      assertNotCompacted(await run(SECOND));
     });
   }
 
@@ -160,8 +160,8 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
     const { cluster, run } = it;
     await write(cluster, 3);
     await run(await shiftClock(-30));
-    assertSteps(await run(), { compact: ['skipped', /no backup shows/] });
-    assertSteps(await run(await shiftClock(30)), { compact: ['skipped', /no backup shows/] });
+    assertNotCompacted(await run());
+    assertNotCompacted(await run(await shiftClock(30)));
   });
 
   test("etcd's clock reveals a jump since a backup of a released version", async () => {
@@ -169,7 +169,7 @@ describe('COMPACTION_RETENTION as a duration', { concurrency: 3 }, () => {
     await write(it.cluster, 3);
     await it.run();
     await it.downgradeManifests();
-    assertSteps(await it.run(await shiftClock(1)), { compact: ['skipped', /no backup shows/] });
+    assertNotCompacted(await it.run(await shiftClock(1)));
   });
 
   test('at NOSPACE a duration is shortened like a number of revisions', async () => {

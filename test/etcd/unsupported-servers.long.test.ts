@@ -2,10 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import { type Server, startEtcd33, startKine } from '../support/etcd/unsupported-servers.ts';
-import { assertCommandEnded, runJson, runCommand } from '../support/process/run-command.ts';
+import { assertCommandEnded, runJson, runCommand, getPrintedCode } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { getReport } from '../support/run/report.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 const readRevision = async (server: Server): Promise<number> =>
   JSON.parse(await server.etcdctl('get', '/registry/a', '-w', 'json')).header.revision;
@@ -18,7 +20,7 @@ test('every command names kine, also with a password, and writes nothing', async
   for (const extra of [{}, { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD: 'unused password' }])
     for (const args of [['run'], ['status'], ['guard'], ['check'], ['backup']]) {
       const { stdout, stderr } = assertCommandEnded(await runCommand(args, { ...env, ...extra }), 2);
-      assert.match((stdout + stderr).replaceAll(/\s+/g, ' '), /this is kine, not etcd/);
+      assertMentions(stdout + stderr, 'etcd-is-kine');
     }
   assert.equal(await readRevision(kine), revision);
   assert.deepEqual(await listFiles(store.path), []);
@@ -30,18 +32,20 @@ test('etcd 3.3 is backed up, nothing is written to it, and every command asks fo
   const env = { ETCDCTL_ENDPOINTS: etcd.url, BACKUP_STORE: `file://${store.path}` };
   await etcd.etcdctl('put', '/registry/a', 'value');
   const revision = await readRevision(etcd);
-  const required = /etcd 3\.3\.\d+ is too old: 3\.4 is required/;
 
-  const run = await runJob(env);
-  assertSteps(assertRunEnded(run, 5, 'partial'), { backup: 'done', compact: ['refused', required] });
-  assert.doesNotMatch(run.stdout, /it lags/);
+  const report = assertRunEnded(await runJob(env), 5, 'partial');
+  assertSteps(report, { backup: 'done', compact: 'refused' });
+  assert.deepEqual(report.problemCodes, ['etcd-version-unsafe']);
+  assertMentions(report.problems[0], '3.3.', '3.4');
   assertCommandEnded(await runCommand(['verify', 'latest'], env), 0);
 
   const status = await runJson(['status'], env, 5);
-  assert.match(status.problems.join(), required);
-  assert.equal(status.members[0].fragmentation, 0);
-  assert.match((await runJob({ ...env, DRY_RUN: 'true' })).stdout, required);
-  assert.match(assertCommandEnded(await runCommand(['guard'], env), 5).stderr, required);
-  assert.match((await runCommand(['check'], env)).stdout.replaceAll(/\s+/g, ' '), required);
+  assert.deepEqual([status.problemCodes, status.members[0].fragmentation], [report.problemCodes, 0]);
+  assert.deepEqual(getReport(await runJob({ ...env, DRY_RUN: 'true' })).problemCodes, report.problemCodes);
+  assert.equal(
+    getPrintedCode(assertCommandEnded(await runCommand(['guard'], env), 5)),
+    'etcd-version-unsafe',
+  );
+  assertMentions((await runCommand(['check'], env)).stdout, 'etcd-version-unsafe');
   assert.equal(await readRevision(etcd), revision);
 });

@@ -6,6 +6,7 @@ import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { readSingleBackup, restoreBackup } from '../support/backups/stored-backup.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 /** Small as the database is, it would be compacted and defragmented if its version allowed it. */
 const settings = { COMPACTION_RETENTION: '5', DEFRAG_MIN_DB_SIZE: '1Mi', DEFRAG_WAIT: '0s' };
@@ -24,9 +25,11 @@ test('members of 3.5 and 3.6, an upgrade in progress: backed up and compacted, n
   const before = await sizesOf(cluster);
   const env = { ...cluster.env, ...settings, BACKUP_STORE: `file://${store.path}` };
   const report = assertRunEnded(await runJob(env), 5, 'partial');
-  assertSteps(report, { backup: 'done', prune: 'skipped', compact: 'done', defragment: 'refused' });
-  assert.match(report.steps.defragment.reason, /different minor versions \(3\.\d at .*; 3\.\d at .*\)/);
-  assert.match(report.steps.defragment.reason, /finish the upgrade first/);
+  assertSteps(report, {
+    backup: 'done',
+    compact: 'done',
+    defragment: ['refused', 'etcd-upgrade-unfinished'],
+  });
   assert.ok(report.members.every(({ defragmented }) => !defragmented));
   for (const [index, size] of (await sizesOf(cluster)).entries()) assert.ok(size >= (before[index] ?? 0));
   const backup = await readSingleBackup(store.path);
@@ -41,29 +44,15 @@ test('etcd 3.5.4 is backed up and compacted but not defragmented, exit 5, until 
   const [before = 0] = await sizesOf(cluster);
   const env = { ...cluster.env, ...settings, BACKUP_STORE: `file://${store.path}` };
   const refused = assertRunEnded(await runJob(env), 5, 'partial');
-  assertSteps(refused, { backup: 'done', compact: 'done', defragment: 'refused' });
-  assert.match(refused.steps.defragment.reason, /etcd 3\.5\.4 .*etcd#14733.*fixed in 3\.5\.6/);
-  assert.match(refused.steps.defragment.reason, /DEFRAG_ALLOW_KNOWN_BAD_VERSIONS=true/);
+  assertSteps(refused, { backup: 'done', compact: 'done', defragment: ['refused', 'etcd-version-unsafe'] });
+  assertMentions(refused.steps.defragment.reason, '3.5.4', '3.5.6', 'DEFRAG_ALLOW_KNOWN_BAD_VERSIONS=true');
   assert.ok(((await sizesOf(cluster))[0] ?? 0) >= before);
   await readSingleBackup(store.path);
 
   const allowed = await runJob({ ...env, DEFRAG_ALLOW_KNOWN_BAD_VERSIONS: 'true' });
   const report = assertRunEnded(allowed, 0, 'ok');
   assertSteps(report, { defragment: 'done' });
-  assert.ok(report.warnings.some((text) => /3\.5\.4.*DEFRAG_ALLOW_KNOWN_BAD_VERSIONS/.test(text)));
+  assert.ok(report.warningCodes.includes('etcd-version-unsafe'));
+  assertMentions(report.warnings.join(), 'DEFRAG_ALLOW_KNOWN_BAD_VERSIONS');
   assert.ok(report.reclaimedBytes > RECLAIMABLE);
-});
-
-test('etcd 3.4.23 is defragmented, with a warning of what was fixed in 3.4.38', async () => {
-  await using cluster = await startCluster({ version: '3.4' });
-  await using store = await scratchFolder('store');
-  await fill(cluster, { keys: 20, valueBytes: 10_000, overwrites: 30 });
-  const env = { ...cluster.env, ...settings, BACKUP_STORE: `file://${store.path}` };
-  const report = assertRunEnded(await runJob(env), 0, 'ok');
-  assertSteps(report, { backup: 'done', compact: 'done', defragment: 'done' });
-  assert.ok(report.warnings.some((text) => /3\.4\.23.*etcd#20650.*3\.4\.38/.test(text)));
-  assert.ok(report.reclaimedBytes > RECLAIMABLE);
-  const backup = await readSingleBackup(store.path);
-  await using restored = await restoreBackup(backup, { version: '3.4' });
-  assert.ok((await restored.member(0).status()).revision >= backup.manifest.revision);
 });

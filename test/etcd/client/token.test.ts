@@ -41,12 +41,13 @@ import { fill } from '../../support/etcd/fill.ts';
 import { createJwtFlag } from '../../support/etcd/jwt-keys.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import type { EtcdVersion } from '../../support/tools/tools.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 
 const auth = { user: 'root', password: 'a password' };
 const TTL_SECONDS = 1;
 
 /** The cluster and the leases that the calls use. */
-interface Place {
+interface Fixture {
   cluster: Cluster;
   /** The lease that is renewed and queried. */
   leaseId: string;
@@ -55,7 +56,7 @@ interface Place {
   memberId: string;
 }
 
-type Call = (connection: Connection, place: Place) => Promise<unknown>;
+type Call = (connection: Connection, fixture: Fixture) => Promise<unknown>;
 
 /** Every call that the client can make. */
 const CALLS: Record<string, Call> = {
@@ -92,8 +93,8 @@ const CALLS: Record<string, Call> = {
     ),
 };
 
-async function placeOf(cluster: Cluster): Promise<Place> {
-  await using granting = opened(cluster);
+async function createFixture(cluster: Cluster): Promise<Fixture> {
+  await using granting = connectTo(cluster);
   await fill(cluster, { keys: 10, valueBytes: 100, overwrites: 2 });
   // Compacts, so that a watch from the first revision gets a response.
   await compactPhysically(ANY_PERMIT, granting.connection, 3, 10_000);
@@ -105,61 +106,65 @@ async function placeOf(cluster: Cluster): Promise<Place> {
   };
 }
 
-function opened({ env }: Cluster): AsyncDisposable & { connection: Connection } {
+function connectTo({ env }: Cluster): AsyncDisposable & { connection: Connection } {
   const settings = loadConfig(env).etcd;
   const connection = new Connection(settings.endpoints[0] ?? '', settings, new AbortController().signal);
   return { connection, [Symbol.asyncDispose]: async () => connection.close() };
 }
 
 /** Signs in once for every kind of call, invalidates all those tokens, and then makes the calls. */
-async function assertEveryCall(place: Place, makeOld: () => Promise<unknown>): Promise<void> {
+async function assertEveryCall(fixture: Fixture, invalidate: () => Promise<unknown>): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const made = Object.entries(CALLS).map(([name, call]) => {
-    const { connection } = stack.use(opened(place.cluster));
+    const { connection } = stack.use(connectTo(fixture.cluster));
     return { name, call, connection };
   });
   await Promise.all(made.map(({ connection }) => readLockKey(connection)));
-  await makeOld();
+  await invalidate();
   const failed: string[] = [];
   for (const { name, call, connection } of made) {
-    await call(connection, place).catch((error: unknown) => failed.push(`${name}: ${String(error)}`));
+    await call(connection, fixture).catch((error: unknown) => failed.push(`${name}: ${String(error)}`));
   }
   assert.deepEqual(failed, []);
 }
 
-const addRole = ({ cluster }: Place): Promise<unknown> =>
+const addRole = ({ cluster }: Fixture): Promise<unknown> =>
   callGateway(cluster.member(0).clientUrl, cluster.access, 'auth/role/add', { body: { name: 'another' } });
 
-const VERSIONS: readonly EtcdVersion[] = ['3.4', '3.5', '3.6', '3.7'];
-
-/** The ways to invalidate a token: the etcd flags that each needs, and the action. */
+/** The ways to invalidate a token, the etcd flags that each needs, and the versions to test it on. */
 const WAYS: Record<
   string,
-  { flags: (folder: string) => string[]; makeOld: (place: Place) => Promise<unknown> }
+  {
+    versions: EtcdVersion[];
+    flags: (folder: string) => string[];
+    invalidate: (fixture: Fixture) => Promise<unknown>;
+  }
 > = {
-  'of JWT, and a role was added': { flags: (folder) => [createJwtFlag(folder)], makeOld: addRole },
-  'that has expired': {
-    flags: () => [`--auth-token-ttl=${TTL_SECONDS}`],
-    makeOld: () => sleep((TTL_SECONDS + 2) * 1_000),
+  'of JWT, and a role was added': {
+    versions: ['3.4', '3.5', '3.6', '3.7'],
+    flags: (folder) => [createJwtFlag(folder)],
+    invalidate: addRole,
   },
-  'that the member forgot when it started anew': {
+  'that has expired': {
+    versions: ['3.4', '3.6'],
+    flags: () => [`--auth-token-ttl=${TTL_SECONDS}`],
+    invalidate: () => sleep((TTL_SECONDS + 2) * 1_000),
+  },
+  'that the member forgot in a restart': {
+    versions: ['3.5', '3.7'],
     flags: () => [],
-    makeOld: ({ cluster }) => cluster.restart(cluster.member(0)),
+    invalidate: ({ cluster }) => cluster.restart(cluster.member(0)),
   },
 };
 
 describe('every call replaces an invalid token', { concurrency: 2 }, () => {
-  for (const [way, { flags, makeOld }] of Object.entries(WAYS)) {
-    for (const version of VERSIONS) {
+  for (const [way, { versions, flags, invalidate }] of Object.entries(WAYS)) {
+    for (const version of versions) {
       test(`every call gets a new token: ${way} (etcd ${version})`, async () => {
         await using folder = await scratchFolder('jwt');
-        await using cluster = await startCluster({
-          version,
-          auth,
-          extraArgs: flags(folder.path),
-        });
-        const place = await placeOf(cluster);
-        await assertEveryCall(place, () => makeOld(place));
+        await using cluster = await startCluster({ version, auth, extraArgs: flags(folder.path) });
+        const fixture = await createFixture(cluster);
+        await assertEveryCall(fixture, () => invalidate(fixture));
       });
     }
   }
@@ -202,22 +207,21 @@ describe('a new token', () => {
   });
 
   test('a token that arrives after the timeout or after the end of the run is not used', async () => {
+    const released = Promise.withResolvers<void>();
     const slow = {
-      'Auth/Authenticate': async () => {
-        await sleep(600);
-        return { header: HEADER, token: 'token' };
-      },
+      'Auth/Authenticate': () => released.promise.then(() => ({ header: HEADER, token: 'token' })),
       'KV/Compact': () => ({ header: HEADER }),
     };
     await using late = await connectFake({ unary: slow }, credentials);
-    await assert.rejects(compactPhysically(ANY_PERMIT, late.connection, 1, 200), /no response within/);
+    await assert.rejects(compactPhysically(ANY_PERMIT, late.connection, 1, 200), { code: 'timeout' });
     const ended = new AbortController();
     await using over = await connectFake({ unary: slow }, credentials, ended.signal);
-    const compacting = compactPhysically(ANY_PERMIT, over.connection, 1, 5_000);
-    await sleep(100);
-    ended.abort(new Failure('interrupted', 'the end'));
-    await assert.rejects(compacting, /the end/);
-    await sleep(1_000);
+    const compacting = compactPhysically(ANY_PERMIT, over.connection, 1, 60_000);
+    await waitUntil('both have signed in', () => late.server.calls.length + over.server.calls.length === 2);
+    ended.abort(new Failure('interrupted', 'interrupted', 'the end'));
+    await assert.rejects(compacting, { errorCode: 'interrupted' });
+    released.resolve();
+    await sleep(500);
     assert.deepEqual(
       [...late.server.calls, ...over.server.calls],
       ['Auth/Authenticate', 'Auth/Authenticate'],

@@ -1,94 +1,64 @@
 import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, test } from 'node:test';
 import { readIdentities } from '../../../src/config/age.ts';
-import { type AgeKey, encryptWithAge, readAgeIdentity, createAgeKey } from '../../support/backups/age.ts';
-import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
+import { encryptWithAge, readAgeIdentity, createAgeKey } from '../../support/backups/age.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
-let scratch: Scratch;
-let key: AgeKey;
-/** Another identity. */
-let secret: string;
-
-before(async () => {
-  scratch = await scratchFolder('identities');
-  key = await createAgeKey(scratch.path, 'key');
-  secret = await readAgeIdentity(await createAgeKey(scratch.path, 'second'));
-});
-
+const scratch = await scratchFolder('identities');
 after(() => scratch[Symbol.asyncDispose]());
+const key = await createAgeKey(scratch.path, 'key');
+const secret = await readAgeIdentity(await createAgeKey(scratch.path, 'second'));
 
-async function fileOf(text: string | Buffer): Promise<string> {
+async function writeIdentities(text: string | Buffer): Promise<string> {
   const path = join(scratch.path, 'identities');
   await writeFile(path, text);
   return path;
 }
 
-async function refuses(text: string | Buffer, message: RegExp): Promise<void> {
-  const path = await fileOf(text);
-  assert.throws(
-    () => readIdentities(path),
-    (error) => {
-      assert.ok(error instanceof Error);
-      assert.match(error.message, message);
-      const shown = [20, 35, 50].filter((at) =>
-        error.message.toUpperCase().includes(secret.slice(at, at + 8)),
-      );
-      assert.deepEqual(shown, [], error.message);
-      return true;
-    },
-  );
+function readRefusal(path: string): string {
+  try {
+    readIdentities(path);
+  } catch (error) {
+    const message = String(error);
+    for (const at of [20, 35, 50])
+      assert.ok(!message.toUpperCase().includes(secret.slice(at, at + 8)), message);
+    return message.replaceAll(scratch.path, 'DIR');
+  }
+  return assert.fail('the file was accepted');
 }
 
-describe('an age identity file', () => {
-  test('an identity file from age-keygen is accepted', async () => {
-    const text = await readFile(key.file, 'utf8');
-    const identity = await readAgeIdentity(key);
-    assert.deepEqual(readIdentities(key.file), [identity]);
-    assert.deepEqual(readIdentities(await fileOf(`\r\n# mine\r\n${identity}\r\n`)), [identity]);
-    const several = await fileOf(`${text}\n\n${secret}\n# again\n${secret}`);
-    assert.deepEqual(readIdentities(several), [identity, secret]);
-  });
+test('an identity file from age-keygen is accepted', async () => {
+  const text = await readFile(key.file, 'utf8');
+  const identity = await readAgeIdentity(key);
+  assert.deepEqual(readIdentities(key.file), [identity]);
+  assert.deepEqual(readIdentities(await writeIdentities(`\r\n# mine\r\n${identity}\r\n`)), [identity]);
+  const several = await writeIdentities(`${text}\n\n${secret}\n# again\n${secret}`);
+  assert.deepEqual(readIdentities(several), [identity, secret]);
+});
 
-  test('an identity file is refused if it is missing or not a regular file', () => {
-    assert.throws(
-      () => readIdentities(join(scratch.path, 'none')),
-      /^Error: should be a file, but does not exist/,
-    );
-    assert.throws(() => readIdentities(scratch.path), /should be a file, but is a directory/);
-    assert.throws(
-      () => readIdentities(secret),
-      /should be the path of a file of age identities, not its content/,
-    );
-  });
-
-  test('an identity file is refused if it is itself encrypted', async () => {
-    const path = await fileOf(await readFile(await encryptWithAge(key.file, key)));
-    assert.throws(() => readIdentities(path), /is encrypted; /);
-    await refuses('-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n', /is encrypted; /);
-  });
-
-  test('an identity file is refused if it has no identity', async () => {
-    await refuses('', /contains no identity; it should contain AGE-SECRET-KEY-1/);
-    await refuses('# public key: age1...\n\n', /contains no identity/);
-  });
-
-  test('an invalid line of an identity file is reported with its number and without its content', async () => {
-    await refuses(`# mine\n${secret}\n${key.recipient}`, /^contains a public key in line 3; /);
-    await refuses(
-      `${secret}\n${secret.slice(0, -1)}`,
-      /^contains an identity that is truncated or mistyped in line 2/,
-    );
-    await refuses(
-      `${secret.slice(0, 30)}${secret.slice(31, 32)}${secret.slice(30, 31)}${secret.slice(32)}`,
-      /truncated or mistyped in line 1/,
-    );
-    await refuses(secret.toLowerCase(), /mistyped in line 1/);
-    await refuses(`${secret} # mine`, /mistyped in line 1/);
-    await refuses('AGE-PLUGIN-YUBIKEY-1QQPQ', /a plugin identity, which is not supported, in line 1/);
-    await refuses('AGE-SECRET-KEY-PQ-1QQPQ', /an unsupported type of identity in line 1/);
-    await refuses('-----BEGIN OPENSSH PRIVATE KEY-----\nb3Bl', /a different type of private key/);
-    await refuses(Buffer.from([0xff, 0xfe, 0x41]), /something that is not an identity in line 1/);
-  });
+test('an invalid identity file is refused with the number of the line, and without its content', async (t) => {
+  const refusals: Record<string, string> = {
+    missing: readRefusal(join(scratch.path, 'none')),
+    'a directory': readRefusal(scratch.path),
+    'the identity as the path': readRefusal(secret),
+  };
+  for (const [what, content] of Object.entries({
+    encrypted: await readFile(await encryptWithAge(key.file, key)),
+    'encrypted and armored': '-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n',
+    empty: '',
+    'only a comment': '# public key: age1...\n\n',
+    'a public key': `# mine\n${secret}\n${key.recipient}`,
+    truncated: `${secret}\n${secret.slice(0, -1)}`,
+    mistyped: `${secret.slice(0, 30)}${secret[30] === 'Q' ? 'P' : 'Q'}${secret.slice(31)}`,
+    lowercase: secret.toLowerCase(),
+    'a comment after it': `${secret} # mine`,
+    'a plugin': 'AGE-PLUGIN-YUBIKEY-1QQPQ',
+    'post-quantum': 'AGE-SECRET-KEY-PQ-1QQPQ',
+    SSH: '-----BEGIN OPENSSH PRIVATE KEY-----\nb3Bl',
+    binary: Buffer.from([0xff, 0xfe, 0x41]),
+  }))
+    refusals[what] = readRefusal(await writeIdentities(content));
+  t.assert.snapshot(refusals);
 });

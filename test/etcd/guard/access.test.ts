@@ -1,31 +1,49 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
+import { test } from 'node:test';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { MIB } from '../../support/util/units.ts';
+import {
+  runCommand,
+  assertCommandEnded,
+  runJson,
+  assertCommandRefused,
+} from '../../support/process/run-command.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 const auth = { user: 'root', password: 'päss:word' };
 const args = ['guard'];
 
-describe('a guard check', { concurrency: 2 }, () => {
-  for (const version of ['3.4', '3.5', '3.7'] as const) {
-    test(`the guard reads the size and quota of etcd ${version} with TLS and a password`, async () => {
-      await using cluster = await startCluster({ size: 3, version, tls: true, auth, quotaBytes: 64 * MIB });
-      const { code, lines, stdout, stderr } = await runJob(cluster.env, { args });
-      assert.equal(code, 0, `${stdout}\n${stderr}`);
-      assert.equal(lines.length, 1);
-      assert.match(String(lines[0]?.reason), /of its quota of 64.0 MiB, below GUARD_QUOTA_USAGE/);
+for (const version of ['3.4', '3.5', '3.7'] as const) {
+  test(`the guard reads the quota of etcd ${version} with TLS and a password, and reports a wrong one`, async () => {
+    await using cluster = await startCluster({
+      size: version === '3.5' ? 3 : 1,
+      version,
+      tls: true,
+      auth,
+      quotaBytes: 64 * MIB,
     });
-  }
-
-  test('the guard exits with 2 if etcd refuses the password, and with 3 if no endpoint responds', async () => {
-    await using cluster = await startCluster({ tls: true, auth });
-    const refused = await runJob({ ...cluster.env, ETCDCTL_PASSWORD: 'wrong' }, { args });
-    assert.equal(refused.code, 2, refused.stderr);
-    assert.match(refused.stderr, /etcd refused access at https:/);
-    await cluster.member(0).stop();
-    const silent = await runJob(cluster.env, { args });
-    assert.equal(silent.code, 3, silent.stderr);
-    assert.match(silent.stderr, /no endpoint in ETCDCTL_ENDPOINTS responded: https:.*ECONNREFUSED/);
+    const { lines } = assertCommandEnded(await runJob(cluster.env, { args }), 0);
+    assert.deepEqual([lines.length, lines[0]?.msg], [1, 'no run is needed']);
+    assertMentions(String(lines[0]?.reason), '64.0 MiB');
+    await assertCommandRefused(args, { ...cluster.env, ETCDCTL_PASSWORD: 'wrong' }, 2, 'etcd-access-denied');
+    await Promise.all(cluster.members.map((member) => member.kill()));
+    await assertCommandRefused(args, cluster.env, 3, 'etcd-unreachable', 'ECONNREFUSED');
   });
+}
+
+test('with QUOTA_PREFER_REPORTED, QUOTA_BYTES counts only for a member that reports no quota, and only if its file fits', async () => {
+  // As on k3s and RKE2, there are no metrics on the client URL.
+  const options = { httpElsewhere: true, quotaBytes: 64 * MIB };
+  await using silent = await startCluster({ ...options, version: '3.5' });
+  await using reporting = await startCluster(options);
+  for (const [cluster, fallback, quota, mention] of [
+    [silent, '32Mi', { kind: 'known', bytes: 32 * MIB }, '32.0 MiB'],
+    [silent, '8Ki', { kind: 'assumed', bytes: 2048 * MIB }, 'QUOTA_BYTES'],
+    [reporting, '32Mi', { kind: 'known', bytes: 64 * MIB }, '64.0 MiB'],
+  ] as const) {
+    const env = { ...cluster.env, QUOTA_BYTES: fallback, QUOTA_PREFER_REPORTED: 'true' };
+    assert.deepEqual((await runJson(['status'], env)).members[0].quota, quota);
+    assertMentions((await runCommand(args, env)).stdout, mention);
+  }
 });

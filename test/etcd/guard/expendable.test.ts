@@ -1,22 +1,33 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { fill } from '../../support/etcd/fill.ts';
-import { callGateway } from '../../support/etcd/gateway.ts';
 import { QUOTA_RULE_ONLY, fillToQuota, QUOTA } from '../../support/etcd/full-cluster.ts';
-import { type ProxiedCluster, startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
+import {
+  type ProxiedCluster,
+  startProxiedCluster,
+  beforeFirst,
+} from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
 import { getReport } from '../../support/run/report.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
+import { setAlarm } from '../../support/etcd/alarm.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 const EVENTS = '/registry/events/default/';
 const SECRETS = '/registry/secrets/default/';
 const VALUE_BYTES = 16_384;
 const args = ['guard'];
+/** A young Event whose key begins with the key of the oldest one. */
+const LONGER_KEY = `${EVENTS}oldest-000000-and-more`;
 
-/** Fills the quota with live data: Secrets first, then Events in the order of their names. */
+/** Fills the quota with live data: Secrets first, then Events. */
 async function startFullOfEvents() {
   const proxied = await startProxiedCluster({ quotaBytes: QUOTA });
-  await fill(proxied.cluster, { prefix: SECRETS, keys: 100, valueBytes: VALUE_BYTES });
+  const { cluster } = proxied;
+  await fill(cluster, { prefix: SECRETS, keys: 100, valueBytes: VALUE_BYTES });
+  await fill(cluster, { prefix: `${EVENTS}oldest-`, keys: 20, valueBytes: VALUE_BYTES });
+  await fill(cluster, { prefix: `${EVENTS}older-`, keys: 480, valueBytes: VALUE_BYTES });
+  await cluster.etcdctl('put', LONGER_KEY, 'x');
   await fillWith(proxied, EVENTS);
   return proxied;
 }
@@ -29,34 +40,29 @@ async function fillWith({ cluster }: ProxiedCluster, prefix: string) {
   await assert.rejects(filling(), /database space exceeded/);
 }
 
-async function keysBelow({ cluster }: ProxiedCluster, prefix: string) {
+async function listKeys({ cluster }: ProxiedCluster, prefix: string) {
   const text = await cluster.etcdctl('get', prefix, '--prefix', '--keys-only');
   return text.split('\n').filter((line) => line !== '');
 }
 
 /** Runs the guard, and asserts that all Events stay and that a warning names the obstacle. */
-async function assertNothingDeleted(proxied: ProxiedCluster, env: Record<string, string>, obstacle: RegExp) {
-  const before = await keysBelow(proxied, EVENTS);
+async function assertNothingDeleted(proxied: ProxiedCluster, env: Record<string, string>, obstacle = '') {
+  const before = await listKeys(proxied, EVENTS);
   const result = await runJob(proxied.env({ ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'events', ...env }), {
     args,
   });
   const report = getReport(result);
-  assert.deepEqual(await keysBelow(proxied, EVENTS), before);
+  assert.deepEqual(await listKeys(proxied, EVENTS), before);
   assert.equal(report.deleted, undefined);
-  assert.match(report.warnings.find((text) => text.includes('GUARD_EXPENDABLE')) ?? '', obstacle);
+  assertMentions(
+    report.warnings[report.warningCodes.indexOf('etcd-still-full')],
+    'GUARD_EXPENDABLE',
+    obstacle,
+  );
   return report;
 }
 
-describe('live data that fills the quota', { concurrency: 2 }, () => {
-  test('without GUARD_EXPENDABLE no object is deleted, and the run exits with 5', async () => {
-    await using proxied = await startFullOfEvents();
-    const before = await keysBelow(proxied, '/registry/');
-    const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY), { args }), 5, 'partial');
-    assertSteps(report, { disarm: ['refused', /Delete what is not needed/] });
-    assert.equal(report.deleted, undefined);
-    assert.deepEqual(await keysBelow(proxied, '/registry/'), before);
-  });
-
+describe('live data that fills the quota', () => {
   test('history is kept with COMPACTION_SHORTEN_WHEN_FULL=false, and so are the Events', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: EVENTS, keys: 20, valueBytes: 1000 });
@@ -66,7 +72,7 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
       COMPACTION_RETENTION: '10000',
       BACKUP_CHECK_STRUCTURE: 'false',
     };
-    await assertNothingDeleted(proxied, env, /COMPACTION_SHORTEN_WHEN_FULL/);
+    await assertNothingDeleted(proxied, env, 'COMPACTION_SHORTEN_WHEN_FULL');
     await proxied.cluster.etcdctl('get', 'a', '--rev=2');
   });
 
@@ -74,18 +80,21 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: EVENTS, keys: 20, valueBytes: 1000 });
     await fillWith(proxied, SECRETS);
-    assert.equal((await assertNothingDeleted(proxied, {}, /MiB/)).exitCode, 5);
+    assert.equal((await assertNothingDeleted(proxied, {}, 'MiB')).exitCode, 5);
   });
 
-  test('nothing is deleted while a setting makes that useless, and the compaction after a deletion is reported', async () => {
+  test('nothing is deleted without GUARD_EXPENDABLE or while a setting makes that useless, and a later deletion is compacted', async () => {
     await using proxied = await startFullOfEvents();
-    await assertNothingDeleted(
-      proxied,
-      { COMPACTION_SHORTEN_WHEN_FULL: 'false' },
-      /COMPACTION_SHORTEN_WHEN_FULL/,
+    const before = await listKeys(proxied, '/registry/');
+    const unset = assertRunEnded(
+      await runJob(proxied.env(QUOTA_RULE_ONLY), { args }),
+      5,
+      'partial',
+      'etcd-still-full',
     );
-    await assertNothingDeleted(proxied, { DEFRAG_SINGLE_MEMBER: 'false' }, /DEFRAG_SINGLE_MEMBER/);
-    await assertNothingDeleted(proxied, { BACKUP_CHECK_STRUCTURE: 'false' }, /BACKUP_CHECK_STRUCTURE/);
+    assert.deepEqual([unset.deleted, await listKeys(proxied, '/registry/')], [undefined, before]);
+    for (const name of ['COMPACTION_SHORTEN_WHEN_FULL', 'DEFRAG_SINGLE_MEMBER', 'BACKUP_CHECK_STRUCTURE'])
+      await assertNothingDeleted(proxied, { [name]: 'false' }, name);
     // All history is compacted by now, so only the deletion leaves something to compact.
     const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'events' });
     const report = assertRunEnded(await runJob(env, { args }), 0, 'ok');
@@ -96,42 +105,40 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
   test('nothing is deleted if the alarm was off and a client wrote after the backup', async () => {
     await using proxied = await startProxiedCluster();
     const { cluster } = proxied;
-    const { id, httpUrl } = cluster.member(0);
-    const body = { action: 'ACTIVATE', memberID: BigInt(`0x${id}`).toString(), alarm: 'NOSPACE' };
     const writeAndRaise = async () => {
       await cluster.etcdctl('alarm', 'disarm');
       await cluster.etcdctl('put', 'a', 'b');
-      await callGateway(httpUrl, {}, 'maintenance/alarm', { body });
+      await setAlarm(cluster, 'NOSPACE');
     };
     await fill(cluster, { prefix: EVENTS, keys: 200, valueBytes: VALUE_BYTES });
     await writeAndRaise();
-    let writing: Promise<void> | undefined;
-    proxied.before('KV/Compact', () => {
-      writing ??= writeAndRaise();
-      return writing;
-    });
-    await assertNothingDeleted(proxied, { QUOTA_BYTES: '3Mi' }, /after the backup/);
+    beforeFirst(proxied, 'KV/Compact', writeAndRaise);
+    await assertNothingDeleted(proxied, { QUOTA_BYTES: '3Mi' });
   });
 
   test('GUARD_EXPENDABLE deletes only the oldest objects of the named resource, until writes work', async () => {
     await using proxied = await startFullOfEvents();
     const { cluster } = proxied;
-    const secrets = await keysBelow(proxied, SECRETS);
-    const events = await keysBelow(proxied, EVENTS);
+    const secrets = await listKeys(proxied, SECRETS);
+    const events = await listKeys(proxied, EVENTS);
     const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'events' });
     const report = assertRunEnded(await runJob(env, { args }), 0, 'ok');
     assertSteps(report, { backup: 'done', defragment: 'done', disarm: 'done' });
-    const left = await keysBelow(proxied, EVENTS);
+    const left = await listKeys(proxied, EVENTS);
     assert.deepEqual(report.deleted, [{ resource: 'events', count: events.length - left.length }]);
     assert.ok(
       left.length > events.length / 2 && left.length < events.length,
       `${left.length} of ${events.length}`,
     );
-    assert.ok(!left.some((key) => key.startsWith(`${EVENTS}0-`)), 'the first Events are gone');
-    assert.ok(
-      report.warnings.some((text) => /events were deleted to free space .* contains them/.test(text)),
+    assert.deepEqual(
+      left.filter((key) => key.startsWith(`${EVENTS}oldest-`)),
+      [LONGER_KEY],
     );
-    assert.deepEqual(await keysBelow(proxied, SECRETS), secrets);
+    assertMentions(
+      report.warnings[report.warningCodes.indexOf('objects-deleted')],
+      String(report.backup?.name),
+    );
+    assert.deepEqual(await listKeys(proxied, SECRETS), secrets);
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
   });
 
@@ -158,22 +165,18 @@ describe('live data that fills the quota', { concurrency: 2 }, () => {
     isSilent = false;
     const report = assertRunEnded(await job.finished, 5, 'partial');
     assert.equal(report.deleted, undefined);
-    assert.equal((await keysBelow(proxied, EVENTS)).length, 40);
+    assert.equal((await listKeys(proxied, EVENTS)).length, 40);
   });
 
   test('expendable objects that were written after the backup are not deleted', async () => {
     await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: SECRETS, keys: 500, valueBytes: VALUE_BYTES });
-    let filling: Promise<void> | undefined;
-    proxied.before('KV/Compact', async () => {
-      filling ??= fillWith(proxied, EVENTS);
-      await filling;
-    });
+    beforeFirst(proxied, 'KV/Compact', () => fillWith(proxied, EVENTS));
     const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_QUOTA_USAGE: '0.5', GUARD_EXPENDABLE: 'events' });
     const report = assertRunEnded(await runJob(env, { args }), 5, 'partial');
     assertSteps(report, { backup: 'done', compact: 'done', disarm: 'refused' });
     assert.equal(report.deleted, undefined);
-    const left = await keysBelow(proxied, EVENTS);
+    const left = await listKeys(proxied, EVENTS);
     assert.ok(left.includes(`${EVENTS}0-000000`), 'no backup has this Event');
   });
 });

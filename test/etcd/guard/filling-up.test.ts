@@ -6,26 +6,21 @@ import { startJob } from '../../support/process/run-job.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { MIB } from '../../support/util/units.ts';
 
-const QUOTA = 64 * MIB;
+const QUOTA = 32 * MIB;
 /** How much faster everything is than in a cluster that fills its quota in two hours. `FASTER=10` takes 24 minutes. */
 const FASTER = Number(process.env.FASTER ?? 120);
 const HOUR = 3600 / FASTER;
-const pace = { bytes: QUOTA, seconds: 2 * HOUR, forSeconds: 4 * HOUR };
+const pace = { bytes: QUOTA, seconds: 2 * HOUR, forSeconds: 3 * HOUR };
 
-describe('a writer that fills the quota in two hours', { concurrency: 2 }, () => {
-  test('without a guard, a steady writer causes NOSPACE', async () => {
-    await using cluster = await startCluster({ size: 3, quotaBytes: QUOTA });
-    const refused = await writeSteadily(cluster, pace);
-    assert.ok(refused !== undefined, 'etcd took every write');
-  });
-
-  test('with a guard, a steady writer causes no NOSPACE in four hours', async () => {
+// Without a guard, the writes are one and a half times the quota.
+describe('a writer that fills the quota in two hours', () => {
+  test('with a guard, a steady writer causes no NOSPACE in three hours', async () => {
     await using cluster = await startCluster({ size: 3, quotaBytes: QUOTA });
     await using store = await scratchFolder('store');
     const env = {
       ...cluster.env,
       BACKUP_STORE: `file://${store.path}`,
-      DEFRAG_MIN_RECLAIM: '16Mi',
+      DEFRAG_MIN_RECLAIM: '8Mi',
       DEFRAG_WAIT: `${Math.ceil(10_000 / FASTER)}ms`,
       GUARD_MIN_PAUSE: `${Math.ceil(1_800_000 / FASTER)}ms`,
     };

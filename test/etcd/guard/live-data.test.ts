@@ -8,33 +8,31 @@ import { startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { listFiles } from '../../support/backups/stored-backup.ts';
-import { MIB } from '../../support/util/units.ts';
+import { waitForStableSize } from '../../support/etcd/stable-size.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 test('live data that nearly fills the quota is reported in a warning and in metrics, and no run starts', async () => {
-  await using proxied = await startProxiedCluster({ size: 3, quotaBytes: 64 * MIB });
+  await using proxied = await startProxiedCluster({ size: 3 });
   const { cluster, store } = proxied;
-  const events = { prefix: '/registry/events/shop/', valueBytes: 16_384 };
+  const events = { prefix: '/registry/events/shop/', valueBytes: 4096 };
   await fill(cluster, { ...events, keys: 500 });
   assertRunEnded(await runJob(proxied.env()), 0, 'ok');
   await fill(cluster, { ...events, keys: 2500 });
   const files = await listFiles(store);
   const textfile = join(cluster.folder, 'guard.prom');
-  const env = proxied.env({ METRICS_TEXTFILE: textfile, DEFRAG_MIN_RECLAIM: '16Mi' });
+  const QUOTA_BYTES = String(Math.round((await waitForStableSize(cluster)) / 0.85));
+  const env = proxied.env({ METRICS_TEXTFILE: textfile, DEFRAG_MIN_RECLAIM: '8Mi', QUOTA_BYTES });
   const { code, lines, stdout } = await runJob(env, { args: ['guard'] });
   assert.equal(code, 0, stdout);
   const warning = lines.find(hasMessage('a database is nearly full, and a run would not help'));
   assert.ok(warning, stdout);
-  const { resource, namespace, count, growth } = warning;
-  assert.deepEqual(
-    { resource, namespace, count, growth },
-    {
-      resource: 'events',
-      namespace: 'shop',
-      count: 2500,
-      growth: 2000,
-    },
-  );
-  assert.match(String(warning.filledBy), /quota is reached in about .*usual cause: a controller/);
+  assert.partialDeepStrictEqual(warning, {
+    resource: 'events',
+    namespace: 'shop',
+    count: 2500,
+    growth: 2000,
+  });
+  assertMentions(String(warning.filledBy), 'shop');
   const metrics = await readFile(textfile, 'utf8');
   assert.match(
     metrics,

@@ -11,6 +11,8 @@ import { getReport } from '../../support/run/report.ts';
 import { startWebhook, WEBHOOK_TOKEN } from '../../support/run/webhook.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { hasMessage } from '../../support/run/log-lines.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 const check = (env: Record<string, string>) => runJob(env, { args: ['guard'] });
 const IN_POD = { KUBERNETES_SERVICE_HOST: '127.0.0.1', CLUSTER_NAME: 'prod' };
@@ -23,10 +25,10 @@ describe('notifications', { concurrency: 3 }, () => {
     const [file, textfile] = [join(folder.path, 'file'), join(folder.path, 'run.prom')];
     await writeFile(file, '');
     const env = { ...cluster.env, ...hook.env, ...IN_POD, BACKUP_STORE: join(folder.path, 'store') };
-    const expectOne = (pattern: RegExp): void => {
-      const texts = hook.take().map(({ text }) => text);
-      assert.equal(texts.length, 1, texts.join('\n\n'));
-      assert.match(texts.join(), pattern);
+    const expectOne = (...names: string[]): void => {
+      const [message, ...others] = hook.take();
+      assert.deepEqual(others, []);
+      assertMentions(message?.text, 'prod', ...names);
     };
 
     const { clientCertificateExpiresAt = '' } = getReport(
@@ -39,18 +41,19 @@ describe('notifications', { concurrency: 3 }, () => {
     assert.deepEqual(hook.take(), []);
 
     assert.equal((await runJob({ ...env, BACKUP_COPY_STORE: `file://${file}` })).code, 0);
-    expectOne(/^etcd-upkeep run on prod\nSucceeded: .* but the copy failed: .*\nNext step: ./);
+    expectOne('etcd-upkeep run', 'copy-failed');
     assert.equal((await runJob({ ...env, LOCK_TTL: 'x' })).code, 2);
-    expectOne(/\nFailed: the configuration is not valid: LOCK_TTL/);
+    expectOne('config-invalid', 'LOCK_TTL');
     await runJob(env, { args: ['drill'] });
-    expectOne(/^etcd-upkeep drill on prod\nThe restore drill failed: /);
+    expectOne('etcd-upkeep drill');
     await runJob(env, { args: ['fetch', 'latest', file, '--receipt', `${file}.json`] });
-    expectOne(/The restore drill failed: /);
+    expectOne('file-unusable');
 
     hook.behaviour.status = 403;
     const refused = await runJob({ ...env, NOTIFY_ON: 'always' });
     assert.equal(refused.code, 0);
-    assert.match(getReport(refused).warnings.join(), /NOTIFY_WEBHOOK_URL: the server returned 403/);
+    assert.equal(getReport(refused).warningCodes.at(-1), 'sink-failed');
+    assertMentions(getReport(refused).warnings.at(-1), 'NOTIFY_WEBHOOK_URL', 403);
     assert.ok(!`${refused.stdout}${refused.terminationMessage}`.includes(WEBHOOK_TOKEN));
   });
 
@@ -72,7 +75,7 @@ describe('notifications', { concurrency: 3 }, () => {
     assert.match(hook.take()[0]?.text ?? '', /LOCK_TTL/, 'another problem is sent at once');
   });
 
-  test('at NOSPACE, each result of a rescue is sent once, even if the store is broken', async () => {
+  test('at NOSPACE, guard --every frees the cluster after a deletion, and each result is sent once, even if the store is broken', async () => {
     await using proxied = await startFullCluster({}, { keys: 400, overwrites: 0 });
     await using hook = await startWebhook();
     const env = proxied.env({ ...QUOTA_RULE_ONLY, ...hook.env, ...IN_POD });
@@ -89,6 +92,10 @@ describe('notifications', { concurrency: 3 }, () => {
       messages.map(({ report }) => report?.exitCode),
       [4, 5, 0],
     );
-    assert.match(messages[2]?.text ?? '', /guard on prod\netcd was full .* Succeeded: .*disarmed NOSPACE/);
+    assertMentions(messages[2]?.text, 'etcd-upkeep guard', 'prod', 'NOSPACE');
+    assert.deepEqual(
+      loop.lines.filter(hasMessage('report')).map(({ exitCode }) => exitCode),
+      [5, 0],
+    );
   });
 });

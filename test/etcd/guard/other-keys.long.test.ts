@@ -5,6 +5,7 @@ import { fill, fillRevisions } from '../../support/etcd/fill.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { hasMessage } from '../../support/run/log-lines.ts';
 import { MIB } from '../../support/util/units.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 const BINLOG = 'by-dev/meta/datacoord-meta/binlog/';
 
@@ -29,7 +30,7 @@ test('guard names the prefix that fills a database, and starts a run after its k
   await fill(cluster, { prefix: 'by-dev/meta/session/', keys: 10, valueBytes: 16_000 });
   await backUp();
   await fill(cluster, { prefix: BINLOG, keys: 960, valueBytes: 16_000 });
-  assert.match(String((await findWarning()).filledBy), new RegExp(`^960 keys with the prefix ${BINLOG};`));
+  assertMentions(String((await findWarning()).filledBy), 960, BINLOG);
   await backUp();
   const { prefix, count, growth } = await findWarning();
   assert.deepEqual({ prefix, count, growth }, { prefix: BINLOG, count: 960, growth: 0 });
@@ -38,6 +39,6 @@ test('guard names the prefix that fills a database, and starts a run after its k
   await fillRevisions(cluster, 1100, { prefix: 'by-dev/kv/', keys: 1 });
   const { code, stdout } = await runJob(env, { args: ['guard'] });
   assert.equal(code, 0, stdout);
-  assert.match(stdout, /a run can free about 1[4-9]\.\d MiB/);
+  assert.match(stdout, /\b1[4-9]\.\d MiB/, 'the estimate of what a run can free');
   for (const { dbSize } of await cluster.status()) assert.ok(dbSize < 4 * MIB, stdout);
 });

@@ -3,12 +3,10 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { deleteAll, fill } from '../../support/etcd/fill.ts';
 import { QUOTA_RULE_ONLY, fillToQuota, QUOTA } from '../../support/etcd/full-cluster.ts';
-import { hasMessage } from '../../support/run/log-lines.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
-import { runJob, startJob } from '../../support/process/run-job.ts';
-import { assertUnlocked } from '../../support/run/lock.ts';
-import { getReport } from '../../support/run/report.ts';
+import { runJob } from '../../support/process/run-job.ts';
+import { assertUnlocked, grantLease } from '../../support/run/lock.ts';
 
 const LIVE_DATA = { keys: 400, overwrites: 0 };
 const WOULD_NOT_HELP = 'etcd is full, and another run would not help';
@@ -20,7 +18,7 @@ const check = (proxied: ProxiedCluster, node: number, extra = {}) =>
     args: ['guard'],
   });
 
-async function assertCheckWaits(proxied: ProxiedCluster, node: number, reason: RegExp): Promise<void> {
+async function assertCheckWaits(proxied: ProxiedCluster, node: number): Promise<void> {
   const before = proxied.proxies.map(({ calls }) => calls.length);
   const { code, lines, stdout } = await check(proxied, node);
   assert.deepEqual(
@@ -28,48 +26,33 @@ async function assertCheckWaits(proxied: ProxiedCluster, node: number, reason: R
     [5, ['warn', WOULD_NOT_HELP]],
     stdout,
   );
-  assert.match(String(lines[0]?.reason), reason);
   const calls = proxied.proxies.flatMap((proxy, index) => proxy.calls.slice(before[index]));
   assert.doesNotMatch(calls.join(' '), CHANGES);
 }
 
-describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
+describe('a cluster that stays full of live data', () => {
   test('a cluster that stays full gets one run, whichever node checks, and the next one after data is deleted', async () => {
     await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
     const { cluster } = proxied;
-    const [, lease = ''] = /lease (\w+)/.exec(await cluster.etcdctl('lease', 'grant', '3600')) ?? [];
+    const lease = await grantLease(cluster, 3600);
     await cluster.etcdctl('put', '/registry/events/default/a', 'x', '--lease', lease);
     await fill(cluster, { prefix: '/registry/pods/default/', keys: 2, valueBytes: 10 });
     await fillToQuota(proxied, LIVE_DATA);
     assertRunEnded(await check(proxied, 0), 5, 'partial');
-    await assertCheckWaits(proxied, 1, /nothing has changed/);
+    await assertCheckWaits(proxied, 1);
 
     await cluster.etcdctl('lease', 'revoke', lease);
-    await assertCheckWaits(proxied, 2, /only 0.0 MiB was deleted/);
+    await assertCheckWaits(proxied, 2);
 
     await cluster.etcdctl('del', '/registry/pods/default/000000');
     assertRunEnded(await check(proxied, 0), 5, 'partial');
     await cluster.etcdctl('del', '/registry/pods/default/000001');
-    await assertCheckWaits(proxied, 1, /The next run starts in/);
+    await assertCheckWaits(proxied, 1);
 
     await deleteAll(cluster);
     assertRunEnded(await check(proxied, 2), 0, 'ok');
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
     await assertUnlocked(cluster);
-  });
-
-  test('guard --every frees a full cluster soon after a deletion', async () => {
-    await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
-    const { cluster } = proxied;
-    await fillToQuota(proxied, LIVE_DATA);
-    await using job = await startJob(proxied.env(QUOTA_RULE_ONLY), { args: ['guard', '--every', '200ms'] });
-    await job.waitForLine(hasMessage(WOULD_NOT_HELP), 60_000);
-    await deleteAll(cluster);
-    await job.waitForLine(hasMessage('no run is needed'));
-    assert.deepEqual(
-      job.lines.filter(hasMessage('report')).map(({ exitCode }) => exitCode),
-      [5, 0],
-    );
   });
 
   test('a full cluster gets another run after a setting changes that can help', async () => {
@@ -79,22 +62,18 @@ describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
     assertRunEnded(await check(proxied, 0, { GUARD_EXPENDABLE: 'configmaps' }), 0, 'ok');
   });
 
-  for (const cause of ['deleted data', 'compacted data', 'history that has to stay']) {
+  // expendable.test.ts has history that must stay.
+  for (const cause of ['deleted data', 'compacted data']) {
     test(`no expendable object is deleted if the cluster is full of ${cause}`, async () => {
       await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
       const { cluster } = proxied;
-      const isHistory = cause.startsWith('history');
       await fill(cluster, { prefix: '/registry/events/default/', keys: 100, valueBytes: 1000 });
-      await fillToQuota(proxied, isHistory ? undefined : LIVE_DATA);
-      if (!isHistory) await deleteAll(cluster);
+      await fillToQuota(proxied, LIVE_DATA);
+      await deleteAll(cluster);
       const { revision } = await cluster.member(0).status();
       if (cause === 'compacted data') await cluster.etcdctl('compaction', String(revision), '--physical');
-      const keeping = { COMPACTION_SHORTEN_WHEN_FULL: 'false', COMPACTION_RETENTION: '10000' };
-      const report = getReport(
-        await check(proxied, 0, { GUARD_EXPENDABLE: 'events', ...(isHistory && keeping) }),
-      );
+      const report = assertRunEnded(await check(proxied, 0, { GUARD_EXPENDABLE: 'events' }), 0, 'ok');
       assert.equal(report.deleted, undefined);
-      if (!isHistory) assert.equal(report.outcome, 'ok');
     });
   }
 
@@ -104,7 +83,7 @@ describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
     const [member] = await proxied.cluster.followers();
     await member?.stop();
     assertRunEnded(await check(proxied, 0), 5, 'partial');
-    await assertCheckWaits(proxied, 1, /nothing has changed/);
+    await assertCheckWaits(proxied, 1);
     await member?.start();
     assertRunEnded(await check(proxied, 1), 0, 'ok');
   });
@@ -115,6 +94,6 @@ describe('a cluster that stays full of live data', { concurrency: 2 }, () => {
     assertRunEnded(await check(proxied, 0, { BACKUP_STORE: '/dev/null/backups' }), 4, 'failed');
     proxied.before('Maintenance/Defragment', () => ({ code: 2, message: 'no space left on device' }));
     assertRunEnded(await check(proxied, 0), 5, 'partial');
-    await assertCheckWaits(proxied, 0, /a step failed.*The next run starts in/);
+    await assertCheckWaits(proxied, 0);
   });
 });

@@ -5,11 +5,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { QUOTA_RULE_ONLY, startFullCluster } from '../../support/etcd/full-cluster.ts';
 import { createJwtFlag } from '../../support/etcd/jwt-keys.ts';
 import { hasMessage } from '../../support/run/log-lines.ts';
-import { holdCalls, type ProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
+import { holdCalls, type ProxiedCluster, countCalls } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { assertUnlocked } from '../../support/run/lock.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { awaitOrTimeOut } from '../../support/util/wait.ts';
 
 const args = ['guard'];
 const WAIT_MS = 1000;
@@ -30,34 +31,32 @@ function recordDefragmentations(proxied: ProxiedCluster): number[] {
   return times;
 }
 
-describe('at NOSPACE one run works at a time', { concurrency: 2 }, () => {
-  const LAYOUTS = {
-    'the same endpoint, at the same moment': { endpoint: () => 0, delayMs: 0 },
-    'different endpoints, one after another': { endpoint: (node: number) => node, delayMs: 700 },
-  };
-  for (const [name, { endpoint, delayMs }] of Object.entries(LAYOUTS)) {
-    test(`one of three guards with ${name} starts a run, and observes DEFRAG_WAIT`, async () => {
-      await using proxied = await startFullCluster({ size: 3 });
-      const times = recordDefragmentations(proxied);
-      const results = await Promise.all(
-        [0, 1, 2].map(async (node) => {
-          await sleep(node * delayMs);
-          const ETCDCTL_ENDPOINTS = proxied.proxies[endpoint(node)]?.url;
-          return runJob(nodeEnv(proxied, node, { ETCDCTL_ENDPOINTS }), { args });
-        }),
-      );
-      for (const { code, stdout } of results) assert.equal(code, 0, stdout);
-      const [winner, ...others] = results.filter(({ lines }) => lines.some(hasMessage('starting a run')));
-      assert.ok(winner);
-      assert.deepEqual(others, []);
-      const report = assertRunEnded(winner, 0, 'ok');
-      assert.equal(report.leaderTransfer, undefined, 'a rescue defragments a small leader in place');
-      assert.equal(times.length, 3);
-      for (const [index, time] of times.slice(1).entries()) assert.ok(time - (times[index] ?? 0) >= WAIT_MS);
-      assert.match(await proxied.cluster.etcdctl('put', 'a', 'b'), /OK/);
-      await assertUnlocked(proxied.cluster);
+describe('at NOSPACE one run works at a time', () => {
+  test('of two guards that claim the lock at once and a later one, one starts a run and observes DEFRAG_WAIT', async () => {
+    await using proxied = await startFullCluster({ size: 3 });
+    const times = recordDefragmentations(proxied);
+    const bothClaim = Promise.withResolvers<void>();
+    proxied.before('Auth/RoleAdd', () => {
+      if (countCalls(proxied, 'Auth/RoleAdd') >= 2) bothClaim.resolve();
+      return bothClaim.promise;
     });
-  }
+    const results = await Promise.all(
+      proxied.proxies.map(async ({ url }, node) => {
+        if (node === 2) await awaitOrTimeOut(bothClaim.promise, 'two claims').then(() => sleep(700));
+        return runJob(nodeEnv(proxied, node, { ETCDCTL_ENDPOINTS: url }), { args });
+      }),
+    );
+    for (const { code, stdout } of results) assert.equal(code, 0, stdout);
+    const [winner, ...others] = results.filter(({ lines }) => lines.some(hasMessage('starting a run')));
+    assert.ok(winner);
+    assert.deepEqual(others, []);
+    const report = assertRunEnded(winner, 0, 'ok');
+    assert.equal(report.leaderTransfer, undefined, 'a rescue defragments a small leader in place');
+    assert.equal(times.length, 3);
+    for (const [index, time] of times.slice(1).entries()) assert.ok(time - (times[index] ?? 0) >= WAIT_MS);
+    assert.match(await proxied.cluster.etcdctl('put', 'a', 'b'), /OK/);
+    await assertUnlocked(proxied.cluster);
+  });
 
   test('a guard takes over from one that was killed, and not from one that is alive', async () => {
     await using proxied = await startFullCluster({ size: 3 });
@@ -72,7 +71,7 @@ describe('at NOSPACE one run works at a time', { concurrency: 2 }, () => {
     snapshot.release();
     const moving = nodeEnv(proxied, 2, { DEFRAG_MOVE_LEADER: 'true' });
     const report = assertRunEnded(await runJob(moving, { args }), 0, 'ok');
-    assert.match(report.leaderTransfer?.note ?? '', /reset the TTL of every lease/);
+    assert.ok(report.leaderTransfer?.note);
     await assertUnlocked(proxied.cluster);
   });
 
@@ -84,12 +83,12 @@ describe('at NOSPACE one run works at a time', { concurrency: 2 }, () => {
     paused.kill('SIGSTOP');
     snapshot.release();
     const compaction = holdCalls(proxied, 'KV/Compact');
-    await using second = await startJob(nodeEnv(proxied, 1));
+    const second = runJob(nodeEnv(proxied, 1));
     await compaction.reached();
     paused.kill('SIGCONT');
-    assert.match(assertRunEnded(await paused.finished, 5, 'partial').error ?? '', /belongs to another run/);
+    assertRunEnded(await paused.finished, 5, 'partial', 'lock-held');
     compaction.release();
-    assertRunEnded(await second.finished, 0, 'ok');
+    assertRunEnded(await second, 0, 'ok');
     await assertUnlocked(proxied.cluster);
   });
 

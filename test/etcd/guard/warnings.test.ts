@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { runJob } from '../../support/process/run-job.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 test('a guard that cannot do its work warns, and a metric shows it', async (t) => {
   // This member reports no quota.
@@ -26,7 +27,7 @@ test('a guard that cannot do its work warns, and a metric shows it', async (t) =
   await t.test('the guard warns if the quota is unknown', async () => {
     const { code, ok, warnings } = await check({});
     assert.deepEqual([code, ok], [0, '0']);
-    assert.match(warnings, /set QUOTA_BYTES/);
+    assertMentions(warnings, 'QUOTA_BYTES');
     assert.deepEqual(await check({ QUOTA_BYTES: '2Gi' }), { code: 0, ok: '1', warnings: '' });
   });
 
@@ -43,6 +44,7 @@ test('a guard that cannot do its work warns, and a metric shows it', async (t) =
   await t.test('the guard warns if a name in GUARD_EXPENDABLE matches no resource', async () => {
     await cluster.etcdctl('put', '/registry/events/default/a', 'x');
     const { warnings } = await check({ QUOTA_BYTES: '2Gi', GUARD_EXPENDABLE: 'event,events' });
-    assert.match(warnings, /^GUARD_EXPENDABLE lists event, but etcd has no keys under \/registry\/event\/\./);
+    assertMentions(warnings, 'GUARD_EXPENDABLE', '/registry/event/');
+    assert.ok(!warnings.includes('/registry/events/'));
   });
 });

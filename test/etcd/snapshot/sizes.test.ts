@@ -38,18 +38,16 @@ async function assertSizesFit(cluster: Cluster, state: string): Promise<void> {
 
 for (const version of ['3.4', '3.5', '3.6', '3.7'] as const) {
   test(`etcd ${version} announces the exact snapshot size, and reports no larger database, in every state`, async () => {
-    await using cluster = await startCluster({ version, quotaBytes: 32 * MIB });
+    await using cluster = await startCluster({ version, quotaBytes: 12 * MIB });
     await assertSizesFit(cluster, 'just begun');
     await fill(cluster, { keys: 50, valueBytes: 10_000 });
     await assertSizesFit(cluster, 'grown');
 
-    const over = new AbortController();
-    const writer = (async () => {
-      while (!over.signal.aborted) await fill(cluster, { keys: 20, valueBytes: 10_000, overwrites: 2 });
-    })();
-    for (let round = 0; round < 5; round += 1) await assertSizesFit(cluster, 'while it grows');
-    over.abort();
-    await writer;
+    // A fixed amount, so that a slow machine does not reach the quota here.
+    for (let round = 0; round < 3; round += 1) {
+      const writing = fill(cluster, { keys: 20, valueBytes: 10_000, overwrites: 5 });
+      await Promise.all([writing, assertSizesFit(cluster, 'while it grows')]);
+    }
 
     await deleteAll(cluster);
     await assertSizesFit(cluster, 'after a deletion');

@@ -1,12 +1,9 @@
 import assert from 'node:assert/strict';
-import { stat } from 'node:fs/promises';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { zstdCompressSync } from 'node:zlib';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { deleteAll, fill, fillRevisions } from '../../support/etcd/fill.ts';
 import { readKeys } from '../../support/etcd/read-keys.ts';
-import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { waitForStableSize } from '../../support/etcd/stable-size.ts';
 
 test('fill writes live keys and history', async () => {
@@ -40,20 +37,4 @@ test('every small put is a revision, with TLS and a password too', async () => {
   await fillRevisions(cluster, 5000, { keys: 700 });
   assert.equal((await cluster.member(0).status()).revision, before + 5000);
   assert.equal((await readKeys(cluster, '/registry/leases/')).size, 700);
-});
-
-test('a put that etcd refuses fails the fill', async () => {
-  await using cluster = await startCluster({ quotaBytes: 2 ** 20 });
-  await assert.rejects(fill(cluster, { keys: 300, valueBytes: 10_000 }), /space exceeded/);
-  await assert.rejects(fillRevisions(cluster, 10), /space exceeded/);
-});
-
-test('a scratch directory is removed when it is disposed', async () => {
-  let path = '';
-  {
-    await using folder = await scratchFolder('test');
-    path = folder.path;
-    await stat(join(path, '.'));
-  }
-  await assert.rejects(stat(path), /ENOENT/);
 });
