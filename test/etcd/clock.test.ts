@@ -22,6 +22,17 @@ const MOMENTS = [
   'Maintenance/Defragment',
 ];
 
+/** Changes the clock while the run waits for the lock of a dead run. */
+async function runWithDeadLock(hours: number, leaseSeconds: number, LOCK_TTL: string) {
+  await using proxied = await startProxiedCluster();
+  await using clock = await createSettableClock();
+  await putLock(proxied.cluster, 'the dead one', leaseSeconds);
+  await using job = await startJob(proxied.env({ ...clock.env, LOCK_TTL }));
+  await job.waitForLine(isWaitingForLock);
+  await clock.set(hours);
+  return await job.finished;
+}
+
 describe('a clock change in the middle of the run', { concurrency: 4 }, () => {
   for (const hours of [-1, 1]) {
     test(`changing the clock by ${hours} h before each kind of call does not affect the run`, async () => {
@@ -45,17 +56,6 @@ describe('a clock change in the middle of the run', { concurrency: 4 }, () => {
         assert.ok(durationMs >= 0 && durationMs < MAX_MS, `${durationMs} ms`);
       await assertUnlocked(proxied.cluster);
     });
-  }
-
-  /** Changes the clock while the run waits for the lock of a dead run. */
-  async function runWithDeadLock(hours: number, leaseSeconds: number, LOCK_TTL: string) {
-    await using proxied = await startProxiedCluster();
-    await using clock = await createSettableClock();
-    await putLock(proxied.cluster, 'the dead one', leaseSeconds);
-    await using job = await startJob(proxied.env({ ...clock.env, LOCK_TTL }));
-    await job.waitForLine(isWaitingForLock);
-    await clock.set(hours);
-    return await job.finished;
   }
 
   test("a clock that jumps forward does not end the wait for a dead run's lock", async () => {

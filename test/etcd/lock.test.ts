@@ -29,6 +29,9 @@ async function startFilled(options: ClusterOptions = {}): Promise<ProxiedCluster
   return proxied;
 }
 
+const revokeLock = async (cluster: Cluster) =>
+  cluster.etcdctl('lease', 'revoke', BigInt((await readLockLease(cluster)) ?? 0).toString(16));
+
 describe('the lock', { concurrency: 3 }, () => {
   test('a second run waits until the first one is done and then does its work', async () => {
     await using proxied = await startFilled();
@@ -60,9 +63,6 @@ describe('the lock', { concurrency: 3 }, () => {
     assert.equal((await captureState(cluster)).revision, before.revision);
     assert.match(await cluster.etcdctl('get', LOCK_KEY), /a person/);
   });
-
-  const revokeLock = async (cluster: Cluster) =>
-    cluster.etcdctl('lease', 'revoke', BigInt((await readLockLease(cluster)) ?? 0).toString(16));
 
   for (const [how, lose] of Object.entries({
     deleted: (cluster: Cluster) => cluster.etcdctl('del', LOCK_KEY),

@@ -108,10 +108,10 @@ describe('object counts', () => {
       ...resources.map((resource) => `/registry/${resource}/default/x`),
       ...some('/registry/configmaps', 5),
     ]);
-    const before = await countRanges();
+    const initial = await countRanges();
     await run();
     const asked = await countRanges();
-    assert.ok(asked - before < 30, `${asked - before} Range requests`);
+    assert.ok(asked - initial < 30, `${asked - initial} Range requests`);
     const { objects } = await run(BY_REQUESTS);
     assert.equal(objects?.total, 305);
     assert.equal(Object.keys(objects.byResource).length, 50);
