@@ -41,7 +41,7 @@ test('after a mass deletion and after a wipe, both stores keep the last good bac
   await deleteAll(cluster, SECRETS);
   const found = await run();
   assert.partialDeepStrictEqual(found.suspectedLosses, [{ backup: name, isCopy: false }]);
-  assert.equal(found.steps.compact.status, 'skipped');
+  assert.partialDeepStrictEqual(found.steps.compact, { status: 'skipped', code: 'data-loss-suspected' });
   const history = await cluster.etcdctl(
     'get',
     '--prefix',
@@ -67,7 +67,7 @@ test('after a mass deletion and after a wipe, both stores keep the last good bac
   const wiped = await run();
   assert.equal(wiped.clusterId, good.clusterId);
   const both = [String(later.backup?.name), name];
-  assert.deepEqual(await Promise.all([listHeld(), listHeld('--store', 'copy')]), [both, both]);
+  assert.deepEqual([await listHeld(), await listHeld('--store', 'copy')], [both, both]);
   assert.equal((await runJson(['diff', String(both[0]), 'latest'], env)).deleted.length, 200);
   const fleet = await runJson(['fleet'], env);
   assert.deepEqual(

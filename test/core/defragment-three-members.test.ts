@@ -1,57 +1,67 @@
 import assert from 'node:assert/strict';
-import { after as afterAll, before as beforeAll, beforeEach, describe, test } from 'node:test';
+import { after, beforeEach, test } from 'node:test';
 import type { Member } from '../support/etcd/cluster.ts';
 import { recoverAndFill } from '../support/etcd/fragmented-members.ts';
 import { listLoggedMembers } from '../support/run/log-lines.ts';
-import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
+import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
 import { getMember } from '../support/run/report.ts';
 
-describe('defragmentation of three members', () => {
-  let proxied: ProxiedCluster;
-  beforeAll(async () => {
-    proxied = await startProxiedCluster({ size: 3 });
-  });
-  afterAll(() => proxied[Symbol.asyncDispose]());
-  beforeEach(() => recoverAndFill(proxied));
+const proxied = await startProxiedCluster({ size: 3 });
+const { cluster } = proxied;
+after(() => proxied[Symbol.asyncDispose]());
+beforeEach(() => recoverAndFill(proxied));
 
-  test('the leader is defragmented last, even if the leadership changes between two members', async () => {
-    const { cluster } = proxied;
-    const leader = await cluster.leader();
-    let newLeader: Member | undefined;
-    proxied.before('Maintenance/Defragment', async (name) => {
-      if (newLeader !== undefined) return;
-      newLeader = (await cluster.followers()).find((member) => member.name !== name);
-      assert.ok(newLeader);
-      await cluster.moveLeaderTo(newLeader);
-    });
-    const result = await runJob(proxied.env({ DEFRAG_MOVE_LEADER: 'true' }));
-    const report = assertRunEnded(result, 0, 'ok');
-    const order = listLoggedMembers(result.lines, 'member defragmenting');
-    assert.deepEqual(order.slice(1), [leader.name, newLeader?.name]);
-    assert.ok(report.members.every((member) => member.defragmented));
-    assert.notEqual((await cluster.leader()).name, newLeader?.name);
+test('the leader is defragmented last, even if the leadership changes between two members', async () => {
+  const leader = await cluster.leader();
+  let newLeader: Member | undefined;
+  proxied.before('Maintenance/Defragment', async (name) => {
+    if (newLeader !== undefined) return;
+    newLeader = (await cluster.followers()).find((member) => member.name !== name);
+    assert.ok(newLeader);
+    await cluster.moveLeaderTo(newLeader);
   });
+  const result = await runJob(proxied.env({ DEFRAG_MOVE_LEADER: 'true' }));
+  const report = assertRunEnded(result, 0, 'ok');
+  const order = listLoggedMembers(result.lines, 'member defragmenting');
+  assert.deepEqual(order.slice(1), [leader.name, newLeader?.name]);
+  assert.ok(report.members.every((member) => member.defragmented));
+  assert.notEqual((await cluster.leader()).name, newLeader?.name);
+});
 
-  test('a member that becomes unhealthy before its turn ends the run, and no other member is defragmented', async () => {
-    const { cluster } = proxied;
-    let victim: Member | undefined;
-    proxied.before('Maintenance/Defragment', async (name) => {
-      victim ??= (await cluster.followers()).find((member) => member.name !== name);
-      await victim?.kill();
-    });
-    const result = await runJob(proxied.env({ DEFRAG_TIMEOUT: '3s' }));
-    const report = assertRunEnded(result, 5, 'partial');
-    assert.ok(victim);
-    assertSteps(report, {
-      defragment: ['refused', /the cluster is unhealthy: member m\d .*\. No other member was defragmented/],
-    });
-    const touched = listLoggedMembers(result.lines, 'member defragmenting');
-    assert.equal(touched.length, 1);
-    assert.notEqual(touched[0], victim.name);
-    assert.ok(getMember(report, String(touched[0])).defragmented, 'what was done is not denied');
-    await assertUnlocked(cluster);
+test('the next member waits until the cluster has been healthy for all of DEFRAG_WAIT, without a relapse', async () => {
+  const waitMs = 800;
+  const [starts, checks, failures]: [number[], number[], number[]] = [[], [], []];
+  proxied.before('Maintenance/Defragment', () => void starts.push(performance.now()));
+  // After the first defragmentation, one health check passes. Then the checks fail for as long as DEFRAG_WAIT.
+  proxied.before('Cluster/MemberList', () => {
+    const now = performance.now();
+    if (starts.length === 0 || checks.push(now) === 1 || now > (failures[0] ?? now) + waitMs)
+      return undefined;
+    failures.push(now);
+    return { code: 2, message: 'a relapse' };
   });
+  const env = { DEFRAG_WAIT: `${waitMs}ms`, DEFRAG_MOVE_LEADER: 'false', COMPACTION_ENABLED: 'false' };
+  assertRunEnded(await runJob(proxied.env(env)), 0, 'ok');
+  const healthyMs = Number(starts[1]) - Number(failures.at(-1));
+  assert.ok(healthyMs >= waitMs, `healthy for ${healthyMs} ms`);
+});
+
+test('a member that becomes unhealthy before its turn ends the run, and no other member is defragmented', async () => {
+  let victim: Member | undefined;
+  proxied.before('Maintenance/Defragment', async (name) => {
+    victim ??= (await cluster.followers()).find((member) => member.name !== name);
+    await victim?.kill();
+  });
+  const result = await runJob(proxied.env({ DEFRAG_TIMEOUT: '3s' }));
+  const report = assertRunEnded(result, 5, 'partial', 'member-unreachable');
+  assert.ok(victim);
+  assertSteps(report, { defragment: ['refused', 'member-unreachable'] });
+  const touched = listLoggedMembers(result.lines, 'member defragmenting');
+  assert.equal(touched.length, 1);
+  assert.notEqual(touched[0], victim.name);
+  assert.ok(getMember(report, String(touched[0])).defragmented, 'what was done is not denied');
+  await assertUnlocked(cluster);
 });

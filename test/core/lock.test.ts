@@ -1,108 +1,98 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
-import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
+import { after, afterEach, test } from 'node:test';
+import { pino } from 'pino';
+import { loadConfig } from '../../src/config/config.ts';
+import { discover } from '../../src/etcd/cluster/discover.ts';
+import { RoleLock } from '../../src/etcd/lock/role-lock.ts';
 import { type ClusterState, captureState } from '../support/etcd/cluster-state.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { hasMessage } from '../support/run/log-lines.ts';
-import { holdCalls, type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
+import { holdCalls, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
 import { assertUnlocked, LOCK_KEY, readLockLease } from '../support/run/lock.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
-const HISTORY = { keys: 20, valueBytes: 16_384, overwrites: 5 };
-
-async function startFilled(options: ClusterOptions = {}): Promise<ProxiedCluster> {
-  const proxied = await startProxiedCluster(options);
-  await fill(proxied.cluster, HISTORY);
-  return proxied;
-}
+const proxied = await startProxiedCluster();
+const { cluster, store } = proxied;
+after(() => proxied[Symbol.asyncDispose]());
+await fill(cluster, { keys: 20, valueBytes: 16_384, overwrites: 5 });
+afterEach(() => proxied.proxies.forEach((proxy) => proxy.reset()));
 
 /** The calls that change or copy a cluster. */
 const WORK = ['Maintenance/Snapshot', 'KV/Compact', 'Maintenance/Defragment', 'Maintenance/MoveLeader'];
 
-describe('the lock', { concurrency: 3 }, () => {
-  test('a second run exits with 6 and does nothing if the lock holder is alive', async () => {
-    await using proxied = await startFilled();
-    const { cluster, store } = proxied;
-    const hold = holdCalls(proxied, 'Maintenance/Snapshot');
-    await using first = await startJob(proxied.env({ LOCK_TTL: '6s' }));
-    await hold.reached();
-    const before = await captureState(cluster);
-    const result = await runJob(proxied.env({ LOCK_TTL: '6s' }));
-    const report = assertRunEnded(result, 6, 'busy');
-    assertSteps(report, {
-      lock: ['refused', /another run holds the lock etcd-upkeep\/lock .*that run is still renewing/],
-    });
-    const missed = ['skipped', /not reached: the run ended at lock/] as const;
-    assertSteps(report, {
-      backup: missed,
-      prune: missed,
-      compact: missed,
-      defragment: missed,
-      disarm: missed,
-    });
-    assert.deepEqual(callsOf(proxied), ['Maintenance/Snapshot'], 'only the first run has done anything');
-    const now = await captureState(cluster);
-    assert.equal(now.revision, before.revision);
-    assert.deepEqual(hashesOf(now), hashesOf(before));
-    assert.deepEqual(await listFiles(store), []);
-    hold.release();
-    assertSteps(assertRunEnded(await first.finished, 0, 'ok'), { backup: 'done' });
-    assert.equal((await listFiles(store)).length, 2);
-    await assertUnlocked(cluster);
-  });
+const listWork = (): string[] =>
+  proxied.proxies.flatMap(({ calls }) => calls.filter((call) => WORK.includes(call)));
 
-  test('a run that is retried immediately after SIGKILL waits for the lease to expire, then completes', async () => {
-    await using proxied = await startFilled();
-    const { cluster, store } = proxied;
-    const hold = holdCalls(proxied, 'Maintenance/Snapshot');
-    await using dead = await startJob(proxied.env({ LOCK_TTL: '6s' }));
-    await hold.reached();
-    dead.kill('SIGKILL');
-    assert.equal((await dead.finished).signal, 'SIGKILL');
-    hold.release();
-    assert.ok(await readLockLease(cluster), 'the dead run still holds the lock');
-    const result = await runJob(proxied.env({ LOCK_TTL: '6s' }));
-    const report = assertRunEnded(result, 0, 'ok');
-    assert.ok(result.lines.some(hasMessage('lock is held, waiting for it to expire or be renewed')));
-    assertSteps(report, { lock: 'done', compact: 'done', defragment: 'done' });
-    assert.equal((await listFiles(store)).length, 2);
-    await assertUnlocked(cluster);
-  });
+const summarize = ({ revision, members }: ClusterState) => [
+  revision,
+  [...members.values()].map(({ hash }) => hash),
+];
 
-  test('a run stops with exit code 5 if another run takes its lock, and leaves that lock alone', async () => {
-    await using proxied = await startFilled();
-    const { cluster } = proxied;
-    const hold = holdCalls(proxied, 'Maintenance/Snapshot');
-    await using job = await startJob(proxied.env());
-    await hold.reached();
-    const lease = await grant(proxied, 600);
-    await cluster.etcdctl('put', LOCK_KEY, 'the other', `--lease=${lease}`);
-    const traces = await captureState(cluster);
-    hold.release();
-    const report = assertRunEnded(await job.finished, 5, 'partial');
-    assertSteps(report, {
-      backup: 'done',
-      compact: ['refused', /now belongs to another run \(the other\)/],
-      defragment: ['skipped', /not reached: the run ended at compact/],
-    });
-    assert.deepEqual(callsOf(proxied), ['Maintenance/Snapshot']);
-    // The other run's lock must stay, but the general check would count it as a leftover.
-    const now = await captureState(cluster);
-    assert.deepEqual(hashesOf(now), hashesOf(traces), 'no history and no key is gone');
-    assert.match(await cluster.etcdctl('get', LOCK_KEY), /the other/);
-  });
+test('a second run exits with 6 while the lock holder is alive, and takes over after its SIGKILL', async () => {
+  const hold = holdCalls(proxied, 'Maintenance/Snapshot');
+  await using holder = await startJob(proxied.env());
+  await hold.reached();
+  const [before, lease] = [await captureState(cluster), await readLockLease(cluster)];
+  const report = assertRunEnded(await runJob(proxied.env()), 6, 'busy', 'lock-held');
+  assertSteps(report, { lock: ['refused', 'lock-held'] });
+  for (const step of ['backup', 'prune', 'compact', 'defragment', 'disarm'])
+    assertSteps(report, { [step]: ['skipped', 'step-not-reached'] });
+  assert.deepEqual(listWork(), ['Maintenance/Snapshot'], 'only the first run has done anything');
+  assert.deepEqual(summarize(await captureState(cluster)), summarize(before));
+  assert.deepEqual(await listFiles(store), []);
+  assert.equal(await readLockLease(cluster), lease ?? 'a lease');
+
+  holder.kill('SIGKILL');
+  await holder.finished;
+  hold.release();
+  await cluster.etcdctl('lease', 'keep-alive', '--once', BigInt(String(lease)).toString(16));
+  const result = await runJob(proxied.env());
+  assertSteps(assertRunEnded(result, 0, 'ok'), { lock: 'done', compact: 'done', defragment: 'done' });
+  assert.ok(result.lines.some(hasMessage('lock is held, waiting for it to expire or be renewed')));
+  assert.equal((await listFiles(store)).length, 2);
+  await assertUnlocked(cluster);
 });
 
-/** The calls with which a run changed or copied the cluster, in order. */
-const callsOf = ({ proxies }: ProxiedCluster): string[] =>
-  proxies.flatMap(({ calls }) => calls.filter((call) => WORK.includes(call)));
+test('two runs that claim the role lock at the same moment do not both get it', async (t) => {
+  using client = await discover(loadConfig(cluster.env).etcd, t.signal);
+  const options = {
+    ttlMs: 60_000,
+    waitMs: 0,
+    holder: 'a test',
+    log: pino({ level: 'silent' }),
+    signal: t.signal,
+  };
+  const locks = [new RoleLock(client, options), new RoleLock(client, options)];
+  // Neither adds its role before both have found the lock free.
+  const bothArrived = Promise.withResolvers<void>();
+  let claims = 0;
+  proxied.before('Auth/RoleAdd', () => {
+    claims += 1;
+    if (claims === 2) bothArrived.resolve();
+    return bothArrived.promise;
+  });
+  const held = await Promise.all(locks.map((lock) => lock.ensure()));
+  for (const lock of locks) await lock.release();
+  assert.notDeepEqual(held, [true, true]);
+  await assertUnlocked(cluster);
+});
 
-/** Grants a lease and returns its hexadecimal ID. */
-async function grant({ cluster }: ProxiedCluster, seconds: number): Promise<string> {
-  const answer = await cluster.etcdctl('lease', 'grant', String(seconds));
-  return /lease ([0-9a-f]+) granted/.exec(answer)?.[1] ?? '';
-}
-
-const hashesOf = ({ members }: ClusterState) => [...members.values()].map(({ hash }) => hash);
+test('a run stops with exit code 5 if another run takes its lock, and leaves that lock alone', async () => {
+  await fill(cluster, { keys: 1, valueBytes: 100, overwrites: 9 });
+  const hold = holdCalls(proxied, 'Maintenance/Snapshot');
+  const finished = runJob(proxied.env());
+  await hold.reached();
+  const [, lease] = (await cluster.etcdctl('lease', 'grant', '600')).split(' ');
+  await cluster.etcdctl('put', LOCK_KEY, 'another-run', `--lease=${lease}`);
+  const before = await captureState(cluster);
+  hold.release();
+  const report = assertRunEnded(await finished, 5, 'partial', 'lock-held');
+  assertSteps(report, { backup: 'done', compact: 'refused', defragment: ['skipped', 'step-not-reached'] });
+  assertMentions(report.error, 'another-run');
+  assert.deepEqual(listWork(), ['Maintenance/Snapshot']);
+  assert.deepEqual(summarize(await captureState(cluster)), summarize(before));
+  assert.match(await cluster.etcdctl('get', LOCK_KEY), /another-run/);
+});

@@ -31,14 +31,14 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/etcd/cluster/recheck.ts',
     find: '(allowedSince ?? now) : undefined',
     replace: '(allowedSince ?? now) : allowedSince',
-    tests: ['test/etcd/defragment-three-members.test.ts'],
+    tests: ['test/core/defragment-three-members.test.ts'],
   },
   {
     name: 'deletion-matches-prefix',
     file: 'src/etcd/cluster/changes.ts',
     find: 'request_delete_range: { key }',
     replace: 'request_delete_range: { key, range_end: Buffer.concat([key, Buffer.from([0xff])]) }',
-    tests: ['test/etcd/guard/expendable.test.ts'],
+    tests: ['test/core/nospace.test.ts'],
   },
 
   // Verification
@@ -68,7 +68,7 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/run/steps/backup/check.ts',
     find: "comparison.kind === 'differs'",
     replace: 'false',
-    tests: ['test/unit/run/steps/backup/contents.test.ts'],
+    tests: ['test/unit/run/backup-checks.test.ts'],
   },
 
   // Retention
@@ -139,14 +139,14 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/etcd/lock/lock.ts',
     find: 'found.leaseId === this.leaseId && ',
     replace: '',
-    tests: ['test/unit/etcd/lock/lock.test.ts', 'test/core/lock.test.ts'],
+    tests: ['test/core/lock.test.ts'],
   },
   {
     name: 'role-lock-allows-two-holders',
     file: 'src/etcd/lock/role-lock.ts',
     find: 'listOthers()).length > 0',
     replace: 'listOthers()).length > 1',
-    tests: ['test/etcd/guard/two-guards.test.ts'],
+    tests: ['test/core/lock.test.ts'],
   },
 
   // The compaction target
@@ -155,7 +155,7 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/run/steps/compact.ts',
     find: 'Math.min(revision, guarantee.manifest.revision)',
     replace: 'revision',
-    tests: ['test/core/compaction.test.ts', 'test/etcd/compaction.test.ts'],
+    tests: ['test/core/compaction.test.ts'],
   },
   {
     name: 'window-shrinks-without-backup',
@@ -178,7 +178,7 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/run/steps/defragment.ts',
     find: 'await gate.waitUntilSafe({ steadyMs: waitMs,',
     replace: 'await gate.waitUntilSafe({ steadyMs: 0,',
-    tests: ['test/etcd/defragment-three-members.test.ts'],
+    tests: ['test/core/defragment-three-members.test.ts'],
   },
   {
     name: 'disarm-ignores-full-member',
