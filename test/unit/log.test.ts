@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { truncateFields, withOneTypeEach } from '../../src/log.ts';
+import { createEnvironmentRedactor } from '../../src/cli/output.ts';
+import { listPublicValues, listSecrets } from '../../src/config/environment.ts';
+import { createRedactor } from '../../src/util/redact.ts';
 import { findTypeConflicts } from '../support/run/field-types.ts';
 
 const many = <T>(count: number, item: (index: number) => T): T[] =>
@@ -75,4 +78,98 @@ describe("a log line never exceeds containerd's limit", () => {
       assert.deepEqual(findTypeConflicts([{ ...line }, short]), []);
     });
   }
+});
+
+const SECRET = 'p@ss/W0rd"&x+y=z';
+
+describe('redaction of a string', () => {
+  const ways: readonly (readonly [string, string])[] = [
+    ['as it is', SECRET],
+    ['in a URL', encodeURIComponent(SECRET)],
+    ['in a URL with small letters', encodeURIComponent(SECRET).toLowerCase().replace('w', 'W')],
+    ['in base64', Buffer.from(SECRET).toString('base64')],
+    ['in JSON', JSON.stringify(SECRET)],
+    ['in XML', 'p@ss/W0rd&quot;&amp;x+y=z'],
+    ['over two lines', `${SECRET.slice(0, 7)}\n  ${SECRET.slice(7)}`],
+    ['cut', SECRET.slice(0, 9)],
+    ['at the end of an address', `https://user:${SECRET}`],
+  ];
+  for (const [what, text] of ways) {
+    test(`a secret is redacted ${what}`, () => {
+      const redacted = createRedactor([SECRET]).text(`before ${text} after`);
+      assert.match(redacted, /^before .*\*\*\*.* after$/);
+      assert.ok(!redacted.includes('p@s') && !redacted.includes('W0rd'), redacted);
+    });
+  }
+
+  test('a secret is redacted at any position, and the text around it stays', () => {
+    const { text } = createRedactor(['abcd1234', 'abcd1234efgh']);
+    assert.equal(text('abcd1234abcd1234efgh abcd123 aabcd1234'), '****** abcd123 a***');
+  });
+
+  test('a secret that is too short to distinguish from a word is not redacted', () => {
+    const { text } = createRedactor(['', 'a', 'etcd', 'root', 'backup', ' \n']);
+    assert.equal(text('a backup of etcd by root'), 'a backup of etcd by root');
+    assert.equal(createRedactor(['hunter2']).text('it was hunter2'), 'it was ***');
+  });
+
+  test('strings that are always secret are redacted without being listed', () => {
+    const { text } = createRedactor([]);
+    assert.equal(text('AKIAIOSFODNN7EXAMPLE and more'), '*** and more');
+    assert.equal(text(`in AGE-SECRET-KEY-1${'Q'.repeat(58)}.`), 'in ***.');
+    assert.equal(text('-----BEGIN EC PRIVATE KEY-----\nabc\n-----END EC PRIVATE KEY-----!'), '***!');
+  });
+
+  test('redaction handles long strings with many partial matches', () => {
+    const { text } = createRedactor(['aaaaaaaaaaaaaaaab', 'x'.repeat(2_000)]);
+    for (const long of ['a'.repeat(300_000), 'a '.repeat(200_000)])
+      assert.doesNotMatch(text(long), /(a ?){9}/);
+  });
+});
+
+test('redacted data keeps its shape', () => {
+  const { data } = createRedactor(['abcd1234']);
+  const value = { list: ['x abcd1234', 1, null, true], deep: { text: 'abcd1234' } };
+  assert.deepEqual(data(value), { list: ['x ***', 1, null, true], deep: { text: '***' } });
+});
+
+describe('the secrets in an environment', () => {
+  const known: readonly (readonly [Record<string, string>, string[]])[] = [
+    [{ ETCDCTL_USER: 'root:pw:x' }, ['pw:x', 'x']],
+    [{ ETCDCTL_USER: 'ro:ot', ETCDCTL_PASSWORD: 'pw' }, ['pw']],
+    [
+      { https_proxy: 'http://me:se%40cret@proxy' },
+      ['se%40cret', 'bWU6c2UlNDBjcmV0', 'se@cret', 'bWU6c2VAY3JldA=='],
+    ],
+    [{ HEARTBEAT_URL: 'https://hc.example/ping/0123456789' }, ['/ping/0123456789', '0123456789']],
+    [{ HEARTBEAT_URL: 'http://127.0.0.1:26027' }, []],
+    [{ HEARTBEAT_URL: 'http://monitoring.example.org:8080/' }, []],
+    [{ AZURE_CLIENT_SECRET: 'x', AWS_WEB_IDENTITY_TOKEN_FILE: '/var/run/token' }, ['x']],
+    [{ BACKUP_STORE: 's3://bucket/prefix?storageClass=STANDARD&kmsKeyId=1' }, []],
+    [{ METRICS_PUSHGATEWAY_URL: 'http://gateway:9091', PATH: '/bin', DRY_RUN: 'true' }, []],
+  ];
+  for (const [env, secrets] of known) {
+    test(JSON.stringify(env), () => assert.deepEqual(listSecrets(env).toSorted(), secrets.toSorted()));
+  }
+});
+
+test('the subject of a report is not redacted, even if a password begins like it', () => {
+  const env = {
+    CLUSTER_NAME: 'production',
+    BACKUP_STORE: 'file:///backups/',
+    ETCDCTL_PASSWORD: 'production-1',
+    HEARTBEAT_URL: 'https://hooks.example/backups/20261126',
+  };
+  const { data } = createEnvironmentRedactor(env);
+  const report = {
+    cluster: 'production',
+    store: '/backups/production',
+    name: '20261126T010000Z-4711.db.zst',
+    error: 'production-1 is wrong',
+  };
+  assert.deepEqual(data(report), { ...report, error: '*** is wrong' });
+  assert.deepEqual(
+    listPublicValues({ CLUSTER_NAME: 'prod', BACKUP_STORE: 's3://key:secret@b/p?x=y' }),
+    new Set(['prod']),
+  );
 });

@@ -44,6 +44,12 @@ function healthy(memberId: string): MemberStatus {
   };
 }
 
+export const fakeLaggingMember = (name: string, raftAppliedIndex = 1): Member =>
+  fakeMember(name, { problem: { code: 'member-lagging', message: 'it lags' }, status: { raftAppliedIndex } });
+
+export const fakeDownMember = (name: string): Member =>
+  fakeMember(name, { problem: { code: 'member-unreachable', message: 'it is down' }, status: null });
+
 /** A member that was added and never started: it has no name, no URLs and no status. */
 export const fakeUnstartedMember = (id: string): Member => ({
   id,

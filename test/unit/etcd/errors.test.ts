@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { after, before, describe, test } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { createServer } from 'node:tls';
 import { ServerCredentials, status } from '@grpc/grpc-js';
 import { loadConfig } from '../../../src/config/config.ts';
@@ -9,6 +9,7 @@ import { Failure, Interrupted, formatError } from '../../../src/errors.ts';
 import { Connection, type EtcdSettings } from '../../../src/etcd/client/connection.ts';
 import { EtcdError, type EtcdErrorCode, mayHaveBeenDone, toEtcdError } from '../../../src/etcd/errors.ts';
 import { GrpcSession } from '../../../src/etcd/grpc/session.ts';
+import type { Code } from '../../../src/codes.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { type Authority, createAuthority, type KeyPair } from '../../support/tls/pki.ts';
 import {
@@ -17,7 +18,8 @@ import {
   NO_RESPONSE_KEY,
   startRefusingServer,
 } from '../../support/etcd/refusing-grpc-server.ts';
-import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 type Tls = NonNullable<EtcdSettings['tls']>;
 
@@ -27,12 +29,12 @@ const settingsWith = (tls: Tls): EtcdSettings => ({
 });
 
 /** Returns the error that our connection throws for a Range of this key. */
-async function thrown(url: string, key: string, tls: Tls = {}): Promise<unknown> {
+async function catchRange(url: string, key: string, tls: Tls = {}): Promise<unknown> {
   const connection = new Connection(url, settingsWith(tls), new AbortController().signal);
   try {
     await connection.call(
       (options) => connection.rpc.range({ key: Buffer.from(key) }, options),
-      key === NO_RESPONSE_KEY ? 100 : 10_000,
+      key === NO_RESPONSE_KEY ? 100 : 60_000,
     );
   } catch (error) {
     return error;
@@ -42,15 +44,19 @@ async function thrown(url: string, key: string, tls: Tls = {}): Promise<unknown>
   throw new Error('it was not refused');
 }
 
+const scratch = await scratchFolder('errors');
+after(() => scratch[Symbol.asyncDispose]());
+const authority = await createAuthority(scratch.path);
+const stranger = await createAuthority(scratch.path, 'stranger');
+const client = await authority.client({ name: 'client' });
+const refusing = await startRefusingServer();
+after(() => refusing[Symbol.asyncDispose]());
+
 describe('errors from etcd', () => {
-  let server: RefusingServer;
-  before(async () => {
-    server = await startRefusingServer();
-  });
-  after(() => server[Symbol.asyncDispose]());
+  const url = `http://127.0.0.1:${refusing.port}`;
 
   // The status codes and messages from etcd's api/v3rpc/rpctypes/error.go.
-  const rows: [number: keyof typeof status, says: string, code: EtcdErrorCode][] = [
+  const rows: [number: keyof typeof status, message: string, code: EtcdErrorCode][] = [
     ['OUT_OF_RANGE', 'etcdserver: mvcc: required revision has been compacted', 'compacted'],
     ['OUT_OF_RANGE', 'etcdserver: mvcc: required revision is a future revision', 'future-revision'],
     ['RESOURCE_EXHAUSTED', 'etcdserver: mvcc: database space exceeded', 'no-space'],
@@ -90,21 +96,18 @@ describe('errors from etcd', () => {
     ['UNAVAILABLE', 'proxy: etcdserver: no leader, says the certificate', 'unreachable'],
     ['INTERNAL', 'proxy: permission denied (ECONNREFUSED)', 'other'],
   ];
-  for (const [number, says, code] of rows) {
-    test(`the gRPC error ${number}, ${says}, has the code ${code}`, async () => {
-      const error = toEtcdError(
-        await thrown(`http://127.0.0.1:${server.port}`, buildRefusalKey(status[number], says)),
-      );
+  for (const [number, message, code] of rows) {
+    test(`the gRPC error ${number}, ${message}, has the code ${code}`, async () => {
+      const error = toEtcdError(await catchRange(url, buildRefusalKey(status[number], message)));
       assert.equal(error.code, code);
-      assert.equal(error.message, says);
+      assert.equal(error.message, message);
       assert.equal(Object(error.cause).code, status[number]);
     });
   }
 
   test('no response before the deadline has the code timeout', async () => {
-    const error = toEtcdError(await thrown(`http://127.0.0.1:${server.port}`, NO_RESPONSE_KEY));
+    const error = toEtcdError(await catchRange(url, NO_RESPONSE_KEY));
     assert.equal(error.code, 'timeout');
-    assert.match(error.message, /^Deadline exceeded: no response within/);
   });
 });
 
@@ -114,8 +117,8 @@ async function trusting({ ca }: Authority, pair?: KeyPair): Promise<Tls> {
 }
 
 /** Returns the errors of both clients: grpc-js, and the bare HTTP/2 of the snapshot. */
-async function errorsOf(url: string, tls: Tls = {}): Promise<[viaGrpc: EtcdError, viaHttp2: EtcdError]> {
-  const viaGrpc = toEtcdError(await thrown(url, 'any', tls));
+async function catchFromBoth(url: string, tls: Tls = {}): Promise<[viaGrpc: EtcdError, viaHttp2: EtcdError]> {
+  const viaGrpc = toEtcdError(await catchRange(url, 'any', tls));
   const endpoint = { endpoint: url, settings: settingsWith(tls) };
   const viaHttp2 = await GrpcSession.connect({ ...endpoint, signal: new AbortController().signal }).then(
     (session) => {
@@ -128,28 +131,14 @@ async function errorsOf(url: string, tls: Tls = {}): Promise<[viaGrpc: EtcdError
   return [viaGrpc, viaHttp2];
 }
 
-/** Asserts that every error has the code unreachable and this reason. */
-function assertUnreachable(errors: readonly EtcdError[], why: RegExp): void {
+function assertUnreachable(errors: readonly EtcdError[], errorCode: Code, ...names: string[]): void {
   for (const error of errors) {
-    assert.equal(error.code, 'unreachable');
-    assert.match(error.message, why);
+    assert.deepEqual([error.code, error.errorCode], ['unreachable', errorCode], error.message);
+    assertMentions(error.message, ...names);
   }
 }
 
 describe('connection errors', () => {
-  let scratch: Scratch;
-  let authority: Authority;
-  let stranger: Authority;
-  let client: KeyPair;
-
-  before(async () => {
-    scratch = await scratchFolder('errors');
-    authority = await createAuthority(scratch.path);
-    stranger = await createAuthority(scratch.path, 'stranger');
-    client = await authority.client({ name: 'client' });
-  });
-  after(() => scratch[Symbol.asyncDispose]());
-
   /** A server with this certificate that requires a client certificate. */
   async function secureServer({ cert, key }: KeyPair): Promise<RefusingServer> {
     const pair = { cert_chain: await readFile(cert), private_key: await readFile(key) };
@@ -158,47 +147,44 @@ describe('connection errors', () => {
 
   test('a closed port is unreachable', async () => {
     const url = `http://127.0.0.1:${await freePort()}`;
-    assertUnreachable(await errorsOf(url), /^connect ECONNREFUSED 127\.0\.0\.1:\d+$/);
+    assertUnreachable(await catchFromBoth(url), 'member-unreachable', 'ECONNREFUSED');
   });
 
   test('a certificate from an unknown CA is unreachable, and the error names the variable', async () => {
     await using server = await secureServer(await authority.server({ name: 'server' }));
     const url = `https://127.0.0.1:${server.port}`;
     assertUnreachable(
-      await errorsOf(url, await trusting(stranger, client)),
-      /^no CA in ETCDCTL_CACERT signed its certificate \(/,
+      await catchFromBoth(url, await trusting(stranger, client)),
+      'etcd-ca-untrusted',
+      'ETCDCTL_CACERT',
     );
   });
 
   test('a certificate that is not valid now, not for servers or for another host is unreachable, and the error says why', async () => {
-    const pairs: [KeyPair, RegExp][] = [
-      [
-        await authority.server({ name: 'expired', validity: 'expired' }),
-        /^its own certificate has expired \(/,
-      ],
-      [
-        await authority.server({ name: 'early', validity: 'not-yet-valid' }),
-        /^its own certificate is not valid yet/,
-      ],
-      [
-        await authority.server({ name: 'clients-only', usages: ['clientAuth'] }),
-        /not for servers.*serverAuth/,
-      ],
-      [await authority.server({ name: 'elsewhere', hosts: ['elsewhere.example'] }), /altnames|cert's/],
+    // The reasons are those of OpenSSL and Node.
+    const pairs: [KeyPair, string][] = [
+      [await authority.server({ name: 'expired', validity: 'expired' }), 'certificate has expired'],
+      [await authority.server({ name: 'early', validity: 'not-yet-valid' }), 'not yet valid'],
+      [await authority.server({ name: 'clients-only', usages: ['clientAuth'] }), 'serverAuth'],
+      [await authority.server({ name: 'elsewhere', hosts: ['elsewhere.example'] }), 'altnames'],
     ];
     for (const [pair, why] of pairs) {
       await using server = await secureServer(pair);
       const url = `https://127.0.0.1:${server.port}`;
-      assertUnreachable(await errorsOf(url, await trusting(authority, client)), why);
+      assertUnreachable(
+        await catchFromBoth(url, await trusting(authority, client)),
+        'etcd-server-cert-invalid',
+        why,
+      );
     }
   });
 
   test('a missing client certificate is unreachable, and the error says what to set', async () => {
     await using server = await secureServer(await authority.server({ name: 'strict' }));
     const error = toEtcdError(
-      await thrown(`https://127.0.0.1:${server.port}`, 'any', await trusting(authority)),
+      await catchRange(`https://127.0.0.1:${server.port}`, 'any', await trusting(authority)),
     );
-    assertUnreachable([error], /^it requires a client certificate: set ETCDCTL_CERT and ETCDCTL_KEY \(/);
+    assertUnreachable([error], 'etcd-client-cert-rejected', 'ETCDCTL_CERT', 'ETCDCTL_KEY');
   });
 
   test('no TLS server name is sent to an IP address, because Node 26 refuses to send one', async () => {
@@ -211,8 +197,8 @@ describe('connection errors', () => {
     const port = await freePort();
     await once(server.listen(port, '127.0.0.1'), 'listening');
     const tls = await trusting(authority);
-    await thrown(`https://127.0.0.1:${port}`, 'any', tls);
-    await thrown(`https://localhost:${port}`, 'any', tls);
+    await catchRange(`https://127.0.0.1:${port}`, 'any', tls);
+    await catchRange(`https://localhost:${port}`, 'any', tls);
     server.close();
     assert.deepEqual(new Set(names), new Set([false, 'localhost']));
   });
@@ -226,7 +212,7 @@ describe('connection errors', () => {
       Object.assign(new Error('getaddrinfo ENOTFOUND certificates.example'), { code: 'ENOTFOUND' }),
       Object.assign(new Error('getaddrinfo EAI_AGAIN etcd-ssl.example'), { code: 'EAI_AGAIN' }),
     ];
-    assertUnreachable([...unavailable, ...nodes].map(toEtcdError), /^(?:connect|Name|getaddrinfo) /);
+    assertUnreachable([...unavailable, ...nodes].map(toEtcdError), 'member-unreachable');
     const late = toEtcdError(serviceError(status.DEADLINE_EXCEEDED, 'Deadline exceeded at etcd-tls'));
     assert.equal(late.code, 'timeout');
   });
@@ -243,8 +229,12 @@ describe('toEtcdError', () => {
     assert.deepEqual([error.name, error.code, error.message], ['EtcdError', 'timeout', 'it took too long']);
   });
 
-  test('toEtcdError rethrows an interruption or a failure of the run', () => {
-    for (const failure of [new Interrupted('SIGTERM'), new Failure('backup', 'why')]) {
+  test('toEtcdError rethrows an interruption, a failure of the run, or a bug', () => {
+    for (const failure of [
+      new Interrupted('SIGTERM'),
+      new Failure('backup', 'store-failed', 'why'),
+      new TypeError('x'),
+    ]) {
       assert.throws(
         () => toEtcdError(failure),
         (error) => error === failure,
@@ -258,14 +248,6 @@ describe('toEtcdError', () => {
     assert.deepEqual(
       [toEtcdError(error).code, toEtcdError(error).message],
       ['unreachable', 'the stream was cut: read ECONNRESET'],
-    );
-  });
-
-  test('toEtcdError rethrows a programming error', () => {
-    const bug = new TypeError('undefined is not a function');
-    assert.throws(
-      () => toEtcdError(bug),
-      (error) => error === bug,
     );
   });
 

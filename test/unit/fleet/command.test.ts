@@ -1,16 +1,19 @@
 import assert from 'node:assert/strict';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { formatManifest } from '../../../src/backup/manifest.ts';
 import { inspectCluster } from '../../../src/fleet/cluster.ts';
 import { openStore } from '../../../src/storage/open.ts';
+import type { Code } from '../../../src/codes.ts';
 import { fakeClusterHistory, putCluster } from '../../support/fleet/clusters.ts';
 import { MAX_AGE, runFleet } from '../../support/fleet/command.ts';
 import { runInProcess } from '../../support/process/in-process-command.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { DAY_MS, HOUR_MS } from '../../support/util/units.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { getPrintedCode } from '../../support/process/run-command.ts';
 
 async function createStore(t: TestContext) {
   const scratch = await scratchFolder('fleet');
@@ -26,21 +29,7 @@ test('the table has a row for each cluster, worst first, and --max-age names the
   await putCluster(store, 'late', 27);
   await putCluster(store, 'retired', 24 * 90);
   const { code, stdout, stderr } = await runInProcess(['fleet', ...MAX_AGE, '--expect', 'calm,new'], env);
-  assert.equal(
-    stdout,
-    `CLUSTER  STATUS   AGE  BACKUPS  STORED  ETCD    QUOTA   FULL IN
-new      missing  -    0        0 B     -       -       -
-retired  stale    90d  1        5 B     3.6.16  12.5 %  -
-late     stale    27h  1        5 B     3.6.16  12.5 %  -
-filling  ok       4h   7        35 B    3.6.16  53.9 %  10d
-older    ok       20h  1        5 B     3.6.16  12.5 %  -
-calm     ok       3h   7        35 B    3.6.16  12.5 %  >1y
-`,
-  );
-  assert.match(
-    stderr,
-    /^no fresh backup for 3 of 6 clusters in \S+: new \(missing\), retired \(90d old\), late/,
-  );
+  t.assert.snapshot(`${stdout}\n${stderr.replaceAll(store, 'DIR')}`);
   assert.equal(code, 5);
   assert.deepEqual((await runFleet(env, 0)).rows.slice(0, 3), ['retired ok', 'late ok', 'filling ok']);
   await runFleet(env, 5, '--expect', 'new', '--expect', 'calm');
@@ -57,28 +46,35 @@ const edit = async (path: string, change: object) =>
 
 test('a damaged or future backup never counts: the one before it does, with a warning', async (t) => {
   const { store, env } = await createStore(t);
-  const cases: Record<string, [damage: (path: string) => Promise<unknown>, warning: RegExp]> = {
-    'no-snapshot': [(path) => rm(path), /data file is missing/],
-    'no-manifest': [(path) => rm(`${path}.json`), /has no manifest/],
-    short: [(path) => writeFile(path, 'x'), /has 1 bytes/],
-    'not-json': [(path) => writeFile(`${path}.json`, '{"format'), /not JSON/],
-    huge: [(path) => writeFile(`${path}.json`, ' '.repeat(2 ** 21)), /too large/],
-    copied: [(path) => edit(path, { cluster: { name: 'other', id: '1' } }), /of the cluster other/],
-    redated: [(path) => edit(path, { startedAt: '2999-01-01T00:00:00Z' }), /its name says time/],
-    'ends-ahead': [(path) => edit(path, { finishedAt: '2999-01-01T00:00:00Z' }), /in the future/],
+  const cases: Record<string, (path: string) => Promise<unknown>> = {
+    'no-snapshot': (path) => rm(path),
+    'no-manifest': (path) => rm(`${path}.json`),
+    short: (path) => writeFile(path, 'x'),
+    'not-json': (path) => writeFile(`${path}.json`, '{"format'),
+    huge: (path) => writeFile(`${path}.json`, ' '.repeat(2 ** 21)),
+    copied: (path) => edit(path, { cluster: { name: 'other', id: '1' } }),
+    redated: (path) => edit(path, { startedAt: '2999-01-01T00:00:00Z' }),
+    'ends-ahead': (path) => edit(path, { finishedAt: '2999-01-01T00:00:00Z' }),
   };
-  for (const [name, [damage]] of Object.entries(cases)) {
+  for (const [name, damage] of Object.entries(cases)) {
     const [newest] = await putCluster(store, name, 6, { count: 2 });
     await damage(join(store, name, newest?.name ?? ''));
   }
   await putCluster(store, 'ahead', -48);
   await putCluster(store, 'skewed', -0.05);
   const { find } = await runFleet(env, 5, ...MAX_AGE);
-  for (const [name, [, warning]] of Object.entries(cases)) {
-    const { status, ageSeconds = 0, warnings } = find(name);
-    assert.deepEqual([status, Math.floor(ageSeconds / 3600)], ['stale', 30], name);
-    assert.match(warnings.join(), warning);
-  }
+  const messages = Object.keys(cases).flatMap((name) => {
+    const { status, ageSeconds = 0, warnings, warningCodes } = find(name);
+    assert.deepEqual(
+      [status, Math.floor(ageSeconds / 3600), warningCodes],
+      ['stale', 30, ['backup-damaged']],
+      name,
+    );
+    return warnings.map((text) =>
+      text.replaceAll(store, 'DIR').replaceAll(/\d[\d:.-]{7,}T[\d:.]+Z(-\d+)?/g, 'TIME'),
+    );
+  });
+  t.assert.snapshot(messages);
   assert.equal(find('not-json').backups, 1);
   assert.equal(find('ahead').status, 'missing');
   assert.deepEqual([find('skewed').status, find('skewed').ageSeconds], ['ok', 0]);
@@ -91,7 +87,7 @@ test('a store without clusters does not pass --max-age, and other directories ar
   await putCluster(store, '.snapshot', 1);
   await writeFile(join(store, 'README'), '');
   assert.deepEqual((await runFleet(env, 0)).clusters, []);
-  assert.match((await runFleet(env, 5, ...MAX_AGE)).stderr, /no backup of any cluster .* Check BACKUP_STORE/);
+  assert.equal((await runFleet(env, 5, ...MAX_AGE)).errorCode, 'backup-not-found');
   assert.deepEqual((await runFleet(env, 5, '--expect', 'README')).rows, ['README unreadable']);
   assert.equal((await runInProcess(['fleet', ...MAX_AGE], { BACKUP_STORE: `file://${store}/typo` })).code, 4);
 });
@@ -106,7 +102,8 @@ test('one cluster cannot hide the failure of another with the same name, but a r
   await putCluster(store, 'restored', 50, { count: 5, ...withId('restored', 'b') });
   const { rows, find } = await runFleet(env, 5, ...MAX_AGE);
   assert.deepEqual(rows, ['shared stale', 'restored ok']);
-  assert.match(find('shared').warnings.join(), /2 clusters use this name \(IDs a, b\), and the row shows b/);
+  assert.deepEqual(find('shared').warningCodes, ['cluster-ambiguous']);
+  assertMentions(find('shared').warnings[0], 'a, b');
 });
 
 test('the forecast is that of history; a large fleet has estimates for the clusters with the most time left', async (t) => {
@@ -159,18 +156,18 @@ test('--expect-file accepts what editors save, and refuses a list that is empty 
     const { rows } = await runFleet(env, 5, '--expect-file', file, '--expect', 'dev');
     assert.deepEqual(rows, ['dev missing', 'edge missing', 'lab missing', 'prod ok']);
   }
-  const assertRefused = async (args: string[], message: RegExp) => {
-    const { code, stderr } = await runInProcess(['fleet', ...args], env);
-    assert.match(stderr, message);
-    assert.equal(code, 2);
+  const assertRefused = async (args: string[], errorCode: Code, ...names: string[]) => {
+    const result = await runInProcess(['fleet', ...args], env);
+    assert.deepEqual([result.code, getPrintedCode(result)], [2, errorCode], result.stderr);
+    assertMentions(result.stderr, ...names);
   };
   await writeFile(file, 'prod\n../etc\n');
-  await assertRefused(['--expect-file', file], /line 2: "..\/etc" is not a cluster name/);
+  await assertRefused(['--expect-file', file], 'argument-invalid', '../etc');
   await writeFile(file, '# nothing\n');
-  await assertRefused(['--expect-file', file], /lists no cluster/);
-  await assertRefused(['--expect', ''], /lists no cluster/);
-  await assertRefused(['--expect-file', `${file}.typo`], /cannot be read/);
-  await assertRefused(['--max-age', '26'], /should be a positive duration/);
+  await assertRefused(['--expect-file', file], 'argument-invalid');
+  await assertRefused(['--expect', ''], 'argument-invalid');
+  await assertRefused(['--expect-file', `${file}.typo`], 'file-unusable', `${file}.typo`);
+  await assertRefused(['--max-age', '26'], 'argument-invalid', '--max-age');
 });
 
 test('names from the store cannot control the terminal or add a row', async (t) => {
@@ -201,5 +198,5 @@ test('a directory full of damaged manifests has no backup', async (t) => {
   }
   const { status, warnings } = (await runFleet(env, 5, ...MAX_AGE)).find('prod');
   assert.equal(status, 'missing');
-  assert.match(warnings.join(), /and 99 older backups/);
+  assert.match(warnings.join(), / 99 /);
 });

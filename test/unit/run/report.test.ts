@@ -3,7 +3,11 @@ import { constants } from 'node:fs';
 import { mkdir, open, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
+import { pino } from 'pino';
+import { CODES, type Code } from '../../../src/codes.ts';
+import { ConfigurationError } from '../../../src/config/environment.ts';
+import { createRedactor, type Redactor } from '../../../src/util/redact.ts';
+import { Failure, type FailureKind, Interrupted, withCode } from '../../../src/errors.ts';
 import { STEP_NAMES } from '../../../src/run/plan/steps.ts';
 import { type Outcome, type Report, buildReport } from '../../../src/run/report.ts';
 import { createRunState, type RunState, type StepReport } from '../../../src/run/state.ts';
@@ -12,7 +16,10 @@ import {
   formatTerminationMessage,
   writeTerminationMessage,
 } from '../../../src/run/table.ts';
+import { RunView } from '../../../src/run/view.ts';
+import { formatLogLine, Screen } from '../../../src/util/screen.ts';
 import {
+  fakeDownMember,
   toMemberId,
   fakeMember,
   fakeThreeMembers,
@@ -21,20 +28,22 @@ import {
 import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { MIB } from '../../support/util/units.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 const START = new Date('2026-03-04T01:00:00Z');
 const END = new Date('2026-03-04T01:00:12.500Z');
 
-const pastRunOf = (changes: Partial<RunState> = {}): RunState => ({
-  ...createRunState('1.2.3', START),
-  ...changes,
-});
-const reportFor = (changes: Partial<RunState> = {}): Report => buildReport(pastRunOf(changes), END);
+const reportFor = (changes: Partial<RunState> = {}, redact?: Redactor['data']): Report =>
+  buildReport({ ...createRunState('1.2.3', START), ...changes }, END, redact);
 
-const done = (reason = 'as planned'): StepReport => ({ status: 'done', reason, durationMs: 1 });
-const skipped: StepReport = { status: 'skipped', reason: 'nothing to do', durationMs: 0 };
-const refused: StepReport = { status: 'refused', reason: 'not safe', durationMs: 1 };
-const failed: StepReport = { status: 'failed', reason: 'it broke', durationMs: 1 };
+const done: StepReport = { status: 'done', reason: 'as planned', durationMs: 1 };
+const skipped: StepReport = { status: 'skipped', code: 'step-not-needed', reason: 'no work', durationMs: 0 };
+const refused: StepReport = { status: 'refused', code: 'member-busy', reason: 'not safe', durationMs: 1 };
+const failed: StepReport = { status: 'failed', code: 'member-slow', reason: 'it broke', durationMs: 1 };
+const problems = [withCode('cluster-no-leader', 'one'), withCode('member-lagging', 'two')];
+const fail = (kind: FailureKind, message = 'it broke') => new Failure(kind, 'store-failed', message);
+const failCopy = (reason: string) =>
+  ({ ...failed, status: 'failed', reason, store: 's3://b', copied: 0 }) as const;
 
 const backup = {
   name: '20260304T010000Z-9007199254740991.db.zst.age',
@@ -48,88 +57,56 @@ const backup = {
   readBackSeconds: 1,
 };
 
-describe('the outcome and the exit code', () => {
-  test('a run on an unhealthy cluster exits with 5, even if only a backup was requested', () => {
-    const problems = ['member m2: it does not answer'];
-    const report = reportFor({ problems, steps: { backup: done(), compact: skipped, defragment: skipped } });
-    assert.deepEqual([report.exitCode, report.outcome], [5, 'partial']);
-    assert.equal(reportFor({ problems, dryRun: true }).exitCode, 0, 'a dry run only tells');
+const ENDINGS: Record<string, [Partial<RunState>, exitCode: number, Outcome, errorCode?: Code]> = {
+  'only a backup': [{ steps: { backup: done, prune: done, compact: skipped } }, 0, 'nothing-needed'],
+  'only a backup of an unhealthy cluster': [
+    { problems, steps: { backup: done } },
+    5,
+    'partial',
+    'cluster-no-leader',
+  ],
+  'a dry run of an unhealthy cluster': [
+    { problems, dryRun: true, steps: { compact: refused } },
+    0,
+    'dry-run',
+  ],
+  'a wrong configuration': [{ ended: fail('configuration') }, 2, 'failed', 'store-failed'],
+  'no response': [{ ended: fail('unreachable') }, 3, 'failed', 'store-failed'],
+  'a failed backup': [{ ended: fail('backup') }, 4, 'failed', 'store-failed'],
+  'a failed step': [{ ended: fail('step'), problems }, 5, 'partial', 'store-failed'],
+  'a refused step': [{ ended: fail('refused') }, 5, 'partial', 'store-failed'],
+  'a held lock': [{ ended: fail('locked') }, 6, 'busy', 'store-failed'],
+  SIGTERM: [{ ended: new Interrupted('SIGTERM') }, 143, 'aborted', 'interrupted'],
+  SIGINT: [{ ended: new Interrupted('SIGINT') }, 130, 'aborted', 'interrupted'],
+  'a bug in a dry run': [{ ended: new TypeError('x'), dryRun: true }, 1, 'failed', 'internal-error'],
+  'a bug caused by a Failure': [
+    { ended: new Error('x', { cause: fail('step') }) },
+    1,
+    'failed',
+    'internal-error',
+  ],
+  'a thrown string': [{ ended: 'x' }, 1, 'failed', 'internal-error'],
+  'a thrown null': [{ ended: null }, 1, 'failed', 'internal-error'],
+};
+for (const name of ['prune', 'compact', 'defragment', 'disarm'] as const) {
+  if (name !== 'prune') ENDINGS[`${name} done`] = [{ steps: { [name]: done } }, 0, 'ok'];
+  ENDINGS[`${name} refused`] = [{ steps: { [name]: refused } }, 5, 'partial', 'member-busy'];
+  ENDINGS[`${name} failed`] = [{ steps: { [name]: failed } }, 5, 'partial', 'member-slow'];
+}
+
+for (const [name, [state, exitCode, outcome, errorCode]] of Object.entries(ENDINGS))
+  test(`a run with ${name} is ${outcome}, with exit code ${exitCode}`, () => {
+    const report = reportFor(state);
+    assert.deepEqual([report.exitCode, report.outcome, report.errorCode], [exitCode, outcome, errorCode]);
   });
 
-  const byKind: [FailureKind, number, Outcome][] = [
-    ['configuration', 2, 'failed'],
-    ['unreachable', 3, 'failed'],
-    ['backup', 4, 'failed'],
-    ['step', 5, 'partial'],
-    ['refused', 5, 'partial'],
-    ['locked', 6, 'busy'],
-  ];
-  for (const [kind, exitCode, outcome] of byKind) {
-    test(`a run that ended with "${kind}" has exit code ${exitCode} and is ${outcome}`, () => {
-      const report = reportFor({ ended: new Failure(kind, 'it could not be') });
-      assert.deepEqual(
-        [report.exitCode, report.outcome, report.error],
-        [exitCode, outcome, 'it could not be'],
-      );
-    });
+test('the report has every step, and those that were not reached name the last one that stopped', () => {
+  const { steps, error } = reportFor({ ended: fail('step'), steps: { prune: refused, compact: failed } });
+  assert.deepEqual([Object.keys(steps), error], [STEP_NAMES, 'it broke']);
+  for (const step of [steps.defragment, steps.disarm]) {
+    assert.partialDeepStrictEqual(step, { status: 'skipped', code: 'step-not-reached', durationMs: 0 });
+    assertMentions(step.reason, 'compact');
   }
-
-  for (const [signal, exitCode] of [
-    ['SIGTERM', 143],
-    ['SIGINT', 130],
-  ] as const) {
-    test(`a run that ${signal} ended is aborted, exit code ${exitCode}`, () => {
-      const report = reportFor({ ended: new Interrupted(signal) });
-      assert.deepEqual([report.exitCode, report.outcome], [exitCode, 'aborted']);
-    });
-  }
-
-  test('an unexpected error has exit code 1, even in a dry run', () => {
-    for (const ended of [new TypeError('x is not a function'), 'a string', null]) {
-      const report = reportFor({ ended, dryRun: true });
-      assert.deepEqual([report.exitCode, report.outcome], [1, 'failed']);
-    }
-  });
-
-  test('a run that changed something is ok, one that only backed up had nothing to do', () => {
-    const steps = { inspect: done(), lock: done(), backup: done(), prune: done(), compact: skipped };
-    assert.deepEqual(summary(reportFor({ steps })), [0, 'nothing-needed']);
-    for (const name of ['compact', 'defragment', 'disarm'] as const) {
-      assert.deepEqual(summary(reportFor({ steps: { ...steps, [name]: done() } })), [0, 'ok']);
-    }
-  });
-
-  test('one refused or failed step makes the run partial, even if the run continued', () => {
-    for (const step of [refused, failed]) {
-      for (const name of ['prune', 'compact', 'defragment', 'disarm'] as const) {
-        assert.deepEqual(summary(reportFor({ steps: { backup: done(), [name]: step } })), [5, 'partial']);
-      }
-    }
-  });
-
-  test('a dry run on an unhealthy cluster has exit code 0', () => {
-    assert.deepEqual(summary(reportFor({ dryRun: true, steps: { compact: refused } })), [0, 'dry-run']);
-  });
-});
-
-describe('the steps', () => {
-  test('the report has every step, and those that were not reached say where the run ended', () => {
-    const report = reportFor({
-      ended: new Failure('step', 'it broke'),
-      steps: { inspect: done(), lock: done(), backup: done(), prune: refused, compact: failed },
-    });
-    assert.deepEqual(Object.keys(report.steps), [...STEP_NAMES]);
-    // Pruning was refused too, and the run went on after it.
-    const notReached = 'not reached: the run ended at compact';
-    assert.deepEqual(report.steps.defragment, { status: 'skipped', reason: notReached, durationMs: 0 });
-    assert.deepEqual(report.steps.disarm.reason, notReached);
-  });
-
-  test('a run that ended before its first step says so', () => {
-    const report = reportFor({ ended: new Failure('configuration', 'wrong') });
-    for (const name of STEP_NAMES)
-      assert.equal(report.steps[name].reason, 'not reached: the run ended before it');
-  });
 });
 
 describe('the members', () => {
@@ -144,18 +121,14 @@ describe('the members', () => {
       ],
     });
     assert.equal(report.reclaimedBytes, 400 * MIB);
-    assert.deepEqual(
-      report.members.map(({ role }) => role),
-      ['leader', 'follower', 'follower'],
-    );
     assert.equal(report.members[2]?.after, undefined);
   });
 
-  test('a member that is unavailable for over a minute causes a warning that names the liveness probe', () => {
+  test('a member that is unavailable for over a minute causes a warning', () => {
     const outcome = { defragmented: true, reason: 'defragmented' };
     const report = reportFor({
       clusterStatus: fakeThreeMembers(),
-      warnings: ['something else'],
+      warnings: [withCode('sink-failed', 'something else')],
       members: new Map([
         [toMemberId('a'), { ...outcome, unavailableSeconds: 60 }],
         [toMemberId('b'), { ...outcome, unavailableSeconds: 60.1 }],
@@ -163,26 +136,24 @@ describe('the members', () => {
     });
     const [a, b, c] = report.members;
     assert.equal(a?.warning, undefined);
-    assert.match(b?.warning ?? '', /^b did not respond for 60\.1 s: kubelet/);
+    assertMentions(b?.warning, '60.1 s', 'kubelet');
+    assert.deepEqual(report.warningCodes, ['sink-failed', 'member-slow']);
     assert.deepEqual(report.warnings, ['something else', b?.warning]);
     assert.equal(c?.unavailableSeconds, undefined);
   });
 
   test('the report gives the role of a learner, an unresponsive member and one that never started', () => {
-    const silent = fakeMember('b', { status: null, problem: 'it does not answer' });
-    const view = fakeThreeMembers([silent, fakeMember('d', { learner: true }), fakeUnstartedMember('e5')]);
+    const view = fakeThreeMembers([
+      fakeDownMember('b'),
+      fakeMember('d', { learner: true }),
+      fakeUnstartedMember('e5'),
+    ]);
     const { members } = reportFor({ clusterStatus: view });
     assert.deepEqual(
-      members.map(({ name, role }) => [name, role]),
-      [
-        ['a', 'leader'],
-        ['b', 'unknown'],
-        ['c', 'follower'],
-        ['d', 'learner'],
-        ['', 'unknown'],
-      ],
+      members.map(({ role }) => role),
+      ['leader', 'unknown', 'follower', 'learner', 'unknown'],
     );
-    assert.deepEqual([members[1]?.before, members[1]?.reason], [undefined, 'it does not answer']);
+    assert.deepEqual([members[1]?.before, members[1]?.code], [undefined, 'member-unreachable']);
   });
 });
 
@@ -192,8 +163,8 @@ describe('the termination message', () => {
       cluster: { name: 'prod', id: 'c1' },
       backup,
       compaction: { to: 7, window: 1, windowFrom: 'COMPACTION_RETENTION' },
-      steps: { compact: done(), defragment: failed },
-      problems: ['one', 'two'],
+      steps: { compact: done, defragment: failed },
+      problems,
     });
     const message = JSON.parse(formatTerminationMessage(report));
     assert.deepEqual([message.outcome, message.exitCode, message.cluster], ['partial', 5, 'prod']);
@@ -202,30 +173,27 @@ describe('the termination message', () => {
     assert.equal(message.problems, 'one; two');
   });
 
-  for (const [what, text] of Object.entries({
-    'control characters': '\u0000\u001b',
-    'half of a surrogate pair': '\ud83d',
-    emoji: 'x👩‍👩‍👧‍👦',
-    'quotes and backslashes': '"\\',
-    'three-byte letters': '界',
-    'combining marks': 'e\u0301\u0302\u0303',
-  })) {
-    test(`the termination message stays valid JSON within 4096 bytes with endless ${what}`, () => {
-      const endless = text.repeat(50_000);
+  for (const text of ['\u0000\u001b', '\ud83d', 'x👩‍👩‍👧‍👦', '"\\', '界', 'e\u0301\u0302\u0303'])
+    test(`the termination message fits 4096 bytes with the longest codes and endless ${JSON.stringify(text)}`, () => {
+      const endless = text.repeat(5_000);
+      const longest = CODES.toSorted((a, b) => b.length - a.length);
       const report = reportFor({
         cluster: { name: 'c'.repeat(63) },
         backup,
+        steps: { backup: done },
         compaction: { to: Number.MAX_SAFE_INTEGER, window: 1, windowFrom: 'COMPACTION_RETENTION' },
-        ended: new Failure('refused', endless),
-        problems: [endless, endless],
+        copy: failCopy(`a${endless}`),
+        ended: new Failure('refused', longest[0] ?? assert.fail(), endless),
+        problems: longest.map((code) => withCode(code, text.repeat(20))),
+        warnings: longest.map((code) => withCode(code, `b${text.repeat(1_000)}`)),
       });
       const message = formatTerminationMessage(report);
       assert.ok(Buffer.byteLength(message) <= 4096, `${Buffer.byteLength(message)} bytes`);
       const parsed = JSON.parse(message);
-      assert.deepEqual([parsed.outcome, parsed.exitCode, parsed.backup], ['partial', 5, backup.name]);
-      assert.ok(parsed.error.startsWith(text), 'what ended the run is still told');
+      assert.deepEqual(Object.entries(parsed)[0], ['summary', report.summary]);
+      assert.deepEqual([parsed.exitCode, parsed.backup, parsed.errorCode], [5, backup.name, longest[0]]);
+      assert.ok(parsed.error.startsWith(text));
     });
-  }
 
   test('the termination message replaces the content of its file', async () => {
     await using folder = await scratchFolder('termination');
@@ -261,62 +229,103 @@ describe('the termination message', () => {
   });
 });
 
-describe('the table', () => {
-  test('the report table has a row for each member, and the outcome of the run', () => {
-    const text = formatReportTable(
-      reportFor({
-        clusterStatus: fakeThreeMembers([
-          fakeMember('b', { name: 'a-much-longer-name', status: null, problem: 'it does not answer' }),
-        ]),
-        membersAfter: [fakeMember('a', { status: { dbSize: 100 * MIB, dbSizeInUse: 90 * MIB } })],
-        members: new Map([
-          [toMemberId('a'), { defragmented: true, reason: 'defragmented', unavailableSeconds: 1.2 }],
-        ]),
-        steps: { defragment: done() },
-        backup,
-      }),
-    );
-    const lines = text.split('\n');
-    const head = lines.find((line) => line.startsWith('MEMBER')) ?? '';
-    const a = lines.find((line) => line.startsWith('a ')) ?? '';
-    assert.equal(a.slice(head.indexOf('SIZE'), head.indexOf('IN USE')).trim(), '500.0 MiB');
-    assert.equal(a.slice(head.indexOf('SIZE AFTER'), head.indexOf('IN USE AFTER')).trim(), '100.0 MiB');
-    assert.equal(a.slice(head.indexOf('DOWNTIME'), head.indexOf('DEFRAGMENTED')).trim(), '1.2 s');
-    assert.match(a, /yes$/);
-    assert.match(text, /c .*no: not reached/);
-    assert.match(text, /ok \(exit code 0\) after 12\.5 s, 400\.0 MiB reclaimed/);
-    assert.match(text, /backup file:\/\/\/backups\/20260304T010000Z-/);
+test('the report table has a row for each member, the details, and the outcome', (t) => {
+  const byResource = { events: 90, pods: 30, secrets: 20, leases: 10, nodes: 3, jobs: 1 };
+  const report = reportFor({
+    clusterStatus: fakeThreeMembers([
+      { ...fakeDownMember('b'), name: 'ip-10-0-113-17.eu-central-1.compute.internal' },
+    ]),
+    membersAfter: [fakeMember('a', { status: { dbSize: 100 * MIB, dbSizeInUse: 90 * MIB } })],
+    members: new Map([[toMemberId('a'), { defragmented: true, reason: '', unavailableSeconds: 1.2 }]]),
+    steps: { defragment: done },
+    backup,
+    objects: { total: 154, byResource, resources: [], note: 'a note' },
+    forecast: { kind: 'days', days: 45.5, bytesPerDay: MIB, runs: 12, nights: 12 },
   });
-
-  test('the report table fits a terminal of 80 columns', () => {
-    const name = 'ip-10-0-113-17.eu-central-1.compute.internal';
-    const clusterStatus = fakeThreeMembers([fakeMember('b', { name })]);
-    const lines = formatReportTable(reportFor({ clusterStatus }), 80).split('\n');
-    assert.ok(lines.includes(name));
-    assert.deepEqual(
-      lines.filter((line) => line.length > 80),
-      [],
-    );
-  });
-
-  test('the report table names the largest resources, and the days until the quota is reached', () => {
-    const byResource = { events: 90, pods: 30, secrets: 20, leases: 10, nodes: 3, jobs: 1 };
-    const text = formatReportTable(
-      reportFor({
-        objects: { total: 154, byResource, resources: [], note: '58 % of all objects are Events' },
-        forecast: { kind: 'days', days: 45.5, bytesPerDay: MIB, runs: 12, nights: 12 },
-      }),
-    );
-    assert.match(text, /^154 objects: 90 events, 30 pods, 20 secrets, 10 leases, 3 nodes, \.\.\.$/m);
-    assert.match(text, /^58 % of all objects are Events$/m);
-    assert.match(text, /^the data will reach the quota in 45\.5 days \(based on 12 backups\)$/m);
-  });
-
-  test('the report table of a run that saw no member has only the outcome', () => {
-    const text = formatReportTable(reportFor({ ended: new Failure('unreachable', 'no endpoint answered') }));
-    assert.match(text, /failed \(exit code 3\)/);
-    assert.match(text, /no endpoint answered/);
-  });
+  const narrow = formatReportTable(report, 80);
+  assert.ok(
+    narrow.split('\n').every(({ length }) => length <= 80),
+    narrow,
+  );
+  for (const text of [
+    formatReportTable(report),
+    narrow,
+    formatReportTable(reportFor({ ended: fail('unreachable') })),
+  ])
+    t.assert.snapshot(text);
 });
 
-const summary = ({ exitCode, outcome }: Report): [number, Outcome] => [exitCode, outcome];
+test('the report starts with a summary in one sentence', (t) => {
+  const afterBackup = (steps: RunState['steps'] = {}) => ({ backup, steps: { backup: done, ...steps } });
+  const expiry = withCode('certificate-expiring', 'the certificate expires; renew it');
+  const copy = failCopy('access denied. Check the key');
+  const configuration = ['LOCK_TTL', 'LOCK_WAIT'].map((variable) => ({ variable, message: 'is "x"' }));
+  const states: Partial<RunState>[] = [
+    afterBackup({ compact: done }),
+    { ...afterBackup(), warnings: [expiry] },
+    { steps: { compact: done } },
+    { ...afterBackup({ compact: done }), copy, warnings: [withCode('copy-failed', copy.reason), expiry] },
+    afterBackup({ defragment: refused }),
+    { ...afterBackup({ prune: refused, compact: failed }), ended: fail('step') },
+    { ...afterBackup({ compact: refused }), problems },
+    { ended: new ConfigurationError(configuration), configuration },
+    { ended: fail('locked', 'a/1 holds the lock. Wait') },
+    { ...afterBackup({ compact: failed }), ended: new Interrupted('SIGTERM') },
+    { ended: new TypeError('a\nb') },
+    { dryRun: true, plannedSteps: ['backup', 'prune'], steps: { compact: refused } },
+    { dryRun: true, plannedSteps: ['compact', 'defragment'], conditionalSteps: ['defragment'] },
+    { dryRun: true, ended: fail('unreachable') },
+  ];
+  assert.equal(Object.keys(reportFor())[0], 'summary');
+  t.assert.snapshot(states.map((state) => reportFor(state).summary));
+});
+
+test('a summary that is cut inside a secret shows no part of it', () => {
+  const secret = 'Zq81-a-rather-long-password';
+  const ended = fail('backup', `${'x'.repeat(312)}${secret}`);
+  assert.doesNotMatch(reportFor({ ended }, createRedactor([secret]).data).summary, /Zq81/);
+});
+
+function createView(isInteractive: boolean) {
+  const output: string[] = [];
+  const screen = new Screen((text) => output.push(text), isInteractive, 80);
+  const view = new RunView(screen, (text) => text.replaceAll('hunter22', '***'));
+  return { view, log: view.wrapLog(pino({ level: 'silent' })), output };
+}
+
+test('in a terminal, progress overwrites one line that fits, and the result replaces it', ({ mock }) => {
+  mock.timers.enable({ apis: ['setInterval'] });
+  const { view, log, output } = createView(true);
+  {
+    using _step = view.trackStep('defragment');
+    log.info({ member: `hunter22\n${'m'.repeat(100)}` }, 'member defragmenting');
+    mock.timers.tick(500);
+    view.showStep('defragment', { status: 'done', reason: 'all members', durationMs: 2500 });
+  }
+  mock.timers.tick(60_000);
+  const [header, status = '', result, ...more] = output.join('').split('\r\u001B[K');
+  assert.equal(header, 'STEP        STATUS   DETAILS\n');
+  assert.match(status, /^defragment {2}running .* s, member defragmenting: \*\*\*<U\+000A>m+$/);
+  assert.equal(status.length, 79);
+  assert.deepEqual([result, more], ['defragment  done     all members (2.5 s)\n', []]);
+});
+
+test('outside of a terminal, progress is a plain line every five seconds', ({ mock }) => {
+  mock.timers.enable({ apis: ['setInterval'] });
+  const { view, log, output } = createView(false);
+  using _step = view.trackStep('backup');
+  log.info({ percent: 40, bytes: 2 ** 30, megabytesPerSecond: 85 }, 'backup progress');
+  mock.timers.tick(10_000);
+  assert.match(output.join(''), /^STEP.*\n(backup +running +[\d.]+ s, 40 %, 1\.0 GiB, 85 MB\/s\n){2}$/);
+});
+
+test('a log line as text has the time, the level, the message and its fields', () => {
+  const line = {
+    level: 'warn',
+    time: '2026-11-22T02:17:00.123Z',
+    msg: 'lock lost',
+    key: 'k',
+    reason: 'a\nb',
+  };
+  assert.equal(formatLogLine(line), '2026-11-22 02:17:00 WARN lock lost: a<U+000A>b (key=k)');
+});

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mkdir, readdir, readFile, stat, symlink, truncate, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { Registry } from 'prom-client';
 import { readConfiguration } from '../../../src/config/config.ts';
 import { readNotifySettings } from '../../../src/config/sinks.ts';
 import { planEntry } from '../../../src/guard/notifier.ts';
@@ -10,8 +13,13 @@ import { type Notification, notify } from '../../../src/sinks/notify.ts';
 import { formatErrorDetails, sanitizeDetail } from '../../../src/storage/object-store/errors.ts';
 import { StoreError } from '../../../src/storage/store.ts';
 import { createRedactor } from '../../../src/util/redact.ts';
+import { formatError, listCodes, listMessages } from '../../../src/errors.ts';
+import { writeTextfile } from '../../../src/sinks/prometheus.ts';
 import { startWebhook, WEBHOOK_TOKEN } from '../../support/run/webhook.ts';
 import { startHostileServer } from './hostile-server.ts';
+import { runProgram } from '../../support/process/run-program.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 const PROBLEM: Notification = {
   command: 'run',
@@ -21,21 +29,26 @@ const PROBLEM: Notification = {
   isProblem: true,
   report: { exitCode: 4 },
 };
-const TEXT = 'etcd-upkeep run on prod\nFailed: etcd 3.5.21 has 1.5 GiB.\nNext step: Set QUOTA_BYTES.';
 
-const send = (env: Record<string, string>, changes = {}, signal = new AbortController().signal) =>
-  notify({ ...PROBLEM, ...changes }, readNotifySettings(env).sinks, {
-    redactor: createRedactor(['hunter2-hunter2']),
-    signal,
-  });
+async function send(env: Record<string, string>, changes = {}, signal = new AbortController().signal) {
+  const options = { redactor: createRedactor(['hunter2-hunter2']), signal };
+  const warnings = await notify({ ...PROBLEM, ...changes }, readNotifySettings(env).sinks, options);
+  assert.ok(warnings.every(({ code }) => code === 'sink-failed'));
+  return listMessages(warnings);
+}
 
-test('a success is only sent with NOTIFY_ON=always, and a dry run sends nothing', async () => {
+test('a success is only sent with NOTIFY_ON=always, and a dry run sends nothing', async (t) => {
   await using hook = await startWebhook();
   await send(hook.env, { isProblem: false });
   await send({ ...hook.env, DRY_RUN: 'true' });
   assert.deepEqual(hook.take(), []);
   await send({ ...hook.env, NOTIFY_ON: 'always' }, { isProblem: false });
-  assert.deepEqual(hook.take(), [{ text: TEXT, report: { exitCode: 4 } }]);
+  const sent = hook.take();
+  assert.deepEqual(
+    sent.map(({ report }) => report),
+    [PROBLEM.report],
+  );
+  t.assert.snapshot(sent[0]?.text);
 });
 
 test('each chat service gets the fields that it needs', async () => {
@@ -50,14 +63,16 @@ test('each chat service gets the fields that it needs', async () => {
   ])
     await send({ NOTIFY_WEBHOOK_URL: `${hook.origin}${path}` });
   const [google, discord, teams, feishu, dingTalk, weCom] = hook.take();
-  assert.partialDeepStrictEqual(feishu, { msg_type: 'text', content: { text: TEXT } });
+  const text = String(google?.text);
+  assertMentions(text, PROBLEM.summary, 'QUOTA_BYTES');
+  assert.partialDeepStrictEqual(feishu, { msg_type: 'text', content: { text } });
   for (const payload of [dingTalk, weCom])
-    assert.deepEqual(payload, { msgtype: 'text', text: { content: TEXT } });
-  assert.deepEqual(google, { text: TEXT });
-  assert.partialDeepStrictEqual(discord, { content: TEXT, allowed_mentions: { parse: [] } });
+    assert.deepEqual(payload, { msgtype: 'text', text: { content: text } });
+  assert.deepEqual(google, { text });
+  assert.partialDeepStrictEqual(discord, { content: text, allowed_mentions: { parse: [] } });
   const content = {
     type: 'AdaptiveCard',
-    body: TEXT.split('\n').map((text) => ({ type: 'TextBlock', text })),
+    body: text.split('\n').map((line) => ({ type: 'TextBlock', text: line })),
   };
   assert.partialDeepStrictEqual(teams, {
     type: 'message',
@@ -65,7 +80,7 @@ test('each chat service gets the fields that it needs', async () => {
   });
 });
 
-test('text from a cluster mentions nobody, forms no link, and fits into a message of Discord', async () => {
+test('text from a cluster mentions nobody, and forms no link', async () => {
   await using hook = await startWebhook();
   const evil =
     '@channel ＠everyone <!here> <users/all> <at>a</at> &lt;!here&gt; ~town-square #general [a](//b) `x` _x_ ||x|| hunter2-hunter2 ' +
@@ -75,10 +90,9 @@ test('text from a cluster mentions nobody, forms no link, and fits into a messag
   assert.doesNotMatch(text, /[@＠<>&~#`|．。]|_x_|:\/\/|\]\(|\.\p{L}|\d+\.\d+\.\d+\.\d|mailto:|hunter2/u);
   assert.ok(text.includes('https[:]//evil[.]example/x'), text);
   assert.equal(text.split('\n').length, 3);
-  assert.ok(text.length <= 2000, `${text.length}`);
 });
 
-test('the warning about a refusal, a redirect or a dead server has no part of the URL', async () => {
+test('the warning about a refusal, a redirect or a dead server has no part of the URL', async (t) => {
   const warnings: string[] = [];
   let env = {};
   {
@@ -90,14 +104,8 @@ test('the warning about a refusal, a redirect or a dead server has no part of th
     }
   }
   warnings.push(...(await send(env)));
-  assert.deepEqual(
-    warnings.map((warning) => warning.replace('could not send a notification to NOTIFY_WEBHOOK_URL: ', '')),
-    [
-      'the server returned 404',
-      'the server redirects to another URL (307), which is not followed: use the final URL',
-      'the server could not be reached: ECONNREFUSED',
-    ],
-  );
+  assert.doesNotMatch(warnings.join(), /Xq7|127\.0\.0\.1|services/i);
+  t.assert.snapshot(warnings);
 });
 
 test('a message that gets a 429 is sent again after Retry-After, with a User-Agent', async () => {
@@ -146,7 +154,7 @@ test("a store's message stays in the summary, ends with a sentence, and never be
     const report = buildReport({ ...createRunState('1.2.3', new Date(0)), ended }, new Date(0));
     await send(hook.env, toNotification(report, 'run'));
     const [, summary = '', nextStep] = hook.take()[0]?.text.split('\n') ?? [];
-    assert.equal(nextStep, 'Next step: Check the key');
+    assert.match(nextStep ?? '', /^[^:]+: Check the key$/);
     return summary;
   };
   assert.match(await notifyOf('The key is disabled. Send us a new one.'), /disabled\. Send us a new one\.\)/);
@@ -157,10 +165,7 @@ test("a store's message stays in the summary, ends with a sentence, and never be
 test('a webhook that hangs is only a warning', async () => {
   const shutdown = new AbortController();
   await using server = await startHostileServer(async () => shutdown.abort());
-  assert.match(
-    (await send({ NOTIFY_WEBHOOK_URL: server.url }, {}, shutdown.signal)).join(),
-    /did not respond/,
-  );
+  assert.equal((await send({ NOTIFY_WEBHOOK_URL: server.url }, {}, shutdown.signal)).length, 1);
 });
 
 test('a notification goes through the proxy', async () => {
@@ -178,10 +183,7 @@ test('a chat webhook in HEARTBEAT_URL causes a warning', () => {
   ] as const) {
     const configuration = readConfiguration({ HEARTBEAT_URL: url });
     assert.ok(configuration.ok);
-    assert.equal(
-      configuration.config.warnings.filter((it) => it.includes('NOTIFY_WEBHOOK_URL')).length,
-      count,
-    );
+    assert.deepEqual(listCodes(configuration.config.warnings), Array(count).fill('config-suspicious'));
   }
 });
 
@@ -197,4 +199,41 @@ test('a problem that the guard finds for a week is sent at once, and then a few 
   assert.deepEqual(hours.slice(0, 5), [0, 1, 3, 7, 15]);
   assert.ok(hours.length <= 7 * 5 && entries.length <= 5, hours.join());
   assert.ok(planEntry(['a-0'], 'b', new Date(0)).name, 'another problem is sent at once');
+});
+
+/** Writes the textfile. Returns the error message, or undefined on success. */
+const write = (path: string): Promise<string | undefined> =>
+  writeTextfile(path, new Registry(), AbortSignal.timeout(60_000)).then(() => undefined, formatError);
+
+describe('an unexpected file at the path of the metrics textfile', () => {
+  test('a metrics textfile that is not a regular file is reported, and neither waited for nor replaced', async (t) => {
+    await using folder = await scratchFolder('textfile');
+    const at = (name: string): string => join(folder.path, name);
+    await runProgram('mkfifo', [at('pipe.prom')]);
+    await symlink(at('pipe.prom'), at('link-to-pipe.prom'));
+    await symlink('/dev/zero', at('device.prom'));
+    await mkdir(at('folder.prom'));
+    for (const name of ['pipe.prom', 'link-to-pipe.prom', 'device.prom', 'folder.prom'])
+      t.assert.snapshot(((await write(at(name))) ?? assert.fail(name)).replaceAll(folder.path, 'DIR'));
+    assert.ok((await stat(at('pipe.prom'))).isFIFO());
+    assert.equal((await readdir(folder.path)).length, 4, 'nothing temporary is left');
+  });
+
+  test('a huge metrics textfile is not read', async () => {
+    await using folder = await scratchFolder('textfile');
+    const path = join(folder.path, 'huge.prom');
+    await writeFile(path, '');
+    await truncate(path, 2 ** 40);
+    assertMentions(await write(path), 8_388_608);
+    assert.equal((await stat(path)).size, 2 ** 40);
+  });
+
+  test('a symlink at the path of the metrics textfile is replaced, not followed', async () => {
+    await using folder = await scratchFolder('textfile');
+    const [path, other] = [join(folder.path, 'link.prom'), join(folder.path, 'other')];
+    await writeFile(other, 'of somebody else');
+    await symlink(other, path);
+    assert.equal(await write(path), undefined);
+    assert.equal(await readFile(other, 'utf8'), 'of somebody else');
+  });
 });

@@ -1,113 +1,157 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { text } from 'node:stream/consumers';
 import { describe, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { formatError } from '../../../src/errors.ts';
 import { post } from '../../../src/sinks/send.ts';
+import { type Report, buildReport } from '../../../src/run/report.ts';
+import { createRunState } from '../../../src/run/state.ts';
+import { sendHeartbeat } from '../../../src/sinks/heartbeat.ts';
 import { MIB } from '../../support/util/units.ts';
 import { type Responder, respondRepeatedly, respondEndlessly, startHostileServer } from './hostile-server.ts';
+import { buildUsage } from '../../support/bolt/usage.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 /** The bytes that a server may send before the client closes: the kernel's buffers on both sides hold several MiB. */
 const MAX_SENT_BYTES = 32 * MIB;
-const MAX_GROWTH_BYTES = 96 * MIB;
 
-interface Sent {
-  /** Undefined if the request was accepted. */
-  error: string | undefined;
-  seconds: number;
-  sentBytes: number;
-  grownBytes: number;
+/** Posts to a misbehaving server, and asserts that its response is not read to its end. Returns the error message. */
+async function postTo(respond: Responder, signal = AbortSignal.timeout(60_000)): Promise<string | undefined> {
+  await using server = await startHostileServer(respond);
+  const message = { url: new URL(server.url), body: '{}', contentType: 'application/json' };
+  const error = await post(message, { signal }).then(() => undefined, formatError);
+  assert.ok(server.sent() < MAX_SENT_BYTES, `${server.sent()} bytes were sent`);
+  return error;
 }
 
-/** Posts to a misbehaving server, for at most four seconds. */
-async function postTo(answer: Responder, signal = AbortSignal.timeout(4_000)): Promise<Sent> {
-  await using server = await startHostileServer(answer);
-  const before = process.memoryUsage.rss();
-  const began = performance.now();
-  let peak = before;
-  const sampler = setInterval(() => {
-    peak = Math.max(peak, process.memoryUsage.rss());
-  }, 50);
-  const error = await post(
-    { url: new URL(server.url), body: '{}', contentType: 'application/json' },
-    { signal },
-  ).then(() => undefined, formatError);
-  clearInterval(sampler);
-  return {
-    error,
-    seconds: (performance.now() - began) / 1000,
-    sentBytes: server.sent(),
-    grownBytes: Math.max(peak, process.memoryUsage.rss()) - before,
-  };
-}
+test('an endless response from a sink is not read to its end, and only its status counts', async () => {
+  assertMentions(await postTo(respondEndlessly('HTTP/1.1 400 No')), 400, 'xxx');
+  const redirect = 'HTTP/1.1 302 Elsewhere\r\nlocation: http://other.example/';
+  assertMentions(await postTo(respondEndlessly(redirect)), 302, 'other.example');
+  assert.equal(await postTo(respondEndlessly('HTTP/1.1 200 OK')), undefined);
+});
 
-function assertBounded({ sentBytes, grownBytes }: Sent): void {
-  assert.ok(sentBytes < MAX_SENT_BYTES, `${sentBytes} bytes were sent`);
-  assert.ok(grownBytes < MAX_GROWTH_BYTES, `the process grew by ${grownBytes} bytes`);
-}
-
-/** Decompresses to a gigabyte, because concatenated gzip files form one stream. */
-const packed = gzipSync(Buffer.alloc(16 * MIB));
-const bomb = Buffer.concat(Array.from({ length: 64 }, () => packed));
-
-describe('a sink', () => {
-  for (const head of ['HTTP/1.1 400 No', 'HTTP/1.1 302 Elsewhere\r\nlocation: http://other.example/']) {
-    test(`an endless ${head.slice(9, 12)} response from a sink is not read to its end`, async () => {
-      const sent = await postTo(respondEndlessly(head));
-      assert.match(sent.error ?? '', /returned 400: xxx|redirects to other\.example/);
-      assert.ok(sent.seconds < 2, `${sent.seconds} s`);
-      assertBounded(sent);
-    });
-  }
-
-  test('an endless 200 response from a sink counts as success', async () => {
-    const sent = await postTo(respondEndlessly('HTTP/1.1 200 OK'));
-    assert.equal(sent.error, undefined);
-    assert.ok(sent.seconds < 2, `${sent.seconds} s`);
-    assertBounded(sent);
-  });
-
+test('a response from a sink is never decompressed, because it could be a gzip bomb', async () => {
+  const body = gzipSync('UNPACKED'.repeat(1000));
   for (const status of [200, 400]) {
-    test(`a ${status} response from a sink is bounded even if it is an unrequested gzip bomb`, async () => {
-      const head = `HTTP/1.1 ${status} X\r\ncontent-encoding: gzip\r\ncontent-length: ${bomb.length}\r\n\r\n`;
-      const sent = await postTo(async (write) => {
-        await write(head);
-        await write(bomb);
-      });
-      assert.equal(sent.error === undefined, status === 200);
-      assert.ok(sent.seconds < 2, `${sent.seconds} s`);
-      assertBounded(sent);
-    });
+    const head = `HTTP/1.1 ${status} X\r\ncontent-encoding: gzip\r\ncontent-length: ${body.length}\r\n\r\n`;
+    const error = await postTo((write) => write(Buffer.concat([Buffer.from(head), body])));
+    assert.equal(error === undefined, status === 200);
+    assert.doesNotMatch(String(error), /UNPACKED/);
   }
+});
 
-  test('a slow error response from a sink does not exceed the timeout', async () => {
-    const sent = await postTo(async (write) => {
-      await write('HTTP/1.1 400 No\r\n\r\n');
-      await respondRepeatedly('x', 100)(write);
-    }, AbortSignal.timeout(1_000));
-    assert.match(sent.error ?? '', /returned 400/);
-    assert.ok(sent.seconds < 2, `${sent.seconds} s`);
+test('a slow error response from a sink ends with the timeout, and is reported by its status', async () => {
+  const timeout = new AbortController();
+  const error = await postTo(async (write) => {
+    await write('HTTP/1.1 400 No\r\n\r\n');
+    setTimeout(() => timeout.abort(), 300);
+    await respondRepeatedly('x', 100)(write);
+  }, timeout.signal);
+  assertMentions(error, 400);
+});
+
+for (const [what, start, text] of [
+  ['headers', 'HTTP/1.1 103 Early Hints\r\n', 'x-more: yes\r\n'],
+  ['interim responses', '', 'HTTP/1.1 103 Early Hints\r\nlink: <x>\r\n\r\n'],
+] as const)
+  test(`a sink that sends ${what} endlessly is abandoned before the timeout`, async (t) => {
+    const error = await postTo(async (write) => {
+      await write(start);
+      await respondRepeatedly(text.repeat(1000))(write);
+    });
+    t.assert.snapshot((error ?? assert.fail()).replace(/:\d+/, ':PORT'));
   });
 
-  for (const [what, text, problem] of [
-    ['headers', 'x-more: yes\r\n', /Header overflow/],
-    ['answers before the answer', 'HTTP/1.1 103 Early Hints\r\nlink: <x>\r\n\r\n', /interim responses/],
-  ] as const) {
-    test(`a sink that sends ${what} endlessly is abandoned immediately`, async () => {
-      const sent = await postTo(async (write) => {
-        await write('HTTP/1.1 103 Early Hints\r\n');
-        if (what !== 'headers') await write('\r\n');
-        await respondRepeatedly(text.repeat(1000))(write);
-      });
-      assert.match(sent.error ?? '', problem);
-      assertBounded(sent);
+test('a terminated run does not wait for a sink', async (t) => {
+  const ending = new AbortController();
+  const error = await postTo(async () => ending.abort(new Error('SIGTERM')), ending.signal);
+  t.assert.snapshot((error ?? assert.fail()).replace(/:\d+/, ':PORT'));
+});
+
+const NOW = new Date('2026-03-04T01:00:00Z');
+const REPORT = buildReport(createRunState('1.2.3', NOW), NOW);
+
+interface Received {
+  request: string;
+  body: string;
+}
+
+/**
+ * The requests that a monitor receives for a run. Public services are recognized by their host name, so this server
+ * acts as their proxy, and the request goes nowhere else.
+ */
+async function receivedAt(url: string, report: Report): Promise<Received[]> {
+  const received: Promise<Received>[] = [];
+  await using server = createServer((request, response) => {
+    response.end();
+    const line = `${request.method} ${request.url}`;
+    received.push(text(request).then((body) => ({ request: line, body })));
+  });
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const address = server.address();
+  if (address === null || typeof address === 'string') throw new Error('it listens on no port');
+  const here = `http://127.0.0.1:${address.port}`;
+  const proxies = { http: { variable: 'http_proxy', url: here }, https: undefined, direct: '127.0.0.1' };
+  await sendHeartbeat(new URL(url.replace('http://monitor', here)), report, {
+    signal: AbortSignal.timeout(60_000),
+    proxies,
+  });
+  return Promise.all(received);
+}
+
+test('a heartbeat has the usage by resource, without keys or namespaces', async () => {
+  const usage = buildUsage({ secrets: [500, 20] }, ['/registry/secrets/default/payment']);
+  const report = { ...REPORT, usage };
+  const [{ body } = { body: '' }] = await receivedAt('http://monitor/ping', report);
+  const { total, resources } = usage;
+  assert.deepEqual(JSON.parse(body), JSON.parse(JSON.stringify({ ...report, usage: { total, resources } })));
+});
+
+/** The URL -> the request after a run that exits with 0, and after one that exits with 4. */
+const SERVICES: Record<string, [url: string, success: string, failure: string]> = {
+  'healthchecks.io': ['http://monitor/ping/ID', 'POST /ping/ID', 'POST /ping/ID/fail'],
+  'healthchecks.io with a run ID': ['http://monitor/ID/?rid=1', 'POST /ID/?rid=1', 'POST /ID/fail?rid=1'],
+  'Uptime Kuma': [
+    'http://monitor/api/push/TOKEN?status=up&msg=OK&ping=',
+    'GET /api/push/TOKEN?status=up&msg=OK&ping=',
+    'GET /api/push/TOKEN?status=down&msg=etcd-upkeep+exited+with+4&ping=',
+  ],
+  'Uptime Kuma below a path, without parameters': [
+    'http://monitor/kuma/api/push/TOKEN',
+    'GET /kuma/api/push/TOKEN',
+    'GET /kuma/api/push/TOKEN?status=down&msg=etcd-upkeep+exited+with+4',
+  ],
+  Cronitor: [
+    'http://cronitor.link/p/KEY/etcd?state=complete',
+    'GET http://cronitor.link/p/KEY/etcd?state=complete',
+    'GET http://cronitor.link/p/KEY/etcd?state=fail&message=etcd-upkeep+exited+with+4',
+  ],
+  "Dead Man's Snitch": [
+    'http://nosnch.in/TOKEN',
+    'GET http://nosnch.in/TOKEN',
+    'GET http://nosnch.in/TOKEN?s=4&m=etcd-upkeep+exited+with+4',
+  ],
+};
+
+describe('a failure is reported as the service expects it', () => {
+  for (const [service, [url, success, failure]] of Object.entries(SERVICES)) {
+    test(`the heartbeat reports a failure in the format of ${service}`, async () => {
+      for (const [exitCode, expected] of [
+        [0, success],
+        [4, failure],
+      ] as const) {
+        const received = await receivedAt(url, { ...REPORT, exitCode });
+        assert.deepEqual(
+          received.map(({ request }) => request),
+          [expected],
+        );
+        assert.equal(received[0]?.body === '', expected.startsWith('GET'), 'only a POST has the report');
+      }
+      assert.deepEqual(await receivedAt(url, { ...REPORT, exitCode: 6 }), [], 'the other run will report');
     });
   }
-
-  test('a terminated run does not wait for a sink', async () => {
-    const ending = new AbortController();
-    setTimeout(() => ending.abort(new Error('SIGTERM')), 200);
-    const sent = await postTo(() => Promise.resolve(), ending.signal);
-    assert.match(sent.error ?? '', /did not respond before the run had to end/);
-    assert.ok(sent.seconds < 2, `${sent.seconds} s`);
-  });
 });

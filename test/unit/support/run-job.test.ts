@@ -63,5 +63,5 @@ test('a running job can be awaited and terminated', async () => {
 test('a job that exceeds its timeout is killed, and its log is in the error', async () => {
   await using job = await script();
   const endless = runJob({ WAIT_MS: '60000' }, { script: job.file, timeoutMs: 1000 });
-  await assert.rejects(endless, /more than 1000 ms[^]*not JSON/);
+  await assert.rejects(endless, /more than 1000 ms[^]*--- stdout/);
 });

@@ -1,249 +1,229 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
+import { test } from 'node:test';
 import type { Environment } from '../../../../src/config/environment.ts';
-import type { ClusterStatus } from '../../../../src/etcd/types.ts';
-import { createPlan } from '../../../../src/run/plan/plan.ts';
-import {
-  toMemberId,
-  fakeMember,
-  loadPolicy,
-  fakeThreeMembers,
-} from '../../../support/etcd/cluster-status.ts';
+import type { ClusterStatus, ClockOffset } from '../../../../src/etcd/types.ts';
+import { formatDiagnostic, listMessages, type Diagnostic } from '../../../../src/errors.ts';
+import { loadConfig } from '../../../../src/config/config.ts';
+import { computeAgeMs, orderMarks, formatRetention } from '../../../../src/run/plan/time-window.ts';
+import { fakeMember, fakeThreeMembers, toMemberId } from '../../../support/etcd/cluster-status.ts';
 import { MIB } from '../../../support/util/units.ts';
+import { assertDecisions, NO_BACKUP, plan, raiseAlarms } from './decisions.ts';
+import { assertMentions } from '../../../support/util/mentions.ts';
 
-/** kube-apiserver compacted to `value` at `modRevision`. */
-const keyed = (value: number, modRevision: number, revision = 50_000): ClusterStatus =>
-  fakeThreeMembers([], { compactRevKey: { kind: 'known', value, modRevision }, revision });
+const QUOTA = 1000 * MIB;
+const [OWN, KUBERNETES, NEARLY_FULL] = ['COMPACTION_RETENTION', 'kube-apiserver', 'DEFRAG_QUOTA_USAGE'];
+const OFF = { COMPACTION_ENABLED: 'false' };
+const NO_SHRINK = { COMPACTION_SHORTEN_WHEN_FULL: 'false' };
+const UNREADABLE = { compactRevKey: { kind: 'unknown', message: 'a (61): timeout' } } as const;
+const ASSUMED = { quotas: { [toMemberId('b')]: { kind: 'assumed', bytes: QUOTA } } } as const;
 
-const retention = (revisions: number) => loadPolicy({ COMPACTION_RETENTION: String(revisions) });
-const planned = (view: ClusterStatus, revisions: number) =>
-  createPlan(view, retention(revisions)).steps.compact;
-
-describe('the compaction window', () => {
-  const own = 'COMPACTION_RETENTION';
-  const kubernetes = 'kube-apiserver';
-  const rows: [name: string, view: ClusterStatus, revisions: number, window: number, from: string][] = [
-    ['is COMPACTION_RETENTION where no kube-apiserver compacts', fakeThreeMembers(), 10_000, 10_000, own],
-    ['is COMPACTION_RETENTION where kube-apiserver keeps less', keyed(44_000, 45_000), 10_000, 10_000, own],
-    [
-      'is COMPACTION_RETENTION where kube-apiserver keeps the same',
-      keyed(35_000, 45_000),
-      10_000,
-      10_000,
-      own,
-    ],
-    [
-      'is what kube-apiserver keeps where that is one more',
-      keyed(34_999, 45_000),
-      10_000,
-      10_001,
-      kubernetes,
-    ],
-    ['is what kube-apiserver keeps where nothing is to be kept', keyed(44_000, 45_000), 0, 1_000, kubernetes],
-    [
-      'is what kube-apiserver kept when it last ran, long ago',
-      keyed(1_000, 1_900, 90_000),
-      500,
-      900,
-      kubernetes,
-    ],
-    ['is all there is where kube-apiserver has only begun', keyed(0, 45_000), 10_000, 45_000, kubernetes],
-    ['may be nothing at all where no kube-apiserver compacts', fakeThreeMembers(), 0, 0, own],
-  ];
-  for (const [name, view, revisions, window, windowFrom] of rows) {
-    test(`the compaction window ${name}`, () => {
-      const plan = createPlan(view, retention(revisions));
-      assert.deepEqual(plan.steps.compact, {
-        do: true,
-        reason: `keeps ${window} revisions (${windowFrom})`,
-      });
-      assert.deepEqual(plan.window, { window, windowFrom });
-    });
-  }
-
-  test('the plan has the compaction window even if nothing is compacted', () => {
-    const { window, windowFrom } = createPlan(
-      keyed(0, 45_000),
-      loadPolicy({ COMPACTION_ENABLED: 'false' }),
-    ).window;
-    assert.deepEqual([window, windowFrom], [45_000, 'kube-apiserver']);
-  });
-});
-
-/** kube-apiserver keeps that many revisions. */
+const keep = (revisions: number) => ({ COMPACTION_RETENTION: String(revisions) });
+const clusterWith = (changes: Partial<ClusterStatus> = {}) => fakeThreeMembers([], changes);
+/** kube-apiserver has kept this many revisions when it last compacted, at revision 45,000. */
 const kept = (revisions: number) =>
-  ({ compactRevKey: { kind: 'known', value: 40_000 - revisions, modRevision: 40_000 } }) as const;
+  ({ compactRevKey: { kind: 'known', value: 45_000 - revisions, modRevision: 45_000 } }) as const;
+/** Follower b fills this part of its quota. The quotas of the other members are unknown. */
+const filled = (usage: number, changes: Partial<ClusterStatus> = {}) =>
+  fakeThreeMembers([fakeMember('b', { status: { dbSize: usage * QUOTA } })], {
+    quotas: { [toMemberId('b')]: { kind: 'known', bytes: QUOTA } },
+    ...changes,
+  });
+const full = (changes: Partial<ClusterStatus> = {}, usage = 1) =>
+  filled(usage, { ...raiseAlarms('NOSPACE', 'b'), ...changes });
+const fullLearner = fakeMember('l', { learner: true, status: { dbSize: 2 ** 40 } });
 
-/** The warning about watch clients. */
-const warned = (view: ClusterStatus, env: Environment = {}) =>
-  createPlan(view, loadPolicy(env)).warnings.filter((text) => text.includes('list everything again'));
+const WINDOWS: Record<string, [ClusterStatus, Environment, window: number, from: string, warns?: true]> = {
+  'without kube-apiserver': [clusterWith(), {}, 10_000, OWN],
+  'with a retention of 0': [clusterWith(), keep(0), 0, OWN],
+  'if kube-apiserver keeps less': [clusterWith(kept(1_000)), {}, 10_000, OWN],
+  'if kube-apiserver keeps the same': [clusterWith(kept(10_000)), {}, 10_000, OWN],
+  'if kube-apiserver keeps one more': [clusterWith(kept(10_001)), {}, 10_001, KUBERNETES, true],
+  'with kube-apiserver and a retention of 0': [clusterWith(kept(1_000)), keep(0), 1_000, KUBERNETES, true],
+  'if kube-apiserver ran long ago': [
+    clusterWith({ ...kept(900), revision: 9e5 }),
+    keep(500),
+    900,
+    KUBERNETES,
+    true,
+  ],
+  'if kube-apiserver has only begun': [clusterWith(kept(45_000)), {}, 45_000, KUBERNETES, true],
+  'below DEFRAG_QUOTA_USAGE': [filled(0.799), {}, 10_000, OWN],
+  'at DEFRAG_QUOTA_USAGE': [filled(0.8), {}, 1_000, NEARLY_FULL],
+  'at another DEFRAG_QUOTA_USAGE': [filled(0.5), { DEFRAG_QUOTA_USAGE: '0.5' }, 1_000, NEARLY_FULL],
+  'near QUOTA_BYTES': [filled(0.5), { QUOTA_BYTES: '600Mi' }, 1_000, NEARLY_FULL],
+  'near the quota with a shorter retention': [filled(0.9), keep(999), 999, OWN],
+  'near the quota if kube-apiserver keeps more': [filled(0.9, kept(1_500)), {}, 1_500, KUBERNETES],
+  'above an assumed quota': [filled(2, ASSUMED), {}, 10_000, OWN],
+  'with a full learner': [fakeThreeMembers([fullLearner]), {}, 10_000, OWN],
+  'at NOSPACE': [full(), {}, 100, 'NOSPACE', true],
+  'at NOSPACE if kube-apiserver keeps more': [full(kept(1_500)), {}, 100, 'NOSPACE', true],
+  'at NOSPACE with a shorter retention': [full(kept(1_500)), keep(99), 99, OWN, true],
+  'at NOSPACE with a retention of 0': [full(), keep(0), 0, OWN],
+  'at NOSPACE with an unknown quota': [full(ASSUMED), {}, 100, 'NOSPACE', true],
+  'at NOSPACE with an unreadable compact_rev_key': [full(UNREADABLE), {}, 100, 'NOSPACE', true],
+  'at a NOSPACE alarm that only has to be disarmed': [full({}, 0.3), {}, 10_000, OWN],
+  'at NOSPACE without shrinking': [full(), NO_SHRINK, 10_000, OWN],
+  'without shrinking if kube-apiserver keeps more': [full(kept(15_000)), NO_SHRINK, 15_000, KUBERNETES, true],
+  'at NOSPACE without a backup of the history': [full(), NO_BACKUP, 10_000, OWN],
+};
 
-describe('the compaction window shrinks near the quota', () => {
-  const QUOTA = 1000 * MIB;
-  const NOSPACE = { memberId: toMemberId('b'), type: 'NOSPACE' } as const;
-  /** The quotas of the other members are unknown. */
-  const quotas = (kind: 'known' | 'assumed') => ({ [toMemberId('b')]: { kind, bytes: QUOTA } });
-  /** Follower b fills this part of its quota. */
-  const filled = (usage: number, changes: Partial<ClusterStatus> = {}) =>
-    fakeThreeMembers([fakeMember('b', { status: { dbSize: usage * QUOTA } })], {
-      quotas: quotas('known'),
-      revision: 50_000,
-      ...changes,
-    });
-  const full = (changes: Partial<ClusterStatus> = {}) => filled(1, { alarms: [NOSPACE], ...changes });
-  const unreadable = { compactRevKey: { kind: 'unknown', message: 'a (61): no answer' } } as const;
-  const unknownQuota = { quotas: quotas('assumed') };
-  const off = { COMPACTION_SHORTEN_WHEN_FULL: 'false' };
-  const noBackup = { BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true' };
+const listAdjustments = (warnings: readonly Diagnostic[]) =>
+  listMessages(warnings.filter(({ code }) => code === 'retention-adjusted'));
 
-  const rows: [name: string, view: ClusterStatus, env: Environment, window: number, from: string][] = [
-    ['does not shrink below DEFRAG_QUOTA_USAGE', filled(0.799), {}, 10_000, 'COMPACTION_RETENTION'],
-    ['shrinks from DEFRAG_QUOTA_USAGE on', filled(0.8), {}, 1_000, 'DEFRAG_QUOTA_USAGE'],
-    [
-      'shrinks from another DEFRAG_QUOTA_USAGE on',
-      filled(0.5),
-      { DEFRAG_QUOTA_USAGE: '0.5' },
-      1_000,
-      'DEFRAG_QUOTA_USAGE',
-    ],
-    ['shrinks near QUOTA_BYTES', filled(0.5), { QUOTA_BYTES: '600Mi' }, 1_000, 'DEFRAG_QUOTA_USAGE'],
-    [
-      'stays at a shorter retention near the quota',
-      filled(0.9),
-      { COMPACTION_RETENTION: '999' },
-      999,
-      'COMPACTION_RETENTION',
-    ],
-    [
-      'does not shrink below what kube-apiserver keeps',
-      filled(0.9, kept(1_500)),
-      {},
-      1_500,
-      'kube-apiserver',
-    ],
-    ['does not shrink for an assumed quota', filled(2, unknownQuota), {}, 10_000, 'COMPACTION_RETENTION'],
-    [
-      "does not shrink for a learner's quota",
-      fakeThreeMembers([fakeMember('l', { learner: true, status: { dbSize: 2 ** 40 } })]),
-      {},
-      10_000,
-      'COMPACTION_RETENTION',
-    ],
-    ['shrinks at NOSPACE', full(), {}, 100, 'NOSPACE'],
-    ['shrinks at NOSPACE, even if kube-apiserver keeps more', full(kept(1_500)), {}, 100, 'NOSPACE'],
-    [
-      'stays at a shorter retention at NOSPACE',
-      full(kept(1_500)),
-      { COMPACTION_RETENTION: '99' },
-      99,
-      'COMPACTION_RETENTION',
-    ],
-    ['shrinks at NOSPACE with an unknown quota', full(unknownQuota), {}, 100, 'NOSPACE'],
-    ['shrinks at NOSPACE, even if compact_rev_key could not be read', full(unreadable), {}, 100, 'NOSPACE'],
-    [
-      'does not shrink at a NOSPACE alarm that only has to be disarmed',
-      filled(0.3, { alarms: [NOSPACE] }),
-      {},
-      10_000,
-      'COMPACTION_RETENTION',
-    ],
-    ['does not shrink if shrinking is disabled', full(), off, 10_000, 'COMPACTION_RETENTION'],
-    [
-      'does not shrink below what kube-apiserver keeps if shrinking is disabled',
-      full(kept(15_000)),
-      off,
-      15_000,
-      'kube-apiserver',
-    ],
-    [
-      'does not shrink without a backup: the history would be lost',
-      full(),
-      noBackup,
-      10_000,
-      'COMPACTION_RETENTION',
-    ],
+for (const [name, [cluster, env, window, windowFrom, warns]] of Object.entries(WINDOWS))
+  test(`the compaction window ${name} is ${window}`, () => {
+    const planned = plan(cluster, env);
+    assert.deepEqual([planned.steps.compact.do, planned.window], [true, { window, windowFrom }]);
+    assert.equal(listAdjustments(planned.warnings).length, warns ? 1 : 0);
+  });
+
+test('the warnings about an adjusted window', (t) =>
+  t.assert.snapshot(
+    [clusterWith(kept(15_000)), full()].map((cluster) => listAdjustments(plan(cluster).warnings)),
+  ));
+
+test('a disabled compaction has a window, but no warning about it', () => {
+  const { window, warnings } = plan(clusterWith(kept(45_000)), OFF);
+  assert.deepEqual([window, warnings], [{ window: 45_000, windowFrom: KUBERNETES }, []]);
+});
+
+const compact = (changes: Partial<ClusterStatus>, env = {}) => plan(clusterWith(changes), env).steps.compact;
+
+test('only history outside of a known window is compacted', (t) => {
+  const upgrading = fakeThreeMembers([fakeMember('b', { status: { version: '3.5.30' } })]);
+  assertDecisions(t, {
+    'one revision outside of the window': [compact({ revision: 10_001 }), 'do'],
+    'during an upgrade': [plan(upgrading).steps.compact, 'do'],
+    'within the window': [compact({ revision: 10_000 }), 'skipped step-not-needed'],
+    "within kube-apiserver's": [compact({ ...kept(45_000), revision: 45_000 }), 'skipped step-not-needed'],
+    'unknown window': [compact(UNREADABLE), 'refused compact-key-unreadable'],
+    'unknown window, no history': [compact({ ...UNREADABLE, revision: 1 }), 'refused compact-key-unreadable'],
+    disabled: [compact(UNREADABLE, OFF), 'skipped step-disabled'],
+  });
+});
+
+const HOUR = 3_600_000;
+const NOW = Date.parse('2026-03-10T02:00:00Z');
+
+/** A cluster at revision 50,000 with one backup a day and 5,000 writes between two. */
+function withDailyMarks(days: number, more: Partial<ClusterStatus> = {}): ClusterStatus {
+  const marks = Array.from({ length: days }, (_, day) => ({
+    revision: 45_000 - 5000 * day,
+    ageMs: (day + 1) * 24 * HOUR,
+  }));
+  return fakeThreeMembers([], {
+    revision: 50_000,
+    compactRevision: 0,
+    timeline: { at: NOW, clocks: [], marks: orderMarks(marks) },
+    ...more,
+  });
+}
+
+const planFor = (cluster: ClusterStatus, COMPACTION_RETENTION: string, more = {}) =>
+  plan(cluster, { COMPACTION_RETENTION, ...more });
+
+for (const [retention, target, keptHours] of [
+  ['1h', 45_000, 24],
+  ['24h', 45_000, 24],
+  ['25h', 40_000, 48],
+  ['3d', 35_000, 72],
+  ['73h', undefined, 72],
+] as const) {
+  test(`with three daily backups a retention of ${retention} keeps ${keptHours} hours`, () => {
+    const { compactTarget, window, warnings } = planFor(withDailyMarks(3), retention);
+    assert.deepEqual([compactTarget, window.keptSeconds, warnings], [target, keptHours * 3600, []]);
+  });
+}
+
+test('a duration that no backup has reached yet names the time at which the oldest one will', () => {
+  const { steps, window } = planFor(withDailyMarks(3), '7d');
+  assertMentions(steps.compact.reason, '2026-03-14 02:00 UTC');
+  assert.equal(window.nextAt, '2026-03-14T02:00:00.000Z');
+});
+
+test('a duration never keeps less than kube-apiserver', () => {
+  const cluster = withDailyMarks(3, { compactRevKey: { kind: 'known', value: 41_000, modRevision: 49_000 } });
+  const { window, warnings } = planFor(cluster, '1h');
+  assert.deepEqual([window.window, window.windowFrom], [8000, 'kube-apiserver']);
+  assertMentions(listAdjustments(warnings).join(), 5000, 8000);
+});
+
+test('a nearly full database shortens a duration, with a warning', () => {
+  const { window, warnings } = planFor(withDailyMarks(3), '7d', { DEFRAG_QUOTA_USAGE: '0.01' });
+  assert.deepEqual([window.window, window.windowFrom], [1000, 'DEFRAG_QUOTA_USAGE']);
+  assertMentions(listAdjustments(warnings).join(), 1000, '7d');
+});
+
+test('a duration that keeps everything reports the revisions that exist', () => {
+  assert.equal(planFor(withDailyMarks(0, { compactRevision: 49_000 }), '1h').window.window, 1000);
+});
+
+const warn = (keep: object) => planFor(withDailyMarks(3), '7d', keep).warnings.map(formatDiagnostic).join();
+
+test('rules that delete every backup before it reaches the duration give a warning', () => {
+  assertMentions(warn({ BACKUP_KEEP_LAST: '3' }), '3d', '7d', '[config-suspicious]');
+  assert.equal(warn({ BACKUP_KEEP_LAST: '3', BACKUP_KEEP_WEEKLY: '2' }), '');
+  assert.equal(warn({ BACKUP_KEEP_LAST: '0' }), '');
+});
+
+test('a store that cannot be read keeps the history, with a warning', () => {
+  const timeline = { at: NOW, clocks: [], marks: [], problem: 'access denied' };
+  const { steps, warnings } = planFor(fakeThreeMembers([], { timeline }), '1h');
+  assert.equal(steps.compact.do, false);
+  assertMentions(listAdjustments(warnings).join(), timeline.problem);
+});
+
+test('a mark is no older than one with a lower revision, and one from the future does not count', () => {
+  const marks = [
+    { revision: 30, ageMs: 900 },
+    { revision: 10, ageMs: 50 },
+    { revision: 20, ageMs: -5 },
   ];
-  for (const [name, view, env, window, windowFrom] of rows) {
-    test(`the compaction window ${name}`, () => {
-      const plan = createPlan(view, loadPolicy(env));
-      assert.deepEqual(plan.window, { window, windowFrom });
-      assert.deepEqual(plan.steps.compact, { do: true, reason: `keeps ${window} revisions (${windowFrom})` });
-    });
-  }
-
-  test('only at NOSPACE does a warning say that clients may have to relist', () => {
-    for (const view of [full(), full(kept(1_500)), full(unreadable)])
-      assert.match(
-        warned(view).join(),
-        /^a database is full \(NOSPACE\), so the compaction keeps only 100 revisions/,
-      );
-    assert.match(warned(full(kept(1_500)), { COMPACTION_RETENTION: '0' }).join(), /keeps only 0 revisions/);
-    assert.deepEqual(warned(full(), { COMPACTION_RETENTION: '0' }), []);
-    assert.deepEqual(warned(filled(0.9, kept(1_500))), []);
-    assert.deepEqual(warned(full(), off), []);
-  });
+  assert.deepEqual(orderMarks(marks), [
+    { revision: 10, ageMs: 50 },
+    { revision: 30, ageMs: 50 },
+  ]);
 });
 
-/** A cluster in which the window of kube-apiserver is unknown. */
-const unknown = (revision: number) =>
-  fakeThreeMembers([], { compactRevKey: { kind: 'unknown', message: 'a (61): no answer' }, revision });
+const boot = (id: string, hours: number): ClockOffset => ({ kind: 'boot', id, offsetMs: hours * HOUR });
+const member = (hours: number): ClockOffset => ({ kind: 'member', id: 'a1', offsetMs: hours * HOUR });
 
-describe('the window of kube-apiserver is unknown', () => {
-  test('nothing is compacted if the window of kube-apiserver is unknown, and the reason says why', () => {
-    for (const revision of [1, 50_000]) {
-      const decision = planned(unknown(revision), 10);
-      assert.deepEqual(decision.do ? 'do' : decision.status, 'refused');
-      assert.match(
-        decision.reason,
-        /^kube-apiserver's compact_rev_key could not be read \(a \(61\): no answer\)/,
-      );
-    }
+for (const [what, then, now, hours] of [
+  ['no other clock is known', [], [], 24],
+  [
+    'all wall clocks have jumped, but not the uptime',
+    [boot('x', -100), member(0)],
+    [boot('x', -123), member(0)],
+    1,
+  ],
+  ['the run is on another machine', [boot('x', -100)], [boot('y', -500)], 24],
+  ['the run is on another machine whose clock is ahead', [member(0)], [member(-23)], 1],
+  ["a member's clock is always wrong", [member(-23)], [member(-23)], 24],
+  ["a member's clock has jumped forward", [member(0)], [member(50)], 24],
+] as const) {
+  test(`a backup that is dated a day ago is ${hours} hours old if ${what}`, () => {
+    const backup = { finishedAt: '2026-03-09T02:00:00Z', clocks: then };
+    assert.equal(computeAgeMs(backup, { at: NOW, clocks: now }), hours * HOUR);
   });
+}
 
-  test('if compaction is disabled, the reason says that instead of the unknown window', () => {
-    const { compact } = createPlan(unknown(50_000), loadPolicy({ COMPACTION_ENABLED: 'false' })).steps;
-    assert.equal(compact.reason, 'COMPACTION_ENABLED is false');
-  });
+test('a bare retention below 100 counts revisions, with a warning that names the unit', () => {
+  const { compaction, warnings } = loadConfig({ COMPACTION_RETENTION: '24' });
+  assert.equal(compaction.retention, 24);
+  assertMentions(warnings.map(formatDiagnostic).join(), '24h', '[config-suspicious]');
 });
 
-describe('there is nothing to compact', () => {
-  test('nothing is compacted while all of the history is within the window', () => {
-    for (const revision of [1, 9_999, 10_000]) {
-      assert.deepEqual(planned(fakeThreeMembers([], { revision }), 10_000), {
-        do: false,
-        status: 'skipped',
-        reason: `nothing to do: revision ${revision} is within the 10000 revisions to keep (COMPACTION_RETENTION)`,
-      });
-    }
-    assert.equal(planned(fakeThreeMembers([], { revision: 10_001 }), 10_000).do, true);
-  });
-
-  test('nothing is compacted while all of the history is within what kube-apiserver keeps', () => {
-    assert.match(planned(keyed(0, 45_000, 45_000), 10).reason, /^nothing to do: .* \(kube-apiserver\)$/);
-  });
-
-  test('nothing is compacted if compaction is disabled', () => {
-    const { compact } = createPlan(fakeThreeMembers(), loadPolicy({ COMPACTION_ENABLED: 'false' })).steps;
-    assert.equal(compact.do ? 'do' : compact.status, 'skipped');
-    assert.equal(compact.reason, 'COMPACTION_ENABLED is false');
-  });
+test('a duration is refused without backups, and if it is zero or has an unknown unit', () => {
+  const invalid = ['0s', '10k', '1w', '-1h', '10M', '1.5'].map((COMPACTION_RETENTION) => ({
+    COMPACTION_RETENTION,
+  }));
+  for (const env of [{ ...NO_BACKUP, COMPACTION_RETENTION: '1h' }, ...invalid])
+    assert.throws(() => loadConfig(env), { errorCode: 'config-invalid', message: /COMPACTION_RETENTION/ });
 });
 
-test('a cluster in the middle of an upgrade is compacted', () => {
-  const view = fakeThreeMembers([fakeMember('b', { status: { version: '3.5.30' } })]);
-  assert.equal(planned(view, 10_000).do, true);
-});
-
-test('a retention shorter than that of kube-apiserver is reported, with both numbers', () => {
-  const { warnings } = createPlan(keyed(44_000, 45_000), retention(100));
-  assert.equal(warnings.length, 1);
-  assert.match(
-    warnings[0] ?? '',
-    /^COMPACTION_RETENTION \(100\) is less than the 1000 revisions that kube-apiserver/,
-  );
-  assert.deepEqual(createPlan(keyed(44_000, 45_000), retention(1_000)).warnings, []);
+test('a retention is shown without rounding', () => {
   assert.deepEqual(
-    createPlan(keyed(44_000, 45_000), loadPolicy({ COMPACTION_ENABLED: 'false' })).warnings,
-    [],
+    [90, 1800, 3600, 5400, 86_400, 216_000, 604_800].map((seconds) => formatRetention(seconds * 1000)),
+    ['90s', '30m', '1h', '90m', '24h', '60h', '7d'],
   );
 });

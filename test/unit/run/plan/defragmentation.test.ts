@@ -1,146 +1,150 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
-import { isDefragmented } from '../../../../src/run/plan/defragment.ts';
-import { createPlan } from '../../../../src/run/plan/plan.ts';
+import { test } from 'node:test';
+import type { Environment } from '../../../../src/config/environment.ts';
+import type { ClusterStatus, Member, Quota } from '../../../../src/etcd/types.ts';
+import { decideMember, isDefragmented } from '../../../../src/run/plan/defragment.ts';
+import { getQuota } from '../../../../src/run/plan/quota.ts';
+import { listCodes, listMessages } from '../../../../src/errors.ts';
 import {
   fakeCluster,
+  fakeDownMember,
   fakeMember,
-  loadPolicy,
   fakeThreeMembers,
+  loadPolicy,
+  toMemberId,
 } from '../../../support/etcd/cluster-status.ts';
+import { MIB } from '../../../support/util/units.ts';
+import { assertDecisions, plan, raiseAlarms } from './decisions.ts';
 
 const RISK = { DEFRAG_ALLOW_KNOWN_BAD_VERSIONS: 'true' };
+const NOT_NEEDED = 'skipped step-not-needed';
 
-const versioned = (name: string, version: string, learner = false) =>
-  fakeMember(name, { learner, status: { version } });
-const allOf = (version: string) => fakeCluster(['a', 'b', 'c'].map((name) => versioned(name, version)));
+/** A cluster with one member for each version. */
+const running = (...versions: string[]) =>
+  fakeCluster(versions.map((version, index) => fakeMember('abc'.charAt(index), { status: { version } })));
+const withLearner = (version: string, learnerVersion?: string) => {
+  const status = learnerVersion === undefined ? null : { version: learnerVersion };
+  return fakeCluster([...running(version).members, fakeMember('d', { learner: true, status })]);
+};
+const defragment = (cluster: ClusterStatus, env = {}) => plan(cluster, env).steps.defragment;
 
-describe('no member is defragmented', () => {
-  test('no member is defragmented while minor versions differ, and the versions are named', () => {
-    const { steps, warnings } = createPlan(fakeThreeMembers([versioned('b', '3.5.9')]), loadPolicy());
-    const { defragment } = steps;
-    assert.equal(defragment.do ? 'do' : defragment.status, 'refused');
-    assert.match(
-      defragment.reason,
-      /different minor versions \(3\.6 at a \(61\), c \(63\); 3\.5 at b \(62\)\)/,
-    );
-    assert.deepEqual(warnings, [], 'no warning of what defragmenting 3.5.9 could do: it is not done');
-  });
-
-  test('no member is defragmented while a learner has another minor version', () => {
-    const { defragment } = createPlan(fakeThreeMembers([versioned('d', '3.7.0', true)]), loadPolicy()).steps;
-    assert.match(defragment.reason, /different minor versions .*3\.7 at d/);
-  });
-
-  test('no member is defragmented while one runs a pre-release of the next minor version', () => {
-    assert.match(
-      createPlan(fakeThreeMembers([versioned('c', '3.7.0-rc.1')]), loadPolicy()).steps.defragment.reason,
-      /3\.7 at c/,
-    );
-  });
-
-  test('no member is defragmented while a downgrade is enabled, even if only one member reports it', () => {
-    const told = fakeMember('b', { status: { downgradeTo: '3.5.0' } });
-    const { defragment } = createPlan(fakeThreeMembers([told]), loadPolicy()).steps;
-    assert.equal(defragment.do ? 'do' : defragment.status, 'refused');
-    assert.match(defragment.reason, /^a downgrade to 3\.5\.0 is enabled at b \(62\): finish it, or/);
-  });
-
-  test('no member is defragmented while one runs a known bad version, and the member and the bug are named', () => {
-    const { defragment } = createPlan(
-      fakeCluster([versioned('a', '3.5.30'), versioned('b', '3.5.3')]),
-      loadPolicy(),
-    ).steps;
-    assert.equal(defragment.do ? 'do' : defragment.status, 'refused');
-    assert.match(
-      defragment.reason,
-      /^b \(62\): etcd 3\.5\.3 can .*etcd#14733.*DEFRAG_ALLOW_KNOWN_BAD_VERSIONS=true$/,
-    );
-  });
-
-  test('accepting the risk of bad versions does not allow defragmenting mixed versions', () => {
-    const view = fakeCluster([versioned('a', '3.4.3'), versioned('b', '3.5.3')]);
-    assert.match(createPlan(view, loadPolicy(RISK)).steps.defragment.reason, /different minor versions/);
-  });
-
-  test('no member is defragmented if defragmentation is disabled', () => {
-    const { steps, warnings } = createPlan(allOf('3.5.3'), loadPolicy({ DEFRAG_ENABLED: 'false' }));
-    const { defragment } = steps;
-    assert.deepEqual(defragment, { do: false, status: 'skipped', reason: 'DEFRAG_ENABLED is false' });
-    assert.deepEqual(warnings, []);
+test('a cluster is defragmented only if its versions are safe and no upgrade is in progress', (t) => {
+  const [upgrading, disabled] = ['refused etcd-upgrade-unfinished', 'skipped step-disabled'] as const;
+  const notSingle = { DEFRAG_SINGLE_MEMBER: 'false' };
+  const downgrading = fakeThreeMembers([fakeMember('b', { status: { downgradeTo: '3.5.0' } })]);
+  assertDecisions(t, {
+    'two patch versions': [defragment(running('3.6.16', '3.6.9')), 'do'],
+    'two minor versions': [defragment(running('3.6.16', '3.5.9', '3.6.16')), upgrading],
+    'a pre-release of the next minor version': [defragment(running('3.6.16', '3.7.0-rc.1')), upgrading],
+    'a learner of another minor version': [defragment(withLearner('3.6.16', '3.7.0')), upgrading],
+    'a downgrade at one member': [defragment(downgrading), upgrading],
+    'a bad version': [defragment(running('3.5.30', '3.5.3')), 'refused etcd-version-unsafe'],
+    'an accepted bad version': [defragment(running('3.5.3', '3.5.3'), RISK), 'do'],
+    'two accepted minor versions': [defragment(running('3.4.3', '3.5.3'), RISK), upgrading],
+    'a learner of a bad version': [defragment(withLearner('3.5.30', '3.5.3')), 'do'],
+    'a learner that is down': [defragment(withLearner('3.6.16')), 'do'],
+    disabled: [defragment(running('3.5.3'), { DEFRAG_ENABLED: 'false' }), disabled],
+    'one member': [defragment(running('3.6.16')), 'do'],
+    'one member, not allowed': [defragment(running('3.6.16'), notSingle), disabled],
+    'one member and a learner, not allowed': [
+      defragment(withLearner('3.6.16', '3.6.16'), notSingle),
+      disabled,
+    ],
+    'two members': [defragment(running('3.6.16', '3.6.16'), notSingle), 'do'],
   });
 });
 
-describe('every member may be defragmented', () => {
-  test('defragmentation is allowed if only the patch versions differ', () => {
-    const view = fakeThreeMembers([versioned('b', '3.6.9')]);
-    assert.equal(createPlan(view, loadPolicy()).steps.defragment.do, true);
-  });
+test('a risky version causes one warning, a bad one another for each member, but only if it is defragmented', (t) => {
+  const warnings = [
+    plan(running('3.6.16', '3.5.9')),
+    plan(running('3.5.3'), { DEFRAG_ENABLED: 'false' }),
+    plan(running('3.6.4', '3.6.4')),
+    plan(running('3.4.23')),
+    plan(running('3.5.3', '3.5.3'), RISK),
+  ].map((planned) => planned.warnings);
+  assert.deepEqual(
+    warnings.map(({ length }) => length),
+    [0, 0, 1, 1, 3],
+  );
+  assert.deepEqual(new Set(listCodes(warnings.flat())), new Set(['etcd-version-unsafe']));
+  t.assert.snapshot(listMessages(warnings.flat()));
+});
 
-  test('defragmentation is allowed if only a learner runs a bad version: a learner is never defragmented', () => {
-    const view = fakeCluster([versioned('a', '3.5.30'), versioned('d', '3.5.3', true)]);
-    assert.equal(createPlan(view, loadPolicy()).steps.defragment.do, true);
-  });
+const KNOWN: Quota = { kind: 'known', bytes: 2048 * MIB };
+const ASSUMED: Quota = { kind: 'assumed', bytes: 2048 * MIB };
+const NONE: Quota = { kind: 'none' };
 
-  test('defragmentation is allowed if a learner does not respond and so reports no version', () => {
-    assert.equal(
-      createPlan(fakeThreeMembers([fakeMember('d', { learner: true, status: null })]), loadPolicy()).steps
-        .defragment.do,
-      true,
-    );
-  });
+/** Decides about a member with these sizes in MiB. */
+function decide(size: number, inUse: number, quota = KNOWN, env: Environment = {}, cluster = {}) {
+  const member = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
+  return decideMember(member, { quotas: { [member.id]: quota }, ...cluster }, loadPolicy(env));
+}
 
-  test('defragmentation is allowed if the risk of a bad version is accepted, and the report names the members and the bug', () => {
-    const { steps, warnings } = createPlan(allOf('3.5.3'), loadPolicy(RISK));
-    const { defragment } = steps;
-    assert.equal(defragment.do, true);
-    assert.equal(warnings.length, 4);
-    assert.match(warnings[0] ?? '', /^a \(61\): .*etcd#14733.*; DEFRAG_ALLOW_KNOWN_BAD/);
-    assert.match(warnings[3] ?? '', /^etcd 3\.5\.3 .*etcd#20650/);
+test('a member is defragmented from a threshold on, and the reason has the figure and the threshold', (t) => {
+  const small = { QUOTA_BYTES: '1000Mi' };
+  assertDecisions(t, {
+    'at 45 % of 100 MiB': [decide(100, 55), 'do'],
+    'just below 45 %': [decide(100, 55.001), NOT_NEEDED],
+    'just below 100 MiB': [decide(99.999, 10), NOT_NEEDED],
+    'nothing is free': [decide(200, 200), NOT_NEEDED],
+    'more is in use than the growing file holds': [decide(200, 201), NOT_NEEDED],
+    empty: [decide(0, 0), NOT_NEEDED],
+    'at 80 % of the quota with 32 MiB to reclaim': [decide(0.8 * 2048, 0.8 * 2048 - 32), 'do'],
+    'just below 80 % of the quota': [decide(0.8 * 2048 - 0.001, 1_500), NOT_NEEDED],
+    'just below 32 MiB to reclaim': [decide(1_700, 1_668.001), NOT_NEEDED],
+    'above the quota': [decide(2_100, 2_060), 'do'],
+    'large without a quota': [decide(100_000, 60_000, NONE), NOT_NEEDED],
+    'fragmented without a quota': [decide(100_000, 50_000, NONE), 'do'],
+    'at 80 % of an assumed quota': [decide(1_700, 1_600, ASSUMED), NOT_NEEDED],
+    'QUOTA_BYTES replaces an assumed quota': [decide(800, 760, ASSUMED, small), 'do'],
+    'QUOTA_BYTES replaces a larger quota': [decide(800, 760, KNOWN, small), 'do'],
+    'QUOTA_BYTES replaces no quota': [decide(800, 760, NONE, small), 'do'],
+    'QUOTA_BYTES replaces a smaller quota': [decide(1_700, 1_600, KNOWN, { QUOTA_BYTES: '4Gi' }), NOT_NEEDED],
+    'a lower fragmentation': [decide(100, 79, KNOWN, { DEFRAG_MIN_FRAGMENTATION: '0.2' }), 'do'],
+    'a higher fragmentation': [decide(100, 50, KNOWN, { DEFRAG_MIN_FRAGMENTATION: '0.6' }), NOT_NEEDED],
+    'a lower size': [decide(2, 1, KNOWN, { DEFRAG_MIN_DB_SIZE: '1Mi' }), 'do'],
+    'a lower quota usage': [decide(1_100, 1_000, KNOWN, { DEFRAG_QUOTA_USAGE: '0.5' }), 'do'],
+    'less to reclaim': [decide(1_700, 1_699, KNOWN, { DEFRAG_MIN_RECLAIM: '1Mi' }), 'do'],
   });
 });
 
-test('a version with a known weakness is warned of once, however many members run it', () => {
-  const { steps, warnings } = createPlan(allOf('3.6.4'), loadPolicy());
-  const { defragment } = steps;
-  assert.equal(defragment.do, true);
-  assert.equal(warnings.length, 1);
-  assert.match(warnings[0] ?? '', /^etcd 3\.6\.4 .*etcd#20650; fixed in 3\.6\.5/);
+test('at NOSPACE a member without known room is defragmented, whatever size in use it reports', (t) => {
+  const quota: Quota = { kind: 'known', bytes: 1_000 * MIB };
+  const nospace = raiseAlarms('NOSPACE', 'b');
+  assertDecisions(t, {
+    'at 90 % of the quota': [decide(900, 900, quota, {}, nospace), 'do'],
+    'below 90 % of the quota': [decide(899.9, 899.9, quota, {}, nospace), NOT_NEEDED],
+    'with an assumed quota': [decide(500, 500, ASSUMED, {}, nospace), 'do'],
+    'without a quota': [decide(5_000, 5_000, NONE, {}, nospace), NOT_NEEDED],
+    'with another alarm': [decide(950, 950, quota, {}, raiseAlarms('CORRUPT', 'b')), NOT_NEEDED],
+  });
 });
 
-test('Debian 12 with its etcd 3.4.23 is defragmented with a warning', () => {
-  const { steps, warnings } = createPlan(allOf('3.4.23'), loadPolicy());
-  const { defragment } = steps;
-  assert.equal(defragment.do, true);
-  assert.match(warnings.join(), /etcd#20650; fixed in 3\.4\.38/);
-});
+function decideOnDisk(owner: string, freeMib: number, inUse = 100) {
+  const disk = { memberId: toMemberId(owner), folder: '/data', device: 1, free: freeMib * MIB };
+  return decide(200, inUse, KNOWN, {}, { disk });
+}
+const decideOn = (member: Member) => decideMember(member, { quotas: {} }, loadPolicy());
 
-describe('a cluster with one voting member', () => {
-  const NEVER = { DEFRAG_SINGLE_MEMBER: 'false' };
+test('a member must vote, respond, and have free disk space for its live data plus 15 %', (t) =>
+  assertDecisions(t, {
+    'enough space': [decideOnDisk('a', 115.001), 'do'],
+    'too little space': [decideOnDisk('a', 114.9), 'refused etcd-disk-full'],
+    "another member's disk is full": [decideOnDisk('b', 0), 'do'],
+    'a full disk and nothing to reclaim': [decideOnDisk('a', 0, 199), NOT_NEEDED],
+    learner: [
+      decideOn(fakeMember('d', { learner: true, status: { dbSizeInUse: 1 } })),
+      'skipped step-disabled',
+    ],
+    down: [decideOn(fakeDownMember('b')), 'refused member-unreachable'],
+    'down without a reason': [decideOn(fakeMember('b', { status: null })), 'refused member-unreachable'],
+  }));
 
-  test('a single voting member is defragmented, and the reason says that it will not respond meanwhile', () => {
-    const { defragment } = createPlan(fakeCluster([fakeMember('a')]), loadPolicy()).steps;
-    assert.equal(defragment.do, true);
-    assert.match(defragment.reason, /the only voting member is unavailable during defragmentation$/i);
-  });
-
-  test('a single voting member is not defragmented with DEFRAG_SINGLE_MEMBER=false', () => {
-    const { defragment } = createPlan(fakeCluster([fakeMember('a')]), loadPolicy(NEVER)).steps;
-    assert.equal(defragment.do ? 'do' : defragment.status, 'skipped');
-    assert.match(defragment.reason, /^DEFRAG_SINGLE_MEMBER is false/);
-  });
-
-  test('a voting member with a learner counts as a single member: the learner serves no clients', () => {
-    const view = fakeCluster([fakeMember('a'), fakeMember('d', { learner: true })]);
-    assert.equal(createPlan(view, loadPolicy(NEVER)).steps.defragment.do, false);
-  });
-
-  test('DEFRAG_SINGLE_MEMBER has no effect on a cluster of two voting members', () => {
-    assert.equal(
-      createPlan(fakeCluster([fakeMember('a'), fakeMember('b')]), loadPolicy(NEVER)).steps.defragment.do,
-      true,
-    );
-  });
+test("the quota is QUOTA_BYTES, else the one that the member reports, else etcd's default", () => {
+  const quotas = { [toMemberId('a')]: NONE };
+  assert.deepEqual(getQuota(fakeMember('a'), { quotas }, { quotaBytes: 5 }), { kind: 'known', bytes: 5 });
+  assert.deepEqual(getQuota(fakeMember('a'), { quotas }, { quotaBytes: undefined }), NONE);
+  assert.deepEqual(getQuota(fakeMember('b'), { quotas }, { quotaBytes: undefined }), ASSUMED);
 });
 
 test('a file that lost only uncommitted pages, because its member was killed, was not defragmented', () => {

@@ -1,316 +1,259 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
-import type { ClusterStatus } from '../../../../src/etcd/types.ts';
-import type { Decision } from '../../../../src/run/plan/decision.ts';
-import { createPlan } from '../../../../src/run/plan/plan.ts';
+import { test } from 'node:test';
+import type { MemberStatus, ClusterStatus } from '../../../../src/etcd/types.ts';
+import type { Environment } from '../../../../src/config/environment.ts';
 import { RunRecorder } from '../../../../src/run/recorder.ts';
+import { recheckStep, type Plan, createPlan } from '../../../../src/run/plan/plan.ts';
+import type { ChangingStep } from '../../../../src/run/plan/steps.ts';
+import { predictRun } from '../../../../src/run/plan/predict.ts';
+import { withCode, listCodes, listMessages } from '../../../../src/errors.ts';
+import type { Code } from '../../../../src/codes.ts';
 import {
   fakeCluster,
-  toMemberId,
-  fakeMember,
+  fakeDownMember,
   fakeHashMismatch,
-  loadPolicy,
+  fakeLaggingMember,
+  fakeMember,
   fakeThreeMembers,
   fakeUnstartedMember,
+  loadPolicy,
   removeLeader,
+  toMemberId,
 } from '../../../support/etcd/cluster-status.ts';
 import { MIB } from '../../../support/util/units.ts';
+import { assertDecisions, plan, raiseAlarms, toVerdict } from './decisions.ts';
+import { assertMentions } from '../../../support/util/mentions.ts';
 
-const ASSUMED = { kind: 'assumed' as const, bytes: 2 ** 31 };
-const CORRUPT_AT_C = [{ memberId: toMemberId('c'), type: 'CORRUPT' as const }];
-const NOSPACE_AT_B = [{ memberId: toMemberId('b'), type: 'NOSPACE' as const }];
+const three = fakeThreeMembers;
+const NOSPACE = raiseAlarms('NOSPACE', 'b');
+const CORRUPT = raiseAlarms('CORRUPT', 'c');
+const [NOT_NEEDED, DISABLED] = ['skipped step-not-needed', 'skipped step-disabled'] as const;
 
-/** `do`, or why not. */
-const verdict = (decision: Decision): string => (decision.do ? 'do' : decision.status);
+const listVerdicts = ({ steps }: Plan) => [steps.compact, steps.defragment, steps.disarm].map(toVerdict);
+const listMemberVerdicts = ({ members }: Plan) => members.map(({ decision }) => toVerdict(decision));
+const withStatus = (status: Partial<MemberStatus>) => three([fakeMember('b', { status })]);
 
-describe('a healthy cluster', () => {
-  test('a healthy cluster is backed up, pruned, compacted and defragmented, and there is no alarm to disarm', () => {
-    const plan = createPlan(fakeThreeMembers(), loadPolicy());
-    assert.deepEqual(plan.problems, []);
-    assert.deepEqual(plan.warnings, []);
-    assert.ok(
-      [plan.steps.backup, plan.steps.prune, plan.steps.compact, plan.steps.defragment].every(
-        (decision) => decision.do,
-      ),
-    );
-    assert.deepEqual(plan.steps.disarm, { do: false, status: 'skipped', reason: 'no NOSPACE alarm' });
-  });
-
-  test('the plan warns if Kubernetes would end the run before its own timeouts do', () => {
-    // 30 min for the backup, for each member 20 min and 10 s, and 20 min for one that takes longer.
-    const longest = 1800 + 3 * 1210 + 1200;
-    const warnings = [longest, longest - 1].map(
-      (deadlineSeconds) => createPlan(fakeThreeMembers(), { ...loadPolicy(), deadlineSeconds }).warnings,
-    );
-    assert.deepEqual(warnings[0], []);
-    assert.match(String(warnings[1]), /after 6629 s, .* 6630 s/);
-  });
-
-  test('the plan is deterministic, and does not modify the cluster status', () => {
-    const view = fakeThreeMembers();
-    const before = structuredClone(view);
-    assert.deepEqual(createPlan(view, loadPolicy()), createPlan(view, loadPolicy()));
-    assert.deepEqual(view, before);
-  });
-
-  test('the plan has a decision for every member, in the order of the member list', () => {
-    const { members } = createPlan(fakeThreeMembers(), loadPolicy());
+test('a healthy cluster is backed up, pruned, compacted and defragmented without a warning', () => {
+  const unchecked = three([], { hashes: { kind: 'not-checked', message: 'disabled' } });
+  for (const cluster of [three(), fakeCluster([fakeMember('a')]), unchecked]) {
+    const before = structuredClone(cluster);
+    const planned = plan(cluster);
+    const { problems, warnings, steps, members } = planned;
+    assert.deepEqual([problems, warnings, steps.backup.do, steps.prune.do], [[], [], true, true]);
+    assert.deepEqual(listVerdicts(planned), ['do', 'do', NOT_NEEDED]);
     assert.deepEqual(
-      members.map(({ member: { name }, decision }) => [name, verdict(decision)]),
-      [
-        ['a', 'skipped'],
-        ['b', 'skipped'],
-        ['c', 'skipped'],
-      ],
+      members.map(({ member }) => member),
+      cluster.members,
     );
-  });
-
-  test('a healthy cluster of one member is planned like any other', () => {
-    const plan = createPlan(fakeCluster([fakeMember('a')]), loadPolicy());
-    assert.deepEqual(plan.problems, []);
-    assert.ok(
-      [plan.steps.backup, plan.steps.prune, plan.steps.compact, plan.steps.defragment].every(
-        (decision) => decision.do,
-      ),
-    );
-  });
-
-  test('a new, empty cluster is backed up, and neither compacted nor defragmented', () => {
-    const empty = { dbSize: 20_480, dbSizeInUse: 16_384, revision: 1, raftIndex: 4, raftAppliedIndex: 4 };
-    const members = ['a', 'b', 'c'].map((name) => fakeMember(name, { status: empty }));
-    const plan = createPlan(fakeCluster(members, { revision: 1, compactRevision: 0 }), loadPolicy());
-    assert.equal(plan.steps.backup.do, true);
-    assert.equal(verdict(plan.steps.compact), 'skipped');
-    assert.match(plan.steps.compact.reason, /^nothing to do: revision 1 /);
-    assert.deepEqual(
-      plan.members.map(({ decision }) => verdict(decision)),
-      ['skipped', 'skipped', 'skipped'],
-    );
-  });
-});
-
-describe('an unhealthy cluster is backed up and otherwise left alone', () => {
-  const unreachable = fakeMember('b', { status: null, problem: 'it does not answer' });
-  const lagging = fakeMember('b', { problem: 'it lags', status: { raftAppliedIndex: 3 } });
-  const unwell: [name: string, view: ClusterStatus, problem: RegExp][] = [
-    [
-      'a voting member does not answer',
-      fakeThreeMembers([unreachable]),
-      /^member b \(62\): it does not answer$/,
-    ],
-    ['a voting member lags', fakeThreeMembers([lagging]), /^member b \(62\): it lags$/],
-    [
-      'a member was added and never started',
-      fakeThreeMembers([fakeUnstartedMember('f00d')]),
-      /^member f00d: .*never started/,
-    ],
-    [
-      'a voting member has neither a status nor a reason',
-      fakeThreeMembers([fakeMember('b', { status: null })]),
-      /^member b /,
-    ],
-    ['there is no leader', removeLeader(fakeThreeMembers()), /^the cluster has no leader$/],
-    [
-      'a member is accused of corruption',
-      fakeThreeMembers([], { alarms: CORRUPT_AT_C }),
-      /^CORRUPT alarm on c \(63\)$/,
-    ],
-    [
-      'the hashes differ',
-      fakeThreeMembers([], { hashes: fakeHashMismatch('a', 'b') }),
-      /^the members do not have the same data$/,
-    ],
-    [
-      'the hashes differ, with no majority',
-      fakeThreeMembers([], { hashes: fakeHashMismatch() }),
-      /do not have the same data/,
-    ],
-    [
-      'the only member lags',
-      fakeCluster([fakeMember('a', { problem: 'it lags' })]),
-      /^member a \(61\): it lags$/,
-    ],
-  ];
-  for (const [name, view, problem] of unwell) {
-    test(`a cluster is backed up and otherwise left alone when ${name}`, () => {
-      const plan = createPlan({ ...view, alarms: [...view.alarms, ...NOSPACE_AT_B] }, loadPolicy());
-      assert.equal(plan.problems.length, 1);
-      assert.match(plan.problems[0] ?? '', problem);
-      assert.equal(plan.steps.backup.do, true);
-      for (const decision of [plan.steps.compact, plan.steps.defragment, plan.steps.disarm]) {
-        assert.equal(verdict(decision), 'refused');
-        assert.match(decision.reason, /^the cluster is unhealthy: /);
-        assert.ok(decision.reason.includes(plan.problems[0] ?? '?'));
-      }
-    });
+    assert.deepEqual([plan(cluster), cluster], [planned, before], 'the plan is a pure function');
   }
-
-  test('the plan lists every problem of an unhealthy cluster', () => {
-    const view = removeLeader(
-      fakeThreeMembers([unreachable, fakeMember('c', { problem: 'it lags' }), fakeUnstartedMember('f00d')], {
-        hashes: fakeHashMismatch(),
-      }),
-    );
-    const { problems, steps } = createPlan({ ...view, alarms: CORRUPT_AT_C }, loadPolicy());
-    const { compact } = steps;
-    assert.deepEqual(problems, [
-      'the cluster has no leader',
-      'CORRUPT alarm on c (63)',
-      'the members do not have the same data',
-      'member b (62): it does not answer',
-      'member c (63): it lags',
-      'member f00d: it was added and never started: it has no name and no client URLs',
-    ]);
-    for (const problem of problems) assert.ok(compact.reason.includes(problem));
-  });
-
-  test('no reason in the plan says that a backup was taken, because the plan precedes the backup', () => {
-    const off = { BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true' };
-    const plan = createPlan(fakeThreeMembers([lagging]), loadPolicy(off));
-    assert.doesNotMatch(plan.steps.compact.reason, /back(ed)? ?up/);
-    assert.equal(verdict(plan.steps.backup), 'skipped');
-  });
-
-  test('a disabled step stays skipped, not refused, in an unhealthy cluster', () => {
-    const off = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false', ALARM_DISARM: 'false' };
-    const plan = createPlan({ ...fakeThreeMembers([lagging]), alarms: NOSPACE_AT_B }, loadPolicy(off));
-    assert.deepEqual([plan.steps.compact, plan.steps.defragment, plan.steps.disarm].map(verdict), [
-      'skipped',
-      'skipped',
-      'skipped',
-    ]);
-    assert.deepEqual(plan.problems, ['member b (62): it lags']);
-  });
-
-  test('a learner that does not respond is only reported, because it has no vote', () => {
-    const learner = fakeMember('d', { learner: true, status: null, problem: 'it does not answer' });
-    const plan = createPlan(fakeThreeMembers([learner]), loadPolicy());
-    assert.deepEqual(plan.problems, []);
-    assert.deepEqual(plan.warnings, ['learner d (64): it does not answer']);
-    assert.ok([plan.steps.compact, plan.steps.defragment].every((decision) => decision.do));
-  });
-
-  test('hashes that could not be compared are only a warning', () => {
-    const message = 'the hashes could not be compared';
-    const plan = createPlan(
-      fakeThreeMembers([], { hashes: { kind: 'not-comparable', message }, warnings: [message] }),
-      loadPolicy(),
-    );
-    assert.deepEqual(plan.problems, []);
-    assert.deepEqual(plan.warnings, [message]);
-    assert.ok([plan.steps.prune, plan.steps.compact, plan.steps.defragment].every((decision) => decision.do));
-  });
-
-  test('a disabled hash comparison causes no warning', () => {
-    const hashes = { kind: 'not-checked', message: 'CONSISTENCY_CHECK is false' } as const;
-    const plan = createPlan(fakeThreeMembers([], { hashes }), loadPolicy());
-    assert.deepEqual([plan.problems, plan.warnings], [[], []]);
-  });
 });
 
-describe('CORRUPT', () => {
-  test('a CORRUPT alarm of member 0 is explained: etcd does not know which member is wrong', () => {
-    const plan = createPlan(
-      fakeThreeMembers([], { alarms: [{ memberId: '0', type: 'CORRUPT' }] }),
-      loadPolicy(),
-    );
-    assert.match(plan.problems[0] ?? '', /^CORRUPT alarm: .* does not report which/);
-    assert.equal(verdict(plan.steps.compact), 'refused');
-  });
-
-  test('a CORRUPT alarm of a removed member is reported with its ID', () => {
-    const plan = createPlan(
-      fakeThreeMembers([], { alarms: [{ memberId: 'dead', type: 'CORRUPT' }] }),
-      loadPolicy(),
-    );
-    assert.deepEqual(plan.problems, ['CORRUPT alarm on dead (not in the member list)']);
-  });
-
-  test('a CORRUPT alarm is never disarmed', () => {
-    assert.equal(
-      verdict(createPlan(fakeThreeMembers([], { alarms: CORRUPT_AT_C }), loadPolicy()).steps.disarm),
-      'skipped',
-    );
-  });
+test('the plan warns if Kubernetes would end the run before its own timeouts do', () => {
+  // 30 min for the backup, for each member 20 min and 10 s, and 20 min for one that takes longer.
+  const longest = 1800 + 3 * 1210 + 1200;
+  const [enough, tooShort = []] = [longest, longest - 1].map(
+    (deadlineSeconds) => createPlan(three(), { ...loadPolicy(), deadlineSeconds }).warnings,
+  );
+  assert.deepEqual([enough, listCodes(tooShort)], [[], ['config-suspicious']]);
+  assertMentions(tooShort[0]?.message, longest, longest - 1);
 });
 
-describe('NOSPACE', () => {
-  const full = fakeThreeMembers([], { alarms: NOSPACE_AT_B });
-
-  test('at NOSPACE the plan compacts and defragments, then disarms the alarm', () => {
-    const plan = createPlan(full, loadPolicy());
-    assert.deepEqual(plan.problems, []);
-    assert.ok(
-      [
-        plan.steps.backup,
-        plan.steps.prune,
-        plan.steps.compact,
-        plan.steps.defragment,
-        plan.steps.disarm,
-      ].every(({ do: it }) => it),
-    );
-    assert.match(plan.steps.disarm.reason, /^NOSPACE on b \(62\), .*90 % of its quota$/);
-  });
-
-  test('the plan warns of NOSPACE, whether or not it disarms the alarm', () => {
-    for (const env of [{}, { ALARM_DISARM: 'false' }]) {
-      const { warnings } = createPlan(full, loadPolicy(env));
-      assert.equal(warnings.length, 1);
-      assert.match(warnings[0] ?? '', /^NOSPACE alarm on b \(62\)/);
-    }
-  });
-
-  test('NOSPACE stays on with ALARM_DISARM=false, and the reason says what that means', () => {
-    const { disarm } = createPlan(full, loadPolicy({ ALARM_DISARM: 'false' })).steps;
-    assert.equal(verdict(disarm), 'skipped');
-    assert.match(disarm.reason, /^ALARM_DISARM is false: the cluster refuses writes/);
-  });
-
-  test('NOSPACE is disarmed even if an upgrade in progress forbids the defragmentation', () => {
-    const view = fakeThreeMembers([fakeMember('c', { status: { version: '3.5.30' } })], {
-      alarms: NOSPACE_AT_B,
-    });
-    const plan = createPlan(view, loadPolicy());
-    assert.equal(verdict(plan.steps.defragment), 'refused');
-    assert.equal(plan.steps.disarm.do, true);
-  });
+test('a new, empty cluster is backed up, and neither compacted nor defragmented', () => {
+  const status = { dbSize: 20_480, dbSizeInUse: 16_384, revision: 1, raftIndex: 4, raftAppliedIndex: 4 };
+  const planned = plan(fakeCluster([fakeMember('a', { status })], { revision: 1, compactRevision: 0 }));
+  assert.deepEqual([planned.steps.backup, planned.steps.compact].map(toVerdict), ['do', NOT_NEEDED]);
+  assert.deepEqual(listMemberVerdicts(planned), [NOT_NEEDED]);
 });
 
 test('the plan identifies a member that is worth defragmenting, even if defragmentation is disabled', () => {
-  const worth = fakeMember('b', { status: { dbSize: 500 * MIB, dbSizeInUse: 100 * MIB } });
-  const plan = createPlan(fakeThreeMembers([worth]), loadPolicy({ DEFRAG_ENABLED: 'false' }));
+  const planned = plan(withStatus({ dbSizeInUse: 100 * MIB }), { DEFRAG_ENABLED: 'false' });
+  assert.deepEqual(listMemberVerdicts(planned), [NOT_NEEDED, 'do', NOT_NEEDED]);
+  assert.equal(toVerdict(planned.steps.defragment), DISABLED);
+});
+
+const corruptAt = (memberId: string) => three([], { alarms: [{ memberId, type: 'CORRUPT' }] });
+
+const UNHEALTHY: Record<string, [ClusterStatus, ...Code[]]> = {
+  'a member is down': [three([fakeDownMember('b')]), 'member-unreachable'],
+  'a member has no status': [three([fakeMember('b', { status: null })]), 'member-unreachable'],
+  'a member lags': [three([fakeLaggingMember('b')]), 'member-lagging'],
+  'the only member lags': [fakeCluster([fakeLaggingMember('a')]), 'member-lagging'],
+  'a member never started': [three([fakeUnstartedMember('f00d')]), 'member-not-started'],
+  'no leader': [removeLeader(three()), 'cluster-no-leader'],
+  'CORRUPT on a member': [three([], CORRUPT), 'members-differ'],
+  'CORRUPT on no member': [corruptAt('0'), 'members-differ'],
+  'CORRUPT on a removed member': [corruptAt('dead'), 'members-differ'],
+  'different hashes': [three([], { hashes: fakeHashMismatch('a', 'b') }), 'members-differ'],
+  'no majority': [three([], { hashes: fakeHashMismatch() }), 'members-differ'],
+  'several problems': [
+    removeLeader(three([fakeLaggingMember('b')], CORRUPT)),
+    'cluster-no-leader',
+    'members-differ',
+    'member-lagging',
+  ],
+};
+
+test('an unhealthy cluster is backed up and otherwise left alone, and the reason has every problem', (t) => {
+  const reasons: Record<string, string> = {};
+  for (const [name, [cluster, ...codes]] of Object.entries(UNHEALTHY)) {
+    const planned = plan({ ...cluster, alarms: [...cluster.alarms, ...NOSPACE.alarms] });
+    assert.deepEqual([listCodes(planned.problems), planned.steps.backup.do], [codes, true], name);
+    assert.deepEqual(listVerdicts(planned), Array(3).fill('refused cluster-unhealthy'), name);
+    assertMentions(planned.steps.compact.reason, ...listMessages(planned.problems));
+    reasons[name] = planned.steps.compact.reason;
+  }
+  t.assert.snapshot(reasons);
+});
+
+test('a disabled step stays skipped, not refused, in an unhealthy cluster', () => {
+  const off = { COMPACTION_ENABLED: 'false', DEFRAG_ENABLED: 'false', ALARM_DISARM: 'false' };
+  const planned = plan(three([fakeLaggingMember('b')], NOSPACE), off);
   assert.deepEqual(
-    plan.members.map(({ decision }) => verdict(decision)),
-    ['skipped', 'do', 'skipped'],
+    [...listVerdicts(planned), ...listCodes(planned.problems)],
+    [DISABLED, DISABLED, DISABLED, 'member-lagging'],
   );
-  assert.equal(verdict(plan.steps.defragment), 'skipped');
 });
 
-const withUntoldQuota = (): ClusterStatus => ({
-  ...fakeThreeMembers(),
-  quotas: { ...fakeThreeMembers().quotas, [toMemberId('b')]: ASSUMED },
-});
+const ASSUMED_QUOTA = {
+  quotas: { ...three().quotas, [toMemberId('b')]: { kind: 'assumed', bytes: 2 ** 31 } },
+} as const;
 
-describe('a quota that no member reports', () => {
-  test('an unreported quota causes a warning that names the variable to set', () => {
-    const { warnings } = createPlan(withUntoldQuota(), loadPolicy());
-    assert.equal(warnings.length, 1);
-    assert.match(warnings[0] ?? '', /^the quota of b \(\w+\) could not be read.*QUOTA_BYTES/);
-    assert.deepEqual(createPlan(withUntoldQuota(), loadPolicy({ QUOTA_BYTES: '8Gi' })).warnings, []);
+test('a learner that is down, incomparable hashes, an unknown quota and NOSPACE are only warnings', (t) => {
+  const warning = withCode('analysis-skipped', 'no hash');
+  const cases: [ClusterStatus, Code, Environment?][] = [
+    [three([{ ...fakeDownMember('d'), learner: true }]), 'member-unreachable'],
+    [three([], { hashes: { kind: 'not-comparable', message: '' }, warnings: [warning] }), warning.code],
+    [three([], ASSUMED_QUOTA), 'quota-unknown'],
+    [three([], NOSPACE), 'etcd-nospace'],
+    [three([], NOSPACE), 'etcd-nospace', { ALARM_DISARM: 'false' }],
+  ];
+  const messages = cases.flatMap(([cluster, code, env]) => {
+    const { problems, warnings, steps } = plan(cluster, env);
+    assert.deepEqual([problems, listCodes(warnings)], [[], [code]]);
+    assert.ok(steps.backup.do && steps.prune.do && steps.compact.do && steps.defragment.do, code);
+    return listMessages(warnings);
   });
-
-  test('an unreported quota does not block disarming NOSPACE, and the plan names the member', () => {
-    const { steps } = createPlan({ ...withUntoldQuota(), alarms: NOSPACE_AT_B }, loadPolicy());
-    assert.equal(steps.disarm.do, true);
-    assert.match(steps.disarm.reason, /\(unknown for b \(\w+\): set QUOTA_BYTES\)$/);
-  });
+  t.assert.snapshot(messages);
+  assert.deepEqual(plan(three([], ASSUMED_QUOTA), { QUOTA_BYTES: '8Gi' }).warnings, []);
 });
+
+const disarm = (cluster: ClusterStatus, env = {}) => plan(cluster, env).steps.disarm;
+
+test('NOSPACE is disarmed, and CORRUPT never is', (t) =>
+  assertDecisions(t, {
+    NOSPACE: [disarm(three([], NOSPACE)), 'do'],
+    'during an upgrade': [disarm({ ...withStatus({ version: '3.5.30' }), ...NOSPACE }), 'do'],
+    'with an unknown quota': [disarm(three([], { ...ASSUMED_QUOTA, ...NOSPACE })), 'do'],
+    disabled: [disarm(three([], NOSPACE), { ALARM_DISARM: 'false' }), DISABLED],
+    CORRUPT: [disarm(three([], CORRUPT)), NOT_NEEDED],
+  }));
 
 test('a second plan replaces the warnings of the first one, and keeps those of the steps', () => {
-  const [cluster, policy] = [fakeThreeMembers(), loadPolicy()];
+  const [cluster, policy] = [three(), loadPolicy()];
   const recorder = new RunRecorder('1.2.3', new Date(0), undefined);
-  recorder.recordPlan(cluster, { ...createPlan(cluster, policy), warnings: ['first'] }, policy);
-  recorder.warn('no lock');
-  recorder.recordPlan(cluster, { ...createPlan(cluster, policy), warnings: ['second'] }, policy);
-  assert.deepEqual(recorder.state.warnings, [...policy.warnings, 'second', 'no lock']);
+  const record = (code: Code) =>
+    recorder.recordPlan(cluster, { ...plan(cluster), warnings: [withCode(code, code)] }, policy);
+  record('etcd-nospace');
+  recorder.warn('lock-unavailable', 'no lock');
+  record('quota-unknown');
+  assert.deepEqual(listCodes(recorder.state.warnings), [
+    ...listCodes(policy.warnings),
+    'quota-unknown',
+    'lock-unavailable',
+  ]);
+});
+
+/** Asserts the recheck of each case, which is `go` for the other steps. Returns the reasons. */
+function assertRechecks(
+  steps: ChangingStep[],
+  cases: Record<string, [string, now: ClusterStatus, planned?: ClusterStatus]>,
+) {
+  const reasons: Record<string, string> = {};
+  for (const [name, [expected, now, planned = three()]] of Object.entries(cases))
+    for (const step of ['compact', 'defragment', 'disarm'] as const) {
+      const verdict = recheckStep(step, planned, now, loadPolicy());
+      const actual = verdict.kind === 'go' ? 'go' : `${verdict.kind} ${verdict.code}`;
+      assert.equal(actual, steps.includes(step) ? expected : 'go', `${name}, before ${step}`);
+      if (verdict.kind !== 'go') reasons[name] = verdict.reason;
+    }
+  return reasons;
+}
+
+test('the recheck before a change refuses a new membership or CORRUPT, and waits for an unhealthy cluster', (t) => {
+  const [voter, learner] = [three([fakeMember('d')]), three([fakeMember('d', { learner: true })])];
+  const unstarted = three([{ id: toMemberId('d'), name: '', learner: true, clientUrls: [] }]);
+  const reasons = assertRechecks(['compact', 'defragment', 'disarm'], {
+    'other sizes': ['go', withStatus({ dbSize: 9e9, revision: 60_000 })],
+    'another leader': ['go', three([], { leaderId: toMemberId('c') })],
+    'an added member': ['never cluster-changed', voter],
+    'an added learner': ['never cluster-changed', learner],
+    'a removed member': ['never cluster-changed', three(), voter],
+    'a promoted learner': ['never cluster-changed', voter, learner],
+    'a started member': ['never cluster-changed', learner, unstarted],
+    CORRUPT: ['never members-differ', three([], CORRUPT)],
+    'an election': ['not-now cluster-no-leader', removeLeader(three())],
+    'a lagging member': ['not-now member-lagging', three([fakeLaggingMember('b')])],
+  });
+  t.assert.snapshot(reasons);
+});
+
+test('an upgrade or a downgrade during the run stops only the defragmentation', (t) => {
+  const unfinished = 'never etcd-upgrade-unfinished';
+  const reasons = assertRechecks(['defragment'], {
+    'a patch upgrade': ['never cluster-changed', withStatus({ version: '3.6.17' })],
+    'a minor upgrade': ['never cluster-changed', withStatus({ version: '3.7.3' })],
+    'a downgrade of 3.6': [unfinished, withStatus({ downgradeTo: '3.5.0' })],
+    'a downgrade of 3.5': [unfinished, three([], { downgrade: { kind: 'enabled' } })],
+    'an unknown downgrade status': [
+      unfinished,
+      three([], { downgrade: { kind: 'unknown', message: 'timeout' } }),
+    ],
+  });
+  t.assert.snapshot(reasons);
+});
+
+const predict = (cluster: ClusterStatus, env: Record<string, string> = {}) =>
+  predictRun(cluster, createPlan(cluster, loadPolicy(env)), loadPolicy(env));
+
+const fragmented = (name: string) => fakeMember(name, { status: { dbSizeInUse: 100 * MIB } });
+const NO_COMPACTION = { COMPACTION_ENABLED: 'false' };
+const defragment = (cluster: ClusterStatus, env = {}) =>
+  predict(cluster, { ...NO_COMPACTION, ...env }).steps.defragment;
+
+test('a leader transfer or a pause is announced only if that member is defragmented', (t) =>
+  assertDecisions(t, {
+    'no member': [defragment(three()), NOT_NEEDED],
+    'a follower': [defragment(three([fragmented('b')])), 'do'],
+    'a leader that moves': [defragment(three([fragmented('a')]), { DEFRAG_MOVE_LEADER: 'true' }), 'do'],
+    'a leader that stays': [defragment(three([fragmented('a')]), { DEFRAG_MOVE_LEADER: 'false' }), 'do'],
+    'the only member': [defragment(fakeCluster([fragmented('a')])), 'do'],
+  }));
+
+test('a defragmentation is conditional after a compaction, or while the sizes may be stale', () => {
+  const compacting = predict(fakeThreeMembers(), { COMPACTION_RETENTION: '1000' });
+  assert.equal(compacting.steps.defragment.conditional, true);
+  const stale = predict(fakeThreeMembers([], { compactRevision: 50_000 }), NO_COMPACTION);
+  assert.equal(stale.steps.defragment.conditional, true);
+});
+
+test('a disk without room refuses the defragmentation, unless the compaction may make it fit', () => {
+  const disk = { memberId: toMemberId('b'), folder: '/data', device: 1, free: MIB };
+  const cluster = fakeThreeMembers([fragmented('b')], { disk });
+  assert.equal(toVerdict(defragment(cluster)), 'refused etcd-disk-full');
+  assert.equal(predict(cluster, { COMPACTION_RETENTION: '1000' }).steps.defragment.conditional, true);
+});
+
+test('at NOSPACE, a history that is shorter than the window is still compacted', () => {
+  const full = fakeMember('a', { status: { dbSizeInUse: 500 * MIB } });
+  const alarms = [{ type: 'NOSPACE', memberId: full.id }] as const;
+  const cluster = fakeCluster([full], { alarms, revision: 50, compactRevision: 0 });
+  const { compact, disarm } = predict(cluster, { QUOTA_BYTES: '500Mi' }).steps;
+  assert.deepEqual([compact.do, disarm.conditional], [true, true]);
+  const stuck = predict(cluster, { QUOTA_BYTES: '500Mi', ...NO_COMPACTION });
+  assert.equal(toVerdict(stuck.steps.disarm), 'refused etcd-still-full');
+});
+
+test('without a leader, no lock is announced', () => {
+  assert.equal(predict(removeLeader(fakeThreeMembers())).lock.do, false);
 });

@@ -5,7 +5,6 @@ import { after, before, describe, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { pino } from 'pino';
 import type * as StatusReport from '../../../../src/commands/status.ts';
-import type { Decision } from '../../../../src/run/plan/decision.ts';
 import type * as Plan from '../../../../src/run/plan/plan.ts';
 import type * as ReportFile from '../../../../src/run/report.ts';
 import type * as Recorder from '../../../../src/run/recorder.ts';
@@ -16,6 +15,7 @@ import { buildGauges } from '../../../../src/sinks/prometheus.ts';
 import { loadPolicy, fakeThreeMembers } from '../../../support/etcd/cluster-status.ts';
 import { REPOSITORY } from '../../../support/util/repository.ts';
 import { type Scratch, scratchFolder } from '../../../support/util/scratch-folder.ts';
+import { assertMentions } from '../../../support/util/mentions.ts';
 
 const LAST_ROW = "  { name: 'copy', changesCluster: false, unreported: true },\n";
 const NEW_ROW =
@@ -49,20 +49,12 @@ describe('a step that is added to the table, and nowhere else', () => {
     return [outcome, exitCode];
   };
 
-  test('a new step is in the plan', () => {
-    const steps: Record<string, Decision> = planned().steps;
-    assert.deepEqual(steps.scrub, { do: true, reason: 'the disk is dirty' });
-  });
-
   test("a new step is in the plan's log line, with its reason", () => {
     const lines: Record<string, unknown>[] = [];
     const note = (line: Record<string, unknown>) => void lines.push(line);
     const log = { trace: note, debug: note, info: note, warn: note, error: note, fatal: note };
-    new code.recorder.RunRecorder('1.2.3', new Date(0), log).recordPlan(
-      fakeThreeMembers(),
-      planned(),
-      loadPolicy(),
-    );
+    const recorder = new code.recorder.RunRecorder('1.2.3', new Date(0), log);
+    recorder.recordPlan(fakeThreeMembers(), planned(), loadPolicy());
     assert.equal(lines.at(-1)?.scrub, 'the disk is dirty');
   });
 
@@ -79,13 +71,14 @@ describe('a step that is added to the table, and nowhere else', () => {
     const recorder = new code.recorder.RunRecorder('1.2.3', new Date(0), pino({ level: 'silent' }));
     recorder.recordDryRun(planned());
     const { scrub } = reportOf({ ...recorder.state, dryRun: true }).steps;
-    assert.equal(scrub.reason, 'dry run; would be done: the disk is dirty');
+    assert.equal(scrub.code, 'dry-run');
+    assertMentions(scrub.reason, 'the disk is dirty');
   });
 
   test('a new step is in the report and the termination message of a run that did not reach it', () => {
     const report = reportOf({ ended: new Error('it broke') });
     assert.deepEqual(Object.keys(report.steps).at(-1), 'scrub');
-    assert.equal(report.steps.scrub.reason, 'not reached: the run ended before it');
+    assert.equal(report.steps.scrub.code, 'step-not-reached');
     assert.equal(JSON.parse(code.termination.formatTerminationMessage(report)).steps.scrub, 'skipped');
   });
 

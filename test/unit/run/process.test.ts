@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { connect, createServer } from 'node:net';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { startSilentServer } from '../../support/proxies/silent-server.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
-import { startJob } from '../../support/process/run-job.ts';
+import { startJob, runJob } from '../../support/process/run-job.ts';
 
 /** Long enough for Node to open its inspector, which takes it some milliseconds. */
 const OPENING_MS = 500;
@@ -37,13 +38,10 @@ for (const [what, flags] of [
   ['the program alone', []],
 ] as const) {
   test(`on SIGUSR1 ${what} opens no inspector, and keeps running`, async () => {
-    const silent = createServer(() => undefined).listen(0, '127.0.0.1');
-    await once(silent, 'listening');
-    const address = silent.address();
-    assert.ok(address !== null && typeof address === 'object');
+    await using silent = await startSilentServer();
     const port = await freePort();
     const env = {
-      ETCDCTL_ENDPOINTS: `http://127.0.0.1:${address.port}`,
+      ETCDCTL_ENDPOINTS: `http://${silent.address}`,
       ETCDCTL_DIAL_TIMEOUT: '1m',
       ETCDCTL_COMMAND_TIMEOUT: '1m',
     };
@@ -55,10 +53,44 @@ for (const [what, flags] of [
     job.kill('SIGTERM');
     const { code, stderr } = await job.finished;
     assert.deepEqual({ code, stderr }, { code: 143, stderr: '' });
-    silent.close();
   });
 }
 
 test('with the flag of the entry point, Node opens no inspector even before the first line of the program', async () => {
   assert.ok((await entryPointFlags()).includes('--disable-sigusr1'));
 });
+
+/**
+ * Sets up what otherwise happens by rare chance: just before the exit, the heap is over its limit, and a thread of V8
+ * compiles a function. That thread needs memory, and waits for a garbage collection.
+ */
+const UNLUCKY = `
+const long = new Function('a', 'a = !a;'.repeat(20000));
+long();
+const exit = process.exit;
+process.exit = (code) => {
+  globalThis.ballast = new Array(16e6).fill(0);
+  gc({ type: 'minor' });
+  gc({ type: 'minor' });
+  for (let calls = 0; calls < 20; calls++) long();
+  exit(code);
+};`;
+
+const CRASH = `process.stdout.write = () => process.nextTick(() => { throw new Error('a bug'); });`;
+
+for (const [when, preload, code, stderr] of [
+  ['after a command', UNLUCKY, 0, /^$/],
+  ['after a crash', UNLUCKY + CRASH, 1, /Error: a bug/],
+] as const) {
+  test(`the process exits ${when}, even while V8 waits for memory`, async () => {
+    const nodeArgs = [
+      '--expose-gc',
+      '--no-incremental-marking',
+      '--initial-old-space-size=64',
+      `--import=data:text/javascript,${encodeURIComponent(preload)}`,
+    ];
+    const result = await runJob({}, { args: ['--version'], nodeArgs, timeoutMs: 120_000 });
+    assert.equal(result.code, code, result.stderr);
+    assert.match(result.stderr, stderr);
+  });
+}

@@ -1,15 +1,52 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
-import { BlobReader } from '../../../../src/etcd/snapshot/chunks.ts';
-import { SEED } from '../../../runner/seed.ts';
-import { createRandom } from '../../../support/util/random.ts';
+import { EtcdError } from '../../../src/etcd/errors.ts';
+import { encodeMessage as encodeFields, Message } from '../../../src/etcd/grpc/message.ts';
+import { readFields } from '../../../src/util/protobuf.ts';
+import { BlobReader } from '../../../src/etcd/snapshot/chunks.ts';
+import { SEED } from '../../runner/seed.ts';
+import { createRandom } from '../../support/util/random.ts';
 import {
   encodeMessage,
   encodeFrame,
   encodeFrames,
   type SnapshotMessage,
-} from '../../../support/etcd/snapshot-frames.ts';
+} from '../../support/etcd/snapshot-frames.ts';
+
+test('Message reads the strings that encodeMessage wrote, including long ones', () => {
+  const long = 'ä'.repeat(10_000);
+  const message = new Message(encodeFields({ 1: 'key', 2: long }));
+  assert.equal(message.getString(1), 'key');
+  assert.equal(message.getString(2), long);
+});
+
+test('Message reads signed and unsigned varints, and 0 for a missing one', () => {
+  const minusOne = Buffer.from([0x08, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]);
+  const message = new Message(minusOne);
+  assert.equal(message.getSigned(1), '-1');
+  assert.equal(message.getUnsigned(1), '18446744073709551615');
+  assert.equal(message.getSigned(2), '0');
+  assert.equal(message.isTrue(2), false);
+  assert.equal(message.getString(2), '');
+});
+
+test('Message skips fixed-size fields', () => {
+  const message = new Message(Buffer.from([0x0d, 1, 2, 3, 4, 0x11, 1, 2, 3, 4, 5, 6, 7, 8, 0x18, 1]));
+  assert.equal(message.isTrue(3), true);
+});
+
+for (const [name, bytes] of [
+  ['that ends inside a string', [0x0a, 5, 65]],
+  ['with an endless varint', [0x08, ...Array.from({ length: 11 }, () => 255)]],
+  ['with an unknown wire type', [0x0f, 1]],
+] as const) {
+  test(`a message ${name}: Message throws an EtcdError, and readFields stops`, () => {
+    const fields = [...readFields(Buffer.from([0x10, 7, ...bytes]))];
+    assert.deepEqual(fields, [{ id: 2, bytes: Buffer.alloc(0), varint: 7 }]);
+    assert.throws(() => new Message(Buffer.from(bytes)), EtcdError);
+  });
+}
 
 const HEADER = {
   cluster_id: '6681237894',
@@ -58,10 +95,9 @@ describe('BlobReader', () => {
     const stream = snapshot(...blobs);
     const expected = Buffer.concat(blobs);
 
-    test(`BlobReader reads ${name} in one chunk`, () => assert.deepEqual(read(stream), expected));
-
-    test(`BlobReader reads ${name}, split in two at every byte`, () => {
-      for (let cut = 0; cut <= stream.length; cut += 1) {
+    test(`BlobReader reads ${name}, split in two at any position`, () => {
+      // In a long blob, all positions are alike.
+      for (let cut = 0; cut <= stream.length; cut += cut > 600 && cut < stream.length - 600 ? 499 : 1) {
         const found = read(stream.subarray(0, cut), stream.subarray(cut));
         assert.ok(found.equals(expected), `cut at ${cut} of ${stream.length}`);
       }
@@ -105,24 +141,12 @@ describe('BlobReader skips other fields', () => {
   const around = (field: Buffer) => encodeFrame(Buffer.concat([field, encodeMessage({ blob }), field]));
   const rows: [name: string, stream: Buffer][] = [
     ['a version, as newer servers send it', encodeFrames({ version: '3.6.0', blob })],
-    [
-      'a message with nothing in it',
-      Buffer.concat([encodeFrames({}), encodeFrames({ blob }), encodeFrames({})]),
-    ],
-    [
-      'a message with all but a blob',
-      Buffer.concat([encodeFrames({ header: HEADER, version: '3.6.0' }), encodeFrames({ blob })]),
-    ],
+    ['empty messages', Buffer.concat([encodeFrames({}), encodeFrames({ blob }), encodeFrames({})])],
+    ['a message without a blob', encodeFrames({ header: HEADER, version: '3.6.0' }, { blob })],
     ['an unknown number (field 15)', around(Buffer.from([0x78, 0xff, 0xff, 0x01]))],
-    [
-      'an unknown field of bytes (field 16, a tag of two bytes)',
-      around(Buffer.from([0x82, 0x01, 0x02, 9, 9])),
-    ],
+    ['unknown bytes with a two-byte tag (field 16)', around(Buffer.from([0x82, 0x01, 0x02, 9, 9]))],
     ['an empty unknown field', around(Buffer.from([0x2a, 0x00]))],
-    [
-      'a number of ten bytes, as negative ones are',
-      around(Buffer.from([0x78, ...Array(9).fill(0xff), 0x01])),
-    ],
+    ['a negative number', around(Buffer.from([0x78, ...Array(9).fill(0xff), 0x01]))],
   ];
   for (const [name, stream] of rows) {
     test(name, () => {
@@ -178,50 +202,35 @@ describe('the announced snapshot size', () => {
     assert.equal(new BlobReader().getAnnouncedBytes(), 0));
 });
 
-describe('BlobReader refuses an invalid stream', () => {
+test('BlobReader refuses an invalid stream, however it is split', (t) => {
   const message = encodeMessage({ remaining_bytes: 300, blob: Buffer.alloc(10) });
   // Of `remaining_bytes` the message has the tag and the first byte of two; the second one lies outside.
   const cutShort = encodeFrame(message);
   cutShort.writeUInt32BE(2, 1);
-  const rows: [name: string, stream: Buffer, why: RegExp][] = [
-    ['a compressed message', encodeFrame(message, 1), /is compressed, which was not requested/],
-    ['a 64-bit field', encodeFrame(Buffer.from([0x09, 1, 2, 3, 4, 5, 6, 7, 8])), /unexpected wire type 1/],
-    ['a 32-bit field', encodeFrame(Buffer.from([0x0d, 1, 2, 3, 4])), /unexpected wire type 5/],
-    ['a group', encodeFrame(Buffer.from([0x0b, 0x00, 0x0c])), /unexpected wire type 3/],
-    [
-      'a blob longer than its message',
-      encodeFrame(Buffer.from([0x1a, 0x05, 1, 2, 3, 4])),
-      /longer than its message/,
-    ],
-    [
-      'a blob longer than anything',
-      encodeFrame(Buffer.from([0x1a, ...Array(9).fill(0xff), 0x01, 1])),
-      /longer than its/,
-    ],
-    ['a number that ends behind its message', cutShort, /longer than its message/],
-    [
-      'a tag that ends behind its message',
-      Buffer.concat([encodeFrame(Buffer.from([0x90])), encodeFrames({})]),
-      /longer than its/,
-    ],
-    [
-      'a number that never ends',
-      encodeFrame(Buffer.alloc(60, 0xff)),
-      /a field in the snapshot stream is not terminated/,
-    ],
-    ...['9007199254740992', '18446744073709551615'].map((remaining): (typeof rows)[number] => [
-      `an announcement of ${remaining} bytes`,
-      encodeFrames({ remaining_bytes: remaining, blob: Buffer.alloc(9) }),
-      /bytes are announced in the snapshot stream/,
-    ]),
-    ['text', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), /is compressed, which was not requested/],
-  ];
-  for (const [name, stream, why] of rows) {
-    test(name, () => {
-      assert.throws(() => read(stream), why);
-      assert.throws(() => read(...Array.from(stream, (_, at) => stream.subarray(at, at + 1))), why);
-    });
-  }
+  const announce = (remaining_bytes: string) => encodeFrames({ remaining_bytes, blob: Buffer.alloc(9) });
+  const frame = (...bytes: number[]) => encodeFrame(Buffer.from(bytes));
+  const streams = {
+    'a compressed message': encodeFrame(message, 1),
+    'a 64-bit field': frame(0x09, 1, 2, 3, 4, 5, 6, 7, 8),
+    'a 32-bit field': frame(0x0d, 1, 2, 3, 4),
+    'a group': frame(0x0b, 0x00, 0x0c),
+    'a blob longer than its message': frame(0x1a, 0x05, 1, 2, 3, 4),
+    'a blob longer than anything': frame(0x1a, ...Array(9).fill(0xff), 0x01, 1),
+    'a number that ends behind its message': cutShort,
+    'a tag that ends behind its message': Buffer.concat([frame(0x90), encodeFrames({})]),
+    'a number that never ends': encodeFrame(Buffer.alloc(60, 0xff)),
+    'an announcement of 2^53 bytes': announce('9007199254740992'),
+    'an announcement of 2^64 - 1 bytes': announce('18446744073709551615'),
+    text: Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'),
+  };
+  const reasons: Record<string, string> = {};
+  for (const [name, stream] of Object.entries(streams))
+    for (const parts of [[stream], Array.from(stream, (_, at) => stream.subarray(at, at + 1))])
+      assert.throws(
+        () => read(...parts),
+        (error) => error instanceof EtcdError && error.message === (reasons[name] ??= error.message),
+      );
+  t.assert.snapshot(reasons);
 });
 
 test('BlobReader terminates with any flipped bit, and yields no byte that it did not receive', () => {
@@ -239,7 +248,7 @@ test('BlobReader terminates with any flipped bit, and yields no byte that it did
       assert.ok(views.every((view) => view.buffer === damaged.buffer));
       if (!found.equals(Buffer.concat(blobs))) changed += 1;
     } catch (error) {
-      assert.match(String(error), /^EtcdError: .* snapshot stream/);
+      assert.ok(error instanceof EtcdError, String(error));
       refused += 1;
     }
   }

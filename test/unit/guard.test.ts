@@ -1,0 +1,172 @@
+import assert from 'node:assert/strict';
+import { dirname } from 'node:path';
+import { describe, test, type TestContext } from 'node:test';
+import { findUsualCause } from '../../src/guard/causes.ts';
+import type { Environment } from '../../src/config/environment.ts';
+import type { ClusterStatus, Quota } from '../../src/etcd/types.ts';
+import { estimateFreed, decideRescue, decideOnProbe, type PastBackup } from '../../src/guard/decide.ts';
+import { findFullestMember } from '../../src/run/plan/quota.ts';
+import { findProblems } from '../../src/run/plan/health.ts';
+import { formatBackupName } from '../../src/backup/catalog.ts';
+import { readLastRescue } from '../../src/guard/last-rescue.ts';
+import {
+  fakeLaggingMember,
+  fakeCluster,
+  toMemberId,
+  fakeMember,
+  loadPolicy,
+  fakeThreeMembers,
+} from '../support/etcd/cluster-status.ts';
+import { MIB } from '../support/util/units.ts';
+import { CLUSTER, putBackup } from '../support/backups/sample-manifest.ts';
+import { createEmptyStore } from '../support/stores/small-store.ts';
+
+const QUOTA = 1000 * MIB;
+const known = { kind: 'known', bytes: QUOTA } as const;
+const quotas = Object.fromEntries(['a', 'b', 'c'].map((name) => [toMemberId(name), known]));
+
+/** Three members, of which `b` takes this part of its quota. */
+const filled = (usage: number, changes: Partial<ClusterStatus> = {}): ClusterStatus =>
+  fakeThreeMembers([fakeMember('b', { status: { dbSize: usage * QUOTA, dbSizeInUse: usage * QUOTA } })], {
+    quotas,
+    ...changes,
+  });
+
+const nospace = { alarms: [{ memberId: toMemberId('b'), type: 'NOSPACE' }] } as const;
+const assumed = { quotas: {} };
+const none: Quota = { kind: 'none' };
+const unlimited = { quotas: Object.fromEntries(['a', 'b', 'c'].map((name) => [toMemberId(name), none])) };
+
+/** Asserts the kind of each decision, and compares the reasons with a snapshot. */
+function assertKinds(
+  t: TestContext,
+  cases: Record<string, [{ kind: string; reason?: string }, kind: string]>,
+): void {
+  const entries = Object.entries(cases);
+  for (const [name, [decision, kind]] of entries) assert.equal(decision.kind, kind, name);
+  t.assert.snapshot(Object.fromEntries(entries.map(([name, [{ reason }]]) => [name, reason])));
+}
+
+const probe = (cluster: ClusterStatus, env: Environment = {}, lock?: string) =>
+  decideOnProbe({ ...cluster, lock }, loadPolicy(env));
+
+test('a guard check acts at NOSPACE and from its threshold on, unless a run is in progress', (t) =>
+  assertKinds(t, {
+    'another run': [probe(filled(0.99, nospace), {}, '{"holder":"x"}'), 'busy'],
+    NOSPACE: [probe(filled(0.5, nospace)), 'full'],
+    'below the threshold': [probe(filled(0.799)), 'quiet'],
+    'at the threshold': [probe(filled(0.8)), 'assess'],
+    'at GUARD_QUOTA_USAGE': [probe(filled(0.7), { GUARD_QUOTA_USAGE: '0.7' }), 'assess'],
+    'an unknown quota': [probe(filled(0.99, assumed)), 'unknown-quota'],
+    QUOTA_BYTES: [probe(filled(0.99, assumed), { QUOTA_BYTES: '1000Mi' }), 'assess'],
+    'no quota': [probe(filled(0.99, unlimited)), 'quiet'],
+  }));
+
+/** A backup with a thousand Events of 100 KiB, and as much history. */
+const past: PastBackup = {
+  name: 'the-backup',
+  at: new Date(),
+  inUse: 200 * MIB,
+  usage: {
+    total: { keys: 1000, revisions: 2000, liveBytes: 100 * MIB, historyBytes: 100 * MIB },
+    resources: [
+      { resource: 'events', keys: 1000, revisions: 2000, liveBytes: 100 * MIB, historyBytes: 100 * MIB },
+    ],
+  },
+};
+
+function getFullest(view: ClusterStatus) {
+  const fullest = findFullestMember(view, loadPolicy());
+  assert.ok(fullest);
+  return fullest;
+}
+
+const events = (count: number) => new Map([['events', count]]);
+
+describe('the space that a run can free', () => {
+  const fullest = getFullest(filled(0.8));
+  const rows: [name: string, count: number, from: PastBackup | undefined, window: number, mib: number][] = [
+    ['is what the current objects do not need', 1000, past, 0, 700],
+    ['is zero if the current objects need all of it', 8000, past, 0, 0],
+    ['is reduced by the history that the window keeps', 1000, past, 1000, 600],
+    ['is the free pages if no backup says more', 1000, undefined, 0, 0],
+  ];
+  for (const [name, count, from, window, mib] of rows) {
+    test(`the space that a run can free ${name}`, () => {
+      const { bytes } = estimateFreed(fullest, events(count), from, { window, compacts: true });
+      assert.equal(Math.round(bytes / MIB), mib);
+    });
+  }
+
+  test('the space that a run can free is the free pages if the retention keeps all of the history', () => {
+    const estimate = estimateFreed(fullest, events(1000), past, {
+      window: 10,
+      compacts: true,
+      keepsAll: true,
+    });
+    assert.deepEqual([estimate.bytes, estimate.includesHistory], [0, true]);
+  });
+});
+
+/** Decides about a run that can free this many MiB, or an unknown amount. */
+function rescue(cluster: ClusterStatus, mib?: number, facts = {}) {
+  const estimate = { bytes: (mib ?? 0) * MIB, includesHistory: mib !== undefined, basis: 'x' };
+  return decideRescue(cluster, loadPolicy(), findProblems(cluster), {
+    fullest: getFullest(cluster),
+    estimate,
+    ...facts,
+  });
+}
+const minutesAgo = (minutes: number) => ({ sinceRescueMs: minutes * 60_000 });
+
+test('above the threshold, the guard starts a run only if it is safe, useful and not too soon', (t) => {
+  const alone = fakeCluster([fakeMember('b', { status: { dbSize: 0.95 * QUOTA } })], { quotas });
+  const { members } = filled(0.85);
+  assertKinds(t, {
+    'it frees enough': [rescue(filled(0.85), 32), 'run'],
+    'it frees too little': [rescue(filled(0.85), 31), 'warn'],
+    'during the pause': [rescue(filled(0.89), 500, minutesAgo(29)), 'pause'],
+    'after the pause': [rescue(filled(0.89), 500, minutesAgo(30)), 'run'],
+    'during the pause at 90 %': [rescue(filled(0.9), 500, minutesAgo(1)), 'run'],
+    'an unknown gain': [rescue(filled(0.85)), 'run'],
+    'an unknown gain during the pause': [rescue(filled(0.95), undefined, minutesAgo(5)), 'pause'],
+    'no write since the last run': [rescue(filled(0.95), 500, { isUnchanged: true }), 'warn'],
+    'one member': [rescue(alone, 500), 'warn'],
+    unhealthy: [rescue(filled(0.85, { members: members.with(2, fakeLaggingMember('c')) }), 500), 'warn'],
+    'a downgrade': [rescue(filled(0.95, { downgrade: { kind: 'enabled' } }), 500), 'warn'],
+  });
+});
+
+test('the guard names the usual cause only for a resource that often fills a database', (t) => {
+  const kyverno = [
+    'admissionreports.kyverno.io',
+    'ephemeralreports.reports.kyverno.io',
+    'policyreports.wgpolicyk8s.io',
+  ];
+  const others = [
+    'events',
+    'certificaterequests.cert-manager.io',
+    'ciliumidentities.cilium.io',
+    'secrets',
+    'pods',
+  ];
+  t.assert.snapshot([...kyverno, ...others].map((name) => findUsualCause(name) ?? assert.fail(name)));
+  assert.deepEqual(['configmaps', 'myevents.example.com'].map(findUsualCause), [undefined, undefined]);
+});
+
+const HOUR = 3_600_000;
+const nameAt = (time: number): string =>
+  formatBackupName({ at: new Date(time), revision: 100, compression: 'zstd' });
+
+test('a backup that is dated in the future is neither the newest one nor the last run of the guard', async () => {
+  await using place = await createEmptyStore();
+  const now = new Date().getTime();
+  const finishedAt = new Date(now + 1000 * HOUR).toISOString();
+  await putBackup(place.store, nameAt(now + 1000 * HOUR), { rescue: true, finishedAt });
+  await putBackup(place.store, nameAt(now - 2 * HOUR));
+  const config = loadPolicy({ BACKUP_STORE: `file://${dirname(place.folder)}`, CLUSTER_NAME: CLUSTER.name });
+  const signal = new AbortController().signal;
+  const found = await readLastRescue(config, CLUSTER.id, new Date(now - HOUR), signal);
+  assert.equal(found.newest?.name, nameAt(now - 2 * HOUR));
+  assert.equal(found.lastRescue, undefined);
+});
