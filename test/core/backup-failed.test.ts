@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
 import { assertBackupFails, isBackupRetry } from '../support/run/failing-backup.ts';
+import { getReport } from '../support/run/report.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { startTcpProxiedCluster } from '../support/proxies/tcp-proxied-cluster.ts';
@@ -15,8 +16,9 @@ afterEach(() => Promise.all(proxied.proxies.map((proxy) => proxy.reset())));
 
 test('the backup fails after one retry if the snapshot stream is cut at 99 %', async () => {
   for (const proxy of proxied.proxies) proxy.cutAfter(Math.floor(dbSize * 0.99));
-  const { code, result } = await assertBackupFails(proxied.cluster);
-  assert.deepEqual([code, result.lines.filter(isBackupRetry).length], ['snapshot-damaged', 1]);
+  const { result } = await assertBackupFails(proxied.cluster);
+  assert.equal(result.lines.filter(isBackupRetry).length, 1);
+  assert.ok(getReport(result).warningCodes.includes('snapshot-damaged'));
 });
 
 for (const BACKUP_COMPRESSION of ['none', 'zstd'])

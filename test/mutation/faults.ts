@@ -38,7 +38,7 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/etcd/cluster/changes.ts',
     find: 'request_delete_range: { key }',
     replace: 'request_delete_range: { key, range_end: Buffer.concat([key, Buffer.from([0xff])]) }',
-    tests: ['test/core/nospace.test.ts'],
+    tests: ['test/core/guard.test.ts'],
   },
 
   // Verification

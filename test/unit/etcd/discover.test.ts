@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { after, describe, test } from 'node:test';
 import { compareMemberHashes } from '../../../src/etcd/cluster/consistency.ts';
 import { readMembers } from '../../../src/etcd/cluster/members.ts';
@@ -75,10 +77,14 @@ test('a dead address that is listed eight times costs one timeout, also across m
 
 test('discovery of four hundred members at dead addresses dials 64 addresses, and reports all as unreachable', async () => {
   await using traps = new AsyncDisposableStack();
-  const silentServers = await Promise.all(
-    Array.from({ length: 80 }, async () => traps.use(await startSilentServer())),
-  );
-  const dead = silentServers.map(({ address }) => address);
+  const dialed = new Set<number>();
+  const dead: string[] = [];
+  for (let count = 0; count < 80; count += 1) {
+    const server = traps.use(createServer((socket) => dialed.add(count) && socket.destroy()));
+    const port = await freePort();
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+    dead.push(`127.0.0.1:${port}`);
+  }
   const silent = Array.from({ length: 399 }, (_, index) =>
     listed(index + 2, `http://${dead[index % 80]}`, `http://${dead[(index + 1) % 80]}`),
   );
@@ -86,7 +92,7 @@ test('discovery of four hundred members at dead addresses dials 64 addresses, an
   using client = await find(member.url);
   assert.deepEqual([...client.connections.keys()], ['1']);
   assert.equal(client.unreachable.size, 399);
-  assert.equal(silentServers.filter((server) => server.connections() > 0).length, 64);
+  assert.equal(dialed.size, 64);
 });
 
 describe('an invalid member list', () => {

@@ -138,13 +138,13 @@ function assertUnreachable(errors: readonly EtcdError[], errorCode: Code, ...nam
   }
 }
 
-describe('connection errors', () => {
-  /** A server with this certificate that requires a client certificate. */
-  async function secureServer({ cert, key }: KeyPair): Promise<RefusingServer> {
-    const pair = { cert_chain: await readFile(cert), private_key: await readFile(key) };
-    return startRefusingServer(ServerCredentials.createSsl(await readFile(authority.ca), [pair], true));
-  }
+/** A server with this certificate that requires a client certificate. */
+async function secureServer({ cert, key }: KeyPair): Promise<RefusingServer> {
+  const pair = { cert_chain: await readFile(cert), private_key: await readFile(key) };
+  return startRefusingServer(ServerCredentials.createSsl(await readFile(authority.ca), [pair], true));
+}
 
+describe('connection errors', () => {
   test('a closed port is unreachable', async () => {
     const url = `http://127.0.0.1:${await freePort()}`;
     assertUnreachable(await catchFromBoth(url), 'member-unreachable', 'ECONNREFUSED');

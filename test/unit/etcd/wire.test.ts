@@ -202,13 +202,14 @@ describe('the announced snapshot size', () => {
     assert.equal(new BlobReader().getAnnouncedBytes(), 0));
 });
 
+const announce = (remaining_bytes: string) => encodeFrames({ remaining_bytes, blob: Buffer.alloc(9) });
+const frame = (...bytes: number[]) => encodeFrame(Buffer.from(bytes));
+
 test('BlobReader refuses an invalid stream, however it is split', (t) => {
   const message = encodeMessage({ remaining_bytes: 300, blob: Buffer.alloc(10) });
   // Of `remaining_bytes` the message has the tag and the first byte of two; the second one lies outside.
   const cutShort = encodeFrame(message);
   cutShort.writeUInt32BE(2, 1);
-  const announce = (remaining_bytes: string) => encodeFrames({ remaining_bytes, blob: Buffer.alloc(9) });
-  const frame = (...bytes: number[]) => encodeFrame(Buffer.from(bytes));
   const streams = {
     'a compressed message': encodeFrame(message, 1),
     'a 64-bit field': frame(0x09, 1, 2, 3, 4, 5, 6, 7, 8),

@@ -260,6 +260,7 @@ test('the report starts with a summary in one sentence', (t) => {
   const expiry = withCode('certificate-expiring', 'the certificate expires; renew it');
   const copy = failCopy('access denied. Check the key');
   const configuration = ['LOCK_TTL', 'LOCK_WAIT'].map((variable) => ({ variable, message: 'is "x"' }));
+  const signal = new Interrupted('SIGTERM');
   const states: Partial<RunState>[] = [
     afterBackup({ compact: done }),
     { ...afterBackup(), warnings: [expiry] },
@@ -270,7 +271,10 @@ test('the report starts with a summary in one sentence', (t) => {
     { ...afterBackup({ compact: refused }), problems },
     { ended: new ConfigurationError(configuration), configuration },
     { ended: fail('locked', 'a/1 holds the lock. Wait') },
-    { ...afterBackup({ compact: failed }), ended: new Interrupted('SIGTERM') },
+    {
+      ...afterBackup({ compact: { ...failed, code: 'interrupted', reason: signal.message } }),
+      ended: signal,
+    },
     { ended: new TypeError('a\nb') },
     { dryRun: true, plannedSteps: ['backup', 'prune'], steps: { compact: refused } },
     { dryRun: true, plannedSteps: ['compact', 'defragment'], conditionalSteps: ['defragment'] },

@@ -53,14 +53,14 @@ test('a slow error response from a sink ends with the timeout, and is reported b
   assertMentions(error, 400);
 });
 
-for (const [what, start, text] of [
+for (const [what, start, lines] of [
   ['headers', 'HTTP/1.1 103 Early Hints\r\n', 'x-more: yes\r\n'],
   ['interim responses', '', 'HTTP/1.1 103 Early Hints\r\nlink: <x>\r\n\r\n'],
 ] as const)
   test(`a sink that sends ${what} endlessly is abandoned before the timeout`, async (t) => {
     const error = await postTo(async (write) => {
       await write(start);
-      await respondRepeatedly(text.repeat(1000))(write);
+      await respondRepeatedly(lines.repeat(1000))(write);
     });
     t.assert.snapshot((error ?? assert.fail()).replace(/:\d+/, ':PORT'));
   });

@@ -158,7 +158,7 @@ test('a duration that keeps everything reports the revisions that exist', () => 
   assert.equal(planFor(withDailyMarks(0, { compactRevision: 49_000 }), '1h').window.window, 1000);
 });
 
-const warn = (keep: object) => planFor(withDailyMarks(3), '7d', keep).warnings.map(formatDiagnostic).join();
+const warn = (env: object) => planFor(withDailyMarks(3), '7d', env).warnings.map(formatDiagnostic).join();
 
 test('rules that delete every backup before it reaches the duration give a warning', () => {
   assertMentions(warn({ BACKUP_KEEP_LAST: '3' }), '3d', '7d', '[config-suspicious]');

@@ -138,15 +138,15 @@ test('a learner that is down, incomparable hashes, an unknown quota and NOSPACE 
   assert.deepEqual(plan(three([], ASSUMED_QUOTA), { QUOTA_BYTES: '8Gi' }).warnings, []);
 });
 
-const disarm = (cluster: ClusterStatus, env = {}) => plan(cluster, env).steps.disarm;
+const decideDisarm = (cluster: ClusterStatus, env = {}) => plan(cluster, env).steps.disarm;
 
 test('NOSPACE is disarmed, and CORRUPT never is', (t) =>
   assertDecisions(t, {
-    NOSPACE: [disarm(three([], NOSPACE)), 'do'],
-    'during an upgrade': [disarm({ ...withStatus({ version: '3.5.30' }), ...NOSPACE }), 'do'],
-    'with an unknown quota': [disarm(three([], { ...ASSUMED_QUOTA, ...NOSPACE })), 'do'],
-    disabled: [disarm(three([], NOSPACE), { ALARM_DISARM: 'false' }), DISABLED],
-    CORRUPT: [disarm(three([], CORRUPT)), NOT_NEEDED],
+    NOSPACE: [decideDisarm(three([], NOSPACE)), 'do'],
+    'during an upgrade': [decideDisarm({ ...withStatus({ version: '3.5.30' }), ...NOSPACE }), 'do'],
+    'with an unknown quota': [decideDisarm(three([], { ...ASSUMED_QUOTA, ...NOSPACE })), 'do'],
+    disabled: [decideDisarm(three([], NOSPACE), { ALARM_DISARM: 'false' }), DISABLED],
+    CORRUPT: [decideDisarm(three([], CORRUPT)), NOT_NEEDED],
   }));
 
 test('a second plan replaces the warnings of the first one, and keeps those of the steps', () => {
