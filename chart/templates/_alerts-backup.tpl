@@ -33,8 +33,8 @@
 - alert: EtcdUpkeepBackupFailed
   # 6 means that another run held the lock. If that persists, EtcdUpkeepBackupNoSuccess fires.
   expr: |-
-    max by (cluster) (
-      {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_backup_last_run_exit_code%s" $selector) "selector" $selector "timestamp" $timestamp) | nindent 6 }}
+    (
+      {{- include "etcd-upkeep.lastExitCode" (dict "prefix" "etcd_upkeep_backup_last_run" "selector" $selector) | nindent 6 }}
     ) > 0 != 6
   annotations:
     summary: >-
@@ -42,6 +42,7 @@
     description: >-
       With exit code 5, the backup exists, but the cluster is unhealthy or a later step failed. Otherwise there is no
       backup. The pod's termination message gives the cause.
+      etcd-upkeep help {{ `{{ or $labels.code "CODE" }}` }} prints the remedy.
     {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepBackupFailed") | nindent 4 }}
 - alert: EtcdUpkeepBackupCopyFailed
   expr: |-

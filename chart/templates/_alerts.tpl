@@ -75,27 +75,27 @@ PrometheusRule without rules, because it would look like monitoring.
     - alert: EtcdUpkeepRunFailed
       # 0 is success, 5 has its own alert, and 6 means that another run did the work.
       expr: |-
-        max by (cluster) (
-          {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_last_run_exit_code%s" $selector) "selector" $selector "matching" "") | nindent 10 }}
+        (
+          {{- include "etcd-upkeep.lastExitCode" (dict "prefix" "etcd_upkeep_last_run" "selector" $selector) | nindent 10 }}
         ) > 0 != 5 != 6
       annotations:
         summary: >-
           The last run of etcd-upkeep on {{ $cluster }} failed with exit code {{ "{{ $value }}" }}
         description: >-
-          The run took no backup, or was interrupted. The pod's termination message gives the cause. Fix it, then start
-          a run manually.
+          The run took no backup, or was interrupted. The pod's termination message gives the cause.
+          etcd-upkeep help {{ `{{ or $labels.code "CODE" }}` }} prints the remedy. Fix the cause, then start a run manually.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepRunFailed") | nindent 8 }}
     - alert: EtcdUpkeepRunPartial
       expr: |-
-        max by (cluster) (
-          {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_last_run_exit_code%s" $selector) "selector" $selector "matching" "") | nindent 10 }}
+        (
+          {{- include "etcd-upkeep.lastExitCode" (dict "prefix" "etcd_upkeep_last_run" "selector" $selector) | nindent 10 }}
         ) == 5
       annotations:
         summary: >-
           The last run of etcd-upkeep on {{ $cluster }} took a backup, but did not finish
         description: >-
           The cluster is unhealthy, or a later step was refused or failed. The report's problems and steps fields give
-          the cause. Fix it, then start a run manually.
+          the cause. etcd-upkeep help {{ `{{ or $labels.code "CODE" }}` }} prints the remedy. Fix the cause, then start a run manually.
         {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdUpkeepRunPartial") | nindent 8 }}
     - alert: EtcdUpkeepDataLoss
       expr: |-
@@ -331,6 +331,24 @@ and{{ with .matching }} {{ . }}{{ end }}
 {{ $timestamp }}{{ .selector }}
   == on (cluster) group_left ()
 max by (cluster) ({{ $timestamp }}{{ .selector }})
+{{- end }}
+
+{{/*
+The exit code of the newest run of each cluster, with its error code as the label `code`. The label is missing if the run has no
+error code, as with an older image. The join uses all labels of a node, so several nodes cannot cause many-to-many matching.
+Arguments: prefix, selector.
+*/}}
+{{- define "etcd-upkeep.lastExitCode" -}}
+{{- $exitCode := include "etcd-upkeep.newestRun" (dict "metric" (printf "%s_exit_code%s" .prefix .selector) "selector" .selector "timestamp" (printf "%s_timestamp_seconds" .prefix)) -}}
+max by (cluster, code) (
+  ({{ .prefix }}_error{{ .selector }} == 1) * ignoring (code) group_left () (
+    {{- $exitCode | nindent 4 }}
+  )
+)
+or on (cluster)
+max by (cluster) (
+  {{- $exitCode | nindent 2 }}
+)
 {{- end }}
 
 {{/* When a CronJob last succeeded, or was created. Takes its label selector. */}}

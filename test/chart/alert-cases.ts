@@ -23,14 +23,27 @@ const COMPACTED = etcd('debugging_mvcc_compact_revision');
 const CURRENT = etcd('debugging_mvcc_current_revision');
 const DEFRAG = etcd('disk_defrag_inflight');
 
+/** The metrics of a node's last run. Without an error code, they are those of an older image. */
+export const endedOnNode = (
+  node: string,
+  end: number,
+  exitCode: number,
+  error?: string,
+  prefix = 'last_run',
+): Series => ({
+  [run(`${prefix}_timestamp_seconds`, `,instance="${node}"`)]: always(end),
+  [run(`${prefix}_exit_code`, `,instance="${node}"`)]: always(exitCode),
+  ...(error && {
+    [run(`${prefix}_error`, `,instance="${node}",code="${error}"`)]: always(error === 'none' ? 0 : 1),
+  }),
+});
 /** Two nodes with a textfile each. The run on the first node is older. */
 const twoNodes = (first: number, second: number): Series => ({
-  [code(',instance="n1"')]: always(first),
-  [ended(',instance="n1"')]: always(3600),
-  [code(',instance="n2"')]: always(second),
-  [ended(',instance="n2"')]: always(7200),
+  ...endedOnNode('n1', 3600, first),
+  ...endedOnNode('n2', 7200, second),
 });
 const exited = (value: number): Series => ({ [code()]: always(value), [ended()]: always(3600) });
+const reported = (metric: string, value: number): Series => ({ ...exited(0), [run(metric)]: always(value) });
 /** The database sizes of a first run, and the raw sizes of its backup and of the next. */
 const runs = (before: number, after: number, next: number): Series => ({
   [run('backup_raw_bytes')]: steps([before, DAY], [next, DAY]),
@@ -51,6 +64,7 @@ const info = (labels: object) => ({ ...labels, severity: 'info' });
 
 const NOSPACE = etcd('debugging_server_alarms', ',server_id="1",alarm_type="NOSPACE"');
 const CORRUPT = etcd('debugging_server_alarms', ',server_id="1",alarm_type="CORRUPT"');
+const INTACT = etcd('server_healthcheck', ',type="readyz",name="data_corruption"');
 const NO_SPACE = critical({ job: 'kube-etcd', alarm_type: 'NOSPACE' });
 const DIFFERENT = critical({ job: 'kube-etcd', alarm_type: 'CORRUPT' });
 /** Measured on etcd 3.6: four writers hit the quota and the alarm is disarmed, twice. */
@@ -82,6 +96,7 @@ const job = (owner: string, start: number, isFailed = true): Series => {
 };
 const OF_RELEASE = { namespace: 'kube-system' };
 const RUN = 'etcd-upkeep';
+const RUN_FAILED = warning({ ...OF_RELEASE, owner_name: RUN });
 const GUARD = 'etcd-upkeep-guard';
 const DRILL = 'etcd-upkeep-drill';
 /** A drill succeeded in the first hour, and optionally again at the given second. */
@@ -127,6 +142,25 @@ const backupSucceeded = (at: string): Series => ({
 const fires = (series: Series, at: string, ...firing: Case['firing']): Case => ({ series, at, firing });
 const quiet = (series: Series, at: string): Case => ({ series, at, firing: [] });
 
+/** The cases of an alert that has the label `code`. */
+function buildCodeCases(exitCode: number, prefix?: string): Record<string, Case> {
+  const failed = (node: string, end: number, error?: string) =>
+    endedOnNode(node, end, exitCode, error, prefix);
+  const first = failed('n1', 3600, 'store-full');
+  const beside = (second: Series, ...labels: object[]) =>
+    fires({ ...first, ...second }, '30m', ...labels.map((one) => warning({ ...A, ...one })));
+  const [full, denied] = [{ code: 'store-full' }, { code: 'store-access-denied' }];
+  return {
+    'with the code of the newest run': beside(failed('n2', 7200, denied.code), denied),
+    'without a code if the newest run has an older image': beside(failed('n2', 7200), {}),
+    'without the code none': beside(failed('n2', 7200, 'none'), {}),
+    'once for a tie with one code': beside(failed('n2', 3600, full.code), full),
+    'for each code of a tie': beside(failed('n2', 3600, denied.code), full, denied),
+    'once for a tie with an older image': beside(failed('n2', 3600), full),
+    'not for the code of an older run': beside(endedOnNode('n2', 7200, 0, 'none', prefix)),
+  };
+}
+
 export const CASES: Record<string, Record<string, Case>> = {
   EtcdUpkeepNoSuccess: {
     'more than 26 hours after the last': fires({ [success()]: always(3600) }, '27h30m', critical(A)),
@@ -163,18 +197,16 @@ export const CASES: Record<string, Record<string, Case>> = {
     'not after a 5': quiet(exited(5), '30m'),
     'not after a 6': quiet(exited(6), '30m'),
     'not when a newer one went well': quiet(twoNodes(3, 0), '30m'),
+    ...buildCodeCases(4),
   },
   EtcdUpkeepRunPartial: {
     'after a 5': fires(exited(5), '30m', warning(A)),
     'not after a 0': quiet(exited(0), '30m'),
     'not after a 4': quiet(exited(4), '30m'),
+    ...buildCodeCases(5),
   },
   EtcdUpkeepDataLoss: {
-    'when a run holds a backup': fires(
-      { [run('suspected_losses')]: always(1), [ended()]: always(3600) },
-      '10m',
-      critical(A),
-    ),
+    'when a run holds a backup': fires(reported('suspected_losses', 1), '10m', critical(A)),
     'when an hourly backup does': fires(backedUp({ suspected_losses: 1 }), '10m', critical(A)),
     'not after a later run on another node has seen the release': quiet(
       {
@@ -209,12 +241,8 @@ export const CASES: Record<string, Record<string, Case>> = {
     'not for a little more': quiet(durations(1000, 2000), '174h'),
   },
   EtcdUpkeepCopyFailed: {
-    'when the last run did not copy': fires(
-      { [run('copy_success')]: always(0), [ended()]: always(3600) },
-      '30m',
-      warning(A),
-    ),
-    'not when it did': quiet({ [run('copy_success')]: always(1), [ended()]: always(3600) }, '30m'),
+    'when the last run did not copy': fires(reported('copy_success', 0), '30m', warning(A)),
+    'not when it did': quiet(reported('copy_success', 1), '30m'),
   },
   EtcdUpkeepCertificateExpiring: {
     'within 14 days': fires(expires(13), '30m', warning(A)),
@@ -253,13 +281,7 @@ export const CASES: Record<string, Record<string, Case>> = {
     ),
     'after a 5': fires(backedUp({ last_run_exit_code: 5 }), '30m', warning(A)),
     'not after a 6': quiet(backedUp({ last_run_exit_code: 6 }), '30m'),
-    'not when a newer one succeeded on another node': quiet(
-      {
-        ...backedUp({ last_run_exit_code: 4 }, 3600, ',instance="n1"'),
-        ...backedUp({ last_run_exit_code: 0 }, 7200, ',instance="n2"'),
-      },
-      '30m',
-    ),
+    ...buildCodeCases(4, 'backup_last_run'),
   },
   EtcdUpkeepBackupCopyFailed: {
     'when the last backup was not copied': fires(backedUp({ copy_success: 0 }), '30m', warning(A)),
@@ -306,11 +328,7 @@ export const CASES: Record<string, Record<string, Case>> = {
   },
   EtcdAlarm: {
     'when writes find no room, once for all members': fires(
-      {
-        [NOSPACE]: always(4),
-        'etcd_debugging_server_alarms{job="kube-etcd",instance="m2",server_id="1",alarm_type="NOSPACE"}':
-          always(4),
-      },
+      { [NOSPACE]: always(4), [NOSPACE.replace('m1', 'm2')]: always(4) },
       '5m',
       NO_SPACE,
     ),
@@ -338,20 +356,12 @@ export const CASES: Record<string, Record<string, Case>> = {
       { ...disarm('failed', 1, 'n1', 3600), ...disarm('failed', 0, 'n2', 7200) },
       '5m',
     ),
-    'when a member knows that data differ': fires(
-      { [etcd('server_healthcheck', ',type="readyz",name="data_corruption"')]: always(0) },
-      '5m',
-      critical({ job: 'kube-etcd', alarm_type: 'CORRUPT' }),
-    ),
-    'when the file has reached the quota': fires(
-      filled(100),
-      '5m',
-      critical({ job: 'kube-etcd', alarm_type: 'NOSPACE' }),
-    ),
+    'when a member knows that data differ': fires({ [INTACT]: always(0) }, '5m', DIFFERENT),
+    'when the file has reached the quota': fires(filled(100), '5m', NO_SPACE),
     'not when it was disarmed': quiet(
       {
         [NOSPACE]: steps([1, 2], [0, 10]),
-        [etcd('server_healthcheck', ',type="readyz",name="data_corruption"')]: always(1),
+        [INTACT]: always(1),
       },
       '30m',
     ),
@@ -380,10 +390,7 @@ export const CASES: Record<string, Record<string, Case>> = {
     'not before': quiet(succeeded([3600, 2 * DAY]), '27h'),
     'not when there was one since': quiet(succeeded([3600, DAY], [86_400, DAY]), '30h'),
     'also when the guard finds nothing to do all day': fires(
-      {
-        ...succeeded([3600, 2 * DAY]),
-        'kube_cronjob_status_last_successful_time{namespace="kube-system",cronjob="etcd-upkeep-guard"}': `0+300x${2 * DAY}`,
-      },
+      { ...succeeded([3600, 2 * DAY]), ...guardSucceeded(`0+300x${2 * DAY}`) },
       '27h30m',
       critical(OF_RELEASE),
     ),
@@ -395,16 +402,8 @@ export const CASES: Record<string, Record<string, Case>> = {
     'not for a CronJob that is gone': quiet({ up: always(1) }, '60h'),
   },
   EtcdUpkeepJobFailed: {
-    'when a run failed': fires(
-      { ...succeeded([3600, DAY]), ...job(RUN, 7200) },
-      '3h',
-      warning({ ...OF_RELEASE, owner_name: RUN }),
-    ),
-    'when the first one failed': fires(
-      { ...CREATED, ...job(RUN, 600) },
-      '1h',
-      warning({ ...OF_RELEASE, owner_name: RUN }),
-    ),
+    'when a run failed': fires({ ...succeeded([3600, DAY]), ...job(RUN, 7200) }, '3h', RUN_FAILED),
+    'when the first one failed': fires({ ...CREATED, ...job(RUN, 600) }, '1h', RUN_FAILED),
     'when the guard failed, though it found nothing to do later': fires(
       { ...succeeded([3600, DAY]), ...job(GUARD, 7200), ...job(GUARD, 7800, false) },
       '3h',
@@ -417,7 +416,7 @@ export const CASES: Record<string, Record<string, Case>> = {
     'also when a backup succeeded since': fires(
       { ...succeeded([3600, DAY]), ...job(RUN, 7200), ...backupSucceeded(ON_TIME) },
       '4h',
-      warning({ ...OF_RELEASE, owner_name: RUN }),
+      RUN_FAILED,
     ),
     'not when all went well': quiet({ ...succeeded([3600, DAY]), ...job(RUN, 7200, false) }, '3h'),
     'not for a Job that browses or drills': quiet(

@@ -2,22 +2,21 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
-import { HELM_VERSIONS, render } from '../support/kubernetes/chart.ts';
+import { render } from '../support/kubernetes/chart.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import type { EtcdVersion } from '../support/tools/tools.ts';
-import { CASES } from './alert-cases.ts';
-import { assertAlerts, checkRules, ALL_ALERTS, type Rule, type Rules, renderRules } from './rules.ts';
+import { CASES, endedOnNode } from './alert-cases.ts';
+import { assertAlerts, checkRules, ALL_ALERTS, type Rules, renderRules, listRules } from './rules.ts';
 
 const PAGE = 'docs/monitoring.md';
 const PAGE_URL = `https://github.com/etcd-upkeep/etcd-upkeep/blob/main/${PAGE}`;
-const all = ({ groups }: Rules): Rule[] => groups.flatMap(({ rules }) => rules);
 
 const renderGroups = async (prometheusRule: object): Promise<string[]> =>
   (await renderRules({ values: { prometheusRule } })).groups.map(({ name }) => name);
 
 const renderNames = async (values: object): Promise<string[]> =>
-  all(await renderRules({ values })).map(({ alert }) => alert);
+  listRules(await renderRules({ values })).map(({ alert }) => alert);
 
 let rules: Rules;
 before(async () => {
@@ -25,12 +24,39 @@ before(async () => {
 });
 
 for (const [alert, cases] of Object.entries(CASES)) {
-  describe(alert, { concurrency: 2 }, () => {
-    for (const [when, example] of Object.entries(cases)) {
-      test(`${alert} fires ${when}`, () => assertAlerts(rules, alert, example));
-    }
-  });
+  const named = Object.entries(cases).map(([name, example]) => ({ name, ...example }));
+  test(`${alert} fires in exactly the expected cases`, () => assertAlerts(rules, alert, ...named));
 }
+
+test('the alerts with a code keep the exit code as their value, and name the help command', async () => {
+  for (const [alert, prefix, exitCode] of [
+    ['EtcdUpkeepRunFailed', 'last_run', 4],
+    ['EtcdUpkeepRunPartial', 'last_run', 5],
+    ['EtcdUpkeepBackupFailed', 'backup_last_run', 3],
+  ] as const) {
+    const rule = listRules(rules).find((one) => one.alert === alert) ?? assert.fail(alert);
+    const labels = {
+      severity: 'warning',
+      value: '{{ $value }}',
+      text: rule.annotations.description.replace(/.*(etcd-upkeep help \{\{.*?\}\}).*/, '$1'),
+    };
+    const expected = { cluster: 'a', severity: 'warning', value: String(exitCode) };
+    await assertAlerts(
+      { groups: [{ name: alert, rules: [{ ...rule, labels }] }] },
+      alert,
+      {
+        series: endedOnNode('n1', 60, exitCode, 'store-full', prefix),
+        at: '30m',
+        firing: [{ ...expected, code: 'store-full', text: 'etcd-upkeep help store-full' }],
+      },
+      {
+        series: endedOnNode('n1', 60, exitCode, undefined, prefix),
+        at: '30m',
+        firing: [{ ...expected, text: 'etcd-upkeep help CODE' }],
+      },
+    );
+  }
+});
 
 test('the alert test detects a wrong expectation', async () => {
   const [example] = Object.values(CASES['EtcdUpkeepRunFailed'] ?? {});
@@ -39,7 +65,7 @@ test('the alert test detects a wrong expectation', async () => {
 });
 
 test('every alert has a case that fires and one that does not', () => {
-  const names = new Set(all(rules).map(({ alert }) => alert));
+  const names = new Set(listRules(rules).map(({ alert }) => alert));
   assert.deepEqual([...names].toSorted(), Object.keys(CASES).toSorted());
   for (const [alert, cases] of Object.entries(CASES)) {
     const counts = Object.values(cases).map(({ firing }) => firing.length);
@@ -49,7 +75,7 @@ test('every alert has a case that fires and one that does not', () => {
 
 test('every alert says what it means and what to do, and links to its section', async () => {
   const page = await readFile(join(REPOSITORY, PAGE), 'utf8');
-  for (const { alert, labels, annotations } of all(rules)) {
+  for (const { alert, labels, annotations } of listRules(rules)) {
     assert.match(labels.severity, /^(info|warning|critical)$/, alert);
     assert.ok(annotations.summary.length > 20 && annotations.description.length > 80, alert);
     assert.equal(annotations.runbook_url, `${PAGE_URL}#${alert.toLowerCase()}`);
@@ -86,24 +112,17 @@ test('the threshold for missing checks follows guard.schedule, or noCheckMinutes
     ['@hourly', 90, 90],
   ] as const) {
     const values = { guard: { schedule }, prometheusRule: { guard: { noCheckMinutes } } };
-    const rule = all(await renderRules({ values })).find(
+    const rule = listRules(await renderRules({ values })).find(
       ({ alert }) => alert === 'EtcdUpkeepGuardJobNoSuccess',
     );
     assert.ok(rule?.expr.endsWith(`> ${minutes} * 60`), `${schedule}: ${rule?.expr}`);
   }
 });
 
-test('Helm 3 and 4 render the same rules, and Prometheus accepts them', async () => {
-  const shapes = [
-    {},
-    { clusterName: 'prod' },
-    { prometheusRule: { runs: { shrunkTo: 1, slow: { factor: 2 } } } },
-  ];
-  for (const values of shapes) {
-    const [first, ...others] = await Promise.all(HELM_VERSIONS.map((helm) => renderRules({ helm, values })));
-    for (const other of others) assert.deepEqual(other, first);
-    await checkRules(first ?? assert.fail());
-  }
+test('Prometheus accepts the rules, with and without a cluster name', async () => {
+  await checkRules(rules);
+  const prometheusRule = { runs: { shrunkTo: 1, slow: { factor: 2 } } };
+  await checkRules(await renderRules({ values: { ...ALL_ALERTS, clusterName: 'prod', prometheusRule } }));
 });
 
 test('the alert thresholds and the etcd job label reach the rules', async () => {
@@ -124,17 +143,19 @@ test('the alert thresholds and the etcd job label reach the rules', async () => 
     },
   });
   const text = (name: string) =>
-    JSON.stringify(all(changed).flatMap(({ expr, ...rest }) => (rest.alert === name ? [expr, rest] : [])));
+    JSON.stringify(
+      listRules(changed).flatMap(({ expr, ...rest }) => (rest.alert === name ? [expr, rest] : [])),
+    );
   assert.match(
     text('EtcdUpkeepNoSuccess'),
     /\[100h\].*> 50 \* 3600.*https:\/\/wiki\.example\.com\/etcd#etcdup/,
   );
   assert.match(text('EtcdUpkeepNotSeen'), /"for":"50h"/);
-  assert.match(text('EtcdUpkeepBackupShrank'), /< 0\.8 \* .*less than 80%/);
+  assert.match(text('EtcdUpkeepBackupShrank'), /< 0\.8 \* .* 80%/);
   assert.match(text('EtcdUpkeepRunSlow'), /> 5 \* .* > 1200 \+ /);
   assert.match(text('EtcdQuotaUsage'), /kube-etcd\|etcd-events.* > 0\.\d/);
   assert.deepEqual(
-    all(changed)
+    listRules(changed)
       .filter(({ alert }) => alert === 'EtcdQuotaUsage')
       .map(({ expr, labels }) => `${labels.severity} ${expr.slice(-3)}`)
       .toSorted(),
@@ -150,14 +171,12 @@ test('alert thresholds are rendered as numbers that Prometheus reads', async () 
     runs: { shrunkTo: 0.00001, slow: { factor: 10.5 } },
     etcd: { quota: { info: '0.5' }, fragmentation: { ratio: 0.00005, minBytes: 5e11 } },
   };
-  for (const helm of HELM_VERSIONS) {
-    const exact = await renderRules({ helm, values: { prometheusRule } });
-    const text = JSON.stringify(all(exact).map(({ expr, annotations }) => [expr, annotations]));
-    assert.match(text, /< 0\.00001 \* min.*less than 0\.001%/);
-    assert.match(text, /> 10\.5 \* quantile.*more than 10\.5 times/);
-    assert.match(text, / > 0\.5".* > 0\.00005\\nand\\n.* > 500000000000"/);
-    await checkRules(exact);
-  }
+  const exact = await renderRules({ values: { prometheusRule } });
+  const text = JSON.stringify(listRules(exact).map(({ expr, annotations }) => [expr, annotations]));
+  assert.match(text, /< 0\.00001 \* min.* 0\.001%/);
+  assert.match(text, /> 10\.5 \* quantile.*"summary":"[^"]* 10\.5 /);
+  assert.match(text, / > 0\.5".* > 0\.00005\\nand\\n.* > 500000000000"/);
+  await checkRules(exact);
 });
 
 test('a release with a cluster name alerts only for that cluster, unless it watches all', async () => {

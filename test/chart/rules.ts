@@ -22,6 +22,8 @@ export interface Rules {
 /** Values that enable every alert. */
 export const ALL_ALERTS = { dryRun: true, drill: { enabled: true }, backup: { schedule: '@hourly' } };
 
+export const listRules = ({ groups }: Rules): Rule[] => groups.flatMap(({ rules }) => rules);
+
 export async function renderRules({ values, ...options }: RenderOptions = {}): Promise<Rules> {
   const on = { enabled: true, ...(values && 'prometheusRule' in values && Object(values.prometheusRule)) };
   const manifests = await render({ ...options, values: { ...values, prometheusRule: on } });
@@ -38,6 +40,7 @@ function isPrometheusRule(manifest: Manifest): manifest is Manifest & { spec: Ru
 export type Series = Record<string, string>;
 
 export interface Case {
+  name?: string;
   series: Series;
   /** The time after the first sample, as a Prometheus duration. */
   at: string;
@@ -49,37 +52,25 @@ export interface Case {
  * Runs `promtool test rules` for one alert's rules only: promtool evaluates each rule at every step, and none depends
  * on another. Throws with promtool's output if other alerts fire than expected.
  */
-export async function assertAlerts(
-  rules: Rules,
-  alertname: string,
-  { series, at, firing }: Case,
-): Promise<void> {
+export async function assertAlerts(rules: Rules, alertname: string, ...cases: Case[]): Promise<void> {
   await using folder = await scratchFolder('rules');
   const write = (name: string, what: object) => writeFile(join(folder.path, name), JSON.stringify(what));
-  await write('rules.json', { groups: rules.groups.map((group) => only(group, alertname)) });
+  const own = listRules(rules).filter(({ alert }) => alert === alertname);
+  await write('rules.json', { groups: [{ name: alertname, rules: own }] });
   const expr = `ALERTS{alertstate="firing", alertname="${alertname}"}`;
-  const samples = firing.map((labels) => {
+  const toSample = (labels: object) => {
     const all = { alertname, alertstate: 'firing', ...labels };
     return { labels: `ALERTS${JSON.stringify(all).replaceAll(/"(\w+)":/g, '$1=')}`, value: 1 };
-  });
-  await write('test.json', {
-    rule_files: ['rules.json'],
-    evaluation_interval: '5m',
-    tests: [
-      {
-        interval: '5m',
-        input_series: Object.entries(series).map(([name, values]) => ({ series: name, values })),
-        promql_expr_test: [{ expr, eval_time: at, exp_samples: samples }],
-      },
-    ],
-  });
+  };
+  const tests = cases.map(({ name, series, at, firing }) => ({
+    name,
+    interval: '5m',
+    input_series: Object.entries(series).map(([labels, values]) => ({ series: labels, values })),
+    promql_expr_test: [{ expr, eval_time: at, exp_samples: firing.map(toSample) }],
+  }));
+  await write('test.json', { rule_files: ['rules.json'], evaluation_interval: '5m', tests });
   await runProgram(await promtool(), ['test', 'rules', join(folder.path, 'test.json')]);
 }
-
-const only = ({ name, rules }: Rules['groups'][number], alertname: string): Rules['groups'][number] => ({
-  name,
-  rules: rules.filter(({ alert }) => alert === alertname),
-});
 
 /** Runs `promtool check rules`. */
 export async function checkRules(rules: Rules): Promise<void> {
