@@ -36,6 +36,7 @@ async function printKubeconfig(
     () => readConfigFile(caFile, signal),
     (why) => `the API server has no certificate yet (${why}): wait until the log says that it is ready`,
     signal,
+    'drill-not-ready',
   );
   const authority = { 'certificate-authority-data': certificate.toString('base64') };
   print(

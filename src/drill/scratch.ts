@@ -1,5 +1,6 @@
 import { parseFields } from '../backup/fields.ts';
 import { type Manifest, readManifestFields } from '../backup/manifest.ts';
+import type { Code } from '../codes.ts';
 import { Failure, isBug, formatError } from '../errors.ts';
 import { type Api, NeverReady, openApi, waitForApi } from '../kubernetes/api.ts';
 import { stripObjects } from '../util/json.ts';
@@ -51,13 +52,14 @@ export async function withConfigurationError<T>(
   work: () => T | Promise<T>,
   formatMessage: (why: string) => string,
   signal?: AbortSignal,
+  code: Code = 'file-unusable',
 ): Promise<T> {
   try {
     return await work();
   } catch (error) {
     signal?.throwIfAborted();
     if (isBug(error)) throw error;
-    throw new Failure('configuration', 'file-unusable', formatMessage(formatError(error)), { cause: error });
+    throw new Failure('configuration', code, formatMessage(formatError(error)), { cause: error });
   }
 }
 
