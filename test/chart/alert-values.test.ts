@@ -3,21 +3,28 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { parse } from 'yaml';
-import { CHART, HELM_VERSIONS, renderText } from '../support/kubernetes/chart.ts';
+import { CHART } from '../support/kubernetes/chart.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { CASES } from './alert-cases.ts';
-import { assertAlerts, checkRules, ALL_ALERTS, type Rule, type Rules, renderRules } from './rules.ts';
+import {
+  assertAlerts,
+  checkRules,
+  ALL_ALERTS,
+  type Rule,
+  type Rules,
+  renderRules,
+  listRules,
+} from './rules.ts';
 
 /** The values for single alerts, and extraRules. */
 
 const renderRuleValues = (prometheusRule: object): Promise<Rules> =>
   renderRules({ values: { ...ALL_ALERTS, prometheusRule } });
 const renderAlertValues = (alerts: object): Promise<Rules> => renderRuleValues({ alerts });
-const all = ({ groups }: Rules): Rule[] => groups.flatMap(({ rules }) => rules);
-const named = (rules: Rules, name: string): Rule[] => all(rules).filter(({ alert }) => alert === name);
+const named = (rules: Rules, name: string): Rule[] => listRules(rules).filter(({ alert }) => alert === name);
 const waits = async (alerts: object, name: string) =>
   named(await renderAlertValues(alerts), name).map((rule) => rule.for);
-const getNames = (rules: Rules): string[] => all(rules).map(({ alert }) => alert);
+const getNames = (rules: Rules): string[] => listRules(rules).map(({ alert }) => alert);
 
 const OFF = { enabled: false };
 const OF_ETCD = [
@@ -57,35 +64,31 @@ test('the values name every alert, with the severity in the documentation', asyn
 });
 
 describe('an alert that is off', () => {
-  for (const name of Object.keys(CASES)) {
-    test(`disabling ${name} removes that alert and changes nothing else`, async () => {
-      const rules = await renderAlertValues({ [name]: OFF });
+  test('disabling alerts removes them and changes nothing else', async () => {
+    for (const part of [0, 1, 2]) {
+      const names = Object.keys(CASES).filter((_, index) => index % 3 === part);
+      const rules = await renderAlertValues(Object.fromEntries(names.map((name) => [name, OFF])));
       assert.deepEqual(
-        all(rules),
-        all(standard).filter(({ alert }) => alert !== name),
+        listRules(rules),
+        listRules(standard).filter(({ alert }) => !names.includes(alert)),
       );
-    });
-  }
-
-  test('disabling the last alert of a group removes the group', async () => {
-    for (const helm of HELM_VERSIONS) {
-      const values = { ...ALL_ALERTS, prometheusRule: { alerts: NONE_OF_ETCD } };
-      const { groups } = await renderRules({ helm, values });
-      assert.deepEqual(groups, [standard.groups[0], standard.groups[2]]);
     }
   });
 
-  test('disabling all alerts is refused, unless there are extraRules', async () => {
-    for (const helm of HELM_VERSIONS) {
-      const prometheusRule = { runs: OFF, jobs: OFF, alerts: NONE_OF_ETCD };
-      await assert.rejects(
-        renderRules({ helm, values: { prometheusRule } }),
-        /prometheusRule\.enabled is true, but no rule is left: .* add prometheusRule\.extraRules, or set prometheusRule\.enabled to false/,
-      );
-      const more = { ...prometheusRule, extraRules: [DOWN] };
-      const { groups } = await renderRules({ helm, values: { prometheusRule: more } });
-      assert.deepEqual(groups, [{ name: 'etcd-upkeep-extra', rules: [DOWN] }]);
-    }
+  test('disabling the last alert of a group removes the group', async () => {
+    const values = { ...ALL_ALERTS, prometheusRule: { alerts: NONE_OF_ETCD } };
+    const { groups } = await renderRules({ values });
+    assert.deepEqual(groups, [standard.groups[0], standard.groups[2]]);
+  });
+
+  test('all alerts can be disabled if there are extraRules', async () => {
+    const { groups } = await renderRuleValues({
+      runs: OFF,
+      jobs: OFF,
+      alerts: NONE_OF_ETCD,
+      extraRules: [DOWN],
+    });
+    assert.deepEqual(groups, [{ name: 'etcd-upkeep-extra', rules: [DOWN] }]);
   });
 });
 
@@ -95,21 +98,18 @@ describe('the values of an alert', () => {
   test("the values change an alert's severity, labels and annotations", async () => {
     const annotations = { runbook_url: 'https://wiki.example.com/backup', dashboard: 'etcd' };
     const changed = { severity: 'page', labels: { team: 'storage', old: null }, annotations };
-    for (const helm of HELM_VERSIONS) {
-      const rules = await renderRules({
-        helm,
-        values: { prometheusRule: { alerts: { [failed]: changed } } },
-      });
-      const [untouched = assert.fail()] = named(standard, failed);
-      const [rule = assert.fail()] = named(rules, failed);
-      const { summary, description } = untouched.annotations;
-      assert.deepEqual(rule, {
-        ...untouched,
-        labels: { severity: 'page', team: 'storage' },
-        annotations: { summary, description, ...annotations },
-      });
-      await checkRules(rules);
-    }
+    const rules = await renderRules({
+      values: { prometheusRule: { alerts: { [failed]: changed } } },
+    });
+    const [untouched = assert.fail()] = named(standard, failed);
+    const [rule = assert.fail()] = named(rules, failed);
+    const { summary, description } = untouched.annotations;
+    assert.deepEqual(rule, {
+      ...untouched,
+      labels: { severity: 'page', team: 'storage' },
+      annotations: { summary, description, ...annotations },
+    });
+    await checkRules(rules);
   });
 
   test('an alert fires with its own labels, which win over additionalRuleLabels', async () => {
@@ -123,7 +123,7 @@ describe('the values of an alert', () => {
       ...example,
       firing: [{ ...firing, team: 'storage', env: 'test' }],
     });
-    for (const { labels } of all(rules)) {
+    for (const { labels } of listRules(rules)) {
       assert.match(labels.severity, /^(info|warning|critical)$/, 'its own wins over that of all');
     }
   });
@@ -155,13 +155,11 @@ describe('the values of an alert', () => {
 });
 
 test('extraRules are rendered unchanged in a group of the release', async () => {
-  for (const helm of HELM_VERSIONS) {
-    const prometheusRule = { additionalRuleLabels: { team: 'platform' }, extraRules: [DOWN, RECORD] };
-    const rules = await renderRules({ helm, release: 'prod', values: { prometheusRule } });
-    const extra = { name: 'prod-etcd-upkeep-extra', rules: [DOWN, RECORD] };
-    assert.deepEqual(rules.groups.at(-1), extra);
-    assert.equal(rules.groups.length, 4);
-  }
+  const prometheusRule = { additionalRuleLabels: { team: 'platform' }, extraRules: [DOWN, RECORD] };
+  const prod = await renderRules({ release: 'prod', values: { prometheusRule } });
+  const extra = { name: 'prod-etcd-upkeep-extra', rules: [DOWN, RECORD] };
+  assert.deepEqual(prod.groups.at(-1), extra);
+  assert.equal(prod.groups.length, 4);
   const rules = await renderRuleValues({ extraRules: [{ ...DOWN, annotations: {} }, RECORD] });
   await checkRules(rules);
   await assertAlerts(rules, 'EtcdDown', {
@@ -185,60 +183,4 @@ test('the documented example of alert values renders rules that Prometheus accep
   );
   assert.equal(named(rules, 'EtcdDown').length, 1);
   await checkRules(rules);
-});
-
-const REFUSED: Record<string, [prometheusRule: object, RegExp]> = {
-  'an alert that there is not': [
-    { alerts: { EtcdUpkeepNoSucces: OFF } },
-    /\/alerts': additional properties 'EtcdUpkeepNoSucces'/,
-  ],
-  'two values for how long an alert waits': [
-    { alerts: { EtcdUpkeepNotSeen: { for: '1h' } } },
-    /\/EtcdUpkeepNotSeen': additional properties 'for'/,
-  ],
-  'one severity for three rules of one name': [
-    { alerts: { EtcdQuotaUsage: { severity: 'page' } } },
-    /\/EtcdQuotaUsage': additional properties 'severity'/,
-  ],
-  'a label that no older Prometheus takes': [
-    { additionalRuleLabels: { 'my-team': 'a' } },
-    /\/additionalRuleLabels': additional properties 'my-team'/,
-  ],
-  'a duration as a person writes it': [
-    { alerts: { EtcdAlarm: { for: '5 min' } } },
-    /\/for': '5 min' does not/,
-  ],
-  'a number for a duration': [{ alerts: { EtcdAlarm: { for: 5 } } }, /\/for': maximum: got 5, want 0/],
-  'no severity': [{ alerts: { EtcdAlarm: { severity: '' } } }, /\/severity': minLength/],
-  'a rule of nothing': [{ extraRules: [{ alert: 'A' }] }, /\/extraRules\/0': missing property 'expr'/],
-  'a rule without a name': [{ extraRules: [{ expr: 'up' }] }, /\/extraRules\/0': missing property 'alert'/],
-  'a rule that records and alerts': [
-    { extraRules: [{ ...RECORD, alert: 'A' }] },
-    /\/0\/alert': value must be 'omitted if record is set/,
-  ],
-  'a record that waits': [{ extraRules: [{ ...RECORD, for: '1m' }] }, /\/0\/for': value must be 'omitted/],
-  'a field that no rule has': [
-    { extraRules: [{ ...DOWN, severity: 'page' }] },
-    /\/extraRules\/0': additional properties 'severity'/,
-  ],
-  'a null that the API would refuse': [
-    { extraRules: [{ ...DOWN, labels: null }] },
-    /\/0\/labels': got null, want object/,
-  ],
-  'no rule': [
-    { enabled: true, runs: OFF, etcd: OFF, jobs: OFF, extraRules: [] },
-    /\/enabled': value must be 'false if .* there are no extraRules/,
-  ],
-};
-
-describe('invalid alert values', { concurrency: 2 }, () => {
-  for (const [what, [prometheusRule, message]] of Object.entries(REFUSED)) {
-    test(`the alert values refuse ${what}`, async () => {
-      await Promise.all(
-        HELM_VERSIONS.map((helm) =>
-          assert.rejects(renderText({ helm, values: { prometheusRule } }), message),
-        ),
-      );
-    });
-  }
 });

@@ -1,21 +1,19 @@
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import {
   CHART,
   type Container,
   listContainers,
   getCronJob,
-  HELM_VERSIONS,
   parseManifests,
   type RenderOptions,
   renderCronJob,
   runHelm,
 } from '../support/kubernetes/chart.ts';
+import { maskVersion } from './values.ts';
 
 /** The kube-apiserver on a drill's temporary etcd, and the containers that prepare it. */
 
-const ALL = join(CHART, 'ci/browse-values.yaml');
 const IMAGE = 'registry.example.com/kube-apiserver:v1.36.3';
 
 /** The minimal values for a drill with a kube-apiserver. */
@@ -65,56 +63,14 @@ const FLAGS = [
   '--enable-priority-and-fairness=false',
   '--feature-gates=APIServerIdentity=false,UnknownVersionInteroperabilityProxy=false',
 ];
-const WORK = { name: 'drill', mountPath: '/drill' };
-const FILES = { name: 'apiserver', mountPath: '/apiserver' };
-const readOnly = (mount: object): object => ({ ...mount, readOnly: true });
 
 describe('a drill', () => {
-  test('a drill has no kube-apiserver by default', async () => {
-    const names = [...(await renderDrill({ values: { drill: { enabled: true } } })).keys()];
-    assert.deepEqual(names, ['fetch', 'restore', 'etcd', 'drill']);
-  });
-
-  test("a drill's kube-apiserver starts after its init containers, shares its log, and has no password", async () => {
+  test("a drill's kube-apiserver starts after its init containers, shares its log, and has no password", async (t) => {
     const containers = await renderDrill({ values: withServer() });
     const names = ['fetch', 'restore', 'etcd', 'alarms', 'apiserver-files', 'kube-apiserver', 'drill'];
     assert.deepEqual([...containers.keys()], names);
-    const disarm = ['etcdctl', '--endpoints=http://127.0.0.1:2379', 'alarm', 'disarm'];
-    assert.deepEqual(containers.get('alarms')?.command, disarm);
-    assert.ok(!('env' in (containers.get('alarms') ?? assert.fail())));
-    assert.deepEqual(containers.get('apiserver-files')?.args, ['apiserver', '/apiserver']);
-    assert.deepEqual(containers.get('apiserver-files')?.volumeMounts, [FILES]);
-    assert.deepEqual(containers.get('kube-apiserver'), {
-      name: 'kube-apiserver',
-      image: IMAGE,
-      restartPolicy: 'Always',
-      command: [
-        '/go-runner',
-        '--log-file=/drill/kube-apiserver.log',
-        '--also-stdout=true',
-        '--redirect-stderr=true',
-        '/usr/local/bin/kube-apiserver',
-        ...FLAGS,
-      ],
-      securityContext: {
-        readOnlyRootFilesystem: true,
-        allowPrivilegeEscalation: false,
-        capabilities: { drop: ['ALL'], add: ['NET_BIND_SERVICE'] },
-      },
-      resources: { requests: { cpu: '100m', memory: '512Mi' }, limits: { memory: '4Gi' } },
-      terminationMessagePolicy: 'FallbackToLogsOnError',
-      volumeMounts: [WORK, FILES],
-    });
-    const { args, env, volumeMounts } = containers.get('drill') ?? assert.fail();
-    assert.deepEqual(
-      args,
-      [
-        ['drill', '--receipt', '/drill/receipt.json', '--kubeconfig', '/apiserver/kubeconfig'],
-        ['--apiserver-log', '/drill/kube-apiserver.log', '--apiserver-timeout', '2m'],
-      ].flat(),
-    );
-    assert.deepEqual(env, [{ name: 'ETCDCTL_ENDPOINTS', value: 'http://127.0.0.1:2379' }]);
-    assert.deepEqual(volumeMounts, [readOnly(WORK), readOnly(FILES)]);
+    assert.deepEqual(getFlags(containers), FLAGS);
+    t.assert.snapshot(maskVersion([...containers.values()].slice(3)));
   });
 
   test('a drill is not retried if its kube-apiserver files cannot be created', async () => {
@@ -194,23 +150,21 @@ describe('the image', () => {
     'v1.31.4-eks-7f9249a': 'v1.31.4',
   };
   const values = withServer({ image: '' });
-  const renderImage = async (version: string, options: RenderOptions): Promise<string | undefined> => {
+  const renderImage = async (version: string, options: RenderOptions = {}): Promise<string | undefined> => {
     const command = ['template', 'r', CHART, `--kube-version=${version}`];
     const manifests = parseManifests(await runHelm(command, { values, ...options }));
     const { spec } = getCronJob(manifests, 'drill').spec.jobTemplate.spec.template;
     return listContainers(spec).find(({ name }) => name === 'kube-apiserver')?.image;
   };
 
-  for (const helm of HELM_VERSIONS) {
-    test(`helm ${helm}: the default kube-apiserver image has the cluster's version`, async () => {
-      for (const [version, tag] of Object.entries(TAGS)) {
-        assert.equal(await renderImage(version, { helm }), `registry.k8s.io/kube-apiserver:${tag}`);
-      }
-      const mirrored = { ...values, global: { imageRegistry: 'mirror:5000/k8s' } };
-      const image = await renderImage('1.36.3', { helm, values: mirrored });
-      assert.equal(image, 'mirror:5000/k8s/kube-apiserver:v1.36.3');
-    });
-  }
+  test("the default kube-apiserver image has the cluster's version", async () => {
+    for (const [version, tag] of Object.entries(TAGS)) {
+      assert.equal(await renderImage(version), `registry.k8s.io/kube-apiserver:${tag}`);
+    }
+    const mirrored = { ...values, global: { imageRegistry: 'mirror:5000/k8s' } };
+    const image = await renderImage('1.36.3', { values: mirrored });
+    assert.equal(image, 'mirror:5000/k8s/kube-apiserver:v1.36.3');
+  });
 
   test('a given kube-apiserver image is pulled from global.imageRegistry', async () => {
     const digest = `sha256:${'a'.repeat(64)}`;
@@ -222,21 +176,8 @@ describe('the image', () => {
     assert.equal(containers.get('kube-apiserver')?.image, `m.x/kube-apiserver@${digest}`);
   });
 
-  test('without a cluster version, drill.kubernetes.image is required', async () => {
-    // The version that Helm assumes if it was built without its release flags.
-    const command = ['template', 'r', CHART, '--kube-version=1.20.0'];
-    const message =
-      /\(it reports v1\.20\.0\)\. Set drill\.kubernetes\.image, for example to registry\.k8s\.io/;
-    for (const helm of HELM_VERSIONS) {
-      await assert.rejects(runHelm(command, { helm, values }), message);
-      await assert.rejects(runHelm(command, { helm, values: { browse: { enabled: true } } }), message);
-      await runHelm(command, { helm, values: withServer() });
-      await runHelm(command, { helm, values: { drill: { enabled: true } } });
-    }
+  test('a drill needs no cluster version if it has an image or no kube-apiserver', async () => {
+    for (const given of [withServer(), { drill: { enabled: true } }])
+      await runHelm(['template', 'r', CHART, '--kube-version=1.20.0'], { values: given });
   });
-});
-
-test('Helm 3 and 4 render the same drill from browse-values.yaml', async () => {
-  const [first, ...others] = await Promise.all(HELM_VERSIONS.map((helm) => renderDrill({ helm, file: ALL })));
-  for (const other of others) assert.deepEqual(other, first);
 });

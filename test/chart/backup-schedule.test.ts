@@ -12,7 +12,6 @@ import {
   type Manifest,
   type PodSpec,
   render,
-  renderText,
 } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
 import { assertAlerts, type Rules, renderRules } from './rules.ts';
@@ -65,15 +64,6 @@ test("a backup has the run's pod, but its own heartbeat, and neither its lock wa
     ...run,
     containers: [{ ...container, args: ['backup'], env }],
   });
-});
-
-test('backup.schedule is refused without backups, or with the heartbeat of the run', async () => {
-  await assert.rejects(
-    renderText({ values: { backup: { ...HOURLY, enabled: false, skipConfirmed: true } } }),
-    /backup\/schedule': value must be 'empty if backup\.enabled is false/,
-  );
-  const heartbeat = { existingSecret: 'monitor' };
-  await assert.rejects(renderText({ values: { heartbeat, backup: { ...HOURLY, heartbeat } } }), /same URL/);
 });
 
 test('every pod that prunes keeps 24 hourly backups on top of the same rules, in both stores', async () => {

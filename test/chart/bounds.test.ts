@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { before, describe, test } from 'node:test';
+import { test } from 'node:test';
 import { loadConfig } from '../../src/config/config.ts';
-import { getEnv, HELM_VERSIONS, type Manifest, renderText } from '../support/kubernetes/chart.ts';
+import { getEnv, renderText } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
-import { type Problem, validateValues } from './schema.ts';
+import { validateValues } from './schema.ts';
 
 /** The bounds of what a run accepts: an install should refuse what would end a run with exit code 2. */
 
@@ -127,51 +127,17 @@ function getValues(path: string, value: unknown): object {
   return { clusterName: 'c', ...others, etcd: { ...PLAIN, ...(typeof etcd === 'object' ? etcd : {}) } };
 }
 
-const ROWS = Object.entries(BOUNDS).flatMap(([path, { right, wrong }]) => [
-  ...right.map((value) => ({ path, value, isRight: true })),
-  ...wrong.map((value) => ({ path, value, isRight: false })),
-]);
-
-for (const helm of HELM_VERSIONS) {
-  describe(`the bounds of values with helm ${helm}`, () => {
-    let reported: Problem[][];
-    before(async () => {
-      reported = await validateValues(
-        helm,
-        ROWS.map(({ path, value }) => getValues(path, value)),
-      );
-    });
-
-    for (const path of Object.keys(BOUNDS)) {
-      test(`helm ${helm} refuses exactly what a run refuses at the bounds of ${path}`, async () => {
-        for (const [index, row] of ROWS.entries()) {
-          if (row.path !== path) continue;
-          const problems = reported[index] ?? [];
-          const said = JSON.stringify([row.value, problems]);
-          assert.ok(problems.length <= (row.isRight ? 0 : 1), said);
-          if (row.isRight || problems.length === 1) continue;
-          // The schema cannot add durations, so a template does.
-          const rendered = renderText({ helm, values: getValues(path, row.value) });
-          await assert.rejects(rendered, /the maximum is 24h/, said);
-        }
-      });
+for (const [path, { right, wrong }] of Object.entries(BOUNDS)) {
+  test(`the chart accepts exactly what a run accepts at the bounds of ${path}`, async () => {
+    for (const [index, manifests] of (await renderEach(right.map((one) => getValues(path, one)))).entries())
+      assert.doesNotThrow(() => loadConfig(getEnv(manifests)), JSON.stringify(right[index]));
+    const rows = wrong.map((one) => getValues(path, one));
+    for (const [index, problems] of (await validateValues(rows)).entries()) {
+      const details = JSON.stringify([wrong[index], problems]);
+      assert.ok(problems.length <= 1, details);
+      // The schema cannot add durations, so a template does.
+      if (problems.length === 0)
+        await assert.rejects(renderText({ values: rows[index] ?? {} }), /execution error.*24h/s, details);
     }
   });
 }
-
-describe('the bounds of values in a run', () => {
-  const right = ROWS.filter(({ isRight }) => isRight);
-  let made: Manifest[][];
-  before(async () => {
-    made = await renderEach(right.map(({ path, value }) => getValues(path, value)));
-  });
-
-  for (const path of Object.keys(BOUNDS)) {
-    test(`a run accepts what the chart accepts at the bounds of ${path}`, () => {
-      for (const [index, row] of right.entries()) {
-        if (row.path !== path) continue;
-        assert.doesNotThrow(() => loadConfig(getEnv(made[index] ?? [])), JSON.stringify(row.value));
-      }
-    });
-  }
-});

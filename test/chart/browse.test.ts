@@ -1,17 +1,8 @@
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
-import {
-  CHART,
-  listContainers,
-  HELM_VERSIONS,
-  type PodSpec,
-  render,
-  renderCronJob,
-} from '../support/kubernetes/chart.ts';
+import { test } from 'node:test';
+import { type PodSpec, renderCronJob, renderPod } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
 import { renderRules } from './rules.ts';
-import { type Server, startServer } from './server.ts';
 
 /** The browse CronJob, which never runs by itself, and the Jobs that people create from it. */
 
@@ -41,7 +32,7 @@ test('the browse CronJob is suspended, allows concurrent Jobs, and deletes them 
 });
 
 test("the browse pod is a drill pod with another last container, which gets the pod's name", async () => {
-  const drill = (await renderCronJob({ values: EVERYTHING }, 'drill')).spec.jobTemplate.spec.template.spec;
+  const drill = await renderPod({ values: EVERYTHING }, 'drill');
   const pod = await renderBrowsePod({ ...EVERYTHING, browse: { enabled: true, ttl: '1h30m' } });
   const [main] = pod.containers;
   const [drillMain] = drill.containers;
@@ -87,84 +78,9 @@ test('no browse.ttl gives a deadline that the API server refuses', async () => {
   assert.equal(pod['activeDeadlineSeconds'], 2_147_483_647);
 });
 
-test('browse is refused without backups, or without an identity to decrypt them', async () => {
-  const backup = { ageRecipients: [`age1${'q'.repeat(58)}`] };
-  for (const helm of HELM_VERSIONS) {
-    await assert.rejects(
-      render({ helm, values: { ...BROWSE, backup: { enabled: false, skipConfirmed: true } } }),
-      /\/browse\/enabled': value must be 'false if backup\.enabled is false/,
-    );
-    await assert.rejects(
-      render({ helm, values: { ...BROWSE, backup } }),
-      /\/drill\/ageIdentity\/existingSecret': value must be 'a Secret with an identity/,
-    );
-  }
-});
-
 test('no alert fires if a browse Job fails', async () => {
   const prometheusRule = { enabled: true };
   const rules = await renderRules({ values: { ...BROWSE, prometheusRule } });
   assert.deepEqual(rules, await renderRules({ values: { prometheusRule } }));
   assert.doesNotMatch(JSON.stringify(rules), /browse/);
-});
-
-describe('with kubectl', () => {
-  let server: Server;
-  before(async () => {
-    server = await startServer();
-  });
-  after(() => server[Symbol.asyncDispose]());
-
-  test('the browse commands in the notes create Jobs for the latest or another backup, which are not listed as runs', async () => {
-    const args = [
-      '--set=browse.enabled=true,hostNetwork=false',
-      `--set=drill.kubernetes.image=${KUBERNETES.image}`,
-    ];
-    const notes = await server.helm('4.3', 'kube-system', 'install', 'etcd-upkeep', CHART, ...args);
-    const commands = [...notes.matchAll(/^ {2}(kubectl .*create job .*(?:\n {4}\|.*)?)$/gm)].map(
-      ([, text = '']) => text,
-    );
-    const [latest = '', other = ''] = commands.filter((command) => command.includes('browse'));
-    const said = await server.api.kubectl(...latest.split(' ').slice(1));
-    assert.match(said, /job\.batch\/etcd-upkeep-browse-by-hand created/);
-    const [create = '', set = '', make = ''] = other
-      .split(/\s*\|\s*/)
-      .map((part) => part.replace(/\s*\\$/, ''));
-    const job = await server.api.kubectl(...create.trim().split(/\s+/).slice(1));
-    const changed = await server.api.kubectlWithInput(job, ...set.split(' ').slice(1));
-    assert.match(make, /^kubectl -n kube-system create -f -$/);
-    const fetch = listContainers(await createJob(changed)).find(({ name }) => name === 'fetch');
-    assert.equal(fetch?.env.find(({ name }) => name === 'BACKUP')?.value, 'NAME');
-    const wanted = /-l '(app\.kubernetes\.io\/name=\S+ notin \(guard,drill,browse,test\))'/.exec(notes);
-    assert.ok(wanted, notes);
-    // Neither the pod nor its log exists at once, so a command without retries would fail.
-    assert.match(
-      notes,
-      /^ {2}until kubectl .* logs --follow job\/etcd-upkeep-browse-by-hand -c browse; do sleep 1; done$/m,
-    );
-    assert.doesNotMatch(notes, /kubectl .* wait /);
-  });
-
-  /** Creates a Job, and returns its pod as kube-apiserver stores it. */
-  async function createJob(text: string): Promise<PodSpec> {
-    const stored = await server.api.kubectlWithInput(
-      text,
-      '-n=kube-system',
-      'create',
-      '-f=-',
-      '--output=json',
-    );
-    return JSON.parse(stored).spec.template.spec;
-  }
-});
-
-test('the CronJobs of one release have distinct names', async () => {
-  const manifests = await render({ file: join(CHART, 'ci/browse-values.yaml') });
-  const names = manifests.filter(({ kind }) => kind === 'CronJob').map(({ metadata }) => metadata.name);
-  assert.deepEqual(names.toSorted(), [
-    'etcd-upkeep',
-    'etcd-upkeep-browse',
-    'etcd-upkeep-drill',
-    'etcd-upkeep-guard',
-  ]);
 });

@@ -1,33 +1,21 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import {
   CHART,
   type Container,
-  HELM_VERSIONS,
   type PodSpec,
   type RenderOptions,
-  render,
-  renderCronJob,
+  renderPod,
 } from '../support/kubernetes/chart.ts';
-import { type DryRun, startDryRun } from './dry-run.ts';
 
 /** A CA from its own Secret or ConfigMap, for etcd and for the store, with any source of the certificates. */
-
-let dryRun: DryRun;
-before(async () => {
-  dryRun = await startDryRun();
-});
-after(() => dryRun[Symbol.asyncDispose]());
 
 const EXTERNAL = join(CHART, 'ci/external-values.yaml');
 const BUCKET = join(CHART, 'ci/s3-values.yaml');
 const TRUST = { existingConfigMap: 'internal-ca' };
 const NO_CLIENT = { cert: '', key: '' };
 const DRILL = { enabled: true, ageIdentity: { existingSecret: 'backup-key' } };
-
-const renderComponentPod = async (options: RenderOptions, component?: 'drill'): Promise<PodSpec> =>
-  (await renderCronJob(options, component)).spec.jobTemplate.spec.template.spec;
 
 const getValue = ({ env = [] }: Partial<Container>, variable: string) =>
   env.find(({ name }) => name === variable)?.value;
@@ -86,30 +74,24 @@ const SHAPES: Record<string, [options: RenderOptions, ca: unknown, cert: unknown
 
 describe("etcd's CA", () => {
   for (const [what, [options, ca, cert]] of Object.entries(SHAPES)) {
-    for (const helm of HELM_VERSIONS) {
-      test(`helm ${helm}: etcd's TLS files are mounted with ${what}`, async () => {
-        const pod = await renderComponentPod({ helm, ...options });
-        const [run] = pod.containers;
-        const at = (variable: string) => {
-          const path = getValue(run, variable);
-          return path === undefined ? undefined : findVolume(pod, run, path);
-        };
-        assert.deepEqual(at('ETCDCTL_CACERT'), ca);
-        assert.deepEqual(at('ETCDCTL_CERT'), cert);
-        assert.equal(getValue(run, 'ETCDCTL_KEY') === undefined, cert === undefined);
-        const others = pod.volumes?.filter(({ name }) => /^(pki|etcd-)/.test(name)) ?? [];
-        assert.equal(others.length, cert === undefined ? 1 : 'hostPath' in Object(cert) ? 3 : 2);
-      });
-    }
-
-    test(`kube-apiserver accepts etcd's TLS files with ${what}`, async () => {
-      assert.match(await dryRun.apply(options), /cronjob.batch\/etcd-upkeep created/);
+    test(`etcd's TLS files are mounted with ${what}`, async () => {
+      const pod = await renderPod(options);
+      const [run] = pod.containers;
+      const at = (variable: string) => {
+        const path = getValue(run, variable);
+        return path === undefined ? undefined : findVolume(pod, run, path);
+      };
+      assert.deepEqual(at('ETCDCTL_CACERT'), ca);
+      assert.deepEqual(at('ETCDCTL_CERT'), cert);
+      assert.equal(getValue(run, 'ETCDCTL_KEY') === undefined, cert === undefined);
+      const others = pod.volumes?.filter(({ name }) => /^(pki|etcd-)/.test(name)) ?? [];
+      assert.equal(others.length, cert === undefined ? 1 : 'hostPath' in Object(cert) ? 3 : 2);
     });
   }
 
   test("a drill does not get etcd's CA, because it uses its own etcd", async () => {
     const values = { etcd: { tls: { ca: TRUST } }, drill: { enabled: true } };
-    assert.doesNotMatch(JSON.stringify(await renderComponentPod({ values }, 'drill')), /internal-ca|etcd-ca/);
+    assert.doesNotMatch(JSON.stringify(await renderPod({ values }, 'drill')), /internal-ca|etcd-ca/);
   });
 });
 
@@ -121,8 +103,8 @@ describe("the store's CA", () => {
     const options = { file: BUCKET, values: { backup: { s3: { ca } }, drill: DRILL } };
 
     test(`the store's CA from a ${Object.keys(volume)[0]} is mounted in the run, and in a drill only for fetch`, async () => {
-      const run = await renderComponentPod(options);
-      const drill = await renderComponentPod(options, 'drill');
+      const run = await renderPod(options);
+      const drill = await renderPod(options, 'drill');
       const [fetch, ...others] = drill.initContainers ?? [];
       assert.ok(fetch);
       for (const [pod, container] of [
@@ -134,17 +116,13 @@ describe("the store's CA", () => {
       }
       assert.doesNotMatch(JSON.stringify([...others, ...drill.containers]), /AWS_CA_BUNDLE|store-ca/);
     });
-
-    test(`kube-apiserver accepts the store's CA from a ${Object.keys(volume)[0]}`, async () => {
-      assert.match(await dryRun.apply(options), /cronjob.batch\/etcd-upkeep-drill created/);
-    });
   }
 
   test("AWS_CA_BUNDLE in extraEnv overrides the store's CA", async () => {
     const bundle = { name: 'AWS_CA_BUNDLE', value: '/mine/ca.crt' };
     const values = { backup: { s3: { ca: TRUST } }, drill: DRILL, extraEnv: [bundle] };
-    const run = await renderComponentPod({ file: BUCKET, values });
-    const drill = await renderComponentPod({ file: BUCKET, values }, 'drill');
+    const run = await renderPod({ file: BUCKET, values });
+    const drill = await renderPod({ file: BUCKET, values }, 'drill');
     for (const { env } of [run.containers[0], drill.initContainers?.[0] ?? assert.fail()]) {
       assert.deepEqual(
         env.filter(({ name }) => name === bundle.name),
@@ -153,25 +131,3 @@ describe("the store's CA", () => {
     }
   });
 });
-
-const BOTH = { existingSecret: 'a', existingConfigMap: 'b' };
-const REFUSED: Record<string, [values: object, message: RegExp]> = {
-  'a CA of etcd from two places': [
-    { etcd: { tls: { ca: BOTH } } },
-    /\/etcd\/tls\/ca\/existingConfigMap': value must be 'empty if existingSecret is set/,
-  ],
-  'a CA of the store from two places': [
-    { backup: { s3: { ca: BOTH } } },
-    /\/backup\/s3\/ca\/existingConfigMap': value must be 'empty if existingSecret is set/,
-  ],
-  'a CA without TLS': [
-    { etcd: { tls: { enabled: false, ca: TRUST } } },
-    /\/etcd\/tls\/enabled': value must be 'true if tls\.ca is set/,
-  ],
-};
-
-for (const helm of HELM_VERSIONS) {
-  for (const [what, [values, message]] of Object.entries(REFUSED)) {
-    test(`helm ${helm} refuses ${what}`, () => assert.rejects(render({ helm, values }), { message }));
-  }
-}

@@ -4,10 +4,10 @@ import { describe, test } from 'node:test';
 import {
   CHART,
   type Container,
-  HELM_VERSIONS,
   type PodSpec,
   render,
-  renderCronJob,
+  getPod,
+  listContainers,
 } from '../support/kubernetes/chart.ts';
 
 /** Backups in Google Cloud Storage and Azure Blob Storage: who gets which variables and files. */
@@ -17,26 +17,15 @@ const SCRATCH = {
   browse: { enabled: true },
 };
 
-const getFetch = ({ initContainers = [] }: PodSpec): Container =>
-  initContainers[0] ?? assert.fail('no fetch');
-
 /** The containers that use the store, by component. */
 async function renderUsers(values: object): Promise<Record<string, [PodSpec, Container]>> {
-  const renderComponentPod = async (component?: 'guard' | 'drill' | 'browse') =>
-    (await renderCronJob({ values: { clusterName: 'c', ...SCRATCH, ...values } }, component)).spec.jobTemplate
-      .spec.template.spec;
-  const [run, guard, drill, browse] = await Promise.all([
-    renderComponentPod(),
-    renderComponentPod('guard'),
-    renderComponentPod('drill'),
-    renderComponentPod('browse'),
-  ]);
-  return {
-    run: [run, run.containers[0]],
-    guard: [guard, guard.containers[0]],
-    drill: [drill, getFetch(drill)],
-    browse: [browse, getFetch(browse)],
-  };
+  const manifests = await render({ values: { clusterName: 'c', ...SCRATCH, ...values } });
+  return Object.fromEntries(
+    ([undefined, 'guard', 'drill', 'browse'] as const).map((component) => {
+      const pod = getPod(manifests, component);
+      return [component ?? 'run', [pod, listContainers(pod)[0] ?? assert.fail()]];
+    }),
+  );
 }
 
 /** The cloud's variables. One from a Secret has the Secret and the key instead of a value. */
@@ -124,16 +113,14 @@ test("Google's credentials file is mounted read-only from its Secret, and no vol
 });
 
 test('with Workload Identity on AKS every pod has its label, and the service account its identity', async () => {
-  for (const helm of HELM_VERSIONS) {
-    const manifests = await render({ helm, file: join(CHART, 'ci/azure-values.yaml') });
-    const account = manifests.find(({ kind }) => kind === 'ServiceAccount');
-    assert.match(JSON.stringify(account?.metadata.annotations), /azure\.workload\.identity\/client-id/);
-    const jobs = manifests.filter(({ kind }) => kind === 'CronJob');
-    assert.equal(jobs.length, 3);
-    for (const { spec } of jobs)
-      assert.match(
-        JSON.stringify(spec),
-        /"template":\{"metadata":\{[^}]*"azure\.workload\.identity\/use":"true"/,
-      );
-  }
+  const manifests = await render({ file: join(CHART, 'ci/azure-values.yaml') });
+  const account = manifests.find(({ kind }) => kind === 'ServiceAccount');
+  assert.match(JSON.stringify(account?.metadata.annotations), /azure\.workload\.identity\/client-id/);
+  const jobs = manifests.filter(({ kind }) => kind === 'CronJob');
+  assert.equal(jobs.length, 3);
+  for (const { spec } of jobs)
+    assert.match(
+      JSON.stringify(spec),
+      /"template":\{"metadata":\{[^}]*"azure\.workload\.identity\/use":"true"/,
+    );
 });

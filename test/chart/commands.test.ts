@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { CHART, HELM_VERSIONS } from '../support/kubernetes/chart.ts';
+import { CHART, pickHelm } from '../support/kubernetes/chart.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
@@ -18,33 +18,18 @@ const EXAMPLE_VALUES = 'docs/examples/values.yaml';
 /** A well-formed age public key, for the placeholder in the example values. */
 const RECIPIENT = `age1${'q'.repeat(58)}`;
 
-for (const version of HELM_VERSIONS) {
+for (const [index, page] of PAGES.entries()) {
+  const version = pickHelm(index);
+
   describe(`helm ${version}`, () => {
-    for (const page of PAGES) {
-      test(`the commands in ${page} work`, async () => {
-        await using server = await startServer();
-        await using reader = await createReader(server, version);
-        const text = await readFile(join(REPOSITORY, page), 'utf8');
-        const values = await readFile(join(REPOSITORY, EXAMPLE_VALUES), 'utf8');
-        await reader.saves(EXAMPLE_VALUES, values.replace('age1...', RECIPIENT));
-        for (const block of extractCommands(text)) await reader.types(block);
-        const listed = await server.helm(version, 'default', 'list', '--all-namespaces', '--short');
-        assert.equal(listed, 'etcd-upkeep\netcd-upkeep\n', 'one on kubeadm, one for any other etcd');
-      });
-    }
-  });
-}
+    let server: Server;
+    before(async () => {
+      server = await startServer();
+    });
+    after(() => server[Symbol.asyncDispose]());
 
-describe('manual suspension', () => {
-  let server: Server;
-  before(async () => {
-    server = await startServer();
-  });
-  after(() => server[Symbol.asyncDispose]());
-
-  for (const version of HELM_VERSIONS) {
     test(`helm ${version}: a manual suspension lasts until the next upgrade`, async () => {
-      await using reader = await createReader(server, version);
+      await using shell = await createShell(server, version);
       const upgrade = (...args: string[]) =>
         server.helm(version, 'kube-system', 'upgrade', '--install', 'etcd-upkeep', CHART, ...args);
       const suspended = () =>
@@ -54,7 +39,7 @@ describe('manual suspension', () => {
       const page = await readFile(join(REPOSITORY, 'docs/operations.md'), 'utf8');
       const [, pause] = /`(kubectl \S+ \S+ patch cronjob [^`]*)`/.exec(page) ?? [];
       assert.ok(pause);
-      await reader.types(pause);
+      await shell.run(pause);
       assert.equal(await suspended(), 'true');
       if (version.startsWith('4.')) {
         await assert.rejects(upgrade(), /conflict with "kubectl-patch".*\.spec\.suspend/);
@@ -66,16 +51,26 @@ describe('manual suspension', () => {
       assert.equal(await suspended(), 'false');
       await server.helm(version, 'kube-system', 'uninstall', 'etcd-upkeep');
     });
-  }
-});
 
-interface Reader extends AsyncDisposable {
-  saves(name: string, content: string): Promise<void>;
-  types(commands: string): Promise<string>;
+    test(`the commands in ${page} work`, async () => {
+      await using shell = await createShell(server, version);
+      const values = await readFile(join(REPOSITORY, EXAMPLE_VALUES), 'utf8');
+      await shell.writeFile(EXAMPLE_VALUES, values.replace('age1...', RECIPIENT));
+      for (const block of extractCommands(await readFile(join(REPOSITORY, page), 'utf8')))
+        await shell.run(block);
+      const listed = await server.helm(version, 'default', 'list', '--all-namespaces', '--short');
+      assert.equal(listed, 'etcd-upkeep\netcd-upkeep\n', 'one on kubeadm, one for any other etcd');
+    });
+  });
+}
+
+interface Shell extends AsyncDisposable {
+  writeFile(name: string, content: string): Promise<void>;
+  run(commands: string): Promise<string>;
 }
 
 /** A shell in a checkout, with everything that the pages assume. */
-async function createReader({ api }: Server, version: HelmVersion): Promise<Reader> {
+async function createShell({ api }: Server, version: HelmVersion): Promise<Shell> {
   const { path, ...folder } = await scratchFolder('reader');
   await symlink(CHART, join(path, 'chart'));
   await mkdir(join(path, 'docs/examples'), { recursive: true });
@@ -87,8 +82,8 @@ async function createReader({ api }: Server, version: HelmVersion): Promise<Read
   const env = { ...api.env, PATH: `${programs}:${process.env.PATH}` };
   return {
     ...folder,
-    saves: (name, content) => writeFile(join(path, name), content),
-    types: (commands) => runProgram('sh', ['-euc', commands], { cwd: path, env }),
+    writeFile: (name, content) => writeFile(join(path, name), content),
+    run: (commands) => runProgram('sh', ['-euc', commands], { cwd: path, env }),
   };
 }
 

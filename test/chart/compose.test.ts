@@ -1,24 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  type Container,
-  type CronJob,
-  type Manifest,
-  type PodSpec,
-  render,
-} from '../support/kubernetes/chart.ts';
+import { type Container, renderPod, listContainers } from '../support/kubernetes/chart.ts';
 import { SERVICES, expandDefaults } from '../support/docs/compose-file.ts';
 
 /** Compares docs/browse/compose.yaml with the chart's browse pod. */
 
-const values = {
-  browse: { enabled: true },
-  drill: { kubernetes: { encryptionConfig: { existingSecret: 'encryption' } } },
-};
-const { containers, initContainers = [] } = await podOfBrowse();
+const kubernetes = { encryptionConfig: { existingSecret: 'encryption' } };
+const pod = await renderPod({ values: { browse: { enabled: true }, drill: { kubernetes } } }, 'browse');
 
 const getContainer = (name: string): Container => {
-  const found = [...initContainers, ...containers].find((one) => one.name === name);
+  const found = listContainers(pod).find((one) => one.name === name);
   assert.ok(found, `the pod has no ${name}`);
   return found;
 };
@@ -51,13 +42,3 @@ test('compose.yaml fetches as the chart does, and uses the same images', () => {
   for (const name of ['fetch', 'restore', 'etcd', 'browse', 'apiserver-files'])
     assert.equal(expandDefaults(SERVICES[name]?.image ?? ''), getContainer(name).image, name);
 });
-
-function isBrowse(one: Manifest): one is CronJob {
-  return one.kind === 'CronJob' && one.metadata.name === 'etcd-upkeep-browse';
-}
-
-async function podOfBrowse(): Promise<PodSpec> {
-  const found = (await render({ values })).find(isBrowse);
-  assert.ok(found, 'the chart has no CronJob etcd-upkeep-browse');
-  return found.spec.jobTemplate.spec.template.spec;
-}

@@ -5,10 +5,9 @@ import {
   type Container,
   getCronJob,
   getEnv,
-  HELM_VERSIONS,
   type Manifest,
   render,
-  renderText,
+  getPod,
 } from '../support/kubernetes/chart.ts';
 
 /** The second store, to which runs copy their backups. */
@@ -31,29 +30,27 @@ const getVariables = ({ env = [] }: Partial<Container>): string[] =>
   env.map(({ name }) => name).filter((name) => name.startsWith('BACKUP_COPY_'));
 
 test('a run gets the settings and credentials of backup.copy', async () => {
-  for (const helm of HELM_VERSIONS) {
-    const manifests = await render({ helm, values: copyTo(COPY) });
-    const { BACKUP_COPY_AWS_CA_BUNDLE: bundle, ...env } = getEnv(manifests);
-    assert.equal(bundle, '/copy-ca/ca.crt');
-    const { copy } = loadConfig(env).backup;
-    assert.ok(copy?.config.kind === 's3');
-    assert.deepEqual([copy.config.bucket, copy.config.prefix], ['copies', 'etcd']);
-    assert.equal(copy.config.access?.region, 'eu-central-1');
-    assert.deepEqual([copy.timeoutMs, copy.keep.daily], [2 * 60 * 60 * 1000, 30]);
-    const { containers, volumes = [] } = getCronJob(manifests).spec.jobTemplate.spec.template.spec;
-    const secrets = containers[0].env.filter(({ valueFrom }) => valueFrom && 'secretKeyRef' in valueFrom);
-    assert.deepEqual(
-      secrets.map(({ name }) => name),
-      ['BACKUP_COPY_AWS_ACCESS_KEY_ID', 'BACKUP_COPY_AWS_SECRET_ACCESS_KEY'],
-    );
-    assert.ok(volumes.some(({ name }) => name === 'copy-ca'));
-  }
+  const manifests = await render({ values: copyTo(COPY) });
+  const { BACKUP_COPY_AWS_CA_BUNDLE: bundle, ...env } = getEnv(manifests);
+  assert.equal(bundle, '/copy-ca/ca.crt');
+  const { copy } = loadConfig(env).backup;
+  assert.ok(copy?.config.kind === 's3');
+  assert.deepEqual([copy.config.bucket, copy.config.prefix], ['copies', 'etcd']);
+  assert.equal(copy.config.access?.region, 'eu-central-1');
+  assert.deepEqual([copy.timeoutMs, copy.keep.daily], [2 * 60 * 60 * 1000, 30]);
+  const { containers, volumes = [] } = getPod(manifests);
+  const secrets = containers[0].env.filter(({ valueFrom }) => valueFrom && 'secretKeyRef' in valueFrom);
+  assert.deepEqual(
+    secrets.map(({ name }) => name),
+    ['BACKUP_COPY_AWS_ACCESS_KEY_ID', 'BACKUP_COPY_AWS_SECRET_ACCESS_KEY'],
+  );
+  assert.ok(volumes.some(({ name }) => name === 'copy-ca'));
 });
 
 test('neither the guard nor a drill gets anything from backup.copy', async () => {
   const manifests: Manifest[] = await render({ values: { ...copyTo(COPY), drill: { enabled: true } } });
   for (const component of ['guard', 'drill'] as const) {
-    const pod = getCronJob(manifests, component).spec.jobTemplate.spec.template.spec;
+    const pod = getPod(manifests, component);
     const all = [...(pod.initContainers ?? []), ...pod.containers];
     assert.deepEqual(all.flatMap(getVariables), []);
     assert.doesNotMatch(JSON.stringify(pod), /copy-ca/);
@@ -68,21 +65,19 @@ test('only a run gets the variables of the copy in extraEnv, which the guard wou
     guard: { staticPod: { enabled: true } },
     extraEnv: [{ name, value: 'WHEN_REQUIRED' }],
   };
-  for (const helm of HELM_VERSIONS) {
-    const manifests = await render({ helm, values });
-    // The last part of place.sh writes the settings of a run for the node script.
-    const having = manifests.filter((manifest) =>
-      JSON.stringify(manifest)
-        .replace(/# The etcd-upkeep command, with the settings.*--install/, '')
-        .includes(name),
-    );
-    assert.deepEqual(having, [getCronJob(manifests)]);
-  }
+  const manifests = await render({ values });
+  // The last part of place.sh writes the settings of a run for the node script.
+  const having = manifests.filter((manifest) =>
+    JSON.stringify(manifest)
+      .replace(/# The etcd-upkeep command, with the settings.*--install/, '')
+      .includes(name),
+  );
+  assert.deepEqual(having, [getCronJob(manifests)]);
 });
 
 test('without a second store, no BACKUP_COPY_ variable is set', async () => {
   const manifests = await render({ values: copyTo({ ...COPY, store: '' }) });
-  assert.deepEqual(getVariables(getCronJob(manifests).spec.jobTemplate.spec.template.spec.containers[0]), []);
+  assert.deepEqual(getVariables(getPod(manifests).containers[0]), []);
 });
 
 const renderSeconds = async (copy: object): Promise<number> =>
@@ -94,31 +89,11 @@ test("the Job's deadline includes the time for the copy", async () => {
   assert.equal(await renderSeconds({ store: 's3://copies' }), without + 1800, 'backup.timeout');
 });
 
-const REFUSED: Record<string, [values: object, message: RegExp]> = {
-  'a bucket without a name for the cluster': [
-    { backup: { copy: { store: 'gs://copies' } } },
-    /\/clusterName': value must be 'a name for this cluster/,
-  ],
-  'a folder in which nothing is mounted': [
-    { backup: { copy: { store: 'file:///copies' } } },
-    /Nothing is mounted at \/copies, the directory of backup\.copy\.store\. Mount one of extraVolumes there/,
-  ],
-  'a store that is no URL': [
-    { backup: { copy: { store: 'copies' } } },
-    /\/backup\/copy\/store': value must be 'a directory, for example/,
-  ],
-};
-
-for (const helm of HELM_VERSIONS) {
-  for (const [what, [values, message]] of Object.entries(REFUSED))
-    test(`helm ${helm} refuses ${what}`, () => assert.rejects(renderText({ helm, values }), { message }));
-
-  test(`helm ${helm} accepts a copy directory in one of the extra volumes`, async () => {
-    const values = {
-      backup: { copy: { store: '/copies' } },
-      extraVolumes: [{ name: 'nfs', nfs: { server: 'nfs.example.com', path: '/etcd' } }],
-      extraVolumeMounts: [{ name: 'nfs', mountPath: '/copies' }],
-    };
-    assert.equal(getEnv(await render({ helm, values }))['BACKUP_COPY_STORE'], 'file:///copies');
-  });
-}
+test('helm accepts a copy directory in one of the extra volumes', async () => {
+  const values = {
+    backup: { copy: { store: '/copies' } },
+    extraVolumes: [{ name: 'nfs', nfs: { server: 'nfs.example.com', path: '/etcd' } }],
+    extraVolumeMounts: [{ name: 'nfs', mountPath: '/copies' }],
+  };
+  assert.equal(getEnv(await render({ values }))['BACKUP_COPY_STORE'], 'file:///copies');
+});

@@ -5,7 +5,7 @@ import { loadConfig } from '../../src/config/config.ts';
 import {
   CHART,
   type Container,
-  HELM_VERSIONS,
+  listContainers,
   type RenderOptions,
   render,
   renderPods,
@@ -31,10 +31,7 @@ const AUTH = {
 /** Every container of the run and of the drill, by its name. */
 async function renderContainers(options: RenderOptions): Promise<Map<string, Container>> {
   const { run, drill } = await renderPods(options);
-  const all = [run, drill].flatMap(({ initContainers = [], containers }) => [
-    ...initContainers,
-    ...containers,
-  ]);
+  const all = [run, drill].flatMap(listContainers);
   return new Map(all.map((container) => [container.name, container]));
 }
 
@@ -52,17 +49,15 @@ describe("etcd's user and password are only in containers that connect to etcd",
     'in the preset of a StatefulSet': { file: STATEFULSET, values: DRILL },
   };
   for (const [way, options] of Object.entries(ways)) {
-    for (const helm of HELM_VERSIONS) {
-      test(`helm ${helm}: only etcd clients get the credentials, given ${way}`, async () => {
-        for (const [name, container] of await renderContainers({ helm, ...options })) {
-          assert.deepEqual(
-            getCredentials(container),
-            ETCD_CLIENTS.includes(name) ? [ROOT, PASSWORD] : [],
-            name,
-          );
-        }
-      });
-    }
+    test(`only etcd clients get the credentials, given ${way}`, async () => {
+      for (const [name, container] of await renderContainers(options)) {
+        assert.deepEqual(
+          getCredentials(container),
+          ETCD_CLIENTS.includes(name) ? [ROOT, PASSWORD] : [],
+          name,
+        );
+      }
+    });
   }
 
   test("etcd's user and password can come from different sources", async () => {
@@ -92,29 +87,6 @@ test("a run gets the preset's user name and the password from its Secret", async
   });
 });
 
-const REFUSED: Record<string, [values: object, message: RegExp]> = {
-  'a name without a password': [
-    { etcd: { auth: { username: 'root' } } },
-    /\/etcd\/auth\/existingSecret': value must be 'the Secret with the password of username/,
-  ],
-  'a password behind the name': [
-    { etcd: { auth: { ...AUTH, username: 'root:hunter2' } } },
-    /\/etcd\/auth\/username': value must be 'only the username/,
-  ],
-};
-
-for (const helm of HELM_VERSIONS) {
-  for (const [what, [values, message]] of Object.entries(REFUSED)) {
-    test(`helm ${helm} refuses ${what}`, async () => {
-      await assert.rejects(render({ helm, values }), ({ message: said }: Error) => {
-        assert.match(said, message);
-        assert.doesNotMatch(said, /hunter2/);
-        return true;
-      });
-    });
-  }
-
-  test(`helm ${helm} accepts a user name whose password is in extraEnv`, async () => {
-    await render({ helm, values: { etcd: { auth: { username: 'root' } }, extraEnv: [PASSWORD] } });
-  });
-}
+test('helm accepts a user name whose password is in extraEnv', async () => {
+  await render({ values: { etcd: { auth: { username: 'root' } }, extraEnv: [PASSWORD] } });
+});

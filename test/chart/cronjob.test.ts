@@ -1,8 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import packageJson from '../../package.json' with { type: 'json' };
-import { type Manifest, render, renderCronJob, renderPod } from '../support/kubernetes/chart.ts';
-import { LINUX, ON_CONTROL_PLANE, SAME_NODE } from './nodes.ts';
+import {
+  type Manifest,
+  render,
+  renderCronJob,
+  renderPod,
+  CHART,
+  getCronJob,
+  parseManifests,
+  runHelm,
+  getPod,
+} from '../support/kubernetes/chart.ts';
+import { ALL_KINDS, maskVersion } from './values.ts';
 
 /** The CronJob's spec without the variables, which environment.test.ts checks. */
 async function renderSpec(values: object) {
@@ -12,97 +21,22 @@ async function renderSpec(values: object) {
   return spec;
 }
 
-const NAMES = { 'app.kubernetes.io/name': 'etcd-upkeep', 'app.kubernetes.io/instance': 'etcd-upkeep' };
-const LABELS = {
-  'helm.sh/chart': `etcd-upkeep-${packageJson.version}`,
-  ...NAMES,
-  'app.kubernetes.io/version': packageJson.version,
-  'app.kubernetes.io/managed-by': 'Helm',
-};
-const POD_FAILURE_POLICY = {
-  rules: [
-    { action: 'FailJob', onExitCodes: { containerName: 'etcd-upkeep', operator: 'In', values: [2, 5, 6] } },
-    { action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget', status: 'True' }] },
-  ],
-};
-const RESTRICTED = {
-  readOnlyRootFilesystem: true,
-  allowPrivilegeEscalation: false,
-  capabilities: { drop: ['ALL'] },
-};
-
-function hostFile(name: string, path: string): object {
-  return { name, hostPath: { path, type: 'File' } };
-}
-
-function mounted(name: string, mountPath: string): object {
-  return { name, mountPath, readOnly: true };
-}
-
-test('by default, a run is a control-plane pod with no privileges except root, to read the keys', async () => {
-  assert.deepEqual(await renderSpec({ schedule: '1 2 * * *' }), {
-    schedule: '1 2 * * *',
-    timeZone: 'Etc/UTC',
-    suspend: false,
-    concurrencyPolicy: 'Forbid',
-    startingDeadlineSeconds: 7200,
-    successfulJobsHistoryLimit: 3,
-    failedJobsHistoryLimit: 3,
-    jobTemplate: {
-      metadata: { labels: LABELS },
-      spec: {
-        backoffLimit: 3,
-        // The wait for another run, four attempts of 15 + 30 minutes, and five members' compaction, defragmentation and wait.
-        activeDeadlineSeconds: 1800 + 4 * (900 + 1800) + 5 * (600 + 600 + 10) + 2 * 600,
-        podFailurePolicy: POD_FAILURE_POLICY,
-        template: {
-          metadata: { labels: LABELS },
-          spec: {
-            restartPolicy: 'Never',
-            terminationGracePeriodSeconds: 60,
-            serviceAccountName: 'etcd-upkeep',
-            automountServiceAccountToken: false,
-            enableServiceLinks: false,
-            hostNetwork: true,
-            priorityClassName: 'system-cluster-critical',
-            nodeSelector: LINUX,
-            ...ON_CONTROL_PLANE,
-            securityContext: {
-              runAsUser: 0,
-              runAsGroup: 0,
-              fsGroupChangePolicy: 'OnRootMismatch',
-              seccompProfile: { type: 'RuntimeDefault' },
-            },
-            containers: [
-              {
-                name: 'etcd-upkeep',
-                image: `ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`,
-                imagePullPolicy: 'IfNotPresent',
-                securityContext: RESTRICTED,
-                resources: { requests: { cpu: '100m', memory: '192Mi' }, limits: { memory: '384Mi' } },
-                terminationMessagePolicy: 'FallbackToLogsOnError',
-                volumeMounts: [
-                  mounted('etcd-ca', '/pki/ca.crt'),
-                  mounted('etcd-cert', '/pki/client.crt'),
-                  mounted('etcd-key', '/pki/client.key'),
-                  { name: 'backups', mountPath: '/backups' },
-                ],
-              },
-            ],
-            volumes: [
-              hostFile('etcd-ca', '/etc/kubernetes/pki/etcd/ca.crt'),
-              hostFile('etcd-cert', '/etc/kubernetes/pki/etcd/healthcheck-client.crt'),
-              hostFile('etcd-key', '/etc/kubernetes/pki/etcd/healthcheck-client.key'),
-              { name: 'backups', hostPath: { path: '/var/backups/etcd-upkeep', type: 'DirectoryOrCreate' } },
-            ],
-          },
-        },
-      },
-    },
+test('by default, a run is a control-plane pod with no privileges except root, to read the keys', async (t) => {
+  const spec = await renderSpec({ schedule: '1 2 * * *' });
+  const { template, activeDeadlineSeconds } = spec.jobTemplate.spec;
+  // The wait for another run, four attempts of 15 + 30 minutes, and five members' compaction, defragmentation and wait.
+  assert.equal(activeDeadlineSeconds, 1800 + 4 * (900 + 1800) + 5 * (600 + 600 + 10) + 2 * 600);
+  assert.equal(spec.concurrencyPolicy, 'Forbid');
+  assert.equal(template.spec['automountServiceAccountToken'], false);
+  assert.deepEqual(template.spec.containers[0]['securityContext'], {
+    readOnlyRootFilesystem: true,
+    allowPrivilegeEscalation: false,
+    capabilities: { drop: ['ALL'] },
   });
+  t.assert.snapshot(maskVersion(spec));
 });
 
-test('every value reaches the CronJob', async () => {
+test('every value reaches the CronJob', async (t) => {
   const affinity = { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [] } };
   const spec = await renderSpec({
     schedule: '@daily',
@@ -136,81 +70,7 @@ test('every value reaches the CronJob', async () => {
     podLabels: { team: 'etcd', 'app.kubernetes.io/name': 'not-mine-to-change' },
     serviceAccount: { create: false },
   });
-  assert.deepEqual(spec, {
-    schedule: '@daily',
-    timeZone: 'Asia/Kolkata',
-    suspend: true,
-    concurrencyPolicy: 'Forbid',
-    startingDeadlineSeconds: 100,
-    successfulJobsHistoryLimit: 0,
-    failedJobsHistoryLimit: 9,
-    jobTemplate: {
-      metadata: { labels: LABELS },
-      spec: {
-        backoffLimit: 0,
-        activeDeadlineSeconds: 10_000,
-        podFailurePolicy: POD_FAILURE_POLICY,
-        template: {
-          metadata: { labels: { ...LABELS, team: 'etcd' }, annotations: { a: 'b' } },
-          spec: {
-            restartPolicy: 'Never',
-            terminationGracePeriodSeconds: 30,
-            serviceAccountName: 'default',
-            automountServiceAccountToken: false,
-            enableServiceLinks: false,
-            hostNetwork: false,
-            dnsPolicy: 'Default',
-            imagePullSecrets: [{ name: 'pull' }],
-            nodeSelector: { ...LINUX, disk: 'ssd' },
-            tolerations: [{ operator: 'Exists' }],
-            affinity: { ...affinity, ...SAME_NODE },
-            securityContext: {
-              runAsNonRoot: true,
-              runAsUser: 1_000_650_000,
-              runAsGroup: 1,
-              fsGroup: 2,
-              fsGroupChangePolicy: 'OnRootMismatch',
-              seccompProfile: { type: 'RuntimeDefault' },
-            },
-            containers: [
-              {
-                name: 'etcd-upkeep',
-                image: `r@sha256:${'0'.repeat(64)}`,
-                imagePullPolicy: 'Always',
-                securityContext: { ...RESTRICTED, privileged: false },
-                resources: {
-                  requests: { cpu: '100m', memory: '192Mi' },
-                  limits: { cpu: 2, memory: '384Mi' },
-                },
-                terminationMessagePolicy: 'FallbackToLogsOnError',
-                volumeMounts: [
-                  mounted('pki', '/pki'),
-                  { name: 'backups', mountPath: '/elsewhere' },
-                  { name: 'more', mountPath: '/more' },
-                ],
-              },
-            ],
-            volumes: [
-              {
-                name: 'pki',
-                secret: {
-                  secretName: '1e3',
-                  defaultMode: 0o444,
-                  items: [
-                    { key: 'a', path: 'ca.crt' },
-                    { key: 'b', path: 'client.crt' },
-                    { key: 'c', path: 'client.key' },
-                  ],
-                },
-              },
-              { name: 'backups', persistentVolumeClaim: { claimName: 'mine' } },
-              { name: 'more', emptyDir: {} },
-            ],
-          },
-        },
-      },
-    },
-  });
+  t.assert.snapshot(maskVersion(spec));
 });
 
 test('strings in the CronJob stay strings, however YAML would parse them', async () => {
@@ -264,3 +124,40 @@ async function renderClaim(persistence: object): Promise<Manifest | undefined> {
   const values = { backup: { persistence: { enabled: true, ...persistence } } };
   return getKind(await render({ values }), 'PersistentVolumeClaim');
 }
+
+const PKI = '/etc/kubernetes/pki';
+
+test('runs and guards mount backup.files read-only as root, and a missing path does not stop them', async () => {
+  const values = {
+    etcd: { tls: { existingSecret: 'etcd' } },
+    backup: { files: [PKI], ageRecipients: [`age1${'q'.repeat(58)}`], persistence: { enabled: true } },
+  };
+  const manifests = await render({ values });
+  for (const pod of [getPod(manifests), getPod(manifests, 'guard')]) {
+    const name = 'backup-file-0';
+    assert.deepEqual(
+      pod.volumes?.find((volume) => volume.name === name),
+      { name, hostPath: { path: PKI } },
+    );
+    assert.deepEqual(
+      pod.containers[0].volumeMounts?.find((mount) => mount.name === name),
+      { name, mountPath: PKI, readOnly: true },
+    );
+    assert.equal(Object(pod.securityContext).runAsUser, 0);
+  }
+});
+
+test('the test is a bare Pod that runs check with the settings of a run', async () => {
+  const values = { ...ALL_KINDS, podLabels: { a: 'b' }, podAnnotations: { c: 'd' } };
+  const manifests = parseManifests(await runHelm(['template', 'etcd-upkeep', CHART], { values }));
+  const { metadata, spec } = manifests.find(({ kind }) => kind === 'Pod') ?? assert.fail();
+  const run = getCronJob(manifests).spec.jobTemplate.spec.template;
+  assert.deepEqual(metadata.labels, { ...run.metadata.labels, 'app.kubernetes.io/component': 'test' });
+  assert.deepEqual(metadata.annotations, {
+    c: 'd',
+    'helm.sh/hook': 'test',
+    'helm.sh/hook-delete-policy': 'before-hook-creation',
+  });
+  const containers = [{ ...run.spec.containers[0], args: ['check'] }];
+  assert.deepEqual(spec, { ...run.spec, containers, activeDeadlineSeconds: 600 });
+});

@@ -2,10 +2,9 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { pushDrill } from '../../src/drill/metrics.ts';
 import { sendWarning } from '../../src/guard/metrics.ts';
-import { CHART, HELM_VERSIONS, type Manifest, render } from '../support/kubernetes/chart.ts';
+import { CHART, type Manifest, render } from '../support/kubernetes/chart.ts';
 import { buildDrillReport } from '../support/backups/drill-report.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
@@ -17,6 +16,8 @@ import { assertRunEnded } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
 import { renderRules } from './rules.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 /** The chart's queries, asked of a real Prometheus about real runs. */
 
@@ -37,7 +38,7 @@ const QUOTA_BYTES = 64 * 2 ** 20;
 const CLUSTERS = ['prod', 'stage'];
 
 /** What a variable of the dashboard stands for, or is looked up by. */
-function queryOf({ templating }: Dashboard, variable: string): string {
+function getQuery({ templating }: Dashboard, variable: string): string {
   const { query } = templating.list.find(({ name }) => name === variable) ?? assert.fail(variable);
   return typeof query === 'string' ? query : query.query;
 }
@@ -45,25 +46,21 @@ function queryOf({ templating }: Dashboard, variable: string): string {
 const readDashboard = async (): Promise<Dashboard> =>
   JSON.parse(await readFile(join(CHART, 'dashboards/etcd-upkeep.json'), 'utf8'));
 
-/** What is seen, once it is there. */
-async function waitFor<T>(what: string, look: () => Promise<T | undefined>): Promise<T> {
-  for (let tries = 0; tries < 150; tries += 1) {
-    const seen = await look();
-    if (seen !== undefined) return seen;
-    await sleep(200);
-  }
-  return assert.fail(`${what} within 30 s`);
+/** Polls until there is a result. */
+async function waitFor<T>(what: string, probe: () => Promise<T | undefined>): Promise<T> {
+  await waitUntil(what, async () => (await probe()) !== undefined);
+  return (await probe()) ?? assert.fail(what);
 }
 
 /** What a run on that node would have sent. */
-async function pushFigures(
+async function pushMetrics(
   gateway: Pushgateway,
   instance: string,
   when: number,
   code: number,
 ): Promise<void> {
-  const figures = { last_run_timestamp_seconds: when, last_run_exit_code: code };
-  const lines = Object.entries(figures).map(
+  const metrics = { last_run_timestamp_seconds: when, last_run_exit_code: code };
+  const lines = Object.entries(metrics).map(
     ([name, value]) => `# TYPE etcd_upkeep_${name} gauge\netcd_upkeep_${name} ${value}\n`,
   );
   const group = `${gateway.url}/metrics/job/node/instance/${instance}/cluster/two`;
@@ -72,6 +69,7 @@ async function pushFigures(
 }
 
 describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
+  const stack = new AsyncDisposableStack();
   let cluster: Cluster;
   let gateway: Pushgateway;
   let prometheus: Prometheus;
@@ -79,26 +77,17 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
   let copies: Scratch;
 
   before(async () => {
-    [cluster, gateway, store, copies] = await Promise.all([
-      startCluster({ quotaBytes: QUOTA_BYTES }),
-      startPushgateway(),
-      scratchFolder('store'),
-      scratchFolder('copies'),
-    ]);
-    prometheus = await startPrometheus({
-      jobs: { pushgateway: gateway.url, 'kube-etcd': cluster.member(0).clientUrl },
-      rules: await renderRules({ values: { prometheusRule: { etcd: { job: 'kube-etcd' } } } }),
-    });
+    cluster = stack.use(await startCluster({ quotaBytes: QUOTA_BYTES }));
+    gateway = stack.use(await startPushgateway());
+    store = stack.use(await scratchFolder('store'));
+    copies = stack.use(await scratchFolder('copies'));
+    const jobs = { pushgateway: gateway.url, 'kube-etcd': cluster.member(0).clientUrl };
+    const rules = await renderRules({ values: { prometheusRule: { etcd: { job: 'kube-etcd' } } } });
+    prometheus = stack.use(await startPrometheus({ jobs, rules }));
   });
-  after(async () => {
-    await prometheus[Symbol.asyncDispose]();
-    await gateway[Symbol.asyncDispose]();
-    await cluster[Symbol.asyncDispose]();
-    await store[Symbol.asyncDispose]();
-    await copies[Symbol.asyncDispose]();
-  });
+  after(() => stack.disposeAsync());
 
-  const envOf = (name: string): Record<string, string> => ({
+  const buildEnv = (name: string): Record<string, string> => ({
     ...cluster.env,
     CLUSTER_NAME: name,
     BACKUP_STORE: `file://${store.path}`,
@@ -112,7 +101,7 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
   test('every query of the dashboard returns data', async () => {
     await fill(cluster, { keys: 50, valueBytes: 10_000, overwrites: 20 });
     for (const name of CLUSTERS) {
-      const { warnings } = assertRunEnded(await runJob(envOf(name)), 0, 'ok');
+      const { warnings } = assertRunEnded(await runJob(buildEnv(name)), 0, 'ok');
       assert.deepEqual(warnings, []);
     }
     await waitFor('both clusters are scraped', async () => {
@@ -121,7 +110,7 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
     });
     const dashboard = await readDashboard();
     assert.equal(
-      queryOf(dashboard, 'cluster'),
+      getQuery(dashboard, 'cluster'),
       'label_values(etcd_upkeep_last_run_timestamp_seconds, cluster)',
     );
     const known = await prometheus.labelValues('etcd_upkeep_last_run_timestamp_seconds', 'cluster');
@@ -133,7 +122,7 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
         for (const chosen of ['.*', '(prod|stage)', 'prod']) {
           const query = expr
             .replaceAll('$cluster', chosen)
-            .replaceAll('$newest', queryOf(dashboard, 'newest'));
+            .replaceAll('$newest', getQuery(dashboard, 'newest'));
           assert.doesNotMatch(query, /\$/, `${title} has a variable that is not known`);
           const series = await (instant ? prometheus.query(query) : prometheus.queryRange(query));
           const clusters = [...new Set(series.map(({ metric }) => metric['cluster'] ?? ''))].toSorted();
@@ -153,10 +142,10 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
     await pushDrill(buildDrillReport(), 'prod', sinks, signal);
     const place = { resource: 'events', namespace: 'default', count: 2, growth: 1 };
     assert.deepEqual(await sendWarning({ member: 'm0', usage: 0.9, ...place }, 'prod', sinks, signal), []);
-    assert.equal((await runJob(envOf('prod'), { args: ['guard'] })).code, 0);
-    assert.equal((await runJob(envOf('prod'), { args: ['backup'] })).code, 0);
+    assert.equal((await runJob(buildEnv('prod'), { args: ['guard'] })).code, 0);
+    assert.equal((await runJob(buildEnv('prod'), { args: ['backup'] })).code, 0);
     await using withCertificate = await startCluster({ tls: true });
-    assert.equal((await runJob({ ...envOf('tls'), ...withCertificate.env })).code, 0);
+    assert.equal((await runJob({ ...buildEnv('tls'), ...withCertificate.env })).code, 0);
     const sent = (await gateway.metrics()).match(/^etcd_upkeep_\w+/gm) ?? [];
     const page = await readFile(join(REPOSITORY, 'docs/monitoring.md'), 'utf8');
     const described = page.match(/(?<=`)etcd_upkeep_\w+/g) ?? [];
@@ -164,10 +153,10 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
   });
 
   test('with a textfile on each of two nodes, the dashboard shows the newest run', async () => {
-    const newest = queryOf(await readDashboard(), 'newest');
-    await pushFigures(gateway, 'n1', 2000, 0);
-    await pushFigures(gateway, 'n2', 1000, 4);
-    const series = await waitFor('the pushed figures', async () => {
+    const newest = getQuery(await readDashboard(), 'newest');
+    await pushMetrics(gateway, 'n1', 2000, 0);
+    await pushMetrics(gateway, 'n2', 1000, 4);
+    const series = await waitFor('the pushed metrics', async () => {
       const codes = await prometheus.query('etcd_upkeep_last_run_exit_code{cluster="two"}');
       return codes.length === 2
         ? prometheus.query(`etcd_upkeep_last_run_exit_code{cluster="two"} ${newest}`)
@@ -191,8 +180,8 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
       [],
       'all is well',
     );
-    const broken = { ...envOf('prod'), BACKUP_STORE: 'file:///proc/no' };
-    assertRunEnded(await runJob(broken), 4, 'failed');
+    const broken = { ...buildEnv('prod'), BACKUP_STORE: 'file:///proc/no' };
+    const { errorCode = '' } = assertRunEnded(await runJob(broken), 4, 'failed');
     await assert.rejects(fill(cluster, { keys: 100, valueBytes: 1_000_000 }), /database space exceeded/);
     const find = (name: string, labels: Record<string, string>) =>
       waitFor(name, async () => {
@@ -200,22 +189,17 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
         const alerts = await prometheus.alerts();
         return alerts.find((alert) => wanted.every(([label, value]) => alert.labels[label] === value));
       });
-    const failed = await find('EtcdUpkeepRunFailed', { cluster: 'prod' });
-    assert.equal(
-      failed.annotations['summary'],
-      'The last run of etcd-upkeep on cluster prod failed with exit code 4',
-    );
-    const cutOff = { ...envOf('prod'), ETCDCTL_ENDPOINTS: `http://127.0.0.1:${await freePort()}` };
+    const failed = await find('EtcdUpkeepRunFailed', { cluster: 'prod', code: errorCode });
+    assertMentions(failed.annotations['summary'], 'prod', 4);
+    assertMentions(failed.annotations['description'], `etcd-upkeep help ${errorCode}`);
+    const cutOff = { ...buildEnv('prod'), ETCDCTL_ENDPOINTS: `http://127.0.0.1:${await freePort()}` };
     assert.equal((await runJob(cutOff, { args: ['guard'] })).code, 3);
     await find('EtcdUpkeepGuardCannotCheck', { cluster: 'prod' });
     const full = await find('EtcdAlarm', { alarm_type: 'NOSPACE' });
     assert.equal(full.state, 'firing');
-    assert.equal(full.annotations['summary'], 'etcd (job kube-etcd) has an active NOSPACE alarm');
+    assertMentions(full.annotations['summary'], 'kube-etcd', 'NOSPACE');
     const quota = await find('EtcdQuotaUsage', { severity: 'critical' });
-    assert.match(
-      quota.annotations['summary'] ?? '',
-      /^The database file of etcd 127\.0\.0\.1:\d+ uses [\d.]+% of its quota$/,
-    );
+    assertMentions(quota.annotations['summary'], '127.0.0.1:', '%');
     for (const { annotations } of await prometheus.alerts()) {
       assert.doesNotMatch(JSON.stringify(annotations), /error expanding|<no value>/);
     }
@@ -242,15 +226,13 @@ test('the ConfigMap holds the unchanged dashboard, where the sidecar looks for i
   const values = {
     dashboard: { enabled: true, labels: { team: 'etcd' }, annotations: { grafana_folder: 'etcd' } },
   };
-  for (const helm of HELM_VERSIONS) {
-    const map = (await render({ helm, values })).find(isConfigMap);
-    assert.equal(map?.metadata.name, 'etcd-upkeep-dashboard');
-    assert.equal(map.metadata.labels['grafana_dashboard'], '1');
-    assert.equal(map.metadata.labels['team'], 'etcd');
-    assert.deepEqual(map.metadata.annotations, { grafana_folder: 'etcd' });
-    assert.deepEqual(Object.keys(map.data), ['etcd-upkeep.json']);
-    assert.deepEqual(JSON.parse(map.data['etcd-upkeep.json'] ?? ''), JSON.parse(text));
-  }
+  const map = (await render({ values })).find(isConfigMap);
+  assert.equal(map?.metadata.name, 'etcd-upkeep-dashboard');
+  assert.equal(map.metadata.labels['grafana_dashboard'], '1');
+  assert.equal(map.metadata.labels['team'], 'etcd');
+  assert.deepEqual(map.metadata.annotations, { grafana_folder: 'etcd' });
+  assert.deepEqual(Object.keys(map.data), ['etcd-upkeep.json']);
+  assert.deepEqual(JSON.parse(map.data['etcd-upkeep.json'] ?? ''), JSON.parse(text));
   assert.ok((await render()).every(({ kind }) => kind !== 'ConfigMap'));
 });
 

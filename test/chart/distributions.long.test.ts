@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { Report } from '../../src/run/report.ts';
 import { assertReport, assertSteps } from '../support/run/assertions.ts';
 import { ADDRESSES, enterNetworkNamespace, type Layout, startDistribution } from './distribution.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
 await enterNetworkNamespace();
 
@@ -19,9 +20,11 @@ function assertCompleteRun(report: Report): void {
   assert.deepEqual(report.warnings, []);
 }
 
-function assertOnlyBackup(report: Report, problem: RegExp): void {
+function assertOnlyBackup(report: Report, ...names: string[]): void {
   assertReport(report, 5, 'partial');
-  assertSteps(report, { backup: 'done', compact: ['refused', problem] });
+  assertSteps(report, { backup: 'done', compact: 'refused' });
+  assert.ok(report.problemCodes.includes('member-address-unusable'), report.problemCodes.join());
+  assertMentions(report.problems.join(), ...names);
 }
 
 /** Members that advertise their node's address, which is in their certificate. */
@@ -40,10 +43,8 @@ test('Kubespray 2.29: the preset reads certificates that belong to the user etcd
   await using kubespray = await startDistribution({ ...BY_ADDRESS, files });
   const refused = await kubespray.run('kubespray', { securityContext: { capabilities: { add: [] } } });
   assertReport(refused, 2, 'failed');
-  assert.match(
-    refused.error ?? '',
-    /mode 0700 and belongs to uid 998, .* runs as uid 0; .* add DAC_OVERRIDE/,
-  );
+  assert.equal(refused.errorCode, 'config-invalid');
+  assertMentions(refused.error, '0700', ETCD_UID, 'DAC_OVERRIDE');
   assertCompleteRun(await kubespray.run('kubespray'));
 });
 
@@ -63,10 +64,7 @@ test('kOps: the preset resolves the names that the members advertise', async () 
       key: { path: `${folder}/etcd-client.key` },
     },
   });
-  assertOnlyBackup(
-    await kops.run('kops', { hostAliases: [] }),
-    /etcd-b\.internal.*in the chart: hostAliases/,
-  );
+  assertOnlyBackup(await kops.run('kops', { hostAliases: [] }), 'etcd-b.internal', 'hostAliases');
   assertCompleteRun(await kops.run('kops'));
 });
 
@@ -85,13 +83,13 @@ const K0S: Omit<Layout, 'size'> = {
 test('k0s: with one controller, a run is complete', async () => {
   await using k0s = await startDistribution({ ...K0S, size: 1 });
   const refused = await k0s.run('k0s', { podSecurityContext: { runAsGroup: 1000 } });
-  assert.match(refused.error ?? '', /mode 0640 and belongs to uid 997, gid 0, .* add the group 0/);
+  assertMentions(refused.error, '0640', APISERVER_UID, 'supplementalGroups');
   assertCompleteRun(await k0s.run('k0s'));
 });
 
 test('k0s: with three controllers, a run only backs up, and says why', async () => {
   await using k0s = await startDistribution({ ...K0S, size: 3 });
-  assertOnlyBackup(await k0s.run('k0s'), /it advertises a loopback address/);
+  assertOnlyBackup(await k0s.run('k0s'), '127.0.0.1:2379', 'ETCDCTL_ENDPOINTS');
 });
 
 // vcluster's chart/templates/etcd-statefulset.yaml and pkg/certs/ensure.go.

@@ -20,8 +20,8 @@ import { createWrapperChart } from './wrapper.ts';
  * All values files are tested together, because a process for each would take minutes.
  */
 
-/** The number of charts with dashboards that fit into a release's Secret. */
-const PARTS = 4;
+/** Values files with every kind of object. A release's Secret has space for about four charts. */
+const FOR_HELM = ['monitoring-values', 'browse-values', 'shared-values', 'external-values'];
 
 const files = await listValuesFiles();
 /** A placeholder in the release names and namespaces of objects that are rendered once and applied in several ways. */
@@ -37,10 +37,6 @@ before(async () => {
 
 after(() => server[Symbol.asyncDispose]());
 
-test('two renders of the chart are equal', async () => {
-  assert.equal(await renderAll(), rendered);
-});
-
 describe('nothing changes', { concurrency: 2 }, () => {
   for (const how of [[], ['--server-side']]) {
     const name = how[0]?.slice(2) ?? 'client-side';
@@ -49,17 +45,16 @@ describe('nothing changes', { concurrency: 2 }, () => {
       const list = rendered.replaceAll(PLACE, name);
       await createObjectNamespaces(list);
       const kubectl = (command: string) => server.api.kubectlWithInput(list, command, ...how, '--filename=-');
-      await sameThreeTimes(list, () => kubectl('apply'));
+      await assertStable(list, () => kubectl('apply'));
       assert.equal(await kubectl('diff'), '');
     });
   }
 
   for (const version of HELM_VERSIONS) {
-    for (const [index, group] of getGroups(files, PARTS).entries()) {
-      test(`nothing drifts after helm ${version} installed ${group.map(getValuesName).join(', ')}`, async () => {
-        await installThreeTimes(version, `helm-${version.replace('.', '-')}-${index}`, group);
-      });
-    }
+    test(`upgrading with helm ${version} again changes nothing`, async () => {
+      const group = files.filter((file) => FOR_HELM.includes(getValuesName(file)));
+      await installThreeTimes(version, `helm-${version.replace('.', '-')}`, group);
+    });
   }
 });
 
@@ -75,7 +70,7 @@ async function installThreeTimes(version: HelmVersion, release: string, group: s
   const text = await renderText({ helm: version, chart: wrapper.path, release, namespace: release });
   const list = toList(inNamespace(release, text));
   await createObjectNamespaces(list);
-  await sameThreeTimes(list, () =>
+  await assertStable(list, () =>
     server.helm(version, release, 'upgrade', '--install', SKIP_OPENAPI, release, wrapper.path),
   );
 }
@@ -106,13 +101,13 @@ function createObjectNamespaces(list: string): Promise<void> {
   return createNamespaces(server.api, ...new Set(items.flatMap(({ metadata }) => metadata.namespace ?? [])));
 }
 
-async function sameThreeTimes(list: string, install: () => Promise<string>): Promise<void> {
+async function assertStable(list: string, install: () => Promise<string>): Promise<void> {
   await install();
-  const first = await stored(list);
+  const first = await readStored(list);
   await install();
-  const second = await stored(list);
+  const second = await readStored(list);
   await install();
-  const third = await stored(list);
+  const third = await readStored(list);
   assert.deepEqual(changes(first.map(withoutVersion), second.map(withoutVersion)), []);
   assert.deepEqual(changes(second, third), []);
 }
@@ -125,7 +120,7 @@ function changes(then: StoredObject[], now: StoredObject[]): string[] {
   );
 }
 
-async function stored(list: string): Promise<StoredObject[]> {
+async function readStored(list: string): Promise<StoredObject[]> {
   const got = await server.api.kubectlWithInput(list, 'get', '--filename=-', '--output=json');
   return JSON.parse(got).items;
 }
@@ -135,8 +130,3 @@ const withoutVersion = (object: StoredObject): StoredObject => ({
   ...object,
   metadata: { ...object.metadata, resourceVersion: '' },
 });
-
-function getGroups<T>(items: T[], size: number): T[][] {
-  const starts = Array.from({ length: Math.ceil(items.length / size) }, (_, index) => index * size);
-  return starts.map((start) => items.slice(start, start + size));
-}

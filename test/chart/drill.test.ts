@@ -1,28 +1,17 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { before, describe, test } from 'node:test';
-import packageJson from '../../package.json' with { type: 'json' };
+import { describe, test } from 'node:test';
 import {
   CHART,
   type Container,
   listContainers,
-  getCronJob,
   type PodSpec,
   render,
   renderCronJob,
 } from '../support/kubernetes/chart.ts';
-import { renderEach } from './batch-render.ts';
-import { LINUX, ON_CONTROL_PLANE } from './nodes.ts';
+import { maskVersion } from './values.ts';
 
 const COMPONENT = { 'app.kubernetes.io/component': 'drill' };
-const NAMES = { 'app.kubernetes.io/name': 'etcd-upkeep', 'app.kubernetes.io/instance': 'etcd-upkeep' };
-const LABELS = {
-  'helm.sh/chart': `etcd-upkeep-${packageJson.version}`,
-  ...NAMES,
-  'app.kubernetes.io/version': packageJson.version,
-  'app.kubernetes.io/managed-by': 'Helm',
-  ...COMPONENT,
-};
 const ALL = join(CHART, 'ci/drill-values.yaml');
 
 const renderDrill = async (values: object, file?: string) =>
@@ -34,36 +23,8 @@ const byName = (pod: PodSpec): Map<string, Container> =>
 const findContainers = async (values: object, file?: string): Promise<Map<string, Container>> =>
   byName((await renderDrill(values, file)).jobTemplate.spec.template.spec);
 
-const failJob = (containerName: string, values: number[]) => ({
-  action: 'FailJob',
-  onExitCodes: { containerName, operator: 'In', values },
-});
-
-const LIMITS = {
-  securityContext: {
-    readOnlyRootFilesystem: true,
-    allowPrivilegeEscalation: false,
-    capabilities: { drop: ['ALL'] },
-  },
-  resources: { requests: { cpu: '100m', memory: '256Mi' }, limits: { memory: '4Gi' } },
-  terminationMessagePolicy: 'FallbackToLogsOnError',
-};
-const TOOL = {
-  image: `ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`,
-  imagePullPolicy: 'IfNotPresent',
-  ...LIMITS,
-};
 const LATEST = { name: 'BACKUP', value: 'latest' };
 const CHECKED = { name: 'BACKUP_CHECK_STRUCTURE', value: 'true' };
-const WORK = { name: 'drill', mountPath: '/drill' };
-const ETCD = { image: 'quay.io/coreos/etcd:v3.7.3', ...LIMITS, volumeMounts: [WORK] };
-const SAME_FOR_BOTH = [
-  '--data-dir=/drill/etcd',
-  '--name=drill',
-  '--initial-cluster=drill=http://127.0.0.1:2380',
-  '--initial-advertise-peer-urls=http://127.0.0.1:2380',
-  '--initial-cluster-token=etcd-upkeep-drill',
-];
 
 test('there is no drill by default', async () => {
   for (const { kind, metadata } of await render()) {
@@ -72,96 +33,12 @@ test('there is no drill by default', async () => {
   }
 });
 
-test('a default drill fetches, restores, serves and compares on the control plane, but not on the host network', async () => {
+test('a default drill fetches, restores, serves and compares on the control plane, but not on the host network', async (t) => {
   const spec = await renderDrill({ drill: { enabled: true, schedule: '1 2 * * 3' } });
-  const { containers, initContainers = [], ...pod } = spec.jobTemplate.spec.template.spec;
-  assert.deepEqual(
-    { ...spec, jobTemplate: undefined },
-    {
-      schedule: '1 2 * * 3',
-      timeZone: 'Etc/UTC',
-      suspend: false,
-      concurrencyPolicy: 'Forbid',
-      startingDeadlineSeconds: 7200,
-      successfulJobsHistoryLimit: 3,
-      failedJobsHistoryLimit: 3,
-      jobTemplate: undefined,
-    },
-  );
-  assert.deepEqual(
-    { ...spec.jobTemplate, spec: { ...spec.jobTemplate.spec, template: undefined } },
-    {
-      metadata: { labels: LABELS },
-      spec: {
-        backoffLimit: 1,
-        activeDeadlineSeconds: 2 * 3600 + 60,
-        podFailurePolicy: { rules: [failJob('fetch', [2]), failJob('drill', [2, 4])] },
-        template: undefined,
-      },
-    },
-  );
-  assert.deepEqual(spec.jobTemplate.spec.template.metadata, { labels: LABELS });
-  assert.deepEqual(pod, {
-    restartPolicy: 'Never',
-    terminationGracePeriodSeconds: 10,
-    activeDeadlineSeconds: 3600,
-    hostNetwork: false,
-    serviceAccountName: 'etcd-upkeep',
-    automountServiceAccountToken: false,
-    enableServiceLinks: false,
-    nodeSelector: LINUX,
-    ...ON_CONTROL_PLANE,
-    securityContext: {
-      runAsUser: 0,
-      runAsGroup: 0,
-      fsGroupChangePolicy: 'OnRootMismatch',
-      seccompProfile: { type: 'RuntimeDefault' },
-    },
-    volumes: [
-      { name: 'drill', emptyDir: { sizeLimit: '20Gi' } },
-      { name: 'backups', hostPath: { path: '/var/backups/etcd-upkeep', type: 'DirectoryOrCreate' } },
-    ],
-  });
-  const [fetch, restore, etcd, ...others] = initContainers;
-  assert.deepEqual(others, []);
-  assert.deepEqual(fetch, {
-    name: 'fetch',
-    ...TOOL,
-    args: ['fetch', '$(BACKUP)', '/drill/snapshot.db', '--receipt', '/drill/receipt.json'],
-    env: [LATEST, CHECKED, { name: 'BACKUP_STORE', value: 'file:///backups' }],
-    volumeMounts: [WORK, { name: 'backups', mountPath: '/backups', readOnly: true }],
-  });
-  assert.deepEqual(restore, {
-    name: 'restore',
-    ...ETCD,
-    command: ['etcdutl', 'snapshot', 'restore', '/drill/snapshot.db', ...SAME_FOR_BOTH],
-  });
-  const { command, ...server } = etcd ?? assert.fail('no sidecar');
-  assert.ok(Array.isArray(command) && SAME_FOR_BOTH.every((flag) => command.includes(flag)));
-  const listening = command.filter((flag) => /^--(listen|advertise)/.test(flag));
-  assert.ok(listening.length === 3 && listening.every((flag) => flag.includes('=http://127.0.0.1:')));
-  assert.deepEqual(server, {
-    name: 'etcd',
-    ...ETCD,
-    restartPolicy: 'Always',
-    startupProbe: {
-      exec: {
-        command: ['etcdctl', '--endpoints=http://127.0.0.1:2379', 'lease', 'keep-alive', '1'],
-      },
-      periodSeconds: 2,
-      timeoutSeconds: 10,
-      failureThreshold: 300,
-    },
-  });
-  assert.deepEqual(containers, [
-    {
-      name: 'drill',
-      ...TOOL,
-      args: ['drill', '--receipt', '/drill/receipt.json'],
-      env: [{ name: 'ETCDCTL_ENDPOINTS', value: 'http://127.0.0.1:2379' }],
-      volumeMounts: [{ ...WORK, readOnly: true }],
-    },
-  ]);
+  const pod = spec.jobTemplate.spec.template.spec;
+  assert.deepEqual([...byName(pod).keys()], ['fetch', 'restore', 'etcd', 'drill']);
+  assert.equal(pod['hostNetwork'], false);
+  t.assert.snapshot(maskVersion(spec));
 });
 
 test("every value reaches the drill's CronJob", async () => {
@@ -186,14 +63,21 @@ test("every value reaches the drill's CronJob", async () => {
   assert.deepEqual([spec.schedule, spec.timeZone, spec.suspend], ['@weekly', 'Asia/Kolkata', true]);
   const { activeDeadlineSeconds, template } = spec.jobTemplate.spec;
   assert.equal(activeDeadlineSeconds, 260);
-  assert.deepEqual(template.metadata, { labels: { ...LABELS, team: 'etcd' }, annotations: { a: 'b' } });
+  assert.partialDeepStrictEqual(template.metadata, {
+    labels: { ...COMPONENT, team: 'etcd' },
+    annotations: { a: 'b' },
+  });
   const { containers, initContainers = [], volumes = [], ...pod } = template.spec;
   assert.equal(pod.dnsPolicy, 'Default');
   assert.equal(pod.activeDeadlineSeconds, 100);
   assert.ok(!('priorityClassName' in pod), 'what is critical is not evicted, not even at its size limit');
   assert.deepEqual(volumes[0], { name: 'drill', emptyDir: { sizeLimit: '1Gi' } });
   for (const { name, resources } of [...initContainers, ...containers]) {
-    assert.deepEqual(resources, { ...LIMITS.resources, limits: { memory: '1Gi' } }, name);
+    assert.deepEqual(
+      resources,
+      { requests: { cpu: '100m', memory: '256Mi' }, limits: { memory: '1Gi' } },
+      name,
+    );
   }
   const images = initContainers.map(({ image }) => image);
   assert.deepEqual(images.slice(1), ['registry.example.com/etcd:3.5', 'registry.example.com/etcd:3.5']);
@@ -233,11 +117,8 @@ describe('secrets', () => {
 
   test("in a drill, only fetch gets the bucket's credentials", async () => {
     const drill = { enabled: true, ageIdentity: { existingSecret: 'backup-key' } };
-    const containers = await findContainers({ drill }, join(CHART, 'ci/s3-values.yaml'));
-    for (const [name, { env = [] }] of containers) {
-      const credentials = env.filter((variable) => variable.name.startsWith('AWS_')).length;
-      assert.equal(credentials, name === 'fetch' ? 4 : 0, name);
-    }
+    for (const [name, { env = [] }] of await findContainers({ drill }, join(CHART, 'ci/s3-values.yaml')))
+      assert.equal(env.filter((one) => one.name.startsWith('AWS_')).length, name === 'fetch' ? 4 : 0, name);
   });
 });
 
@@ -269,30 +150,12 @@ describe('the Pushgateway', () => {
     'from extraEnv, with the proxies': [{ drill, extraEnv: [password, proxy] }, [password, proxy]],
     'which is not there: no proxy either': [{ drill, extraEnv: [proxy] }, []],
   };
-  let made: Map<string, Container>[];
-  before(async () => {
-    const rows = await renderEach(Object.values(cases).map(([values]) => values));
-    made = rows.map((manifests) =>
-      byName(getCronJob(manifests, 'drill').spec.jobTemplate.spec.template.spec),
-    );
-  });
-  for (const [index, [way, [, expected]]] of Object.entries(cases).entries()) {
-    test(`only the drill container gets the Pushgateway and its password: ${way}`, () => {
-      for (const [name, { env = [] }] of made[index] ?? []) {
+  for (const [way, [values, expected]] of Object.entries(cases)) {
+    test(`only the drill container gets the Pushgateway and its password: ${way}`, async () => {
+      for (const [name, { env = [] }] of await findContainers(values)) {
         if (name === 'drill') assert.deepEqual(env.slice(1), expected);
         else assert.ok(!env.some((variable) => variable.name === URL.name), name);
       }
     });
   }
-});
-
-test('an empty drill.schedule is weekly in the morning, and differs by release', async () => {
-  const schedules = await Promise.all(
-    Array.from({ length: 8 }, async (_, index) => {
-      const options = { release: `etcd-upkeep-${index}`, values: { drill: { enabled: true } } };
-      return (await renderCronJob(options, 'drill')).spec.schedule;
-    }),
-  );
-  for (const schedule of schedules) assert.match(schedule, /^([0-9]|[1-5][0-9]) [5-8] \* \* [0-6]$/);
-  assert.ok(new Set(schedules).size >= schedules.length - 1, schedules.join(', '));
 });

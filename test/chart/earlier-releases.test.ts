@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import {
   CHART,
   getCronJob,
   getEnv,
-  HELM_VERSIONS,
   parseManifests,
   SKIP_OPENAPI,
+  getPod,
 } from '../support/kubernetes/chart.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
@@ -55,7 +55,7 @@ const getUids = (objects: StoredObject[]): Record<string, string> =>
 /** The names of the PVCs, and the one that the runs use. */
 function findClaims(objects: StoredObject[]): { claims: string[]; used: string } {
   const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim').map(formatKindAndName);
-  const { volumes = [] } = getCronJob(objects).spec.jobTemplate.spec.template.spec;
+  const { volumes = [] } = getPod(objects);
   const [used = ''] = /(?<="claimName":")[^"]+/.exec(JSON.stringify(volumes)) ?? [];
   return { claims, used };
 }
@@ -63,65 +63,62 @@ function findClaims(objects: StoredObject[]): { claims: string[]; used: string }
 /** The first release's defaults. The job has the same defaults if another rule is set. */
 const LEFT_TO_THE_JOB = { BACKUP_KEEP_DAILY: '0', BACKUP_KEEP_MONTHLY: '0' };
 
-for (const version of HELM_VERSIONS) {
-  describe(`helm ${version}`, () => {
-    for (const [how, args, leftOut] of [
-      ['with the values of the release', ['--reuse-values'], {}],
-      ['with its values over the new defaults', ['--reset-then-reuse-values'], LEFT_TO_THE_JOB],
-      ['with the same file', ['--reset-values', `--values=${GIVEN}`], LEFT_TO_THE_JOB],
-    ] as const) {
-      test(`an upgrade from the first release, ${how}, keeps objects, PVC, schedule and variables`, async () => {
-        const release = await newRelease(version, `first${args.length}${args[0].length}`);
-        await release.install(RELEASED, `--values=${GIVEN}`);
-        const earlier = await release.objects();
-        await release.upgrade(...args);
-        const now = await release.objects();
-        const { 'CronJob/etcd-upkeep-guard': guard, ...others } = getUids(now);
-        assert.ok(guard, 'the upgrade turns it on');
-        assert.deepEqual(others, getUids(earlier));
-        assert.deepEqual(findClaims(now), findClaims(earlier));
-        const [was, is] = [getCronJob(earlier).spec, getCronJob(now).spec];
-        assert.deepEqual({ ...is, jobTemplate: undefined }, { ...was, jobTemplate: undefined });
-        const { DEFRAG_MOVE_LEADER: _, ...variables } = getEnv(earlier);
-        assert.equal(getEnv(now)['DEFRAG_MOVE_LEADER'], 'auto', 'the earlier default is not a choice');
-        assert.deepEqual({ ...getEnv(now), ...variables }, { ...getEnv(now), ...leftOut });
-      });
-    }
-
-    test('a PVC whose name was truncated without a hash stays in use', async () => {
-      const claim = `${NAME}-etcd-u-backups`;
-      const release = await newRelease(version, 'long', NAME);
-      await release.install(join(EARLIER, 'long-name'));
-      const earlier = getUids(await release.objects());
-      for (const _ of ['first', 'second']) {
-        const notes = await release.upgrade(PERSISTENCE);
-        assert.match(notes, new RegExp(`PersistentVolumeClaim ${claim}\\b`));
-        const objects = await release.objects();
-        assert.deepEqual(findClaims(objects), { claims: [`PersistentVolumeClaim/${claim}`], used: claim });
-        assert.deepEqual({ ...getUids(objects), ...earlier }, getUids(objects));
-      }
-    });
-
-    test("another release's PVC with the truncated name is left alone", async () => {
-      const namespace = 'neighbours';
-      const first = await newRelease(version, namespace, NAME);
-      await first.install(join(EARLIER, 'long-name'));
-      const second = await newRelease(version, namespace, `${NAME}-etcd-u2`);
-      await second.install(CHART, PERSISTENCE);
-      const { claims, used } = findClaims(await second.objects());
-      assert.equal(claims.length, 2);
-      assert.match(used, /-[0-9a-f]{8}-backups$/);
-    });
-
-    test('a PVC with the current name wins over one with the truncated name', async () => {
-      const release = await newRelease(version, 'both', NAME);
-      await release.install(CHART, PERSISTENCE);
-      const { used } = findClaims(await release.objects());
-      const earlier = parseManifests(await readFile(join(EARLIER, 'long-name/templates/claim.yaml'), 'utf8'));
-      for (const claim of earlier)
-        await apply(server.api, { ...claim, metadata: { ...claim.metadata, namespace: release.namespace } });
-      await release.upgrade(PERSISTENCE);
-      assert.equal(findClaims(await release.objects()).used, used);
-    });
+for (const [version, how, args, leftOut] of [
+  ['4.3', 'with the values of the release', ['--reuse-values'], {}],
+  ['3.19', 'with the values of the release', ['--reuse-values'], {}],
+  ['3.19', 'with its values over the new defaults', ['--reset-then-reuse-values'], LEFT_TO_THE_JOB],
+  ['4.3', 'with the same file', ['--reset-values', `--values=${GIVEN}`], LEFT_TO_THE_JOB],
+] as const) {
+  test(`helm ${version}: an upgrade from the first release, ${how}, keeps objects, PVC, schedule and variables`, async () => {
+    const release = await newRelease(version, `first${args.length}${args[0].length}`);
+    await release.install(RELEASED, `--values=${GIVEN}`);
+    const earlier = await release.objects();
+    await release.upgrade(...args);
+    const now = await release.objects();
+    const { 'CronJob/etcd-upkeep-guard': guard, ...others } = getUids(now);
+    assert.ok(guard, 'the upgrade turns it on');
+    assert.deepEqual(others, getUids(earlier));
+    assert.deepEqual(findClaims(now), findClaims(earlier));
+    const [was, is] = [getCronJob(earlier).spec, getCronJob(now).spec];
+    assert.deepEqual({ ...is, jobTemplate: undefined }, { ...was, jobTemplate: undefined });
+    const { DEFRAG_MOVE_LEADER: _, ...variables } = getEnv(earlier);
+    assert.equal(getEnv(now)['DEFRAG_MOVE_LEADER'], 'auto', 'the earlier default is not a choice');
+    assert.deepEqual({ ...getEnv(now), ...variables }, { ...getEnv(now), ...leftOut });
   });
 }
+
+test('a PVC whose name was truncated without a hash stays in use', async () => {
+  const claim = `${NAME}-etcd-u-backups`;
+  const release = await newRelease('3.19', 'long', NAME);
+  await release.install(join(EARLIER, 'long-name'));
+  const earlier = getUids(await release.objects());
+  for (const _ of ['first', 'second']) {
+    const notes = await release.upgrade(PERSISTENCE);
+    assert.match(notes, new RegExp(`PersistentVolumeClaim ${claim}\\b`));
+    const objects = await release.objects();
+    assert.deepEqual(findClaims(objects), { claims: [`PersistentVolumeClaim/${claim}`], used: claim });
+    assert.deepEqual({ ...getUids(objects), ...earlier }, getUids(objects));
+  }
+});
+
+test("another release's PVC with the truncated name is left alone", async () => {
+  const namespace = 'neighbours';
+  const first = await newRelease('4.3', namespace, NAME);
+  await first.install(join(EARLIER, 'long-name'));
+  const second = await newRelease('4.3', namespace, `${NAME}-etcd-u2`);
+  await second.install(CHART, PERSISTENCE);
+  const { claims, used } = findClaims(await second.objects());
+  assert.equal(claims.length, 2);
+  assert.match(used, /-[0-9a-f]{8}-backups$/);
+});
+
+test('a PVC with the current name wins over one with the truncated name', async () => {
+  const release = await newRelease('4.3', 'both', NAME);
+  await release.install(CHART, PERSISTENCE);
+  const { used } = findClaims(await release.objects());
+  const earlier = parseManifests(await readFile(join(EARLIER, 'long-name/templates/claim.yaml'), 'utf8'));
+  for (const claim of earlier)
+    await apply(server.api, { ...claim, metadata: { ...claim.metadata, namespace: release.namespace } });
+  await release.upgrade(PERSISTENCE);
+  assert.equal(findClaims(await release.objects()).used, used);
+});

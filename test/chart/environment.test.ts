@@ -7,14 +7,13 @@ import {
   CHART,
   listContainers,
   getEnv,
-  HELM_VERSIONS,
   isCronJob,
   getPods,
   render,
-  renderCronJob,
   renderEnv,
   renderPod,
 } from '../support/kubernetes/chart.ts';
+import { renderEach } from './batch-render.ts';
 
 const valuesFile = (name: string): string => join(CHART, 'ci', `${name}-values.yaml`);
 
@@ -216,27 +215,18 @@ describe('the environment', () => {
   });
 
   test("the drill's fetch container gets the store's variables", async () => {
-    const { jobTemplate } = (
-      await renderCronJob(
-        {
-          values: {
-            clusterName: 'c',
-            backup: {
-              store: 's3://bucket/etcd',
-              checkStructure: false,
-              s3: { region: 'r', endpoint: 'https://e' },
-            },
-            drill: {
-              enabled: true,
-              clusterId: '0123456789abcdef',
-              ageIdentity: { existingSecret: 'drill-key' },
-            },
-          },
-        },
-        'drill',
-      )
-    ).spec;
-    const { env = [] } = jobTemplate.spec.template.spec.initContainers?.[0] ?? {};
+    const backup = {
+      store: 's3://bucket/etcd',
+      checkStructure: false,
+      s3: { region: 'r', endpoint: 'https://e' },
+    };
+    const drill = {
+      enabled: true,
+      clusterId: '0123456789abcdef',
+      ageIdentity: { existingSecret: 'drill-key' },
+    };
+    const pod = await renderPod({ values: { clusterName: 'c', backup, drill } }, 'drill');
+    const { env = [] } = pod.initContainers?.[0] ?? {};
     assert.deepEqual(Object.fromEntries(env.map(({ name, value }) => [name, value])), {
       BACKUP: 'latest',
       BACKUP_STORE: 's3://bucket/etcd',
@@ -282,23 +272,21 @@ describe('the environment', () => {
     const backup = { persistence: { enabled: true } };
     const values = { backup, drill: { enabled: true } };
     const etcd = { tls: { existingSecret: 'etcd-client' } };
-    for (const helm of HELM_VERSIONS) {
-      const without = await render({ helm, values: { ...values, etcd } });
-      const dataDir = '/var/lib/etcd';
-      const manifests = await render({ helm, values: { ...values, etcd: { ...etcd, dataDir } } });
-      const [{ run, drill }, before] = [getPods(manifests), getPods(without)];
-      assert.deepEqual(
-        run.volumes?.filter(({ name }) => name === 'etcd-data'),
-        [{ name: 'etcd-data', hostPath: { path: dataDir, type: 'DirectoryOrCreate' } }],
-      );
-      assert.deepEqual(
-        run.containers[0].volumeMounts?.filter(({ name }) => name === 'etcd-data'),
-        [{ name: 'etcd-data', mountPath: '/etcd-data', readOnly: true }],
-      );
-      assert.deepEqual(drill, before.drill);
-      assert.deepEqual(run['securityContext'], before.run['securityContext']);
-      assert.equal(JSON.stringify(manifests).match(/\/etcd-data/g)?.length, 4);
-    }
+    const without = await render({ values: { ...values, etcd } });
+    const dataDir = '/var/lib/etcd';
+    const manifests = await render({ values: { ...values, etcd: { ...etcd, dataDir } } });
+    const [{ run, drill }, before] = [getPods(manifests), getPods(without)];
+    assert.deepEqual(
+      run.volumes?.filter(({ name }) => name === 'etcd-data'),
+      [{ name: 'etcd-data', hostPath: { path: dataDir, type: 'DirectoryOrCreate' } }],
+    );
+    assert.deepEqual(
+      run.containers[0].volumeMounts?.filter(({ name }) => name === 'etcd-data'),
+      [{ name: 'etcd-data', mountPath: '/etcd-data', readOnly: true }],
+    );
+    assert.deepEqual(drill, before.drill);
+    assert.deepEqual(run['securityContext'], before.run['securityContext']);
+    assert.equal(JSON.stringify(manifests).match(/\/etcd-data/g)?.length, 4);
   });
 
   test('secret variables come from Secrets, never as literal values', async () => {
@@ -313,18 +301,28 @@ describe('the environment', () => {
     }
   });
 
-  test('extraEnv replaces the variables that the chart sets, in Helm 3 and 4', async () => {
+  test('extraEnv replaces the variables that the chart sets', async () => {
     const extraEnv = [
       { name: 'DRY_RUN', value: 'true' },
       { name: 'ETCDCTL_USER', value: 'root' },
     ];
     const values = { extraEnv, etcd: { auth: { existingSecret: 'password' } } };
-    for (const helm of HELM_VERSIONS) {
-      const [{ env }] = (await renderPod({ helm, values })).containers;
-      const named = (name: string) => env.filter((variable) => variable.name === name);
-      assert.deepEqual(named('DRY_RUN'), [{ name: 'DRY_RUN', value: 'true' }]);
-      assert.deepEqual(named('ETCDCTL_USER'), [{ name: 'ETCDCTL_USER', value: 'root' }]);
-      assert.equal(named('ETCDCTL_PASSWORD').length, 1);
-    }
+    const [{ env }] = (await renderPod({ values })).containers;
+    const named = (name: string) => env.filter((variable) => variable.name === name);
+    assert.deepEqual(named('DRY_RUN'), [{ name: 'DRY_RUN', value: 'true' }]);
+    assert.deepEqual(named('ETCDCTL_USER'), [{ name: 'ETCDCTL_USER', value: 'root' }]);
+    assert.equal(named('ETCDCTL_PASSWORD').length, 1);
   });
+});
+
+const toValues = (retention: unknown) => ({ compaction: { retention } });
+
+test('compaction.retention is a number of revisions or a duration, for the run and the guard', async () => {
+  const given = ['30m', ' 1h30m ', '7d', '2 days', '0500', 20_000_000];
+  const rendered = await renderEach(given.map(toValues));
+  for (const component of [undefined, 'guard'] as const)
+    assert.deepEqual(
+      rendered.map((manifests) => getEnv(manifests, component)['COMPACTION_RETENTION']),
+      ['30m', '1h30m', '7d', '2 days', '500', '20000000'],
+    );
 });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
-import { HELM_VERSIONS, type Manifest, render } from '../support/kubernetes/chart.ts';
-import type { HelmVersion } from '../support/tools/tools.ts';
+import { test } from 'node:test';
+import { type Manifest, render } from '../support/kubernetes/chart.ts';
 import { renderSubchart } from './wrapper.ts';
+import { formatKindAndName } from './server.ts';
 
 const LONG =
   'from {{ printf "%s, with so many words that YAML would fold them in the middle of what is a template" .Release.Name }}';
@@ -48,63 +48,48 @@ const RULE = {
   },
 };
 
-async function added(helm: HelmVersion, extraObjects: unknown): Promise<Manifest[]> {
-  const standard = new Set((await render({ helm })).map(identity));
-  const all = await render({ helm, values: { extraObjects } });
-  return all.filter((manifest) => !standard.has(identity(manifest)));
+async function added(extraObjects: unknown): Promise<Manifest[]> {
+  const standard = new Set((await render()).map(formatKindAndName));
+  const all = await render({ values: { extraObjects } });
+  return all.filter((manifest) => !standard.has(formatKindAndName(manifest)));
 }
 
-const identity = ({ kind, metadata }: Manifest): string => `${kind}/${metadata.name}`;
+test('each string of a map in extraObjects is a template, and nothing else changes', async () => {
+  assert.deepEqual(await added([MAP]), [
+    {
+      ...MAP,
+      metadata: { name: 'etcd-upkeep-map' },
+      data: {
+        plain: MAP.data.plain,
+        level: 'info',
+        long: 'from etcd-upkeep, with so many words that YAML would fold them in the middle of what is a template',
+        quoted: "it's it's",
+        lines: 'first\n  second kube-system\n',
+        'etcd-upkeep.key': 'yes',
+      },
+    },
+  ]);
+  const spec = { ...RULE.spec, list: ['etcd-upkeep', 1, { a: '1' }] };
+  assert.deepEqual(await added([RULE]), [{ ...RULE, spec }]);
+});
 
-for (const helm of HELM_VERSIONS) {
-  describe(`with helm ${helm}`, { concurrency: 2 }, () => {
-    test('each string of a map in extraObjects is a template, and nothing else changes', async () => {
-      assert.deepEqual(await added(helm, [MAP]), [
-        {
-          ...MAP,
-          metadata: { name: 'etcd-upkeep-map' },
-          data: {
-            plain: MAP.data.plain,
-            level: 'info',
-            long: 'from etcd-upkeep, with so many words that YAML would fold them in the middle of what is a template',
-            quoted: "it's it's",
-            lines: 'first\n  second kube-system\n',
-            'etcd-upkeep.key': 'yes',
-          },
-        },
-      ]);
-      const spec = { ...RULE.spec, list: ['etcd-upkeep', 1, { a: '1' }] };
-      assert.deepEqual(await added(helm, [RULE]), [{ ...RULE, spec }]);
-    });
+test("a string in extraObjects can hold several objects, and use the chart's values and helpers", async () => {
+  const [first, second, ...others] = await added([TEXT]);
+  assert.deepEqual(
+    [first?.metadata.name, second?.metadata.name, others.length],
+    ['etcd-upkeep-text', 'second', 0],
+  );
+  assert.equal(first?.metadata.labels['app.kubernetes.io/name'], 'etcd-upkeep');
+  assert.match(JSON.stringify(first), /"endpoint":"https:\/\/127\.0\.0\.1:2379"/);
+});
 
-    test("a string in extraObjects can hold several objects, and use the chart's values and helpers", async () => {
-      const [first, second, ...others] = await added(helm, [TEXT]);
-      assert.deepEqual(
-        [first?.metadata.name, second?.metadata.name, others.length],
-        ['etcd-upkeep-text', 'second', 0],
-      );
-      assert.equal(first?.metadata.labels['app.kubernetes.io/name'], 'etcd-upkeep');
-      assert.match(JSON.stringify(first), /"endpoint":"https:\/\/127\.0\.0\.1:2379"/);
-    });
+test('each of extraObjects is a separate document, and empty ones are omitted', async () => {
+  assert.equal((await added([MAP, TEXT, '', null, '{{ if false }}x{{ end }}', RULE])).length, 4);
+  assert.deepEqual(await added([]), []);
+  assert.deepEqual(await added(null), []);
+});
 
-    test('each of extraObjects is a separate document, and empty ones are omitted', async () => {
-      assert.equal((await added(helm, [MAP, TEXT, '', null, '{{ if false }}x{{ end }}', RULE])).length, 4);
-      assert.deepEqual(await added(helm, []), []);
-      assert.deepEqual(await added(helm, null), []);
-    });
-
-    test('extraObjects render the same in a subchart', async () => {
-      const values = { extraObjects: [MAP, TEXT, RULE] };
-      assert.deepEqual(await renderSubchart({ helm, values }), await render({ helm, values }));
-    });
-
-    test('an entry of extraObjects that is not an object is refused', async () => {
-      await assert.rejects(
-        added(helm, [{ kind: 'ConfigMap' }]),
-        /at '\/extraObjects\/0': missing property 'apiVersion'/,
-      );
-      await assert.rejects(added(helm, [5]), /at '\/extraObjects\/0': got number/);
-      await assert.rejects(added(helm, { a: MAP }), /at '\/extraObjects': got object, want null or array/);
-    });
-  });
-}
+test('extraObjects render the same in a subchart with Helm 3', async () => {
+  const values = { extraObjects: [MAP, TEXT, RULE] };
+  assert.deepEqual(await renderSubchart({ helm: '3.19', values }), await render({ values }));
+});

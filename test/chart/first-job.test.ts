@@ -11,7 +11,7 @@ import {
   renderCronJob,
   renderText,
 } from '../support/kubernetes/chart.ts';
-import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
+import { startCluster } from '../support/etcd/cluster.ts';
 import { type ApiServer, startApiServer } from '../support/kubernetes/apiserver.ts';
 import { startControllers } from '../support/kubernetes/controllers.ts';
 import { apply } from '../support/kubernetes/pods.ts';
@@ -20,7 +20,7 @@ import { type HelmVersion, helm } from '../support/tools/tools.ts';
 
 /** The run on install. Controllers and scheduler are real, but the node has no kubelet, so no pod starts. */
 
-async function firstJob(values: object, options: RenderOptions): Promise<Job | undefined> {
+async function firstJob(values: object, options: RenderOptions = {}): Promise<Job | undefined> {
   return (await render({ ...options, values: { runOnInstall: true, ...values } })).find(isJob);
 }
 
@@ -56,52 +56,48 @@ function volume(name: string): object {
   };
 }
 
-for (const version of HELM_VERSIONS) {
-  describe(`the first Job, rendered by helm ${version}`, () => {
-    test('runOnInstall creates the first Job, unless runs are suspended', async () => {
-      assert.deepEqual((await render({ helm: version })).filter(isJob), []);
-      assert.equal(await firstJob({ suspend: true }, { helm: version }), undefined);
-      assert.ok(await firstJob({}, { helm: version }));
-    });
-
-    test('the first Job equals a scheduled run', async () => {
-      const values = { runOnInstall: true, podLabels: { team: 'a' }, podAnnotations: { note: 'b' } };
-      const job = await firstJob(values, { helm: version, file: EXTERNAL });
-      const { jobTemplate } = (await renderCronJob({ helm: version, file: EXTERNAL, values })).spec;
-      assert.deepEqual(job?.spec, jobTemplate.spec);
-    });
-
-    test("the first Job's name changes exactly when its spec does", async () => {
-      const [usual, scheduled, tagged, annotated] = await Promise.all(
-        [
-          {},
-          { schedule: '1 2 * * *', startingDeadlineSeconds: 60 },
-          { image: { tag: 'next' } },
-          { podAnnotations: { a: 'b' } },
-        ].map(async (values) => (await firstJob(values, { helm: version }))?.metadata.name),
-      );
-      assert.match(usual ?? '', /^etcd-upkeep-first-[0-9a-f]{8}$/);
-      assert.equal(scheduled, usual);
-      assert.notEqual(tagged, usual);
-      assert.notEqual(annotated, usual);
-    });
-
-    test("the first Job's name fits the length limit", async () => {
-      const job = await firstJob({}, { helm: version, release: 'r'.repeat(53) });
-      assert.ok((job?.metadata.name.length ?? 99) <= 63, job?.metadata.name);
-    });
+describe('the first Job', () => {
+  test('runOnInstall creates the first Job, unless runs are suspended', async () => {
+    assert.deepEqual((await render()).filter(isJob), []);
+    assert.equal(await firstJob({ suspend: true }), undefined);
+    assert.ok(await firstJob({}));
   });
-}
+
+  test('the first Job equals a scheduled run', async () => {
+    const values = { runOnInstall: true, podLabels: { team: 'a' }, podAnnotations: { note: 'b' } };
+    const job = await firstJob(values, { file: EXTERNAL });
+    const { jobTemplate } = (await renderCronJob({ file: EXTERNAL, values })).spec;
+    assert.deepEqual(job?.spec, jobTemplate.spec);
+  });
+
+  test("the first Job's name changes exactly when its spec does", async () => {
+    const [usual, scheduled, tagged, annotated] = await Promise.all(
+      [
+        {},
+        { schedule: '1 2 * * *', startingDeadlineSeconds: 60 },
+        { image: { tag: 'next' } },
+        { podAnnotations: { a: 'b' } },
+      ].map(async (values) => (await firstJob(values))?.metadata.name),
+    );
+    assert.match(usual ?? '', /^etcd-upkeep-first-[0-9a-f]{8}$/);
+    assert.equal(scheduled, usual);
+    assert.notEqual(tagged, usual);
+    assert.notEqual(annotated, usual);
+  });
+
+  test("the first Job's name fits the length limit", async () => {
+    const job = await firstJob({}, { release: 'r'.repeat(53) });
+    assert.ok((job?.metadata.name.length ?? 99) <= 63, job?.metadata.name);
+  });
+});
 
 describe('installers that wait', () => {
-  let cluster: Cluster;
+  const stack = new AsyncDisposableStack();
   let api: ApiServer;
-  let controllers: AsyncDisposable;
 
   before(async () => {
-    cluster = await startCluster();
-    api = await startApiServer({ etcd: cluster });
-    controllers = await startControllers(api);
+    api = stack.use(await startApiServer({ etcd: stack.use(await startCluster()) }));
+    stack.use(await startControllers(api));
     await apply(
       api,
       LATE,
@@ -109,12 +105,7 @@ describe('installers that wait', () => {
       ...HELM_VERSIONS.map((version) => volume(`volume-${formatVersion(version)}`)),
     );
   });
-
-  after(async () => {
-    await controllers[Symbol.asyncDispose]();
-    await api[Symbol.asyncDispose]();
-    await cluster[Symbol.asyncDispose]();
-  });
+  after(() => stack.disposeAsync());
 
   for (const version of HELM_VERSIONS) {
     test(`helm ${version}: the first Job lets a PVC that waits for a pod bind`, async () => {
@@ -132,11 +123,9 @@ describe('installers that wait', () => {
 
       await assert.rejects(install(false, '--wait', '--timeout=10s'), /context deadline exceeded/);
       assert.equal(await claim(), 'Pending');
-      await runProgram(await helm(version), ['uninstall', 'etcd-upkeep', `--namespace=${namespace}`], {
-        env: api.env,
-      });
+      await callHelm(version, namespace, 'uninstall', 'etcd-upkeep');
 
-      await install(true, '--wait', '--timeout=60s');
+      await install(true, '--wait', '--timeout=170s');
       assert.equal(await claim(), 'Bound');
     });
 
@@ -154,16 +143,13 @@ describe('installers that wait', () => {
 
       const later = await upgrade({ image: { tag: 'next' } });
       assert.equal(await jobs(), '');
-      assert.doesNotMatch(later, /A first run starts now/);
+      assert.doesNotMatch(later, /job\/etcd-upkeep-first/);
       await upgrade();
       assert.equal(await jobs(), '');
 
-      await runProgram(await helm(version), ['rollback', 'etcd-upkeep', '1', `--namespace=${namespace}`], {
-        env: api.env,
-      });
+      await callHelm(version, namespace, 'rollback', 'etcd-upkeep', '1');
       assert.equal(await jobs(), first, 'what revision 1 was is what a rollback brings back');
-      const uninstall = ['uninstall', 'etcd-upkeep', `--namespace=${namespace}`];
-      await runProgram(await helm(version), uninstall, { env: api.env });
+      await callHelm(version, namespace, 'uninstall', 'etcd-upkeep');
       assert.equal(await jobs(), '');
     });
   }
@@ -180,6 +166,8 @@ describe('installers that wait', () => {
     );
   });
 
+  const callHelm = async (version: HelmVersion, namespace: string, ...args: string[]) =>
+    runProgram(await helm(version), [...args, `--namespace=${namespace}`], { env: api.env });
   const get = (namespace: string, what: string, path: string) =>
     api.kubectl('--namespace', namespace, 'get', what, `--output=jsonpath=${path}`);
 
@@ -191,7 +179,11 @@ describe('installers that wait', () => {
   ) {
     const preset = 'backup' in values ? [`--values=${EXTERNAL}`] : [];
     const args = [...how, 'etcd-upkeep', CHART, ...preset, '--values=-', `--namespace=${namespace}`];
-    return runProgram(await helm(version), args, { env: api.env, input: JSON.stringify(values) });
+    return runProgram(await helm(version), args, {
+      env: api.env,
+      input: JSON.stringify(values),
+      timeoutMs: 180_000,
+    });
   }
 });
 

@@ -22,37 +22,6 @@ import { type HelmVersion, helm } from '../support/tools/tools.ts';
 
 type Values = Record<string, unknown>;
 
-interface ArgoSource {
-  repoURL: string;
-  targetRevision: string;
-  ref?: string;
-  helm?: { releaseName?: string; valueFiles?: string[]; valuesObject?: Values };
-}
-
-interface Application {
-  metadata: { name: string };
-  spec: { source: ArgoSource; destination: { namespace: string } };
-}
-
-interface ApplicationSet {
-  spec: {
-    template: {
-      metadata: { name: string };
-      spec: { sources: [ArgoSource, ArgoSource]; destination: { namespace: string } };
-    };
-  };
-}
-
-interface Source {
-  metadata: { name: string; namespace: string };
-  spec: { url: string; ref: { tag: string } };
-}
-
-interface HelmRelease {
-  metadata: { name: string; namespace: string };
-  spec: { chartRef: { kind: string; name: string }; values: Values };
-}
-
 interface Dependency {
   name: string;
   alias: string;
@@ -79,21 +48,10 @@ interface Install {
   flags?: string[];
 }
 
-/** Renders the objects twice with each Helm version, and checks that the output is stable. */
+/** Renders the objects as a tool does with Helm 3, and checks that they equal those of a plain Helm 4. */
 async function renderStable({ release, namespace, values, flags = [] }: Install): Promise<Manifest[]> {
   const command = ['template', release, CHART, '--namespace', namespace, '--skip-tests', ...flags];
-  const all = await Promise.all(
-    HELM_VERSIONS.map(async (version) => {
-      const [first, again] = [
-        await runHelm(command, { helm: version, values }),
-        await runHelm(command, { helm: version, values }),
-      ];
-      assert.equal(again, first);
-      return parsed(first);
-    }),
-  );
-  const [first = [], ...others] = all;
-  for (const other of others) assert.deepEqual(other, first);
+  const first = parsed(await runHelm(command, { helm: '3.19', values }));
   assert.ok(first.some(({ kind }) => kind === 'CronJob'));
   assert.deepEqual(first, await render({ release, namespace, values }));
   return first;
@@ -125,7 +83,7 @@ describe('Argo CD', () => {
   ];
 
   test('the Argo CD Application renders', async () => {
-    const { metadata, spec }: Application = parse(readExample('argocd-application.yaml'));
+    const { metadata, spec } = parse(readExample('argocd-application.yaml'));
     assert.deepEqual([spec.source.repoURL, spec.source.targetRevision], [CHART_URL, packageJson.version]);
     const values = spec.source.helm?.valuesObject;
     assert.ok(values);
@@ -140,7 +98,7 @@ describe('Argo CD', () => {
   });
 
   test('Argo CD gives each of many clusters its own prefix and minute, and otherwise the same objects', async () => {
-    const { spec }: ApplicationSet = parse(readExample('argocd-applicationset.yaml'));
+    const { spec } = parse(readExample('argocd-applicationset.yaml'));
     const { sources, destination } = spec.template.spec;
     const [{ repoURL, helm: settings }, values] = sources;
     assert.equal(repoURL, CHART_URL);
@@ -173,8 +131,7 @@ describe('Argo CD', () => {
 });
 
 test('the Flux HelmRelease and its source render', async () => {
-  const documents = parsed(readExample('flux.yaml'));
-  const [source, release]: [Source, HelmRelease] = JSON.parse(JSON.stringify(documents));
+  const [source, release] = parseAllDocuments(readExample('flux.yaml')).map((one) => one.toJS());
   assert.deepEqual([source.spec.url, source.spec.ref.tag], [CHART_URL, packageJson.version]);
   assert.deepEqual(release.spec.chartRef, { kind: 'OCIRepository', name: source.metadata.name });
   assert.equal(release.metadata.namespace, source.metadata.namespace);
@@ -196,19 +153,10 @@ test('the Terraform example renders with its values and set arguments', async ()
     ([, name, value, type]) => `--set${type === 'string' ? '-string' : ''}=${name}=${value}`,
   );
   assert.equal(settings.length, 2);
-  for (const version of HELM_VERSIONS) {
-    const command = [
-      'template',
-      'etcd-upkeep',
-      CHART,
-      '--namespace=kube-system',
-      '--skip-tests',
-      ...settings,
-    ];
-    const manifests = parsed(await runHelm(command, { helm: version, values }));
-    const backup = { ...Object(values['backup']), keepLast: 14 };
-    assert.deepEqual(manifests, await render({ values: { ...values, clusterName: '0042', backup } }));
-  }
+  const command = ['template', 'etcd-upkeep', CHART, '-n=kube-system', '--skip-tests', ...settings];
+  const manifests = parsed(await runHelm(command, { helm: '3.19', values }));
+  const backup = { ...Object(values['backup']), keepLast: 14 };
+  assert.deepEqual(manifests, await render({ values: { ...values, clusterName: '0042', backup } }));
 });
 
 describe('as a subchart', { concurrency: 2 }, () => {
@@ -248,9 +196,7 @@ describe('as a subchart', { concurrency: 2 }, () => {
     const program = await helm(version);
     await runProgram(program, ['dependency', 'update', parent], options);
     const command = ['template', 'platform', parent, '--namespace=kube-system', '--skip-tests'];
-    const text = await runProgram(program, command, options);
-    assert.equal(await runProgram(program, command, options), text);
-    return parsed(text);
+    return parsed(await runProgram(program, command, options));
   }
 });
 

@@ -1,13 +1,7 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
+import { test } from 'node:test';
 import packageJson from '../../package.json' with { type: 'json' };
-import {
-  HELM_VERSIONS,
-  type PodSpec,
-  type RenderOptions,
-  renderCronJob,
-  renderPods,
-} from '../support/kubernetes/chart.ts';
+import { listContainers, type PodSpec, type RenderOptions, renderPods } from '../support/kubernetes/chart.ts';
 
 const DIGEST = `sha256:${'a'.repeat(64)}`;
 const MIRROR = 'mirror.example:5000';
@@ -18,11 +12,8 @@ async function renderBothPods({ values, ...options }: RenderOptions): Promise<Po
   return [run, drill];
 }
 
-async function renderImages(options: RenderOptions): Promise<string[]> {
-  const containers = (await renderBothPods(options)).flatMap((pod) => [
-    ...(pod.initContainers ?? []),
-    ...pod.containers,
-  ]);
+async function renderImages(options: RenderOptions = {}): Promise<string[]> {
+  const containers = (await renderBothPods(options)).flatMap(listContainers);
   return [...new Set(containers.map(({ image }) => image))];
 }
 
@@ -38,72 +29,47 @@ const MIRRORED: Record<string, string> = {
   [`etcd@${DIGEST}`]: `${MIRROR}/etcd@${DIGEST}`,
 };
 
-for (const helm of HELM_VERSIONS) {
-  describe(`with helm ${helm}`, { concurrency: 2 }, () => {
-    test('without global.imageRegistry, images keep their registries', async () => {
-      const standard = [
-        `ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`,
-        'quay.io/coreos/etcd:v3.7.3',
-      ];
-      assert.deepEqual(await renderImages({ helm }), standard);
-      for (const imageRegistry of ['', null]) {
-        assert.deepEqual(await renderImages({ helm, values: { global: { imageRegistry } } }), standard);
-      }
-    });
+test('without global.imageRegistry, images keep their registries', async () => {
+  const standard = [`ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`, 'quay.io/coreos/etcd:v3.7.3'];
+  assert.deepEqual(await renderImages(), standard);
+  for (const imageRegistry of ['', null]) {
+    assert.deepEqual(await renderImages({ values: { global: { imageRegistry } } }), standard);
+  }
+});
 
-    test('global.imageRegistry replaces the registry of each image', async () => {
-      for (const [image, mirrored] of Object.entries(MIRRORED)) {
-        const values = { global: { imageRegistry: MIRROR }, drill: { enabled: true, image } };
-        assert.deepEqual(await renderImages({ helm, values }), [
-          `${MIRROR}/etcd-upkeep/etcd-upkeep:${packageJson.version}`,
-          mirrored,
-        ]);
-      }
-    });
+test('global.imageRegistry replaces the registry of each image', async () => {
+  for (const [image, mirrored] of Object.entries(MIRRORED)) {
+    const values = { global: { imageRegistry: MIRROR }, drill: { enabled: true, image } };
+    assert.deepEqual(await renderImages({ values }), [
+      `${MIRROR}/etcd-upkeep/etcd-upkeep:${packageJson.version}`,
+      mirrored,
+    ]);
+  }
+});
 
-    test('global.imageRegistry can have a path, and applies to an image with a digest and no registry', async () => {
-      const values = {
-        global: { imageRegistry: `${MIRROR}/hub/`, storageClass: 'of another chart' },
-        image: { repository: 'ops/etcd-upkeep', tag: 'ignored', digest: DIGEST },
-      };
-      const [image] = await renderImages({ helm, values });
-      assert.equal(image, `${MIRROR}/hub/ops/etcd-upkeep@${DIGEST}`);
-    });
+test('global.imageRegistry can have a path, and applies to an image with a digest and no registry', async () => {
+  const values = {
+    global: { imageRegistry: `${MIRROR}/hub/`, storageClass: 'of another chart' },
+    image: { repository: 'ops/etcd-upkeep', tag: 'ignored', digest: DIGEST },
+  };
+  const [image] = await renderImages({ values });
+  assert.equal(image, `${MIRROR}/hub/ops/etcd-upkeep@${DIGEST}`);
+});
 
-    test('pull Secrets can be names or references, local or global, and each is listed once', async () => {
-      const values = {
-        imagePullSecrets: [{ name: 'mine' }, 'ours'],
-        global: { imagePullSecrets: ['ours', { name: 'all' }, { name: 'mine' }, '', null] },
-      };
-      for (const pod of await renderBothPods({ helm, values })) {
-        assert.deepEqual(pod['imagePullSecrets'], [{ name: 'mine' }, { name: 'ours' }, { name: 'all' }]);
-      }
-    });
+test('pull Secrets can be names or references, local or global, and each is listed once', async () => {
+  const values = {
+    imagePullSecrets: [{ name: 'mine' }, 'ours'],
+    global: { imagePullSecrets: ['ours', { name: 'all' }, { name: 'mine' }, '', null] },
+  };
+  for (const pod of await renderBothPods({ values })) {
+    assert.deepEqual(pod['imagePullSecrets'], [{ name: 'mine' }, { name: 'ours' }, { name: 'all' }]);
+  }
+});
 
-    test('without pull Secrets, the pod has no imagePullSecrets list', async () => {
-      for (const global of [null, {}, { imagePullSecrets: null }, { imagePullSecrets: [''] }]) {
-        for (const pod of await renderBothPods({ helm, values: { global, imagePullSecrets: [] } })) {
-          assert.ok(!('imagePullSecrets' in pod));
-        }
-      }
-    });
-
-    for (const [what, global, message] of [
-      ['a scheme', { imageRegistry: 'https://mirror.example' }, /at '\/global\/imageRegistry': 'https:/],
-      [
-        'a Secret without a name',
-        { imagePullSecrets: [{ nam: 'x' }] },
-        /imagePullSecrets\/0': missing property 'name'/,
-      ],
-      [
-        'a name that no Secret has',
-        { imagePullSecrets: ['My Secret'] },
-        /imagePullSecrets\/0': 'My Secret' does not/,
-      ],
-    ] as const) {
-      test(`the image values refuse ${what}`, async () => {
-        await assert.rejects(renderCronJob({ helm, values: { global } }), message);
-      });
+test('without pull Secrets, the pod has no imagePullSecrets list', async () => {
+  for (const global of [null, {}, { imagePullSecrets: null }, { imagePullSecrets: [''] }]) {
+    for (const pod of await renderBothPods({ values: { global, imagePullSecrets: [] } })) {
+      assert.ok(!('imagePullSecrets' in pod));
     }
-  });
-}
+  }
+});

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { before, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import {
   CHART,
   HELM_VERSIONS,
@@ -11,6 +11,7 @@ import {
   render,
   runHelm,
   listValuesFiles,
+  pickHelm,
 } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
 import {
@@ -40,38 +41,29 @@ function sortManifests(manifests: Manifest[]): Manifest[] {
 const identity = ({ kind, metadata }: Manifest): string => `${kind}/${metadata.namespace}/${metadata.name}`;
 
 describe('a preset', { concurrency: 2 }, async () => {
-  for (const file of await listPresetFiles()) {
+  for (const [index, file] of (await listPresetFiles()).entries()) {
     const values = await readValues(file);
     const expected = objects({ file });
+    const helm = pickHelm(index);
 
-    for (const helm of HELM_VERSIONS) {
-      test(`helm ${helm} renders ${getValuesName(file)} as a values file`, async () => {
-        assert.deepEqual(await objects({ helm, file }), await expected);
-      });
+    test(`helm ${helm} renders ${getValuesName(file)} the same from a parent chart's values.yaml`, async () => {
+      await using wrapper = await createWrapperChart({ [CHART_NAME]: values });
+      assert.deepEqual(await objects({ helm, chart: wrapper.path }), await expected);
+    });
 
-      test(`helm ${helm} renders ${getValuesName(file)} the same from a parent chart's values.yaml`, async () => {
-        await using wrapper = await createWrapperChart({ [CHART_NAME]: values });
-        assert.deepEqual(await objects({ helm, chart: wrapper.path }), await expected);
-      });
+    test(`helm ${helm} renders ${getValuesName(file)} the same from values given to a parent chart`, async () => {
+      await using wrapper = await createWrapperChart({ [CHART_NAME]: {} });
+      const given = { [CHART_NAME]: values };
+      assert.deepEqual(await objects({ helm, chart: wrapper.path, values: given }), await expected);
+    });
 
-      test(`helm ${helm} renders ${getValuesName(file)} the same from values given to a parent chart`, async () => {
-        await using wrapper = await createWrapperChart({ [CHART_NAME]: {} });
-        const given = { [CHART_NAME]: values };
-        assert.deepEqual(await objects({ helm, chart: wrapper.path, values: given }), await expected);
-      });
-
-      test(`helm ${helm} renders ${getValuesName(file)} the same from --set arguments`, async () => {
-        const command = [
-          'template',
-          'etcd-upkeep',
-          CHART,
-          '--namespace=kube-system',
-          '--skip-tests',
-          ...toSetArguments(values),
-        ];
-        assert.deepEqual(sortManifests(parseManifests(await runHelm(command, { helm }))), await expected);
-      });
-    }
+    test(`helm ${helm} renders ${getValuesName(file)} the same from --set arguments`, async () => {
+      const command = ['template', 'etcd-upkeep', CHART, '-n=kube-system', '--skip-tests'];
+      assert.deepEqual(
+        sortManifests(parseManifests(await runHelm([...command, ...toSetArguments(values)], { helm }))),
+        await expected,
+      );
+    });
   }
 });
 
@@ -147,35 +139,28 @@ for (const helm of HELM_VERSIONS) {
 const asText = (type: 'number' | 'boolean') => (scalar: unknown) =>
   typeof scalar === type ? String(scalar) : scalar;
 
-describe('numbers as strings', async () => {
-  const files = await listValuesFiles();
-  let expected: Manifest[][];
-  let made: Manifest[][][];
-  before(async () => {
-    // The chart does not know the keys of extraPodSpec.
-    const own = { extraPodSpec: {} };
-    const rows = await Promise.all(files.map(async (file) => ({ ...(await readValues(file)), ...own })));
-    const asTexts = rows.map((values) => mapScalars(values, asText('number')));
-    expected = await renderEach(rows);
-    made = await Promise.all(HELM_VERSIONS.map((helm) => renderEach(asTexts, { helm })));
-  });
-
-  for (const [index, file] of files.entries()) {
-    test(`${getValuesName(file)} renders the same if its numbers are strings`, () => {
-      for (const manifests of made) {
-        assert.deepEqual(
-          sortManifests(manifests[index] ?? []),
-          sortManifests(expected[index] ?? assert.fail()),
-        );
-      }
-    });
-  }
+test('every values file renders the same if its numbers are strings', async () => {
+  const files = await Promise.all((await listValuesFiles()).map(readValues));
+  // The chart does not know the keys of extraPodSpec.
+  const rows = files.map((values) => ({ ...values, extraPodSpec: {} }));
+  const asStrings = rows.map((values) => mapScalars(values, asText('number')));
+  const rendered = await renderEach(asStrings, { helm: '3.19' });
+  assert.deepEqual(rendered.map(sortManifests), (await renderEach(rows)).map(sortManifests));
 });
 
 describe('values that installers convert', { concurrency: 2 }, () => {
   test('every number of the defaults can be a string', async () => {
-    const values = mapScalars(DEFAULT_VALUES, asText('number'));
-    for (const helm of HELM_VERSIONS) assert.deepEqual(await objects({ helm, values }), await objects({}));
+    const more = {
+      ...ALL_KINDS,
+      activeDeadlineSeconds: 20_000,
+      podSecurityContext: { runAsUser: 1000, fsGroup: 0 },
+    };
+    for (const values of [DEFAULT_VALUES, more, { ...more, backoffLimit: 0, etcd: { members: 3 } }])
+      for (const helm of HELM_VERSIONS)
+        assert.deepEqual(
+          await objects({ helm, values: mapScalars(values, asText('number')) }),
+          await objects({ values }),
+        );
   });
 
   test('every boolean of the chart can be a string, and "false" is false', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import {
   CHART,
   HELM_VERSIONS,
@@ -40,33 +40,21 @@ after(() => server[Symbol.asyncDispose]());
 const dryRun = (manifests: string): Promise<string> =>
   server.api.kubectlWithInput(manifests, 'apply', '--dry-run=server', '--validate=strict', '--filename=-');
 
-describe('releases of every length, and two of each that differ in the last letter', () => {
-  for (const version of HELM_VERSIONS) {
-    test(`helm ${version}: releases of every length get distinct names that kube-apiserver accepts`, async () => {
-      const seen = new Set<string>();
-      const all: string[] = [];
-      // The templates build the names, so one Helm version tests every length, and the other only truncated names.
-      const shortest = version === '4.3' ? 0 : 47;
-      const releases = [...ALIKE, ...listNamesWithCharacter('-')].filter(({ length }) => length >= shortest);
-      for (const release of releases) {
-        const text = await renderText({ helm: version, release, values: ALL_KINDS });
-        for (const manifest of parseManifests(text)) {
-          const { kind, metadata } = manifest;
-          assert.match(metadata.name, LABEL);
-          if (kind === 'CronJob') assert.ok(metadata.name.length <= 52, metadata.name);
-          assert.ok(
-            !seen.has(formatKindAndName(manifest)),
-            `${formatKindAndName(manifest)} of ${release} is another's`,
-          );
-          seen.add(formatKindAndName(manifest));
-          for (const value of Object.values(metadata.labels)) assert.ok(value.length <= 63, value);
-        }
-        all.push(text);
-      }
-      const said = await dryRun(all.join('\n---\n'));
-      assert.equal(said.match(/created \(server dry run\)/g)?.length, seen.size);
-    });
+test('releases of every length get distinct names that kube-apiserver accepts', async () => {
+  const texts: string[] = [];
+  for (const release of [...ALIKE, ...listNamesWithCharacter('-')])
+    texts.push(await renderText({ release, values: ALL_KINDS }));
+  const manifests = texts.flatMap(parseManifests);
+  for (const { kind, metadata } of manifests) {
+    assert.match(metadata.name, LABEL);
+    if (kind === 'CronJob') assert.ok(metadata.name.length <= 52, metadata.name);
+    for (const value of Object.values(metadata.labels)) assert.ok(value.length <= 63, value);
   }
+  assert.equal(new Set(manifests.map(formatKindAndName)).size, manifests.length);
+  assert.equal(
+    (await dryRun(texts.join('\n---\n'))).match(/created \(server dry run\)/g)?.length,
+    manifests.length,
+  );
 });
 
 test('the objects of one release share a name prefix, and refer to existing objects', async () => {
@@ -117,39 +105,25 @@ test('a short name is not changed, so an installed release keeps its objects', a
 });
 
 test('dots in a release name stay, except where the name is truncated', async () => {
-  for (const helmVersion of HELM_VERSIONS) {
-    const named: string[] = [];
-    const all: string[] = [];
-    for (const release of ['team.etcd', 'a.b.etcd-upkeep', ...listNamesWithCharacter('.')]) {
-      const text = await renderText({ helm: helmVersion, release, values: ALL_KINDS });
-      const manifests = parseManifests(text);
-      named.push(...manifests.map(formatKindAndName));
-      for (const { metadata } of manifests) assert.match(metadata.name, SUBDOMAIN);
-      all.push(text);
-    }
-    await dryRun(all.join('\n---\n'));
-    assert.equal(new Set(named).size, named.length, named.join());
-    assert.ok(named.includes('CronJob/team.etcd-etcd-upkeep'));
+  const named: string[] = [];
+  const all: string[] = [];
+  for (const release of ['team.etcd', 'a.b.etcd-upkeep', ...listNamesWithCharacter('.')]) {
+    const text = await renderText({ release, values: ALL_KINDS });
+    const manifests = parseManifests(text);
+    named.push(...manifests.map(formatKindAndName));
+    for (const { metadata } of manifests) assert.match(metadata.name, SUBDOMAIN);
+    all.push(text);
   }
+  await dryRun(all.join('\n---\n'));
+  assert.equal(new Set(named).size, named.length, named.join());
+  assert.ok(named.includes('CronJob/team.etcd-etcd-upkeep'));
 });
 
-test('the schema refuses name overrides that kube-apiserver would refuse', async () => {
-  const refused = ['Etcd_Upkeep', '-etcd', 'etcd-', 'a..b', 'a.-b', 'etcd upkeep', 'é'];
-  for (const helmVersion of HELM_VERSIONS) {
-    for (const name of refused) {
-      const values = { fullnameOverride: name, nameOverride: name };
-      await assert.rejects(render({ helm: helmVersion, values }), ({ message }: Error) => {
-        for (const key of Object.keys(values))
-          assert.match(message, new RegExp(`at '/${key}': '${name}' does not match`));
-        return true;
-      });
-    }
-    const taken = ['3-etcd', 'etcd.example', 'e'.repeat(70)].flatMap((name) => [
-      renderText({ helm: helmVersion, values: { ...ALL_KINDS, fullnameOverride: name } }),
-      renderText({ helm: helmVersion, values: { ...ALL_KINDS, nameOverride: name } }),
-    ]);
-    await dryRun((await Promise.all(taken)).join('\n---\n'));
-  }
+test('kube-apiserver accepts the name overrides that the schema accepts', async () => {
+  const texts = ['3-etcd', 'etcd.example', 'e'.repeat(70)].flatMap((name) =>
+    ['fullnameOverride', 'nameOverride'].map((key) => renderText({ values: { ...ALL_KINDS, [key]: name } })),
+  );
+  await dryRun((await Promise.all(texts)).join('\n---\n'));
 });
 
 test('a subchart works under an alias that is not a valid object name', async () => {
@@ -163,25 +137,13 @@ test('a subchart works under an alias that is not a valid object name', async ()
 });
 
 test('the notes of the longest release name have valid Job names', async () => {
-  const release = buildReleaseName(53, 'a');
-  for (const version of HELM_VERSIONS) {
-    const namespace = `notes-${version.replace('.', '-')}`;
-    await server.api.kubectl('create', 'namespace', namespace);
-    const notes = await server.helm(
-      version,
-      namespace,
-      'install',
-      release,
-      CHART,
-      '--set=drill.enabled=true,browse.enabled=true',
+  const values = '--set=drill.enabled=true,browse.enabled=true';
+  const notes = await server.helm('4.3', 'default', 'install', buildReleaseName(53, 'a'), CHART, values);
+  const commands = notes.match(/(?<=^ {2}kubectl ).* create job .*[^\\\n]$/gm) ?? [];
+  assert.equal(commands.length, 3);
+  for (const command of commands)
+    assert.match(
+      await server.api.kubectl(...command.split(' '), '--dry-run=server'),
+      /^job\.batch\/\S+-by-hand created/,
     );
-    const commands = [...notes.matchAll(/^ {2}kubectl (.* create job .*[^\\\n])$/gm)].map(
-      ([, command = '']) => command,
-    );
-    assert.equal(commands.length, 3);
-    for (const command of commands) {
-      const said = await server.api.kubectl(...command.split(' '), '--dry-run=server');
-      assert.match(said, /^job\.batch\/\S+-by-hand created/);
-    }
-  }
 });

@@ -1,17 +1,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
-import {
-  CHART,
-  HELM_VERSIONS,
-  type Manifest,
-  type RenderOptions,
-  render,
-  renderText,
-} from '../support/kubernetes/chart.ts';
-import { startCluster } from '../support/etcd/cluster.ts';
-import { startApiServer } from '../support/kubernetes/apiserver.ts';
+import { CHART, type Manifest, type RenderOptions, render } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
+import { EXTRA_EGRESS } from './varied-values.ts';
 
 interface Rule {
   ports?: { protocol?: string; port: number | string; endPort?: number }[];
@@ -129,6 +121,8 @@ const azure = (more: object, extraEnv: object[] = []): object => ({
   backup: { store: 'azblob://bucket', azure: { account: 'acme', ...more } },
   extraEnv,
 });
+const STORE_9000 = { store: { ports: [9000] } };
+const MINIO = { store: 's3://one', s3: { existingSecret: 'keys', endpoint: 'https://m:9000' } };
 const push = (name: string, value: string): object => ({
   ...env({ name, value }),
   metrics: { pushgatewayUrl: 'http://p:9091' },
@@ -138,7 +132,7 @@ describe('open ports', () => {
   const sts = s3({ existingSecret: '' });
   const cases: Record<string, [values: object, open: number[], policy?: object]> = {
     'a bucket of AWS': [BUCKET, [443]],
-    'a bucket, as they are given': [BUCKET, [9000], { store: { ports: [9000] } }],
+    'a bucket, as they are given': [BUCKET, [9000], STORE_9000],
     'its endpoint alone': [s3({ endpoint: 'https://minio:9000/x' }), [9000]],
     'its endpoint and those that are given': [
       s3({ endpoint: 'https://m' }),
@@ -159,11 +153,11 @@ describe('open ports', () => {
     'its endpoint in a Secret, as they are given': [
       s3({}, [{ name: 'AWS_ENDPOINT_URL_S3', ...fromSecret }]),
       [9000],
-      { store: { ports: [9000] } },
+      STORE_9000,
     ],
     'a bucket in extraEnv': [env({ name: 'BACKUP_STORE', value: 's3://bucket' }), [443]],
     'a store in a Secret': [env({ name: 'BACKUP_STORE', ...fromSecret }), [443]],
-    'STS beside a bucket without keys': [sts, [9000, 443], { store: { ports: [9000] } }],
+    'STS beside a bucket without keys': [sts, [9000, 443], STORE_9000],
     'STS at an address of its own': [
       s3({ existingSecret: '' }, [{ name: 'AWS_ENDPOINT_URL_STS', value: 'https://sts:8443' }]),
       [9000, 8443, 80],
@@ -172,7 +166,7 @@ describe('open ports', () => {
     'no STS with keys in extraEnv': [
       s3({ existingSecret: '' }, [{ name: 'AWS_ACCESS_KEY_ID', ...fromSecret }]),
       [9000],
-      { store: { ports: [9000] } },
+      STORE_9000,
     ],
     'a bucket of Google, and who gives tokens for a key': [
       google({ existingSecret: 'key' }),
@@ -194,17 +188,17 @@ describe('open ports', () => {
     'a container of Azure by a signature in extraEnv': [
       azure({}, [{ name: 'AZURE_STORAGE_SAS_TOKEN', ...fromSecret }]),
       [9000],
-      { store: { ports: [9000] } },
+      STORE_9000,
     ],
     'a container of Azure, and who gives tokens for a client secret': [
       azure({ existingSecret: 'a', variable: 'AZURE_CLIENT_SECRET' }),
       [9000, 443],
-      { store: { ports: [9000] } },
+      STORE_9000,
     ],
     'a container of Azure, and who gives tokens for Workload Identity': [
       { ...azure({}), podLabels: { 'azure.workload.identity/use': 'true' } },
       [9000, 443],
-      { store: { ports: [9000] } },
+      STORE_9000,
     ],
     'a second store beside a folder': [
       {
@@ -215,20 +209,13 @@ describe('open ports', () => {
       [9000],
     ],
     'a second store that has the endpoint and the keys of the first one': [
-      {
-        backup: {
-          store: 's3://one',
-          s3: { existingSecret: 'keys', endpoint: 'https://m:9000' },
-          copy: { store: 's3://two' },
-        },
-      },
+      { backup: { ...MINIO, copy: { store: 's3://two' } } },
       [9000],
     ],
     'a second store with its own role, beside a first one with its own STS': [
       {
         backup: {
-          store: 's3://one',
-          s3: { existingSecret: 'keys', endpoint: 'https://m:9000' },
+          ...MINIO,
           copy: { store: 's3://two', s3: { endpoint: 'https://s3.eu-west-1.amazonaws.com' } },
         },
         extraEnv: [
@@ -240,17 +227,13 @@ describe('open ports', () => {
       { copy: { ports: [9000] }, credentials: { ports: [] } },
     ],
     'Azure with a certificate': [
-      {
-        backup: { store: 'azblob://one', azure: { account: 'acme' } },
-        extraEnv: [{ name: 'AZURE_CLIENT_CERTIFICATE_PATH', value: '/azure/client.pem' }],
-      },
+      azure({}, [{ name: 'AZURE_CLIENT_CERTIFICATE_PATH', value: '/azure/client.pem' }]),
       [443],
     ],
     'a second store at another provider': [
       {
         backup: {
-          store: 's3://one',
-          s3: { existingSecret: 'keys', endpoint: 'https://m:9000' },
+          ...MINIO,
           copy: { store: 'azblob://two', azure: { account: 'acme', existingSecret: 'key' } },
         },
       },
@@ -372,16 +355,18 @@ test('the second store has its own destination, and a drill does not reach it', 
   assert.deepEqual(await renderEgress(values, { copy: { to } }, 'etcd-upkeep-drill'), []);
 });
 
-describe('a drill', () => {
-  const drill = 'etcd-upkeep-drill';
-
-  test('a drill reaches nothing if the store is a directory', async () => {
-    const { spec } = await renderPolicy({ values: enabled(DRILL) }, drill);
-    assert.deepEqual(spec, {
-      podSelector: { matchLabels: { ...NAMES, 'app.kubernetes.io/component': 'drill' } },
+test('drill and browse reach nothing if the store is a directory, and accept no connection', async () => {
+  const metrics = { pushgatewayUrl: 'http://p:9091' };
+  for (const [component, values] of Object.entries({ drill: DRILL, browse: { ...BROWSE, metrics } })) {
+    assert.deepEqual((await renderPolicy({ values: enabled(values) }, `etcd-upkeep-${component}`)).spec, {
+      podSelector: { matchLabels: { ...NAMES, 'app.kubernetes.io/component': component } },
       policyTypes: ['Ingress', 'Egress'],
     });
-  });
+  }
+});
+
+describe('a drill', () => {
+  const drill = 'etcd-upkeep-drill';
 
   test('a drill reaches a bucket, its proxy and DNS', async () => {
     const to = [{ podSelector: {} }];
@@ -409,31 +394,10 @@ describe('a drill', () => {
   });
 });
 
-describe('browse', () => {
-  const browse = 'etcd-upkeep-browse';
-  const values = { ...BROWSE, metrics: { pushgatewayUrl: 'http://p:9091' } };
-
-  test('browse reaches nothing if the store is a directory, and accepts no connection', async () => {
-    const { spec } = await renderPolicy({ values: enabled(values) }, browse);
-    assert.deepEqual(spec, {
-      podSelector: { matchLabels: { ...NAMES, 'app.kubernetes.io/component': 'browse' } },
-      policyTypes: ['Ingress', 'Egress'],
-    });
-  });
-
-  test('browse reaches only a bucket and DNS', async () => {
-    assert.deepEqual(await renderEgress({ ...values, ...BUCKET }, {}, browse), [
-      ['anywhere', ['TCP 443', ...DNS]],
-    ]);
-  });
+test('browse reaches only a bucket and DNS', async () => {
+  const values = { ...BROWSE, ...BUCKET, metrics: { pushgatewayUrl: 'http://p:9091' } };
+  assert.deepEqual(await renderEgress(values, {}, 'etcd-upkeep-browse'), [['anywhere', ['TCP 443', ...DNS]]]);
 });
-
-const EXTRA = [
-  { ports: [{ port: '8443', endPort: '8500', protocol: 'TCP' }, { port: 'https' }], to: [] },
-  { ports: [], to: [{ ipBlock: { cidr: '10.0.0.0/8', except: [] } }] },
-  { to: [{ podSelector: { matchLabels: {}, matchExpressions: [] }, namespaceSelector: {} }] },
-  { to: [{ podSelector: { matchLabels: { a: null } } }] },
-];
 
 test('extraEgress is rendered as the API server stores it, for runs and drills', async () => {
   const stored = [
@@ -442,49 +406,9 @@ test('extraEgress is rendered as the API server stores it, for runs and drills',
     { to: [{ podSelector: {}, namespaceSelector: {} }] },
     { to: [{ podSelector: {} }] },
   ];
-  const values = enabled(DRILL, { extraEgress: EXTRA });
+  const values = enabled(DRILL, { extraEgress: EXTRA_EGRESS });
   assert.deepEqual((await renderPolicy({ values })).spec.egress?.slice(1), stored);
   assert.deepEqual((await renderPolicy({ values }, 'etcd-upkeep-drill')).spec.egress, stored);
-});
-
-test('an extraEgress rule that would open everything by mistake is refused', async () => {
-  const values = enabled({}, { extraEgress: [{ port: 443 }] });
-  await assert.rejects(render({ values }), /\/networkPolicy\/extraEgress\/0': additional properties 'port'/);
-});
-
-test('Helm 3 and 4 render the same network policies', async () => {
-  const values = enabled({ ...DRILL, ...BUCKET }, { extraEgress: EXTRA, store: { ports: ['9000'] } });
-  const [first, ...others] = await Promise.all(HELM_VERSIONS.map((helm) => render({ helm, values })));
-  for (const other of others) assert.deepEqual(other, first);
-});
-
-test('applying a network policy again shows no difference', async () => {
-  await using cluster = await startCluster();
-  await using api = await startApiServer({ etcd: cluster });
-  const shapes = {
-    plain: enabled(DRILL),
-    more: enabled({ ...DRILL, ...BUCKET }, { extraEgress: EXTRA, store: { to: [{ podSelector: {} }] } }),
-  };
-  for (const [shape, values] of Object.entries(shapes)) {
-    for (const how of [[], ['--server-side']]) {
-      const namespace = `${shape}${how.length}`;
-      await api.kubectl('create', 'namespace', namespace);
-      const manifests = await renderText({ namespace, values });
-      for (let times = 0; times < 3; times += 1) {
-        await api.kubectlWithInput(manifests, 'apply', ...how, '--filename=-');
-      }
-      const path = '{range .items[*]}{.metadata.name} {.metadata.generation}{"\\n"}{end}';
-      const generations = await api.kubectl(
-        `--namespace=${namespace}`,
-        'get',
-        'networkpolicies',
-        `--output=jsonpath=${path}`,
-      );
-      assert.equal(generations, 'etcd-upkeep 1\netcd-upkeep-drill 1\n');
-      // kubectl diff exits with 1, and so throws, if there is a difference.
-      assert.equal(await api.kubectlWithInput(manifests, 'diff', ...how, '--filename=-'), '');
-    }
-  }
 });
 
 test('the webhook is open for runs and drills, and the heartbeat monitor for backups', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { before, describe, test } from 'node:test';
-import { HELM_VERSIONS, parseManifests, renderCronJob, renderText } from '../support/kubernetes/chart.ts';
+import { HELM_VERSIONS, parseManifests, renderText, renderPod } from '../support/kubernetes/chart.ts';
 import { DEFAULTS_FILE, buildDefaultsTemplate } from '../../build/chart-docs.ts';
 import { renderTexts } from './batch-render.ts';
 import { validateValues } from './schema.ts';
@@ -44,7 +44,7 @@ const EVERYTHING = {
 
 /** The output for each of these values, or the fact that helm refuses them. */
 async function renderOutcomes(rows: readonly object[]): Promise<string[]> {
-  const problems = await validateValues('4.3', rows);
+  const problems = await validateValues(rows);
   const taken = rows.filter((_, index) => problems[index]?.length === 0);
   const texts = await renderTexts(taken, { withoutSchema: true });
   return problems.map((said) =>
@@ -78,28 +78,27 @@ for (const helm of HELM_VERSIONS) {
 }
 
 describe('null in a single key, with most features on', () => {
-  const rows = KNOWN_PATHS.map((path) => ({
+  // The tests of each level cover the keys that are not set.
+  const rows = KNOWN_PATHS.filter((path) => getValue(EVERYTHING, path) !== undefined).map((path) => ({
     path: path.join('.'),
     asNull: setNull(EVERYTHING, path),
-    asDefault: getValue(EVERYTHING, path) === undefined ? EVERYTHING : omitPath(EVERYTHING, path),
+    asDefault: omitPath(EVERYTHING, path),
   }));
-  const defaults = [...new Set(rows.map(({ asDefault }) => asDefault))];
   let made: string[];
-  let expected: Map<object, string>;
+  let expected: string[];
   before(async () => {
     made = await renderOutcomes(rows.map(({ asNull }) => asNull));
-    const outcomes = await renderOutcomes(defaults);
-    expected = new Map(defaults.map((values, index) => [values, outcomes[index] ?? '']));
+    expected = await renderOutcomes(rows.map(({ asDefault }) => asDefault));
   });
 
-  for (const [index, { path, asDefault }] of rows.entries()) {
+  for (const [index, { path }] of rows.entries()) {
     test(`${path} gets its default if it is null`, () => {
-      assert.equal(made[index], expected.get(asDefault));
+      assert.equal(made[index], expected[index]);
     });
   }
 
   test('no rendered object contains a null', () => {
-    const all = [...expected.values()].filter((outcome) => outcome !== 'refused');
+    const all = expected.filter((outcome) => outcome !== 'refused');
     assert.ok(all.length > 20, `${all.length}`);
     for (const text of all) {
       assert.doesNotMatch(JSON.stringify(parseManifests(text)), /:null[,}]|<nil>|%!/);
@@ -110,31 +109,8 @@ describe('null in a single key, with most features on', () => {
 test('a null in a part of a pod removes that part, in Helm 3 and 4', async () => {
   const values = { resources: { limits: null }, podSecurityContext: { fsGroupChangePolicy: null } };
   for (const helm of HELM_VERSIONS) {
-    const pod = (await renderCronJob({ helm, values })).spec.jobTemplate.spec.template.spec;
+    const pod = await renderPod({ helm, values });
     assert.deepEqual(pod.containers[0]['resources'], { requests: { cpu: '100m', memory: '192Mi' } });
     assert.ok(!Object.keys(pod['securityContext'] ?? {}).includes('fsGroupChangePolicy'));
-  }
-});
-
-test('numbers can be strings', async () => {
-  const numbers = {
-    startingDeadlineSeconds: 100,
-    activeDeadlineSeconds: 20_000,
-    backoffLimit: 0,
-    etcd: { members: 3 },
-    networkPolicy: { enabled: true, etcd: { ports: [12_379] } },
-    prometheusRule: {
-      enabled: true,
-      etcd: { quota: { info: 0.5 }, fragmentation: { minBytes: 1_000_000_000 } },
-    },
-    hostNetwork: false,
-    drill: { enabled: true, activeDeadlineSeconds: 600 },
-    podSecurityContext: { runAsUser: 1000, fsGroup: 0 },
-  };
-  const asText: object = JSON.parse(JSON.stringify(numbers), (_, value) =>
-    typeof value === 'number' ? String(value) : value,
-  );
-  for (const helm of HELM_VERSIONS) {
-    assert.equal(await renderText({ helm, values: asText }), await renderText({ helm, values: numbers }));
   }
 });

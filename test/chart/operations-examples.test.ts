@@ -8,8 +8,10 @@ import { kubernetes } from '../support/tools/tools.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { checkRules, renderRules } from './rules.ts';
+import { read } from '../support/docs/pages.ts';
+import { renderPod } from '../support/kubernetes/chart.ts';
 
-/** Tests example files that docs/monitoring.md and docs/operations.md link to. */
+/** Tests example files that the documentation links to. */
 
 const EXAMPLES = join(REPOSITORY, 'docs/examples');
 
@@ -39,4 +41,17 @@ test("the example kubeadm patch changes only the failure threshold of etcd's liv
   const patch = join(EXAMPLES, 'etcd+strategic.yaml');
   const args = ['patch', '--local', '--filename', pod, '--patch-file', patch, '--output', 'json'];
   assert.deepEqual(JSON.parse(await runProgram(await kubernetes('kubectl'), args)), createPod(24));
+});
+
+test('the Workload Identity Federation values match what the setup script creates', async () => {
+  const script = read('docs/examples/gcs-federation.sh');
+  const [, directory] = /--credential-source-file=(\S+)\/token /.exec(script) ?? assert.fail('no token file');
+  const [, secret] = /create secret generic (\S+)/.exec(script) ?? assert.fail('no Secret');
+
+  const pod = await renderPod({ file: join(REPOSITORY, 'docs/examples/gcs-federation-values.yaml') });
+
+  const mount = pod.containers[0].volumeMounts?.find(({ mountPath }) => mountPath === directory);
+  const volume = pod.volumes?.find(({ name }) => name === mount?.name);
+  assert.equal(Object(volume).projected.sources[0].serviceAccountToken.path, 'token');
+  assert.ok(JSON.stringify(pod.volumes).includes(`"secretName":"${secret}"`));
 });

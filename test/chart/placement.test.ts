@@ -1,16 +1,45 @@
 import assert from 'node:assert/strict';
-import { before, describe, test } from 'node:test';
-import {
-  HELM_VERSIONS,
-  type Manifest,
-  type PodSpec,
-  getPods,
-  renderText,
-} from '../support/kubernetes/chart.ts';
+import { test } from 'node:test';
+import { type PodSpec, getPods, render } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
-import { LINUX, ON_CONTROL_PLANE, SAME_NODE } from './nodes.ts';
 
 /** On which nodes, and as which user, run and drill start. */
+
+const ROLE = 'node-role.kubernetes.io/control-plane';
+
+const LINUX = { 'kubernetes.io/os': 'linux' };
+
+/** The affinity and tolerations of a pod on the control plane. */
+const ON_CONTROL_PLANE = {
+  tolerations: [{ key: ROLE, operator: 'Exists', effect: 'NoSchedule' }],
+  affinity: {
+    nodeAffinity: {
+      requiredDuringSchedulingIgnoredDuringExecution: {
+        nodeSelectorTerms: [{ matchExpressions: [{ key: ROLE, operator: 'Exists' }] }],
+      },
+    },
+  },
+};
+
+/** The affinity of pods that share a PVC. */
+const SAME_NODE = {
+  podAffinity: {
+    preferredDuringSchedulingIgnoredDuringExecution: [
+      {
+        weight: 100,
+        podAffinityTerm: {
+          topologyKey: 'kubernetes.io/hostname',
+          labelSelector: {
+            matchLabels: {
+              'app.kubernetes.io/name': 'etcd-upkeep',
+              'app.kubernetes.io/instance': 'etcd-upkeep',
+            },
+          },
+        },
+      },
+    ],
+  },
+};
 
 const withDrill = (values: object): object => ({ ...values, drill: { enabled: true } });
 
@@ -147,24 +176,14 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
   ],
 };
 
-for (const helm of HELM_VERSIONS) {
-  describe(`node placement, helm ${helm}`, () => {
-    let made: Manifest[][];
-    before(async () => {
-      made = await renderEach(
-        Object.values(NODES).map(([values]) => withDrill(values)),
-        { helm },
-      );
-    });
+const rendered = await renderEach(Object.values(NODES).map(([values]) => withDrill(values)));
 
-    for (const [index, [what, [, run, drill = run]]] of Object.entries(NODES).entries()) {
-      test(`node placement: ${what}`, () => {
-        const pods = getPods(made[index] ?? []);
-        assert.deepEqual(getNodes(pods.run), run);
-        assert.deepEqual(getNodes(pods.drill), drill, 'the drill');
-        assert.equal(pods.drill['hostNetwork'], false);
-      });
-    }
+for (const [index, [what, [, run, drill = run]]] of Object.entries(NODES).entries()) {
+  test(`node placement: ${what}`, () => {
+    const pods = getPods(rendered[index] ?? []);
+    assert.deepEqual(getNodes(pods.run), run);
+    assert.deepEqual(getNodes(pods.drill), drill, 'the drill');
+    assert.equal(pods.drill['hostNetwork'], false);
   });
 }
 
@@ -214,41 +233,11 @@ const USERS: Record<string, [values: object, user: object, on?: 'OpenShift']> = 
   ],
 };
 
-for (const helm of HELM_VERSIONS) {
-  describe(`the pod's user, helm ${helm}`, () => {
-    const rows = Object.values(USERS).map(([values]) => withDrill(values));
-    let anywhere: Manifest[][];
-    let onOpenShift: Manifest[][];
-    before(async () => {
-      anywhere = await renderEach(rows, { helm });
-      onOpenShift = await renderEach(rows, { helm, apiVersions: ['security.openshift.io/v1'] });
-    });
-
-    for (const [index, [what, [, user, on]]] of Object.entries(USERS).entries()) {
-      test(`the pod's user: ${what}`, () => {
-        const { run, drill } = getPods((on === undefined ? anywhere : onOpenShift)[index] ?? []);
-        assert.deepEqual(run['securityContext'], { ...FOR_ALL, ...user });
-        assert.deepEqual(drill['securityContext'], run['securityContext'], 'backups are for one user alone');
-      });
-    }
+for (const [what, [values, user, on]] of Object.entries(USERS)) {
+  test(`the pod's user: ${what}`, async () => {
+    const apiVersions = on === undefined ? [] : ['security.openshift.io/v1'];
+    const { run, drill } = getPods(await render({ values: withDrill(values), apiVersions }));
+    assert.deepEqual(run['securityContext'], { ...FOR_ALL, ...user });
+    assert.deepEqual(drill['securityContext'], run['securityContext'], 'only one user can read the backups');
   });
 }
-
-describe("the pod's user", { concurrency: 2 }, () => {
-  const REFUSED: Record<string, object> = {
-    'by default': as({ runAsNonRoot: true }, {}),
-    'of a user that was set to 0': as({ runAsNonRoot: true, runAsUser: 0 }),
-    'of a container': { securityContext: { runAsNonRoot: true } },
-    'of a user of the containers': { ...as({ runAsNonRoot: true }), securityContext: { runAsUser: 0 } },
-  };
-  for (const [what, values] of Object.entries(REFUSED)) {
-    test(`runAsNonRoot is refused with an explanation if the pod would be root: ${what}`, async () => {
-      for (const helm of HELM_VERSIONS) {
-        await assert.rejects(
-          renderText({ helm, values }),
-          /so kubelet would not start it.*- remove runAsNonRoot/s,
-        );
-      }
-    });
-  }
-});

@@ -1,17 +1,19 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
 import packageJson from '../../package.json' with { type: 'json' };
-import { runProgram } from '../support/process/run-program.ts';
+import { runProgram, plainEnv } from '../support/process/run-program.ts';
 import { installMissing } from '../support/tools/debian.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { CHART } from '../support/kubernetes/chart.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
-/** The kubectl plugin without a cluster. test/e2e runs it on a node. */
+/** The kubectl plugin and the node script without a cluster. test/e2e runs them on a node. */
 
 const PLUGIN = join(REPOSITORY, 'bin/kubectl-etcd_upkeep');
 const PACKAGE = join(REPOSITORY, 'krew/package.sh');
@@ -39,32 +41,77 @@ test("the krew manifest names the plugin's archive, its checksum and the current
   assert.equal(await runProgram(join(folder.path, bin), ['version']), `${packageJson.version}\n`);
 });
 
-const MISTAKES: [string[], RegExp][] = [
-  [[], /^Usage: /],
-  [['restore'], /unknown command "restore"/],
-  [['run', '--dryrun'], /run does not accept "--dryrun"/],
-  [['run', '--dry-run=client'], /run does not accept "--dry-run=client"/],
-  [['run', '--hold', '--dry-run'], /--hold requires a value/],
-  [['run', '--hold='], /--hold requires a value/],
-  [['list', '-n'], /-n requires a value/],
-  [['delete', 'NAME', '--yes', '--dry-run'], /only run accepts --dry-run and --hold/],
-  [['--store', 'copy', 'runs'], /runs does not accept "--store"/],
-  [['delete', '--node=cp-1'], /delete requires a backup name/],
-  [['list', '--node', 'a","b'], /is not a valid node name/],
-  [['list', '--start-timeout=5m'], /must be a number of seconds/],
-  [
-    ['verify', '--identity', 'AGE-SECRET-KEY-1X'],
-    /: --identity is not a readable file\. Pass the path of the age key file\n$/,
-  ],
+/** The arguments, and what the message must mention. */
+const MISTAKES: [string[], string][] = [
+  [['restore'], '"restore"'],
+  [['run', '--dryrun'], '"--dryrun"'],
+  [['run', '--dry-run=client'], '"--dry-run=client"'],
+  [['run', '--hold', '--dry-run'], '--hold'],
+  [['run', '--hold='], '--hold'],
+  [['list', '-n'], '-n'],
+  [['delete', 'NAME', '--yes', '--dry-run'], '--dry-run'],
+  [['--store', 'copy', 'runs'], '"--store"'],
+  [['delete', '--node=cp-1'], 'delete'],
+  [['list', '--node', 'a","b'], '--node'],
+  [['list', '--start-timeout=5m'], '--start-timeout'],
+  [['verify', '--identity', 'AGE-SECRET-KEY-1X'], '--identity'],
+  [[], 'kubectl etcd-upkeep'],
 ];
 
-for (const [args, message] of MISTAKES) {
-  test(`the kubectl plugin refuses "${args.join(' ')}" before it calls kubectl`, () => {
-    const { status, stdout, stderr } = spawnSync(PLUGIN, args, {
-      env: { PATH: '/nowhere' },
-      encoding: 'utf8',
-    });
-    assert.deepEqual([status, stdout], [2, '']);
-    assert.match(stderr, message);
+const callPlugin = (PATH: string, args: string[]) =>
+  spawnSync(PLUGIN, args, { env: { PATH }, encoding: 'utf8' });
+
+test('the kubectl plugin refuses invalid arguments before it calls kubectl', (t) => {
+  const messages = MISTAKES.map(([args, name]) => {
+    const { status, stdout, stderr } = callPlugin('/nowhere', args);
+    assert.deepEqual([status, stdout], [2, ''], stderr);
+    assertMentions(stderr, name);
+    assert.doesNotMatch(stderr, /AGE-SECRET/);
+    return `$ ${args.join(' ')}\n${stderr}`;
   });
-}
+  t.assert.snapshot(messages.join(''));
+});
+
+/** Prints what the plugin's templates produce for one release with three runs. */
+const FAKE_KUBECTL = `#!/bin/sh
+case "$*" in
+  *'get cronjobs'*) echo 'ops etcd-upkeep etcd-upkeep' ;;
+  *'get jobs,pods'*)
+    echo 'T1 good cp-1 0 {"summary":"first","outcome":"ok"}'
+    echo 'T2 bad cp-1 4 {"summary":"second","outcome":"failed","errorCode":"store-full"}'
+    echo 'T3 old cp-1 4 {"outcome":"failed","error":"third"}' ;;
+esac
+`;
+
+test('kubectl etcd-upkeep runs appends the error code to the summary, if the report has one', async () => {
+  await using bin = await scratchFolder('bin');
+  await writeFile(join(bin.path, 'kubectl'), FAKE_KUBECTL, { mode: 0o755 });
+  const { status, stdout, stderr } = callPlugin(bin.path, ['runs', '-n', 'ops']);
+  assert.equal(status, 0, stderr);
+  const summaries = stdout
+    .trim()
+    .split('\n')
+    .map((line) => line.split(/ {2,}/).at(-1));
+  assert.deepEqual(summaries, ['SUMMARY', 'first', 'second [store-full]', 'failed: third']);
+});
+
+const SCRIPT = join(CHART, 'files/node-script.sh');
+
+test('shellcheck accepts the node script as POSIX sh', async () => {
+  await installMissing('the test of the node script', { shellcheck: '/usr/bin/shellcheck' });
+  assert.equal(await runProgram('shellcheck', ['--shell=sh', SCRIPT]), '');
+});
+
+test('--install replaces an earlier node script, but no other program', async () => {
+  await using bin = await scratchFolder('bin');
+  const target = join(bin.path, 'etcd-upkeep');
+  const install = () =>
+    runProgram('sh', [SCRIPT, '--install'], { env: plainEnv({ ETCD_UPKEEP_BIN_DIR: bin.path }) });
+  await writeFile(target, '#!/bin/sh\n# etcd-upkeep node script\n');
+  await install();
+  assert.equal(await readFile(target, 'utf8'), await readFile(SCRIPT, 'utf8'));
+  assert.equal((await stat(target)).mode & 0o777, 0o755);
+  await writeFile(target, 'another program');
+  await assert.rejects(install(), new RegExp(`failed \\(\\d+\\): .*${target}`));
+  assert.equal(await readFile(target, 'utf8'), 'another program');
+});

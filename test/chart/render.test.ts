@@ -1,52 +1,37 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, test } from 'node:test';
+import { test } from 'node:test';
 import { parse } from 'yaml';
 import {
   CHART,
-  HELM_VERSIONS,
   getValuesName,
-  type RenderOptions,
   render,
   renderCronJob,
   renderPod,
   runHelm,
   listValuesFiles,
+  pickHelm,
 } from '../support/kubernetes/chart.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
+import { renderEach } from './batch-render.ts';
+import { ALL_KINDS } from './values.ts';
+import { VARIED } from './varied-values.ts';
 
-describe('the values files', { concurrency: 2 }, async () => {
-  for (const file of await listValuesFiles()) {
-    test(`${getValuesName(file)}: Helm 3 and 4 render the same objects, and lint passes`, async () => {
-      const [first, ...others] = await Promise.all(HELM_VERSIONS.map((helm) => render({ helm, file })));
-      for (const other of others) assert.deepEqual(other, first);
-      for (const helm of HELM_VERSIONS) await runHelm(['lint', '--strict', CHART], { helm, file });
-    });
-  }
-});
-
-describe('the schedule', () => {
-  test('an empty schedule is at night, and differs by namespace, release and cluster', async () => {
-    const releases = Array.from({ length: 12 }, (_, index) => `etcd-upkeep-${index}`);
-    const all = [
-      ...(await Promise.all(releases.map((release) => renderSchedule({ release })))),
-      await renderSchedule({ namespace: 'ops' }),
-      await renderSchedule({ values: { clusterName: 'a' } }),
-      await renderSchedule({ values: { clusterName: 'b' } }),
-    ];
-    for (const schedule of all) assert.match(schedule, /^([0-9]|[1-5][0-9]) [1-4] \* \* \*$/);
-    assert.ok(new Set(all).size >= all.length - 2, all.join(', '));
-    assert.equal(
-      await renderSchedule({}),
-      await renderSchedule({ values: { dryRun: true } }),
-      'it stays where it is',
-    );
+for (const [index, file] of (await listValuesFiles()).entries()) {
+  test(`${getValuesName(file)}: Helm 3 and 4 render the same objects, and lint passes`, async () => {
+    assert.deepEqual(await render({ helm: '3.19', file }), await render({ file }));
+    await runHelm(['lint', '--strict', CHART], { helm: pickHelm(index), file });
   });
+}
 
-  test('a given schedule is used unchanged', async () => {
-    assert.equal(await renderSchedule({ values: { schedule: '5 4 * * 0' } }), '5 4 * * 0');
-  });
+test('Helm 3 and 4 render the same objects from varied values, alone and in a batch', async () => {
+  const nulls = { backup: { timeout: null, persistence: null }, podLabels: null, suspend: null };
+  const rows = [{}, nulls, { ...ALL_KINDS, nameOverride: 'keeper' }, ...VARIED];
+  const alone = await Promise.all(rows.map((values) => render({ values })));
+  for (const [index, values] of rows.entries())
+    assert.deepEqual(await render({ helm: '3.19', values }), alone[index]);
+  assert.deepEqual(await renderEach(rows), alone);
 });
 
 test('names and selectors do not change with values or versions', async () => {
@@ -85,10 +70,6 @@ test('chart, image and package have the same version', async () => {
   const { drill } = parse(await readFile(join(CHART, 'values.yaml'), 'utf8'));
   assert.match(images, new RegExp(`image: ${drill.image}\\n`));
 });
-
-async function renderSchedule(options: RenderOptions): Promise<string> {
-  return (await renderCronJob(options)).spec.schedule;
-}
 
 async function identities(file: string): Promise<string[]> {
   const manifests = await render({ file });

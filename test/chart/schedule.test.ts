@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HELM_VERSIONS, renderCronJob, renderText } from '../support/kubernetes/chart.ts';
+import { renderCronJob } from '../support/kubernetes/chart.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { startApiServer } from '../support/kubernetes/apiserver.ts';
 import { validateValues } from './schema.ts';
@@ -20,7 +20,7 @@ const ACCEPTED: string[] = [
   [' 0 2 * * *', '0 2 * * * ', '0  2 * * *', '\t0\t2 * * *\n'],
 ].flat();
 
-/** The expected message -> schedules that the schema and kube-apiserver both refuse. */
+/** Schedules that the schema and kube-apiserver both refuse, by the part that is wrong. */
 const REFUSED: Record<string, string[]> = {
   'minute, the first field': [
     ['60 2 * * *', '99 2 * * *', 'H 2 * * *', '-5 2 * * *', '1.5 2 * * *', '*/0 * * * *', '*/00 * * * *'],
@@ -34,7 +34,7 @@ const REFUSED: Record<string, string[]> = {
   'day of the week, the fifth field': [
     ['0 0 * * 7', '0 2 * * 0-7', '0 2 * * MON#1', '0 2 * * monday', '0 2 * * jan', '0 2 * * 5L'],
   ].flat(),
-  'five fields': [
+  'number of fields': [
     '0 2 * *',
     '2',
     'daily',
@@ -44,8 +44,8 @@ const REFUSED: Record<string, string[]> = {
     '0 2 * * * #x',
     '0 2 * * * TZ',
   ],
-  'five fields .* timeZone': ['TZ=UTC 0 2 * * *', 'CRON_TZ=UTC 0 2 * * *'],
-  '@hourly, @daily': [
+  'time zone': ['TZ=UTC 0 2 * * *', 'CRON_TZ=UTC 0 2 * * *'],
+  macro: [
     ['@Daily', '@EVERY 1h', '@reboot', '@daily @weekly', '@every', '@every  1h', '@every 1d', '@every 1'],
     ['@every 9999999h', '@every 1h 30m'],
   ].flat(),
@@ -65,45 +65,27 @@ const STRICTER = [
 /** Only kube-apiserver refuses these: a pattern cannot compare the ends of a range. */
 const LEFT_TO_APISERVER = ['5-2 * * * *', '0 22-4 * * *', '0 2 * * fri-mon', '0 2 * * sat-sun'];
 
-const toRunValues = (schedule: string): object => ({ schedule });
-const toDrillValues = (schedule: string): object => ({ drill: { schedule } });
-
-for (const helm of HELM_VERSIONS) {
-  for (const [key, valuesOf] of Object.entries({
-    '/schedule': toRunValues,
-    '/drill/schedule': toDrillValues,
-  })) {
-    test(`helm ${helm} accepts valid schedules and refuses invalid ones as ${key}`, async () => {
-      const taken = [...ACCEPTED, ...LEFT_TO_APISERVER, '', '  '];
-      for (const [index, problems] of (await validateValues(helm, taken.map(valuesOf))).entries()) {
-        assert.deepEqual(problems, [], taken[index]);
-      }
-      for (const [what, schedules] of Object.entries({ ...REFUSED, '': STRICTER })) {
-        for (const [index, problems] of (await validateValues(helm, schedules.map(valuesOf))).entries()) {
-          const [first] = problems;
-          assert.equal(problems.length, 1, schedules[index]);
-          assert.equal(first?.at, key);
-          assert.match(first.message, new RegExp(what), schedules[index]);
-        }
-      }
-    });
+test('the schema accepts valid schedules, and explains invalid ones, for runs and drills', async (t) => {
+  const invalid = [...Object.values(REFUSED).flat(), ...STRICTER];
+  const schedules = [...invalid, ...ACCEPTED, ...LEFT_TO_APISERVER, '', '  '];
+  const reported = await validateValues(schedules.map((schedule) => ({ schedule, drill: { schedule } })));
+  const byMessage: Record<string, string[]> = {};
+  for (const [index, schedule] of schedules.entries()) {
+    const problems = reported[index] ?? [];
+    const expected = invalid.includes(schedule) ? ['/drill/schedule', '/schedule'] : [];
+    assert.deepEqual(problems.map(({ at }) => at).toSorted(), expected, schedule);
+    for (const message of new Set(problems.map((one) => one.message)))
+      (byMessage[message] ??= []).push(schedule);
   }
+  t.assert.snapshot(byMessage);
+});
 
-  test(`helm ${helm} explains an invalid schedule when it renders the chart`, async () => {
-    const said = /\/schedule': value must be 'a schedule whose minute, the first field, is 0 to 59/;
-    await assert.rejects(renderText({ helm, values: { schedule: '99 2 * * *' } }), said);
-    await assert.rejects(renderText({ helm, values: { drill: { schedule: 'H 2 * * 0' } } }), said);
-  });
-
-  test(`helm ${helm}: spaces around a schedule are removed, and a blank schedule is empty`, async () => {
-    const drill = { enabled: true, schedule: ' @weekly ' };
-    const values = { schedule: '\t@daily ', drill };
-    assert.equal((await renderCronJob({ helm, values })).spec.schedule, '@daily');
-    assert.equal((await renderCronJob({ helm, values }, 'drill')).spec.schedule, '@weekly');
-    const blank = await renderCronJob({ helm, values: { schedule: '  ' } });
-    assert.deepEqual(blank, await renderCronJob({ helm }));
-  });
-}
+test('spaces around a schedule are removed, and a blank schedule is empty', async () => {
+  const values = { schedule: '\t@daily ', drill: { enabled: true, schedule: ' @weekly ' } };
+  assert.equal((await renderCronJob({ values })).spec.schedule, '@daily');
+  assert.equal((await renderCronJob({ values }, 'drill')).spec.schedule, '@weekly');
+  assert.deepEqual(await renderCronJob({ values: { schedule: '  ' } }), await renderCronJob());
+});
 
 const all = (schedules: string[], taken: boolean) => schedules.map((schedule) => [schedule, taken]);
 

@@ -1,192 +1,25 @@
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
-import { CHART, HELM_VERSIONS, renderEnv, renderText, runHelm } from '../support/kubernetes/chart.ts';
-import { renderTexts } from './batch-render.ts';
-import { parseProblems, validateValues } from './schema.ts';
+import { test } from 'node:test';
+import { readFile } from 'node:fs/promises';
+import {
+  CHART,
+  HELM_VERSIONS,
+  renderEnv,
+  renderText,
+  runHelm,
+  pickHelm,
+} from '../support/kubernetes/chart.ts';
+import { renderTexts, renderEach } from './batch-render.ts';
+import { startCluster } from '../support/etcd/cluster.ts';
+import { startApiServer } from '../support/kubernetes/apiserver.ts';
+import { ACCEPTED, INVALID, LEFT_TO_APISERVER, REFUSED, STRICTER, VALID } from './schema-cases.ts';
+import { mergeValues, parseProblems, validateValues } from './schema.ts';
+import { createValidator } from './validator.ts';
+import { SCHEMA, SCHEMA_FILE } from '../../build/chart-schema.ts';
 
 const KEY = `age1${'q'.repeat(58)}`;
 
-/** Invalid values -> helm's expected message. */
-const REJECTED: Record<string, [values: object, message: RegExp]> = {
-  'an unknown key': [{ backup: { keepLatest: 3 } }, /\/backup'?.*additional propert.*'keepLatest'/i],
-  'an unknown key at the top': [{ retention: 3 }, /additional propert.*'retention'/i],
-  'a password in values': [{ etcd: { auth: { password: 'x' } } }, /\/etcd\/auth.*'password'/],
-  'compaction without a backup': [
-    { backup: { enabled: false }, defrag: { enabled: false } },
-    /\/backup\/skipConfirmed': value must be 'true if backup\.enabled is false/,
-  ],
-  'a retention in time without a backup': [
-    { backup: { enabled: false, skipConfirmed: true }, compaction: { retention: '1h' } },
-    /\/compaction\/retention': value must be 'a number of revisions if backup\.enabled is false/,
-  ],
-  'defragmentation without a backup': [
-    { backup: { enabled: false }, compaction: { enabled: false } },
-    /\/backup\/skipConfirmed': value must be 'true if backup\.enabled is false/,
-  ],
-  'a bucket without a name for the cluster': [
-    { backup: { store: 's3://bucket' } },
-    /\/clusterName': value must be 'a name for this cluster/,
-  ],
-  'a container without a name for the cluster': [
-    { backup: { store: 'azblob://backups', azure: { account: 'acme' } } },
-    /\/clusterName': value must be 'a name for this cluster/,
-  ],
-  'a container without its account': [
-    { clusterName: 'c', backup: { store: 'azblob://backups' } },
-    /\/backup\/azure\/account': value must be 'the storage account that contains the container/,
-  ],
-  'an account by its address': [
-    { backup: { azure: { account: 'acme.blob.core.windows.net' } } },
-    /\/backup\/azure\/account':/,
-  ],
-  'a credential that Azure does not have': [
-    { backup: { azure: { variable: 'AZURE_KEY' } } },
-    /\/backup\/azure\/variable': value must be one of/,
-  ],
-  'a bucket of Google with a query': [
-    { clusterName: 'c', backup: { store: 'gs://backups?class=NEARLINE' } },
-    /\/backup\/store':/,
-  ],
-  'a store that is no URL': [
-    { backup: { store: 'backups' } },
-    /\/backup\/store': value must be 'a directory, for example/,
-  ],
-  'a file store with nothing behind it': [
-    { backup: { hostPath: '' } },
-    /\/backup\/hostPath': value must be 'a directory on the node; or/,
-  ],
-  'a claim that is named and not enabled': [
-    { backup: { persistence: { existingClaim: 'mine' } } },
-    /\/backup\/persistence\/enabled': value must be 'true if existingClaim is set/,
-  ],
-  'a claim without a size': [
-    { backup: { persistence: { enabled: true, size: '' } } },
-    /\/backup\/persistence\/size': value must be 'the size of the new PVC/,
-  ],
-  'a certificate without its key': [
-    { etcd: { tls: { hostPath: { key: '' } } } },
-    /\/etcd\/tls\/hostPath\/key': value must be 'set if cert is set/,
-  ],
-  'a key without its certificate': [
-    { etcd: { tls: { existingSecret: 's', secretKeys: { cert: '' } } } },
-    /\/etcd\/tls\/secretKeys\/cert': value must be 'set if key is set/,
-  ],
-  'certificates for plain text': [
-    { etcd: { endpoints: ['http://127.0.0.1:2379'] } },
-    /\/etcd\/tls\/enabled': value must be 'false for http:\/\/ endpoints/,
-  ],
-  'no endpoint': [{ etcd: { endpoints: [] } }, /\/etcd\/endpoints': minItems/],
-  'a policy where policies do not apply': [
-    { networkPolicy: { enabled: true } },
-    /\/networkPolicy\/enabled': value must be 'false with hostNetwork/,
-  ],
-  'a duration without a unit': [{ defrag: { timeout: '600' } }, /\/defrag\/timeout':/],
-  'a duration as a number': [{ backup: { timeout: 30 } }, /\/backup\/timeout':/],
-  'a timeout of nothing': [{ etcd: { dialTimeout: '0s' } }, /\/etcd\/dialTimeout':/],
-  'a lease of hours': [{ lockTtl: '2h' }, /\/lockTtl':/],
-  'an endpoint that may be a password': [{ etcd: { endpoints: ['hunter2'] } }, /\/etcd\/endpoints\/0':/],
-  'an endpoint with a password': [{ etcd: { endpoints: ['https://u:p@a:1'] } }, /\/etcd\/endpoints\/0':/],
-  'a name with a blank': [{ clusterName: 'my cluster' }, /\/clusterName':/],
-  'a quota of nothing': [{ etcd: { quotaBytes: 0 } }, /\/etcd\/quotaBytes': minimum/],
-  'a store with a query': [{ backup: { store: 'file:///b?x' } }, /\/backup\/store':/],
-  'a bucket whose cluster lost its name': [
-    { backup: { store: 's3://bucket' }, clusterName: null },
-    /missing property 'clusterName'|\/clusterName': value must be 'a name/,
-  ],
-  'a change without a backup whose confirmation is null': [
-    { backup: { enabled: false, skipConfirmed: null } },
-    /missing property 'skipConfirmed'|\/backup\/skipConfirmed': value must be/,
-  ],
-  'certificates for plain text where null says what is the default': [
-    { etcd: { endpoints: ['http://127.0.0.1:2379'], tls: { enabled: null } } },
-    /missing property 'enabled'|\/etcd\/tls\/enabled': value must be/,
-  ],
-  'no time at all to start, as text': [{ startingDeadlineSeconds: '0' }, /\/startingDeadlineSeconds':/],
-  'a port that is none, as text': [{ networkPolicy: { etcd: { ports: ['65536'] } } }, /\/etcd\/ports\/0':/],
-  'a part of nothing, as text': [{ prometheusRule: { runs: { shrunkTo: '0.0' } } }, /\/shrunkTo':/],
-  'a store elsewhere than what is mounted': [
-    { backup: { hostPath: '' }, extraVolumeMounts: [{ name: 'certs', mountPath: '/etc/ssl' }] },
-    /Nothing is mounted at \/backups, the directory of backup\.store\. Set backup\.hostPath/,
-  ],
-  'a user that kubelet will not start': [
-    { podSecurityContext: { runAsNonRoot: true } },
-    /runAsNonRoot is true, but the pod would run as root.*- remove runAsNonRoot\n- use a Secret/s,
-  ],
-  'a number for a variable': [
-    { extraEnv: [{ name: 'A', value: 5 }] },
-    /\/extraEnv\/0\/value': got number, want string/,
-  ],
-  'a size that is none': [{ defrag: { minDbSize: '100 g' } }, /\/defrag\/minDbSize':/],
-  'a number below 0': [{ compaction: { retention: -1 } }, /\/compaction\/retention': minimum/],
-  'a part above 1': [{ defrag: { minFragmentation: 45 } }, /\/defrag\/minFragmentation': maximum/],
-  'a boolean in other words': [{ dryRun: 'no' }, /\/dryRun': 'no' does not match/],
-  'an unknown compression': [{ backup: { compression: 'gzip' } }, /\/backup\/compression': value must be/],
-  'a public key that was cut short': [
-    { backup: { ageRecipients: [KEY.slice(0, -1)] } },
-    /\/backup\/ageRecipients\/0':.*\^age1/,
-  ],
-  'a secret key where a public one belongs': [
-    { backup: { ageRecipients: [`AGE-SECRET-KEY-1${'Q'.repeat(58)}`] } },
-    /\/backup\/ageRecipients\/0':.*\^age1/,
-  ],
-  'a drill of backups that are not made': [
-    {
-      drill: { enabled: true },
-      backup: { enabled: false },
-      compaction: { enabled: false },
-      defrag: { enabled: false },
-    },
-    /\/drill\/enabled': value must be 'false if backup\.enabled is false/,
-  ],
-  'a drill that cannot open the backups': [
-    { drill: { enabled: true }, backup: { ageRecipients: [KEY] } },
-    /\/drill\/ageIdentity\/existingSecret': value must be 'a Secret with an identity that decrypts the backups/,
-  ],
-  'an identity in values': [
-    { drill: { ageIdentity: { identity: 'x' } } },
-    /\/drill\/ageIdentity.*'identity'/,
-  ],
-  'a drill without room': [{ drill: { sizeLimit: '' } }, /\/drill\/sizeLimit':/],
-  'a drill without an image': [{ drill: { image: '' } }, /\/drill\/image': minLength/],
-  'a heartbeat in values': [{ heartbeat: { url: 'https://hc.example/x' } }, /\/heartbeat.*'url'/],
-  'a Pushgateway with a password': [
-    { metrics: { pushgatewayUrl: 'http://me:secret@gateway:9091' } },
-    /\/metrics\/pushgatewayUrl':/,
-  ],
-  'a Pushgateway that is no URL': [
-    { metrics: { pushgatewayUrl: 'gateway:9091' } },
-    /\/metrics\/pushgatewayUrl':/,
-  ],
-  'a file for metrics with nothing behind it': [
-    { metrics: { textfile: { enabled: true, hostPath: '' } } },
-    /\/metrics\/textfile\/hostPath': value must be 'the textfile directory of node_exporter on the node; or mount/,
-  ],
-  'a prefix with a space': [{ objectPrefix: '/my registry/' }, /\/objectPrefix':/],
-  'rules without an alert': [
-    {
-      prometheusRule: {
-        enabled: true,
-        runs: { enabled: false },
-        etcd: { enabled: false },
-        jobs: { enabled: false },
-      },
-    },
-    /\/prometheusRule\/enabled': value must be 'false if runs\.enabled/,
-  ],
-  'a quota in percent': [
-    { prometheusRule: { etcd: { quota: { info: 65 } } } },
-    /\/etcd\/quota\/info': maximum/,
-  ],
-  'a size with a unit where Prometheus reads it': [
-    { prometheusRule: { etcd: { fragmentation: { minBytes: '500Mi' } } } },
-    /\/fragmentation\/minBytes': '500Mi' does not match/,
-  ],
-  'a job that would end the query': [{ prometheusRule: { etcd: { job: 'a"} or b{c="' } } }, /\/etcd\/job':/],
-  'a schedule of six fields': [{ schedule: '0 0 2 * * *' }, /\/schedule':/],
-  'a relative path': [{ backup: { hostPath: 'var/backups' } }, /\/backup\/hostPath':/],
-};
-
-const ACCEPTED: Record<string, object> = {
+const RENDERED: Record<string, object> = {
   global: { global: { imageRegistry: 'anything' } },
   zeros: {
     backoffLimit: 0,
@@ -259,53 +92,78 @@ const TYPED = [
   'nodeSelector.kubernetes\\.io/hostname=node-1',
 ];
 
-describe('the schema', { concurrency: 2 }, () => {
-  for (const helm of HELM_VERSIONS) {
-    // Some mistakes are refused by a template, which helm only renders if the schema accepts the values.
-    const reported = validateValues(
-      helm,
-      Object.values(REJECTED).map(([values]) => values),
-    );
-    for (const [index, [what, [values, message]]] of Object.entries(REJECTED).entries()) {
-      test(`helm ${helm} rejects ${what}`, async () => {
-        // Both a template and the schema report exactly one message for a mistake.
-        const [problem, ...more] = (await reported)[index] ?? [];
-        assert.deepEqual(more, []);
-        if (problem === undefined) await assert.rejects(renderText({ helm, values }), { message });
-        else assert.match(`at '${problem.at}': ${problem.message}`, message);
-      });
-    }
+test('the schema reports each mistake once, at its path, in Helm 3 and 4', async (t) => {
+  const mistakes = [...INVALID, ...REFUSED, ...STRICTER];
+  const rows = mistakes.map(([values]) => values);
+  const reported = await validateValues(rows);
+  const label = (index: number) => JSON.stringify(rows[index]);
+  assert.deepEqual(
+    reported.map((problems, index) => `${label(index)} ${problems.map(({ at }) => at).join()}`),
+    mistakes.map(([, at], index) => `${label(index)} ${at}`),
+  );
+  assert.deepEqual(await validateValues(rows, '3.19'), reported);
+  assert.doesNotMatch(JSON.stringify(reported), /hunter2/);
+  t.assert.snapshot(reported.map(([problem], index) => `${label(index)}\n  ${problem?.message}`).join('\n'));
+});
 
-    test(`helm ${helm} reports all schema errors when it renders the chart`, async () => {
-      const values = { backup: { keepLatest: 3, timeout: 30 }, dryRun: 'no' };
-      await assert.rejects(renderText({ helm, values }), ({ message }: Error) => {
-        assert.deepEqual(
-          parseProblems(message)
-            .map(({ at }) => at)
-            .toSorted(),
-          ['/backup', '/backup/timeout', '/dryRun'],
-        );
-        return true;
-      });
+for (const helm of HELM_VERSIONS) {
+  test(`helm ${helm} reports nothing for correct values`, async () => {
+    const rows = [...VALID, ...ACCEPTED, ...LEFT_TO_APISERVER, ...Object.values(RENDERED)];
+    for (const [index, problems] of (await validateValues(rows, helm)).entries())
+      assert.deepEqual(problems, [], JSON.stringify(rows[index]));
+  });
+
+  test(`helm ${helm} reports all schema errors when it renders the chart`, async () => {
+    const values = { backup: { keepLatest: 3, timeout: 30 }, dryRun: 'no' };
+    const paths = parseProblems(await renderText({ helm, values }).catch(String)).map(({ at }) => at);
+    assert.deepEqual(paths.toSorted(), ['/backup', '/backup/timeout', '/dryRun']);
+  });
+
+  test(`helm ${helm} accepts the types that --set infers`, async () => {
+    assert.partialDeepStrictEqual(await renderEnv({ helm, set: TYPED }), {
+      DEFRAG_MIN_FRAGMENTATION: '0.3',
+      DEFRAG_WAIT: '0',
+      DEFRAG_MIN_DB_SIZE: '104857600',
+      BACKUP_KEEP_LAST: '0',
+      ETCDCTL_ENDPOINTS: 'https://10.0.0.1:2379,https://10.0.0.2:2379',
     });
+  });
+}
 
-    test(`helm ${helm} accepts the types that --set infers`, async () => {
-      const env = await renderEnv({ helm, set: TYPED });
-      assert.equal(env['DEFRAG_MIN_FRAGMENTATION'], '0.3');
-      assert.equal(env['DEFRAG_WAIT'], '0');
-      assert.equal(env['DEFRAG_MIN_DB_SIZE'], '104857600');
-      assert.equal(env['BACKUP_KEEP_LAST'], '0');
-      assert.equal(env['ETCDCTL_ENDPOINTS'], 'https://10.0.0.1:2379,https://10.0.0.2:2379');
-    });
+test('unusual values that the schema accepts render and pass lint', async () => {
+  await renderTexts(Object.values(RENDERED));
+  for (const [index, values] of Object.values(RENDERED).entries())
+    await runHelm(['lint', '--strict', CHART], { helm: pickHelm(index), values });
+});
 
-    test(`helm ${helm} renders all values that the schema accepts`, async () => {
-      await renderTexts(Object.values(ACCEPTED), { helm });
-    });
+/** Base values that enable the features under test. */
+const AROUND = {
+  etcd: { auth: { existingSecret: 'a' } },
+  backup: { persistence: { enabled: true } },
+  drill: { enabled: true },
+};
 
-    for (const [what, values] of Object.entries(ACCEPTED)) {
-      test(`helm ${helm} accepts ${what}`, async () => {
-        await runHelm(['lint', '--strict', CHART], { helm, values });
-      });
+test('a real kube-apiserver refuses and accepts the same values as the schema', async () => {
+  await using cluster = await startCluster();
+  await using api = await startApiServer({ etcd: cluster });
+  const validate = await createValidator(api);
+
+  async function check(cases: readonly object[], isAccepted: boolean): Promise<void> {
+    const rows = cases.map((values) => mergeValues(AROUND, values));
+    for (const [index, manifests] of (await renderEach(rows, { withoutSchema: true })).entries()) {
+      const errors = (await Promise.all(manifests.map(validate))).filter((text) => text !== undefined);
+      assert.equal(errors.length === 0, isAccepted, `${JSON.stringify(cases[index])} ${errors.join(' ')}`);
     }
   }
+  await check(
+    REFUSED.map(([values]) => values),
+    false,
+  );
+  await check(LEFT_TO_APISERVER, false);
+  await check([...STRICTER.map(([values]) => values), ...ACCEPTED], true);
+});
+
+test('values.schema.json matches its source in build/chart-schema', async () => {
+  const committed: unknown = JSON.parse(await readFile(SCHEMA_FILE, 'utf8'));
+  assert.deepEqual(committed, SCHEMA, 'chart/values.schema.json is out of date: npm run docs updates it');
 });

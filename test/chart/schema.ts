@@ -5,6 +5,7 @@ import { CHART } from '../support/kubernetes/chart.ts';
 import { plainEnv, runProgram, RELAXED_GC } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { type HelmVersion, helm } from '../support/tools/tools.ts';
+import { isMap } from './values.ts';
 
 /** A path of values, for example `/etcd/endpoints/0`, and helm's message about it. */
 export interface Problem {
@@ -16,7 +17,10 @@ export interface Problem {
  * Validates each of these values, merged over the defaults, with helm. Valid values give an empty list. One call of helm
  * checks all of them, as the items of a list in an otherwise empty chart, so tables can be long.
  */
-export async function validateValues(version: HelmVersion, cases: readonly object[]): Promise<Problem[][]> {
+export async function validateValues(
+  cases: readonly object[],
+  version: HelmVersion = '4.3',
+): Promise<Problem[][]> {
   await using folder = await scratchFolder('schema');
   const { definitions, ...values } = JSON.parse(await readFile(join(CHART, 'values.schema.json'), 'utf8'));
   const defaults: object = parse(await readFile(join(CHART, 'values.yaml'), 'utf8'));
@@ -45,9 +49,6 @@ export async function validateValues(version: HelmVersion, cases: readonly objec
     }),
   );
 }
-
-const isMap = (value: unknown): value is object =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** Merges as helm does: maps key by key, and a null removes its key. */
 export function mergeValues(defaults: object, values: object): object {

@@ -4,14 +4,12 @@ import { before, describe, test } from 'node:test';
 import {
   CHART,
   type Container,
-  type CronJob,
   listContainers,
   getCronJob,
-  type Manifest,
   getValuesName,
   type PodSpec,
-  renderCronJob,
   listValuesFiles,
+  renderPod,
 } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
 import { validateValues } from './schema.ts';
@@ -41,27 +39,15 @@ const RISKY: Record<string, object> = {
   'suspend, and a schedule': { suspend: false, schedule: '* * * * *', timeZone: 'Asia/Kolkata' },
 };
 
-interface Row {
-  name: string;
-  cronJobs: Record<(typeof COMPONENTS)[number], CronJob>;
-  manifests: Manifest[];
-}
-let rows: Row[];
-
-before(async () => {
-  const files = await listValuesFiles();
-  const ofFiles = await Promise.all(
-    files.map(async (file) => [getValuesName(file), await readValues(file)] as const),
-  );
-  const all = [...ofFiles, ...Object.entries(RISKY)];
-  const made = await renderEach(all.map(([, values]) => ({ ...values, ...SCRATCH })));
-  rows = made.map((manifests, index) => ({
-    name: all[index]?.[0] ?? '',
-    cronJobs: { drill: getCronJob(manifests, 'drill'), browse: getCronJob(manifests, 'browse') },
-    manifests,
-  }));
-  assert.ok(rows.length > 15);
-});
+const all = Object.entries(RISKY);
+for (const file of await listValuesFiles()) all.push([getValuesName(file), await readValues(file)]);
+const rendered = await renderEach(all.map(([, values]) => ({ ...values, ...SCRATCH })));
+const rows = rendered.map((manifests, index) => ({
+  name: all[index]?.[0] ?? '',
+  cronJobs: { drill: getCronJob(manifests, 'drill'), browse: getCronJob(manifests, 'browse') },
+  manifests,
+}));
+assert.ok(rows.length > 15);
 
 function eachPod(check: (pod: PodSpec, what: string) => void): void {
   for (const { name, cronJobs } of rows) {
@@ -165,7 +151,7 @@ function getSecrets({ env = [], volumeMounts = [] }: Partial<Container>, pod: Po
 }
 
 describe('a Secret is in the one container that needs it', () => {
-  const all = join(CHART, 'ci/browse-values.yaml');
+  const file = join(CHART, 'ci/browse-values.yaml');
   const ETCD = ['ETCDCTL_USER', 'ETCDCTL_PASSWORD'];
   const EXPECTED: Record<string, string[]> = {
     fetch: ['identity', 'AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'],
@@ -178,7 +164,7 @@ describe('a Secret is in the one container that needs it', () => {
   };
   for (const component of COMPONENTS) {
     test(`each Secret of ${component} is only in the container that needs it`, async () => {
-      const pod = (await renderCronJob({ file: all }, component)).spec.jobTemplate.spec.template.spec;
+      const pod = await renderPod({ file }, component);
       const found = listContainers(pod).map((container) => [container.name, getSecrets(container, pod)]);
       assert.deepEqual(Object.fromEntries(found), { ...EXPECTED, [component]: [] });
       const files = listContainers(pod).filter(({ volumeMounts = [] }) =>
@@ -227,17 +213,15 @@ const ACCEPTED = [
 ];
 
 test('kube-apiserver flags that would expose or redirect it are refused, and others accepted', async () => {
-  const flags = [...REFUSED, ...NO_FLAG, ...ACCEPTED];
-  for (const [index, problems] of (
-    await validateValues(
-      '4.3',
+  const messages = new Set<string>();
+  for (const flags of [REFUSED, NO_FLAG, ACCEPTED]) {
+    const reported = await validateValues(
       flags.map((flag) => ({ drill: { kubernetes: { extraArgs: [flag] } } })),
-    )
-  ).entries()) {
-    const flag = flags[index] ?? '';
-    const said = JSON.stringify([flag, problems]);
-    assert.equal(problems.length, ACCEPTED.includes(flag) ? 0 : 1, said);
-    if (REFUSED.includes(flag)) assert.match(said, /another flag: this one keeps kube-apiserver isolated/);
-    if (NO_FLAG.includes(flag)) assert.match(said, /a flag with its value, for example --runtime-config/);
+    );
+    for (const [index, problems] of reported.entries()) {
+      assert.equal(problems.length, flags === ACCEPTED ? 0 : 1, flags[index]);
+      for (const { message } of problems) messages.add(message);
+    }
   }
+  assert.equal(messages.size, 2, 'one message for each kind of mistake');
 });

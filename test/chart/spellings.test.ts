@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { before, describe, test } from 'node:test';
+import { test } from 'node:test';
 import { loadConfig } from '../../src/config/config.ts';
-import { getCronJob, getEnv, HELM_VERSIONS, type Manifest } from '../support/kubernetes/chart.ts';
+import { getEnv, type Manifest, getPod } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
 
 /** Values that can mean only one thing: the job reads them as the documented ones, and so do the templates. */
@@ -94,29 +94,19 @@ const SPELLINGS: Record<string, [given: object, documented: object]> = {
 /** Everything except the variables of run and guard, whose spelling may differ. */
 function withoutVariables(manifests: Manifest[]): Manifest[] {
   const copy = structuredClone(manifests);
-  for (const component of [undefined, 'guard'] as const)
-    getCronJob(copy, component).spec.jobTemplate.spec.template.spec.containers[0].env = [];
+  for (const component of [undefined, 'guard'] as const) getPod(copy, component).containers[0].env = [];
   return copy;
 }
 
-for (const helm of HELM_VERSIONS) {
-  describe(`spellings with helm ${helm}`, () => {
-    const rows = Object.values(SPELLINGS);
-    let made: Manifest[][];
-    before(async () => {
-      made = await renderEach(
-        rows.flat().map((values) => ({ etcd: PLAIN, ...values })),
-        { helm },
-      );
-    });
+const rendered = await renderEach(
+  Object.values(SPELLINGS).flatMap((pair) => pair.map((one) => ({ etcd: PLAIN, ...one }))),
+);
 
-    for (const [index, what] of Object.keys(SPELLINGS).entries()) {
-      test(`helm ${helm} accepts ${what}`, () => {
-        const [given = [], documented = []] = made.slice(2 * index);
-        assert.deepEqual(withoutVariables(given), withoutVariables(documented));
-        assert.deepEqual(loadConfig(getEnv(given)), loadConfig(getEnv(documented)));
-        assert.deepEqual(loadConfig(getEnv(given, 'guard')), loadConfig(getEnv(documented, 'guard')));
-      });
-    }
+for (const [index, what] of Object.keys(SPELLINGS).entries()) {
+  test(`the chart accepts ${what}`, () => {
+    const [given = [], documented = []] = rendered.slice(2 * index);
+    assert.deepEqual(withoutVariables(given), withoutVariables(documented));
+    assert.deepEqual(loadConfig(getEnv(given)), loadConfig(getEnv(documented)));
+    assert.deepEqual(loadConfig(getEnv(given, 'guard')), loadConfig(getEnv(documented, 'guard')));
   });
 }

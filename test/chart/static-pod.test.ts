@@ -7,7 +7,6 @@ import { after, before, describe, test } from 'node:test';
 import { parse } from 'yaml';
 import {
   CHART,
-  HELM_VERSIONS,
   type PodSpec,
   type RenderOptions,
   render,
@@ -89,15 +88,13 @@ test('the default static pod needs only the files of kubeadm', async () => {
 });
 
 test('the static pod refers to no API object, and its ConfigMap holds no secret', async () => {
-  for (const helm of HELM_VERSIONS) {
-    const data = await renderData({ helm, values: EVERYTHING });
-    const { spec }: StaticPod = parse(data['pod.yaml'] ?? '');
-    assert.doesNotMatch(
-      JSON.stringify(spec),
-      /secret|configMap|persistentVolumeClaim|serviceAccountName|projected/i,
-    );
-    assert.doesNotMatch(JSON.stringify(data), /hidden/, 'extraEnv may hold a password');
-  }
+  const data = await renderData({ values: EVERYTHING });
+  const { spec }: StaticPod = parse(data['pod.yaml'] ?? '');
+  assert.doesNotMatch(
+    JSON.stringify(spec),
+    /secret|configMap|persistentVolumeClaim|serviceAccountName|projected/i,
+  );
+  assert.doesNotMatch(JSON.stringify(data), /hidden/, 'extraEnv may hold a password');
 });
 
 test('the static pod stores backups in a node directory if the CronJobs use a PVC', async () => {
@@ -156,7 +153,7 @@ describe('an installed release', () => {
   });
   after(() => server[Symbol.asyncDispose]());
 
-  async function make(kind: string[], literals: Record<string, string>): Promise<void> {
+  async function create(kind: string[], literals: Record<string, string>): Promise<void> {
     const data = Object.entries(literals).map(([key, value]) => `--from-literal=${key}=${value}`);
     await server.api.kubectl('-n', 'ops', 'create', ...kind, ...data);
   }
@@ -165,17 +162,8 @@ describe('an installed release', () => {
   async function place(values: object) {
     const folder = await scratchFolder('node');
     await writeFile(join(folder.path, 'values.json'), JSON.stringify(values));
-    await server.helm(
-      '4.3',
-      'ops',
-      'upgrade',
-      '--install',
-      'etcd-upkeep',
-      CHART,
-      SKIP_OPENAPI,
-      '--reset-values',
-      `--values=${join(folder.path, 'values.json')}`,
-    );
+    const flags = [SKIP_OPENAPI, '--reset-values', `--values=${join(folder.path, 'values.json')}`];
+    await server.helm('4.3', 'ops', 'upgrade', '--install', 'etcd-upkeep', CHART, ...flags);
     const path = 'jsonpath={.data.place\\.sh}';
     const script = await server.api.kubectl('-n', 'ops', 'get', 'configmap/etcd-upkeep-guard', '-o', path);
     const manifests = join(folder.path, 'manifests');
@@ -208,12 +196,12 @@ describe('an installed release', () => {
   });
 
   test('place.sh writes the values from Secrets, ConfigMaps and extraEnv, readable only by root', async () => {
-    await make(['secret', 'generic', 'root'], { username: 'root', password: PASSWORD });
-    await make(['secret', 'generic', 'keys'], { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: KEY });
-    await make(['secret', 'generic', 'google'], { 'credentials.json': GOOGLE_KEY });
-    await make(['configmap', 'trust'], { 'ca.crt': 'a certificate' });
-    await make(['configmap', 'proxy'], { 'no.proxy': '10.0.0.0/8' });
-    await make(['secret', 'generic', 'etcd'], {
+    await create(['secret', 'generic', 'root'], { username: 'root', password: PASSWORD });
+    await create(['secret', 'generic', 'keys'], { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: KEY });
+    await create(['secret', 'generic', 'google'], { 'credentials.json': GOOGLE_KEY });
+    await create(['configmap', 'trust'], { 'ca.crt': 'a certificate' });
+    await create(['configmap', 'proxy'], { 'no.proxy': '10.0.0.0/8' });
+    await create(['secret', 'generic', 'etcd'], {
       'ca.crt': 'the CA',
       'tls.crt': 'the client',
       'tls.key': 'its key',
@@ -222,13 +210,8 @@ describe('an installed release', () => {
     await using _ = folder;
     const file = join(etc, 'env');
     assert.equal((await stat(file)).mode & 0o777, 0o600);
-    const read = await runProgram(
-      process.execPath,
-      [`--env-file=${file}`, '-p', 'JSON.stringify(process.env)'],
-      {
-        env: {},
-      },
-    );
+    const args = [`--env-file=${file}`, '-p', 'JSON.stringify(process.env)'];
+    const read = await runProgram(process.execPath, args, { env: {} });
     assert.deepEqual(JSON.parse(read), {
       ETCDCTL_USER: 'root',
       ETCDCTL_PASSWORD: PASSWORD,
@@ -260,7 +243,7 @@ describe('an installed release', () => {
   });
 
   test("a webhook at a Service gets the cluster's DNS, although its URL is in a Secret", async () => {
-    await make(['secret', 'generic', 'chat'], { url: 'http://chat.chat.svc:8065/hooks/token' });
+    await create(['secret', 'generic', 'chat'], { url: 'http://chat.chat.svc:8065/hooks/token' });
     await using _ = (await place({ ...ON, notify: { existingSecret: 'chat' } })).folder;
     const path = '--output=jsonpath={.spec.jobTemplate.spec.template.spec.dnsPolicy}';
     const policy = await server.api.kubectl('-n', 'ops', 'get', 'cronjob/etcd-upkeep', path);

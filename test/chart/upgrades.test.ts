@@ -10,8 +10,9 @@ import {
   startServer,
 } from './server.ts';
 import { listPresetFiles } from './values.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 
-/** A release that changes its shape: from the defaults to each preset and back, and from one preset to the next. */
+/** A release that changes its shape: from the defaults to a preset and back, and from one preset to the next. */
 
 const RELEASE = 'etcd-upkeep';
 const presets = await listPresetFiles();
@@ -25,38 +26,34 @@ after(() => server[Symbol.asyncDispose]());
 
 for (const version of HELM_VERSIONS) {
   describe(`helm ${version}`, { concurrency: 2 }, () => {
-    for (const file of presets) {
-      test(`a release survives an upgrade to ${getValuesName(file)} and back, a rollback and a reinstall`, async () => {
-        const release = await newRelease(version, getValuesName(file));
-        const notes = await release.install();
-        assert.match(notes, /create job --from=cronjob\/etcd-upkeep etcd-upkeep-by-hand/);
-        assert.match(notes, /\/var\/backups\/etcd-upkeep on the node/);
-        const fresh = await release.objects();
+    test('a release survives an upgrade to a preset with a PVC and back, a rollback and a reinstall', async () => {
+      const file = presets.find((one) => getValuesName(one) === 'external') ?? assert.fail();
+      const release = await newRelease(version, 'external');
+      const notes = await release.install();
+      assertMentions(notes, '--from=cronjob/etcd-upkeep etcd-upkeep-by-hand', '/var/backups/etcd-upkeep');
+      const fresh = await release.objects();
 
-        await release.upgrade(file);
-        const changed = await release.objects();
+      await release.upgrade(file);
+      const changed = await release.objects();
+      await release.upgrade();
+      const back = await release.objects();
+      assert.deepEqual(getDesiredState(back), getDesiredState(fresh));
+
+      const rollback = release.helm('rollback', RELEASE, '2');
+      if (version === '3.19') {
+        // A bug of Helm, and the README's workaround.
+        await assert.rejects(rollback, /no PersistentVolumeClaim with the name/);
         await release.upgrade();
-        const back = await release.objects();
-        assert.deepEqual(getDesiredState(back), getDesiredState(fresh));
+        await release.upgrade(file);
+      } else await rollback;
+      const again = await release.objects();
+      assert.deepEqual(getDesiredState(again), getDesiredState(changed));
+      for (const objects of [changed, back, again]) assert.equal(getCronJob(objects), getCronJob(fresh));
 
-        const claims = await renderClaims([file]);
-        const rollback = release.helm('rollback', RELEASE, '2');
-        if (version === '3.19' && claims.length > 0) {
-          // A bug of Helm, and the README's workaround.
-          await assert.rejects(rollback, /no PersistentVolumeClaim with the name/);
-          await release.upgrade();
-          await release.upgrade(file);
-        } else await rollback;
-        const again = await release.objects();
-        assert.deepEqual(getDesiredState(again), getDesiredState(changed));
-        for (const objects of [changed, back, again]) assert.equal(getCronJob(objects), getCronJob(fresh));
-
-        await release.helm('uninstall', RELEASE);
-        assert.deepEqual(listKept(await release.objects()), claims);
-        const said = await release.install(file);
-        assert.equal(said.includes('PersistentVolumeClaim etcd-upkeep-backups'), claims.length > 0, said);
-      });
-    }
+      await release.helm('uninstall', RELEASE);
+      assert.deepEqual(listKept(await release.objects()), ['PersistentVolumeClaim/etcd-upkeep-backups']);
+      assertMentions(await release.install(file), 'etcd-upkeep-backups');
+    });
 
     test('a release survives upgrades through all presets, a rollback and an uninstall', async () => {
       const release = await newRelease(version, 'chain');

@@ -27,6 +27,12 @@ export const ALL_KINDS = {
   networkPolicy: { enabled: true },
 };
 
+/** A copy for a snapshot, without the version, which changes with each release. */
+export const maskVersion = (object: object): unknown =>
+  JSON.parse(
+    JSON.stringify(object).replaceAll(/(?<=etcd-upkeep[-:]|io\/version":")\d+\.\d+\.\d+[^"]*/g, 'VERSION'),
+  );
+
 export const listPresetFiles = async (): Promise<string[]> =>
   (await listValuesFiles()).filter((file) => basename(join(file, '..')) === 'presets');
 

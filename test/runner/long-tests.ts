@@ -12,7 +12,7 @@ export const LONG_TESTS = [
   'test/etcd/support/**',
   'test/stores/{azure,gcs}/run.test.ts',
   'test/stores/copy/silent.test.ts',
-  'test/chart/{drift,nulls,upgrades,names,installers,first-job,claim,bounds,schedule,apiserver,move,dead-node}.test.ts',
+  'test/chart/{drift,nulls,upgrades,names,installers,first-job,claim,bounds,apiserver,move,dead-node}.test.ts',
   'test/chart/commands/drill-*.test.ts',
   'test/chart/support/**',
   'test/e2e/{restore,restore-external,restore-keys,restore-several,restore-command-several}.test.ts',

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
-import { readFile, writeFile } from 'node:fs/promises';
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { promisify } from 'node:util';
+import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
@@ -11,10 +14,12 @@ import {
   runJson,
   runCommand,
 } from '../../support/process/run-command.ts';
-import { runJob } from '../../support/process/run-job.ts';
+import { getJobScript, runJob } from '../../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import { kubernetes } from '../../support/tools/tools.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 
 /** browse and kubeconfig beside an API server as their pod has it; what it serves is drill's to test. */
 
@@ -51,21 +56,18 @@ const browse = (...args: string[]) => [
   ...args,
 ];
 
-test('browse prints how to reach the API server, and ends by itself without a connection', async () => {
+test('browse prints how to reach the API server, and ends by itself without a connection', async (t) => {
   const began = performance.now();
-  const { stdout, stderr } = assertCommandEnded(await runCommand(browse('--ttl', '3s'), pod), 0);
-  assert.ok(performance.now() - began >= 3000);
-  assert.match(
+  const { stdout, stderr } = assertCommandEnded(await runCommand(browse('--ttl', '1s'), pod), 0);
+  assert.ok(performance.now() - began >= 1000);
+  assertMentions(
     stdout,
-    /^An API server with the data of \S+-\d+\.db\.zst is ready: cluster prod, revision \d+, .* UTC, \w+ ago\.$/m,
+    `exec ${POD.POD_NAME} --container browse`,
+    `port-forward pod/${POD.POD_NAME} 16443:6443`,
   );
-  assert.match(stdout, /^It is read-only, and runs for 3\.0 s\.$/m);
-  assert.match(
-    stdout,
-    /exec yesterday-x7k2p --container browse -- etcd-upkeep kubeconfig > \S+\.kubeconfig\)$/m,
+  t.assert.snapshot(
+    stdout.replace(/\S+\.db\.zst/, 'BACKUP').replace(/\d{4}-\d\d-\d\d [\d:]+ UTC[^.]*/, 'TIME'),
   );
-  assert.match(stdout, /^ {2}kubectl --namespace kube-system port-forward pod\/yesterday-x7k2p 16443:6443$/m);
-  assert.match(stdout, /^The TTL has expired/m);
   assert.equal(stderr, '');
   const { users } = JSON.parse(await readFile(server.kubeconfig, 'utf8'));
   assert.ok(!stdout.includes(users[0].user.token), 'no token in a log');
@@ -94,16 +96,11 @@ test('the printed kubeconfig is self-contained, and named after the pod', async 
 });
 
 test('browse names a setting that is missing or wrong', async () => {
-  await assertCommandRefused(['kubeconfig'], {}, 2, /KUBECONFIG/);
-  await assertCommandRefused(browse(), {}, 2, /KUBECONFIG/);
-  await assertCommandRefused(['browse'], pod, 2, /browse needs --receipt/);
-  await assertCommandRefused(browse('--ttl', '0s'), pod, 2, /--ttl "0s" should be a positive duration/);
-  await assertCommandRefused(
-    ['kubeconfig', '--port', '65536'],
-    pod,
-    2,
-    /--port "65536" should be an integer/,
-  );
+  await assertCommandRefused(['kubeconfig'], {}, 2, 'config-invalid', 'KUBECONFIG');
+  await assertCommandRefused(browse(), {}, 2, 'config-invalid', 'KUBECONFIG');
+  await assertCommandRefused(['browse'], pod, 2, 'argument-invalid', '--receipt');
+  await assertCommandRefused(browse('--ttl', '0s'), pod, 2, 'argument-invalid', '--ttl');
+  await assertCommandRefused(['kubeconfig', '--port', '65536'], pod, 2, 'argument-invalid', '--port');
   const file = join(out.path, 'other.conf');
   for (const text of [
     '',
@@ -112,27 +109,30 @@ test('browse names a setting that is missing or wrong', async () => {
     '{"clusters":[{"cluster":{"server":"http://127.0.0.1:1"}}]}',
   ]) {
     await writeFile(file, text);
-    await assertCommandRefused(
-      ['kubeconfig'],
-      { KUBECONFIG: file },
-      2,
-      /should be the file that the apiserver command wrote/,
-    );
+    await assertCommandRefused(['kubeconfig'], { KUBECONFIG: file }, 2, 'file-unusable', file);
   }
 });
 
 test('an API server that has no certificate yet makes browse wait, and kubeconfig fail', async () => {
-  const folder = (await scratchFolder('apiserver-files')).path;
+  const folder = stack.use(await scratchFolder('apiserver-files')).path;
   assertCommandEnded(await runJob({}, { args: ['apiserver', folder, '--port', '1'] }), 0);
   const env = { KUBECONFIG: join(folder, 'kubeconfig') };
-  await assertCommandRefused(['kubeconfig'], env, 2, /has no certificate yet .* wait until the log says/);
-  await assertCommandRefused(browse('--apiserver-timeout', '1s'), env, 4, /no API server became ready for /);
+  await assertCommandRefused(['kubeconfig'], env, 2, 'drill-not-ready', folder);
+  await assertCommandRefused(browse('--apiserver-timeout', '1s'), env, 4, 'drill-not-ready');
 });
 
 test('if the API server stops, browse ends with the last lines of its log', async () => {
-  const running = runCommand(browse('--ttl', '10m', '--apiserver-timeout', '5s'), pod);
-  await new Promise((resolve) => setTimeout(resolve, 3000));
-  await server[Symbol.asyncDispose]();
-  const { stderr } = assertCommandEnded(await running, 4);
-  assert.match(stderr, /the API server has not responded for 5\.0 s; its log /);
+  const args = [getJobScript(), ...browse('--ttl', '10m', '--apiserver-timeout', '5s')];
+  const running = promisify(execFile)(process.execPath, args, { env: plainEnv(pod) });
+  await Promise.race([running, once(running.child.stdout ?? assert.fail(), 'data')]);
+  const ended = assert.rejects(running, { code: 4, stderr: /last-log-line.* \[drill-not-ready\]$/m });
+  server.signal('SIGKILL');
+  await waitUntil('the API server has stopped', () =>
+    server.send('GET', '/').then(
+      () => false,
+      () => true,
+    ),
+  );
+  await appendFile(server.logFile, 'last-log-line\n');
+  await ended;
 });

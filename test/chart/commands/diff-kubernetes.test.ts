@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { type BackedUpCluster, startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import {
   diffKeys,
@@ -10,94 +10,57 @@ import {
   readKeysAt,
   EPHEMERAL_KEYS,
 } from '../../support/etcd/key-changes.ts';
-import { type ApiServer, startApiServer } from '../../support/kubernetes/apiserver.ts';
+import { startApiServer } from '../../support/kubernetes/apiserver.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import { runJson } from '../../support/process/run-command.ts';
+import { create, createShop, GROUP, object } from './kubernetes-backups.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
-let backedUp: BackedUpCluster;
-let api: ApiServer;
-
-before(async () => {
-  backedUp = await startBackedUpCluster();
-  api = await startApiServer({ etcd: backedUp.cluster });
-});
-
-after(async () => {
-  await api[Symbol.asyncDispose]();
-  await backedUp[Symbol.asyncDispose]();
-});
-
-const create = (...objects: object[]) =>
-  api.kubectlWithInput(
-    JSON.stringify({ apiVersion: 'v1', kind: 'List', items: objects }),
-    'create',
-    '-f',
-    '-',
-  );
 const namespace = (name: string) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
-const object = (kind: string, name: string) => ({
-  apiVersion: 'v1',
-  kind,
-  metadata: { name, namespace: 'shop' },
-});
 const event = (name: string) => ({
-  ...object('Event', name),
+  ...object('v1', 'Event', name),
   involvedObject: { kind: 'Namespace', name: 'shop', namespace: 'shop' },
 });
 
-const GROUP = 'example.com';
-const DEFINITION = {
-  apiVersion: 'apiextensions.k8s.io/v1',
-  kind: 'CustomResourceDefinition',
-  metadata: { name: `carts.${GROUP}` },
-  spec: {
-    group: GROUP,
-    scope: 'Namespaced',
-    names: { plural: 'carts', singular: 'cart', kind: 'Cart' },
-    versions: [
-      {
-        name: 'v1',
-        served: true,
-        storage: true,
-        schema: { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } },
-      },
-    ],
-  },
-};
-const cart = (name: string) => ({ ...object('Cart', name), apiVersion: `${GROUP}/v1` });
+const cart = (name: string) => object(`${GROUP}/v1`, 'Cart', name);
 
-const countsOf = ({ created, changed, deleted }: KeyChanges) => ({
+const countChanges = ({ created, changed, deleted }: KeyChanges) => ({
   created: created.length,
   changed: changed.length,
   deleted: deleted.length,
 });
 
-async function take() {
+async function takeBackup(backedUp: BackedUpCluster) {
   const name = await backedUp.backUp();
   const { revision } = JSON.parse(await readFile(join(backedUp.folder, `${name}.json`), 'utf8'));
   return { name, keys: await readKeysAt(backedUp.cluster, revision) };
 }
 
 test('diff lists exactly the changes that were made with kubectl', async () => {
-  await create(namespace('shop'), DEFINITION);
-  await api.kubectl('wait', '--for=condition=Established', `crd/carts.${GROUP}`);
+  await using backedUp = await startBackedUpCluster();
+  await using api = await startApiServer({ etcd: backedUp.cluster });
+  await createShop(api);
   const names = ['kept', 'patched', 'deleted', 'again'];
-  await create(...names.map((name) => object('ConfigMap', name)), object('Secret', 'rotated'));
-  await create(cart('patched'), cart('deleted'), event('one'));
-  const older = await take();
+  await create(
+    api,
+    ...names.map((name) => object('v1', 'ConfigMap', name)),
+    object('v1', 'Secret', 'rotated'),
+  );
+  await create(api, cart('patched'), cart('deleted'), event('one'));
+  const older = await takeBackup(backedUp);
 
   const patch = ['--type=merge', '--patch={"metadata":{"labels":{"a":"b"}}}', '--namespace=shop'];
   for (const what of ['configmap/patched', 'secret/rotated', 'cart/patched'])
     await api.kubectl('patch', what, ...patch);
   await api.kubectl('delete', '--namespace=shop', 'configmap/deleted', 'configmap/again', 'cart/deleted');
   await create(
-    object('ConfigMap', 'again'),
-    object('ConfigMap', 'created'),
+    api,
+    object('v1', 'ConfigMap', 'again'),
+    object('v1', 'ConfigMap', 'created'),
     event('two'),
     namespace('other'),
   );
-  const newer = await take();
+  const newer = await takeBackup(backedUp);
 
   const { created, changed, deleted, leftOut, groups } = await runJson(
     ['diff', older.name, 'latest'],
@@ -118,7 +81,7 @@ test('diff lists exactly the changes that were made with kubectl', async () => {
   assert.deepEqual(listed, filterKeys(all, EPHEMERAL_KEYS, false));
   const shortLived = filterKeys(all, EPHEMERAL_KEYS);
   assert.ok(shortLived.created.includes('/registry/events/shop/two'));
-  assert.deepEqual(leftOut, countsOf(shortLived));
+  assert.deepEqual(leftOut, countChanges(shortLived));
   assert.deepEqual(
     groups.find(({ resource }: { resource: string }) => resource === `carts.${GROUP}`),
     { resource: `carts.${GROUP}`, namespace: 'shop', created: 0, changed: 1, deleted: 1 },

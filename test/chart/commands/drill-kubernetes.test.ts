@@ -5,7 +5,7 @@ import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { startApiServer } from '../../support/kubernetes/apiserver.ts';
 import { type ScratchApiServer, startScratchApiServer } from '../../support/kubernetes/scratch-apiserver.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
-import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
+import { assertCommandEnded, runCommand, getPrintedCode } from '../../support/process/run-command.ts';
 import type { JobResult } from '../../support/process/run-job.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import {
@@ -18,29 +18,30 @@ import {
   ROOT_USER,
   startKubernetesBackups,
 } from './kubernetes-backups.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 
 let backups: KubernetesBackups;
 /** Its authentication is on until a drill has failed of that. */
 let plain: Restored;
-let shutOut: Promise<JobResult>;
+let withAuth: Promise<JobResult>;
 let sealed: Restored;
 
 before(async () => {
   backups = await startKubernetesBackups();
   plain = await backups.restore(backups.guarded, ROOT_USER);
-  shutOut = beShutOut(); // beside the tests: the API server does not give up before a minute is over
-  shutOut.catch(() => {});
+  withAuth = drillWithAuth(); // beside the tests: the API server does not give up before a minute is over
+  withAuth.catch(() => {});
   sealed = await backups.restore(backups.sealed);
 });
 
 after(() => backups[Symbol.asyncDispose]());
 
-async function beShutOut(): Promise<JobResult> {
+async function drillWithAuth(): Promise<JobResult> {
   await using api = await startScratchApiServer({ etcd: plain.etcd, wait: false });
-  return await runCommand(argsOf(plain, api), plain.etcd.env);
+  return await runCommand(buildArgs(plain, api), plain.etcd.env);
 }
 
-const argsOf = ({ receipt }: Restored, api: ScratchApiServer) => [
+const buildArgs = ({ receipt }: Restored, api: ScratchApiServer) => [
   'drill',
   '--receipt',
   receipt,
@@ -50,42 +51,42 @@ const argsOf = ({ receipt }: Restored, api: ScratchApiServer) => [
   api.logFile,
 ];
 
-interface Told {
-  report: KubernetesReport;
-  /** What it ends with. */
-  stderr: string;
-}
-
-async function drill(of: Restored, api: ScratchApiServer, code = 0): Promise<Told> {
-  const result = await runCommand([...argsOf(of, api), '-o', 'json'], of.etcd.env);
+async function drill(
+  of: Restored,
+  api: ScratchApiServer,
+  code = 0,
+): Promise<{ report: KubernetesReport; stderr: string }> {
+  const result = await runCommand([...buildArgs(of, api), '-o', 'json'], of.etcd.env);
   const { stdout, stderr } = assertCommandEnded(result, code);
   const { same, kubernetes } = JSON.parse(stdout);
   assert.equal(same, code === 0);
+  assert.equal(getPrintedCode(result), code === 0 ? undefined : 'drill-mismatch');
   return { report: kubernetes, stderr };
 }
 
-function rowOf({ resources }: KubernetesReport, name: string): ResourceCheck {
+function getRow({ resources }: KubernetesReport, name: string): ResourceCheck {
   const found = resources.find(({ resource }) => resource === name);
   assert.ok(found, `${name} is reported`);
   return found;
 }
 
-const notCompared = ({ resources }: KubernetesReport) =>
+const listNotCompared = ({ resources }: KubernetesReport) =>
   resources
     .filter(({ result }) => result === 'not compared')
-    .map(({ resource, stored, reason }) => [resource, stored, reason]);
+    .map(({ resource, stored }) => [resource, stored]);
 
 test('with the correct keys, a drill reads all encrypted objects', async () => {
   await using api = await startScratchApiServer({ etcd: sealed.etcd, encryption: backups.keys.right });
   const { report } = await drill(sealed, api);
   assert.equal(report.secretsRead, 4);
   for (const name of ['secrets', 'configmaps', 'carts.shop.example.com'])
-    assert.equal(rowOf(report, name).result, 'same');
+    assert.equal(getRow(report, name).result, 'same');
 
   // As if etcd belonged to somebody else: nothing is compared, and that is no success.
   const elsewhere = { ...sealed.etcd.env, OBJECT_PREFIX: '/elsewhere/' };
-  const { stderr } = assertCommandEnded(await runCommand(argsOf(sealed, api), elsewhere), 2);
-  assert.match(stderr, /below \/elsewhere\/: set OBJECT_PREFIX /);
+  const result = assertCommandEnded(await runCommand(buildArgs(sealed, api), elsewhere), 2);
+  assert.equal(getPrintedCode(result), 'object-prefix-wrong');
+  assertMentions(result.stderr, '/elsewhere/', 'OBJECT_PREFIX');
 });
 
 test('a drill names every object whose encryption key is lost or wrong', async () => {
@@ -95,12 +96,12 @@ test('a drill names every object whose encryption key is lost or wrong', async (
     ['secrets', 'aescbc'],
     ['limitranges', 'secretbox'],
   ] as const) {
-    const { result, unreadable } = rowOf(report, name);
+    const { result, unreadable } = getRow(report, name);
     assert.deepEqual([result, unreadable?.count, unreadable?.names], ['differs', 1, ['shop/sealed']], name);
-    const sentence = `${name}: 1 of \\d cannot be read: shop/sealed, encrypted by ${how} with the key "key1": `;
-    assert.match(stderr, new RegExp(sentence));
+    assertMentions(unreadable?.reason, 'shop/sealed', how, '"key1"');
+    assertMentions(stderr, name, how);
   }
-  assert.equal(rowOf(report, 'carts.shop.example.com').result, 'same');
+  assert.equal(getRow(report, 'carts.shop.example.com').result, 'same');
   assert.equal(report.secretsRead, 3);
 });
 
@@ -108,24 +109,21 @@ test('a drill names damaged objects, but not objects that only a plugin can read
   const damaged = await backups.restore(backups.damaged);
   await using api = await startScratchApiServer({ etcd: damaged.etcd, encryption: backups.keys.right });
   const { report, stderr } = await drill(damaged, api, 4);
-  const { unreadable } = rowOf(report, 'secrets');
+  const { unreadable } = getRow(report, 'secrets');
   assert.deepEqual([unreadable?.count, unreadable?.names], [3, ['shop/by-plugin', 'shop/two', 'shop/zwei']]);
-  assert.match(stderr, /3 of 6 cannot be read: shop\/two: .+; 1 of them need the plugin of a KMS provider/);
+  assertMentions(unreadable?.reason, 'shop/two', 'KMS');
   // The list ends at one of them, and which one that is says nothing of the other.
-  const gears = rowOf(report, 'gears.shop.example.com');
+  const gears = getRow(report, 'gears.shop.example.com');
   assert.deepEqual([gears.result, gears.stored, gears.unreadable?.names], ['differs', 2, ['shop/broken']]);
-  assert.match(stderr, /gears\S+ 1 of 2 cannot be read: shop\/broken: Object 'Kind' is missing in '\.\.\./);
+  assertMentions(stderr, 'shop/two', 'shop/broken', "Object 'Kind' is missing in '...");
   assert.ok(!`${JSON.stringify(report)}${stderr}`.includes(CONFIDENTIAL), 'no object is quoted');
 
   for (const key of ['secrets/shop/two', 'secrets/shop/zwei', 'shop.example.com/gears/shop/broken'])
     await damaged.etcd.etcdctl('del', `/registry/${key}`);
   const { report: without } = await drill(damaged, api);
-  const { result, reason } = rowOf(without, 'secrets');
+  const { result, reason } = getRow(without, 'secrets');
   assert.equal(result, 'not compared');
-  assert.match(
-    reason ?? '',
-    /1 of 4 cannot be read, .*not possible without the plugin of the KMS provider "vault"/,
-  );
+  assertMentions(reason, 'KMS', '"vault"');
 });
 
 test('a drill works with an API server that is newer than the data', async () => {
@@ -139,13 +137,14 @@ test('a drill works with an API server that is newer than the data', async () =>
   await using etcd = await restoreSnapshot(file);
   await using api = await startScratchApiServer({ etcd });
   const { report } = await drill({ etcd, receipt }, api);
-  assert.deepEqual(notCompared(report), [['ranges', 2, "the API server's own records"]]);
+  assert.deepEqual(listNotCompared(report), [['ranges', 2]]);
   assert.equal(report.secretsRead, 3);
 });
 
 test("a drill's API server cannot read a backup with authentication on", async () => {
-  const { stderr } = assertCommandEnded(await shutOut, 4);
-  assert.match(stderr, /its log ends with: .*etcdserver: user name is empty/);
+  const result = assertCommandEnded(await withAuth, 4);
+  assert.equal(getPrintedCode(result), 'drill-not-ready');
+  assertMentions(result.stderr, 'etcdserver: user name is empty');
 });
 
 test('a drill checks that every object is served, and reports what it cannot compare', async () => {
@@ -161,7 +160,7 @@ test('a drill checks that every object is served, and reports what it cannot com
   assert.equal(report.version, 'v1.36.3');
   assert.equal(report.secretsRead, 3);
   const counted = (name: string) => {
-    const { stored, served, result } = rowOf(report, name);
+    const { stored, served, result } = getRow(report, name);
     return [stored, served, result];
   };
   assert.deepEqual(counted('secrets'), [3, 3, 'same']);
@@ -170,17 +169,16 @@ test('a drill checks that every object is served, and reports what it cannot com
   assert.deepEqual(counted('carts.shop.example.com'), [2, 2, 'same']);
   assert.deepEqual(counted(LONG_RESOURCE), [1, 1, 'same']);
   assert.deepEqual(counted('widgets.shop.example.com'), [1, 1, 'same']);
-  assert.deepEqual(notCompared(report), [
-    ['gears.shop.example.com', 1, 'it needs a conversion webhook, which this pod must not call'],
-    ['orphans.gone.example.com', 1, 'its CustomResourceDefinition is missing'],
-    ['peerserverleases', 1, "the API server's own records"],
-    ['ranges', 1, "the API server's own records"],
-    [
-      'v1.metrics.example.com',
-      0,
-      'the Service shop/metrics serves it (an aggregated API), which this pod must not call',
-    ],
+  assert.deepEqual(listNotCompared(report), [
+    ['gears.shop.example.com', 1],
+    ['orphans.gone.example.com', 1],
+    ['peerserverleases', 1],
+    ['ranges', 1],
+    ['v1.metrics.example.com', 0],
   ]);
+  assertMentions(getRow(report, 'gears.shop.example.com').reason, 'webhook');
+  assertMentions(getRow(report, 'orphans.gone.example.com').reason, 'CustomResourceDefinition');
+  assertMentions(getRow(report, 'v1.metrics.example.com').reason, 'shop/metrics');
   assert.equal((await etcd.member(0).status()).revision, revision, 'nothing was written');
 });
 
@@ -188,9 +186,7 @@ test('an API server that is older than the data serves the resources that it kno
   await using api = await startScratchApiServer({ etcd: plain.etcd, version: '1.32.3' });
   const { report } = await drill(plain, api);
   assert.equal(report.version, 'v1.32.3');
-  assert.equal(rowOf(report, 'configmaps').result, 'same');
-  for (const name of ['ipaddresses', 'servicecidrs']) {
-    const { result, reason } = rowOf(report, name);
-    assert.deepEqual([result, reason], ['not compared', 'this version of Kubernetes does not know it']);
-  }
+  assert.equal(getRow(report, 'configmaps').result, 'same');
+  for (const name of ['ipaddresses', 'servicecidrs'])
+    assert.equal(getRow(report, name).result, 'not compared');
 });

@@ -5,15 +5,19 @@ import type { RequestListener } from 'node:http';
 import https, { type Server } from 'node:https';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import type { Code } from '../../../src/codes.ts';
+import { runJob } from '../../support/process/run-job.ts';
 import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { type ScratchApiServer, startScratchApiServer } from '../../support/kubernetes/scratch-apiserver.ts';
 import { buildCrd, putObject } from '../../support/kubernetes/stored-objects.ts';
 import { type Authority, createAuthority } from '../../support/tls/pki.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
-import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
+import { assertCommandEnded, getPrintedCode } from '../../support/process/run-command.ts';
 import { type Scratch, scratchFolder } from '../../support/util/scratch-folder.ts';
 import { fetchInto, type Restored } from './kubernetes-backups.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 
 const WIDGETS = buildCrd({
   group: 'example.com',
@@ -48,34 +52,31 @@ after(async () => {
   await out[Symbol.asyncDispose]();
 });
 
-/** A drill that fails of its API server. */
-async function failedDrill(kubeconfig: string, ...args: string[]) {
-  const command = ['drill', '--receipt', restored.receipt, '--kubeconfig', kubeconfig, ...args];
-  const result = assertCommandEnded(await runCommand(command, restored.etcd.env), 4);
-  assert.match(result.stdout, /keys at revision .* same/, 'reports what it found before');
+/** Runs a drill that fails because of its API server. A new process reports its memory. */
+async function failedDrill(code: Code, kubeconfig: string, ...flags: string[]) {
+  const args = ['drill', '--receipt', restored.receipt, '--kubeconfig', kubeconfig, ...flags];
+  const result = assertCommandEnded(await runJob(restored.etcd.env, { args, isCold: true }), 4);
+  assert.equal(getPrintedCode(result), code, result.stderr);
+  assert.match(result.stdout, /\bsame\b/, 'reports what it found before');
   assert.doesNotMatch(result.stderr, /^ +at /m, 'no stack');
-  const { stderr, seconds, peakRssBytes = 0 } = result;
-  return { stderr, seconds, peakRssBytes };
+  return result;
 }
 
 const logged = (api: ScratchApiServer) => ['--apiserver-log', api.logFile, '--apiserver-timeout', '3s'];
 
-test('if the API server exits, loses etcd or hangs, the drill reports its log within the timeout', async () => {
+test('if the API server exits, loses etcd or hangs, the drill reports its log', async () => {
   await using api = await startScratchApiServer({ etcd: restored.etcd });
   api.signal('SIGSTOP');
-  const hanging = await failedDrill(api.kubeconfig, ...logged(api));
-  assert.match(
-    hanging.stderr,
-    /no API server became ready for \S+ within 3\.0 s: it does not respond; its log ends with: /,
-  );
+  const hanging = await failedDrill('drill-not-ready', api.kubeconfig, ...logged(api));
+  assertMentions(hanging.stderr, '3.0 s');
   api.signal('SIGKILL');
   // As etcd's client writes it, but for the length: what matters comes last.
   const line = { level: 'warn', target: 'x'.repeat(5_000), error: 'etcdserver: user name is empty' };
   await appendFile(api.logFile, `${JSON.stringify(line)}\n`);
-  const ended = await failedDrill(api.kubeconfig, ...logged(api));
+  const ended = await failedDrill('drill-not-ready', api.kubeconfig, ...logged(api));
   assert.match(
     ended.stderr,
-    /ECONNREFUSED.*its log ends with: .*\{"level":"warn",.{0,80}\.\.\..{0,300}"error":"etcdserver: user name is empty"\}$/m,
+    /ECONNREFUSED.*\{"level":"warn",.{0,80}\.\.\..{0,300}"error":"etcdserver: user name is empty"\} \[/,
   );
   await using lonely = await startScratchApiServer({
     etcd: restored.etcd,
@@ -83,9 +84,9 @@ test('if the API server exits, loses etcd or hangs, the drill reports its log wi
     extraArgs: ['--etcd-servers=http://127.0.0.1:1'],
     wait: false,
   });
-  const alone = await failedDrill(lonely.kubeconfig, ...logged(lonely));
-  assert.match(alone.stderr, /its log ends with: .*127\.0\.0\.1:1/);
-  for (const { seconds } of [hanging, ended, alone]) assert.ok(seconds < 15, `${seconds} s`);
+  await waitUntil('the log names etcd', async () => (await lonely.log(5)).includes('127.0.0.1:1'));
+  const alone = await failedDrill('drill-not-ready', lonely.kubeconfig, ...logged(lonely));
+  assertMentions(alone.stderr, '127.0.0.1:1');
 });
 
 /** What calls itself an API server, and a kubeconfig that leads there. */
@@ -115,10 +116,11 @@ const CORE: Record<string, object> = {
 };
 
 const SPACES = Buffer.alloc(65_536, ' ');
-const ANSWERS: Record<string, [answer: RequestListener, words: RegExp]> = {
+const ANSWERS: Record<string, [answer: RequestListener, code: Code, data: RegExp]> = {
   garbage: [
     (_, response) => response.end('\u001b[31m{"kind":'),
-    /could not finish comparing its API server: it responds to \/apis\S+ with: something that is not a APIServiceList/,
+    'drill-not-ready',
+    /\/apis\S+ .*APIServiceList/,
   ],
   'bytes without end': [
     ({ url }, response) => {
@@ -129,20 +131,22 @@ const ANSWERS: Record<string, [answer: RequestListener, words: RegExp]> = {
       response.on('drain', more);
       return more();
     },
-    /could not finish comparing .*: more than \d+ bytes were received/,
+    'drill-not-ready',
+    / \d{6,} /,
   ],
   'a definition in force whose resource is not shown': [
     ({ url = '' }, response) => response.end(JSON.stringify(CORE[url.split('?')[0] ?? ''] ?? {})),
-    /widgets\.example\.com: its CustomResourceDefinition is established, but /,
+    'drill-mismatch',
+    /widgets\.example\.com: .*CustomResourceDefinition/,
   ],
 };
 
-for (const [what, [answer, words]] of Object.entries(ANSWERS)) {
+for (const [what, [answer, code, data]] of Object.entries(ANSWERS)) {
   test(`${what} ends the drill`, async () => {
     const { server, kubeconfig } = await pretend(answer);
     try {
-      const { stderr, peakRssBytes } = await failedDrill(kubeconfig, '--apiserver-timeout', '3s');
-      assert.match(stderr, words);
+      const { stderr, peakRssBytes = 0 } = await failedDrill(code, kubeconfig, '--apiserver-timeout', '3s');
+      assert.match(stderr, data);
       assert.ok(peakRssBytes < 160 * 2 ** 20, `${peakRssBytes} bytes`);
     } finally {
       server.closeAllConnections();

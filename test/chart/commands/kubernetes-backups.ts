@@ -11,14 +11,12 @@ import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import { runJson } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
-const GROUP = 'shop.example.com';
+export const GROUP = 'shop.example.com';
 /** Longer than any name is shown. */
 const LONG_GROUP = `${'x'.repeat(60)}.${'y'.repeat(60)}.example.com`;
 export const LONG_RESOURCE = `deeps.${LONG_GROUP}`.slice(0, 120);
 /** Nobody is there. */
 const CONVERTER = 'https://127.0.0.1:1/';
-/** Long enough for a backup to have it, and over when the drill is. */
-const EVENT_SECONDS = 20;
 
 /** Who gets in where authentication is on. */
 export const ROOT_USER = { user: 'root', password: 'of the backup' };
@@ -48,7 +46,7 @@ export async function startKubernetesBackups(): Promise<KubernetesBackups> {
   const { path: folder } = stack.use(await scratchFolder('kubernetes-backups'));
   const backedUp = stack.use(await startBackedUpCluster());
   const etcd = backedUp.cluster;
-  await using api = await startApiServer({ etcd, extraArgs: [`--event-ttl=${EVENT_SECONDS}s`] });
+  await using api = await startApiServer({ etcd });
   await createObjects(api);
   await putUnusualObjects(etcd);
   await api[Symbol.asyncDispose]();
@@ -109,17 +107,18 @@ async function setAuthentication(etcd: Cluster, on: boolean): Promise<void> {
   etcd.access.auth = on ? ROOT_USER : undefined;
 }
 
-const create = (api: ApiServer, ...items: object[]): Promise<string> =>
+export const create = (api: ApiServer, ...items: object[]): Promise<string> =>
   api.kubectlWithInput(JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), 'create', '--filename=-');
 
-const object = (apiVersion: string, kind: string, name: string) => ({
+export const object = (apiVersion: string, kind: string, name: string) => ({
   apiVersion,
   kind,
   metadata: { name, namespace: 'shop' },
 });
 const secret = (name: string) => ({ ...object('v1', 'Secret', name), stringData: { password: name } });
 
-export async function createObjects(api: ApiServer): Promise<void> {
+/** Creates the namespace shop and the custom resource Cart. */
+export async function createShop(api: ApiServer): Promise<void> {
   const names = { plural: 'carts', singular: 'cart', kind: 'Cart' };
   const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
   await create(
@@ -138,6 +137,10 @@ export async function createObjects(api: ApiServer): Promise<void> {
     },
   );
   await api.kubectl('wait', '--for=condition=Established', `crd/carts.${GROUP}`);
+}
+
+export async function createObjects(api: ApiServer): Promise<void> {
+  await createShop(api);
   await create(
     api,
     ...['one', 'two', 'three'].map((name) => secret(name)),

@@ -2,15 +2,21 @@ import { readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { REPOSITORY } from '../util/repository.ts';
-import { plainEnv, runProgram, RELAXED_GC } from '../process/run-program.ts';
+import { plainEnv, runProgram } from '../process/run-program.ts';
 import { type HelmVersion, helm } from '../tools/tools.ts';
 import { cacheRender } from './render-cache.ts';
 
 export const CHART = join(REPOSITORY, 'chart');
 export const HELM_VERSIONS: readonly HelmVersion[] = ['4.3', '3.19'];
 
+/** Alternates between the versions, for a table whose rows do not each need both. */
+export const pickHelm = (index: number): HelmVersion => (index % 2 === 0 ? '4.3' : '3.19');
+
 /** Skips OpenAPI validation, which is half of helm's work, in tests that are about something else. */
 export const SKIP_OPENAPI = '--disable-openapi-validation';
+
+/** A render is too short to gain from garbage collection or a second thread. */
+const HELM_ENV = { GOGC: 'off', GOMEMLIMIT: '400MiB', GOMAXPROCS: '1' };
 
 export interface RenderOptions {
   helm?: HelmVersion;
@@ -97,7 +103,7 @@ export async function runHelm(
   const files = file === undefined ? [] : ['--values', file];
   const skip = withoutSchema ? ['--skip-schema-validation'] : [];
   const args = [...command, ...skip, ...files, '--values', '-', ...set.map((value) => `--set=${value}`)];
-  return runProgram(await helm(version), args, { input: JSON.stringify(values), env: plainEnv(RELAXED_GC) });
+  return runProgram(await helm(version), args, { input: JSON.stringify(values), env: plainEnv(HELM_ENV) });
 }
 
 /** What `helm install` would send to the cluster, as text. It is cached; `runHelm` is not. */
@@ -155,9 +161,11 @@ export async function renderPods(options: RenderOptions): Promise<{ run: PodSpec
 }
 
 export function getPods(manifests: Manifest[]): { run: PodSpec; drill: PodSpec } {
-  const [run, drill] = [getCronJob(manifests), getCronJob(manifests, 'drill')];
-  return { run: run.spec.jobTemplate.spec.template.spec, drill: drill.spec.jobTemplate.spec.template.spec };
+  return { run: getPod(manifests), drill: getPod(manifests, 'drill') };
 }
+
+export const getPod = (manifests: Manifest[], component?: Component): PodSpec =>
+  getCronJob(manifests, component).spec.jobTemplate.spec.template.spec;
 
 export function getCronJob(manifests: Manifest[], component?: Component): CronJob {
   const found = manifests
@@ -181,8 +189,8 @@ export const listContainers = ({ initContainers = [], containers }: PodSpec): Co
   ...containers,
 ];
 
-export async function renderPod(options: RenderOptions = {}): Promise<PodSpec> {
-  return (await renderCronJob(options)).spec.jobTemplate.spec.template.spec;
+export async function renderPod(options: RenderOptions = {}, component?: Component): Promise<PodSpec> {
+  return getPod(await render(options), component);
 }
 
 /** The variables that a run gets as plain text. */
@@ -191,6 +199,6 @@ export async function renderEnv(options: RenderOptions = {}): Promise<Record<str
 }
 
 export function getEnv(manifests: Manifest[], component?: Component): Record<string, string> {
-  const [{ env }] = getCronJob(manifests, component).spec.jobTemplate.spec.template.spec.containers;
+  const [{ env }] = getPod(manifests, component).containers;
   return Object.fromEntries(env.flatMap(({ name, value }) => (value === undefined ? [] : [[name, value]])));
 }
