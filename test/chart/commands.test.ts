@@ -36,8 +36,8 @@ for (const [index, page] of PAGES.entries()) {
         server.api.kubectl('-n=kube-system', 'get', 'cronjob/etcd-upkeep', '-o=jsonpath={.spec.suspend}');
       await upgrade();
 
-      const page = await readFile(join(REPOSITORY, 'docs/operations.md'), 'utf8');
-      const [, pause] = /`(kubectl \S+ \S+ patch cronjob [^`]*)`/.exec(page) ?? [];
+      const text = await readFile(join(REPOSITORY, 'docs/operations.md'), 'utf8');
+      const [, pause] = /`(kubectl \S+ \S+ patch cronjob [^`]*)`/.exec(text) ?? [];
       assert.ok(pause);
       await shell.run(pause);
       assert.equal(await suspended(), 'true');

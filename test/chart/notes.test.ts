@@ -51,11 +51,12 @@ const CASES: [values: object, ...warnings: string[]][] = [
   [{ backup: { schedule: '@every 1h' } }, '@every'],
 ];
 
+const listMissing = (from: string, to: string, sign: string) =>
+  from.split('\n').flatMap((line) => (to.split('\n').includes(line) ? [] : `${sign} ${line}`));
+
 test('the notes have exactly the warnings that apply to the values', async (t) => {
   const { notes: standard } = await install({});
   assert.doesNotMatch(standard, /WARNING/);
-  const listMissing = (from: string, to: string, sign: string) =>
-    from.split('\n').flatMap((line) => (to.split('\n').includes(line) ? [] : `${sign} ${line}`));
   const differences = [standard];
   for (const [values, ...names] of CASES) {
     const { notes } = await install(values);

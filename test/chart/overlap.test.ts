@@ -32,6 +32,8 @@ test('by default and with every preset, run, drill and guard start in different 
   }
 });
 
+const renderSchedule = async (options: RenderOptions) => getCronJob(await render(options)).spec.schedule;
+
 test('empty schedules are at night for runs and weekly for drills, and differ by cluster, release and namespace', async () => {
   const patterns = [/^[1-5]?\d [1-4] \* \* \*$/, /^[1-5]?\d [5-8] \* \* [0-6]$/, /^\d-59\/10 \* \* \* \*$/];
   for (const [index, pattern] of patterns.entries()) {
@@ -39,7 +41,6 @@ test('empty schedules are at night for runs and weekly for drills, and differ by
     for (const schedule of schedules) assert.match(schedule, pattern);
     assert.ok(new Set(schedules).size >= (index === 2 ? 4 : 10), schedules.join(', '));
   }
-  const renderSchedule = async (options: RenderOptions) => getCronJob(await render(options)).spec.schedule;
   const standard = await renderSchedule({});
   assert.equal(await renderSchedule({ values: { dryRun: true } }), standard);
   for (const options of [{ release: 'other' }, { namespace: 'ops' }])

@@ -72,8 +72,8 @@ test('diff lists exactly the changes that were made with kubectl', async () => {
     changed: [
       '/registry/configmaps/shop/again',
       '/registry/configmaps/shop/patched',
-      `/registry/${GROUP}/carts/shop/patched`,
       '/registry/secrets/shop/rotated',
+      `/registry/${GROUP}/carts/shop/patched`,
     ],
     deleted: ['/registry/configmaps/shop/deleted', `/registry/${GROUP}/carts/shop/deleted`],
   });
