@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import dns from 'node:dns/promises';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { after, describe, test } from 'node:test';
@@ -162,10 +163,10 @@ test('an overlong member name is truncated', async () => {
   assert.equal(client.members[0]?.name.length, 128);
 });
 
-test('a host that is named like a gRPC scheme is resolved like any other', async () => {
-  await assert.rejects(find(`http://unix:${await freePort()}`), {
-    message: /dns:unix:\d+|EAI_AGAIN|ENOTFOUND|ECONNREFUSED/,
-  });
+test('a host that is named like a gRPC scheme is resolved like any other', async (t) => {
+  const lookup = t.mock.method(dns, 'lookup', async () => [{ address: '127.0.0.1', family: 4 }]);
+  await assert.rejects(find(`http://unix:${await freePort()}`), { errorCode: 'etcd-unreachable' });
+  assert.equal(lookup.mock.calls[0]?.arguments[0], 'unix');
 });
 
 const LEARNER = { ...listed(2), isLearner: true };
