@@ -97,7 +97,8 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
       : why;
     throw new Failure(
       'backup',
-      code,
+      // What is missing here is the store's directory or the unfinished upload, not a backup.
+      code === 'backup-not-found' ? 'store-failed' : code,
       `the backup of ${formatMember(best.member)} to ${run.store.location} failed: ${whys}. Nothing was changed in the cluster`,
       { cause: error },
     );
