@@ -1,111 +1,86 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, beforeEach, describe, test } from 'node:test';
-import { type CloudServer, type EtcdAndCloud, startEtcdAndCloud } from '../support/stores/etcd-and-cloud.ts';
-import type { FaultRule } from '../support/proxies/fault-proxy.ts';
-import { readKeys } from '../support/etcd/read-keys.ts';
-import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
-import { runJob, startJob } from '../support/process/run-job.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { basename } from 'node:path/posix';
+import { beforeEach, test } from 'node:test';
+import type { Code } from '../../src/codes.ts';
 import { restoreBackup } from '../support/backups/stored-backup.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
+import { readKeys } from '../support/etcd/read-keys.ts';
+import { runJob, startJob } from '../support/process/run-job.ts';
+import type { FaultRule } from '../support/proxies/fault-proxy.ts';
+import { assertRunEnded } from '../support/run/assertions.ts';
+import { BACKUP_ONLY, LOW_THRESHOLDS } from '../support/run/settings.ts';
+import { assertNoSecret, type EtcdAndCloud } from '../support/stores/etcd-and-cloud.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { waitUntil } from '../support/util/wait.ts';
-import { BACKUP_ONLY } from '../support/run/settings.ts';
+import { HANG, injectAt } from './faults.ts';
 
 const REGISTRY = '/registry/';
 
-interface Server<Request> extends CloudServer<Request> {
-  read(name: string): Promise<Buffer>;
-  clear(): Promise<void>;
-}
-
 interface CloudRuns<Request> {
-  /** `gs://bucket`. */
-  root: string;
-  start(): Promise<Server<Request>>;
-  /** Whether this request sends a part of the snapshot. */
-  isPart: (request: Request) => boolean;
-  /** What no output may show. */
-  secrets: string[];
-  /** What a run says when its store fails. Nothing may be left of its backup. */
-  faults: Record<string, { rule: FaultRule<Request>; env?: Record<string, string>; says: RegExp }>;
-  /** From what a run recovers. */
-  recovers: Record<string, FaultRule<Request>>;
+  /** The URL of the cluster's directory, as the report shows it. */
+  location: string;
+  /** The operation that sends a part of the snapshot. */
+  part: string;
+  /** Faults that fail a run, each with its code and with the data that the reason names. */
+  faults: Record<string, [rule: FaultRule<Request>, code: Code, data?: string, env?: Record<string, string>]>;
+  /** Faults that a run survives. */
+  transientFaults: Record<string, FaultRule<Request>>;
 }
 
-/** Runs the job on a store of a cloud. */
-export function testCloudRuns<Request extends { count: number }>(
-  kind: string,
-  runs: CloudRuns<Request>,
+/** Defines the tests of runs on a bucket. Each test of the file starts with an empty bucket. */
+export function testCloudRuns<Request extends { operation: string; count: number }>(
+  { cluster, server, env, assertEmpty, assertRunFails }: EtcdAndCloud<Request>,
+  { location, part, faults, transientFaults }: CloudRuns<Request>,
 ): void {
-  describe(`a backup to ${kind}`, () => {
-    let server: Server<Request>;
-    let both: EtcdAndCloud<Request>;
+  beforeEach(() => server.clear().then(() => server.proxy.reset()));
 
-    before(async () => {
-      both = await startEtcdAndCloud(`${runs.root}/etcd`, async () => (server = await runs.start()));
-    });
-    beforeEach(async () => {
-      await server.clear();
-      server.proxy.reset();
-    });
-    after(() => both[Symbol.asyncDispose]());
+  /** Takes a backup, asserts that the bucket has nothing else, and returns its name there. */
+  async function backUp(extra: Record<string, string> = {}): Promise<string> {
+    const result = await runJob(env({ ...BACKUP_ONLY, ...extra }));
+    const { backup } = assertRunEnded(result, 0, 'nothing-needed');
+    assertNoSecret(result);
+    assert.equal(backup?.store, location);
+    const name = `etcd/prod/${backup.name}`;
+    assert.deepEqual([await server.names(), await server.unfinished()], [[name, `${name}.json`], []]);
+    return name;
+  }
 
-    for (const compression of ['none', 'zstd']) {
-      test(`a backup to ${kind} holds everything that was in etcd (${compression})`, async () => {
-        const content = await readKeys(both.cluster, REGISTRY);
-        const result = await runJob(both.env({ ...BACKUP_ONLY, BACKUP_COMPRESSION: compression }));
-        const report = assertRunEnded(result, 0, 'nothing-needed');
-        assertSteps(report, { backup: 'done', prune: 'skipped' });
-        assert.equal(report.backup?.store, `${runs.root}/etcd/prod`);
-        const name = `etcd/prod/${report.backup?.name}`;
-        assert.deepEqual(await server.names(), [name, `${name}.json`]);
-        assert.deepEqual(server.unfinished(), []);
-        await using folder = await scratchFolder('fetched');
-        const file = join(folder.path, report.backup?.name ?? '');
-        await writeFile(file, await server.read(name));
-        await using restored = await restoreBackup({ file });
-        assert.deepEqual(await readKeys(restored, REGISTRY), content);
-      });
-    }
-
-    test(`backups in ${kind} are pruned, each cluster on its own`, async () => {
-      const names: Record<string, string[]> = { a: [], ab: [] };
-      for (let run = 1; run <= 3; run += 1) {
-        for (const CLUSTER_NAME of ['a', 'ab']) {
-          const result = await runJob(both.env({ ...BACKUP_ONLY, CLUSTER_NAME, BACKUP_KEEP_LAST: '2' }));
-          const report = assertRunEnded(result, 0, 'nothing-needed');
-          names[CLUSTER_NAME]?.push(`etcd/${CLUSTER_NAME}/${report.backup?.name}`);
-        }
-      }
-      const expected = Object.values(names).flatMap((all) =>
-        all.slice(-2).flatMap((name) => [name, `${name}.json`]),
-      );
-      assert.deepEqual(await server.names(), expected.toSorted());
-    });
-
-    test(`a backup to ${kind} leaves nothing behind when it is interrupted`, async () => {
-      server.proxy.fail((request) =>
-        runs.isPart(request) && request.count === 1 ? { kind: 'hang' } : undefined,
-      );
-      await using job = await startJob(both.env({ ...BACKUP_ONLY, BACKUP_COMPRESSION: 'none' }));
-      await waitUntil('a part is sent', () => server.proxy.requests.filter(runs.isPart).length > 1);
-      job.kill('SIGTERM');
-      assertRunEnded(await job.finished, 143, 'aborted');
-      assert.deepEqual(await server.names(), []);
-      assert.deepEqual(server.unfinished(), []);
-    });
-
-    for (const [fault, { rule, env, says }] of Object.entries(runs.faults)) {
-      test(`a backup to ${kind} fails and leaves nothing: ${fault}`, async (context) => {
-        const reason = await both.assertRunFails(rule, env, runs.secrets);
-        context.diagnostic(reason);
-        assert.match(reason, says);
-      });
-    }
-
-    for (const [fault, rule] of Object.entries(runs.recovers)) {
-      test(`a backup to ${kind} succeeds despite a fault: ${fault}`, () => both.assertRunRecovers(rule));
-    }
+  test(`a backup in ${location} replaces the previous one, and has everything that was in etcd`, async () => {
+    await backUp();
+    const name = await backUp({ BACKUP_COMPRESSION: 'zstd', BACKUP_KEEP_LAST: '1' });
+    await using folder = await scratchFolder('fetched');
+    const file = join(folder.path, basename(name));
+    await writeFile(file, await server.read(name));
+    await using restored = await restoreBackup({ file });
+    assert.deepEqual(await readKeys(restored, REGISTRY), await readKeys(cluster, REGISTRY));
   });
+
+  test(`an interrupted backup to ${location} leaves nothing behind`, async () => {
+    const before = await captureState(cluster);
+    const hangAtSecondPart = injectAt(part, HANG, 1);
+    server.proxy.fail(hangAtSecondPart);
+    await using job = await startJob(env(LOW_THRESHOLDS));
+    await waitUntil('the second part is sent', () => server.proxy.requests.some(hangAtSecondPart));
+    job.kill('SIGTERM');
+    assertRunEnded(await job.finished, 143, 'aborted', 'interrupted');
+    await assertEmpty();
+    await assertUntouched(cluster, before, { locked: true });
+  });
+
+  for (const [fault, [rule, code, data = location, extra]] of Object.entries(faults)) {
+    test(`a backup to ${location} fails and leaves nothing: ${fault}`, async () => {
+      assertMentions(await assertRunFails(rule, code, extra), data);
+      await assertEmpty();
+    });
+  }
+
+  for (const [fault, rule] of Object.entries(transientFaults)) {
+    test(`a backup to ${location} succeeds despite ${fault}`, async () => {
+      server.proxy.fail(rule);
+      await backUp();
+    });
+  }
 }

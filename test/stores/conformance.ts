@@ -1,19 +1,16 @@
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
-import { toExitCode, Failure } from '../../src/errors.ts';
+import { Failure, toExitCode } from '../../src/errors.ts';
 import type { Store } from '../../src/storage/store.ts';
-import { NAME, isStoreError } from '../support/stores/file-store.ts';
+import { isStoreError, NAME } from '../support/stores/file-store.ts';
 import { testDiscards, testWrites } from './conformance/files.ts';
 import { testLeftovers, testNames } from './conformance/names.ts';
 import type { Fixture, Root } from './conformance/root.ts';
 import { testSignals } from './conformance/signals.ts';
 import { testSmallFiles } from './conformance/small-files.ts';
 
-export type { Root } from './conformance/root.ts';
-
 /**
- * What every store owes: docs/adding-a-store.md explains it. To be called from `test/stores/<kind>/conformance.test.ts`.
- * What only one kind of store has to do is tested beside that.
+ * Tests what every store must do: see docs/adding-a-store.md. Call it from `test/stores/<kind>/conformance.test.ts`.
  */
 export function testConformance(kind: string, start: () => Promise<Root>): void {
   describe(`${kind} keeps the contract of a store`, () => {
@@ -31,18 +28,18 @@ export function testConformance(kind: string, start: () => Promise<Root>): void 
     after(() => root[Symbol.asyncDispose]());
 
     const given: Fixture = () => ({ root, store });
-    preparing(given);
+    testPrepare(given);
     testWrites(given);
     testDiscards(given);
     testSmallFiles(given);
     testNames(given);
     testLeftovers(given);
     testSignals(given);
-    faults(given);
+    testFaults(given);
   });
 }
 
-function preparing(given: Fixture): void {
+function testPrepare(given: Fixture): void {
   describe('prepare', () => {
     test('prepare leaves nothing behind and changes nothing, however often it runs', async () => {
       const { root, store } = given();
@@ -70,7 +67,7 @@ function preparing(given: Fixture): void {
   });
 }
 
-function faults(given: Fixture): void {
+function testFaults(given: Fixture): void {
   for (const code of ['access', 'no-space'] as const) {
     test(`a store that cannot be written has the code ${code}, and keeps nothing of what was tried`, async (context) => {
       const { root, store } = given();

@@ -2,23 +2,24 @@ import { parseConnectionString } from '../../../src/config/stores/azure-parsers.
 import { parseAzureStore } from '../../../src/config/stores/azure-store.ts';
 import { openAzureStore } from '../../../src/storage/azure/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { CONTAINER, buildConnectionString } from '../../support/stores/azure-server.ts';
+import { buildConnectionString, CONTAINER } from '../../support/stores/azure-server.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
 
 interface OpenOptions {
   cluster?: string;
   container?: string;
+  key?: string;
   signal?: AbortSignal;
 }
 
 /** A store for the cluster `prod` below `etcd/`, by an emulator at that URL. */
 export function openAzure(
   url: string,
-  { cluster = 'prod', container = CONTAINER, signal = neverAbort() }: OpenOptions = {},
+  { cluster = 'prod', container = CONTAINER, key, signal = neverAbort() }: OpenOptions = {},
 ): Store {
   const config = {
     ...parseAzureStore(`azblob://${container}/etcd`),
-    access: parseConnectionString(buildConnectionString(url)),
+    access: parseConnectionString(buildConnectionString(url, key)),
   };
   return openAzureStore({ config, cluster, signal });
 }

@@ -1,30 +1,30 @@
 import assert from 'node:assert/strict';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { DeleteObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
 import { toManifestName, toReleaseName } from '../../../src/backup/catalog.ts';
 import { runRestore } from '../../etcd/restore/run-restore.ts';
-import { startAzure } from '../../support/stores/azure-server.ts';
+import { createDatedStore, getBackupName, runWithStore } from '../../support/backups/dated-store.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { toCopyEnv } from '../../support/stores/copy-variables.ts';
-import { getBackupName, runWithStore, createDatedStore } from '../../support/backups/dated-store.ts';
-import { assertRunEnded } from '../../support/run/assertions.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
-  runJson,
   runCommand,
+  runJson,
 } from '../../support/process/run-command.ts';
-import { startS3Proxy } from '../../support/proxies/s3-proxy.ts';
-import { startS3 } from '../../support/stores/s3-server.ts';
+import { assertRunEnded } from '../../support/run/assertions.ts';
+import { startAzure } from '../../support/stores/azure-server.ts';
+import { toCopyEnv } from '../../support/stores/copy-variables.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { refuse } from '../faults.ts';
+import { share } from '../fixtures.ts';
+import { startProxiedS3 } from '../s3/setup.ts';
 
-const stack = new AsyncDisposableStack();
-after(() => stack.disposeAsync());
-const cluster = stack.use(await startCluster());
+const cluster = share(await startCluster());
 const { store: source, earlier } = await createDatedStore(cluster, 1, 2, 3, 4, 5);
-stack.use(source);
+share(source);
 const [dataOnly = '', outdated = '', held = '', foreign = '', legacy = ''] = earlier;
 const readManifest = (name: string) => readFile(join(source.path, 'prod', toManifestName(name)), 'utf8');
 for (const [name, fields] of [
@@ -36,22 +36,23 @@ for (const [name, fields] of [
 }
 
 /** A bucket whose objects can be archived. Names are those in the directory of the cluster. */
-interface Bucket {
+interface ArchivingBucket {
   url: string;
   env: Record<string, string>;
-  advice: RegExp;
+  /** The command that rehydrates an object. */
+  advice: string;
   names(): Promise<string[]>;
   /** Writes an object without metadata. */
   put(name: string, text: string): Promise<unknown>;
   setArchived(name: string, isArchived: boolean): Promise<unknown>;
 }
 
-async function startAzureBucket(): Promise<Bucket> {
-  const server = stack.use(await startAzure());
+async function startAzureBucket(): Promise<ArchivingBucket> {
+  const server = share(await startAzure());
   return {
     url: 'azblob://backups',
     env: server.env,
-    advice: /az storage blob set-tier/,
+    advice: 'az storage blob set-tier',
     names: () => server.names(),
     put: (name, text) => server.put(`prod/${name}`, text),
     setArchived: (name, isArchived) => server.setTier(`prod/${name}`, isArchived ? 'Archive' : 'Cool'),
@@ -59,27 +60,25 @@ async function startAzureBucket(): Promise<Bucket> {
 }
 
 /** The S3 server has no archive, so a proxy changes its responses. */
-async function startS3Bucket(): Promise<Bucket> {
-  const server = stack.use(await startS3());
-  const proxy = stack.use(await startS3Proxy(server.url));
+async function startS3Bucket(): Promise<ArchivingBucket> {
+  const server = share(await startProxiedS3());
   /** For each object in Glacier: whether it has no restored copy. */
   const glacier = new Map<string, boolean>();
   const relabel = (xml: string) =>
     xml.replaceAll(/<Contents>.*?<\/Contents>/gs, (one) =>
       glacier.has(/<Key>(.*?)</.exec(one)?.[1] ?? '') ? one.replace('STANDARD', 'GLACIER') : one,
     );
-  proxy.fail(({ operation, key }) => {
+  server.proxy.fail(({ operation, key }) => {
     if (operation === 'ListObjectsV2') return { kind: 'change', body: relabel };
-    if (operation === 'GetObject' && glacier.get(key))
-      return { kind: 'answer', status: 403, code: 'InvalidObjectState' };
+    if (operation === 'GetObject' && glacier.get(key)) return refuse(403, 'InvalidObjectState');
     if (operation !== 'HeadObject' || !glacier.has(key)) return undefined;
     const restore = glacier.get(key) ? undefined : 'ongoing-request="false"';
     return { kind: 'change', headers: { 'x-amz-storage-class': 'GLACIER', 'x-amz-restore': restore } };
   });
   return {
     url: 's3://backups?forcePathStyle=true',
-    env: server.env(proxy.url),
-    advice: /aws s3api restore-object/,
+    env: server.env,
+    advice: 'aws s3api restore-object',
     names: () => server.keys(),
     put: async (name, Body) => {
       const object = { Bucket: server.bucket, Key: `prod/${name}` };
@@ -119,7 +118,7 @@ for (const [title, bucket] of [
       assert.match(backups[2].held, /^before the upgrade/);
       const { stdout, stderr } = assertCommandEnded(await runCommand(['list'], env), 0);
       assert.equal(stdout.match(/ archived$/gm)?.length, earlier.length);
-      assert.match(stderr, bucket.advice);
+      assertMentions(stderr, bucket.advice);
     });
 
     test('archived backups are not called broken by the commands that read them', async () => {
@@ -129,7 +128,8 @@ for (const [title, bucket] of [
         ['fetch', 'latest', join(scratch.path, 'db')],
         onlyOurs,
         4,
-        new RegExp(dataOnly),
+        'backup-archived',
+        dataOnly,
         bucket.advice,
       );
       const restored = await runRestore(
@@ -137,7 +137,7 @@ for (const [title, bucket] of [
         [outdated, '--into', join(scratch.path, 'member')],
         env,
       );
-      assert.match(assertCommandEnded(restored, 4).stderr, bucket.advice);
+      assertMentions(assertCommandEnded(restored, 4).stderr, bucket.advice);
       const { backups } = await runJson(['verify', 'all'], env, 4);
       assert.partialDeepStrictEqual(
         backups,
@@ -145,22 +145,20 @@ for (const [title, bucket] of [
       );
       const { failed } = await runJson(['copy'], { ...env, BACKUP_COPY_STORE: scratch.path }, 4);
       assert.equal(failed.length, earlier.length);
-      for (const { problem } of failed) assert.match(problem, bucket.advice);
+      for (const { problem } of failed) assertMentions(problem, bucket.advice);
     });
 
     test("archived backups are pruned, unless they are held, another cluster's or unknown", async () => {
       const result = await runWithStore(cluster, source, { ...env, BACKUP_KEEP_LAST: '1' });
-      const { warnings } = assertRunEnded(result, 0, 'nothing-needed');
+      const { warnings, warningCodes } = assertRunEnded(result, 0, 'nothing-needed');
       newest = getBackupName(result);
       const kept = [legacy, foreign, held, newest].flatMap((name) => [
         `prod/${name}`,
         `prod/${toManifestName(name)}`,
       ]);
       assert.deepEqual(await bucket.names(), kept);
-      assert.match(
-        warnings.join('\n'),
-        new RegExp(`${legacy}: its manifest is archived .* so retention keeps the backup`),
-      );
+      assert.ok(warningCodes.includes('store-file-unexpected'));
+      assertMentions(warnings.join(), legacy);
     });
 
     test('archived backups can be released, also if the release is archived before it reaches the second store', async () => {
@@ -182,13 +180,7 @@ for (const [title, bucket] of [
       await rm(file);
       await bucket.put(toManifestName(newest), JSON.stringify(manifest));
       await archive(toManifestName(newest));
-      await assertCommandRefused(
-        ['fetch', 'latest', file],
-        env,
-        4,
-        new RegExp(`the backup ${newest} `),
-        bucket.advice,
-      );
+      await assertCommandRefused(['fetch', 'latest', file], env, 4, 'backup-archived', newest, bucket.advice);
     });
   });
 }

@@ -10,7 +10,7 @@ import {
   RELEASED_STORE,
   ZSTD,
 } from '../../support/backups/released-store.ts';
-import { assertCommandEnded, runJson, runCommand } from '../../support/process/run-command.ts';
+import { assertCommandEnded, runCommand, runJson } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 // The store in test/support/released was written by an earlier release. Whatever it wrote has to stay readable.
@@ -69,12 +69,11 @@ test('fetch writes the snapshot of a backup of an earlier release', async () => 
 });
 
 test('usage counts the content of each backup of an earlier release', async () => {
-  const counted = await Promise.all(
-    ALL.map(async (name) => {
-      const { total } = await runJson(['usage', name], ENV);
-      return [total.keys, total.revisions, total.liveBytes, total.historyBytes];
-    }),
-  );
+  const counted = [];
+  for (const name of ALL) {
+    const { total } = await runJson(['usage', name], ENV);
+    counted.push([total.keys, total.revisions, total.liveBytes, total.historyBytes]);
+  }
   assert.deepEqual(counted, [
     [3, 6, 15, 11],
     [2, 5, 10, 11],

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
-import { viewBytes, copyBytes } from '../../../src/util/streams.ts';
-import { collect, NAME, isStoreError } from '../../support/stores/file-store.ts';
-import { type Fixture, write } from './root.ts';
+import { copyBytes, viewBytes } from '../../../src/util/streams.ts';
+import { collect, isStoreError, NAME } from '../../support/stores/file-store.ts';
 import { MIB } from '../../support/util/units.ts';
+import type { Fixture } from './root.ts';
 
 export function testWrites(given: Fixture): void {
   describe('a file', () => {
@@ -18,6 +18,8 @@ export function testWrites(given: Fixture): void {
       await pending.flush();
       assert.ok((await collect(pending.read())).equals(content));
       await pending.publish();
+      // A reader may stop early.
+      for await (const _ of store.read(NAME)) break;
       assert.ok((await collect(store.read(NAME))).equals(content));
       const [file, ...others] = await store.list();
       assert.deepEqual([file?.name, file?.size, others], [NAME, 3 * MIB, []]);
@@ -38,33 +40,33 @@ export function testWrites(given: Fixture): void {
 
     test('a stored file may be large, and its writer uses one buffer for all of it', async () => {
       const { root, store } = given();
-      const pieces = Array.from({ length: 17 }, () => randomBytes(MIB + 7));
-      const chunk = Buffer.alloc(MIB + 7);
+      const chunks = Array.from({ length: 17 }, () => randomBytes(MIB + 7));
+      const buffer = Buffer.alloc(MIB + 7);
       const pending = await store.create(NAME);
-      for (const piece of pieces) {
-        piece.copy(chunk);
-        await pending.write(chunk);
-        chunk.fill(0);
+      for (const chunk of chunks) {
+        chunk.copy(buffer);
+        await pending.write(buffer);
+        buffer.fill(0);
       }
       await pending.flush();
-      assert.ok((await collect(pending.read())).equals(Buffer.concat(pieces)));
+      assert.ok((await collect(pending.read())).equals(Buffer.concat(chunks)));
       await pending.publish();
-      assert.ok((await collect(store.read(NAME))).equals(Buffer.concat(pieces)));
+      assert.ok((await collect(store.read(NAME))).equals(Buffer.concat(chunks)));
       assert.deepEqual(await root.remains(), [NAME]);
     });
 
     test('a borrowed chunk of a file stays unchanged until two more are requested', async () => {
       const { store } = given();
       await write(store, NAME, randomBytes(5 * MIB));
-      const pieces = store.read(NAME)[Symbol.asyncIterator]();
+      const chunks = store.read(NAME)[Symbol.asyncIterator]();
       let count = 0;
-      for (let last = await pieces.next(); !last.done; count += 1) {
+      for (let last = await chunks.next(); !last.done; count += 1) {
         const copy = copyBytes(last.value);
-        const next = await pieces.next();
-        assert.ok(viewBytes(last.value).equals(copy), `piece ${count}`);
+        const next = await chunks.next();
+        assert.ok(viewBytes(last.value).equals(copy), `chunk ${count}`);
         last = next;
       }
-      assert.ok(count > 2, `${count} pieces`);
+      assert.ok(count > 2, `${count} chunks`);
     });
 
     test('a stored file never replaces another: the first keeps its name and its bytes', async () => {
@@ -78,29 +80,10 @@ export function testWrites(given: Fixture): void {
         await second.flush();
         await second.publish();
       };
-      await assert.rejects(publishSecond, isStoreError('taken', /the name is taken/));
+      await assert.rejects(publishSecond, isStoreError('taken'));
       await second.discard();
       assert.deepEqual(await root.remains(), [NAME]);
       assert.equal(await store.readText(NAME), 'first');
-    });
-
-    test('a stored file may be left half-way by its reader', async () => {
-      const { store } = given();
-      const content = randomBytes(3 * MIB);
-      await write(store, NAME, content);
-      for await (const piece of store.read(NAME)) {
-        assert.ok(piece.length > 0);
-        break;
-      }
-      assert.ok((await collect(store.read(NAME))).equals(content));
-    });
-
-    test('a stored file that is not there is not found', async () => {
-      const { store } = given();
-      await assert.rejects(
-        collect(store.read('none')),
-        isStoreError('not-found', /could not read .*none: it does not exist/),
-      );
     });
 
     test('a stored file can be removed, even if it is already gone', async () => {
@@ -119,7 +102,7 @@ export function testDiscards(given: Fixture): void {
       test(`discard leaves nothing of a file that was ${until}, however often`, async () => {
         const { root, store } = given();
         const pending = await store.create(NAME);
-        if (until !== 'created') await pending.write(randomBytes(6 * MIB));
+        if (until !== 'created') await pending.write(Buffer.alloc(6 * MIB));
         if (until === 'flushed' || until === 'published') await pending.flush();
         if (until === 'published') await pending.publish();
         await pending.discard();
@@ -144,7 +127,7 @@ export function testDiscards(given: Fixture): void {
         const end = new AbortController();
         const reason = new Error('that is enough');
         const pending = await store.withSignal(end.signal).create(NAME);
-        await pending.write(randomBytes(6 * MIB));
+        await pending.write(Buffer.alloc(6 * MIB));
         if (publish) await pending.publish();
         end.abort(reason);
         if (!publish) await assert.rejects(pending.flush(), reason);

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { Store } from '../../../src/storage/store.ts';
-import { collect, NAME, isStoreError } from '../../support/stores/file-store.ts';
-import { acceptAnyName, type Fixture, listNames, type Root } from './root.ts';
+import { collect, isStoreError, NAME } from '../../support/stores/file-store.ts';
 import { HOUR_MS } from '../../support/util/units.ts';
+import { acceptAnyName, type Fixture, listNames, type Root } from './root.ts';
 
-const NO_NAMES = ['', '.', '..', '../outside', '/etc/passwd', 'a/b', 'nul\0'];
+const INVALID_NAMES = ['', '.', '..', '../outside', '/etc/passwd', 'a/b', 'nul\0'];
 
 export function testNames(given: Fixture): void {
   describe('names', () => {
     test("every operation refuses a name that could lead out of the cluster's directory", async () => {
       const { root, store } = given();
       await root.put('outside', 'of another');
-      const refused = isStoreError('invalid-name', /is not a plain file name/);
-      for (const name of NO_NAMES) {
+      const refused = isStoreError('invalid-name');
+      for (const name of INVALID_NAMES) {
         await assert.rejects(store.create(name), refused);
         await assert.rejects(store.writeText(name, 'text'), refused);
         await assert.rejects(collect(store.read(name)), refused);
@@ -70,7 +70,7 @@ export function testNames(given: Fixture): void {
 }
 
 /** The store as it is for a run whose clock is so far ahead. */
-const later = (root: Root, ms: number): Store => root.open({ now: () => Date.now() + ms });
+const openLater = (root: Root, ms: number): Store => root.open({ now: () => Date.now() + ms });
 
 const NO_LEFTOVERS = 'the service removes them by itself';
 
@@ -84,9 +84,9 @@ export function testLeftovers(given: Fixture): void {
       assert.ok(leftover.includes(NAME) && others.length === 0);
       assert.deepEqual(await store.list(), []);
       assert.deepEqual(await store.removeLeftovers(HOUR_MS, acceptAnyName), []);
-      assert.deepEqual(await later(root, -24 * HOUR_MS).removeLeftovers(HOUR_MS, acceptAnyName), []);
+      assert.deepEqual(await openLater(root, -24 * HOUR_MS).removeLeftovers(HOUR_MS, acceptAnyName), []);
       assert.deepEqual(await root.remains(), [leftover]);
-      const [removed = ''] = await later(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, acceptAnyName);
+      const [removed = ''] = await openLater(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, acceptAnyName);
       assert.ok(removed.includes(NAME), removed);
       assert.deepEqual(await root.remains(), []);
     });
@@ -98,7 +98,7 @@ export function testLeftovers(given: Fixture): void {
       await root.leave(NAME);
       await store.writeText('finished', 'text');
       const before = await root.remains();
-      const removed = await later(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, (name) => name === NAME);
+      const removed = await openLater(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, (name) => name === NAME);
       assert.equal(removed.length, 1);
       const stays = before.filter((name) => !name.includes(NAME));
       assert.deepEqual(await root.remains(), stays);
@@ -117,7 +117,7 @@ export function testLeftovers(given: Fixture): void {
     test('removeLeftovers removes nothing but leftovers', async () => {
       const { root, store } = given();
       await store.writeText(NAME, 'text');
-      assert.deepEqual(await later(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, acceptAnyName), []);
+      assert.deepEqual(await openLater(root, 2 * HOUR_MS).removeLeftovers(HOUR_MS, acceptAnyName), []);
       assert.deepEqual(await root.remains(), [NAME]);
     });
   });

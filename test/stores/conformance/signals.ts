@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
 import type { Store } from '../../../src/storage/store.ts';
 import { collect, NAME } from '../../support/stores/file-store.ts';
-import { acceptAnyName, type Fixture, listNames, write } from './root.ts';
 import { MIB } from '../../support/util/units.ts';
+import { acceptAnyName, type Fixture, listNames, write } from './root.ts';
 
 /** Everything that a store can be asked for. */
 const CALLS: [name: string, call: (store: Store) => Promise<unknown>][] = [
@@ -23,24 +22,24 @@ export function testSignals(given: Fixture): void {
   const reason = new Error('that is enough');
 
   describe('the signal', () => {
-    for (const [name, call] of CALLS) {
-      test(`the signal aborts ${name} with its reason, and nothing is done`, async () => {
-        const { root, store } = given();
-        await store.writeText(NAME, 'text');
-        await assert.rejects(call(root.open({ signal: AbortSignal.abort(reason) })), reason);
-        await assert.rejects(call(store.withSignal(AbortSignal.abort(reason))), reason);
-        assert.deepEqual(await root.remains(), [NAME]);
-        assert.equal(await store.readText(NAME), 'text');
-      });
-    }
+    test('the signal aborts every call with its reason, and nothing is done', async () => {
+      const { root, store } = given();
+      await store.writeText(NAME, 'text');
+      for (const [name, call] of CALLS) {
+        await assert.rejects(call(root.open({ signal: AbortSignal.abort(reason) })), reason, name);
+        await assert.rejects(call(store.withSignal(AbortSignal.abort(reason))), reason, name);
+        assert.deepEqual(await root.remains(), [NAME], name);
+      }
+      assert.equal(await store.readText(NAME), 'text');
+    });
 
     test('the signal aborts every call of a pending file', async () => {
       const { root, store } = given();
       const end = new AbortController();
       const pending = await store.withSignal(end.signal).create(NAME);
-      await pending.write(randomBytes(6 * MIB));
+      await pending.write(Buffer.alloc(6 * MIB));
       end.abort(reason);
-      await assert.rejects(pending.write(randomBytes(6 * MIB)), reason);
+      await assert.rejects(pending.write(Buffer.alloc(6 * MIB)), reason);
       await assert.rejects(pending.flush(), reason);
       await assert.rejects(collect(pending.read()), reason);
       await assert.rejects(pending.publish(), reason);
@@ -50,17 +49,17 @@ export function testSignals(given: Fixture): void {
 
     test('the signal aborts a stream in the middle', async () => {
       const { store } = given();
-      await write(store, NAME, randomBytes(6 * MIB));
+      await write(store, NAME, Buffer.alloc(6 * MIB));
       const end = new AbortController();
-      let pieces = 0;
+      let chunks = 0;
       const reading = async () => {
         for await (const _ of store.withSignal(end.signal).read(NAME)) {
-          pieces += 1;
+          chunks += 1;
           end.abort(reason);
         }
       };
       await assert.rejects(reading, reason);
-      assert.equal(pieces, 1);
+      assert.equal(chunks, 1);
     });
 
     test('a signal during writeText leaves the complete file, or nothing', async () => {

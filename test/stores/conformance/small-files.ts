@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { isStoreError } from '../../support/stores/file-store.ts';
-import { type Fixture, write } from './root.ts';
 import { MIB } from '../../support/util/units.ts';
+import type { Fixture } from './root.ts';
 
 export function testSmallFiles(given: Fixture): void {
   describe('a text file', () => {
@@ -33,7 +33,7 @@ export function testSmallFiles(given: Fixture): void {
       await write(store, 'largest', Buffer.alloc(MIB, 'x'));
       assert.equal((await store.readText('largest'))?.length, MIB);
       await write(store, 'larger', Buffer.alloc(MIB + 1, 'x'));
-      await assert.rejects(store.readText('larger'), isStoreError('too-large', /too large for a manifest/));
+      await assert.rejects(store.readText('larger'), isStoreError('too-large'));
     });
   });
 }

@@ -1,75 +1,86 @@
 import assert from 'node:assert/strict';
-import { mkdir, readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
-import { startAzure } from '../../support/stores/azure-server.ts';
+import { test } from 'node:test';
+import {
+  ENCRYPTED,
+  PLAIN,
+  RELEASED_IDENTITY,
+  RELEASED_STORE,
+  ZSTD,
+} from '../../support/backups/released-store.ts';
+import { listFiles, readSingleBackup } from '../../support/backups/stored-backup.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
+import { runJson } from '../../support/process/run-command.ts';
+import { runJob } from '../../support/process/run-job.ts';
+import { assertRunEnded } from '../../support/run/assertions.ts';
+import { BACKUP_ONLY } from '../../support/run/settings.ts';
+import { startAzure } from '../../support/stores/azure-server.ts';
 import { toCopyEnv } from '../../support/stores/copy-variables.ts';
 import { startGcs } from '../../support/stores/gcs-server.ts';
-import { assertCommandEnded, runJson, runCommand } from '../../support/process/run-command.ts';
-import { runJob } from '../../support/process/run-job.ts';
-import { startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { readSingleBackup } from '../../support/backups/stored-backup.ts';
+import { MIB } from '../../support/util/units.ts';
+import { share } from '../fixtures.ts';
+import { startProxiedS3 } from '../s3/setup.ts';
 
-const stack = new AsyncDisposableStack();
-after(() => stack.disposeAsync());
-const folder = stack.use(await scratchFolder('pairs'));
-const s3 = stack.use(await startS3());
-const gcs = stack.use(await startGcs());
-const azure = stack.use(await startAzure());
+const folder = share(await scratchFolder('pairs'));
+const s3 = share(await startProxiedS3());
+const gcs = share(await startGcs());
+const azure = share(await startAzure());
 
 /** For each kind of store: the URL of a prefix in it, and the variables that reach it. */
-const KINDS = {
-  file: { toUrl: (prefix: string) => `file://${join(folder.path, prefix)}`, env: {} },
-  S3: { toUrl: (prefix: string) => `s3://backups/${prefix}?forcePathStyle=true`, env: s3.env() },
-  Google: { toUrl: (prefix: string) => `gs://backups/${prefix}`, env: gcs.env },
-  Azure: { toUrl: (prefix: string) => `azblob://backups/${prefix}`, env: azure.env },
-};
-type Kind = keyof typeof KINDS;
-const ORDER: readonly Kind[] = ['file', 'S3', 'Google', 'Azure'];
+const FILE = { toUrl: (prefix: string) => `file://${join(folder.path, prefix)}`, env: {} };
+const BUCKETS = [
+  { toUrl: (prefix: string) => `s3://backups/${prefix}?forcePathStyle=true`, env: s3.env, server: s3 },
+  { toUrl: (prefix: string) => `gs://backups/${prefix}`, env: gcs.env, server: gcs },
+  { toUrl: (prefix: string) => `azblob://backups/${prefix}`, env: azure.env, server: azure },
+];
 
-/** Makes one uncompressed backup in the prefix `source` of the file store. */
-async function createSource() {
-  await using cluster = await startCluster();
-  await fill(cluster, { keys: 42, valueBytes: 2 ** 20 });
-  await mkdir(join(folder.path, 'source'));
-  const result = await runJob({
-    ...cluster.env,
-    CLUSTER_NAME: 'prod',
-    BACKUP_STORE: KINDS.file.toUrl('source'),
-    BACKUP_COMPRESSION: 'none',
-    COMPACTION_ENABLED: 'false',
-    DEFRAG_ENABLED: 'false',
+const toEnv = (from: typeof FILE, source: string, to: typeof FILE, target: string) => ({
+  BACKUP_STORE: from.toUrl(source),
+  ...from.env,
+  BACKUP_COPY_STORE: to.toUrl(target),
+  ...toCopyEnv(to.env),
+});
+
+for (const bucket of BUCKETS) {
+  test(`backups are copied to ${bucket.toUrl('first')} without a key, and within that service`, async () => {
+    const names = [ENCRYPTED, ZSTD, PLAIN];
+    const env = { ...toEnv(FILE, '', bucket, 'first'), BACKUP_STORE: `file://${RELEASED_STORE}` };
+    const first = await runJson(['copy'], env);
+    assert.deepEqual([first.copied, first.present, first.backups, first.warnings], [names, [], 3, undefined]);
+    const again = await runJson(['copy'], env);
+    assert.deepEqual([again.copied, again.present], [[], names]);
+    const files = (await listFiles(RELEASED_STORE)).map((path) => `first/${path}`);
+    assert.deepEqual(await bucket.server.names(), files);
+
+    const within = toEnv(bucket, 'first', bucket, 'second');
+    const { copied, warningCodes } = await runJson(['copy'], within);
+    assert.deepEqual([copied, warningCodes], [names, ['config-suspicious']]);
+    const withKey = { ...within, BACKUP_AGE_IDENTITY_FILE: RELEASED_IDENTITY };
+    const { backups } = await runJson(['verify', 'all', '--store', 'copy'], withKey);
+    assert.partialDeepStrictEqual(
+      backups,
+      names.map((name) => ({ name, whole: true })),
+    );
   });
-  assertCommandEnded(result, 0);
-  const { file, manifest } = await readSingleBackup(join(folder.path, 'source'));
-  return { name: manifest.name, bytes: await readFile(file) };
 }
 
-const source = await createSource();
-
-// The copies from the file store come first, and are the sources of the other pairs.
-for (const from of ORDER) {
-  for (const to of ORDER) {
-    test(`a backup of 40 MiB is copied from ${from} to ${to}, and fetched from there`, async () => {
-      assert.ok(source.bytes.length >= 40 * 2 ** 20);
-      await mkdir(join(folder.path, `from-${from}`), { recursive: true });
-      const env = {
-        CLUSTER_NAME: 'prod',
-        BACKUP_STORE: KINDS[from].toUrl(from === 'file' ? 'source' : 'from-file'),
-        ...KINDS[from].env,
-        BACKUP_COPY_STORE: KINDS[to].toUrl(`from-${from}`),
-        ...toCopyEnv(KINDS[to].env),
-      };
-      const { copied, warnings = [] } = await runJson(['copy'], env);
-      assert.deepEqual(copied, [source.name]);
-      assert.match(warnings.join(), from === to && to !== 'file' ? /^both stores are / : /^$/);
-      const file = join(folder.path, `${from}-${to}.db`);
-      assertCommandEnded(await runCommand(['fetch', 'latest', file, '--store', 'copy'], env), 0);
-      assert.ok((await readFile(file)).equals(source.bytes));
-      await rm(file);
-    });
+test('a backup with more parts than upload buffers is intact after it was copied through every kind of store', async () => {
+  await using cluster = await startCluster();
+  await fill(cluster, { keys: 34, valueBytes: MIB });
+  const settings = { CLUSTER_NAME: 'prod', BACKUP_STORE: FILE.toUrl('0'), BACKUP_COMPRESSION: 'none' };
+  assertRunEnded(await runJob({ ...cluster.env, ...BACKUP_ONLY, ...settings }), 0, 'nothing-needed');
+  const original = await readSingleBackup(join(folder.path, '0'));
+  const stores = [FILE, ...BUCKETS];
+  for (const [index, from] of stores.entries()) {
+    const { copied } = await runJson(
+      ['copy'],
+      toEnv(from, `${index}`, stores[index + 1] ?? FILE, `${index + 1}`),
+    );
+    assert.deepEqual(copied, [original.manifest.name]);
   }
-}
+  const copy = await readSingleBackup(join(folder.path, `${stores.length}`));
+  assert.ok((await readFile(copy.file)).equals(await readFile(original.file)));
+});

@@ -3,7 +3,8 @@ import { dirname, join } from 'node:path';
 import { openFileStore } from '../../support/stores/file-store.ts';
 import { runAsNonRoot, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { testConformance, type Root } from '../conformance.ts';
+import { testConformance } from '../conformance.ts';
+import type { Root } from '../conformance/root.ts';
 import { MIB } from '../../support/util/units.ts';
 
 testConformance('a folder', startRoot);

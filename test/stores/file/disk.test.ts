@@ -2,13 +2,14 @@ import assert from 'node:assert/strict';
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { isBackupFailure, openFileStore, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { isStoreError, NAME, openFileStore } from '../../support/stores/file-store.ts';
 import { type Mount, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { assertNoOpenFiles, createStore } from '../../support/stores/scratch-store.ts';
 import { MIB } from '../../support/util/units.ts';
+import { assertExplained } from '../errors.ts';
 
 /** Uses up the disk's bytes. */
-async function fill(disk: Mount): Promise<void> {
+async function fillBytes(disk: Mount): Promise<void> {
   await assert.rejects(writeFile(join(disk.path, 'filler'), Buffer.alloc(MIB)), { code: 'ENOSPC' });
 }
 
@@ -23,32 +24,23 @@ async function fillInodes(disk: Mount): Promise<void> {
 }
 
 describe('a full disk', () => {
-  const full = isStoreError(
-    'no-space',
-    /no space or no inodes left/,
-    /ENOSPC/,
-    /Free up space, enlarge the volume/,
-  );
+  const full = isStoreError('no-space', 'ENOSPC');
 
   test('a full disk is detected before anything is read from etcd', async () => {
     await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=256k');
-    await fill(disk);
+    await fillBytes(disk);
     await assert.rejects(place.store.prepare(), full);
     assert.deepEqual(await readdir(place.folder), []);
     await rm(join(disk.path, 'filler'));
     await place.store.prepare();
   });
 
-  test('a full disk is reported if the directory cannot be created', async () => {
+  test('a full disk is reported if the directory cannot be created', async (t) => {
     await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'nr_inodes=5');
     await fillInodes(disk);
-    await assert.rejects(
-      place.store.prepare(),
-      isBackupFailure(/could not create the directory .*\/disk\/prod: no space/),
-    );
-    await assert.rejects(place.store.prepare(), full);
+    await assertExplained(t, place.store.prepare(), 'no-space', place.folder);
   });
 
   test('a full disk is reported if the temporary file cannot be created', async () => {
@@ -91,7 +83,7 @@ describe('a full disk', () => {
     await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=256k');
     await place.store.prepare();
-    await fill(disk);
+    await fillBytes(disk);
     await assert.rejects(place.store.writeText(`${NAME}.json`, 'text'), full);
     assert.deepEqual(await readdir(place.folder), []);
     await assertNoOpenFiles(place.folder);
@@ -103,7 +95,7 @@ describe('a full disk', () => {
     await place.store.prepare();
     await place.store.writeText(NAME, 'old');
     await writeFile(join(place.folder, '.x.etcd-upkeep-0123456789abcdef.part'), Buffer.alloc(100_000));
-    await fill(disk);
+    await fillBytes(disk);
     const later = openFileStore({ directory: disk.path, cluster: 'prod', now: () => Date.now() + 5000 });
     assert.equal((await later.removeLeftovers(1000, () => true)).length, 1);
     await later.prepare();

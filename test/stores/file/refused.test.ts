@@ -3,27 +3,16 @@ import { chmod, chown, link, mkdir, readdir, rm, symlink, writeFile } from 'node
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { toFileError } from '../../../src/storage/file/system.ts';
-import { StoreError, type StoreErrorCode } from '../../../src/storage/store.ts';
-import {
-  collect,
-  isBackupFailure,
-  openFileStore,
-  NAME,
-  isStoreError,
-} from '../../support/stores/file-store.ts';
-import { runAsNonRoot, mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
-import { createStore, createPreparedStore } from '../../support/stores/scratch-store.ts';
+import { collect, isStoreError, NAME, openFileStore } from '../../support/stores/file-store.ts';
+import { mountTmpfs, runAsNonRoot } from '../../support/stores/mount-tmpfs.ts';
+import { createPreparedStore, createStore } from '../../support/stores/scratch-store.ts';
+import { assertExplained } from '../errors.ts';
 
 describe('a store that cannot be written', () => {
-  test('a read-only file store is refused, with and without its directory', async () => {
+  test('a read-only file store is refused, with and without its directory', async (t) => {
     await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=1m');
-    const readOnly = isStoreError(
-      'read-only',
-      /the file system is read-only/,
-      /EROFS/,
-      /Mount the volume .* read-write/,
-    );
+    const readOnly = isStoreError('read-only', 'EROFS');
     await disk.remount('ro');
     await assert.rejects(place.store.prepare(), readOnly);
     await disk.remount('rw');
@@ -32,37 +21,26 @@ describe('a store that cannot be written', () => {
     await disk.remount('ro');
     await assert.rejects(place.store.prepare(), readOnly);
     await assert.rejects(place.store.create(NAME), readOnly);
-    await assert.rejects(
-      place.store.remove(NAME),
-      isStoreError('read-only', /could not remove .*: the file system is read-only/),
-    );
+    await assertExplained(t, place.store.remove(NAME), 'read-only');
     assert.equal(await place.store.readText(NAME), 'text');
   });
 
-  test('a root below a read-only file system is reported as not mounted', async () => {
+  test('a root below a read-only file system is reported as not mounted', async (t) => {
     await using place = await createStore('disk');
     await using disk = await mountTmpfs(place.directory, 'size=1m');
     await disk.remount('ro');
     const store = openFileStore({ directory: join(disk.path, 'backups', 'etcd'), cluster: 'prod' });
-    await assert.rejects(
-      store.prepare(),
-      isBackupFailure(/could not create the directory .*\/backups\/etcd: .* read-only/),
-    );
+    await assertExplained(t, store.prepare(), 'read-only', '/backups/etcd');
   });
 
   test('a file store that this user may not write is refused', async () => {
     await using place = await createPreparedStore('root');
     await chmod(place.directory, 0o700);
     await runAsNonRoot(async () => {
-      const denied = isStoreError(
-        'access',
-        /permission denied/,
-        /EACCES/,
-        /Give the job's user read and write permission/,
-      );
+      const denied = isStoreError('access', 'EACCES');
       await assert.rejects(place.store.prepare(), denied);
       await assert.rejects(place.store.create(NAME), denied);
-      await assert.rejects(place.store.list(), isBackupFailure(/permission denied/));
+      await assert.rejects(place.store.list(), denied);
     });
   });
 
@@ -71,57 +49,48 @@ describe('a store that cannot be written', () => {
     await place.store.prepare();
     for (const path of [join(place.directory, '..'), place.directory, place.folder]) await chmod(path, 0o755);
     await runAsNonRoot(async () => {
-      await assert.rejects(
-        place.store.prepare(),
-        isStoreError('access', /could not create .*\.part: permission denied/),
-      );
+      await assert.rejects(place.store.prepare(), isStoreError('access', '.part'));
     });
   });
 
-  test('a store whose root, or a part of its path, is a file is refused', async () => {
+  test('a store whose root, or a part of its path, is a file is refused', async (t) => {
     await using place = await createStore();
     await writeFile(join(place.directory, 'file'), '');
     const root = openFileStore({ directory: join(place.directory, 'file'), cluster: 'prod' });
-    await assert.rejects(root.prepare(), isStoreError('not-a-folder', /\/file is a file, not a directory/));
-    await assert.rejects(root.list(), isStoreError('not-a-folder', /part of this path is a file/));
+    await assertExplained(t, root.prepare(), 'not-a-folder');
+    await assertExplained(t, root.list(), 'not-a-folder');
     const below = openFileStore({ directory: join(place.directory, 'file', 'root'), cluster: 'prod' });
-    await assert.rejects(
-      below.prepare(),
-      isStoreError('not-a-folder', /part of this path is a file/, /Move that file away/),
-    );
+    await assertExplained(t, below.prepare(), 'not-a-folder');
   });
 
   test("a file in place of the cluster's directory is refused", async () => {
     await using place = await createStore();
     await writeFile(place.folder, 'of another');
-    const blocked = isStoreError('not-a-folder', /\/prod is a file, not a directory/, /Move that file away/);
+    const blocked = isStoreError('not-a-folder', place.folder);
     await assert.rejects(place.store.prepare(), blocked);
     await assert.rejects(place.store.create(NAME), blocked);
     await assert.rejects(place.store.list(), blocked);
   });
 
-  test("a dangling link as the store's root is refused", async () => {
+  test("a dangling link as the store's root is refused", async (t) => {
     await using place = await createStore();
     await symlink('nowhere', join(place.directory, 'backups'));
     const store = openFileStore({ directory: join(place.directory, 'backups'), cluster: 'prod' });
-    await assert.rejects(store.prepare(), isStoreError('not-found', /it does not exist/, /mount the volume/));
+    await assertExplained(t, store.prepare(), 'not-found');
     assert.deepEqual(await readdir(place.directory), ['backups']);
   });
 
   test('a directory that is gone after prepare is not created again, because the volume may be gone', async () => {
     await using place = await createPreparedStore();
     await rm(place.folder, { recursive: true });
-    await assert.rejects(place.store.create(NAME), isStoreError('not-found', /it does not exist/));
+    await assert.rejects(place.store.create(NAME), isStoreError('not-found'));
     assert.deepEqual(await readdir(place.directory), []);
   });
 
   test('a file name that is too long is refused', async () => {
     await using place = await createStore();
     const store = openFileStore({ directory: place.directory, cluster: 'c'.repeat(256) });
-    await assert.rejects(
-      store.prepare(),
-      isStoreError('invalid-name', /the name is too long/, /Shorten CLUSTER_NAME/),
-    );
+    await assert.rejects(store.prepare(), isStoreError('invalid-name', 'CLUSTER_NAME'));
   });
 });
 
@@ -137,7 +106,7 @@ test('without hard links a file is still published, and never overwrites another
     const refusal = { code: 'EPERM' };
     await assert.rejects(link(join(place.folder, temporary), join(place.folder, 'link')), refusal);
     await pending.publish();
-    await assert.rejects(second.publish(), isStoreError('taken', /could not publish .*: the name is taken/));
+    await assert.rejects(second.publish(), isStoreError('taken'));
     await second.discard();
   });
   assert.deepEqual(await readdir(place.folder), [NAME]);
@@ -162,30 +131,26 @@ test("another user's directory that the job's group may write is used unchanged"
   assert.deepEqual(await readdir(place.folder), [NAME]);
 });
 
-describe('errors of the operating system', () => {
-  const ANSWERS: Record<string, [StoreErrorCode, RegExp]> = {
-    EIO: ['other', /input\/output error .*Check the node's kernel log/],
-    EDQUOT: ['no-space', /quota is exceeded .*raise the quota/],
-    ESTALE: ['unreachable', /the network share is no longer available .*Mount it again/],
-    EFBIG: ['too-large', /too large for this file system/],
-    EBUSY: ['other', /the operating system refused it/],
-  };
-  for (const [system, [code, words]] of Object.entries(ANSWERS)) {
-    test(`the system error ${system} is explained`, () => {
-      const cause = Object.assign(new Error(`${system}: as the system says it, write`), {
-        code: system,
-        syscall: 'write',
-      });
-      const error = toFileError('write', '/backups/prod/x', cause);
-      isStoreError(code, /^could not write \/backups\/prod\/x: /, words)(error);
-      assert.ok(error instanceof StoreError);
-      assert.equal(error.cause, cause);
-      assert.equal(error.message.split(cause.message).length, 2, 'the words of the system, once');
+const SYSTEM_ERRORS = {
+  EIO: 'other',
+  EDQUOT: 'no-space',
+  ESTALE: 'unreachable',
+  EFBIG: 'too-large',
+  EBUSY: 'other',
+} as const;
+for (const [system, code] of Object.entries(SYSTEM_ERRORS)) {
+  test(`the system error ${system} is explained`, async (t) => {
+    const cause = Object.assign(new Error(`${system}: text of the system, write`), {
+      code: system,
+      syscall: 'write',
     });
-  }
-
-  test('a bug is not converted into a store error', () => {
-    const bug = new TypeError('undefined is not a function');
-    assert.equal(toFileError('write', '/backups', bug), bug);
+    const failure = Promise.reject(toFileError('write', '/backups/prod/x', cause));
+    await assertExplained(t, failure, code, '/backups/prod/x', cause.message);
+    await assert.rejects(failure, { cause });
   });
+}
+
+test('a bug is not converted into a store error', () => {
+  const bug = new TypeError('undefined is not a function');
+  assert.equal(toFileError('write', '/backups', bug), bug);
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { openFileStore, NAME, isStoreError } from '../../support/stores/file-store.ts';
+import { isStoreError, NAME, openFileStore } from '../../support/stores/file-store.ts';
 import { mountRefusing, type Refusals, WITH_FUSE } from '../../support/stores/mount-refusing.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
@@ -37,17 +37,14 @@ describe('a backup is published, and never over another file, on a share', () =>
   };
   for (const [which, refusals] of Object.entries(SHARES)) {
     test(`a backup is published without overwriting on a share ${which}`, WITH_FUSE, async () => {
-      await using share = await startShare(refusals);
-      const { store, folder } = share;
+      await using mounted = await startShare(refusals);
+      const { store, folder } = mounted;
       await store.prepare();
       assert.deepEqual(await readdir(folder), [], 'prepare leaves nothing');
       const [first, second] = [await store.create(NAME), await store.create(NAME)];
       await first.write(Buffer.from('first'));
       await first.publish();
-      await assert.rejects(
-        second.publish(),
-        isStoreError('taken', /could not publish .*: the name is taken/),
-      );
+      await assert.rejects(second.publish(), isStoreError('taken'));
       await second.discard();
       assert.deepEqual(await readdir(folder), [NAME]);
       assert.equal(await store.readText(NAME), 'first');
@@ -58,10 +55,7 @@ describe('a backup is published, and never over another file, on a share', () =>
 });
 
 test('a share that cannot publish files is detected before the snapshot', WITH_FUSE, async () => {
-  await using share = await startShare({ link: 'EACCES', rename: 'EACCES' });
-  await assert.rejects(
-    share.store.prepare(),
-    isStoreError('access', /could not publish .*: permission denied .*rename/, /Give the job's user/),
-  );
-  assert.deepEqual(await readdir(share.folder), []);
+  await using mounted = await startShare({ link: 'EACCES', rename: 'EACCES' });
+  await assert.rejects(mounted.store.prepare(), isStoreError('access', 'EACCES', 'rename'));
+  assert.deepEqual(await readdir(mounted.folder), []);
 });

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { readFile, rm, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
@@ -13,9 +11,10 @@ import { runInProcess } from '../../support/process/in-process-command.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
 import { startPrometheus } from '../../support/tools/prometheus.ts';
 import { startPushgateway } from '../../support/tools/pushgateway.ts';
-import { freePort } from '../../support/util/free-port.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { waitUntil } from '../../support/util/wait.ts';
+import { startHttpServer } from '../fixtures.ts';
 
 const listMetrics = (text: string): string[] => [...new Set(text.match(/etcd_upkeep_fleet_\w+/g))].toSorted();
 
@@ -33,20 +32,21 @@ test("the metrics fill the dashboard's table and fire the manual's alerts, and n
   const sinks = { METRICS_PUSHGATEWAY_URL: gateway.url };
   const env = { ...sinks, BACKUP_STORE: `file://${store}`, METRICS_TEXTFILE: textfile };
   await runFleet({ ...sinks, BACKUP_STORE: `file://${other}` }, 0, ...MAX_AGE);
-  assert.doesNotMatch((await runFleet(env, 5, ...MAX_AGE)).stderr, /could not/);
+  assert.doesNotMatch((await runFleet(env, 5, ...MAX_AGE)).stderr, /sink-failed/);
   assert.deepEqual(listMetrics(await gateway.metrics()), listMetrics(MANUAL));
 
   await using prometheus = await startPrometheus({
     jobs: { pushgateway: gateway.url },
     rules: parse(readExample('alerts.yaml')),
   });
-  const waitForAlert = (expected: string) =>
-    waitUntil(expected, async () => {
-      const alerts = await prometheus.alerts();
-      return alerts.map(({ annotations }) => annotations['summary']).join() === expected;
+  const waitForAlert = (name: string, ...data: string[]) =>
+    waitUntil(name, async () => {
+      const [alert, ...others] = await prometheus.alerts();
+      const hasData = data.every((one) => alert?.annotations['summary']?.includes(one));
+      return others.length === 0 && alert?.labels['alertname'] === name && hasData;
     });
   const shown = 'odd"\\<U+000A>} 1';
-  await waitForAlert(`Cluster ${shown} has no fresh etcd backup in ${store}`);
+  await waitForAlert('EtcdUpkeepFleetBackupStale', shown, store);
   const panels: { id: number; panels?: { targets: { expr: string }[] }[] }[] = JSON.parse(
     read('chart/dashboards/etcd-upkeep.json'),
   ).panels;
@@ -70,34 +70,29 @@ test("the metrics fill the dashboard's table and fire the manual's alerts, and n
   assert.doesNotMatch(await readSinks(), /fleet_.*cluster="prod"/);
   assert.match(await readSinks(), /fleet_.*cluster="lab"/);
   assert.ok((await readSinks()).includes(ofRun));
-  await waitForAlert(`etcd-upkeep fleet does not run, or cannot read the store ${store}`);
+  await waitForAlert('EtcdUpkeepFleetCheckFailing', store);
 });
 
 test('the heartbeat reports every result, and the webhook every problem', async () => {
   await using store = await scratchFolder('fleet');
-  const paths: string[] = [];
-  await using monitor = createServer(({ url = '' }, response) => {
-    paths.push(url);
-    response.setHeader('connection', 'close').end();
-  });
-  const port = await freePort();
-  await once(monitor.listen(port, '127.0.0.1'), 'listening');
+  await using monitor = await startHttpServer();
   await using chat = await startWebhook();
   await putCluster(store.path, 'prod', 30);
   const env = {
     BACKUP_STORE: `file://${store.path}`,
-    HEARTBEAT_URL: `http://127.0.0.1:${port}/ping`,
+    HEARTBEAT_URL: `${monitor.url}/ping`,
     ...chat.env,
   };
   await runFleet(env, 0, '--max-age', '2d');
   await runFleet(env, 5, ...MAX_AGE);
   await runInProcess(['fleet'], { ...env, BACKUP_STORE: 'file:///no/such/store' });
   await runInProcess(['fleet', '--expect-file', '/no/such/file'], env);
+  const paths = monitor.requests.map(({ path }) => path);
   assert.deepEqual(paths, ['/ping', '/ping/fail', '/ping/fail', '/ping/fail']);
   const messages = chat.take();
   assert.deepEqual(
     messages.map(({ report }) => report?.['exitCode']),
     [5, 4, 2],
   );
-  assert.match(messages[0]?.text ?? '', /fleet\n.*prod \(30h old\)\nNext step: /);
+  assertMentions(messages[0]?.text, 'prod', '30h', 'backup-stale');
 });

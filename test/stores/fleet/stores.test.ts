@@ -1,19 +1,23 @@
 import assert from 'node:assert/strict';
-import { after, before, beforeEach, describe, test } from 'node:test';
-import { PutObjectCommand } from '@aws-sdk/client-s3';
-import { mapConcurrently } from '../../../src/util/async.ts';
+import { beforeEach, describe, test } from 'node:test';
+import { isBackupFile } from '../../../src/backup/catalog.ts';
+import { loadStoreSettings } from '../../../src/config/settings.ts';
+import { listClusters } from '../../../src/storage/open.ts';
 import { fakeClusterHistory, toStoreFiles } from '../../support/fleet/clusters.ts';
 import { MAX_AGE, runFleet } from '../../support/fleet/command.ts';
 import { runInProcess } from '../../support/process/in-process-command.ts';
 import { runOnTerminal } from '../../support/process/on-terminal.ts';
 import { startJob } from '../../support/process/run-job.ts';
 import type { Fault } from '../../support/proxies/fault-proxy.ts';
-import { type S3Proxy, startS3Proxy } from '../../support/proxies/s3-proxy.ts';
 import { CONTAINER, startAzure } from '../../support/stores/azure-server.ts';
 import { toCopyEnv } from '../../support/stores/copy-variables.ts';
+import { NAME, neverAbort } from '../../support/stores/file-store.ts';
 import { startGcs } from '../../support/stores/gcs-server.ts';
-import { ACCESS_KEY, BUCKET, type S3Server, startS3 } from '../../support/stores/s3-server.ts';
+import { ACCESS_KEY, BUCKET } from '../../support/stores/s3-server.ts';
 import { HOUR_MS } from '../../support/util/units.ts';
+import { HANG, refuse, S3_DENIED } from '../faults.ts';
+import { share } from '../fixtures.ts';
+import { S3_STORE, startProxiedS3 } from '../s3/setup.ts';
 
 const FILES: [path: string, content: string][] = [
   ...toStoreFiles(fakeClusterHistory('prod', { newest: Date.now() - HOUR_MS, count: 2 })),
@@ -22,40 +26,31 @@ const FILES: [path: string, content: string][] = [
 ];
 const ROWS = ['prod-2 stale', 'prod ok'];
 
+const s3 = share(await startProxiedS3());
+const { proxy } = s3;
+const env = { ...s3.env, BACKUP_STORE: S3_STORE };
+for (const [path, content] of FILES) await s3.put(`etcd/${path}`, content);
+beforeEach(() => proxy.reset());
+
 for (const [root, start] of [
   [`gs://${BUCKET}`, startGcs],
   [`azblob://${CONTAINER}`, startAzure],
 ] as const) {
-  test(`fleet reads ${root}`, async () => {
+  test(`the clusters in ${root} are the directories that have backups, and fleet reads them`, async () => {
     await using server = await start();
+    const settings = { ...server.env, BACKUP_STORE: `${root}/etcd` };
+    const list = () => listClusters(loadStoreSettings(settings).store, isBackupFile, neverAbort());
+    assert.deepEqual(await list(), { names: [], unreadable: [] });
     for (const [path, content] of FILES) await server.put(`etcd/${path}`, content);
-    const { rows } = await runFleet({ ...server.env, BACKUP_STORE: `${root}/etcd` }, 5, ...MAX_AGE);
-    assert.deepEqual(rows, ROWS);
+    for (const path of [`deep/er/${NAME}`, 'file']) await server.put(`etcd/${path}`, 'x');
+    assert.deepEqual(await list(), { names: ['prod', 'prod-2'], unreadable: [] });
+    assert.deepEqual((await runFleet(settings, 5, ...MAX_AGE)).rows, ROWS);
   });
 }
 
 const truncate = (text: string) => text.replace('<IsTruncated>false', '<IsTruncated>true');
 
 describe('fleet on S3', () => {
-  const STORE = `s3://${BUCKET}/etcd?forcePathStyle=true`;
-  const DENIED: Fault = { kind: 'answer', status: 403, code: 'AccessDenied' };
-  let server: S3Server;
-  let proxy: S3Proxy;
-  let env: Record<string, string>;
-
-  before(async () => {
-    server = await startS3();
-    proxy = await startS3Proxy(server.url);
-    env = { ...server.env(proxy.url), BACKUP_STORE: STORE };
-    for (const [path, Body] of FILES)
-      await server.client.send(new PutObjectCommand({ Bucket: BUCKET, Key: `etcd/${path}`, Body }));
-  });
-  beforeEach(() => proxy.reset());
-  after(async () => {
-    await proxy[Symbol.asyncDispose]();
-    await server[Symbol.asyncDispose]();
-  });
-
   /** Any further request would mean that a direct one failed, and that the SDK repeated it. */
   function assertOnlyRead(): void {
     assert.deepEqual(proxy.requests.map(({ operation }) => operation).toSorted(), [
@@ -72,7 +67,7 @@ describe('fleet on S3', () => {
 
   test("--store copy reads the second store, and never sends it the first store's key", async () => {
     const first = { AWS_ACCESS_KEY_ID: 'FIRST', AWS_SECRET_ACCESS_KEY: 'of-the-first-store' };
-    const both = { ...toCopyEnv(server.env(proxy.url)), ...first, BACKUP_COPY_STORE: STORE };
+    const both = { ...toCopyEnv(s3.env), ...first, BACKUP_COPY_STORE: S3_STORE };
     assert.deepEqual((await runFleet(both, 5, ...MAX_AGE, '--store', 'copy')).rows, ROWS);
     assertOnlyRead();
     assert.ok(proxy.requests.every(({ headers }) => headers.authorization?.includes(ACCESS_KEY)));
@@ -82,12 +77,12 @@ describe('fleet on S3', () => {
     const firstPages: Fault[] = [
       { kind: 'change', body: truncate },
       { kind: 'page', body: '<html>' },
-      DENIED,
+      S3_DENIED,
     ];
     for (const fault of firstPages) {
       // The direct request and the SDK's get the first page. A request for the second page is denied.
       const responses = [fault, fault];
-      proxy.fail(({ prefix }) => (prefix === 'etcd/prod/' ? (responses.shift() ?? DENIED) : undefined));
+      proxy.fail(({ prefix }) => (prefix === 'etcd/prod/' ? (responses.shift() ?? S3_DENIED) : undefined));
       const { rows } = await runFleet(env, 5, '--max-age', '48h');
       assert.deepEqual(rows, ['prod unreadable', 'prod-2 ok'], fault.kind);
     }
@@ -95,7 +90,7 @@ describe('fleet on S3', () => {
   });
 
   test('a manifest that is denied makes its cluster unreadable; a broken connection is retried', async () => {
-    proxy.fail(({ key }) => (key.startsWith('etcd/prod/') ? DENIED : undefined));
+    proxy.fail(({ key }) => (key.startsWith('etcd/prod/') ? S3_DENIED : undefined));
     const { status, warnings } = (await runFleet(env, 5, '--max-age', '48h')).find('prod');
     assert.equal(status, 'unreadable');
     assert.match(warnings.join(), /s3:GetObject/);
@@ -113,7 +108,7 @@ describe('fleet on S3', () => {
 
   test('a manifest that cannot be read at first never makes its cluster missing', async () => {
     // The direct request and the SDK's fail.
-    const responses = [DENIED, DENIED];
+    const responses = [S3_DENIED, S3_DENIED];
     proxy.fail(({ key }) => (key.startsWith('etcd/prod-2/') ? responses.shift() : undefined));
     assert.deepEqual((await runFleet(env, 5, '--max-age', '48h')).rows, ['prod-2 unreadable', 'prod ok']);
   });
@@ -122,19 +117,15 @@ describe('fleet on S3', () => {
     const files = Array.from({ length: 200 }, (_, index) =>
       toStoreFiles(fakeClusterHistory(`c${index}`, { newest: Date.now() - HOUR_MS })),
     );
-    await mapConcurrently(files.flat(), 8, ([path, Body]) =>
-      server.client.send(new PutObjectCommand({ Bucket: BUCKET, Key: `many/${path}`, Body })),
-    );
+    s3.putMany(files.flat().map(([path, content]) => [`many/${path}`, content]));
     let endsAt: number | undefined;
     proxy.fail(() => {
       if (proxy.requests.length < 50) return undefined;
       endsAt ??= performance.now() + 2000;
-      return performance.now() < endsAt
-        ? { kind: 'answer', status: 503, code: 'ServiceUnavailable' }
-        : undefined;
+      return performance.now() < endsAt ? refuse(503, 'ServiceUnavailable') : undefined;
     });
     const { clusters } = await runFleet(
-      { ...env, BACKUP_STORE: STORE.replace('/etcd?', '/many?') },
+      { ...env, BACKUP_STORE: S3_STORE.replace('/etcd?', '/many?') },
       0,
       ...MAX_AGE,
     );
@@ -142,13 +133,13 @@ describe('fleet on S3', () => {
   });
 
   test('without the complete list of clusters there is no result', async () => {
-    proxy.fail(() => DENIED);
+    proxy.fail(() => S3_DENIED);
     const { code, stdout } = await runInProcess(['fleet', ...MAX_AGE], env);
     assert.deepEqual([code, stdout], [4, '']);
   });
 
   test('a terminal shows the progress', async () => {
-    assert.match((await runOnTerminal(['fleet'], env, '')).shown, /^read 0 of 3 clusters\n/);
+    assert.match((await runOnTerminal(['fleet'], env, '')).shown, /^\D*0\D+3\b/);
   });
 
   test('Ctrl-C ends it while the store hangs, without a result', async () => {
@@ -156,7 +147,7 @@ describe('fleet on S3', () => {
     proxy.fail(({ key }) => {
       if (key === '') return undefined;
       hanging.resolve();
-      return { kind: 'hang' };
+      return HANG;
     });
     await using job = await startJob(env, { args: ['fleet', ...MAX_AGE] });
     await hanging.promise;

@@ -1,61 +1,40 @@
-import type { Fault, FaultRule } from '../../support/proxies/fault-proxy.ts';
-import { BUCKET, type GcsRequest, startGcs } from '../../support/stores/gcs-server.ts';
+import { startEtcdAndCloud } from '../../support/stores/etcd-and-cloud.ts';
+import { startGcs } from '../../support/stores/gcs-server.ts';
 import { testCloudRuns } from '../cloud-runs.ts';
+import { HANG, injectAt, refuse } from '../faults.ts';
+import { share } from '../fixtures.ts';
 
-const refusal = (status: number, code: string): Fault => ({ kind: 'answer', status, code });
+const DENIED = refuse(403, 'forbidden');
+const BUSY = refuse(503, 'backendError');
+const DEAD_PROXY = { STORAGE_EMULATOR_HOST: 'http://gcs.test:80', HTTP_PROXY: 'http://127.0.0.1:9' };
 
-/** That fault at the first request of an operation, or from one on. */
-const at =
-  (operation: GcsRequest['operation'], fault: Fault, from = 0, to = Infinity): FaultRule<GcsRequest> =>
-  (request) =>
-    request.operation === operation && request.count >= from && request.count < to ? fault : undefined;
-
-testCloudRuns<GcsRequest>('Google Cloud Storage', {
-  root: `gs://${BUCKET}`,
-  start: startGcs,
-  isPart: ({ operation }) => operation === 'part',
-  secrets: [],
+testCloudRuns(share(await startEtcdAndCloud('gs://backups/etcd', share(await startGcs()))), {
+  location: 'gs://backups/etcd/prod',
+  part: 'part',
   faults: {
-    'an expired token': { rule: at('list', refusal(401, 'authError')), says: /does not accept the token/ },
-    'no right to list': {
-      rule: at('list', refusal(403, 'forbidden')),
-      says: /Allow storage\.objects\.list on the bucket backups/,
-    },
-    'no right to read': {
-      rule: at('look', refusal(403, 'forbidden')),
-      says: /Allow storage\.objects\.get on the bucket backups/,
-    },
-    'no right to write': {
-      rule: at('begin', refusal(403, 'forbidden')),
-      says: /Allow storage\.objects\.create on the bucket backups/,
-    },
-    'full in the middle': {
-      rule: at('part', refusal(403, 'quotaExceeded'), 1),
-      says: /a quota of the project is exceeded/,
-    },
-    'too slow': {
-      rule: at('part', { kind: 'hang' }, 1),
-      env: { BACKUP_TIMEOUT: '5s' },
-      says: /BACKUP_TIMEOUT/,
-    },
-    'reads back differently': {
-      rule: at('read', { kind: 'flip', at: 2_000_000 }),
-      says: /reads back differently|does not match the service's checksum/,
-    },
-    'a server in trouble': {
-      rule: at('list', refusal(503, 'backendError')),
-      says: /the server failed or is overloaded.*tried 9 times/,
-    },
-    'a web page': { rule: at('list', { kind: 'page' }), says: /the server is not Google Cloud Storage/ },
-    'a proxy that cannot be reached': {
-      rule: () => undefined,
-      env: { STORAGE_EMULATOR_HOST: 'http://gcs.test:80', HTTP_PROXY: 'http://127.0.0.1:9' },
-      says: /the proxy in HTTP_PROXY could not be reached/,
-    },
+    'an expired token': [
+      injectAt('list', refuse(401, 'authError')),
+      'store-access-denied',
+      'GOOGLE_APPLICATION_CREDENTIALS',
+    ],
+    'no permission to list': [injectAt('list', DENIED), 'store-access-denied', 'storage.objects.list'],
+    'no permission to read': [injectAt('look', DENIED), 'store-access-denied', 'storage.objects.get'],
+    'no permission to write': [injectAt('begin', DENIED), 'store-access-denied', 'storage.objects.create'],
+    'an exceeded quota': [injectAt('part', refuse(403, 'quotaExceeded'), 1), 'store-full'],
+    'a server that hangs': [
+      injectAt('part', HANG, 1),
+      'backup-timeout',
+      'BACKUP_TIMEOUT',
+      { BACKUP_TIMEOUT: '4s' },
+    ],
+    'a flipped bit': [injectAt('read', { kind: 'flip', at: 2_000_000 }), 'store-damages-data'],
+    'an overloaded server': [injectAt('list', BUSY), 'store-unreachable', 'backendError'],
+    'a web page': [injectAt('list', { kind: 'page' }), 'store-not-found'],
+    'a dead proxy': [() => undefined, 'store-unreachable', 'HTTP_PROXY', DEAD_PROXY],
   },
-  recovers: {
-    'a server in trouble for a moment': ({ operation, count }) =>
-      operation !== 'part' && count === 0 ? refusal(503, 'backendError') : undefined,
-    'a download that is cut': at('read', { kind: 'cut', at: 5_000_000 }, 0, 1),
+  transientFaults: {
+    // The emulator completes an upload when it is asked for its state, so session.test.ts covers the parts.
+    'one 503 for each other operation': injectAt(/^(?!part)/, BUSY, 0, 1),
+    'a cut download': injectAt('read', { kind: 'cut', at: 5_000_000 }, 0, 1),
   },
 });

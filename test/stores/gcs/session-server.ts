@@ -1,7 +1,6 @@
-import { once } from 'node:events';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { crc32c } from '@node-rs/crc32';
-import { freePort } from '../../support/util/free-port.ts';
+import { startHttpServer } from '../fixtures.ts';
 
 /** What the service does with a part; `Content-Range` and the headers are as they came. */
 export type PartHandler = (part: { count: number; isLast: boolean }) => PartFault | undefined;
@@ -35,8 +34,8 @@ interface Session {
 }
 
 export async function startSessionServer(): Promise<SessionServer> {
-  const port = await freePort();
-  const url = `http://127.0.0.1:${port}`;
+  const server = await startHttpServer(respond);
+  const { url } = server;
   const sessions = new Map<string, Session>();
   const objects = new Map<string, Buffer>();
   const resources = new Map<string, object>();
@@ -60,10 +59,7 @@ export async function startSessionServer(): Promise<SessionServer> {
     return resource;
   }
 
-  async function answer(incoming: IncomingMessage, response: ServerResponse): Promise<void> {
-    const pieces: Buffer[] = [];
-    for await (const piece of incoming) pieces.push(piece);
-    const body = Buffer.concat(pieces);
+  function respond(response: ServerResponse, incoming: IncomingMessage, body: Buffer): void {
     const { method, headers } = incoming;
     const { pathname, searchParams: query } = new URL(incoming.url ?? '', url);
     const json = (status: number, value: unknown, more = {}) =>
@@ -121,16 +117,5 @@ export async function startSessionServer(): Promise<SessionServer> {
     else state();
   }
 
-  const server = createServer((incoming, response) => {
-    answer(incoming, response).catch((error: unknown) => response.destroy(Error(String(error))));
-  });
-  server.listen(port, '127.0.0.1');
-  await once(server, 'listening');
-  return Object.assign(self, {
-    [Symbol.asyncDispose]: async () => {
-      server.closeAllConnections();
-      server.close();
-      await once(server, 'close');
-    },
-  });
+  return Object.assign(self, { [Symbol.asyncDispose]: server[Symbol.asyncDispose] });
 }

@@ -1,32 +1,27 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { openS3Store } from '../../../src/storage/s3/store.ts';
-import { createCaFiles } from '../../support/tls/ca-files.ts';
-import { NAME, neverAbort } from '../../support/stores/file-store.ts';
-import { createAuthority } from '../../support/tls/pki.ts';
-import { buildAwsEnv, startS3 } from '../../support/stores/s3-server.ts';
-import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { withEnv } from '../../support/process/env.ts';
+import { isStoreError, NAME, neverAbort } from '../../support/stores/file-store.ts';
+import { buildAwsEnv, startS3 } from '../../support/stores/s3-server.ts';
+import { createCaFiles } from '../../support/tls/ca-files.ts';
+import { createAuthority } from '../../support/tls/pki.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { MIB } from '../../support/util/units.ts';
+import { share } from '../fixtures.ts';
+import { openFromEnv, upload } from './setup.ts';
 
-const folder = await scratchFolder('ca-bundle');
+const folder = share(await scratchFolder('ca-bundle'));
 const files = await createCaFiles(folder.path);
-after(() => folder[Symbol.asyncDispose]());
 
 for (const { name, path, server } of files) {
   test(`a store is written with ${name} in AWS_CA_BUNDLE`, async () => {
     await using s3 = await startS3({ tls: server });
     using _ = withEnv(buildAwsEnv(s3.url, { AWS_CA_BUNDLE: path }));
-    const env = { ...process.env, BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true' };
-    const { store: config } = loadStoreSettings(env);
-    if (config.kind !== 's3') throw new Error('it is no bucket');
-    const store = openS3Store({ config, cluster: 'prod', signal: neverAbort() });
-    await store.prepare();
-    const pending = await store.create(NAME);
-    await pending.write(Buffer.alloc(20 * 2 ** 20));
-    await pending.flush();
+    await upload(openFromEnv(), NAME, Buffer.alloc(6 * MIB));
   });
 }
 
@@ -51,7 +46,7 @@ test('a second store with its own endpoint trusts the inherited bundle and the p
   for (const { url } of [cloud, internal])
     assert.deepEqual(await listCopy({ BACKUP_COPY_AWS_ENDPOINT_URL: url }), []);
   // The bundle still replaces the public CAs for the endpoint that it was set for.
-  const untrusted = /certificate is not trusted/;
+  const untrusted = isStoreError('unreachable', 'CA_BUNDLE');
   await assert.rejects(listCopy({}), untrusted);
   const ownBundle = { BACKUP_COPY_AWS_ENDPOINT_URL: cloud.url, BACKUP_COPY_AWS_CA_BUNDLE: privateCa.ca };
   await assert.rejects(listCopy(ownBundle), untrusted);

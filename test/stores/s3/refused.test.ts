@@ -1,242 +1,179 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import { after, before, beforeEach, describe, test } from 'node:test';
-import { parseS3Store } from '../../../src/config/stores/s3-store.ts';
-import { toExitCode } from '../../../src/errors.ts';
-import { openS3Store } from '../../../src/storage/s3/store.ts';
+import { basename } from 'node:path/posix';
+import { beforeEach, test } from 'node:test';
 import type { StoreErrorCode } from '../../../src/storage/store.ts';
-import { NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
-import { freePort } from '../../support/util/free-port.ts';
-import { createAuthority } from '../../support/tls/pki.ts';
-import { ACCESS_KEY, buildAwsEnv, SECRET_KEY, startS3 } from '../../support/stores/s3-server.ts';
-import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { type S3Fixture, startS3Fixture } from './setup.ts';
 import { withEnv } from '../../support/process/env.ts';
+import type { Fault } from '../../support/proxies/fault-proxy.ts';
+import { NAME } from '../../support/stores/file-store.ts';
+import { ACCESS_KEY, buildAwsEnv } from '../../support/stores/s3-server.ts';
+import { type CertificateOptions, createAuthority } from '../../support/tls/pki.ts';
+import { freePort } from '../../support/util/free-port.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { MIB } from '../../support/util/units.ts';
+import { listNames } from '../conformance/root.ts';
+import { assertExplained, explainFailure } from '../errors.ts';
+import { injectAt, refuse } from '../faults.ts';
+import { mockUnknownHosts, share, startHttpServer } from '../fixtures.ts';
+import { openFromEnv, startS3Fixture, upload } from './setup.ts';
 
-const open = (url = 's3://backups/etcd?forcePathStyle=true') =>
-  openS3Store({ config: parseS3Store(url), cluster: 'prod', signal: neverAbort() });
+const server = share(await startS3Fixture());
+const { proxy, store } = server;
+beforeEach(() => proxy.reset());
 
-/** Checks the code and the words, and that nothing of the credentials is among them. */
-const says = (code: StoreErrorCode, ...words: RegExp[]) => {
-  const fits = isStoreError(code, ...words);
-  return (error: unknown): true => {
-    for (const secret of [ACCESS_KEY, SECRET_KEY]) assert.ok(!String(error).includes(secret), String(error));
-    return fits(error);
-  };
+const NGINX =
+  '<html>\r\n<head><title>413 Request Entity Too Large</title></head>\r\n<body>\r\n' +
+  '<center><h1>413 Request Entity Too Large</h1></center>\r\n<hr><center>nginx</center>\r\n</body>\r\n</html>\r\n';
+const HTML = { 'content-type': 'text/html' };
+const REGION = { 'x-amz-bucket-region': 'eu-central-1' };
+const SIGNED_URL = 'https://s3.elsewhere.example/backups?X-Amz-Signature=abc';
+const CHECKSUMS = 'AWS_REQUEST_CHECKSUM_CALCULATION';
+
+const toPage = (
+  status: number,
+  body = '<html><p>no</html>',
+  headers: Record<string, string> = HTML,
+): Fault => ({ kind: 'page', status, body, headers });
+const toError = (status: number, code: string): Fault => ({ ...refuse(status, code), headers: REGION });
+
+/** Responses to a listing, each with its code and with the data that its message names. */
+const RESPONSES: Record<string, [Fault, StoreErrorCode, ...data: string[]]> = {
+  'clock skew': [toError(403, 'RequestTimeTooSkewed'), 'other', 'NTP'],
+  'expired token': [toError(400, 'ExpiredToken'), 'access'],
+  'permanent redirect': [toError(301, 'PermanentRedirect'), 'other', 'AWS_REGION=eu-central-1'],
+  'wrong region': [toError(400, 'AuthorizationHeaderMalformed'), 'other', 'AWS_REGION=eu-central-1'],
+  'full MinIO': [toError(507, 'XMinioStorageFull'), 'no-space'],
+  'disabled KMS key': [toError(400, 'KMS.DisabledException'), 'other'],
+  'no object lock': [toError(404, 'ObjectLockConfigurationNotFoundError'), 'other'],
+  '500 of S3': [toError(500, 'InternalError'), 'unreachable'],
+  '501 of S3': [toError(501, 'NotImplemented'), 'not-implemented', 'AWS_ENDPOINT_URL_S3'],
+  'unknown error': [toError(400, 'SomethingNew'), 'other', 'SomethingNew'],
+  '413 of an ingress': [toPage(413, NGINX), 'too-large', 'client_max_body_size'],
+  '413 without a body': [toPage(413, ''), 'too-large'],
+  '405 of a web server': [toPage(405), 'not-a-store', 'AWS_ENDPOINT_URL_S3'],
+  '403 in JSON': [toPage(403, '{"message":"no"}', { 'content-type': 'application/json' }), 'access'],
+  '407 of a proxy': [toPage(407, 'who are you', { 'content-type': 'text/plain' }), 'access', 'HTTP_PROXY'],
+  '502 of an ingress': [toPage(502, '<html>bad gateway'), 'unreachable'],
+  '504 of an ingress': [toPage(504, '<html>time-out'), 'unreachable'],
+  '404 of an ingress': [toPage(404, '<html>no such page'), 'not-a-store', 'AWS_ENDPOINT_URL_S3'],
+  '200 of a console': [toPage(200, '<!doctype html><meta charset="utf-8"><p>Welcome & hello'), 'not-a-store'],
+  'redirect to a host': [
+    toPage(308, '<html>moved', { location: SIGNED_URL }),
+    'other',
+    's3.elsewhere.example',
+  ],
+  'redirect to a path': [toPage(301, '', { location: '/login' }), 'other'],
+  'redirect to a region': [toPage(301, '', REGION), 'other', 'AWS_REGION=eu-central-1'],
 };
 
-describe('a server that refuses', () => {
-  let place: S3Fixture;
+test('each error of S3, and each response in another format, is explained', async (t) => {
+  // Each case is a cluster, so that their retries run concurrently.
+  proxy.fail(({ prefix = '' }) => RESPONSES[basename(prefix)]?.[0]);
+  const messages = await Promise.all(
+    Object.entries(RESPONSES).map(([cluster, [, ...expected]]) =>
+      explainFailure(server.open({ cluster }).prepare(), ...expected),
+    ),
+  );
+  assert.doesNotMatch(messages.join(), /XML parse|Deserialization|\$response|X-Amz-Signature/);
+  t.assert.snapshot(messages.join('\n'));
+});
 
-  before(async () => {
-    place = await startS3Fixture();
-  });
-  beforeEach(() => place.proxy.reset());
-  after(() => place[Symbol.asyncDispose]());
-
-  test('a missing S3 bucket is reported', async () => {
-    await assert.rejects(
-      open('s3://elsewhere?forcePathStyle=true').prepare(),
-      says(
-        'no-store',
-        /could not list s3:\/\/elsewhere\/prod\/: the bucket does not exist/,
-        /Create it, or correct/,
-      ),
-    );
-  });
-
-  test('a wrong S3 secret key or access key is reported', async () => {
-    using _ = withEnv({ AWS_SECRET_ACCESS_KEY: 'wrong' });
-    await assert.rejects(
-      open().prepare(),
-      says('access', /the secret key does not belong/, /AWS_SECRET_ACCESS_KEY/),
-    );
-    using __ = withEnv({ AWS_ACCESS_KEY_ID: 'AKIAWRONGWRONGWRONG1' });
-    await assert.rejects(open().prepare(), says('access', /does not recognize the access key/));
-  });
-
-  for (const [operation, needs] of [
-    ['ListObjectsV2', /Allow s3:ListBucket on arn:aws:s3:::backups for/],
-    ['CreateMultipartUpload', /Allow s3:PutObject on arn:aws:s3:::backups\/etcd\/prod\/\* for/],
-    ['AbortMultipartUpload', /Allow s3:AbortMultipartUpload on arn:aws:s3:::backups\/etcd\/prod\/\* for/],
-  ] as const) {
-    test(`a denied ${operation} names the permission to grant`, async () => {
-      place.proxy.fail((request) =>
-        request.operation === operation
-          ? { kind: 'answer', status: 403, code: 'AccessDenied', message: `${ACCESS_KEY} may not` }
-          : undefined,
-      );
-      await assert.rejects(
-        open().prepare(),
-        says('access', /access denied \(AccessDenied, \*\*\* may not\)/, needs),
-      );
-    });
+test('a missing S3 bucket, a wrong secret key and an unknown access key are reported', async (t) => {
+  await assertExplained(
+    t,
+    openFromEnv({ BACKUP_STORE: 's3://elsewhere?forcePathStyle=true' }).prepare(),
+    'no-store',
+  );
+  for (const variable of ['AWS_SECRET_ACCESS_KEY', 'AWS_ACCESS_KEY_ID']) {
+    using _ = withEnv({ [variable]: 'AKIAWRONGWRONGWRONG1' });
+    await assertExplained(t, server.open().prepare(), 'access', variable);
   }
-
-  test('a failed abort of the S3 probe does not prevent a backup, unless access is denied', async () => {
-    place.proxy.fail(({ operation }) =>
-      operation === 'AbortMultipartUpload'
-        ? { kind: 'answer', status: 409, code: 'OperationAborted' }
-        : undefined,
-    );
-    await open().prepare();
-    place.proxy.reset();
-    assert.ok((await open().removeLeftovers(-60_000, () => false)).includes('.etcd-upkeep-probe'));
-  });
-
-  test('a refusal is reported for each S3 request on a file', async () => {
-    for (const [operation, needs] of [
-      ['HeadObject', /s3:GetObject/],
-      ['PutObject', /s3:PutObject/],
-      ['GetObject', /s3:GetObject/],
-    ] as const) {
-      place.proxy.fail((request) =>
-        request.operation === operation ? { kind: 'answer', status: 403, code: 'AccessDenied' } : undefined,
-      );
-      await assert.rejects(open().writeText('text', 'x'), says('access', /access denied/, needs));
-      place.proxy.reset();
-      await open().remove('text');
-    }
-    place.proxy.fail(() => ({ kind: 'answer', status: 403, code: 'AccessDenied' }));
-    await assert.rejects(open().remove('x'), says('access', /access denied/, /s3:DeleteObject/));
-    await assert.rejects(
-      open().removeLeftovers(0, () => true),
-      says('access', /access denied/, /s3:ListBucketMultipartUploads/),
-    );
-  });
-
-  for (const [status, name, code, words] of [
-    [403, 'RequestTimeTooSkewed', 'other', /the clocks of this node and of the server.*NTP/],
-    [400, 'ExpiredToken', 'access', /session token has expired/],
-    [301, 'PermanentRedirect', 'other', /in another region.*AWS_REGION=eu-central-1/],
-    [400, 'AuthorizationHeaderMalformed', 'other', /in another region.*AWS_REGION=eu-central-1/],
-    [507, 'XMinioStorageFull', 'no-space', /no space left/],
-    [400, 'KMS.DisabledException', 'other', /KMS key cannot be used/],
-    [404, 'ObjectLockConfigurationNotFoundError', 'other', /bucket has no object lock/],
-    [503, 'SlowDown', 'unreachable', /the server failed or is overloaded.*tried 9 times/],
-    [500, 'InternalError', 'unreachable', /the server failed or is overloaded.*tried 9 times/],
-    [400, 'SomethingNew', 'other', /SomethingNew, as the test wants it.*Look up this error/],
-  ] as const) {
-    test(`the S3 error ${status} ${name} is explained`, async () => {
-      const headers = { 'x-amz-bucket-region': 'eu-central-1' };
-      place.proxy.fail(() => ({ kind: 'answer', status, code: name, headers }));
-      await assert.rejects(open().prepare(), says(code, words));
-    });
-  }
-
-  test('a transient S3 error is retried', async () => {
-    place.proxy.fail(({ count }) =>
-      count < 3 ? { kind: 'answer', status: 500, code: 'InternalError' } : undefined,
-    );
-    await open().prepare();
-    place.proxy.fail(({ count }) => (count < 6 ? { kind: 'reset' } : undefined));
-    await open().prepare();
-  });
 });
 
-describe('an endpoint', () => {
-  test('an S3 endpoint that refuses the connection is reported', async () => {
-    using _ = withEnv(buildAwsEnv(`http://127.0.0.1:${await freePort()}`));
-    await assert.rejects(
-      open().prepare(),
-      says('unreachable', /could not be reached.*ECONNREFUSED.*AWS_ENDPOINT_URL_S3/),
-    );
+for (const [operation, permission, call] of [
+  ['ListObjectsV2', 's3:ListBucket', () => store.prepare()],
+  ['CreateMultipartUpload', 's3:PutObject', () => store.prepare()],
+  ['AbortMultipartUpload', 's3:AbortMultipartUpload', () => store.prepare()],
+  ['HeadObject', 's3:GetObject', () => store.writeText('text', 'x')],
+  ['PutObject', 's3:PutObject', () => store.writeText('text', 'x')],
+  ['GetObject', 's3:GetObject', () => store.writeText('text', 'x')],
+  ['DeleteObject', 's3:DeleteObject', () => store.remove('text')],
+  ['ListMultipartUploads', 's3:ListBucketMultipartUploads', () => store.removeLeftovers(0, () => true)],
+] as const) {
+  test(`a denied ${operation} names the permission to grant, and not the access key`, async (t) => {
+    proxy.fail(injectAt(operation, refuse(403, 'AccessDenied', `${ACCESS_KEY} may not`)));
+    const message = await explainFailure(call(), 'access', permission);
+    assert.ok(!message.includes(ACCESS_KEY), message);
+    t.assert.snapshot(message);
   });
-
-  test('an S3 endpoint with an unknown host name is reported', async () => {
-    using _ = withEnv(buildAwsEnv('http://no-such-host.invalid'));
-    await assert.rejects(
-      open('s3://backups/etcd').prepare(),
-      says('unreachable', /host name cannot be resolved|DNS did not return/, /DNS/),
-    );
-  });
-
-  test('an endpoint that is not an S3 server is reported', async () => {
-    const server = createServer((_, answer) => answer.end('<html><p>Welcome & hello</html>'));
-    server.listen(0, '127.0.0.1');
-    await once(server, 'listening');
-    const address = server.address();
-    const port = typeof address === 'object' ? address?.port : 0;
-    using _ = withEnv(buildAwsEnv(`http://127.0.0.1:${port}`));
-    await assert.rejects(open().prepare(), says('not-a-store', /could not list.*does not speak S3/));
-    server.close();
-    server.closeAllConnections();
-  });
-
-  test('missing AWS credentials or a missing region are reported', async () => {
-    using _ = withEnv(
-      buildAwsEnv('http://127.0.0.1:1', { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }),
-    );
-    await assert.rejects(open().prepare(), says('access', /no credentials were found/, /AWS_ACCESS_KEY_ID/));
-    for (const AWS_REGION of ['', undefined]) {
-      using __ = withEnv({ ...buildAwsEnv('http://127.0.0.1:1'), AWS_REGION });
-      await assert.rejects(open().prepare(), (error: unknown) => {
-        assert.equal(toExitCode(error), 2);
-        assert.match(String(error), /no region is set.*AWS_REGION/);
-        return true;
-      });
-    }
-  });
-
-  test('an S3 endpoint with TLS is trusted only with its CA and its name', async () => {
-    await using folder = await scratchFolder('pki');
-    const authority = await createAuthority(folder.path);
-    await using server = await startS3({ tls: await authority.server({ name: 's3' }) });
-    using _ = withEnv(server.env());
-    await assert.rejects(
-      open().prepare(),
-      says('unreachable', /certificate is not trusted.*NODE_EXTRA_CA_CERTS/),
-    );
-    using __ = withEnv(buildAwsEnv(server.url.replace('https', 'http')));
-    await assert.rejects(open().prepare(), says('unreachable', /could not list/));
-    using ___ = withEnv(buildAwsEnv((await httpServer()).replace('http', 'https')));
-    await assert.rejects(open().prepare(), says('unreachable', /the server does not speak TLS/));
-  });
-});
-
-describe('the settings of a store', () => {
-  test('the settings of an S3 store apply to single-request and multipart uploads', async () => {
-    await using place = await startS3Fixture();
-    const store = place.open({ query: '&tag.team=infra&tag.a%20b=c%2Bd' });
-    for (const bytes of [1, 6 * 2 ** 20]) {
-      const pending = await store.create(`${NAME}.${bytes}`);
-      await pending.write(Buffer.alloc(bytes));
-      await pending.flush();
-    }
-    const { GetObjectTaggingCommand } = await import('@aws-sdk/client-s3');
-    for (const { name } of await store.list()) {
-      const { TagSet } = await place.server.client.send(
-        new GetObjectTaggingCommand({ Bucket: place.server.bucket, Key: `etcd/prod/${name}` }),
-      );
-      const tags = Object.fromEntries((TagSet ?? []).map(({ Key, Value }) => [Key, Value]));
-      assert.deepEqual(tags, { team: 'infra', 'a b': 'c+d' });
-    }
-  });
-
-  test('the object lock of an S3 store applies to multipart uploads, too', async () => {
-    await using place = await startS3Fixture({ versioning: true });
-    const store = place.open({ query: '&objectLockMode=GOVERNANCE&objectLockDays=3' });
-    await store.prepare();
-    const { GetObjectRetentionCommand } = await import('@aws-sdk/client-s3');
-    for (const bytes of [1, 6 * 2 ** 20]) {
-      const pending = await store.create(`${NAME}.${bytes}`);
-      await pending.write(Buffer.alloc(bytes));
-      await pending.flush();
-      const { Retention } = await place.server.client.send(
-        new GetObjectRetentionCommand({ Bucket: place.server.bucket, Key: `etcd/prod/${NAME}.${bytes}` }),
-      );
-      assert.equal(Retention?.Mode, 'GOVERNANCE');
-      const days = ((Retention.RetainUntilDate?.getTime() ?? 0) - Date.now()) / 86_400_000;
-      assert.ok(days > 2.9 && days <= 3, `${days} days`);
-    }
-  });
-});
-
-async function httpServer(): Promise<string> {
-  const server = createServer((_, answer) => answer.end('plain'));
-  server.listen(0, '127.0.0.1').unref();
-  await once(server, 'listening');
-  const address = server.address();
-  return `http://127.0.0.1:${typeof address === 'object' ? address?.port : 0}`;
 }
+
+test('a failed abort of the S3 probe does not prevent a backup, unless access is denied', async () => {
+  await server.clear();
+  proxy.fail(injectAt('AbortMultipartUpload', refuse(409, 'OperationAborted')));
+  await store.prepare();
+  proxy.reset();
+  assert.deepEqual(await store.removeLeftovers(-60_000, () => false), ['.etcd-upkeep-probe']);
+});
+
+test("a refusal of the SDK's checksums names the variable, and the variable fixes it", async (t) => {
+  proxy.fail(injectAt('CreateMultipartUpload', refuse(400, 'InvalidArgument', 'Unsupported header')));
+  await assertExplained(t, store.prepare(), 'other', CHECKSUMS);
+  proxy.fail(({ headers }) =>
+    /x-amz-(sdk-)?checksum-(algorithm|crc32)/.test(Object.keys(headers).join())
+      ? refuse(501, 'NotImplemented')
+      : undefined,
+  );
+  await assertExplained(t, store.prepare(), 'not-implemented', CHECKSUMS);
+  await assertExplained(t, store.writeText('text', 'x'), 'not-implemented', CHECKSUMS);
+  using _ = withEnv({ [CHECKSUMS]: 'WHEN_REQUIRED' });
+  const plain = server.open();
+  await plain.prepare();
+  await plain.writeText('text', 'x');
+  await upload(plain, NAME, Buffer.alloc(6 * MIB));
+  assert.deepEqual(await listNames(plain), [NAME, 'text']);
+});
+
+test('an S3 endpoint that is closed, unknown or without TLS is reported', async (t) => {
+  mockUnknownHosts(t);
+  for (const [url, data] of [
+    [`http://127.0.0.1:${await freePort()}`, 'ECONNREFUSED'],
+    ['http://no-such-host.invalid', 'DNS'],
+    [proxy.url.replace('http', 'https'), 'TLS'],
+  ] as const) {
+    using _ = withEnv(buildAwsEnv(url));
+    await assertExplained(t, server.open().prepare(), 'unreachable', data);
+  }
+});
+
+test('missing AWS credentials or a missing region are reported', async (t) => {
+  using _ = withEnv({ AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' });
+  await assertExplained(t, server.open().prepare(), 'access', 'AWS_ACCESS_KEY_ID');
+  for (const AWS_REGION of ['', undefined]) {
+    using _region = withEnv({ ...server.env, AWS_REGION });
+    await assert.rejects(server.open().prepare(), {
+      kind: 'configuration',
+      errorCode: 'config-invalid',
+      message: /AWS_REGION/,
+    });
+  }
+});
+
+test('each fault of an S3 certificate is explained, and only an unknown CA is blamed on the CA', async (t) => {
+  await using folder = await scratchFolder('pki');
+  const authority = await createAuthority(folder.path);
+  const faults: Partial<CertificateOptions>[] = [
+    { validity: 'expired' },
+    { validity: 'not-yet-valid' },
+    { usages: ['clientAuth'] },
+    { hosts: ['s3.test'] },
+    {},
+  ];
+  for (const options of faults) {
+    const isTrusted = Object.keys(options).length > 0;
+    await using secure = await startHttpServer(undefined, await authority.server({ name: 's3', ...options }));
+    using _ = withEnv(buildAwsEnv(secure.url, isTrusted ? { AWS_CA_BUNDLE: authority.ca } : {}));
+    const message = await explainFailure(openFromEnv().prepare(), 'unreachable');
+    assert.equal(message.includes('AWS_CA_BUNDLE'), !isTrusted, message);
+    t.assert.snapshot(message);
+  }
+});

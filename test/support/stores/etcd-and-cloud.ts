@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
+import type { Code } from '../../../src/codes.ts';
 import { assertUntouched, captureState } from '../etcd/cluster-state.ts';
-import { type Cluster, startCluster } from '../etcd/cluster.ts';
-import type { FaultProxy, FaultRule } from '../proxies/fault-proxy.ts';
+import { startCluster } from '../etcd/cluster.ts';
 import { fill } from '../etcd/fill.ts';
-import { assertRunEnded, assertSteps } from '../run/assertions.ts';
 import { type JobResult, runJob } from '../process/run-job.ts';
-import { BACKUP_ONLY, LOW_THRESHOLDS } from '../run/settings.ts';
-
-/** Random values: with zstd there are still several parts. */
-const FILL = { keys: 700, valueBytes: 32_768 };
+import type { FaultProxy, FaultRule } from '../proxies/fault-proxy.ts';
+import { assertRunEnded, assertSteps } from '../run/assertions.ts';
+import { LOW_THRESHOLDS } from '../run/settings.ts';
+import { ACCOUNT_KEY } from './azure-server.ts';
+import { ACCESS_KEY, SECRET_KEY } from './s3-server.ts';
 
 /** An emulator of a cloud's store, behind a proxy that can fail. */
 export interface CloudServer<Request> extends AsyncDisposable {
@@ -19,77 +19,64 @@ export interface CloudServer<Request> extends AsyncDisposable {
   unfinished(): string[];
 }
 
-/** A cluster with data in it, and the store of a cloud. */
-export interface EtcdAndCloud<Request> extends AsyncDisposable {
-  readonly cluster: Cluster;
-  readonly server: CloudServer<Request>;
-  /** The job's environment. */
-  env(extra?: Record<string, string>): Record<string, string>;
-  /**
-   * Runs the job on a store that fails: exit 4, nothing in the store, and the cluster unchanged. Returns the reason.
-   * @param secrets values that no output may contain
-   */
-  assertRunFails(
-    rule: FaultRule<Request>,
-    extra?: Record<string, string>,
-    secrets?: string[],
-  ): Promise<string>;
-  /** Runs the job on a store that recovers. */
-  assertRunRecovers(rule: FaultRule<Request>): Promise<void>;
+/** What the tests need of S3, Google Cloud Storage and Azure Blob Storage alike. */
+export interface Bucket<Request> extends Omit<CloudServer<Request>, 'unfinished'> {
+  unfinished(): string[] | Promise<string[]>;
+  put(name: string, content: string): Promise<unknown>;
+  read(name: string): Promise<Buffer>;
+  clear(): Promise<void>;
 }
 
-export async function startEtcdAndCloud<Request>(
-  store: string,
-  startServer: () => Promise<CloudServer<Request>>,
-): Promise<EtcdAndCloud<Request>> {
-  await using stack = new AsyncDisposableStack();
-  const cluster = stack.use(await startCluster());
-  const server = stack.use(await startServer());
-  await fill(cluster, FILL);
+/** So many values of 32 KiB make an upload of two parts in every store. They are random, so zstd does not shrink them. */
+export const TWO_PARTS = 280;
+
+export type EtcdAndCloud<Request> = Awaited<ReturnType<typeof startEtcdAndCloud<Request>>>;
+
+/** Starts a cluster with `keys` values, which backs up to the URL `store`. The caller disposes of the server. */
+export async function startEtcdAndCloud<Request>(store: string, server: Bucket<Request>, keys = TWO_PARTS) {
+  const cluster = await startCluster();
+  await fill(cluster, { keys, valueBytes: 32_768 });
+  const settings = { CLUSTER_NAME: 'prod', BACKUP_STORE: store, BACKUP_COMPRESSION: 'none' };
   const env = (extra: Record<string, string> = {}) => ({
     ...cluster.env,
     ...server.env,
-    CLUSTER_NAME: 'prod',
-    BACKUP_STORE: store,
+    ...settings,
     ...extra,
   });
 
-  async function assertRunFails(
-    rule: FaultRule<Request>,
-    extra = {},
-    secrets: string[] = [],
-  ): Promise<string> {
-    const traces = await captureState(cluster);
+  async function assertEmpty(): Promise<void> {
+    assert.deepEqual([await server.names(), await server.unfinished()], [[], []]);
+  }
+
+  /** Asserts that a run fails in its backup with this code, and leaves the cluster unchanged. Returns the reason. */
+  async function assertRunFails(rule: FaultRule<Request>, code: Code, extra = {}): Promise<string> {
+    const before = await captureState(cluster);
     server.proxy.fail(rule);
-    const result = await runJob(env({ ...LOW_THRESHOLDS, BACKUP_COMPRESSION: 'none', ...extra }));
-    const report = assertRunEnded(result, 4, 'failed');
-    assertSteps(report, { backup: ['failed', /Nothing was changed in the cluster$/], compact: 'skipped' });
-    assertShowsNone(result, secrets);
-    await assertUntouched(cluster, traces, { locked: true });
-    assert.deepEqual(await server.names(), []);
-    assert.deepEqual(server.unfinished(), []);
+    const result = await runJob(env({ ...LOW_THRESHOLDS, ...extra }));
+    const report = assertRunEnded(result, 4, 'failed', code);
+    assertSteps(report, {
+      backup: ['failed', code],
+      prune: 'skipped',
+      compact: 'skipped',
+      defragment: 'skipped',
+    });
+    assertNoSecret(result);
+    await assertUntouched(cluster, before, { locked: true });
     return report.steps.backup.reason;
   }
 
-  async function assertRunRecovers(rule: FaultRule<Request>): Promise<void> {
-    server.proxy.fail(rule);
-    const only = { ...BACKUP_ONLY, BACKUP_COMPRESSION: 'none' };
-    assertRunEnded(await runJob(env(only)), 0, 'nothing-needed');
-    assert.equal((await server.names()).length, 2);
-    assert.deepEqual(server.unfinished(), []);
-  }
-
-  const started = stack.move();
   return {
     cluster,
     server,
     env,
+    assertEmpty,
     assertRunFails,
-    assertRunRecovers,
-    [Symbol.asyncDispose]: () => started.disposeAsync(),
+    [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
   };
 }
 
-function assertShowsNone({ stdout, stderr, terminationMessage = '' }: JobResult, secrets: string[]): void {
-  for (const secret of secrets) assert.ok(!`${stdout}${stderr}${terminationMessage}`.includes(secret));
+/** Asserts that a job printed none of the secrets. By default these are the keys of the test servers. */
+export function assertNoSecret(result: JobResult, secrets = [ACCESS_KEY, SECRET_KEY, ACCOUNT_KEY]): void {
+  const output = `${result.stdout}${result.stderr}${result.terminationMessage}`;
+  for (const secret of secrets) assert.ok(!output.includes(secret), output);
 }

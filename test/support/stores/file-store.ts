@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import { toExitCode, Failure } from '../../../src/errors.ts';
+import { Failure, toExitCode } from '../../../src/errors.ts';
 import { FileStore, type FileStoreOptions } from '../../../src/storage/file/store.ts';
 import { type Store, StoreError, type StoreErrorCode } from '../../../src/storage/store.ts';
 import { type Chunks, copyBytes } from '../../../src/util/streams.ts';
+import { assertMentions } from '../util/mentions.ts';
 
 /** The name of a backup. */
 export const NAME = '20260305T021500Z-4711.db.zst';
@@ -33,21 +34,24 @@ export async function collect(chunks: Chunks): Promise<Buffer> {
   return Buffer.concat(copies);
 }
 
-/** Checks for a failure of the backup (exit code 4) whose message says all of this. */
-export function isBackupFailure(...words: RegExp[]): (error: unknown) => true {
+/** Checks for a failure of the backup (exit code 4) whose message has this data. */
+export function isBackupFailure(...data: (string | RegExp)[]): (error: unknown) => true {
   return (error) => {
     assert.ok(error instanceof Failure, String(error));
     assert.equal(toExitCode(error), 4);
-    for (const word of words) assert.match(error.message, word);
+    for (const one of data) {
+      if (typeof one === 'string') assertMentions(error.message, one);
+      else assert.match(error.message, one);
+    }
     return true;
   };
 }
 
-/** Checks for a store error with this code, whose message matches all patterns. */
-export function isStoreError(code: StoreErrorCode, ...words: RegExp[]): (error: unknown) => true {
+/** Checks for a store error with this code, whose message has this data. */
+export function isStoreError(code: StoreErrorCode, ...data: (string | RegExp)[]): (error: unknown) => true {
   return (error) => {
     assert.ok(error instanceof StoreError, String(error));
     assert.equal(error.code, code, error.message);
-    return isBackupFailure(...words)(error);
+    return isBackupFailure(...data)(error);
   };
 }

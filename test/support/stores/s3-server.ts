@@ -1,18 +1,23 @@
+import { hash } from 'node:crypto';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import {
   AbortMultipartUploadCommand,
   CreateBucketCommand,
+  CreateMultipartUploadCommand,
   DeleteObjectCommand,
+  GetObjectCommand,
   ListMultipartUploadsCommand,
   paginateListObjectsV2,
+  PutObjectCommand,
   S3Client,
 } from '@aws-sdk/client-s3';
-import { freePort } from '../util/free-port.ts';
-import type { KeyPair } from '../tls/pki.ts';
-import { scratchFolder } from '../util/scratch-folder.ts';
-import { versitygw } from '../tools/tools.ts';
 import { type ServerProcess, startServerProcess } from '../process/server-process.ts';
+import type { KeyPair } from '../tls/pki.ts';
+import { versitygw } from '../tools/tools.ts';
+import { freePort } from '../util/free-port.ts';
+import { scratchFolder } from '../util/scratch-folder.ts';
 
 export interface S3Options {
   /** The address to listen on, instead of loopback. */
@@ -38,6 +43,11 @@ export interface S3Server extends AsyncDisposable {
   keys(): Promise<string[]>;
   /** The keys of uploads that were begun and neither completed nor aborted. */
   uploads(): Promise<string[]>;
+  put(key: string, content: string | Buffer): Promise<unknown>;
+  /** Writes many objects directly to the server's disk, which is much faster than requests. */
+  putMany(objects: readonly (readonly [key: string, content: string])[]): void;
+  read(key: string): Promise<Buffer>;
+  beginUpload(key: string): Promise<unknown>;
   /** Removes all keys and aborts all uploads. */
   clear(): Promise<void>;
   start(): Promise<void>;
@@ -107,6 +117,15 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
     }
   }
 
+  function putMany(objects: Parameters<S3Server['putMany']>[0]): void {
+    for (const [key, content] of objects) {
+      const [file, attributes] = [join(root, BUCKET, key), join(metadata, BUCKET, key, 'meta')];
+      for (const path of [dirname(file), attributes]) mkdirSync(path, { recursive: true });
+      writeFileSync(file, content);
+      writeFileSync(join(attributes, 'etag'), `"${hash('md5', content)}"`);
+    }
+  }
+
   async function remove(): Promise<void> {
     client.destroy();
     await kill();
@@ -132,6 +151,13 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
     env: (at = url) => buildAwsEnv(at),
     keys,
     uploads: async () => (await unfinished()).map(({ Key = '' }) => Key).toSorted(),
+    put: (Key, Body) => client.send(new PutObjectCommand({ Bucket: BUCKET, Key, Body })),
+    putMany,
+    read: async (Key) => {
+      const { Body } = await client.send(new GetObjectCommand({ Bucket: BUCKET, Key }));
+      return Buffer.from((await Body?.transformToByteArray()) ?? []);
+    },
+    beginUpload: (Key) => client.send(new CreateMultipartUploadCommand({ Bucket: BUCKET, Key })),
     clear,
     start,
     kill,

@@ -1,10 +1,9 @@
-import assert from 'node:assert/strict';
 import { readdir, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as wait } from 'node:timers/promises';
 import type { Store } from '../../../src/storage/store.ts';
-import { openFileStore } from './file-store.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
+import { waitUntil } from '../util/wait.ts';
+import { openFileStore } from './file-store.ts';
 
 export interface ScratchStore extends AsyncDisposable {
   store: Store;
@@ -43,7 +42,5 @@ export async function listOpenFiles(folder: string): Promise<string[]> {
 
 /** A stream closes its file in the background. */
 export async function assertNoOpenFiles(folder: string): Promise<void> {
-  for (let attempts = 0; attempts < 100 && (await listOpenFiles(folder)).length > 0; attempts += 1)
-    await wait(10);
-  assert.deepEqual(await listOpenFiles(folder), []);
+  await waitUntil(`no open file in ${folder}`, async () => (await listOpenFiles(folder)).length === 0);
 }
