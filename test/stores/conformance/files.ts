@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import { copyBytes, viewBytes } from '../../../src/util/streams.ts';
 import { collect, isStoreError, NAME } from '../../support/stores/file-store.ts';
 import { MIB } from '../../support/util/units.ts';
-import type { Fixture } from './root.ts';
+import { type Fixture, write } from './root.ts';
 
 export function testWrites(given: Fixture): void {
   describe('a file', () => {

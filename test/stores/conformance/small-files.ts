@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { isStoreError } from '../../support/stores/file-store.ts';
 import { MIB } from '../../support/util/units.ts';
-import type { Fixture } from './root.ts';
+import { type Fixture, write } from './root.ts';
 
 export function testSmallFiles(given: Fixture): void {
   describe('a text file', () => {

@@ -4,7 +4,7 @@ import { beforeEach, test } from 'node:test';
 import type { Fault, S3Request } from '../../support/proxies/s3-proxy.ts';
 import { collect, NAME } from '../../support/stores/file-store.ts';
 import { MIB } from '../../support/util/units.ts';
-import { assertExplained } from '../errors.ts';
+import { assertExplained, explainFailure } from '../errors.ts';
 import { injectAt, refuse } from '../faults.ts';
 import { share } from '../fixtures.ts';
 import { startS3Fixture, upload } from './setup.ts';
@@ -83,17 +83,18 @@ for (const [what, range] of Object.entries({
   });
 }
 
-for (const [what, headers] of [
-  ['of another length', { 'content-range': 'bytes 1500000-6291458/7000000' }],
-  ['of another object', { etag: '"another"' }],
-  ['of the beginning', { 'content-range': undefined }],
+for (const [what, toHeaders] of [
+  ['of another length', (start?: string) => ({ 'content-range': `bytes ${start}-6291458/7000000` })],
+  ['of another object', () => ({ etag: '"another"' })],
+  ['of the beginning', () => ({ 'content-range': undefined })],
 ] as const) {
   test(`an S3 download does not resume with a response ${what}`, async (t) => {
-    proxy.fail(({ operation, count }) => {
-      if (operation !== 'GetObject') return undefined;
-      return count === 0 ? { kind: 'cut', at: 1_500_000 } : { kind: 'change', headers };
-    });
-    await assertExplained(t, collect(store.read(NAME)), 'other');
+    // A reset can discard bytes that were sent before it, so the offset varies.
+    proxy.fail(({ range }) =>
+      range ? { kind: 'change', headers: toHeaders(/\d+/.exec(range)?.[0]) } : { kind: 'cut', at: 1_500_000 },
+    );
+    const message = await explainFailure(collect(store.read(NAME)), 'other');
+    t.assert.snapshot(message.replace(/ \d+ /, ' OFFSET '));
   });
 }
 

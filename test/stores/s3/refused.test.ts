@@ -4,7 +4,7 @@ import { beforeEach, test } from 'node:test';
 import type { StoreErrorCode } from '../../../src/storage/store.ts';
 import { withEnv } from '../../support/process/env.ts';
 import type { Fault } from '../../support/proxies/fault-proxy.ts';
-import { NAME } from '../../support/stores/file-store.ts';
+import { isStoreError, NAME } from '../../support/stores/file-store.ts';
 import { ACCESS_KEY, buildAwsEnv } from '../../support/stores/s3-server.ts';
 import { type CertificateOptions, createAuthority } from '../../support/tls/pki.ts';
 import { freePort } from '../../support/util/free-port.ts';
@@ -137,7 +137,7 @@ test('an S3 endpoint that is closed, unknown or without TLS is reported', async 
   mockUnknownHosts(t);
   for (const [url, data] of [
     [`http://127.0.0.1:${await freePort()}`, 'ECONNREFUSED'],
-    ['http://no-such-host.invalid', 'DNS'],
+    ['http://no-such-host.invalid', 'ENOTFOUND'],
     [proxy.url.replace('http', 'https'), 'TLS'],
   ] as const) {
     using _ = withEnv(buildAwsEnv(url));
@@ -145,9 +145,9 @@ test('an S3 endpoint that is closed, unknown or without TLS is reported', async 
   }
 });
 
-test('missing AWS credentials or a missing region are reported', async (t) => {
+test('missing AWS credentials or a missing region are reported', async () => {
   using _ = withEnv({ AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' });
-  await assertExplained(t, server.open().prepare(), 'access', 'AWS_ACCESS_KEY_ID');
+  await assert.rejects(server.open().prepare(), isStoreError('access', 'AWS_ACCESS_KEY_ID'));
   for (const AWS_REGION of ['', undefined]) {
     using _region = withEnv({ ...server.env, AWS_REGION });
     await assert.rejects(server.open().prepare(), {
