@@ -52,6 +52,7 @@ for (const [kind, type, format, open] of [
     );
     return await listNames(open(server.url));
   };
+  const respondWith = (text: string) => list(() => text);
   const listPages = (getPage: (index: number) => Page) =>
     list((index) => format({ size: '1', ...getPage(index) }));
 
@@ -68,7 +69,6 @@ for (const [kind, type, format, open] of [
       assertExplained(t, listPages(getPage), 'incomplete'));
 
   test(`a truncated, foreign or oversized response is not a listing of ${kind}`, async (t) => {
-    const respondWith = (text: string) => list(() => text);
     for (const text of [
       format({ names: [FILE], size: '1' }).slice(0, -12),
       '',

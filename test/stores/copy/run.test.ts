@@ -148,11 +148,12 @@ test("a run's copy is done if the command copy was faster", async () => {
   await assertCopies(await listFiles(store.path));
 });
 
+const toPaths = (...reports: Report[]) =>
+  reports.flatMap(({ backup }) => [`prod/${backup?.name}`, `prod/${backup?.name}.json`]);
+
 test('the second store keeps what its own rules keep, held backups, and everything during a CORRUPT alarm', async () => {
   await using own = await startCluster();
   const rules = { ...own.env, BACKUP_KEEP_LAST: '2', BACKUP_COPY_KEEP_LAST: '1' };
-  const toPaths = (...reports: Report[]) =>
-    reports.flatMap(({ backup }) => [`prod/${backup?.name}`, `prod/${backup?.name}.json`]);
   const held = await run({ ...rules, BACKUP_HOLD: 'before 1.37' });
   const [older, newer] = [await run(rules), await run(rules)];
   await assertCopies(toPaths(held, newer));

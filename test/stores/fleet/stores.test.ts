@@ -50,16 +50,16 @@ for (const [root, start] of [
 
 const truncate = (text: string) => text.replace('<IsTruncated>false', '<IsTruncated>true');
 
-describe('fleet on S3', () => {
-  /** Any further request would mean that a direct one failed, and that the SDK repeated it. */
-  function assertOnlyRead(): void {
-    assert.deepEqual(proxy.requests.map(({ operation }) => operation).toSorted(), [
-      ...Array(3).fill('GetObject'),
-      ...Array(4).fill('ListObjectsV2'),
-    ]);
-    assert.ok(proxy.requests.every(({ key }) => key === '' || key.endsWith('.json')));
-  }
+/** Any further request would mean that a direct one failed, and that the SDK repeated it. */
+function assertOnlyRead(): void {
+  assert.deepEqual(proxy.requests.map(({ operation }) => operation).toSorted(), [
+    ...Array(3).fill('GetObject'),
+    ...Array(4).fill('ListObjectsV2'),
+  ]);
+  assert.ok(proxy.requests.every(({ key }) => key === '' || key.endsWith('.json')));
+}
 
+describe('fleet on S3', () => {
   test('lists each directory once, and reads only manifests', async () => {
     assert.deepEqual((await runFleet(env, 5, ...MAX_AGE)).rows, ROWS);
     assertOnlyRead();

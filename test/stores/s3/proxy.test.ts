@@ -82,12 +82,13 @@ for (const [server, variable, refusedCode] of [
   [plain, 'HTTP_PROXY', 'access'],
   [secure, 'HTTPS_PROXY', 'unreachable'],
 ] as const) {
+  const explain = (url: string, code: StoreErrorCode, data: string) =>
+    explainFailure(openFromEnv({ [variable]: url }).prepare(), code, variable, data);
+
   test(`a dead, unknown or refusing proxy in ${variable} is named for S3, without its password`, async (t) => {
     mockUnknownHosts(t);
     await using proxy = await startHttpProxy({ auth: true });
     using _ = withEnv({ ...TRUSTED, AWS_ENDPOINT_URL_S3: toNamedUrl(server) });
-    const explain = (url: string, code: StoreErrorCode, data: string) =>
-      explainFailure(openFromEnv({ [variable]: url }).prepare(), code, variable, data);
     const messages = await Promise.all([
       explain(proxy.url.replace(/:\d+$/, `:${await freePort()}`), 'unreachable', 'ECONNREFUSED'),
       explain('http://proxy.invalid:3128', 'unreachable', 'ENOTFOUND'),
