@@ -12,12 +12,12 @@ const LONG_DEFRAGMENTATION = '(operations.md#a-long-defragmentation)';
 // biome-ignore format: a table has one row per line
 export const CODE_GROUPS = {
   connection: {
-    'config-invalid': ['A variable is invalid or missing.', 'Correct it: `echo` adds a newline. For a key file, run as its owner, or with SELinux set `podSecurityContext.seLinuxOptions.type: spc_t`.'],
+    'config-invalid': ['A variable is invalid or missing.', 'Correct the variables that the message names, and test with `check`.'],
     'etcd-unreachable': ['No endpoint of etcd responds.', 'Check that etcd is running and that the pod has `hostNetwork`.'],
     'etcd-ca-untrusted': ["No CA in `ETCDCTL_CACERT` signed etcd's certificate.", "Use etcd's own CA (`/etc/kubernetes/pki/etcd/ca.crt`)."],
     'etcd-server-cert-invalid': ["etcd's certificate is expired, not for servers, or for another name.", 'Use an endpoint that is in the certificate, or renew it.'],
     'etcd-client-cert-rejected': ['The client certificate is missing, expired, or from a CA that etcd does not trust.', "Use a valid client certificate from etcd's CA."],
-    'etcd-endpoint-unusable': ['An endpoint is a proxy, a learner, a member of another cluster, or has the wrong scheme or port.', "Use [the voting members' own client URLs](configuration.md#a-proxy-in-front-of-etcd)."],
+    'etcd-endpoint-unusable': ['An endpoint is a proxy, a learner, a member of another cluster, or has the wrong scheme or port.', "Check the scheme and the port, and use [the voting members' own URLs](configuration.md#a-proxy-in-front-of-etcd)."],
     'etcd-access-denied': ['etcd refuses the user, the password or a permission.', 'Check the password, and give the user the root role.'],
     'etcd-token-rejected': ['Users are changing, or a load balancer chose a lagging member.', "Retry with the members' own endpoints."],
     'etcd-is-kine': ['The server is kine, which keeps the data in an SQL database.', 'Back up the SQL database with its own tools.'],
@@ -26,9 +26,9 @@ export const CODE_GROUPS = {
   },
   backup: {
     'store-credentials-missing': ['The credentials for the store cannot be read.', "Check the [pod's identity](stores.md#chart-values) and `networkPolicy.credentials`."],
-    'store-access-denied': ['The store refuses the credentials or a permission, or is read-only.', "Check the role's policies. For a volume, set `podSecurityContext.fsGroup`, or `runAsUser: 0`."],
+    'store-access-denied': ['The store refuses the credentials or a permission, or is read-only.', "Check the keys and the policies. For a volume, set `podSecurityContext.fsGroup`, or `runAsUser: 0`."],
     'store-unreachable': ['The store does not respond.', 'Check its URL, its CA, `HTTPS_PROXY`, `NO_PROXY` and `networkPolicy`.'],
-    'store-not-found': ['The bucket does not exist, or the server is not a store.', 'Correct the URL, or create the bucket.'],
+    'store-not-found': ['The bucket does not exist, or the path or the server is not a store.', 'Correct the URL or path, or create the bucket.'],
     'store-full': ['The store has too little free space.', 'Free space, or keep fewer backups.'],
     'store-damages-data': ['A file reads back differently from what was written.', "Check the store's disk, server and proxies."],
     'store-file-unexpected': ['A file in the store is incomplete, foreign, dated in the future, or has changed.', 'Check its origin and the clocks, then move it away. If root owns it, set `podSecurityContext.fsGroupChangePolicy: Always` once.'],

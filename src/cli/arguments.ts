@@ -1,8 +1,9 @@
 import { parseArgs } from 'node:util';
-import { isCode } from '../codes.ts';
+import { CODES, isCode } from '../codes.ts';
 import type { Environment } from '../config/environment.ts';
 import { parseDuration } from '../config/parsers.ts';
 import { formatError, getErrorCode } from '../errors.ts';
+import { isMisspelling } from '../util/spelling.ts';
 import {
   ArgumentError,
   type CommandDefinition,
@@ -64,6 +65,12 @@ export async function parseInvocation(
     if (topic === 'codes') return { help: formatCodeList() };
     if (isCode(topic)) return { help: formatCodeHelp(topic) };
     if (topic === 'help' || topic === 'version') return { help: formatOverview(await loadCommands(table)) };
+    const meant = CODES.find((code) => isMisspelling(topic.toLowerCase().replaceAll('_', '-'), code));
+    if (!Object.hasOwn(table, topic) && (meant !== undefined || topic.includes('-')))
+      throw new UsageFailure(
+        `unknown code ${JSON.stringify(topic)}${meant ? `. Did you mean ${meant}?` : ''}`,
+        'More: etcd-upkeep help codes',
+      );
     return parseInvocation(table, topic, ['--help']);
   }
   const load = Object.hasOwn(table, name) ? table[name] : undefined;

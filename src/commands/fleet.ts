@@ -81,10 +81,11 @@ async function runFleet(args: FleetArguments, context: CommandContext): Promise<
     await send({ summary, errorCode, exitCode: toExitCode(error), store, clusters: [] });
     throw error;
   }
-  const { summary, nextStep, clusters, exitCode } = report;
+  const { summary, nextStep, clusters, exitCode, errorCode: code } = report;
   if (args.json) print(toJsonDocument(report));
   else if (clusters.length > 0) print(formatFleetTable(clusters, context.columns));
-  note(nextStep === undefined ? summary : `${summary}. ${nextStep}`);
+  const message = nextStep === undefined ? summary : `${summary}. ${nextStep}`;
+  note(code ? formatDiagnostic({ code, message }) : message);
   await send(report);
   return exitCode;
 }

@@ -14,8 +14,17 @@ import {
   formatTable,
   toJsonDocument,
 } from '../cli/output.ts';
+import type { Code } from '../codes.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
-import { EXIT, Failure, formatWarning, isFailure, withCode } from '../errors.ts';
+import {
+  type Diagnostic,
+  EXIT,
+  Failure,
+  formatWarning,
+  isFailure,
+  toDiagnostic,
+  withCode,
+} from '../errors.ts';
 import { toSnapshotFile } from '../repository/contents.ts';
 import { openRepository } from '../repository/open.ts';
 import { locateBackup } from '../repository/pick.ts';
@@ -165,6 +174,7 @@ interface Verified {
   notVerified?: true;
   archived?: true;
   /** Why the backup is damaged, or was not verified. */
+  code?: Code;
   problem?: string;
   rawBytes?: number;
   storedBytes?: number;
@@ -195,20 +205,26 @@ async function verify(
   const { name } = entry;
   const startedAt = performance.now();
   const measureSeconds = (): number => Math.round(performance.now() - startedAt) / 1000;
-  const toFailedResult = (problem: string): Verified => ({
+  const toFailedResult = ({ code, message: problem }: Diagnostic): Verified => ({
     name,
     whole: false,
+    code,
     problem,
     seconds: measureSeconds(),
   });
   const validated = await validateBackup(source.repository, entry);
-  const toArchivedResult = ({ message }: Failure) => ({
-    verified: { ...toFailedResult(message), notVerified: true, archived: true } as const,
+  const toArchivedResult = (error: Failure) => ({
+    verified: { ...toFailedResult(toDiagnostic(error)), notVerified: true, archived: true } as const,
     hasOtherId: false,
   });
   if (validated.archived !== undefined) return toArchivedResult(validated.archived);
-  if (!validated.ok)
-    return { verified: toFailedResult(validated.problem), hasOtherId: validated.fault === 'other-id' };
+  if (!validated.ok) {
+    const { code } = toDiagnostic(validated.storeError, 'backup-damaged');
+    return {
+      verified: toFailedResult(withCode(code, validated.problem)),
+      hasOtherId: validated.fault === 'other-id',
+    };
+  }
   const { raw, stored } = validated.manifest;
   try {
     const structureChecked = await verifyBackup(validated.manifest, source);
@@ -217,10 +233,10 @@ async function verify(
     return { verified: { name, whole: true, ...facts, seconds: measureSeconds() }, hasOtherId: false };
   } catch (error) {
     if (error instanceof MissingKey)
-      return { verified: { ...toFailedResult(error.message), notVerified: true }, hasOtherId: false };
+      return { verified: { ...toFailedResult(toDiagnostic(error)), notVerified: true }, hasOtherId: false };
     if (!isFailure(error, 'backup')) throw error;
     if (isStoreError(error, 'archived')) return toArchivedResult(error);
-    return { verified: toFailedResult(error.message), hasOtherId: false };
+    return { verified: toFailedResult(toDiagnostic(error)), hasOtherId: false };
   }
 }
 
@@ -236,9 +252,7 @@ async function verifyFiles(
       'backup',
       error.errorCode,
       `its snapshot is intact, but its files are not: ${error.message}`,
-      {
-        cause: error,
-      },
+      { cause: error },
     );
   });
   const { skipped } = manifest.files;

@@ -1,4 +1,4 @@
-import type { Code } from '../codes.ts';
+import { type Code, explainCode } from '../codes.ts';
 import { ExplainedError, Failure, formatError, isBug, withCode } from '../errors.ts';
 
 /** The error of one call to one member: a code for decisions, and a complete message for people. */
@@ -30,11 +30,6 @@ const REPORTED_CODES: Partial<Record<EtcdErrorCode, Code>> = {
   'no-member': 'etcd-endpoint-unusable',
   kine: 'etcd-is-kine',
 };
-
-/** The code if no endpoint responded: that of the first error that says more than this. */
-export const chooseUnreachableCode = (errors: readonly EtcdError[]): Code =>
-  errors.find(({ errorCode }) => errorCode !== 'member-unreachable' && errorCode !== 'etcd-request-failed')
-    ?.errorCode ?? 'etcd-unreachable';
 
 /** Every code of an `EtcdError`, and whether etcd may have executed the request although the call failed. */
 export const MAY_HAVE_BEEN_DONE = {
@@ -109,6 +104,27 @@ export function accessDeniedError(where: string, error: EtcdError): Failure {
       "etcd's root role",
     { cause: error },
   );
+}
+
+/** Why an endpoint did not respond. */
+export interface EndpointError {
+  endpoint: string;
+  error: EtcdError;
+}
+
+export const formatEndpointErrors = (failed: readonly EndpointError[]): string =>
+  failed.map(({ endpoint, error }) => `${endpoint}: ${error.message}`).join('; ');
+
+/** The failure if no endpoint responded. The first error whose cause is known decides the code and the advice. */
+export function noEndpointError(failed: readonly EndpointError[]): Failure {
+  const code = failed
+    .map(({ error }) => error.errorCode)
+    .find((one) => one !== 'member-unreachable' && one !== 'etcd-request-failed');
+  const advice = code
+    ? explainCode(code).remedy.replace(/\.$/, '')
+    : 'Check that etcd is running and the endpoints are correct. With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY';
+  const message = `no endpoint in ETCDCTL_ENDPOINTS responded: ${formatEndpointErrors(failed)}. ${advice}`;
+  return new Failure('unreachable', code ?? 'etcd-unreachable', message);
 }
 
 export const AUTH_DISABLED_WARNING = withCode(

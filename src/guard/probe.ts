@@ -10,8 +10,9 @@ import { classifyAddresses } from '../etcd/cluster/addresses.ts';
 import {
   accessDeniedError,
   AUTH_DISABLED_WARNING,
-  chooseUnreachableCode,
   EtcdError,
+  type EndpointError,
+  noEndpointError,
   toEtcdError,
 } from '../etcd/errors.ts';
 import { detectKine, kineError } from '../etcd/kine.ts';
@@ -143,8 +144,7 @@ async function probeFirstEndpoint(
   quotaBytes: number | undefined,
   signal: AbortSignal,
 ) {
-  const reasons: string[] = [];
-  const errors: EtcdError[] = [];
+  const failed: EndpointError[] = [];
   let kine: string | undefined;
   for (const endpoint of settings.endpoints) {
     try {
@@ -166,17 +166,11 @@ async function probeFirstEndpoint(
       const reason = await detectKine({ endpoint, settings, signal }, toEtcdError(error));
       if (reason.code === 'kine') kine ??= endpoint;
       if (reason.code === 'access') throw accessDeniedError(endpoint, reason);
-      reasons.push(`${endpoint}: ${reason.message}`);
-      errors.push(reason);
+      failed.push({ endpoint, error: reason });
     }
   }
   if (kine !== undefined) throw kineError(kine);
-  throw new Failure(
-    'unreachable',
-    chooseUnreachableCode(errors),
-    `no endpoint in ETCDCTL_ENDPOINTS responded: ${reasons.join('; ')}. Check that etcd is running and ` +
-      'the endpoints are correct. With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY',
-  );
+  throw noEndpointError(failed);
 }
 
 async function withSession<T>(

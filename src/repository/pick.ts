@@ -15,7 +15,15 @@ import {
   type SkippedBackup,
   validateManifest,
 } from '../backup/validate.ts';
-import { Failure, formatError, formatWarning, isFailure, toDiagnostic, withCode } from '../errors.ts';
+import {
+  Failure,
+  formatDiagnostic,
+  formatError,
+  formatWarning,
+  isFailure,
+  toDiagnostic,
+  withCode,
+} from '../errors.ts';
 import { isStoreError } from '../storage/store.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import { type ListedRepository, withStoreTimeout } from './open.ts';
@@ -247,7 +255,7 @@ const MAX_NOTED = 5;
 
 function noteSkipped(passedOver: readonly SkippedBackup[], note: Note): void {
   for (const { name, problem } of passedOver.slice(0, MAX_NOTED))
-    note(`ignored ${name}, which is newer: ${problem}`);
+    note(formatDiagnostic(withCode('store-file-unexpected', `ignored ${name}, which is newer: ${problem}`)));
   if (passedOver.length > MAX_NOTED) note(`ignored ${passedOver.length - MAX_NOTED} more: list shows why`);
 }
 

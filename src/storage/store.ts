@@ -123,7 +123,7 @@ const REPORTED_CODES: Record<StoreErrorCode, Code> = {
   archived: 'backup-archived',
   'read-only': 'store-access-denied',
   'no-space': 'store-full',
-  'not-a-folder': 'store-file-unexpected',
+  'not-a-folder': 'store-not-found',
   'not-a-file': 'store-file-unexpected',
   'invalid-name': 'store-file-unexpected',
   'too-large': 'store-failed',

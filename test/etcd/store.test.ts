@@ -111,7 +111,7 @@ describe('the store', () => {
     await writeFile(join(scratch.path, 'prod'), 'a note');
     await symlink(elsewhere.path, join(scratch.path, 'link'));
     for (const env of [{}, { BACKUP_STORE: join(scratch.path, 'prod') }, { CLUSTER_NAME: 'link' }])
-      await assertRefused(scratch.path, 'store-file-unexpected', env);
+      await assertRefused(scratch.path, 'store-not-found', env);
     assert.equal(await readFile(join(scratch.path, 'prod'), 'utf8'), 'a note');
     assert.deepEqual(await readdir(elsewhere.path), []);
   });

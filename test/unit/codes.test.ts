@@ -42,6 +42,8 @@ test('help codes lists every code, and help CODE prints its cause, its remedy an
     assert.doesNotMatch(help.stdout, /`|\]\(/, 'no Markdown');
   }
   assert.equal((await runInProcess(['help', 'etcd-no-such-code'])).code, 2);
+  for (const typo of ['etcd-nospase', 'ETCD_NOSPACE'])
+    assert.match((await runInProcess(['help', typo])).stderr, /\betcd-nospace\b/);
 });
 
 const NOW = new Date(0);

@@ -3,7 +3,13 @@ import { mapConcurrently } from '../../util/async.ts';
 import { Connection, type EtcdSettings } from '../client/connection.ts';
 import { listMembers, listMembersOnce } from '../client/maintenance.ts';
 import { readStatus, readStatusOnce, hasLeader } from '../client/status.ts';
-import { accessDeniedError, chooseUnreachableCode, EtcdError, toEtcdError } from '../errors.ts';
+import {
+  accessDeniedError,
+  EtcdError,
+  formatEndpointErrors,
+  noEndpointError,
+  toEtcdError,
+} from '../errors.ts';
 import { detectKine, kineError } from '../kine.ts';
 import type { ListedMember, Member, MemberStatus } from '../types.ts';
 
@@ -179,16 +185,11 @@ export async function noResponseError(
   if (denied) return accessDeniedError(denied.endpoint, denied.error);
   const kine = failed.find(({ error }) => error.code === 'kine');
   if (kine) return kineError(kine.endpoint);
-  const reasons = failed.map(({ endpoint, error }) => `${endpoint}: ${error.message}`).join('; ');
+  const reasons = formatEndpointErrors(failed);
   if (failed.some(({ error }) => error.code === 'no-member')) return noMemberError(reasons);
   if (settings.credentials && (await isAliveWithoutPassword(settings, signal)))
     return passwordUncheckedError(reasons);
-  return new Failure(
-    'unreachable',
-    chooseUnreachableCode(failed.map(({ error }) => error)),
-    `no endpoint in ETCDCTL_ENDPOINTS responded: ${reasons}. Check that etcd is running and the endpoints are correct. ` +
-      'With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY',
-  );
+  return noEndpointError(failed);
 }
 
 const noMemberError = (reasons: string): Failure =>

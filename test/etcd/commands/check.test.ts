@@ -72,7 +72,7 @@ test('a good setup passes in 80 columns, changes nothing, and reports to no sink
 test('all problems are reported at once, and the exit code is that of the first one in a run', async () => {
   await writeFile(path('file'), '');
   const broken = { ...env, BACKUP_STORE: `file://${path('file')}/store` };
-  const store = 'failed store list: store-file-unexpected';
+  const store = 'failed store list: store-not-found';
   const etcd = 'failed etcd: etcd-unreachable';
   await assertCheck(broken, 4, store);
   await assertCheck({ ...broken, ...NOWHERE }, 3, etcd, store);
@@ -81,7 +81,7 @@ test('all problems are reported at once, and the exit code is that of the first 
   await assertCheck(
     { ...env, BACKUP_COPY_STORE: broken.BACKUP_STORE },
     5,
-    'failed copy list: store-file-unexpected',
+    'failed copy list: store-not-found',
   );
 });
 

@@ -193,7 +193,7 @@ describe('with two directories', () => {
     const args = ['fetch', 'latest', join(second.path, 'snapshot.db')];
     const broken = { ...env, BACKUP_COPY_STORE: inFirst(PLAIN) };
     const { stderr } = assertCommandEnded(await runCommand(args, broken), 0);
-    assertMentions(stderr, 'BACKUP_COPY_STORE', '[store-file-unexpected]', ENCRYPTED);
+    assertMentions(stderr, 'BACKUP_COPY_STORE', '[store-not-found]', ENCRYPTED);
   });
 
   test('fetch points at the copy of a missing backup, and reads it if no complete one is left', async () => {
@@ -208,7 +208,7 @@ describe('with two directories', () => {
   test('fetch names both faults if neither store can be read', async () => {
     const files = { CLUSTER_NAME: 'prod', BACKUP_STORE: inFirst(PLAIN), BACKUP_COPY_STORE: inFirst(ZSTD) };
     const args = ['fetch', 'latest', join(second.path, 'snapshot.db')];
-    await assertCommandRefused(args, files, 4, 'store-file-unexpected', 'BACKUP_STORE', 'BACKUP_COPY_STORE');
+    await assertCommandRefused(args, files, 4, 'store-not-found', 'BACKUP_STORE', 'BACKUP_COPY_STORE');
   });
 
   test('fetch of a damaged backup points at the copy', async () => {
