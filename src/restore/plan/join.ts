@@ -99,7 +99,7 @@ export interface Destination {
 export function findReservedPlace(member: LocalMember, clusters: RunningCluster[]): Destination | undefined {
   const cluster = clusters.find((one) => {
     const self = findSelf(member, one.members);
-    return !hasQuorum(one) && self?.name && self.clientUrls.length === 0;
+    return one.id !== REPLAY_CLUSTER_ID && !hasQuorum(one) && self?.name && self.clientUrls.length === 0;
   });
   if (cluster?.id === undefined) return undefined;
   return { cluster, state: { clusterId: cluster.id, revision: 0, members: cluster.members, alarms: [] } };

@@ -289,6 +289,17 @@ testTable(chooseCluster, {
   'CORRUPT for this member': [[{}, [QUORUM, 100, corrupt('1')]], 100],
 });
 
+const findReservedPlace = (cluster: Partial<RunningCluster>) =>
+  join.findReservedPlace(SELF, [{ ...MINORITY, ...cluster }])?.state.clusterId;
+const NOT_STARTED = [{ ...ONE, clientUrls: [] }, TWO, THREE];
+
+testTable(findReservedPlace, {
+  'a first node that waits for this member': [[{ id: 'new', members: NOT_STARTED }], 'new'],
+  'a cluster in which it has run': [[{ id: 'new' }], undefined],
+  // etcd 3.5 goes through its first member list again, which has no client URLs yet.
+  'a copy that applies its WAL': [[{ id: REPLAY_CLUSTER_ID, members: NOT_STARTED }], undefined],
+});
+
 testTable(selectRivals, {
   'a quorum': [[[QUORUM, MINORITY], '', 2], [QUORUM]],
   'the restored cluster itself': [[[RESTORED], 'new', 2], []],
