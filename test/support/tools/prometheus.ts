@@ -51,7 +51,12 @@ export async function startPrometheus({ jobs, rules }: PrometheusOptions): Promi
   await writeFile(join(scratch.path, 'prometheus.yml'), JSON.stringify(config));
   if (rules) await writeFile(join(scratch.path, 'rules.json'), JSON.stringify(rules));
   const url = `http://${address}`;
-  const flags = [`--config.file=${join(scratch.path, 'prometheus.yml')}`, `--web.listen-address=${address}`];
+  // Debian's build would otherwise use the data of the machine's own Prometheus.
+  const flags = [
+    '--storage.tsdb.path=data',
+    `--config.file=${join(scratch.path, 'prometheus.yml')}`,
+    `--web.listen-address=${address}`,
+  ];
   const server = await startServerProcess('prometheus', [await prometheus(), ...flags], {
     url,
     readyPath: '/-/ready',

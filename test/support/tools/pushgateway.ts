@@ -14,7 +14,8 @@ export async function startPushgateway(): Promise<Pushgateway> {
   const url = `http://${address}`;
   const server = await startServerProcess(
     'pushgateway',
-    [await pushgateway(), `--web.listen-address=${address}`],
+    // Debian's build would otherwise use the file of the machine's own Pushgateway.
+    [await pushgateway(), '--persistence.file=', `--web.listen-address=${address}`],
     { url, readyPath: '/-/ready' },
   );
   return { ...server, url, metrics: async () => (await fetch(`${url}/metrics`)).text() };
