@@ -192,7 +192,10 @@ test('a failing run exits with its code, is not retried, and is listed with its 
   const { type, pods } = await waitForJob(node, job);
   assert.deepEqual([type, pods.length], ['Failed', 1]);
   const { stdout } = assertExit(await plugin.call('runs'), 0);
-  assert.ok(stdout.endsWith(`  3     ${JSON.parse(pods[0]?.message ?? '').summary}\n`), stdout);
+  assert.ok(
+    stdout.endsWith(`  3     ${JSON.parse(pods[0]?.message ?? '').summary} [etcd-unreachable]\n`),
+    stdout,
+  );
 });
 
 test('Ctrl-C and SIGTERM stop a command or a run, and leave no Job or pod', async () => {

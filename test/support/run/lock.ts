@@ -6,7 +6,9 @@ export const LOCK_KEY = 'etcd-upkeep/lock';
 /** Fails where a run has left the lock's key, a lease or a role behind. */
 export async function assertUnlocked(cluster: Cluster): Promise<void> {
   assert.equal(await cluster.etcdctl('get', LOCK_KEY), '');
-  assert.match(await cluster.etcdctl('lease', 'list'), /found 0 leases/);
+  // A member that lags still lists a revoked lease, but only the leader reports a TTL.
+  for (const lease of (await cluster.etcdctl('lease', 'list')).match(/^[0-9a-f]+$/gm) ?? [])
+    assert.match(await cluster.etcdctl('lease', 'timetolive', lease), /already expired/);
   assert.doesNotMatch(await cluster.etcdctl('role', 'list'), /etcd-upkeep\//);
 }
 
