@@ -12,6 +12,7 @@ import { getReport } from '../../support/run/report.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { setAlarm } from '../../support/etcd/alarm.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 
 const EVENTS = '/registry/events/default/';
 const SECRETS = '/registry/secrets/default/';
@@ -171,6 +172,9 @@ describe('live data that fills the quota', () => {
   test('expendable objects that were written after the backup are not deleted', async () => {
     await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: SECRETS, keys: 500, valueBytes: VALUE_BYTES });
+    await waitUntil('half of the quota is used', async () =>
+      (await proxied.cluster.status()).every(({ dbSize }) => dbSize >= QUOTA / 2),
+    );
     beforeFirst(proxied, 'KV/Compact', () => fillWith(proxied, EVENTS));
     const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_QUOTA_USAGE: '0.5', GUARD_EXPENDABLE: 'events' });
     const report = assertRunEnded(await runJob(env, { args }), 5, 'partial');

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from './cluster-handle.ts';
 import { type Connection, openConnection, encodeField } from './raw-grpc.ts';
 
@@ -19,6 +20,8 @@ const MAX_BATCH_BYTES = 2 ** 20;
 const MAX_BATCH_KEYS = 128;
 const BATCHES_IN_FLIGHT = 8;
 const PUTS_IN_FLIGHT = 256;
+/** A member reports the size of its last commit. A job in a warm process starts sooner than the next one. */
+const COMMIT_INTERVAL_MS = 100;
 /** Field numbers in etcd's TxnRequest and RequestOp. */
 const TXN_SUCCESS = 2;
 const REQUEST_PUT = 2;
@@ -38,6 +41,7 @@ export async function fill(cluster: Cluster, options: FillOptions): Promise<void
     const success = puts.map((put) => encodeField(TXN_SUCCESS, encodeField(REQUEST_PUT, put)));
     return connection.call('/etcdserverpb.KV/Txn', Buffer.concat(success));
   });
+  if (keys * valueBytes * (overwrites + 1) >= MAX_BATCH_BYTES) await sleep(2 * COMMIT_INTERVAL_MS);
 }
 
 /** Makes `revisions` revisions by as many puts of small values to `keys` keys. */
