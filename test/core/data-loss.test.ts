@@ -8,6 +8,7 @@ import { assertCommandEnded, runJson, runCommand } from '../support/process/run-
 import { getReport } from '../support/run/report.ts';
 import { startWebhook } from '../support/run/webhook.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { waitForNextSecond } from '../support/util/wait.ts';
 
 const SECRETS = '/registry/secrets/default/';
 
@@ -63,7 +64,7 @@ test('after a mass deletion and after a wipe, both stores keep the last good bac
   const member = cluster.member(0);
   await member.kill();
   await rm(member.dataDir, { recursive: true });
-  await member.start();
+  await Promise.all([member.start(), waitForNextSecond()]);
   const wiped = await run();
   assert.equal(wiped.clusterId, good.clusterId);
   const both = [String(later.backup?.name), name];

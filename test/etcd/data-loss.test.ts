@@ -12,6 +12,7 @@ import { startWebhook } from '../support/run/webhook.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { callGateway } from '../support/etcd/gateway.ts';
 import { grantLease } from '../support/run/lock.ts';
+import { waitForNextSecond } from '../support/util/wait.ts';
 
 // A suspected loss of data together with the other features. test/core has the plain case.
 
@@ -30,8 +31,10 @@ async function startTestbed(options: Parameters<typeof startCluster>[0] = {}, va
     COMPACTION_RETENTION: '0',
     DEFRAG_WAIT: '0s',
   };
-  const run = async (command: string, more: Record<string, string> = {}) =>
-    getReport(assertCommandEnded(await runCommand([command], { ...env, ...more }), 0));
+  const run = async (command: string, more: Record<string, string> = {}) => {
+    await waitForNextSecond();
+    return getReport(assertCommandEnded(await runCommand([command], { ...env, ...more }), 0));
+  };
   return { cluster, path, env, run, [Symbol.asyncDispose]: () => stack.disposeAsync() };
 }
 

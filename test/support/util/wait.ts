@@ -32,3 +32,9 @@ export async function awaitOrTimeOut<T>(promise: Promise<T>, what: string): Prom
     clearTimeout(timer);
   }
 }
+
+/** Backups of the same second are ordered by their revision, so call this before one whose revision has gone back. */
+export async function waitForNextSecond(): Promise<void> {
+  const next = (Math.floor(Date.now() / 1000) + 1) * 1000;
+  await waitUntil('the next second', async () => Date.now() >= next);
+}
