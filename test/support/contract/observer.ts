@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { getJobScript, type Job, type JobResult, startJob, runJob } from '../process/run-job.ts';
+import { type Job, type JobResult, startJob } from '../process/run-job.ts';
 import { listFields } from './contract.ts';
 
 type Env = Record<string, string>;
@@ -27,11 +27,7 @@ export class Observer {
 
   /** Records the exit code under the name of the case, and the JSON that the command prints or logs. */
   async run(name: string, args: string[], env: Env): Promise<JobResult> {
-    // Only the current version can share processes.
-    const result = await runJob(env, {
-      args,
-      ...(this.#script !== getJobScript() && { script: this.#script }),
-    });
+    const result = await (await this.start(args, env)).finished;
     this.add(name, [`exits with ${result.code}`]);
     if (args.includes('json')) this.add(`${args[0]} -o json`, listFields(JSON.parse(result.stdout)));
     else for (const line of result.lines) this.add(`log "${String(line.msg)}"`, listFields(line));
