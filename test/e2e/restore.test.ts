@@ -122,11 +122,11 @@ test('after the restore, a request for an old revision is refused as expired', a
 });
 
 test('a connected informer relists after the restore and misses nothing', async () => {
-  await waitUntil('it has listed anew', () => informer.expired === 1);
+  await waitUntil('the informer has relisted', () => informer.expired === 1);
   await waitUntil('it knows what is there', () => informer.names.has('deleted-later'));
   assert.ok(!informer.names.has('made-later'));
   await createConfigMap(plane, 'made-after');
-  await waitUntil('it is told', () => informer.names.has('made-after'));
+  await waitUntil('the informer has the event', () => informer.names.has('made-after'));
 });
 
 test('controllers, the scheduler and a kubelet that was not restarted resume after the restore', async () => {

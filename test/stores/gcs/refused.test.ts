@@ -44,7 +44,7 @@ test("a web server's 404 does not count as a missing Google object", async () =>
   await assert.rejects(store.remove(NAME), isStoreError('not-a-store'));
 });
 
-test('a web page or a redirect in place of a Google object is refused', async () => {
+test('a web page or a redirect instead of a Google object is refused', async () => {
   for (const status of [200, 302]) {
     server.proxy.fail(() => ({ kind: 'page', status }));
     await assert.rejects(collect(store.read(NAME)), isStoreError('not-a-store'));

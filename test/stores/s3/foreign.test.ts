@@ -95,7 +95,7 @@ test('an S3 upload that is listed without an ID is left alone, and so is the obj
   assert.deepEqual(await server.keys(), [KEY]);
 });
 
-test('a web page in place of an S3 object is neither content nor a missing object', async () => {
+test('a web page instead of an S3 object is neither content nor a missing object', async () => {
   await store.writeText(NAME, '{}');
   for (const status of [200, 404]) {
     proxy.fail(injectAt('GetObject', { kind: 'page', status }));

@@ -178,7 +178,7 @@ describe('listing, reading and removing', () => {
     assert.deepEqual(await readdir(place.folder), [NAME]);
   });
 
-  test('a file store refuses a directory or a pipe in place of a file, and does not hang', async () => {
+  test('a file store refuses a directory or a pipe instead of a file, and does not hang', async () => {
     await using place = await createPreparedStore();
     await mkdir(join(place.folder, 'folder'));
     await runProgram('mkfifo', [join(place.folder, 'pipe')]);
