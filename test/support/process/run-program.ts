@@ -9,6 +9,9 @@ export interface RunOptions {
   timeoutMs?: number;
 }
 
+/** Tools are prepared at low priority beside running tests, where a second of CPU time can take minutes. */
+export const PREPARE_TIMEOUT_MS = 60 * 60_000;
+
 /**
  * Runs a program to its end and returns its stdout. Throws with the exit code and its stderr when it fails or takes
  * longer than `timeoutMs` (default 60 s).

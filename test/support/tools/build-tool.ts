@@ -3,11 +3,9 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { unpackPackage } from './debian.ts';
 import { guardFolder } from '../process/process-guard.ts';
-import { runProgram, RELAXED_GC } from '../process/run-program.ts';
+import { PREPARE_TIMEOUT_MS, runProgram, RELAXED_GC } from '../process/run-program.ts';
 import { printStatus } from '../util/print.ts';
 import type { Tool } from './tool-list.ts';
-
-const BUILD_TIMEOUT_MS = 60 * 60_000;
 
 /**
  * Builds a tool at `target`. If several processes call this at once, one builds while the others wait, and the file
@@ -62,7 +60,7 @@ async function installFromCondaForge(
   try {
     await runProgram('micromamba', ['create', ...how, `--prefix=${prefix}`, `${conda}=${version}`], {
       env: { ...inheritedEnv(), MAMBA_ROOT_PREFIX: join(work, 'mamba') },
-      timeoutMs: BUILD_TIMEOUT_MS,
+      timeoutMs: PREPARE_TIMEOUT_MS,
     });
   } catch {
     printStatus(`could not get ${name} ${version} with micromamba`);
@@ -79,7 +77,7 @@ async function buildFolder({ name }: Tool, folder: string, work: string): Promis
   await runProgram('go', ['build', '-ldflags=-s -w', '-o', binary, '.'], {
     cwd: folder,
     env: goEnv(),
-    timeoutMs: BUILD_TIMEOUT_MS,
+    timeoutMs: PREPARE_TIMEOUT_MS,
   });
   return binary;
 }
@@ -89,7 +87,7 @@ async function buildGo(tool: Tool, work: string): Promise<string> {
   const takes = tool.takes ? `about ${tool.takes}, once` : 'once';
   printStatus(`building ${tool.name} ${tool.version} (${takes})`);
   const go = (...args: string[]) =>
-    runProgram('go', args, { cwd: work, env: goEnv(), timeoutMs: BUILD_TIMEOUT_MS });
+    runProgram('go', args, { cwd: work, env: goEnv(), timeoutMs: PREPARE_TIMEOUT_MS });
   await go('mod', 'init', 'tool');
   if (tool.kubernetes) await replaceStaging(go, tool.version);
   await go('get', '-tool', `${tool.package}@v${tool.version}`);
@@ -131,7 +129,7 @@ async function enableFailPoints(go: Go, tool: Tool, work: string): Promise<void>
   const module = (await go('list', '-m', '-f', '{{.Dir}}', tool.package)).trim();
   const copy = join(work, 'etcd');
   await cp(module, copy, { recursive: true });
-  await runProgram('chmod', ['-R', 'u+w', copy]);
+  await runProgram('chmod', ['-R', 'u+w', copy], { timeoutMs: PREPARE_TIMEOUT_MS });
   await go('tool', 'gofail', 'enable', ...FAILING_PACKAGES.map((name) => join(copy, name)));
   await go('mod', 'edit', `-replace=${tool.package}=${copy}`);
 }
@@ -142,7 +140,7 @@ async function installNpm({ name, version }: Tool, wanted: string, work: string)
   const quiet = ['--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error'];
   await runProgram('npm', ['install', `--prefix=${folder}`, ...quiet, `${wanted}@${version}`], {
     cwd: work,
-    timeoutMs: BUILD_TIMEOUT_MS,
+    timeoutMs: PREPARE_TIMEOUT_MS,
   });
   return folder;
 }

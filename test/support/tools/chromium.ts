@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { Duplex } from 'node:stream';
 import { installMissing } from './debian.ts';
 import { endProcess, guardProcess } from '../process/process-guard.ts';
-import { plainEnv, runProgram } from '../process/run-program.ts';
+import { plainEnv, PREPARE_TIMEOUT_MS, runProgram } from '../process/run-program.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { awaitOrTimeOut, waitUntil } from '../util/wait.ts';
 
@@ -45,7 +45,8 @@ export interface Page extends AsyncDisposable {
 /** Finds Chromium at `CHROMIUM_BIN`, then on the PATH, and otherwise installs Debian's package. */
 export async function chromium(): Promise<string> {
   const wanted = process.env['CHROMIUM_BIN'] || 'chromium';
-  const version = await runProgram(wanted, ['--version'], { env: plainEnv() }).catch(() => undefined);
+  const options = { env: plainEnv(), timeoutMs: PREPARE_TIMEOUT_MS };
+  const version = await runProgram(wanted, ['--version'], options).catch(() => undefined);
   if (version !== undefined) return wanted;
   if (wanted !== 'chromium') throw new Error(`CHROMIUM_BIN=${wanted} does not run`);
   await installMissing('the test of the history page', { chromium: INSTALLED });

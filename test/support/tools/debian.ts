@@ -1,9 +1,7 @@
 import { access } from 'node:fs/promises';
 import { assertNotUnitTier } from './unit-tier.ts';
-import { plainEnv, getProxyEnv, runProgram } from '../process/run-program.ts';
+import { plainEnv, getProxyEnv, PREPARE_TIMEOUT_MS, runProgram } from '../process/run-program.ts';
 import { printStatus } from '../util/print.ts';
-
-const TIMEOUT_MS = 15 * 60_000;
 
 /** Installs the packages that are missing. `packages`: each one's name, and a file that it installs. */
 export async function installMissing(who: string, packages: Record<string, string>): Promise<void> {
@@ -29,7 +27,7 @@ export async function unpackPackage(name: string, folder: string): Promise<void>
     await aptGet(['update']); // the lists are missing or too old
     await aptGet(['download', name], folder);
   });
-  await runProgram('sh', ['-c', 'dpkg -x ./*.deb .'], { cwd: folder });
+  await runProgram('sh', ['-c', 'dpkg -x ./*.deb .'], { cwd: folder, timeoutMs: PREPARE_TIMEOUT_MS });
 }
 
 /** apt-get fails if another one is running, and several processes prepare tools at once. So they take turns. */
@@ -38,6 +36,6 @@ function aptGet(args: string[], cwd = '/'): Promise<string> {
   return runProgram('flock', ['--close', '/var/lib/apt', 'apt-get', ...args], {
     cwd,
     env,
-    timeoutMs: TIMEOUT_MS,
+    timeoutMs: PREPARE_TIMEOUT_MS,
   });
 }

@@ -5,7 +5,7 @@ import { readEtcdVersion } from '../../../build/notices/update-etcdutl.ts';
 import { buildTool } from './build-tool.ts';
 import { assertNotUnitTier } from './unit-tier.ts';
 import { REPOSITORY } from '../util/repository.ts';
-import { plainEnv, runProgram } from '../process/run-program.ts';
+import { plainEnv, PREPARE_TIMEOUT_MS, runProgram } from '../process/run-program.ts';
 import {
   ACTIONLINT,
   AZURITE,
@@ -186,13 +186,14 @@ const fits = (given: string | undefined, { version }: Tool): boolean => `${given
 
 /** The version of a binary (`3.6.16`), or undefined where it is missing or does not run. */
 async function readVersion(path: string, { versionArgs, package: name }: Tool): Promise<string | undefined> {
+  const options = { env: plainEnv(), timeoutMs: PREPARE_TIMEOUT_MS };
   if (versionArgs.length === 0) {
-    const modules = await runProgram('go', ['version', '-m', path], { env: plainEnv() }).catch(() => '');
+    const modules = await runProgram('go', ['version', '-m', path], options).catch(() => '');
     return new RegExp(`\\s${name}\\s+v(\\d+\\.\\d+\\.\\d+)`).exec(modules)?.[1];
   }
   // Some tools print their version to standard error.
   const both = ['-c', 'exec "$0" "$@" 2>&1', path, ...versionArgs];
-  const output = await runProgram('sh', both, { env: plainEnv(), timeoutMs: 20_000 }).catch(() => '');
+  const output = await runProgram('sh', both, options).catch(() => '');
   return /(\d+\.\d+\.\d+)/.exec(output)?.[1];
 }
 
