@@ -10,7 +10,7 @@ import { runInNewStore } from '../support/run/new-store.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import type { Code } from '../../src/codes.ts';
 
-// test/unit/etcd/errors.test.ts has the invalid server certificates.
+// client/errors.test.ts has the invalid server certificates.
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());

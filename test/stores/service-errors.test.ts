@@ -2,17 +2,17 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, describe, test, type TestContext } from 'node:test';
-import { loadStoreSettings } from '../../../src/config/settings.ts';
-import { openStore } from '../../../src/storage/open.ts';
-import { toStoreError } from '../../../src/storage/rest/errors.ts';
-import { redactServerError } from '../../../src/storage/rest/requests.ts';
-import { toS3Error } from '../../../src/storage/s3/errors.ts';
-import { RetainedError, type Store, type StoreErrorCode } from '../../../src/storage/store.ts';
-import { withEnv } from '../../support/process/env.ts';
-import { NAME, neverAbort } from '../../support/stores/file-store.ts';
-import { buildAwsEnv } from '../../support/stores/s3-server.ts';
-import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { startServer, describeRejection } from './support.ts';
+import { loadStoreSettings } from '../../src/config/settings.ts';
+import { openStore } from '../../src/storage/open.ts';
+import { toStoreError } from '../../src/storage/rest/errors.ts';
+import { redactServerError } from '../../src/storage/rest/requests.ts';
+import { toS3Error } from '../../src/storage/s3/errors.ts';
+import { RetainedError, type Store, type StoreErrorCode } from '../../src/storage/store.ts';
+import { withEnv } from '../support/process/env.ts';
+import { NAME, neverAbort } from '../support/stores/file-store.ts';
+import { buildAwsEnv } from '../support/stores/s3-server.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { startServer, describeRejection } from './fake-service.ts';
 
 // Responses of the real services that no emulator sends. One server on loopback plays the store and its token server.
 

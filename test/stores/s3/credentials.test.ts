@@ -4,14 +4,14 @@ import type { RequestListener } from 'node:http';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test, after } from 'node:test';
-import { loadStoreSettings } from '../../../../src/config/settings.ts';
-import { openS3Store } from '../../../../src/storage/s3/store.ts';
-import { withEnv } from '../../../support/process/env.ts';
-import { neverAbort } from '../../../support/stores/file-store.ts';
-import { buildAwsEnv, ACCESS_KEY } from '../../../support/stores/s3-server.ts';
-import { assertMentions } from '../../../support/util/mentions.ts';
-import { scratchFolder } from '../../../support/util/scratch-folder.ts';
-import { startServer, describeRejection, respondWith } from '../support.ts';
+import { loadStoreSettings } from '../../../src/config/settings.ts';
+import { openS3Store } from '../../../src/storage/s3/store.ts';
+import { withEnv } from '../../support/process/env.ts';
+import { neverAbort } from '../../support/stores/file-store.ts';
+import { buildAwsEnv, ACCESS_KEY } from '../../support/stores/s3-server.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { startServer, describeRejection, respondWith } from '../fake-service.ts';
 
 // S3, STS and the metadata service are mock servers on loopback. The SDK reads a file of the same name only once.
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders, type RequestListener } from 'node:http';
 import type { Socket } from 'node:net';
-import { Failure, formatDiagnostic, toDiagnostic } from '../../../src/errors.ts';
-import type { StoreErrorCode } from '../../../src/storage/store.ts';
-import { isStoreError } from '../../support/stores/file-store.ts';
-import { waitUntil } from '../../support/util/wait.ts';
+import { Failure, formatDiagnostic, toDiagnostic } from '../../src/errors.ts';
+import type { StoreErrorCode } from '../../src/storage/store.ts';
+import { isStoreError } from '../support/stores/file-store.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 /** Starts an HTTP server on loopback. */
 export async function startServer(respond: RequestListener) {
