@@ -85,7 +85,16 @@ export async function describeAlarms(snapshot: string): Promise<string | undefin
 /** The members that a database lists, sorted by name. */
 export async function readStoredMembers(database: Database): Promise<ClusterMember[]> {
   const values = [...(await database.readBucket('members')).values()];
-  return values.flatMap((json) => parseMembers(json.toString())).toSorted(compareNames);
+  // etcd 3.5.1 to 3.5.19 store a promotion only in Raft's state (etcd#19557). JSON.parse would round its 64-bit IDs.
+  const state = (await database.readBucket('meta')).get('confState')?.toString() ?? '';
+  const voters = /"voters":\[([\d,]+)\]/
+    .exec(state)?.[1]
+    ?.split(',')
+    .map((id) => BigInt(id).toString(16));
+  return values
+    .flatMap((json) => parseMembers(json.toString()))
+    .map((member) => (voters?.includes(member.id) ? { ...member, isLearner: false } : member))
+    .toSorted(compareNames);
 }
 
 /** The IDs of the members that were removed from a cluster. */

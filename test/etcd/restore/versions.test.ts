@@ -1,4 +1,7 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { openDatabase } from '../../../src/bolt/database.ts';
 import { startFakeCluster } from './fake-node.ts';
 import { assertOneCluster, KEY, loseDisk, restorePaused } from './operator.ts';
 import { failDuringWrites } from './quorum-loss.ts';
@@ -29,3 +32,21 @@ for (const [version, host] of [
     await assertOneCluster(cluster.nodes, 'now');
     for (const node of cluster.nodes) await assertNothingLost(node);
   });
+
+test('a member of etcd 3.5.16 that joined as a learner is recovered with its last write', async () => {
+  await using cluster = await startFakeCluster(3, { version: '3.5.16' });
+  const [survivor, lost] = [cluster.node(2), cluster.nodes.slice(0, 2)];
+  await loseDisk(survivor);
+  await cluster.node(0).untilHealthy();
+  await restorePaused(survivor, '--join', '--yes');
+  await survivor.etcdctl('put', KEY, 'now');
+  await survivor.pause();
+  for (const node of lost) await loseDisk(node);
+  await using database = await openDatabase(join(survivor.data, 'member/snap/db'));
+  assert.match([...(await database.readBucket('members')).values()].join(), /"isLearner":true/);
+  await Promise.all([
+    restorePaused(survivor, '--from-member', '--yes'),
+    ...lost.map((node) => restorePaused(node, '--join', '--yes')),
+  ]);
+  await assertOneCluster(cluster.nodes, 'now');
+});

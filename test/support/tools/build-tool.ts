@@ -29,6 +29,7 @@ async function build(tool: Tool, work: string): Promise<string> {
   if (tool.debian) return unpackDebian(tool, tool.debian, work);
   if (tool.npm) return installNpm(tool, tool.npm, work);
   if (tool.folder) return buildFolder(tool, tool.folder, work);
+  if (tool.k3sModule) return buildK3s(tool, work);
   const installed = await installFromCondaForge(tool, work);
   if (installed === undefined && tool.package === '') throw new Error('it needs micromamba and conda-forge');
   return installed ?? buildGo(tool, work);
@@ -132,6 +133,28 @@ async function enableFailPoints(go: Go, tool: Tool, work: string): Promise<void>
   await runProgram('chmod', ['-R', 'u+w', copy], { timeoutMs: PREPARE_TIMEOUT_MS });
   await go('tool', 'gofail', 'enable', ...FAILING_PACKAGES.map((name) => join(copy, name)));
   await go('mod', 'edit', `-replace=${tool.package}=${copy}`);
+}
+
+async function buildK3s({ version, package: name, k3sModule, takes }: Tool, work: string): Promise<string> {
+  printStatus(`building k3s ${version} (about ${takes}, once)`);
+  const options = { cwd: work, env: goEnv(), timeoutMs: PREPARE_TIMEOUT_MS };
+  const go: Go = (...args) => runProgram('go', args, options);
+  const { Dir }: { Dir: string } = JSON.parse(await go('mod', 'download', '-json', `${name}@${k3sModule}`));
+  await runProgram('cp', ['-r', '--no-preserve=mode', `${Dir}/.`, work], options);
+  // This package sets the title of the process, and needs cgo.
+  await mkdir(join(work, 'gspt'));
+  await writeFile(join(work, 'gspt/go.mod'), 'module gspt\n');
+  await writeFile(join(work, 'gspt/gspt.go'), 'package gspt\n\nfunc SetProcTitle(string) {}\n');
+  await go('mod', 'edit', '-replace=github.com/erikdubbelboer/gspt=./gspt');
+  const stamps = [
+    `${name}/pkg/version.Version=v${version}+k3s1`,
+    `${name}/pkg/version.UpstreamGolang=${(await go('env', 'GOVERSION')).trim()}`,
+    `k8s.io/component-base/version.gitVersion=v${version}+k3s1`,
+    `k8s.io/client-go/pkg/version.gitVersion=v${version}+k3s1`,
+  ];
+  const tags = '-tags=no_cri_dockerd,providerless,urfave_cli_no_docs';
+  await go('build', tags, `-ldflags=-s -w -X ${stamps.join(' -X ')}`, '-o', 'binary', './cmd/server');
+  return join(work, 'binary');
 }
 
 async function installNpm({ name, version }: Tool, wanted: string, work: string): Promise<string> {

@@ -1,8 +1,8 @@
 /**
- * A minor version stands for its last patch; etcd 3.5.4 is one of those that must not be defragmented. Kubernetes'
- * programs are built from one repository, whose parts have to be of exactly one release.
+ * A minor version stands for its last patch; etcd 3.5.4 is one of those that must not be defragmented, and 3.5.16
+ * one that does not store a learner's promotion. Kubernetes' programs are built from one repository, whose parts have to be of exactly one release.
  */
-export type EtcdVersion = '3.4' | '3.5' | '3.5.4' | '3.6' | '3.7';
+export type EtcdVersion = '3.4' | '3.5' | '3.5.4' | '3.5.16' | '3.6' | '3.7';
 export type HelmVersion = '3.19' | '4.3';
 
 export const KUBERNETES_VERSION = '1.36.3';
@@ -24,6 +24,8 @@ export interface Tool {
   takes?: string;
   /** Built from a module in Kubernetes' own repository. */
   kubernetes?: boolean;
+  /** Built in k3s' module of this version, because only there do its replacements apply. */
+  k3sModule?: string;
   /** Built with etcd's own fail points, which are comments in its source. */
   failPoints?: boolean;
   /** Comes from this npm package instead, which becomes a directory. */
@@ -58,6 +60,16 @@ export const KINE: Tool = {
   versionArgs: [],
   package: 'github.com/k3s-io/kine',
   takes: '5 minutes',
+};
+
+/** The server without k3s' own containerd, which needs cgo. Go has no tags of k3s, so this is the commit of the release. */
+export const K3S: Tool = {
+  name: 'k3s',
+  version: '1.35.1',
+  versionArgs: ['--version'],
+  package: 'github.com/k3s-io/k3s',
+  k3sModule: 'v1.35.1-0.20260211145931-c5b158798933',
+  takes: '15 minutes',
 };
 
 /** An etcd that can be made to die at a point in its own code. */

@@ -21,6 +21,7 @@ import {
   HELM_DOCS,
   type HelmVersion,
   defineHelm,
+  K3S,
   KINE,
   type KubernetesProgram,
   type KubernetesVersion,
@@ -56,6 +57,11 @@ export function etcd33(): Promise<string> {
 /** Only for long tests: no tier prepares it. */
 export function kine(): Promise<string> {
   return findTool(KINE);
+}
+
+/** Only for long tests: no tier prepares it. */
+export function k3s(): Promise<string> {
+  return findTool(K3S);
 }
 
 export function etcdctl(version: EtcdVersion = '3.6'): Promise<string> {
