@@ -10,6 +10,7 @@ import {
 import { createEnvironmentReader, listSecrets } from './config/environment.ts';
 import { extractSecrets } from './config/secrets.ts';
 import { EXIT, formatWarning, toExitCode, withCode } from './errors.ts';
+import { findServiceSettings } from './node/service-settings.ts';
 
 /** All commands, in the order of the overview. Each is loaded on demand, so those that need only a store start without gRPC. */
 export const COMMANDS: CommandTable = {
@@ -41,8 +42,10 @@ export const COMMANDS: CommandTable = {
 const WITHOUT_DRY_RUN = new Set(['copy', 'delete', 'release', 'restore']);
 
 /** Runs the command that the arguments name, by default `run`. @returns the exit code */
-export async function main(given: ProcessContext): Promise<number> {
-  const flagVariables = readFlagVariables(given.args);
+export async function main(context: ProcessContext): Promise<number> {
+  const flagVariables = readFlagVariables(context.args);
+  const service = await findServiceSettings({ ...context.env, ...flagVariables });
+  const given = { ...context, env: { ...service?.env, ...context.env } };
   const nameFlags = createFlagNamer(flagVariables);
   // An error may quote any argument.
   const urls = given.args.flatMap((arg) => /[a-z0-9]+:\/\/.*/is.exec(arg) ?? []);
@@ -68,6 +71,7 @@ export async function main(given: ProcessContext): Promise<number> {
     }
     given.onLoaded();
     const { command, env, storeChoice } = invocation;
+    if (service && COMMAND_FLAGS[name]?.includes('store')) output.note(`settings from ${service.path}`);
     if (WITHOUT_DRY_RUN.has(name) && createEnvironmentReader(env).read('DRY_RUN'))
       output.note(
         formatWarning(

@@ -1,0 +1,18 @@
+import { readFile } from 'node:fs/promises';
+import type { Environment } from '../config/environment.ts';
+
+/** The EnvironmentFile= of systemd/etcd-upkeep.service. */
+const PATH = '/etc/etcd-upkeep.env';
+
+/**
+ * Finds the settings of the packaged service, for a command that names neither a store nor an etcd. Any other command may
+ * mean another cluster.
+ */
+export async function findServiceSettings(given: Environment) {
+  if (['BACKUP_STORE', 'ETCDCTL_ENDPOINTS'].some((name) => given[name])) return undefined;
+  const text = await readFile(PATH, 'utf8').catch(() => undefined); // usually only root may read it
+  if (text === undefined) return undefined;
+  const { NODE_STORE } = await import('../repository/node-directory.ts');
+  const { parseEnvironmentFile } = await import('../restore/host/unit-syntax.ts');
+  return { path: PATH, env: { BACKUP_STORE: NODE_STORE, ...Object.fromEntries(parseEnvironmentFile(text)) } };
+}
