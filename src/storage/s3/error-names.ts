@@ -151,7 +151,7 @@ const PATTERNS: readonly (readonly [pattern: RegExp, ...Explanation])[] = [
     /^(ECONN|EPIPE|ETIMEDOUT|EHOST|ENET|TimeoutError)/,
     'unreachable',
     'the server could not be reached, or the connection broke',
-    'Check AWS_ENDPOINT_URL_S3, AWS_REGION, the network, firewalls and the server',
+    'Check AWS_ENDPOINT_URL_S3, AWS_REGION, DNS, the network, firewalls and the server',
   ],
 ];
 
