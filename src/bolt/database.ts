@@ -4,6 +4,7 @@ import {
   BUCKET_ELEMENT,
   BUCKET_HEADER_BYTES,
   ELEMENT_BYTES,
+  ELEMENT_COUNT_OFFSET,
   findCurrentMeta,
   LEAF_PAGE,
   META_PAGES_BYTES,
@@ -27,6 +28,8 @@ export interface Revision {
 export interface Database extends AsyncDisposable {
   /** Reads all of a small bucket. */
   readBucket(name: string): Promise<Map<string, Buffer>>;
+  /** The file offset of a bucket's root page. Undefined if there is no such bucket. */
+  locateBucket(name: string): number | undefined;
   /** Reads the newest revision. */
   readRevision(): Promise<number>;
   /** Reads the newest revision that still has an entry. After a compaction it can be lower than `revision`. */
@@ -52,9 +55,14 @@ export async function openDatabase(path: string): Promise<Database> {
     const { pageSize, littleEndian, root } = findCurrentMeta(await read(handle, 0, META_PAGES_BYTES));
     const buckets = new Map<string, Buffer>();
     const file: File = { handle, pageSize, littleEndian };
-    for await (const { name, value, isBucket } of walkElements(file, Number(root)))
-      if (isBucket) buckets.set(name.toString(), Buffer.from(value));
+    const offsets = new Map<string, number>();
+    for await (const { name, value, isBucket, offset } of walkElements(file, Number(root))) {
+      if (!isBucket) continue;
+      buckets.set(name.toString(), Buffer.from(value));
+      offsets.set(name.toString(), readUint64(value, 0, file) * pageSize || offset + BUCKET_HEADER_BYTES);
+    }
     return {
+      locateBucket: (name) => offsets.get(name),
       async readBucket(name) {
         const found = new Map<string, Buffer>();
         for await (const element of walkBucket(file, buckets.get(name)))
@@ -105,7 +113,7 @@ const readUint64 = (bytes: Buffer, at: number, { littleEndian }: File): number =
 
 function parsePage(bytes: Buffer, file: File): Page {
   if (bytes.length < PAGE_HEADER_BYTES) throw new NotADatabase('it ends within a page');
-  return { bytes, flags: readUint16(bytes, 8, file), count: readUint16(bytes, 10, file) };
+  return { bytes, flags: readUint16(bytes, 8, file), count: readUint16(bytes, ELEMENT_COUNT_OFFSET, file) };
 }
 
 /** Returns the length of a page, including its overflow pages. */
@@ -134,9 +142,11 @@ interface Element {
   name: Buffer;
   value: Buffer;
   isBucket: boolean;
+  /** The offset of the value in its page, plus `start`. */
+  offset: number;
 }
 
-function* listElements({ bytes, flags, count }: Page, file: File): Generator<Element> {
+function* listElements({ bytes, flags, count }: Page, file: File, start = 0): Generator<Element> {
   if (flags !== LEAF_PAGE) throw new NotADatabase('a page has a wrong type');
   for (let index = 0; index < count; index += 1) {
     const element = PAGE_HEADER_BYTES + index * ELEMENT_BYTES;
@@ -145,13 +155,18 @@ function* listElements({ bytes, flags, count }: Page, file: File): Generator<Ele
     const end = middle + readUint32(bytes, element + 12, file);
     if (end > bytes.length) throw new NotADatabase('an element ends after its page');
     const isBucket = readUint32(bytes, element, file) === BUCKET_ELEMENT;
-    yield { name: bytes.subarray(at, middle), value: bytes.subarray(middle, end), isBucket };
+    yield {
+      name: bytes.subarray(at, middle),
+      value: bytes.subarray(middle, end),
+      isBucket,
+      offset: start + middle,
+    };
   }
 }
 
 async function* walkElements(file: File, id: number): AsyncGenerator<Element> {
   const page = await readPage(file, id);
-  if (page.flags !== BRANCH_PAGE) yield* listElements(page, file);
+  if (page.flags !== BRANCH_PAGE) yield* listElements(page, file, id * file.pageSize);
   else for (const child of listChildren(page, file)) yield* walkElements(file, child);
 }
 

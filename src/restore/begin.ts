@@ -1,5 +1,6 @@
 import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { Failure } from '../errors.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { parseHost } from './cluster/discover.ts';
 import { checkVersion } from './cluster/join.ts';
@@ -11,7 +12,7 @@ import {
   toPeer,
 } from './plan/members.ts';
 import { chooseRevision, estimateNewDataBytes } from './plan/backup.ts';
-import { findEtcdutl, type MemberSettings } from './data/etcdutl.ts';
+import type { MemberSettings } from './data/etcdutl.ts';
 import { measureRecovery, unrecoverableError } from './data/replay.ts';
 import type { Snapshot } from './data/snapshot.ts';
 import { DATA, nameOldData } from './data/swap.ts';
@@ -28,6 +29,7 @@ import {
   waitForRestoreToBegin,
 } from './preflight/diagnose.ts';
 import { planFiles } from './preflight/files.ts';
+import { checkRequirements } from './preflight/requirements.ts';
 import { planRestore } from './preflight/backup.ts';
 import { describeBackupPlan, describeJoinPlan, describeRecoveryPlan, listNextSteps } from './plan/text.ts';
 import type { Target } from './target.ts';
@@ -56,15 +58,15 @@ export async function beginRestore(
   const diagnosis = { ...found, isHealthy: found.isHealthy && !lostData };
   if (chosen.join || ticket) return target.record(await planJoin(target, diagnosis, chosen, context, ticket));
   if (!given.replaceHealthy) refuseHealthy(diagnosis);
-  await findEtcdutl(context.env['PATH'], target.signal);
-  await removeRemains(target.data);
+  if (chosen.fromMember) await checkRequirements([], context);
+  await removeRemains(target.home);
   await mkdir(target.work, { recursive: true, mode: 0o700 });
   try {
     return await target.record(
       await (chosen.fromMember ? planRecovery : planBackup)(target, diagnosis, chosen, context),
     );
   } catch (error) {
-    await (target.getJournal() === undefined ? removeWork : removeRemains)(target.data);
+    await (target.getJournal() === undefined ? removeWork : removeRemains)(target.home);
     throw error;
   }
 }
@@ -82,6 +84,7 @@ async function planBackup(
   const now = new Date();
   const which = await selectBackup(given, context);
   const snapshot = await findSnapshotOnNode(target.node, which, context);
+  await checkRequirements([snapshot.name], context);
   const files = target.member.isFuture
     ? await planFiles(target.node, target.member, snapshot, given.initialCluster)
     : undefined;
@@ -112,7 +115,7 @@ async function planBackup(
       (which === 'latest' ? describeOldBackup(target, snapshot, now) : ''),
   );
   if (!given.yes) await confirm(context, target);
-  await unpackFiles(target.node.root, files?.files ?? []);
+  await unpackFiles(target.node.root, files?.files ?? plan.files);
   const member = createMemberSettings(target, diagnosis, plan.knownIds, now);
   const ticket: Ticket = {
     format: 2,
@@ -120,7 +123,8 @@ async function planBackup(
     initialCluster: formatInitialCluster(plan.members),
     token: member.token,
     bumpRevision: revision,
-    etcd: toMinorVersion(target.member.version),
+    // Released versions do not know the version of a unit, and refuse a ticket that has one.
+    etcd: toMinorVersion(target.member.unit === undefined ? target.member.version : undefined),
   };
   return {
     ...createJournal(diagnosis, snapshot.name, listNextSteps(target, plan)),
@@ -172,7 +176,13 @@ async function planJoin(
   context: CommandContext,
   ticket: Ticket | undefined,
 ): Promise<Journal> {
-  const { node, member, data } = target;
+  const { node, member, k3s, data } = target;
+  if (k3s && member.peerTls === undefined)
+    throw new Failure(
+      'configuration',
+      'restore-no-etcd',
+      `this machine has no certificates of the cluster: add it as a new server, with ${k3s.program}'s settings server and token`,
+    );
   const { waitsForRestore, fields } = decideJoin(member, diagnosis, given, ticket);
   const doubt = ticket && findTicketDoubt(diagnosis, ticket);
   if (doubt === 'used' || (doubt && (await findReasonToLeave(target, diagnosis)) === undefined))

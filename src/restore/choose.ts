@@ -2,6 +2,7 @@ import { Failure } from '../errors.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { type Diagnosis, refuseHealthy } from './plan/diagnosis.ts';
 import { findReasonToLeave, findRecoverableData, readPeerRevisions } from './preflight/diagnose.ts';
+import { checkRequirements } from './preflight/requirements.ts';
 import type { Target } from './target.ts';
 import { formatBytes, formatTime, formatWhen } from '../util/format.ts';
 import { type CommandContext, formatTable } from '../cli/output.ts';
@@ -67,6 +68,10 @@ async function pickFromList(
   context: CommandContext,
 ): Promise<string> {
   if (backups.length === 0) return 'latest'; // The error for `latest` names the stores that were searched.
+  await checkRequirements(
+    backups.map(({ name }) => name),
+    context,
+  );
   const listed = backups.filter(({ isBeforeLoss }, index) => index < MAX_LISTED || isBeforeLoss);
   const proposed = listed.findIndex((backup) => backup === plan.findBackupBeforeLoss(backups)) + 1 || 1;
   const columns = {

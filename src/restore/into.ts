@@ -8,6 +8,7 @@ import { chooseRevision, estimatePeakBytes } from './plan/backup.ts';
 import type { Etcdutl } from './data/etcdutl.ts';
 import { checkFree, exists, listDirectory, move } from './host/files.ts';
 import type { Snapshot } from './data/snapshot.ts';
+import { readWal } from './data/wal.ts';
 
 /** Holds unfinished files. The next restore into the directory removes it. */
 const WORK = '.restore';
@@ -76,7 +77,21 @@ export async function checkEmpty(given: string): Promise<void> {
   );
 }
 
-/** The command that starts etcd on the directory, listening on loopback only. */
-export const formatStartCommand = (directory: string): string =>
-  `etcd --data-dir='${directory.replaceAll("'", `'\\''`)}' \\\n` +
-  '  --listen-client-urls=http://127.0.0.1:2379 --advertise-client-urls=http://127.0.0.1:2379';
+/** Says how to start etcd on the directory, listening on loopback only, and how to make a cluster of it. */
+export async function describeUse(directory: string): Promise<string> {
+  const { memberId } = await readWal(join(directory, 'member'));
+  return `Start an etcd on it with
+
+  etcd --data-dir='${directory.replaceAll("'", `'\\''`)}' \\
+  --listen-client-urls=http://127.0.0.1:2379 --advertise-client-urls=http://127.0.0.1:2379
+
+This is a cluster of one member. Do not repeat --into on other members: each would become a separate cluster.
+To replace the data of a cluster:
+
+1. Stop etcd on all members, and rename the directory member in each data directory.
+2. Move the new directory member into the data directory of this one, with the same owner. Start etcd as usual.
+3. Give it its peer URL: etcdctl member update ${memberId} --peer-urls=URL
+4. For each other member, one at a time: etcdctl member add NAME --peer-urls=URL
+   Then start it with the ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE that this prints.
+`;
+}

@@ -80,13 +80,15 @@ export interface JoinJournal extends BaseJournal {
   acceptsOlder?: boolean;
   /** The cluster that is being replaced. It is not joined, even while it has a quorum. */
   oldClusterId?: string;
+  /** This member's ID in that cluster. A second reset of a k3s server has the same cluster ID, but does not list it. */
+  oldMemberId?: string;
   /** The cluster that has added this member. */
   clusterId?: string;
   /** Set if that cluster had this member before. Its controllers are running, so there is nothing to accept. */
   isRejoin?: boolean;
 }
 
-/** Holds the journal and unfinished files. It is in etcd's data directory, so that every move is a rename. */
+/** Holds the journal and unfinished files. It is next to etcd's data, so that every move is a rename. */
 export const WORK = 'restore';
 const FILE = 'journal.json';
 /** Reserves space for the journal, so that a restore can continue or be undone on a full disk. */
@@ -95,8 +97,8 @@ const RESERVE_BYTES = 2 ** 16;
 const FULL = ['ENOSPC', 'EDQUOT'];
 
 /** @returns undefined if there is no journal @throws Failure `step` if it cannot be read */
-export async function readJournal(data: string): Promise<Journal | undefined> {
-  const path = join(data, WORK, FILE);
+export async function readJournal(home: string): Promise<Journal | undefined> {
+  const path = join(home, WORK, FILE);
   const text = await ignoreErrors(['ENOENT'], () => readFile(path, 'utf8'));
   if (text === undefined) return undefined;
   const journal = tryParseJson(text);
@@ -114,8 +116,8 @@ const isJournal = (value: unknown): value is Journal =>
   [...Object.values(PHASES).flat(), ...UNDO_PHASES].some((phase) => phase === getAt(value, 'phase'));
 
 /** Writes the journal atomically and durably. On a full disk it uses the reserved space. */
-export async function writeJournal(data: string, journal: Journal): Promise<void> {
-  const work = join(data, WORK);
+export async function writeJournal(home: string, journal: Journal): Promise<void> {
+  const work = join(home, WORK);
   const write = async (name: string, content: string): Promise<true> => {
     await replaceFile(join(work, name), content);
     await syncDirectory(work);
@@ -132,13 +134,13 @@ export async function writeJournal(data: string, journal: Journal): Promise<void
 }
 
 /** Removes a restore's temporary files. The journal stays, for --undo. */
-export async function removeRemains(data: string): Promise<void> {
-  const directory = join(data, WORK);
+export async function removeRemains(home: string): Promise<void> {
+  const directory = join(home, WORK);
   for (const name of (await listDirectory(directory)).filter((one) => ![FILE, RESERVE].includes(one)))
     await rm(join(directory, name), { recursive: true, force: true, maxRetries: 5 });
 }
 
 /** Removes the temporary files and the journal. */
-export async function removeWork(data: string): Promise<void> {
-  await rm(join(data, WORK), { recursive: true, force: true, maxRetries: 5 });
+export async function removeWork(home: string): Promise<void> {
+  await rm(join(home, WORK), { recursive: true, force: true, maxRetries: 5 });
 }

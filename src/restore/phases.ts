@@ -14,7 +14,7 @@ import { prepareReplay, readOwnData } from './data/replay.ts';
 import { copyOwnership, DATA, NEW, swapData } from './data/swap.ts';
 import { REPLAY_CLUSTER_ID } from './plan/members.ts';
 import { readWal } from './data/wal.ts';
-import { startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
+import { describeStop, startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
 import { exists } from './host/files.ts';
 import { checkEtcdHealth, type Health } from './host/health.ts';
 import {
@@ -25,6 +25,8 @@ import {
   removeRemains,
   type RestoreJournal,
 } from './journal.ts';
+import { finishJoin } from './k3s/join.ts';
+import { prepareReset, replayWithReset, resetCluster } from './k3s/reset.ts';
 import type { Target } from './target.ts';
 import { refusalError } from './plan/errors.ts';
 
@@ -62,6 +64,7 @@ export async function runPhases(target: Target, from: Journal, options: PhaseOpt
       (phase === 'look' &&
         !options.accept &&
         !target.member.isFuture &&
+        !target.k3s && // it starts its controllers together with etcd
         !(journal.method === 'join' && journal.isRejoin));
     if (isPaused) return journal;
     journal = (await runPhase(target, journal, options, from.phase)) ?? journal;
@@ -77,11 +80,11 @@ async function runPhase(
   options: PhaseOptions,
   firstPhase: Phase,
 ): Promise<Journal | void> {
-  const { member, note } = target;
+  const { member, k3s, note } = target;
   const firstNode = journal.method === 'join' ? undefined : journal;
   switch (journal.phase) {
     case 'stop':
-      note('stopping the control plane of this node');
+      note(describeStop(target));
       return stopControlPlane(target);
     case 'wait':
       return firstNode && waitForOldCluster(target, firstNode, options.waitMs);
@@ -99,10 +102,10 @@ async function runPhase(
     case 'swap':
       // systemd or a person may have started etcd since it was stopped.
       await stopControlPlane(target, ['build', 'stop'].includes(firstPhase) ? 0 : undefined);
-      return swapData(target, journal);
+      return k3s && firstNode ? resetCluster(target, k3s, firstNode) : swapData(target, journal);
     case 'start':
       if (member.isFuture) return;
-      note('starting etcd');
+      note(`starting ${k3s?.program ?? 'etcd'}`);
       await (journal.method === 'join' ? startLearner(target, journal) : startFirstMember(target, journal));
       await verifyMember(target, journal);
       if (target.pods.has('kube-apiserver')) note('starting the API server');
@@ -111,7 +114,8 @@ async function runPhase(
       if (!member.isFuture) await requireHealth(target);
       return startAll(target);
     case 'clean':
-      return removeRemains(target.data);
+      await finishJoin(target);
+      return removeRemains(target.home);
     case 'undo':
     case 'restart':
       throw refusalError(
@@ -131,16 +135,18 @@ async function buildMember(target: Target, journal: RestoreJournal, path: string
   note(`building the new data of ${member.name}`);
   const etcdutl = await findEtcdutl(path, signal);
   await copyOwnership(target, await buildData(work, { etcdutl, snapshot, member, bumpRevision, signal }));
+  if (target.k3s) await prepareReset(target);
 }
 
 /** Lets etcd apply the WAL on the copy, if the phase `copy` has made one. */
 async function replayWal(target: Target, journal: RestoreJournal, waitMs: number): Promise<void> {
-  const { data, work, note } = target;
+  const { home, work, k3s, note } = target;
   await stopControlPlane(target, 0);
-  if (!(await exists(join(work, NEW))) && !(await exists(join(data, journal.oldData)))) return;
+  if (!(await exists(join(work, NEW))) && !(await exists(join(home, journal.oldData)))) return;
   await waitForOldCluster(target, journal, waitMs);
   await swapData(target, journal);
   note('starting etcd on the copy');
+  if (k3s) return replayWithReset(target, k3s, journal);
   await startEtcd(target);
   await stopControlPlane(target);
 }
@@ -151,13 +157,13 @@ async function saveOwnData(
   journal: RestoreJournal,
   saveMember: PhaseOptions['saveMember'],
 ): Promise<Journal> {
-  const { data } = target;
+  const { data, home } = target;
   const { snapshot } = journal;
   await stopControlPlane(target, 0);
   const own = await readOwnData(target);
   await rm(snapshot, { force: true });
   const { clusterId } =
-    own.clusterId === REPLAY_CLUSTER_ID ? await readWal(join(data, journal.oldData)) : own;
+    own.clusterId === REPLAY_CLUSTER_ID ? await readWal(join(home, journal.oldData)) : own;
   await saveMember({ database: join(data, DATA, 'snap/db'), snapshot, data: { ...own, clusterId } });
   const revision = Math.max(journal.revision ?? 0, chooseRevision(own.revision, new Date()));
   return { ...journal, revision, bumpRevision: revision - own.revision };

@@ -1,5 +1,3 @@
-import { rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
 import { ConfigurationError } from '../config/environment.ts';
 import { loadEtcdAccess } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';
@@ -8,14 +6,15 @@ import type { RestoreArguments } from './arguments.ts';
 import { listPeers } from './plan/rivals.ts';
 import { SCRIPT_WAIT_MS } from './cluster/peers.ts';
 import { findEtcdutl } from './data/etcdutl.ts';
-import { formatCompactTime } from './data/swap.ts';
-import { createSnapshotPath, type Distribution, findDistribution } from './host/distributions.ts';
-import { checkFree } from './host/files.ts';
-import { type Node, openNode } from './host/paths.ts';
-import { checkEmpty, formatStartCommand, restoreInto } from './into.ts';
+import { handOver, needsNodeSteps } from './hand-over.ts';
+import { findDistribution } from './host/distributions.ts';
+import { openNode } from './host/paths.ts';
+import { checkEmpty, describeUse, restoreInto } from './into.ts';
 import { type Journal, readJournal } from './journal.ts';
+import { findK3sServer } from './k3s/server.ts';
 import { runPhases } from './phases.ts';
 import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
+import { checkRequirements } from './preflight/requirements.ts';
 import { openTarget, type Target } from './target.ts';
 import { decodeTicket } from './ticket.ts';
 import { findUndoable, undoRestore } from './undo.ts';
@@ -28,9 +27,9 @@ import { refuseForceNewCluster } from './plan/diagnosis.ts';
 import { selectBackup } from './choose.ts';
 import { canPrompt, confirm } from '../cli/prompt.ts';
 import { describeResult, describeUndo } from './result.ts';
-import { adviseOnNode, findSnapshotOnNode, saveMember, useNodeStore } from './source/node-store.ts';
+import { adviseOnNode, saveMember, useNodeStore } from './source/node-store.ts';
 import { findSnapshot } from './source/find.ts';
-import { layoutError, refusalError, stepError } from './plan/errors.ts';
+import { refusalError, stepError } from './plan/errors.ts';
 
 /** How long --start waits for old members that are still stopping. */
 const START_WAIT_MS = 10_000;
@@ -63,13 +62,14 @@ async function restoreDirectory(
   const startedAt = new Date();
   const clock = createMonotonicClock(startedAt);
   await checkEmpty(into);
-  const etcdutl = await findEtcdutl(env['PATH'], signal);
   const snapshot = await findSnapshot(await selectBackup(given, context), context);
+  await checkRequirements([snapshot.name], context);
+  const etcdutl = await findEtcdutl(env['PATH'], signal);
   const directory = await restoreInto(into, { etcdutl, snapshot, startedAt, signal });
   const seconds = (clock().getTime() - startedAt.getTime()) / 1000;
   print(
     `restored ${snapshot.name} into ${directory} in ${formatSeconds(seconds)}\n\n` +
-      `Start an etcd on it with\n\n  ${formatStartCommand(directory)}\n`,
+      (await describeUse(directory)),
   );
 }
 
@@ -78,10 +78,14 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
   const node = await openNode(given.root, env['PATH']);
   const context = await useNodeStore(caller, node);
   const distribution = await findDistribution(node);
-  if (distribution !== undefined) return fetchForDistribution(distribution, node, given, context);
+  // The node script's container would end with the containerd of k3s. A script that confirms nothing only fetches.
+  const mayChange =
+    env['ETCD_UPKEEP_NODE'] === undefined && (given.yes || canPrompt(context) || needsNodeSteps(given));
+  const server = distribution?.k3s && mayChange ? await findK3sServer(node, distribution.k3s) : undefined;
+  if (distribution !== undefined && server === undefined) return handOver(distribution, node, given, context);
   // A script that captures the ticket from standard output can have a terminal on the other streams.
   const isInteractive = canPrompt(context) && (context.stdoutIsTTY || !given.yes);
-  const target = await openTarget(node, { signal, note, isInteractive, access: loadAccess(context) });
+  const target = await openTarget(node, { signal, note, isInteractive, access: loadAccess(context) }, server);
   if (given.undo) return undo(target, given, context);
   const unfinished = await findUnfinished(target, given, context);
   if (unfinished === undefined && (given.accept || given.start) && !hasSource(given))
@@ -187,39 +191,9 @@ async function undo(target: Target, { yes }: RestoreArguments, context: CommandC
     await confirm(context, target);
   }
   const result = await undoRestore(target, journal).catch(async (error: unknown) => {
-    if (['undo', 'restart'].includes((await readJournal(target.data))?.phase ?? ''))
+    if (['undo', 'restart'].includes((await readJournal(target.home))?.phase ?? ''))
       context.note('the undo is not finished. To continue, run the same command again');
     throw error;
   });
   context.print(describeUndo(target, result));
-}
-
-/** Writes the snapshot where the distribution's own command reads it, and prints that command. */
-async function fetchForDistribution(
-  distribution: Distribution,
-  node: Node,
-  given: RestoreArguments,
-  context: CommandContext,
-): Promise<void> {
-  const { undo: undoes, start, accept, join, fromMember, ticket, initialCluster } = given;
-  if (undoes || start || accept || join || fromMember || (ticket ?? initialCluster) !== undefined)
-    throw layoutError(
-      `etcd on this node belongs to ${distribution.name}, so etcd-upkeep restore can only fetch a backup for it. Nothing was ` +
-        `changed. See the ${distribution.name} documentation for the other steps`,
-    );
-  const snapshot = await findSnapshotOnNode(node, await selectBackup(given, context), context);
-  const path = await createSnapshotPath(node, distribution, formatCompactTime(new Date().toISOString()));
-  await checkFree(dirname(node.toLocalPath(path)), snapshot.bytes);
-  try {
-    const file = node.toHostPath(
-      await snapshot.fetch(node.toLocalPath(path), context.signal, { reportAlarms: true }),
-    );
-    context.print(
-      `etcd on this node belongs to ${distribution.name}, which has its own restore procedure. Nothing was changed.\n` +
-        `The verified snapshot is ${file}\n\n${distribution.describe(file)}`,
-    );
-  } catch (error) {
-    await rm(node.toLocalPath(path), { force: true });
-    throw error;
-  }
 }

@@ -25,14 +25,11 @@ export async function describeResult(target: Target, journal: Journal): Promise<
         ]
       : [];
   if (journal.phase === 'look')
-    return `etcd${target.pods.has('kube-apiserver') ? ' and the API server run' : ' runs'} on the restored data. The controllers of this node are still stopped. Check the data:
-
-  ${KUBECTL}
-
-${joinStep.map((step) => `${step}\n`).join('')}If the data is correct, run this on every control-plane node: etcd-upkeep restore --accept
+    return `${describeCheck(target)}
+${joinStep.map((step) => `${step}\n`).join('')}If the data is correct, run this on every ${target.pods.size > 0 ? 'control-plane node' : 'member'}: etcd-upkeep restore --accept
 If it is not, run this on every restored node: etcd-upkeep restore --undo. Then you can restore another backup.
 `;
-  const { node, data, member } = target;
+  const { node, data, home, member } = target;
   const { backup, oldData, afterwards } = journal;
   const done =
     journal.method === 'join'
@@ -40,12 +37,17 @@ If it is not, run this on every restored node: etcd-upkeep restore --undo. Then 
       : member.isFuture
         ? `wrote ${backup} to ${node.toHostPath(data)}. etcd has not started on it yet`
         : `restored ${backup}`;
-  const kept = (await exists(join(data, oldData)))
-    ? `The old data is in ${node.toHostPath(data)}/${oldData}. Remove it when the cluster works.\n`
+  const kept = (await exists(join(home, oldData)))
+    ? `The old data is in ${node.toHostPath(home)}/${oldData}. Remove it when the cluster works.\n`
     : '';
   const steps = [...joinStep, ...afterwards].map((step) => `- ${step}\n`).join('');
   return `${done}\n${kept}${steps && `\nYour next steps:\n${steps}`}`;
 }
+
+const describeCheck = ({ pods }: Target): string =>
+  pods.has('kube-apiserver')
+    ? `etcd and the API server run on the restored data. The controllers of this node are still stopped. Check the data:\n\n  ${KUBECTL}\n`
+    : 'etcd runs on the restored data, and its clients can use it. Check the data.\n';
 
 /** The old members that have not joined yet. */
 async function listMissingPeers(target: Target, journal: Journal): Promise<Peer[]> {
@@ -72,14 +74,21 @@ ${start}Without a ticket: run ${command} on them, and --start only here.
 `;
 }
 
-export function describeUndo({ node, data }: Target, { state, restored, blocker }: UndoResult): string {
-  const directory = node.toHostPath(data);
-  const kept = restored === undefined ? '' : `The restored data is kept in ${directory}/${restored}.\n`;
-  const back = `The old data is back in ${directory}.\n${kept}`;
+export function describeUndo(
+  { node, data, home, pods, k3s }: Target,
+  { state, restored, blocker }: UndoResult,
+): string {
+  const kept =
+    restored === undefined ? '' : `The restored data is kept in ${node.toHostPath(home)}/${restored}.\n`;
+  const back = `The old data is back in ${node.toHostPath(data)}.\n${kept}`;
+  const clients =
+    pods.size > 0
+      ? 'API server, controller-manager, scheduler and kubelet'
+      : k3s
+        ? 'agent'
+        : 'client of etcd';
   const texts = {
-    running:
-      `${back}If the restored API server was in use, clients remember revisions that are now in the future: restart every ` +
-      'API server, controller-manager, scheduler and kubelet.\n',
+    running: `${back}Clients that used the restored data remember revisions that are now in the future: restart every ${clients}.\n`,
     'no-data':
       `There was no data on this node before the restore, so etcd stays stopped.\n${kept}` +
       'Restore another backup with etcd-upkeep restore NAME, or join the other nodes with etcd-upkeep restore --join.\n',

@@ -1,5 +1,5 @@
 import { lstat, mkdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { EtcdAccess } from '../etcd/admin.ts';
 import { ignoreErrors } from '../util/fs.ts';
 import { assumeNewMachine, findControlPlane } from './host/find-control-plane.ts';
@@ -14,7 +14,9 @@ export interface Target extends ControlPlane, RestoreLock {
   node: Node;
   /** etcd's data directory, as this process sees it. */
   data: string;
-  /** The restore's own directory in `data`. */
+  /** Holds `work` and the old data. It is `data`, or its parent for k3s, whose reset renames `data`. */
+  home: string;
+  /** The restore's own directory. */
   work: string;
   /** The certificate and password for etcd that the environment gives. */
   access: EtcdAccess;
@@ -27,39 +29,43 @@ export interface Target extends ControlPlane, RestoreLock {
   record: <Next extends Journal>(journal: Next) => Promise<Next>;
 }
 
-/** Finds the node's etcd, and locks its data directory until the process ends. */
+/** Finds the node's etcd unless it is `given`, and locks its data directory until the process ends. */
 export async function openTarget(
   node: Node,
   caller: Pick<Target, 'signal' | 'note' | 'access' | 'isInteractive'>,
+  given?: ControlPlane,
 ): Promise<Target> {
-  const controlPlane = await findControlPlane(node).catch((error: unknown) => assumeNewMachine(node, error));
+  const controlPlane =
+    given ?? (await findControlPlane(node).catch((error: unknown) => assumeNewMachine(node, error)));
   const data = node.toLocalPath(controlPlane.member.dataDir);
   await mkdir(data, { recursive: true, mode: 0o700 });
-  await checkOneDisk(node, data);
-  const lock = await lockDataDirectory(data, node.toHostPath(data), caller.signal);
-  let journal = await readJournal(data);
+  const home = controlPlane.k3s ? dirname(data) : data;
+  await checkOneDisk(node, data, home);
+  const lock = await lockDataDirectory(home, node.toHostPath(home), caller.signal);
+  let journal = await readJournal(home);
   return {
     ...controlPlane,
     ...caller,
     ...lock,
     node,
     data,
-    work: join(data, WORK),
+    home,
+    work: join(home, WORK),
     getJournal: () => journal,
     async record(next) {
-      await writeJournal(data, next);
+      await writeJournal(home, next);
       journal = next;
       return next;
     },
   };
 }
 
-/** A rename can swap the data only if `member` is on the same file system as its parent. */
-async function checkOneDisk(node: Node, data: string): Promise<void> {
+/** A rename can swap the data only if `member` is on the same file system as `home`. */
+async function checkOneDisk(node: Node, data: string, home: string): Promise<void> {
   const member = join(data, 'member');
   const found = await ignoreErrors(['ENOENT'], () => lstat(member));
   if (found === undefined) return;
-  if (found.isDirectory() && found.dev === (await lstat(data)).dev) return;
+  if (found.isDirectory() && found.dev === (await lstat(home)).dev) return;
   throw layoutError(
     `${node.toHostPath(member)} is a symlink or a mount point, so it cannot be swapped by renaming. Restore into a directory ` +
       'on that disk with --into DIR, and move its files manually',

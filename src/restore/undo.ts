@@ -5,9 +5,17 @@ import { mergePeers, type RunningCluster } from './plan/members.ts';
 import { surveyPeers, waitForPeers } from './cluster/peers.ts';
 import { readMemberData } from './data/member-data.ts';
 import { DATA, hasOldData, listOldData, nameUndoneData, swapBack } from './data/swap.ts';
-import { launchEtcd, startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
+import {
+  describeStop,
+  launchEtcd,
+  startAll,
+  startApiServer,
+  startEtcd,
+  stopControlPlane,
+} from './host/control-plane.ts';
 import { exists, listDirectory } from './host/files.ts';
 import { type Journal, removeRemains, removeWork } from './journal.ts';
+import { finishJoin } from './k3s/join.ts';
 import type { Target } from './target.ts';
 import { describeBlocker, isMemberRemoved, needsOldData, noOldDataError } from './plan/undo.ts';
 
@@ -29,7 +37,7 @@ export interface UndoResult {
 
 /** The journal of the last restore. For an earlier one, only its old data is left, and that is enough. */
 export async function findUndoable(target: Target): Promise<Journal | undefined> {
-  const oldData = (await listOldData(target.data)).at(-1);
+  const oldData = (await listOldData(target)).at(-1);
   if (target.getJournal() !== undefined || oldData === undefined) return target.getJournal();
   const startedAt = new Date().toISOString();
   // A join's journal is the one that needs no other field.
@@ -46,21 +54,21 @@ export async function findUndoable(target: Target): Promise<Journal | undefined>
 
 /** Goes back to the old data, from any phase. */
 export async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
-  const { data, note, record } = target;
+  const { data, home, note, record } = target;
   // Nothing is changed during the build of a backup, but the restore that this one replaced can have stopped pods.
   const hasStopped = from.method === 'from-member' || (await listDirectory(target.node.stopped)).length > 0;
   if (from.phase === 'build' && !hasStopped) {
-    await removeWork(data);
+    await removeWork(home);
     return { restored: undefined, state: (await exists(join(data, DATA))) ? 'running' : 'no-data' };
   }
   const journal =
     from.phase === 'restart'
       ? from
       : await record({ ...(await putOldDataBack(target, from)), phase: 'restart' });
-  const restored = (await exists(join(data, nameUndoneData(journal)))) ? nameUndoneData(journal) : undefined;
-  await removeRemains(data);
+  const restored = (await exists(join(home, nameUndoneData(journal)))) ? nameUndoneData(journal) : undefined;
+  await removeRemains(home);
   if (!(await exists(join(data, DATA)))) {
-    await removeWork(data);
+    await removeWork(home);
     return { restored, state: 'no-data' };
   }
   const old = (await readMemberData(join(data, DATA))).data;
@@ -71,12 +79,12 @@ export async function undoRestore(target: Target, from: Journal): Promise<UndoRe
   });
   if (blocker !== undefined) return { restored, state: 'blocked', blocker };
 
-  note('starting etcd and the API server on the old data');
+  note(`starting etcd${target.pods.size > 0 ? ' and the API server' : ''} on the old data`);
   await startAll(target);
   const isRemoved = isMemberRemoved(journal, old, clusters);
   if (isRemoved) await launchEtcd(target);
   // While there is earlier old data, the journal stays until the end: a repeated --undo must not go back a second time.
-  if ((await listOldData(data)).length === 0) await removeWork(data);
+  if ((await listOldData(target)).length === 0) await removeWork(home);
   if (!isRemoved) {
     const advice = 'If the old data is damaged, restore another backup: etcd-upkeep restore NAME';
     if (listPeers(journal).length > 0)
@@ -84,20 +92,21 @@ export async function undoRestore(target: Target, from: Journal): Promise<UndoRe
     await startEtcd(target, undefined, advice);
     await startApiServer(target, advice);
   }
-  await removeWork(data);
+  await removeWork(home);
   return { restored, state: isRemoved ? 'removed' : 'running' };
 }
 
 async function putOldDataBack(target: Target, journal: Journal): Promise<Journal> {
-  const { node, data, note, record } = target;
+  const { node, home, note, record } = target;
   if (needsOldData(journal) && !(await hasOldData(target, journal)))
-    throw noOldDataError(journal, node.toHostPath(data));
+    throw noOldDataError(journal, node.toHostPath(home));
   // Before the stop: in a cluster of two, the removal needs this member's vote.
   if (journal.method === 'join' && ['add', 'swap', 'start'].includes(journal.phase))
     await leaveCluster(target, journal);
   const undoing = await record({ ...journal, phase: 'undo' });
-  note('stopping the control plane of this node');
+  note(describeStop(target));
   await stopControlPlane(target);
+  await finishJoin(target);
   await swapBack(target, undoing);
   return undoing;
 }

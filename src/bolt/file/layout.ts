@@ -2,6 +2,8 @@
 // pages at the beginning (internal/common/meta.go).
 
 export const PAGE_HEADER_BYTES = 16;
+/** The offset of the number of elements in a page header. */
+export const ELEMENT_COUNT_OFFSET = 10;
 /** The size of an element, in a branch and in a leaf. */
 export const ELEMENT_BYTES = 16;
 /** The size of the header before an inline bucket's page. The value of any other bucket is only this header. */
@@ -54,7 +56,7 @@ export function readPageHeader(
   return {
     page,
     flags: view.getUint16(at + 8, littleEndian),
-    count: view.getUint16(at + 10, littleEndian),
+    count: view.getUint16(at + ELEMENT_COUNT_OFFSET, littleEndian),
     overflow: view.getUint32(at + 12, littleEndian),
   };
 }

@@ -17,6 +17,7 @@ import { copyOwnership, DATA, NEW } from '../data/swap.ts';
 import { createEmptyWal } from '../data/wal.ts';
 import type { Health } from '../host/health.ts';
 import type { JoinJournal } from '../journal.ts';
+import { prepareJoin } from '../k3s/join.ts';
 import type { Target } from '../target.ts';
 import { tryWithClient, withClient } from './client.ts';
 import { hasNotice } from './old-cluster.ts';
@@ -28,7 +29,8 @@ import * as plan from '../plan/join.ts';
 const TICKET_WAIT_MS = 5 * 60_000;
 
 /**
- * Waits for a cluster to join, adds this node to it as a learner, and builds the new member's empty data.
+ * Waits for a cluster to join, adds this node to it as a learner, and builds the new member's empty data. k3s does
+ * the last two itself.
  * @throws Failure `unreachable` if no cluster accepts it in time
  */
 export async function addMember(target: Target, from: JoinJournal): Promise<JoinJournal> {
@@ -54,9 +56,16 @@ export async function addMember(target: Target, from: JoinJournal): Promise<Join
       await checkVersion(target, cluster);
       const old = findSelf(target.member, state.members);
       const { clusterId, revision } = state;
-      const isRejoin = plan.isRejoining(journal, old, clusterId === own?.clusterId);
+      const isRejoin = plan.isRejoining(journal, old, clusterId === own?.clusterId && !target.k3s);
       // Recorded first, so that --undo finds a learner whose response was lost.
       journal = await target.record({ ...journal, clusterId, revision, isRejoin });
+      if (target.k3s) {
+        if (old !== undefined)
+          await withClient(target, listClientUrls(cluster), (client) => client.removeMember(old.id));
+        target.note(`joining the cluster of ${formatMembers(cluster.running)}`);
+        await prepareJoin(target, target.k3s, cluster);
+        return undefined;
+      }
       const memberId =
         hasQuorum(cluster) || old === undefined ? await replaceMember(target, cluster, old) : old.id;
       const built = join(target.work, NEW);

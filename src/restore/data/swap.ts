@@ -12,40 +12,43 @@ const OLD_PREFIX = 'member-before-restore-';
 /** The name under which a restore keeps the old data. */
 export const nameOldData = (startedAt: string): string => `${OLD_PREFIX}${formatCompactTime(startedAt)}`;
 
-/** The names of all old data in the data directory, oldest first. */
-export const listOldData = async (data: string): Promise<string[]> =>
-  (await listDirectory(data)).filter((name) => name.startsWith(OLD_PREFIX)).toSorted();
+/** The names of all old data, oldest first. */
+export const listOldData = async ({ home }: Target): Promise<string[]> =>
+  (await listDirectory(home)).filter((name) => name.startsWith(OLD_PREFIX)).toSorted();
 
 /**
  * Replaces the old data with the new, by two renames. It can be interrupted between them: until the second one, `member` is
  * not the new data.
  */
-export async function swapData({ data, work }: Target, { oldData }: Journal): Promise<void> {
+export async function swapData(target: Target, { oldData }: Journal): Promise<void> {
+  const { data, home, work } = target;
   const built = join(work, NEW);
   if (!(await exists(built))) return;
   // With the old data already aside, `member` is a replayed copy, or systemd started etcd between the two renames.
-  const isAside = await exists(join(data, oldData));
-  await moveAside(data, isAside ? oldData.replace(OLD_PREFIX, 'member-replaced-') : oldData);
+  const isAside = await exists(join(home, oldData));
+  await moveAside(target, isAside ? oldData.replace(OLD_PREFIX, 'member-replaced-') : oldData);
   await move(built, join(data, DATA));
 }
 
 /** Renames `member`, if it exists. A name that is taken gets a suffix: nothing is overwritten. */
-async function moveAside(data: string, name: string): Promise<void> {
-  if (await exists(join(data, name))) await moveAside(data, `${name}-1`);
-  else if (await exists(join(data, DATA))) await move(join(data, DATA), join(data, name));
+async function moveAside(target: Target, name: string): Promise<void> {
+  const { data, home } = target;
+  if (await exists(join(home, name))) await moveAside(target, `${name}-1`);
+  else if (await exists(join(data, DATA))) await move(join(data, DATA), join(home, name));
 }
 
 /** Whether there is old data to go back to, in its place or aside. */
-export const hasOldData = async ({ data, work }: Target, { oldData }: Journal): Promise<boolean> =>
-  (await exists(join(work, NEW))) || (await exists(join(data, oldData)));
+export const hasOldData = async ({ home, work }: Target, { oldData }: Journal): Promise<boolean> =>
+  (await exists(join(work, NEW))) || (await exists(join(home, oldData)));
 
 /** Puts the old data back, if there was any, and keeps the restored data beside it. */
-export async function swapBack({ data, work }: Target, journal: Journal): Promise<void> {
+export async function swapBack(target: Target, journal: Journal): Promise<void> {
+  const { data, home, work } = target;
   const { oldData, hadNoData } = journal;
-  if (await exists(join(data, oldData))) {
-    await moveAside(data, nameUndoneData(journal));
-    await move(join(data, oldData), join(data, DATA));
-  } else if (hadNoData && !(await exists(join(work, NEW)))) await moveAside(data, nameUndoneData(journal));
+  if (await exists(join(home, oldData))) {
+    await moveAside(target, nameUndoneData(journal));
+    await move(join(home, oldData), join(data, DATA));
+  } else if (hadNoData && !(await exists(join(work, NEW)))) await moveAside(target, nameUndoneData(journal));
 }
 
 export const nameUndoneData = ({ oldData }: Journal): string => oldData.replace(OLD_PREFIX, 'member-undone-');

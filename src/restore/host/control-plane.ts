@@ -1,13 +1,21 @@
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Failure } from '../../errors.ts';
 import { pause } from '../../util/async.ts';
+import { getAt, getList, getString, tryParseJson } from '../../util/json.ts';
 import { exists } from './files.ts';
 import { checkApiServerHealth, checkEtcdHealth, type Health } from './health.ts';
 import type { ControlPlane } from './member.ts';
 import type { Node } from './paths.ts';
 import { findLockHolder, isBoundTo, listListeners, type SocketAddress } from './processes.ts';
 import type { Target } from '../target.ts';
-import { COMPONENTS, moveAside, moveBack, readBindAddress } from './static-pods.ts';
+import {
+  COMPONENTS,
+  findOwner,
+  listStaticPods,
+  moveAside,
+  moveBack,
+  readBindAddress,
+} from './static-pods.ts';
 import { stepError } from '../plan/errors.ts';
 
 // Stops and starts the control plane of this node. Every step can be repeated.
@@ -21,6 +29,9 @@ const STOP_TIMEOUT_MS = 5 * 60_000;
 const START_TIMEOUT_MS = 5 * 60_000;
 const REMIND_MS = 15_000;
 
+export const describeStop = ({ member, pods }: Target): string =>
+  `stopping ${pods.size > 0 ? 'the control plane of this node' : (member.unit ?? 'etcd')}`;
+
 /** Stops etcd and what writes to it, and waits until none of them runs. */
 export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Promise<void> {
   const { node, member, pods, signal, note } = target;
@@ -32,6 +43,9 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
     const result = await node.run(['systemctl', 'stop', member.unit], signal);
     if (result?.code !== 0) note(`now stop etcd, in another terminal: systemctl stop ${member.unit}`);
   }
+  // RKE2's unit leaves its static pods running.
+  if (target.k3s?.program === 'rke2')
+    await node.run([join(dirname(target.k3s.unit.args[0] ?? ''), 'rke2-killall.sh')], signal);
   const began = performance.now();
   let quietSince: number | undefined;
   let remindAt = began + REMIND_MS;
@@ -53,8 +67,8 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
     }
     if (now - began > STOP_TIMEOUT_MS)
       throw stepError(
-        `${running.join(', ')} did not stop within ${STOP_TIMEOUT_MS / 60_000} minutes, so the data was not changed. Restart ` +
-          'kubelet (systemctl restart kubelet), and run the same command again',
+        `${running.join(', ')} did not stop within ${STOP_TIMEOUT_MS / 60_000} minutes, so the data was not changed. ` +
+          `${pods.size > 0 ? 'Restart kubelet (systemctl restart kubelet)' : 'Stop it'}, and run the same command again`,
       );
     await pause(POLL_MS, signal);
   }
@@ -82,12 +96,14 @@ export async function listRunningComponents(
 
 /** A kubelet that was restarted without an API server does not stop containers whose manifests are gone. */
 async function stopLeftovers({ node, pods, signal, note }: Target): Promise<void> {
-  for (const component of pods.keys()) {
-    const listed = await node.run(['crictl', 'ps', '--quiet', '--name', `^${component}$`], signal);
-    for (const id of listed?.code === 0 ? listed.output.split('\n').filter(Boolean) : []) {
-      note(`kubelet did not stop ${component}: stopping its container ${id.slice(0, 13)}`);
-      await node.run(['crictl', 'stop', id], signal);
-    }
+  const listed = await node.run(['crictl', 'ps', '--output=json'], signal);
+  const all = await listStaticPods(node);
+  for (const container of getList(tryParseJson(listed?.stdout ?? ''), 'containers')) {
+    const pod = findOwner(all, getAt(container, 'labels'));
+    if (pod === undefined || pods.get(pod.component)?.file !== pod.file) continue;
+    const id = getString(container, 'id');
+    note(`kubelet did not stop ${pod.component}: stopping its container ${id.slice(0, 13)}`);
+    await node.run(['crictl', 'stop', id], signal);
   }
 }
 
@@ -154,7 +170,13 @@ export async function launchEtcd({ node, member, pods, data, signal, note }: Tar
 
 /** Starts the API server, if this node has one, and waits until it is ready. */
 export async function startApiServer(target: Target, advice = RETRY_ADVICE): Promise<void> {
-  const { node, pods, signal } = target;
+  const { node, member, pods, k3s, signal } = target;
+  // The unit becomes active when its API server is ready.
+  if (k3s)
+    return waitFor(target, k3s.program, advice, async () => {
+      const state = (await node.run(['systemctl', 'is-active', `${member.unit}`], signal))?.stdout.trim();
+      return { isHealthy: state === 'active', detail: `its unit is ${state}` };
+    });
   const server = pods.get('kube-apiserver');
   if (server === undefined) return;
   await moveBack(node, server.file);
@@ -167,12 +189,14 @@ export async function startAll({ node, pods }: Target): Promise<void> {
 }
 
 async function waitFor(
-  { whileIdle, note, signal }: Target,
+  { member, whileIdle, note, signal }: Target,
   what: string,
   advice: string,
   probe: () => Promise<Health>,
 ): Promise<void> {
   const began = performance.now();
+  const hasUnit = member.unit !== undefined && what !== 'kube-apiserver';
+  const log = hasUnit ? `journalctl -u ${member.unit}` : 'crictl ps --all, crictl logs ID';
   let remindAt = began + REMIND_MS;
   for (;;) {
     const { isHealthy, detail } = await probe();
@@ -186,8 +210,7 @@ async function waitFor(
       throw new Failure(
         'unreachable',
         'restore-not-ready',
-        `${what} did not become ready within ${START_TIMEOUT_MS / 60_000} minutes: ${detail}. Check its log (crictl ps --all, ` +
-          `crictl logs ID). ${advice}`,
+        `${what} did not become ready within ${START_TIMEOUT_MS / 60_000} minutes: ${detail}. Check its log (${log}). ${advice}`,
       );
     await whileIdle(() => pause(POLL_MS, signal));
   }

@@ -1,6 +1,7 @@
 import { mkdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Failure } from '../../errors.ts';
+import { K3S_UNITS, type K3sProgram } from '../k3s/server.ts';
 import { exists, listDirectory } from './files.ts';
 import { findControlPlane, NoEtcdError } from './find-control-plane.ts';
 import type { ControlPlane } from './member.ts';
@@ -10,17 +11,13 @@ import { findLockHolder } from './processes.ts';
 /** A Kubernetes distribution with its own restore procedure, which needs the snapshot as a file. */
 export interface Distribution {
   name: string;
+  k3s?: K3sProgram;
   /** The host directory for the snapshot. */
   snapshots: string;
   /** Returns the operator's steps for the file. */
   describe(file: string): string;
 }
 
-/** k3s and RKE2 have the same procedure: docs.k3s.io/cli/etcd-snapshot, docs.rke2.io/backup_restore. */
-const RANCHER = [
-  { program: 'k3s', unit: 'k3s' },
-  { program: 'rke2', unit: 'rke2-server' },
-];
 const DATABASE = 'member/snap/db';
 
 /** Returns the distribution that manages etcd on this node. Undefined for kubeadm and systemd. */
@@ -29,13 +26,17 @@ export async function findDistribution(node: Node): Promise<Distribution | undef
     if (error instanceof Failure) return error; // the restore reports it, unless a distribution is found
     throw error;
   });
-  for (const { program, unit } of RANCHER) {
+  for (const program of ['k3s', 'rke2'] as const) {
     const directory = `/var/lib/rancher/${program}/server`;
-    if ((await exists(node.toLocalPath(directory))) && (await isInUse(node, program, own)))
+    // A new machine has only the unit. RKE2 installs it on agents too, but it is not enabled there.
+    const traces = [directory, `/etc/systemd/system/multi-user.target.wants/${K3S_UNITS[program]}.service`];
+    const found = await Promise.all(traces.map((path) => exists(node.toLocalPath(path))));
+    if (found.includes(true) && (await isInUse(node, program, own)))
       return {
         name: program,
+        k3s: program,
         snapshots: `${directory}/db/snapshots`,
-        describe: describeRancher(program, unit, directory),
+        describe: describeReset(program, directory),
       };
   }
   // A node with its own etcd can also run the pods of another one.
@@ -60,21 +61,26 @@ async function isInUse(node: Node, program: string, own: ControlPlane | Failure)
   return (await stat(database)).mtimeMs > (await stat(other)).mtimeMs;
 }
 
-/** With S3 in its configuration, k3s would search for the file in the bucket. */
-const describeRancher = (program: string, unit: string, directory: string) => (file: string) =>
+/** The steps of docs.k3s.io/cli/etcd-snapshot and docs.rke2.io/backup_restore, with the flags of `runReset`. */
+const describeReset = (program: K3sProgram, directory: string) => (file: string) =>
   `On every server:
 
-  systemctl stop ${unit}
+  systemctl stop ${K3S_UNITS[program]}
 
-On this server:
+On this server, with the flags of its unit. On a new machine, add --token with the old token:
 
-  ${program} server --cluster-reset --cluster-reset-restore-path='${file}' --etcd-s3=false
-  systemctl start ${unit}
+  ${program} server --cluster-reset --cluster-reset-restore-path='${file}' --etcd-s3=false --server=
 
-Then on every other server, whose data it replaces:
+It can exit with 0 after a failure. If its log says that the membership has been reset:
 
-  mv ${directory}/db ${directory}/db-before-restore
-  systemctl start ${unit}
+  systemctl start ${K3S_UNITS[program]}
+  rm '${file}'
+
+Then on every other server, whose data it replaces. First set server to https://THIS-SERVER:${program === 'k3s' ? 6443 : 9345}, and token,
+in its unit or configuration. Otherwise it can start a second, empty cluster.
+
+  mv ${directory}/db/etcd ${directory}/db/etcd-before-restore-$(date +%s)
+  systemctl start ${K3S_UNITS[program]}
 `;
 
 interface PodSet {

@@ -25,8 +25,8 @@ export type ReadSetting = (flag: string) => string | undefined;
 
 export const uncertainError = (source: string, why: string): Failure =>
   layoutError(
-    `etcd's settings cannot be determined from ${source}: ${why}. Nothing was changed. Restore into a directory with ` +
-      '--into DIR, and swap the data manually',
+    `etcd's settings cannot be determined from ${source}: ${why}. Nothing was changed. On one node only, restore into a directory with ` +
+      '--into DIR, and follow the steps that it prints',
   );
 
 /** @throws Failure `configuration` if the settings are uncertain. The returned function throws it for a single setting. */

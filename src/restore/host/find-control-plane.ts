@@ -1,6 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Failure } from '../../errors.ts';
+import { unwrapCommand } from './command-line.ts';
 import { exists } from './files.ts';
 import { type ControlPlane, type LocalMember, readMember } from './member.ts';
 import { findMovedManifests, hasUsedData } from './moved-manifests.ts';
@@ -8,7 +9,7 @@ import { createFutureMember, detectIdentity, readFutureMember } from './new-mach
 import type { Node } from './paths.ts';
 import { findOtherDatabase } from './processes.ts';
 import { findStaticPods, type StaticPod } from './static-pods.ts';
-import { findUnit } from './systemd.ts';
+import { findUnit, type Unit } from './systemd.ts';
 import { misconfiguredError } from '../plan/errors.ts';
 
 const KUBEADM_DATA = '/var/lib/etcd';
@@ -64,10 +65,19 @@ async function readPodMember(node: Node, { file, image, command, locate }: Stati
   return { ...member, ...(version !== undefined && { version }) };
 }
 
+async function readUnitMember(node: Node, unit: Unit): Promise<LocalMember> {
+  const member = await readMember(node, unit);
+  const [program = 'etcd'] = unwrapCommand(unit).args;
+  // A program that does not run is no reason to refuse: the operator may be about to reinstall it.
+  const result = await node.run([program, '--version'], AbortSignal.timeout(60_000)).catch(() => undefined);
+  const [, version] = /^etcd Version: (\d+\.\d+\.\d+)/.exec(result?.stdout ?? '') ?? [];
+  return { ...member, unit: 'etcd', ...(version !== undefined && { version }) };
+}
+
 /** Finds the member of a systemd unit, or of a new machine. */
 async function findWithoutPod(node: Node, pods: ControlPlane['pods']): Promise<LocalMember> {
-  const unit = await findUnit(node);
-  const member = unit && { ...(await readMember(node, unit)), unit: 'etcd' };
+  const unit = await findUnit(node, 'etcd');
+  const member = unit && (await readUnitMember(node, unit));
   const future = await readFutureMember(node);
   const data = node.toLocalPath(KUBEADM_DATA);
   const hasData = await hasUsedData(data);

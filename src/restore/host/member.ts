@@ -2,6 +2,7 @@ import { type Launch, readEtcdSettings, uncertainError } from './etcd-settings.t
 import type { Node } from './paths.ts';
 import { type SocketAddress, toConnectHost } from './processes.ts';
 import type { Component, StaticPod } from './static-pods.ts';
+import type { Unit } from './systemd.ts';
 import { layoutError } from '../plan/errors.ts';
 
 interface TlsFiles {
@@ -26,7 +27,7 @@ export interface LocalMember {
   metricsUrls: string[];
   tls?: TlsFiles;
   peerTls?: TlsFiles;
-  /** etcd's version from the image tag, if there is one. */
+  /** etcd's version from the image tag or the unit's program, if it is known. */
   version?: string;
   /** The value of --initial-cluster. With kubeadm it lacks the members that joined later. */
   initialCluster: string;
@@ -38,10 +39,24 @@ export interface LocalMember {
   sockets: SocketAddress[];
 }
 
+/** A server of k3s or RKE2, which runs etcd and the control plane itself. */
+export interface K3sServer {
+  program: 'k3s' | 'rke2';
+  unit: Unit;
+  /** The host path of the directory `server`. */
+  directory: string;
+  /** The token in its settings. Without one, the server uses the file `token` in `directory`. */
+  token: string | undefined;
+  /** The port at which other servers join. */
+  port: string;
+}
+
 /** The components on this node that a restore stops. */
 export interface ControlPlane {
   member: LocalMember;
   pods: ReadonlyMap<Component, StaticPod>;
+  /** Set if `member.unit` is a server of k3s or RKE2. */
+  k3s?: K3sServer;
 }
 
 const DEFAULT_CLIENT_URL = 'http://localhost:2379';

@@ -67,9 +67,9 @@ export function parseCertificate(content: Uint8Array): X509Certificate | undefin
 export const isLocalAddress = (address: string): boolean =>
   Object.values(networkInterfaces()).some((addresses) => addresses?.some((one) => one.address === address));
 
-/** Returns kubeadm's defaults: the host name, and an address of the interface with the default route. */
-export async function detectIdentity(): Promise<NodeIdentity> {
-  const [, device = ''] = /^(\S+)\t0{8}\t/m.exec(await readFile('/proc/net/route', 'utf8')) ?? [];
+/** Returns kubeadm's defaults: the host name, and an address of the interface, by default that with the default route. */
+export async function detectIdentity(given?: string): Promise<NodeIdentity> {
+  const device = given ?? /^(\S+)\t0{8}\t/m.exec(await readFile('/proc/net/route', 'utf8'))?.[1] ?? '';
   const interfaces = networkInterfaces();
   const found = [interfaces[device], ...Object.values(interfaces)]
     .flatMap((addresses) => addresses ?? [])

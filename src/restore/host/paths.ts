@@ -22,7 +22,11 @@ export interface Node {
   /** The local path of the directory for the manifests of stopped pods. */
   stopped: string;
   /** Runs a program of the node. @returns undefined if there is no such program */
-  run(command: readonly [string, ...string[]], signal: AbortSignal): Promise<ProgramResult | undefined>;
+  run(
+    command: readonly [string, ...string[]],
+    signal: AbortSignal,
+    variables?: Record<string, string>,
+  ): Promise<ProgramResult | undefined>;
 }
 
 /** Where the manual mounts the node's files into the container. */
@@ -59,11 +63,11 @@ export async function openNode(given: string | undefined, path: string | undefin
     toHostPath: (local) => (`${local}/`.startsWith(`${root}/`) ? local.slice(root.length) || '/' : local),
     manifests: toLocalPath(await readStaticPodPath(toLocalPath(KUBELET_CONFIG))),
     stopped: toLocalPath(STOPPED),
-    async run(command, signal) {
+    async run(command, signal, variables) {
       // The node's programs are on the node's PATH.
       const [line, where] =
         root === '/' ? [command, path] : [['/usr/sbin/chroot', root, ...command] as const, undefined];
-      const result = await runProgram(line, { path: where, signal });
+      const result = await runProgram(line, { path: where, signal, variables });
       return result?.code === NOT_FOUND ? undefined : result;
     },
   };

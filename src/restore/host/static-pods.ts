@@ -26,6 +26,8 @@ export interface StaticPod {
   component: Component;
   /** The file name of the manifest. */
   file: string;
+  /** The manifest's `namespace/name`. */
+  name: string;
   image: string;
   /** The probe by which kubelet restarts a container that does not become ready. */
   probe?: Probe;
@@ -40,27 +42,55 @@ export interface StaticPod {
   toHostPath: (path: string) => string;
 }
 
-/**
- * Finds the static pods of the control plane, including those that a restore has stopped.
- * @throws Failure `configuration` if a component has two manifests: kubelet would start both
- */
-export async function findStaticPods(node: Node): Promise<Map<Component, StaticPod>> {
-  const pods = new Map<Component, StaticPod>();
+/** Lists the manifests of control-plane components, including those that a restore has stopped. */
+export async function listStaticPods(node: Node): Promise<StaticPod[]> {
+  const pods = new Map<string, StaticPod>();
   for (const directory of [node.manifests, node.stopped]) {
     // kubelet reads every file whose name does not begin with a dot, whatever its extension is.
     for (const file of (await listDirectory(directory)).filter((name) => !name.startsWith('.')).toSorted()) {
       const pod = await readStaticPod(node, join(node.toHostPath(directory), file));
-      if (pod === undefined) continue;
-      const other = pods.get(pod.component);
-      if (other !== undefined && other.file !== file)
-        throw misconfiguredError(
-          `${node.toHostPath(node.manifests)} has two manifests for ${pod.component}: ${other.file} and ${file}. kubelet starts ` +
-            'every file there, so after a restore both would run. Move the unused one to another directory',
-        );
-      pods.set(pod.component, pod);
+      if (pod !== undefined) pods.set(file, pod);
     }
   }
+  return [...pods.values()];
+}
+
+const listPorts = (urls = ''): string[] => urls.match(/:\d+(?=\/?(?:,|$))/g) ?? [];
+
+/**
+ * Finds the static pods of the control plane. Of several etcds, such as one for Events, it takes the API server's main one.
+ * @throws Failure `configuration` if a component has two manifests: kubelet would start both
+ */
+export async function findStaticPods(node: Node): Promise<Map<Component, StaticPod>> {
+  const all = await listStaticPods(node);
+  const ports = listPorts(
+    all.find(({ component }) => component === 'kube-apiserver')?.getFlag('etcd-servers'),
+  );
+  const etcds = all.filter(({ component }) => component === 'etcd');
+  const main = etcds.filter((pod) =>
+    listPorts(pod.getFlag('listen-client-urls')).some((one) => ports.includes(one)),
+  );
+  const pods = new Map<Component, StaticPod>();
+  for (const pod of all) {
+    if (main.length > 0 && etcds.includes(pod) && !main.includes(pod)) continue;
+    const other = pods.get(pod.component);
+    if (other !== undefined)
+      throw misconfiguredError(
+        `${node.toHostPath(node.manifests)} has two manifests for ${pod.component}: ${other.file} and ${pod.file}. kubelet starts ` +
+          'every file there, so after a restore both would run. Move the unused one to another directory',
+      );
+    pods.set(pod.component, pod);
+  }
   return pods;
+}
+
+/** Finds the static pod of a container by its labels. kubelet names the pod `NAME-NODE`, and gives it a UID without dashes. */
+export function findOwner(pods: readonly StaticPod[], labels: unknown): StaticPod | undefined {
+  const getLabel = (name: string): string => getString(labels, `io.kubernetes.pod.${name}`);
+  if (getLabel('uid').includes('-')) return undefined;
+  return pods
+    .filter(({ name }) => `${getLabel('namespace')}/${getLabel('name')}`.startsWith(`${name}-`))
+    .toSorted((a, b) => b.name.length - a.name.length)[0];
 }
 
 /**
@@ -92,6 +122,7 @@ function parsePod(file: string, manifest: unknown): StaticPod | undefined {
     return {
       component,
       file,
+      name: `${getString(manifest, 'metadata', 'namespace') || 'default'}/${getString(manifest, 'metadata', 'name')}`,
       image: getString(container, 'image'),
       ...(probe && { probe }),
       command: { args: hasProgram ? args : [component, ...args], env },

@@ -9,7 +9,13 @@ import type { Node } from './paths.ts';
 import { expandVariables, parseEnvironmentFile, parseServiceSection, splitWords } from './unit-syntax.ts';
 import { misconfiguredError } from '../plan/errors.ts';
 
-const UNIT = 'etcd.service';
+export interface Unit extends Launch {
+  /** The value of ExecStart=, as it is written. */
+  execStart: string;
+}
+
+/** The drop-in that a restore adds for a while. It sorts last, and is not one of the unit's own settings. */
+export const RESTORE_DROP_IN = 'zz-etcd-upkeep-restore.conf';
 /** The unit search path of systemd.unit(5). Earlier directories take precedence. */
 const DIRECTORIES = [
   '/etc/systemd/system.control',
@@ -29,18 +35,20 @@ const REMAPPING = ['RootDirectory', 'RootImage', 'BindPaths', 'TemporaryFileSyst
 const MAX_ALIASES = 8;
 
 /**
- * Finds the unit `etcd.service`, and computes the command that systemd runs for it. Undefined if there is no such unit.
+ * Finds a service, and computes the command that systemd runs for it. Undefined if there is no such unit.
  * @throws Failure `configuration` if the unit cannot start, or if its command is uncertain
  */
-export async function findUnit(node: Node): Promise<Launch | undefined> {
-  const unit = await locateUnit(node, UNIT);
+export async function findUnit(node: Node, service: string): Promise<Unit | undefined> {
+  const unit = await locateUnit(node, `${service}.service`);
   if (unit === undefined) return undefined;
   const { name, file } = unit;
   const text = await readText(node, file);
   if (text === undefined) return undefined;
   if (text === '')
-    throw misconfiguredError(`${file} is masked, so etcd cannot start. Run: systemctl unmask etcd`);
-  const assignments = [text, ...(await readDropIns(node, name))].flatMap(parseServiceSection);
+    throw misconfiguredError(
+      `${file} is masked, so ${service} cannot start. Run: systemctl unmask ${service}`,
+    );
+  const assignments = [text, ...(await readDropIns(node, name, service))].flatMap(parseServiceSection);
   /** An empty assignment resets a list. */
   const list = (wanted: string): string[] => {
     const values = assignments.flatMap(([key, value]) => (key === wanted ? [value] : []));
@@ -59,6 +67,7 @@ export async function findUnit(node: Node): Promise<Launch | undefined> {
   const directory = expand(list('WorkingDirectory').at(-1) ?? '/').replace(/^-/, '');
   return {
     source: file,
+    execStart: start,
     args: [first.slice(prefix.length), ...(prefix.includes(':') ? args : expandVariables(args, env))],
     env,
     isOnHost: true,
@@ -84,11 +93,12 @@ async function locateUnit(
 }
 
 /** Reads the drop-ins of the unit and its aliases, sorted by file name. Of two with one name, the first in the search path counts. */
-async function readDropIns(node: Node, unit: string): Promise<string[]> {
-  const names = new Set([unit, UNIT]);
+async function readDropIns(node: Node, unit: string, service: string): Promise<string[]> {
+  const names = new Set([unit, `${service}.service`]);
   for (const directory of DIRECTORIES)
     for (const entry of await listDirectory(node.toLocalPath(directory)))
-      if (/^etcd.*\.service$/.test(entry) && (await locateUnit(node, entry))?.name === unit) names.add(entry);
+      if (matchesGlob(entry, `${service}*.service`) && (await locateUnit(node, entry))?.name === unit)
+        names.add(entry);
   const directories = [...names, 'service'].flatMap((name) => {
     // `etcd-.service.d` also applies to `etcd-member.service`.
     const prefixes = [...name.matchAll(/-/g)].map(({ index }) => `${name.slice(0, index + 1)}.service`);
@@ -97,7 +107,7 @@ async function readDropIns(node: Node, unit: string): Promise<string[]> {
   const files = new Map<string, string>();
   for (const directory of directories)
     for (const name of await listDirectory(node.toLocalPath(directory)))
-      if (/^[^.].*\.conf$/.test(name) && !files.has(name))
+      if (/^[^.].*\.conf$/.test(name) && name !== RESTORE_DROP_IN && !files.has(name))
         files.set(name, (await readText(node, join(directory, name))) ?? '');
   return [...files.keys()].toSorted().map((name) => files.get(name) ?? '');
 }
@@ -180,7 +190,7 @@ async function readHostname(node: Node): Promise<string | undefined> {
 }
 
 /** Reads a file of the node. A symlink to /dev/null is empty. */
-async function readText(node: Node, path: string): Promise<string | undefined> {
+export async function readText(node: Node, path: string): Promise<string | undefined> {
   const local = node.toLocalPath(path);
   if (node.toHostPath(local) === '/dev/null') return '';
   return ignoreErrors(['ENOENT', 'ENOTDIR', 'EISDIR'], () => readFile(local, 'utf8'));

@@ -1,7 +1,8 @@
+import type { ArchivedFile } from '../../backup/files.ts';
 import type { ClusterMember } from '../../etcd/admin.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import type { Snapshot } from '../data/snapshot.ts';
-import type { LocalMember } from '../host/member.ts';
+import type { K3sServer, LocalMember } from '../host/member.ts';
 import { argumentError, refusalError } from './errors.ts';
 import {
   findSelf,
@@ -34,6 +35,8 @@ export interface RestorePlan {
   backupMembers: Peer[];
   /** Every member that the backup or the current data lists, also as removed. */
   knownIds: { id: string }[];
+  /** Files of the backup that this node gets. */
+  files: ArchivedFile[];
   /** Whether etcd on this node lost its data, and then started a new cluster by itself. */
   lostData: boolean;
 }
@@ -59,7 +62,7 @@ export function refuseOldEtcd(name: string, version: string | undefined, local: 
   throw refusalError(
     'restore-version-mismatch',
     `etcd on this node is ${local}, and ${name} was taken from ${version}: an older etcd does not start on newer ` +
-      `data. Nothing was changed. Use a ${major}.${minor} image in the etcd manifest, and run the same command again`,
+      `data. Nothing was changed. Upgrade it to ${major}.${minor}, and run the same command again`,
   );
 }
 
@@ -74,7 +77,7 @@ export function refuseOtherCluster(facts: BackupFacts, name: string, directory: 
   if (facts.compared.isSameCluster === false && !hasLostData(facts))
     throw refusalError(
       'restore-other-cluster',
-      `${name} is a backup of another cluster: its kube-system namespace has a different UID from the one in ` +
+      `${name} is a backup of another cluster: it does not have the same kube-system namespace as ` +
         `${directory}. Nothing was changed. If this node should run that cluster, add --another-cluster`,
     );
 }
@@ -105,9 +108,9 @@ const WAL_BYTES = 128 * 2 ** 20;
 /** The disk space for a member whose database has this size. */
 export const estimateNewDataBytes = (databaseBytes: number): number => databaseBytes + WAL_BYTES;
 
-/** The peak disk space of a restore: the fetched snapshot and the new data. */
-export const estimatePeakBytes = ({ bytes, isLocal }: Snapshot): number =>
-  (isLocal ? 0 : bytes) + estimateNewDataBytes(bytes);
+/** The peak disk space of a restore: the fetched snapshot and the new data. k3s needs a snapshot of its own, and defragments. */
+export const estimatePeakBytes = ({ bytes, isLocal }: Snapshot, k3s?: K3sServer): number =>
+  (isLocal ? 0 : bytes) + estimateNewDataBytes(bytes) + (k3s ? 2 * bytes : 0);
 
 /** The usual revision margin: more than an API server writes between the plan and its stop, and under 3 h of the clock. */
 const MARGIN = 10_000_000;

@@ -23,10 +23,19 @@ import { type Ticket, toMinorVersion } from '../ticket.ts';
 export const listRunningPeers = ({ own, clusters }: Pick<Diagnosis, 'own' | 'clusters'>) =>
   clusters.filter(({ id }) => id === own.data?.clusterId).flatMap(({ running }) => running);
 
-/** The writable clusters that may have replaced this member's. A cluster of one that lost its data has the old ID. */
+const listsMember = ({ members }: RunningCluster, id: string): boolean =>
+  members.some((one) => one.id === id);
+
+/**
+ * The writable clusters that may have replaced this member's. Two have the old ID: a cluster of one that lost its data,
+ * and a k3s server that was reset before.
+ */
 export const listOtherClusters = ({ own, clusters }: Pick<Diagnosis, 'own' | 'clusters'>) =>
   clusters.filter(
-    (one) => own.data && hasQuorum(one) && (one.id !== own.data.clusterId || own.members.length === 1),
+    (one) =>
+      own.data &&
+      hasQuorum(one) &&
+      (one.id !== own.data.clusterId || own.members.length === 1 || !listsMember(one, own.data.memberId)),
   );
 
 /** Decides when the member stops, and the `fields` of the journal that limit what it joins. @throws Failure */
@@ -44,10 +53,10 @@ export function decideJoin(member: LocalMember, found: Diagnosis, given: Restore
     );
   refuseForceNewCluster(member, true);
   const minor = toMinorVersion(member.version);
-  if (ticket !== undefined && minor !== ticket.etcd)
+  if (ticket !== undefined && minor !== ticket.etcd && ![minor, ticket.etcd].includes('unknown'))
     throw refusalError(
       'restore-version-mismatch',
-      `etcd on this node is ${minor}, and ${ticket.etcd} on the first node. Nothing was changed. Use the same image in both manifests`,
+      `etcd on this node is ${minor}, and ${ticket.etcd} on the first node. Nothing was changed. Use the same version on both`,
     );
   const oldClusterId =
     isHealthy && own.members.length > 1 && given.replaceHealthy ? own.data?.clusterId : undefined;
@@ -55,7 +64,7 @@ export function decideJoin(member: LocalMember, found: Diagnosis, given: Restore
     isHostGiven: given.host !== undefined,
     acceptsOlder: given.host !== undefined && given.replaceHealthy,
     ...(ticket && { ticket }),
-    ...(oldClusterId && { oldClusterId }),
+    ...(oldClusterId && own.data && { oldClusterId, oldMemberId: own.data.memberId }),
   };
   return { waitsForRestore: isHealthy && !given.replaceHealthy && !ticket, fields };
 }
@@ -86,7 +95,7 @@ export function refuseOldMember(version: string | undefined, clusterVersion: str
     return;
   throw refusalError(
     'restore-version-mismatch',
-    `etcd on this node is ${version}, and the cluster runs ${major}.${minor}: an older etcd cannot join it. Use a ${major}.${minor} image in the etcd manifest`,
+    `etcd on this node is ${version}, and the cluster runs ${major}.${minor}: an older etcd cannot join it. Upgrade it to ${major}.${minor}`,
   );
 }
 
@@ -105,8 +114,14 @@ export function findReservedPlace(member: LocalMember, clusters: RunningCluster[
   return { cluster, state: { clusterId: cluster.id, revision: 0, members: cluster.members, alarms: [] } };
 }
 
-export const listJoinable = (clusters: RunningCluster[], { oldClusterId }: JoinJournal): RunningCluster[] =>
-  clusters.filter((one) => ![undefined, oldClusterId, REPLAY_CLUSTER_ID].includes(one.id) && hasQuorum(one));
+export function listJoinable(clusters: RunningCluster[], journal: JoinJournal): RunningCluster[] {
+  const { oldClusterId, oldMemberId } = journal;
+  const isOld = (one: RunningCluster): boolean =>
+    one.id === oldClusterId && (oldMemberId === undefined || listsMember(one, oldMemberId));
+  return clusters.filter(
+    (one) => ![undefined, REPLAY_CLUSTER_ID].includes(one.id) && !isOld(one) && hasQuorum(one),
+  );
+}
 
 /** Every restored cluster has a higher revision (see `chooseRevision`), and no other cluster gets there. */
 const RESTORED_REVISION = 1e12;

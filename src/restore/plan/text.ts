@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { alignColumns, formatBytes, formatCount, formatDuration, formatWhen } from '../../util/format.ts';
 import type { MemberData } from '../data/member-data.ts';
 import type { Snapshot } from '../data/snapshot.ts';
@@ -17,6 +16,9 @@ const MAX_NAMED = 10;
 const RESTART_SECONDS = 20;
 const BYTES_PER_SECOND = 150e6;
 
+const STOP_CONTROLLERS =
+  'cd /etc/kubernetes && mkdir -p stopped-for-restore && mv manifests/kube-controller-manager.yaml manifests/kube-scheduler.yaml stopped-for-restore/';
+
 /** The table at the top of every plan. */
 function formatRows(
   target: Target,
@@ -24,7 +26,7 @@ function formatRows(
   first: string[][],
   more: string[][] = [],
 ): string {
-  const { node, member, pods, data } = target;
+  const { node, member, pods, home } = target;
   const files = [...pods.values()].map(({ file }) => file).join(', ');
   const rows = [
     ...first,
@@ -32,7 +34,7 @@ function formatRows(
     ...more,
     ...(files === '' ? [] : [['STOPS', `${files} in ${node.toHostPath(node.manifests)}`]]),
     ...(member.unit === undefined ? [] : [['STOPS', `the systemd unit ${member.unit}`]]),
-    ['OLD DATA', hasData ? `kept, next to ${join(node.toHostPath(data), 'member')}` : 'none'],
+    ['OLD DATA', hasData ? `kept, in ${node.toHostPath(home)}` : 'none'],
   ];
   return `${alignColumns(rows).join('\n')}\n`;
 }
@@ -48,7 +50,7 @@ export function describeBackupPlan(
   now: Date,
 ): string {
   const { snapshot, compared, notCompared, validUntil, members, foreignTokens } = plan;
-  const space = `${formatBytes(estimatePeakBytes(snapshot))} in ${target.node.toHostPath(target.data)}`;
+  const space = `${formatBytes(estimatePeakBytes(snapshot, target.k3s))} in ${target.node.toHostPath(target.home)}`;
   const table = formatRows(
     target,
     diagnosis,
@@ -73,7 +75,8 @@ export function describeBackupPlan(
     foreignTokens.length > 0 &&
       `Secrets with tokens that the API server will refuse, because it has a different service account key (sa.pub): ${shorten(foreignTokens)}`,
     plan.lostData && 'etcd on this node lost its data, and started a new cluster.',
-    ...describeConsequences(target, diagnosis),
+    ...plan.files.map(({ path }) => `${path} will be created from the backup.`),
+    ...describeConsequences(target, diagnosis, compared.isKubernetes),
   );
 }
 
@@ -107,15 +110,30 @@ export const describeJoinPlan = (target: Target, diagnosis: Diagnosis): string =
   );
 
 /** What the start of a new cluster means for the other nodes. */
-function describeConsequences({ member, pods }: Target, { peers, silent }: Diagnosis): (string | false)[] {
+function describeConsequences(
+  { member, pods, k3s }: Target,
+  { peers, silent }: Diagnosis,
+  isKubernetes = false,
+): (string | false)[] {
+  const server = pods.get('kube-apiserver');
+  // On Kubespray, each API server lists all members.
+  const servesOtherNodes = server
+    ? peers.length > 0 && (server.getFlag('etcd-servers') ?? '').includes(',')
+    : isKubernetes && !k3s && !member.isFuture;
   return [
     peers.length > 0 &&
       `This node starts alone, once the other members have no quorum. On ${formatNames(peers)}, run: ${formatJoinCommand(toPeer(member))}`,
     silent.length > 0 &&
       `No response from ${formatMembers(silent)}. If a majority of the old members starts again, it forms a second cluster. ` +
         'Keep those machines away from clients until they have joined.',
-    pods.has('kube-apiserver') &&
-      'The controller manager and the scheduler wait for --accept. Kubelets and operators do not: they act on the restored ' +
+    k3s !== undefined &&
+      `${k3s.program} starts its controllers together with etcd. They act on the restored data at once, and kubelets stop pods that it does not list.`,
+    k3s?.program === 'rke2' && 'All pods on this server are stopped, with rke2-killall.sh. This is untested.',
+    servesOtherNodes &&
+      `The API servers of other nodes use this member, so their controllers would act on the restored data at once. First stop them on every other control-plane node:\n\n  ${STOP_CONTROLLERS}\n\n` +
+        'restore --accept starts them again. On a node without etcd, move the files back yourself.',
+    server !== undefined &&
+      'The controller manager and the scheduler of this node wait for --accept. Kubelets and operators do not: they act on the restored ' +
         'data as soon as the API server is up, and kubelets stop pods that it does not list.',
   ];
 }
@@ -126,10 +144,11 @@ export const formatNames = (peers: readonly Peer[]): string =>
 const describeAge = ({ takenAt, etcdVersion, cluster }: NonNullable<Snapshot['backup']>, now: Date) =>
   `${formatWhen(takenAt, now)}, of ${cluster} with etcd ${etcdVersion}`;
 
-const describeEtcd = ({ member }: Target): string =>
-  member.isFuture
-    ? 'on which etcd is not set up yet'
-    : `etcd ${member.version ?? 'of an unknown version'}, ${member.unit === undefined ? 'a static pod' : 'a systemd unit'}`;
+function describeEtcd({ member, k3s }: Target): string {
+  if (k3s) return `a server of ${k3s.program}`;
+  if (member.isFuture) return 'on which etcd is not set up yet';
+  return `etcd ${member.version ?? 'of an unknown version'}, ${member.unit === undefined ? 'a static pod' : 'a systemd unit'}`;
+}
 
 /** The time for all copies of the data, and for the restart. */
 const estimateDuration = (bytes: number): string =>
@@ -138,7 +157,7 @@ const estimateDuration = (bytes: number): string =>
 const HEAD = ['RESOURCE', 'REMOVED', 'RESTORED', 'REVERTED'];
 
 function describeDifference({ resources, named }: ContentDifference): string {
-  if (resources.length === 0) return 'The backup contains the same objects as the current data.\n';
+  if (resources.length === 0) return 'The backup does not differ from the current data.\n';
   const rows = resources.map(({ resource, gone, back, older }) => [
     resource,
     ...[gone, back, older].map(formatCount),
@@ -148,7 +167,7 @@ function describeDifference({ resources, named }: ContentDifference): string {
     ...(back.length > 0 ? [`${resource} that come back: ${shorten(back)}`] : []),
   ]);
   return [
-    'What will happen to the objects (created since the backup, deleted since, changed since):',
+    'What will happen to the data (created since the backup, deleted since, changed since):',
     '',
     ...alignColumns([HEAD, ...rows]),
     '',
@@ -163,19 +182,23 @@ const shorten = (names: readonly string[]): string =>
     : `${names.slice(0, MAX_NAMED).join(', ')} and ${formatCount(names.length - MAX_NAMED)} more`;
 
 /** The steps that are left to the operator after a new cluster has started. */
-export function listNextSteps({ member }: Target, plan?: RestorePlan): string[] {
+export function listNextSteps({ member, pods, k3s }: Target, plan?: RestorePlan): string[] {
   const { difference, requiredWebhooks = [] } = plan?.compared ?? {};
   const foreignTokens = plan?.foreignTokens ?? [];
   const list = (resource: string, fate: 'gone' | 'back'): string =>
     shorten(difference?.named.get(resource)?.[fate] ?? []);
   const [lostVolumes, oldVolumes] = [list('persistentvolumes', 'gone'), list('persistentvolumes', 'back')];
   const [newNodes, oldNodes] = [list('nodes', 'gone'), list('nodes', 'back')];
+  const restart = k3s
+    ? `Restart every agent: systemctl restart ${k3s.program}-agent`
+    : 'Restart kubelet on every node, workers too: systemctl restart kubelet';
   return [
     member.isFuture && describeSetUp(member),
     member.isFuture &&
       plan?.hasAlarms &&
       'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm',
-    'Restart kubelet on every node, workers too: systemctl restart kubelet. Otherwise pods keep running that the cluster does not know.',
+    (pods.size > 0 || k3s || plan?.compared.isKubernetes) &&
+      `${restart}. Otherwise pods keep running that the cluster does not know.`,
     requiredWebhooks.length > 0 &&
       `Nothing can be created until these webhooks respond: ${shorten(requiredWebhooks)}`,
     foreignTokens.length > 0 &&

@@ -34,5 +34,5 @@ export const verifyError = (difference: string): Failure =>
   new Failure(
     'step',
     'restore-not-verified',
-    `the restore could not be verified, so the API server stays stopped: ${difference}`,
+    `the restore could not be verified, so it has stopped here: ${difference}`,
   );

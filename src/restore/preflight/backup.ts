@@ -6,6 +6,7 @@ import type { RestoreArguments } from '../arguments.ts';
 import { readRemovedMembers, readStoredAlarms, readStoredMembers } from '../data/member-data.ts';
 import type { Snapshot } from '../data/snapshot.ts';
 import { checkFree } from '../host/files.ts';
+import { planToken } from '../k3s/token.ts';
 import type { Target } from '../target.ts';
 import { checkCertificates } from './certificates.ts';
 import { compareContents, type Compared } from './compare.ts';
@@ -21,10 +22,10 @@ export async function planRestore(
   given: RestoreArguments,
   startedAt: Date,
 ): Promise<plan.RestorePlan> {
-  const { data, work, member, pods, signal, node } = target;
+  const { data, work, member, pods, k3s, signal, node } = target;
   plan.refuseOldEtcd(snapshot.name, snapshot.backup?.etcdVersion, member.version);
   const validUntil = await checkCertificates(node, target, startedAt);
-  await checkFree(data, plan.estimatePeakBytes(snapshot));
+  await checkFree(data, plan.estimatePeakBytes(snapshot, k3s));
   const file = await snapshot.fetch(`${work}/snapshot.db`, signal);
   const currentFile = await locateCurrentDatabase(target);
   const server = pods.get('kube-apiserver');
@@ -52,6 +53,7 @@ export async function planRestore(
     if (currentFile.startsWith(work)) await rm(currentFile, { force: true }); // frees space for the new data
   }
   compared ??= await compareContents(backup, undefined, prefix, signal);
+  const files = k3s ? await planToken(node, k3s, snapshot, compared.bootstrapKeys) : [];
   const facts = { member, inBackup, inCurrent, compared, notCompared };
   if (!given.anotherCluster) plan.refuseOtherCluster(facts, snapshot.name, node.toHostPath(data));
   if (server !== undefined && compared.encryptedSecrets.size > 0) {
@@ -71,6 +73,7 @@ export async function planRestore(
     foreignTokens: await findForeignTokens(node, target, compared.tokens),
     ...plan.chooseMembers(facts, given),
     knownIds,
+    files,
     lostData: plan.hasLostData(facts),
   };
 }

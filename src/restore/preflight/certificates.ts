@@ -15,9 +15,10 @@ const CERTIFICATE_FLAGS = ['tls-cert-file', 'etcd-certfile', 'kubelet-client-cer
  */
 export async function checkCertificates(
   node: Node,
-  { member, pods }: ControlPlane,
+  { member, pods, k3s }: ControlPlane,
   now: Date,
 ): Promise<Date | undefined> {
+  if (k3s) return undefined; // it renews its certificates at each start
   const paths = [...pods.values()].flatMap(({ getFlag, toHostPath }) =>
     CERTIFICATE_FLAGS.flatMap((name) => getFlag(name) || []).map(toHostPath),
   );

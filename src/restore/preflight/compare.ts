@@ -30,7 +30,11 @@ export interface Compared {
   encryptedSecrets: EncryptedSecrets;
   /** The service account tokens in the backup, by the names of their Secrets. */
   tokens: Map<string, string>;
-  /** Whether the namespace kube-system has the same UID on both sides. Undefined if one side has none. */
+  /** Whether the backup has objects of Kubernetes. */
+  isKubernetes: boolean;
+  /** The backup's keys in which k3s keeps its certificates. */
+  bootstrapKeys: string[];
+  /** Whether both sides have the same namespace kube-system. Undefined if that does not tell. */
   isSameCluster?: boolean;
   /** Whether the current data has workloads or Secrets. A control plane alone writes only its own objects. */
   isInUse: boolean;
@@ -43,8 +47,14 @@ const NAMED = ['nodes', 'persistentvolumes', 'namespaces', 'secrets'];
 const WEBHOOKS = ['validatingwebhookconfigurations', 'mutatingwebhookconfigurations'];
 /** Resources that every cluster in use has. A control plane that starts on an empty etcd creates none. */
 const IN_USE = ['daemonsets', 'deployments', 'secrets', 'statefulsets'];
+/** Stands for the resource of the keys that match `STATE_KEY`. */
+const STATE = '(state)';
 /** Resources that change all the time, and so are not compared. */
-const SHORT_LIVED = ['events', 'leases', 'masterleases', 'peerserverleases'];
+const SHORT_LIVED = ['events', 'leases', 'masterleases', 'peerserverleases', STATE];
+/** Stands for the resource of all keys that are no objects. */
+const OTHER_KEYS = '(keys)';
+/** Keys in which the API server and k3s keep their current state. */
+const STATE_KEY = /^(?:compact_rev_key$|(?:k3s|rke2)\/)/;
 const MAX_BYTES = 256 * 2 ** 20;
 /** The bytes per key in the arrays of `createKeyIndex`. */
 const COLUMN_BYTES = 2 * 8 + 2 + 2;
@@ -65,6 +75,7 @@ export async function compareContents(
   const secrets = new Map<number, { main: number; key: string | undefined; token: string | undefined }>();
   const samples = new Map<string, EncryptedValue & { main: number }>();
   const uids: (string | undefined)[] = [];
+  const bootstrapKeys = new Map<number, string>();
   let currentRevision = 0;
   const visit = (side: Side) => (revision: Revision) => {
     if (side === CURRENT) currentRevision = Math.max(currentRevision, revision.main);
@@ -81,12 +92,20 @@ export async function compareContents(
       if (name !== undefined && main >= (samples.get(name)?.main ?? 0))
         samples.set(name, { main, path: key.toString(), value: Buffer.from(value) });
     }
+    if (keys.getResource(id) === OTHER_KEYS && key.toString().startsWith('/bootstrap/'))
+      bootstrapKeys.set(id, key.toString());
     if (keys.getResource(id) === 'namespaces' && key.toString() === `${prefix}namespaces/kube-system`)
       uids[side] = readUid(value) ?? uids[side];
   };
   await backup.visitRevisions(visit(BACKUP), signal);
   await current?.visitRevisions(visit(CURRENT), signal);
   const [inBackup, now] = uids;
+  // An etcd for Events has no namespaces. An etcd that has just lost its data has no Events either.
+  const [hadNamespaces, hasNamespaces] = [
+    keys.has(BACKUP, ['namespaces']),
+    keys.has(CURRENT, ['namespaces']),
+  ];
+  const isOtherKind = hasNamespaces ? !hadNamespaces : hadNamespaces && keys.has(CURRENT, ['events']);
   const live = [...secrets].filter(([id]) => keys.exists(BACKUP, id));
   const used = new Set(live.map(([, { key }]) => key));
   return {
@@ -98,16 +117,21 @@ export async function compareContents(
       )
       .toSorted(),
     ...(inBackup !== undefined && now !== undefined && { isSameCluster: inBackup === now }),
+    ...(isOtherKind && { isSameCluster: false }),
+    isKubernetes: keys.hasObjects(BACKUP),
+    bootstrapKeys: [...bootstrapKeys].flatMap(([id, key]) => (keys.exists(BACKUP, id) ? key : [])),
     encryptedSecrets: new Map([...samples].filter(([name]) => used.has(name))),
     tokens: new Map(
       live.flatMap(([id, { token }]) => (token === undefined ? [] : [[keys.getName(id), token]])),
     ),
-    isInUse: keys.hasCurrent(IN_USE),
+    isInUse: keys.has(CURRENT, IN_USE),
     currentRevision,
   };
 }
 
-/** Indexes each object's newest revision on both sides. Names are kept only for the resources in `NAMED`. */
+const classify = (key: Buffer): string => (STATE_KEY.test(key.toString()) ? STATE : OTHER_KEYS);
+
+/** Indexes each key's newest revision on both sides. Names are kept only for the resources in `NAMED`. */
 function createKeyIndex(prefix: Buffer) {
   const ids = createKeyIds(createMemoryBudget(MAX_BYTES), Infinity, COLUMN_BYTES);
   const newest = [new Float64Array(ids.maxKeys), new Float64Array(ids.maxKeys)] as const;
@@ -119,7 +143,8 @@ function createKeyIndex(prefix: Buffer) {
 
   function register(id: number, key: Buffer): void {
     const rest = key.subarray(prefix.length);
-    const { name, length } = parseResource(rest);
+    const isObject = rest.length > 0 && key.subarray(0, prefix.length).equals(prefix);
+    const { name, length } = isObject ? parseResource(rest) : { name: classify(key), length: 0 };
     const number = numbers.get(name) ?? resources.push(name) - 1;
     numbers.set(name, number);
     resourceIds[id] = number;
@@ -129,14 +154,19 @@ function createKeyIndex(prefix: Buffer) {
   const getResource = (id: number): string => resources[resourceIds[id] ?? 0] ?? '';
   const exists = (side: Side, id: number): boolean => isLive[side][id] === 1;
 
+  function hasKey(side: Side, isWanted: (resource: string) => boolean): boolean {
+    for (let id = 0; id < ids.getCount(); id += 1)
+      if (exists(side, id) && isWanted(getResource(id))) return true;
+    return false;
+  }
+
   return {
     getResource,
     exists,
     getName: (id: number): string => names.get(id) ?? '',
-    /** @returns the object's ID, or -1 if the key is not that of an object */
+    /** @returns the key's ID, or -1 if it is not compared */
     add(side: Side, { key, main, isTombstone }: Revision): number {
-      const isObject = key.length > prefix.length && key.subarray(0, prefix.length).equals(prefix);
-      if (!isObject || isIgnoredKey({ bytes: key, keyAt: 0, keyLength: key.length })) return -1;
+      if (isIgnoredKey({ bytes: key, keyAt: 0, keyLength: key.length })) return -1;
       const known = ids.getCount();
       const id = ids.getId(key, 0, key.length);
       if (id < 0) throw new Failure('backup', 'backup-too-large', 'they have too many keys to compare');
@@ -146,11 +176,8 @@ function createKeyIndex(prefix: Buffer) {
       isLive[side][id] = isTombstone ? 0 : 1;
       return id;
     },
-    hasCurrent(some: readonly string[]): boolean {
-      for (let id = 0; id < ids.getCount(); id += 1)
-        if (exists(CURRENT, id) && some.includes(getResource(id))) return true;
-      return false;
-    },
+    has: (side: Side, some: readonly string[]): boolean => hasKey(side, (name) => some.includes(name)),
+    hasObjects: (side: Side): boolean => hasKey(side, (name) => name !== OTHER_KEYS && name !== STATE),
     computeDifference(): ContentDifference {
       const counts = new Map<string, ResourceCounts>();
       const named: ContentDifference['named'] = new Map();

@@ -7,6 +7,8 @@ import { findDistribution } from '../../../src/restore/host/distributions.ts';
 import { findControlPlane } from '../../../src/restore/host/find-control-plane.ts';
 import { getApiServerUrl } from '../../../src/restore/host/health.ts';
 import type { LocalMember } from '../../../src/restore/host/member.ts';
+import { findOwner, listStaticPods } from '../../../src/restore/host/static-pods.ts';
+import { findK3sServer } from '../../../src/restore/k3s/server.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { createHost, formatPod, type HostFiles, writeHostFiles } from './host-files.ts';
@@ -329,5 +331,55 @@ test('leftovers of k3s or RKE2 do not hide another etcd', async () => {
   await writeHostFiles(node.root, DATA);
   assert.equal(await findDistribution(node), undefined);
   await utimes(node.toLocalPath('/var/lib/etcd/member/snap/db'), 0, 0);
-  assert.match((await findDistribution(node))?.describe('/f') ?? '', /restore-path='\/f' --etcd-s3=false\n/);
+  assert.match(
+    (await findDistribution(node))?.describe('/f') ?? '',
+    /restore-path='\/f' --etcd-s3=false --server=\n/,
+  );
+});
+
+test("of two etcds, the API server's main one is restored, and only its container is stopped", async () => {
+  const formatEtcd = (name: string, port: number) =>
+    `metadata: { name: ${name}, namespace: kube-system }\n` +
+    formatPod('etcd', {
+      command: ['etcd', `--data-dir=/data/${name}`, `--listen-client-urls=https://127.0.0.1:${port}`],
+    });
+  await using node = await createHost({
+    [`${MANIFESTS}/a-events.yaml`]: formatEtcd('etcd-events', 2382),
+    [POD]: formatEtcd('etcd', 2379),
+    [`${MANIFESTS}/kube-apiserver.yaml`]: formatPod('kube-apiserver', {
+      command: [
+        'kube-apiserver',
+        '--etcd-servers=https://127.0.0.1:2379',
+        '--etcd-servers-overrides=/events#https://127.0.0.1:2382',
+      ],
+    }),
+  });
+  assert.equal((await findControlPlane(node)).member.dataDir, '/var/lib/etcd/etcd');
+  const pods = await listStaticPods(node);
+  const findFile = (namespace: string, name: string, uid: string) =>
+    findOwner(pods, {
+      'io.kubernetes.pod.namespace': namespace,
+      'io.kubernetes.pod.name': name,
+      'io.kubernetes.pod.uid': uid,
+    })?.file;
+  assert.equal(findFile('kube-system', 'etcd-cp-1', '0123abcd'), 'etcd.yaml');
+  assert.equal(findFile('kube-system', 'etcd-events-cp-1', '0123abcd'), 'a-events.yaml');
+  assert.equal(findFile('kube-system', 'etcd-0', '0123-abcd'), undefined);
+  assert.equal(findFile('db', 'etcd-cp-1', '0123abcd'), undefined);
+});
+
+test("the flags of k3s' unit override its configuration files, which override variables", async () => {
+  await using node = await createHost({
+    '/etc/systemd/system/k3s.service': service(
+      'Environment=K3S_TOKEN=variable K3S_NODE_NAME=variable',
+      'ExecStart=/usr/local/bin/k3s server -d /flag',
+    ),
+    '/etc/rancher/k3s/config.yaml':
+      'data-dir: /file\ntoken: file\nnode-ip: ["fd00::1", 10.0.0.1]\nhttps-listen-port: 7443',
+    '/etc/rancher/k3s/config.yaml.d/50-rancher.yaml': '{ "token": 0123 }',
+  });
+  assert.partialDeepStrictEqual(await findK3sServer(node, 'k3s'), {
+    k3s: { directory: '/flag/server', token: '0123', port: '7443' },
+    member: { name: 'variable', peerUrls: 'https://[fd00::1]:2380', dataDir: '/flag/server/db/etcd' },
+  });
 });

@@ -10,6 +10,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { callGateway } from '../../support/etcd/gateway.ts';
 import { assertCommandEnded, getPrintedCode } from '../../support/process/run-command.ts';
+import { runJob } from '../../support/process/run-job.ts';
 import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { flipBit } from '../../support/util/chunks.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
@@ -69,6 +70,11 @@ test('a backup is found by its path, and decrypted with the identity', async () 
     await backedUp.backUp({ BACKUP_AGE_RECIPIENTS: key.recipient }),
     'encrypted',
   );
+  const bare = await runJob(
+    { ...backedUp.env, PATH: out },
+    { args: ['restore', '--into', join(out, 'bare')] },
+  );
+  assertMentions(assertCommandEnded(bare, 2).stderr, 'etcdutl', 'BACKUP_AGE_IDENTITY_FILE');
   await restore('latest', 'encrypted', { ...backedUp.env, BACKUP_AGE_IDENTITY_FILE: key.file });
 });
 

@@ -55,6 +55,18 @@ test('the checks get their facts from the node and the backup, and refuse before
   await node.etcdctl('del', '/registry/secrets/default/one');
 });
 
+test('an etcd for Events and the main etcd are different clusters, in both directions', async () => {
+  const main = await saveSnapshot(node, 'main.db');
+  await node.etcdctl('del', '/registry/namespaces/kube-system');
+  await node.etcdctl('put', '/registry/events/default/one', 'event');
+  const events = await saveSnapshot(node, 'events.db');
+  await node.etcdctl('put', '/registry/deployments/default/one', 'in use');
+  await assertRefused(5, 'restore-other-cluster', main, ...FORCE);
+  await node.etcdctl('put', '/registry/namespaces/kube-system', '{"metadata":{"uid":"here"}}');
+  await assertRefused(5, 'restore-other-cluster', events, ...FORCE);
+  await node.etcdctl('del', '/registry/namespaces/kube-system');
+});
+
 test('the plan counts what is removed, restored and reverted, and waits for a yes', async () => {
   await node.etcdctl('put', '/registry/configmaps/default/deleted', 'then');
   const saved = await saveSnapshot(node, 'plan.db');

@@ -7,7 +7,7 @@ import { waitUntil } from '../../support/util/wait.ts';
 
 /** Runs the command that `restore --into` printed, at free ports: those in the command may be in use. */
 export async function runPrintedCommand(printed: string, folder: string, version: EtcdVersion = '3.6') {
-  const [, command = ''] = /\n {2}(etcd [^]*)/.exec(printed) ?? [];
+  const [, command = ''] = /\n {2}(etcd [^]*?)\n\n/.exec(printed) ?? [];
   const [client, peer] = [await freePort(), await freePort()];
   const script = `${command.trim().replaceAll('2379', String(client))} --listen-peer-urls=http://127.0.0.1:${peer}`;
   const etcd = await etcdBinary(version);

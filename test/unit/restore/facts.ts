@@ -58,7 +58,7 @@ export const fakeTarget = (member = SELF, pods: Target['pods'] = new Map()): Tar
     member,
     pods,
     node: fake<Target['node']>({ toHostPath: String, manifests: '/etc/kubernetes/manifests' }),
-    data: '/var/lib/etcd',
+    home: '/var/lib/etcd',
     access: {},
     signal: new AbortController().signal,
   });

@@ -1,4 +1,6 @@
 import { test } from 'node:test';
+import type { ArchivedFile } from '../../../src/backup/files.ts';
+import type { K3sServer } from '../../../src/restore/host/member.ts';
 import type { RestorePlan } from '../../../src/restore/plan/backup.ts';
 import { expiredTicketError } from '../../../src/restore/plan/join.ts';
 import { describeOwnData, proposeRemedy } from '../../../src/restore/plan/remedy.ts';
@@ -21,7 +23,10 @@ import {
 } from './facts.ts';
 
 const takenAt = '2026-12-22T02:00:00Z';
-const KUBEADM = fakeTarget(SELF, new Map([['kube-apiserver', fake({ file: 'kube-apiserver.yaml' })]]));
+const KUBEADM = fakeTarget(
+  SELF,
+  new Map([['kube-apiserver', fake({ file: 'kube-apiserver.yaml', getFlag: () => 'URL,URL' })]]),
+);
 const NEW_MACHINE = fakeTarget({ ...SELF, isFuture: true });
 const names = { gone: ['newer'], back: Array.from({ length: 11 }, (_, index) => `old-${index}`) };
 const backup = { cluster: 'prod', takenAt, etcdVersion: '3.6.4', location: '' };
@@ -35,9 +40,12 @@ const PLAN = fake<RestorePlan>({
   foreignTokens: ['default/token'],
   compared: fake({ requiredWebhooks: ['policy'], difference: { resources, named } }),
   lostData: true,
+  files: [],
 });
 const DAMAGED = { ...PLAN, hasAlarms: true, lostData: false, foreignTokens: [], notCompared: 'PROBLEM' };
-DAMAGED.compared = fake({ requiredWebhooks: [] });
+DAMAGED.compared = fake({ requiredWebhooks: [], isKubernetes: true });
+const K3S = { ...fakeTarget({ ...SELF, unit: 'k3s' }), k3s: fake<K3sServer>({ program: 'k3s' }) };
+const NEEDS_TOKEN = { ...DAMAGED, files: [fake<ArchivedFile>({ path: '/server/token' })] };
 
 test('the plans', (t) => {
   t.assert.snapshot({
@@ -48,6 +56,7 @@ test('the plans', (t) => {
       fakeDiagnosis({ hasData: false, peers: [] }),
       NOW,
     ),
+    k3s: text.describeBackupPlan(NEEDS_TOKEN, K3S, fakeDiagnosis(), NOW),
     recovery: text.describeRecoveryPlan(
       fakeTarget({ ...SELF, unit: 'etcd' }),
       fakeDiagnosis(),
