@@ -1,64 +1,71 @@
 import { join } from 'node:path';
-import type { Host, Network } from '../support/kubernetes/network.ts';
+import type { Network } from '../support/kubernetes/network.ts';
+import { bootHost, type SystemdHost } from '../support/kubernetes/systemd.ts';
 import type { Authority } from '../support/tls/pki.ts';
-import { etcdBinary } from '../support/tools/tools.ts';
-import { writeProgram } from './restore-setup.ts';
+import { etcdBinary, etcdctl } from '../support/tools/tools.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
 
-export interface EtcdHosts extends AsyncDisposable {
-  readonly hosts: Host[];
-  /** The client URLs, comma separated. */
-  readonly endpoints: string;
+/** Holds Debian's package etcd-server. */
+export const PACKAGE_FOLDER = join(REPOSITORY, '.cache/tools/etcd-server-package');
+
+export interface EtcdHost extends SystemdHost {
+  etcdctl(args: string): Promise<string>;
 }
 
-interface EtcdHostsOptions {
-  /** The parent of the hosts' directories, which are named after them. */
-  folder: string;
-  authority: Authority;
-  /** The directory for the programs on the hosts' PATH. */
-  programs: string;
-}
+/** Installs Debian's package, which creates the user and enables the unit. It does not start etcd. */
+export const installPackage = (host: SystemdHost): Promise<string> =>
+  host.shell(`printf '#!/bin/sh\\nexit 101' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
+    dpkg --install --no-triggers ${PACKAGE_FOLDER}/*.deb; systemctl daemon-reload`);
 
-/** The user that distribution packages create for etcd. */
-const UID = 2379;
-const SIZE = 3;
+/** The settings that matter of Kubespray's roles/etcd/templates/etcd-host.service.j2. */
+const KUBESPRAY_UNIT = `[Service]
+Type=notify
+User=root
+EnvironmentFile=/etc/etcd.env
+ExecStart=/usr/local/bin/etcd
+NotifyAccess=all
+Restart=always
+RestartSec=10s
+`;
 
-/** Starts three machines with etcd as a package installs it. A substitute for systemd starts real processes. */
-export async function startEtcdHosts(network: Network, options: EtcdHostsOptions): Promise<EtcdHosts> {
+/** Starts three machines at 10.0.0.11 to 13, on which systemd runs etcd 3.6 with TLS. */
+export async function startEtcdHosts(network: Network, authority: Authority, layout: 'Debian' | 'Kubespray') {
   await using stack = new AsyncDisposableStack();
-  const { folder, authority, programs } = options;
-  await writeProgram(join(programs, 'systemctl'), systemctl(await etcdBinary('3.6')));
-  const addresses = Array.from({ length: SIZE }, (_, index) => ({
-    name: `etcd-${index + 1}`,
-    address: `10.0.0.${11 + index}`,
-  }));
-  const cluster = addresses.map(({ name, address }) => `${name}=https://${address}:2380`).join(',');
-  const hosts: Host[] = [];
-  for (const { name, address } of addresses) {
-    const own = join(folder, name);
-    const folders = { '/var/restore': join(own, 'restore') };
-    const host = stack.use(await network.addHost({ name, address, folder: own, folders }));
-    const { cert, key } = await authority.server({ name, hosts: [address, '127.0.0.1'] });
-    const settings = buildEtcdSettings(host, cluster, { ca: authority.ca, cert, key });
-    await host.inside('sh', '-c', 'printf %s "$1" >/etc/default/etcd', 'sh', settings);
-    await host.inside('install', '-d', '-m', '700', '-o', `${UID}`, '-g', `${UID}`, '/var/lib/etcd');
-    hosts.push(host);
+  const numbers = [11, 12, 13];
+  const cluster = numbers.map((number) => `etcd-${number}=https://10.0.0.${number}:2380`).join(',');
+  const [server, client] = [await etcdBinary('3.6'), await etcdctl()];
+  const hosts: EtcdHost[] = [];
+  for (const number of numbers) {
+    const host = stack.use(await bootHost(network, 'etcd', number));
+    const { cert, key } = await authority.server({ name: host.name, hosts: [host.address, '127.0.0.1'] });
+    await host.shell(`mkdir -p /etc/ssl/etcd; cd /etc/ssl/etcd
+      install -m 644 ${authority.ca} ca.pem; install -m 644 ${cert} member.pem; install -m 644 ${key} member-key.pem`);
+    if (layout === 'Debian') await installPackage(host);
+    else await host.write('/etc/systemd/system/etcd.service', KUBESPRAY_UNIT);
+    await host.write(
+      layout === 'Debian' ? '/etc/default/etcd' : '/etc/etcd.env',
+      formatSettings(host, cluster),
+    );
+    await host.shell(`install ${server} ${layout === 'Debian' ? '/usr/bin/etcd' : '/usr/local/bin/etcd'}
+      systemctl daemon-reload; systemctl start --no-block etcd`);
+    hosts.push({ ...host, etcdctl: (args) => host.shell(`${CLIENT_ENV} ${client} ${args}`) });
   }
-  for (const host of hosts) await host.inside(join(programs, 'systemctl'), 'start', '--no-block', 'etcd');
+  for (const host of hosts) await host.shell('systemctl start etcd');
   const owned = stack.move();
-  return {
-    hosts,
-    endpoints: addresses.map(({ address }) => `https://${address}:2379`).join(','),
-    [Symbol.asyncDispose]: () => owned.disposeAsync(),
-  };
+  const endpoints = hosts.map(({ address }) => `https://${address}:2379`).join(',');
+  return { hosts, endpoints, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
 
-/** Debian's /etc/default/etcd. */
-function buildEtcdSettings(
-  { name, address }: Host,
-  cluster: string,
-  { ca, cert, key }: { ca: string; cert: string; key: string },
-): string {
-  const both = { TRUSTED_CA_FILE: ca, CERT_FILE: cert, KEY_FILE: key, CLIENT_CERT_AUTH: 'true' };
+const TLS = {
+  TRUSTED_CA_FILE: '/etc/ssl/etcd/ca.pem',
+  CERT_FILE: '/etc/ssl/etcd/member.pem',
+  KEY_FILE: '/etc/ssl/etcd/member-key.pem',
+};
+
+export const CLIENT_ENV = `ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=${TLS.TRUSTED_CA_FILE} ETCDCTL_CERT=${TLS.CERT_FILE} ETCDCTL_KEY=${TLS.KEY_FILE}`;
+
+function formatSettings({ name, address }: SystemdHost, cluster: string): string {
+  const both = { ...TLS, CLIENT_CERT_AUTH: 'true' };
   const settings = {
     NAME: name,
     DATA_DIR: '/var/lib/etcd',
@@ -73,19 +80,4 @@ function buildEtcdSettings(
   return Object.entries(settings)
     .map(([option, value]) => `ETCD_${option}="${value}"\n`)
     .join('');
-}
-
-/** A script with the systemctl commands that the runbook uses. The etcd process is real, but runs as root. */
-function systemctl(etcd: string): string {
-  return `case "$*" in
-'start --no-block etcd')
-  set -a
-  . /etc/default/etcd
-  ln -sf ${etcd} /run/etcd # it is known by the name of its program
-  setsid /run/etcd >>/var/log/etcd.log 2>&1 </dev/null &
-  echo $! >/run/etcd.pid ;;
-'stop etcd') kill "$(cat /run/etcd.pid)" ;;
-*) echo "systemctl $*: not here" >&2; exit 1 ;;
-esac
-`;
 }

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { listCgroupPaths, removeCgroup } from '../support/kubernetes/cgroup.ts';
 import { buildNamespacesEnv, IN_NAMESPACES } from '../support/kubernetes/sandbox.ts';
 import { guardCgroup, guardProcess } from '../support/process/process-guard.ts';
+import { k3s } from '../support/tools/tools.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
 /**
@@ -27,6 +28,8 @@ exit $code
 `;
 
 async function again(): Promise<number> {
+  // The namespaces have no network, and the build is too long to prepare it for the whole tier.
+  if (process.argv.some((arg) => arg.includes('/k3s'))) await k3s();
   await using scratch = await scratchFolder('e2e');
   const cgroup = `etcd-upkeep-e2e-${process.pid}`;
   for (const folder of await listCgroupPaths(cgroup)) guardCgroup(folder);

@@ -1,5 +1,8 @@
-import { installMissing } from '../support/tools/debian.ts';
+import { existsSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { installMissing, unpackPackage } from '../support/tools/debian.ts';
 import { buildImagesEnv } from '../support/kubernetes/sandbox.ts';
+import { PACKAGE_FOLDER } from './etcd-hosts.ts';
 import { PAUSE, prepareImages } from './images.ts';
 
 const PACKAGES = {
@@ -7,6 +10,7 @@ const PACKAGES = {
   runc: '/usr/sbin/runc',
   'containernetworking-plugins': '/usr/lib/cni/ptp',
   iproute2: '/usr/sbin/ip',
+  systemd: '/lib/systemd/systemd',
   busybox: '/bin/busybox',
   zstd: '/usr/bin/zstd',
   'libcap2-bin': '/usr/sbin/setcap',
@@ -17,5 +21,9 @@ export async function prepareEndToEnd(): Promise<Record<string, string>> {
   if (process.getuid?.() !== 0)
     throw new Error('the end-to-end tests make namespaces: run them as root, on Linux');
   await installMissing('the end-to-end test', PACKAGES);
+  if (!existsSync(`${PACKAGE_FOLDER}/usr/bin/etcd`)) {
+    await mkdir(PACKAGE_FOLDER, { recursive: true });
+    await unpackPackage('etcd-server', PACKAGE_FOLDER);
+  }
   return buildImagesEnv({ ...(await prepareImages()), pause: PAUSE });
 }

@@ -44,7 +44,7 @@ before(async () => {
   const { path: folder } = stack.use(await scratchFolder('external'));
   programs = await createPrograms(stack);
   const authority = await createAuthority(join(folder, 'pki'));
-  const etcd = stack.use(await startEtcdHosts(network, { folder, authority, programs }));
+  const etcd = stack.use(await startEtcdHosts(network, authority, 'Debian'));
   members = etcd.hosts;
   const endpoints = etcd.endpoints;
   const options = { size: 1, ...IMAGES, etcd: { endpoints, authority }, folder };
@@ -70,8 +70,7 @@ test('the runbook restores three external members together, and then Kubernetes'
   assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later'], 'nothing was stopped so far');
   await runbook.follow(controlPlane, STOP);
   await onMembers(SWAP, (script) => `systemctl stop etcd\n${script}`);
-  for (const member of members)
-    await member.inside(join(programs, 'systemctl'), 'start', '--no-block', 'etcd');
+  for (const member of members) await member.inside('systemctl', 'start', '--no-block', 'etcd');
   await runbook.follow(controlPlane, START);
   await waitForApiServer(plane);
 
@@ -82,7 +81,7 @@ test('the runbook restores three external members together, and then Kubernetes'
 
 test('the restored data still belongs to the etcd user', async () => {
   for (const member of members) {
-    assert.equal((await member.inside('stat', '--format=%u', '/var/lib/etcd/member/snap/db')).trim(), '2379');
+    assert.equal((await member.inside('stat', '--format=%U', '/var/lib/etcd/member/snap/db')).trim(), 'etcd');
   }
 });
 

@@ -73,7 +73,7 @@ export const TIERS = {
   matrix: { tools: [...CORE, ...OTHER_ETCDS, ...DRILL, () => helm('4.3')] },
   chart: { tools: [...CORE, ...API, OLDER_API, ...CONTROLLERS, ...MONITORING, helmDocs, actionlint] },
   e2e: {
-    tools: [...CORE, ...STORES, ...API, ...NODE, ...DRILL, imageEtcdutl],
+    tools: [...CORE, ...STORES, ...API, ...NODE, ...DRILL, imageEtcdutl, () => etcdBinary('3.7')],
     maxParallel: 3,
     // Each starts three control planes. With six on two cores, the nodes do not become ready in time.
     alone: ['restore-command-several', 'restore-several'].map((name) => `test/e2e/${name}.test.ts`),

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { mkdir } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { plainEnv } from '../process/run-program.ts';
+import { readCgroup } from './sandbox.ts';
 import { type Command } from '../process/component.ts';
 
 export interface MachineOptions {
@@ -12,6 +13,8 @@ export interface MachineOptions {
   folders: Record<string, string>;
   /** If true, the machine gets its own, empty network namespace. */
   network?: boolean;
+  /** If set, the machine has this host name, and systemd is its process 1. Only in the end-to-end tests. */
+  systemdHost?: string | undefined;
 }
 
 /** A set of Linux namespaces that acts as a separate machine. Disposing it removes all its processes and mounts. */
@@ -43,7 +46,7 @@ mount -t tmpfs tmpfs "$own"
 # First, because the overlays hide folders below /var, where a checkout can be.
 keep() { while [ $# -gt 0 ]; do mkdir "$own/$#"; mount --bind "$2" "$own/$#"; shift 2; done; }
 keep "$@"
-for part in etc var; do
+for part in $OVERLAYS; do
   mkdir "$own/$part" "$own/$part.work"
   mount -t overlay -o "lowerdir=/$part,upperdir=$own/$part,workdir=$own/$part.work" overlay "/$part"
 done
@@ -60,18 +63,54 @@ while [ $# -gt 0 ]; do
   mount --bind "$own/$#" "$1"
   shift 2
 done
-echo ready
-cat >/dev/null
 `;
 
-export async function startMachine({ folder, folders, network }: MachineOptions): Promise<Machine> {
+const WAIT = 'echo ready; cat >/dev/null';
+
+/**
+ * Boots this machine's systemd with no services but its journal. Its usual units would set the clock, clean /tmp and
+ * remount the disks. It cannot write to /proc/sys, /sys or the console, and sees only its own control group.
+ */
+const BOOT = `
+hostname "$NAME"
+mkdir "$own/units"
+cp -P /lib/systemd/system/*.target /lib/systemd/system/*.slice /lib/systemd/system/systemd-journald*.socket \\
+  /lib/systemd/system/systemd-journald.service "$own/units"
+mount --bind "$own/units" /lib/systemd/system
+for folder in /etc/systemd/system /lib/systemd/system-generators /usr/local/bin; do mount -t tmpfs -o mode=755 tmpfs $folder; done
+rm /lib/systemd/system/systemd-journald-audit.socket
+mkdir /lib/systemd/system/sockets.target.wants
+ln -s ../systemd-journald.socket /lib/systemd/system/sockets.target.wants/
+for device in console kmsg tty0; do [ ! -e /dev/$device ] || mount --bind /dev/null /dev/$device; done
+mount -o bind,ro /proc/sys /proc/sys
+group=$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)/$CGROUP/$NAME
+mkdir -p "$group"
+echo 0 >"$group/cgroup.procs"
+exec unshare --cgroup sh -ec '
+  mount -t sysfs -o ro sysfs /sys
+  mount -t cgroup2 cgroup2 /sys/fs/cgroup
+  echo ready
+  exec env -i container=other /lib/systemd/systemd --unit=multi-user.target </dev/null >/dev/null 2>&1'
+`;
+
+export async function startMachine({
+  folder,
+  folders,
+  network,
+  systemdHost,
+}: MachineOptions): Promise<Machine> {
   await mkdir(folder, { recursive: true });
-  const namespaces = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+  const namespaces = ['--mount', '--uts', '--pid', '--fork', '--kill-child', '--mount-proc'];
   if (network) namespaces.push('--net');
-  const init = ['/bin/sh', '-c', INIT, 'init', folder, ...Object.entries(folders).flat()];
+  const script = INIT + (systemdHost ? BOOT : WAIT);
+  const init = ['/bin/sh', '-c', script, 'init', folder, ...Object.entries(folders).flat()];
   const child = spawn('unshare', [...namespaces, ...init], {
     stdio: ['pipe', 'pipe', 'pipe'],
-    env: plainEnv(),
+    env: plainEnv(
+      systemdHost
+        ? { OVERLAYS: 'etc usr var', NAME: systemdHost, CGROUP: readCgroup() }
+        : { OVERLAYS: 'etc var' },
+    ),
     detached: true, // Ctrl-C is for the tests
   });
   const ended = once(child, 'exit');
@@ -81,11 +120,18 @@ export async function startMachine({ folder, folders, network }: MachineOptions)
     throw new Error(`the node's namespaces could not be made: ${(await complaint).trim()}`);
   }
   const own = `/proc/${child.pid}/ns`;
-  const entered = [`--mount=${own}/mnt`, `--pid=${own}/pid_for_children`, `--net=${own}/net`];
+  const entered = [
+    `--mount=${own}/mnt`,
+    `--uts=${own}/uts`,
+    `--pid=${own}/pid_for_children`,
+    `--net=${own}/net`,
+  ];
   return {
     pid: child.pid,
     inside: (command) => ['nsenter', ...entered, '--', ...command],
     [Symbol.asyncDispose]: async () => {
+      // A shutdown of systemd would unmount the disks.
+      if (systemdHost) child.kill('SIGKILL');
       child.stdin.end();
       await ended;
     },

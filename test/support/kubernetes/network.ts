@@ -21,6 +21,7 @@ export interface HostOptions {
   folder: string;
   /** Directories to mount: path in the machine -> path on the host. */
   folders: Record<string, string>;
+  hasSystemd?: boolean;
 }
 
 /** The network that connects the hosts and the tests. Dispose it after the hosts. */
@@ -41,9 +42,15 @@ export async function startNetwork(): Promise<Network> {
   return { addHost, [Symbol.asyncDispose]: () => removeLink(BRIDGE) };
 }
 
-async function addHost({ name, address, folder, folders }: HostOptions): Promise<Host> {
+async function addHost({ name, address, folder, folders, hasSystemd }: HostOptions): Promise<Host> {
   for (const path of Object.values(folders)) await mkdir(path, { recursive: true });
-  const machine = await startMachine({ folder: join(folder, 'machine'), folders, network: true });
+  const systemdHost = hasSystemd ? name : undefined;
+  const machine = await startMachine({
+    folder: join(folder, 'machine'),
+    folders,
+    network: true,
+    systemdHost,
+  });
   const inside = (file: string, ...args: string[]) => {
     const [program, ...rest] = machine.inside([file, ...args]);
     return runProgram(program, rest, { timeoutMs: COMMAND_TIMEOUT_MS });

@@ -39,13 +39,15 @@ export function buildImagesEnv({ archives, kubeApiServer, pause }: Images): Reco
 /** Reads the settings. Throws outside the namespaces, where a node would take the machine's port 2379. */
 export function readSandbox(): Namespaces & Images {
   return {
-    cgroup: read('CGROUP'),
+    cgroup: readCgroup(),
     address: read('ADDRESS'),
     archives: read('ARCHIVES').split(delimiter),
     kubeApiServer: read('KUBE_APISERVER'),
     pause: read('PAUSE'),
   };
 }
+
+export const readCgroup = (): string => read('CGROUP');
 
 function read(name: string): string {
   const value = process.env[`${VARIABLE}${name}`];

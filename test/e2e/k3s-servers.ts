@@ -1,0 +1,81 @@
+import type { Network } from '../support/kubernetes/network.ts';
+import { bootHost, type SystemdHost } from '../support/kubernetes/systemd.ts';
+import { etcdctl, k3s } from '../support/tools/tools.ts';
+
+export const SERVER = '/var/lib/rancher/k3s/server';
+const TLS = `${SERVER}/tls/etcd`;
+
+/** Without the agent, which needs k3s' own containerd. */
+const CONFIG = `disable-agent: true
+flannel-backend: none
+egress-selector-mode: disabled
+disable: [coredns, servicelb, traefik, local-storage, metrics-server, runtimes]
+disable-helm-controller: true
+disable-cloud-controller: true
+disable-scheduler: true
+secrets-encryption: true
+`;
+
+/** The settings that matter of the unit that k3s' install.sh writes. It quotes each argument on a line of its own. */
+const formatUnit = (flags: string[]): string => `[Install]
+WantedBy=multi-user.target
+
+[Service]
+Type=notify
+EnvironmentFile=-/etc/default/%N
+EnvironmentFile=-/etc/systemd/system/k3s.service.env
+KillMode=process
+TimeoutStartSec=0
+Restart=always
+RestartSec=5s
+ExecStart=/usr/local/bin/k3s \\
+    server \\
+${flags.map((flag) => `\t'${flag}' \\\n`).join('')}
+`;
+
+export interface K3sHost extends SystemdHost {
+  /** The sorted names of the Secrets in the namespace `default`. k3s encrypts them. */
+  listSecrets(): Promise<string[]>;
+  etcdctl(args: string): Promise<string>;
+}
+
+interface Settings {
+  /** Flags in the unit. */
+  flags?: string[];
+  /** Lines of config.yaml. */
+  config?: string;
+  /** Lines of the unit's environment file. */
+  env?: string;
+}
+
+/** Boots a machine with k3s and the settings of etcd-upkeep, and does not start k3s. */
+export async function installK3s(
+  network: Network,
+  number: number,
+  settings: Settings = {},
+): Promise<K3sHost> {
+  const { flags = [], config = '', env = '' } = settings;
+  const [program, client] = [await k3s(), await etcdctl()];
+  const host = await bootHost(network, 'server', number);
+  await host.write('/etc/systemd/system/k3s.service', formatUnit(flags));
+  await host.write('/etc/systemd/system/k3s.service.env', env);
+  await host.write('/etc/rancher/k3s/config.yaml', CONFIG + config);
+  const tls = `ETCDCTL_CACERT=${TLS}/server-ca.crt ETCDCTL_CERT=${TLS}/client.crt ETCDCTL_KEY=${TLS}/client.key`;
+  await host.shell(`ln -s ${program} /usr/local/bin/k3s; systemctl enable k3s`);
+  return {
+    ...host,
+    listSecrets: async () =>
+      (await host.shell('k3s kubectl get secrets --output=name')).match(/(?<=\/).+/g) ?? [],
+    etcdctl: (args) => host.shell(`${tls} ${client} --endpoints=https://127.0.0.1:2379 ${args}`),
+  };
+}
+
+/** The variables of a run on a server, as the preset sets them. */
+export const RUN_ENV = `ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=${TLS}/server-ca.crt ETCDCTL_CERT=${TLS}/client.crt \
+ETCDCTL_KEY=${TLS}/client.key BACKUP_STORE=/var/backups/etcd-upkeep CLUSTER_NAME=prod LOCK_TTL=5s`;
+
+export const createSecret = (host: K3sHost, name: string): Promise<string> =>
+  host.shell(`k3s kubectl create secret generic ${name} --from-literal=key=value`);
+
+export const readRevision = async (host: K3sHost): Promise<number> =>
+  JSON.parse(await host.etcdctl('endpoint status --write-out=json'))[0].Status.header.revision;

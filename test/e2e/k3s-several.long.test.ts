@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { startNetwork } from '../support/kubernetes/network.ts';
+import { createSecret, installK3s, type K3sHost, RUN_ENV, SERVER } from './k3s-servers.ts';
+import { BACKUP_PROMPT, CONFIRM_PROMPT } from './restore-setup.ts';
+
+// Three real k3s servers under systemd, each configured in another way. Each test continues with the state that the
+// previous one has left.
+
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const network = stack.use(await startNetwork());
+const one = stack.use(await installK3s(network, 1, { flags: ['--cluster-init'] }));
+await one.shell('systemctl start k3s');
+const token = (await one.shell(`cat ${SERVER}/token`)).trim();
+const FIRST = 'https://10.0.0.1:6443';
+const two = stack.use(await installK3s(network, 2, { config: `server: ${FIRST}\ntoken: ${token}\n` }));
+const three = stack.use(
+  await installK3s(network, 3, { flags: ['--server', FIRST], env: `K3S_TOKEN='${token}'\n` }),
+);
+const servers = [one, two, three];
+for (const server of [two, three]) await server.shell('systemctl start k3s');
+
+async function assertOneCluster(secrets: string[]): Promise<void> {
+  for (const server of servers) {
+    assert.deepEqual(await server.listSecrets(), secrets, server.name);
+    assert.equal((await server.etcdctl('member list')).match(/started.*false/g)?.length, 3);
+    assert.equal(await server.shell('find /etc/systemd/system -name "*.conf"'), '');
+  }
+}
+
+async function confirmOn(server: K3sHost, ...args: string[]): Promise<string> {
+  await using terminal = server.type('restore', ...args);
+  if (args.includes('--replace-healthy')) await terminal.answer(BACKUP_PROMPT, '');
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
+  return await terminal.expectExit(0);
+}
+
+test('a server that has joined is restored, and the others join it whatever their settings say', async () => {
+  await createSecret(one, 'before');
+  await two.shell(`${RUN_ENV} etcd-upkeep backup`);
+  await createSecret(one, 'after');
+  await Promise.all([
+    confirmOn(two, '--replace-healthy'),
+    confirmOn(one, '--join'),
+    confirmOn(three, '--join'),
+  ]);
+  await assertOneCluster(['before']);
+});
+
+test('a server that has lost its data joins the healthy cluster again', async () => {
+  await one.shell(`systemctl stop k3s; rm -r ${SERVER}/db/etcd`);
+  await confirmOn(one);
+  await assertOneCluster(['before']);
+});
+
+test('after a power failure and the loss of two disks, the last server is recovered with its last write', async () => {
+  await createSecret(two, 'last');
+  await Promise.all(
+    servers.map((server) => server.shell('systemctl kill --signal=KILL k3s; systemctl stop k3s')),
+  );
+  for (const server of [one, three]) await server.shell(`rm -r ${SERVER}/db/etcd`);
+  // The second reset of a server gives its cluster the same ID as the first.
+  const joins = [one, three].map((server) => server.shell('etcd-upkeep restore --join 10.0.0.2 --yes'));
+  await Promise.all([confirmOn(two), ...joins]);
+  await assertOneCluster(['before', 'last']);
+});

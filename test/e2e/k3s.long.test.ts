@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { createAgeKey } from '../support/backups/age.ts';
+import { startNetwork } from '../support/kubernetes/network.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { waitUntil } from '../support/util/wait.ts';
+import { createSecret, installK3s, readRevision, RUN_ENV, SERVER } from './k3s-servers.ts';
+import { CONFIRM_PROMPT } from './restore-setup.ts';
+
+// One real k3s server under systemd. Each test continues with the state that the previous one has left.
+
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const network = stack.use(await startNetwork());
+const config = 'etcd-arg: [quota-backend-bytes=16777216]\n';
+const server = stack.use(await installK3s(network, 1, { flags: ['--cluster-init'], config }));
+const key = await createAgeKey(server.folder, 'key');
+const store = `BACKUP_STORE=${server.folder}/backups`;
+const restore = `${store} BACKUP_AGE_IDENTITY_FILE=${key.file} etcd-upkeep restore`;
+const backUp = () =>
+  server.shell(
+    `${RUN_ENV} ${store} BACKUP_AGE_RECIPIENTS=${key.recipient} BACKUP_FILES=${SERVER}/token etcd-upkeep backup || [ $? = 5 ]`,
+  );
+const listData = async (): Promise<string[]> =>
+  (await server.shell(`cd ${SERVER}/db; ls -d member-* etcd* restore/*`))
+    .replaceAll(/\d{8}T\w+/g, 'TIME')
+    .trim()
+    .split('\n');
+
+test('one command restores a healthy server, keeps its old data, and raises the revision', async () => {
+  await server.shell('systemctl start k3s');
+  await createSecret(server, 'before');
+  await backUp();
+  await createSecret(server, 'after');
+  await assert.rejects(server.shell(`${restore} latest --yes`), /\[restore-cluster-healthy\]/);
+  await server.shell(`${restore} latest --replace-healthy --yes`);
+  assert.deepEqual(await server.listSecrets(), ['before']);
+  assert.ok((await readRevision(server)) > 1e12);
+  assert.deepEqual(await listData(), [
+    'etcd',
+    'member-before-restore-TIME',
+    'restore/journal.json',
+    'restore/reserve',
+  ]);
+});
+
+test('--undo brings the old data back', async () => {
+  await using terminal = server.type('restore', '--undo');
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
+  await terminal.expectExit(0);
+  assert.deepEqual(await server.listSecrets(), ['after', 'before']);
+});
+
+test('a backup of a full etcd, with its alarm, is restored by the steps that a script gets', async () => {
+  await server.shell(`head -c 1000000 /dev/urandom >${server.folder}/value`);
+  await waitUntil('NOSPACE', () =>
+    server.etcdctl(`put large <${server.folder}/value`).then(() => false, Boolean),
+  );
+  await backUp();
+  assertMentions(await server.etcdctl('alarm list'), 'NOSPACE');
+  const printed = await server.shell(`${restore} latest`);
+  const [stop, reset, start, remove] = printed.match(/(?<=^ {2})\S.*/gm) ?? [];
+  await server.shell([stop, reset, start, remove].join('\n'));
+  await createSecret(server, 'written');
+  assert.ok((await readRevision(server)) > 1e12);
+});
+
+test('a new machine gets the token from that backup, and a machine with another token is refused', async () => {
+  await server.shell('systemctl stop k3s');
+  await using other = await installK3s(network, 2, { config });
+  await other.write(`${SERVER}/token`, 'another');
+  await assert.rejects(other.shell(`${restore} latest --yes`), /\[restore-keys-missing\]/);
+  await other.shell(`rm -r ${SERVER}; ${restore} latest --yes`);
+  assert.deepEqual(await other.listSecrets(), ['after', 'before']);
+  await createSecret(other, 'written');
+  assert.equal(await other.shell(`cat ${SERVER}/token`), await server.shell(`cat ${SERVER}/token`));
+});

@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { startCluster } from '../support/etcd/cluster.ts';
+import { startNetwork } from '../support/kubernetes/network.ts';
+import { bootHost } from '../support/kubernetes/systemd.ts';
+import { etcdctl } from '../support/tools/tools.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
+import { installPackage } from './etcd-hosts.ts';
+import { BACKUP_PROMPT, CONFIRM_PROMPT } from './restore-setup.ts';
+
+// Debian's etcd package and the packaged service under a real systemd, without Kubernetes. Each test continues with the
+// state that the previous one has left.
+
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const host = stack.use(await bootHost(stack.use(await startNetwork()), 'etcd', 1));
+const client = await etcdctl();
+const readKey = async () => (await host.shell(`${client} get k --print-value-only`)).trim();
+await installPackage(host);
+await host.shell(`systemctl start etcd; ${client} put k before`);
+
+test("the service takes a backup, and a command in a shell finds it through the service's settings", async () => {
+  const settings =
+    'ETCDCTL_ENDPOINTS=http://127.0.0.1:2379\nBACKUP_STORE=/var/backups/upkeep\nCLUSTER_NAME=prod\n';
+  await host.write('/etc/etcd-upkeep.env', settings);
+  await host.shell(
+    `mkdir -p /var/backups/upkeep; cp ${REPOSITORY}/systemd/* /etc/systemd/system/; systemctl start etcd-upkeep`,
+  );
+  assert.equal(JSON.parse(await host.shell('etcd-upkeep list -o json')).backups.length, 1);
+  await assert.rejects(host.shell('etcd-upkeep list --store /var/missing'), /\[store-not-found\]/);
+});
+
+test('a backup of a newer etcd is refused in advance', async () => {
+  await using newer = await startCluster({ version: '3.7' });
+  await newer.etcdctl('snapshot', 'save', `${host.folder}/newer.db`);
+  const restore = `etcd-upkeep restore ${host.folder}/newer.db --replace-healthy --yes`;
+  await assert.rejects(host.shell(restore), /\[restore-version-mismatch\]/);
+  assert.equal(await readKey(), 'before');
+});
+
+test('the plan counts a changed key, and neither it nor the result speaks of Kubernetes', async () => {
+  await host.shell(`${client} put k after`);
+  await using terminal = host.type('restore', '--replace-healthy');
+  await terminal.answer(BACKUP_PROMPT, '');
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
+  const output = (await terminal.expectExit(0)) + (await host.shell('etcd-upkeep restore --accept 2>&1'));
+  assert.match(output, /\(keys\) +0 +0 +1\n/);
+  assert.doesNotMatch(output, /kube|controller|API server/i);
+  assert.equal(await readKey(), 'before');
+  assertMentions(await host.shell('stat --format=%U /var/lib/etcd/default/member/snap/db'), 'etcd');
+});
+
+test('--undo brings the old data back', async () => {
+  await host.shell('etcd-upkeep restore --undo --yes');
+  assert.equal(await readKey(), 'after');
+});
