@@ -66,6 +66,7 @@ export const CODE_GROUPS = {
   },
   warning: {
     'data-loss-suspected': ['Most keys are gone, or the history went backwards.', 'See [Suspected data loss](backups.md#suspected-data-loss).'],
+    'restore-not-accepted': ["A restored node's controllers are stopped until the restore is accepted.", 'Run `restore --accept` there. If its controllers run, delete its key in `etcd-upkeep/restore/paused/`.'],
     'loss-check-failed': ['The backup could not be compared with the previous one. No backup is deleted meanwhile.', 'If it repeats, test the store with `check`.'],
     'copy-failed': ['A backup was not copied to the second store, or an old copy was not deleted.', 'Test the second store with `check`. The next run retries.'],
     'config-suspicious': ['A setting is allowed, but is probably a mistake.', 'Change the setting as the message says.'],
@@ -105,7 +106,7 @@ export const CODE_GROUPS = {
     'backup-key-missing': ['The backup is encrypted, and no identity decrypts it.', 'Set `BACKUP_AGE_IDENTITY_FILE` to the matching identity.'],
     'backup-protected': ['The backup is held, is the newest one, or is locked by the store.', 'Release it, take a newer one, or wait until the lock ends.'],
     'backup-too-large': ['The backup has too many keys for this command.', 'Restore it into a scratch etcd, and inspect it there.'],
-    'backups-incomparable': ['The two backups do not share a history.', 'Compare two backups of one cluster from the same side of a restore.'],
+    'backups-incomparable': ['The two backups do not share a history.', 'Compare two backups of one cluster. If another tool restored it, use two from the same side of that restore.'],
     'drill-mismatch': ['The restored etcd or its API server does not serve what the backup holds.', 'See [Drill failures](backups.md#drill-failures).'],
     'drill-not-ready': ['The temporary etcd or API server did not start, or stopped.', 'Read its log, and use an image of the same or a newer version.'],
   },

@@ -24,7 +24,7 @@ function parseJson(json: string): unknown {
 }
 
 /**
- * The fields of one JSON object. Every method except `has` throws a `FieldProblem` if its field has another type, or is too
+ * The fields of one JSON object. Every method except `has` and `readUnchecked` throws a `FieldProblem` if its field has another type, or is too
  * large: hundreds of manifests are in memory at once.
  */
 export class FieldReader {
@@ -42,6 +42,11 @@ export class FieldReader {
 
   has(name: string): boolean {
     return this.#values.has(name);
+  }
+
+  /** Returns a field without checking it. */
+  readUnchecked(name: string): unknown {
+    return this.#values.get(name);
   }
 
   readObject(name: string): FieldReader {

@@ -1,5 +1,6 @@
 import type { KeepPolicy } from '../config/config.ts';
 import { type CatalogEntry, isComplete } from './catalog.ts';
+import { disprovesLineage, isInherited, listKeptForRestore } from './lineage.ts';
 import { keepsAll, mapKeepingRules, selectRescues } from './retention.ts';
 import { getHoldReason, type ValidatedBackup } from './validate.ts';
 
@@ -16,10 +17,14 @@ export function explainRetention(
   keep: KeepPolicy,
   now: number,
 ): (string[] | undefined)[] {
-  const clusterId = validated.find((one) => one.ok)?.manifest.cluster.id;
+  const good = validated.filter((one) => one.ok);
+  const { cluster, lineage } = good[0]?.manifest ?? {};
+  const isInDoubt = good.some(({ entry, manifest }) => disprovesLineage(entry, manifest.cluster.id, lineage));
+  const isOwn = (entry: CatalogEntry, id: string): boolean =>
+    id === cluster?.id || (!isInDoubt && isInherited(entry, id, lineage));
   const exemptions = entries.map((entry, index) => {
     const one = validated[index];
-    if (!isComplete(entry) || (one && (!one.ok || one.manifest.cluster.id !== clusterId))) return 'ignored';
+    if (!isComplete(entry) || (one && (!one.ok || !isOwn(entry, one.manifest.cluster.id)))) return 'ignored';
     if (one && getHoldReason(one.manifest, entry) !== undefined) return 'hold';
     if (entry.at.getTime() > now) return 'future';
     return one?.manifest.rescue ? 'rescue' : undefined;
@@ -28,10 +33,13 @@ export function explainRetention(
   const rescues = entries.filter((_, index) => exemptions[index] === 'rescue');
   const expired = new Set(selectRescues(rescues, counted, { keep, now: new Date(now), own: '' }));
   const rules = mapKeepingRules(counted, keep);
+  const usable = entries.filter((_, index) => exemptions[index] !== 'ignored');
+  const forRestore = listKeptForRestore(usable, lineage, new Date(now));
   return entries.map((entry, index) => {
     const exemption = exemptions[index];
-    if (exemption !== undefined) return expired.has(entry) ? [] : [exemption];
+    const otherwise = forRestore.includes(entry.name) ? ['restore'] : [];
+    if (exemption !== undefined) return expired.has(entry) ? otherwise : [exemption];
     if (keepsAll({ keep })) return ['all'];
-    return rules.get(entry) ?? (index < validated.length ? [] : undefined);
+    return rules.get(entry) ?? (index < validated.length ? otherwise : undefined);
   });
 }

@@ -12,6 +12,7 @@ import { type Repository, validateBackup } from './validate.ts';
 export type LossFacts = Pick<
   Manifest,
   | 'cluster'
+  | 'lineage'
   | 'startedAt'
   | 'revision'
   | 'raftAppliedIndex'
@@ -59,10 +60,14 @@ function countKeys({ keys, keysWithoutLease, usage }: LossFacts, previous: LossF
 const MAX_WRITES_BETWEEN_READS = 1000;
 
 /**
- * Whether `restore` ran between two backups. It raises the revision to the clock's milliseconds (see `chooseRevision`). Writes
- * cannot imitate that, because each one also needs a raft entry.
+ * Whether `restore` ran between two backups. If it could not record that, the revision shows it: a restore raises it to the
+ * clock's milliseconds (see `chooseRevision`). Writes cannot imitate that, because each one also needs a raft entry.
  */
-function isRestored(previous: LossFacts, current: LossFacts): boolean {
+export function isRestored(previous: LossFacts, current: LossFacts): boolean {
+  const { lineage } = current;
+  // A backup that has the same record is from after the restore, whatever the clocks say.
+  const isNewRecord = lineage !== undefined && lineage.restoredAt !== previous.lineage?.restoredAt;
+  if (isNewRecord && Date.parse(lineage.restoredAt) > Date.parse(previous.startedAt)) return true;
   const rise = current.revision - previous.revision;
   const entries = Math.max(0, current.raftAppliedIndex - previous.raftAppliedIndex);
   return (

@@ -2,6 +2,7 @@ import { limitUsage, MAX_USAGE_ITEMS, type Usage, type UsageFigures } from '../b
 import { MAX_PATHS } from '../config/parsers.ts';
 import { COMPRESSIONS } from '../config/variables.ts';
 import type { LockIdentity } from '../etcd/lock/holder.ts';
+import { type Lineage, parseLineage } from '../etcd/restore-keys.ts';
 import type { ClockOffset } from '../etcd/types.ts';
 import { stringifyJson } from '../util/format.ts';
 import type { BackupName } from './catalog.ts';
@@ -26,6 +27,8 @@ export interface Manifest {
   /** The data file's name, without its directory. */
   name: string;
   cluster: { name: string; id: string };
+  /** The cluster's last restore, for commands that do not read etcd; missing if none is recorded. */
+  lineage?: Lineage;
   member: { id: string; name: string };
   etcdVersion: string;
   /** Every write up to this revision is in the snapshot; it may hold a few later ones. */
@@ -164,10 +167,12 @@ export function readManifestFields(fields: FieldReader): Manifest {
   const cluster = fields.readObject('cluster');
   const member = fields.readObject('member');
   const createdBy = fields.readObject('createdBy');
+  const lineage = parseLineage(fields.readUnchecked('lineage'), cluster.readId('id'));
   return {
     format: FORMAT,
     name: fields.readString('name'),
     cluster: { name: cluster.readString('name'), id: cluster.readId('id') },
+    ...(lineage && { lineage }),
     member: { id: member.readId('id'), name: member.readString('name') },
     etcdVersion: fields.readString('etcdVersion'),
     revision: fields.readInteger('revision'),

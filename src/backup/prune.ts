@@ -10,8 +10,16 @@ import {
   isStaleRelease,
   readListing,
 } from './catalog.ts';
-import { validateManifest, getHoldReason, type Repository, type ValidatedBackup } from './validate.ts';
-import { selectKept, type Retention, selectForRemoval, selectRemnants, selectRescues } from './retention.ts';
+import { disprovesLineage, isBeforeRestore, listKeptForRestore } from './lineage.ts';
+import { validateManifest, getHoldReason, type OwnRepository, type ValidatedBackup } from './validate.ts';
+import {
+  keepsAll,
+  selectKept,
+  type Retention,
+  selectForRemoval,
+  selectRemnants,
+  selectRescues,
+} from './retention.ts';
 
 /** Limits the requests of one run to a store, however many files it has. */
 export interface Limits {
@@ -47,6 +55,8 @@ export interface Outdated {
   left: number;
   /** Releases and archives whose backups are gone. */
   stale: CatalogEntry[];
+  /** Set if a predecessor may still exist. Its backups are then among `ignored`. */
+  isLineageInDoubt?: true;
 }
 
 /**
@@ -55,7 +65,7 @@ export interface Outdated {
  * @throws Failure `backup` if the store cannot be listed, or has too many foreign backups
  */
 export async function findOutdated(
-  repository: Required<Repository>,
+  repository: OwnRepository,
   retention: Retention,
   limits: Limits = LIMITS,
 ): Promise<Outdated> {
@@ -74,7 +84,7 @@ interface Contents {
 /** Like `findOutdated`, for the given contents. */
 export async function findOutdatedInListing(
   { listing, validate }: Contents,
-  repository: Required<Repository>,
+  repository: OwnRepository,
   retention: Retention,
   limits: Limits = LIMITS,
 ): Promise<Outdated> {
@@ -89,7 +99,9 @@ export async function findOutdatedInListing(
     rescues: new Set(),
     foreign: new Map(),
     archived: new Set(),
+    isLineageInDoubt: false,
   };
+  await checkLineage(search, catalog);
   const backups = await findCountable(search, catalog.filter(isComplete));
   const selection = selectForRemoval(backups, retention);
   const { found, left } = await findRemovable(search, selection.remove);
@@ -101,23 +113,48 @@ export async function findOutdatedInListing(
   const rescues = [...search.rescues].filter((entry) => !expired.has(entry));
   // A guard can have other rules than the schedule, for example a static pod that was not updated.
   const [byRules, spared] = retention.isRescue ? [[], found.length] : [[...found, ...cleared], 0];
+  const outdated = [...byRules, ...[...expired].slice(0, limits.removals)];
+  const usable = catalog.filter((entry) => !search.foreign.has(entry));
+  const forRestore = listKeptForRestore(usable, repository.lineage, retention.now);
+  const remove = outdated.filter(({ name }) => !forRestore.includes(name));
+  const exempt = spared + held.length + rescues.length + outdated.length - remove.length;
   return {
-    remove: [...byRules, ...[...expired].slice(0, limits.removals)],
-    kept: backups.length - selection.remove.length + spared + held.length + rescues.length,
+    remove,
+    kept: backups.length - selection.remove.length + exempt,
     rescues,
     held: held.map(([{ name }, reason]) => ({ name, reason })),
     future: selection.future.map(({ name }) => name),
     ignored: listIgnored(catalog, search),
     left,
     stale: listing.filter(isStaleRelease).slice(0, limits.removals),
+    ...(search.isLineageInDoubt && { isLineageInDoubt: true }),
   };
+}
+
+/** Reads the manifests since the restore first: they decide whether the predecessors' backups are `ours`. */
+async function checkLineage(search: Search, catalog: readonly CatalogEntry[]): Promise<void> {
+  const { repository, retention, limits } = search;
+  const { lineage } = repository;
+  if (lineage === undefined || lineage.predecessors.length === 0 || keepsAll(retention)) return;
+  const complete = catalog.filter((entry) => isComplete(entry) && entry.name !== retention.own);
+  const since = complete.filter((entry) => !isBeforeRestore(entry, lineage));
+  if (since.length === complete.length) return;
+  const validate = async (entry: CatalogEntry): Promise<ValidatedBackup> => {
+    const validated = await search.validate(entry);
+    if (validated.ok) return validated;
+    const { storeError, manifest } = validated;
+    if (storeError || (manifest && disprovesLineage(entry, manifest.cluster.id, lineage)))
+      search.isLineageInDoubt = true;
+    return validated;
+  };
+  await filterOurs({ ...search, validate }, since.slice(0, limits.foreign));
 }
 
 const isRemnant = ({ storedSize }: CatalogEntry): boolean => storedSize === undefined;
 
 /** Each backup whose manifest was read is in one of the four collections. */
 interface Search extends Pick<Contents, 'validate'> {
-  repository: Required<Repository>;
+  repository: OwnRepository;
   retention: Retention;
   limits: Limits;
   /** Intact backups of this cluster that the rules apply to. */
@@ -130,6 +167,7 @@ interface Search extends Pick<Contents, 'validate'> {
   foreign: Map<CatalogEntry, string>;
   /** Those of `foreign` of which nothing is known, because their manifest is archived. */
   archived: Set<CatalogEntry>;
+  isLineageInDoubt: boolean;
 }
 
 /** Whether the manifest of a backup has shown that no rule counts it. */
@@ -178,7 +216,7 @@ function withNeighbours(
 
 /** Reads the manifests that were not read yet. @returns the backups among them that are `ours` */
 async function filterOurs(
-  { validate, ours, rescues, held, foreign, archived }: Search,
+  { repository, validate, ours, rescues, held, foreign, archived, isLineageInDoubt }: Search,
   entries: readonly CatalogEntry[],
 ): Promise<CatalogEntry[]> {
   const unread = entries.filter((entry) =>
@@ -189,6 +227,14 @@ async function filterOurs(
     if (!validated.ok) {
       foreign.set(entry, validated.problem);
       if (validated.fault === 'archived') archived.add(entry);
+      return;
+    }
+    const { id } = validated.manifest.cluster;
+    if (isLineageInDoubt && id !== repository.clusterId) {
+      foreign.set(
+        entry,
+        `it is a backup of the cluster ID ${id}, which may have taken backups since the restore`,
+      );
       return;
     }
     const hold = getHoldReason(validated.manifest, entry);

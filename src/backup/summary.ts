@@ -18,6 +18,7 @@ export function formatSummary(manifest: Manifest): string | undefined {
     clocks: _clocks,
     node: _node,
     files: _files,
+    lineage: _lineage,
     ...rest
   } = manifest;
   const { member, encryption, hold, problems } = rest;

@@ -1,7 +1,9 @@
 import { Failure, formatError, isFailure, toDiagnostic } from '../errors.ts';
+import type { Lineage } from '../etcd/restore-keys.ts';
 import { isStoreError, type Store } from '../storage/store.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import { type CatalogEntry, explainIncomplete, toManifestName } from './catalog.ts';
+import { isInherited } from './lineage.ts';
 import { type Manifest, type ParsedManifest, parseManifest } from './manifest.ts';
 import { parseSummary } from './summary.ts';
 
@@ -15,7 +17,12 @@ export interface Repository {
   cluster: string;
   /** The cluster ID that the manifests must have; undefined accepts any. */
   clusterId?: string | undefined;
+  /** Also accepts the backups that the cluster has inherited by a restore. */
+  lineage?: Lineage | undefined;
 }
+
+/** The repository of a cluster whose ID is known. */
+export type OwnRepository = Repository & { clusterId: string };
 
 /** Why something is not a backup. `other-id`: it is a good one, but of a cluster with another ID. `archived`: unknown. */
 type Fault = 'incomplete' | 'unusable' | 'disagrees' | 'other-id' | 'archived';
@@ -132,7 +139,7 @@ export async function readManifest(repository: Repository, entry: CatalogEntry):
   throw new Failure('backup', toDiagnostic(validated.storeError, 'backup-damaged').code, validated.problem);
 }
 
-type Expected = Pick<Repository, 'cluster' | 'clusterId'>;
+type Expected = Pick<Repository, 'cluster' | 'clusterId' | 'lineage'>;
 
 /** Compares a manifest with the name and the size in the listing. Undefined if all agrees. */
 function findDisagreement(
@@ -147,6 +154,7 @@ function findDisagreement(
   if (problem !== undefined) return { fault: 'disagrees', problem };
   const { id } = manifest.cluster;
   if (expected.clusterId === undefined || expected.clusterId === id) return undefined;
+  if (isInherited(entry, id, expected.lineage)) return undefined;
   return { fault: 'other-id', problem: describeOtherCluster(manifest, expected) };
 }
 
@@ -273,13 +281,18 @@ async function findNewestGood(
   return { good, newer, validated };
 }
 
-/** Groups successive backups with the same cluster ID. The newest come first. */
+/** Groups successive backups with the same cluster ID, newest first. Inherited backups count for the newest one's ID. */
 export function groupIntoSeries(
-  good: readonly { entry: Pick<CatalogEntry, 'name'>; manifest: Pick<Manifest, 'cluster'> }[],
+  good: readonly {
+    entry: Pick<CatalogEntry, 'name' | 'at'>;
+    manifest: Pick<Manifest, 'cluster' | 'lineage'>;
+  }[],
 ): BackupSeries[] {
   const series: BackupSeries[] = [];
+  const lineage = good[0]?.manifest.lineage;
   for (const { entry, manifest } of good) {
-    const { id } = manifest.cluster;
+    const { id: own } = manifest.cluster;
+    const id = lineage && isInherited(entry, own, lineage) ? lineage.clusterId : own;
     if (series.at(-1)?.clusterId !== id) series.push({ clusterId: id, newest: entry.name });
   }
   return series;

@@ -39,7 +39,7 @@ export const command = defineCommand({
   help: `Only the newest 400 backups are checked. -o json shows more details.
 -o wide adds the columns REVISION, RAW, CLUSTER ID, ENCRYPTED and KEPT BY: the
 rules that keep the backup, based on this command's BACKUP_KEEP_* variables.
-Other values are hold, rescue, future, ignored, and all (no rule is set). With
+Other values are hold, rescue, restore, future, ignored, and all (no rule). With
 none, the next run deletes the backup. Its new backup can displace more: a dry
 run lists them all.
 ${STORE_HELP}`,

@@ -1,5 +1,6 @@
 import type { Code } from '../codes.ts';
 import type { Diagnostic } from '../errors.ts';
+import type { Lineage } from './restore-keys.ts';
 
 // What is known of a cluster, as plain data, so that the plan and the report can be tested without one.
 
@@ -155,6 +156,8 @@ export interface ClusterStatus {
   compactRevision?: number;
   /** Present only if COMPACTION_RETENTION is a duration. */
   timeline?: Timeline;
+  /** The last restore; undefined if none is recorded, or its key could not be read. */
+  lineage?: Lineage | undefined;
   hashes: HashAgreement;
   /** The disk of the one member whose data is in ETCD_DATA_DIR. */
   disk?: MemberDisk | undefined;

@@ -31,7 +31,7 @@ interface CheckOptions {
   context: CommandContext;
   log: Logger;
   logFinding: LogFinding;
-  /** Logs a warning about the settings. */
+  /** Logs a warning about the settings or the cluster. */
   logWarning: (warning: Diagnostic) => void;
   /** Whether to open the store if a database is above GUARD_QUOTA_USAGE. */
   mayAssess: boolean;

@@ -16,6 +16,7 @@ import {
   toEtcdError,
 } from '../etcd/errors.ts';
 import { detectKine, kineError } from '../etcd/kine.ts';
+import { listPauseWarnings, RESTORE_RANGE } from '../etcd/restore-keys.ts';
 import { explainUnsupportedVersion } from '../etcd/versions.ts';
 import type { Alarm, ListedMember, Member, MemberStatus, Quota } from '../etcd/types.ts';
 import { encodeMessage, type Message, STATUS_METHOD, toRawStatus } from '../etcd/grpc/message.ts';
@@ -32,7 +33,7 @@ export interface ClusterProbe {
   clusterId: string;
   /** The first endpoint that responds. */
   endpoint: string;
-  /** Warnings about the settings, which a run finds by itself. */
+  /** Warnings about the settings and an unfinished restore, which a run finds by itself. */
   warnings: readonly Diagnostic[];
 }
 
@@ -47,8 +48,8 @@ const RANGE = '/etcdserverpb.KV/Range';
 const CONCURRENCY = 8;
 
 /**
- * Reads each member's status, and the key of the lock. With etcd 3.6.6 and later that is one request to each member and two
- * more; earlier versions report their quota only in their metrics.
+ * Reads each member's status, and the keys of the lock and of a restore. With etcd 3.6.6 and later that is one request to each
+ * member and three more; earlier versions report their quota only in their metrics.
  *
  * It uses no gRPC library, and compares no member lists: a run that follows inspects the cluster itself.
  *
@@ -149,17 +150,21 @@ async function probeFirstEndpoint(
   for (const endpoint of settings.endpoints) {
     try {
       return await withSession({ endpoint, settings, signal }, async (session) => {
-        const [first, list, lock] = await Promise.all([
+        const [first, list, lock, restoreKeys] = await Promise.all([
           probeMember(session, quotaBytes),
           session.call(MEMBER_LIST).then(parseMembers),
           session.call(RANGE, encodeMessage({ 1: LOCK_KEY })).then(parseValue),
+          listRestoreKeys(session),
         ]);
         return {
           first,
           list,
           lock,
           endpoint,
-          warnings: session.isPasswordUnused ? [AUTH_DISABLED_WARNING] : [],
+          warnings: [
+            ...(session.isPasswordUnused ? [AUTH_DISABLED_WARNING] : []),
+            ...listPauseWarnings(restoreKeys, list),
+          ],
         };
       });
     } catch (error) {
@@ -171,6 +176,13 @@ async function probeFirstEndpoint(
   }
   if (kine !== undefined) throw kineError(kine);
   throw noEndpointError(failed);
+}
+
+/** If etcd refuses the read, it lists none. */
+async function listRestoreKeys(session: GrpcSession): Promise<string[]> {
+  const range = encodeMessage({ 1: RESTORE_RANGE.from, 2: RESTORE_RANGE.below, 7: true });
+  const response = await session.call(RANGE, range).catch(ignoreEtcdError);
+  return response?.getMessages(2).map((pair) => pair.getString(1)) ?? [];
 }
 
 async function withSession<T>(

@@ -1,18 +1,21 @@
 import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { Failure } from '../errors.ts';
+import type { RestoreOrigin } from '../etcd/restore-keys.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { parseHost } from './cluster/discover.ts';
 import { checkVersion } from './cluster/join.ts';
+import { listReplaced } from './cluster/lineage.ts';
 import {
   chooseToken,
+  findSelf,
   formatInitialCluster,
   mergePeers,
   parseInitialCluster,
   toPeer,
 } from './plan/members.ts';
-import { chooseRevision, estimateNewDataBytes } from './plan/backup.ts';
 import type { MemberSettings } from './data/etcdutl.ts';
+import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
 import { measureRecovery, unrecoverableError } from './data/replay.ts';
 import type { Snapshot } from './data/snapshot.ts';
 import { DATA, nameOldData } from './data/swap.ts';
@@ -137,7 +140,22 @@ async function planBackup(
     member,
     revision,
     bumpRevision: revision - plan.revision,
+    origin: await findOrigin(target, diagnosis, plan, given),
   };
+}
+
+/** The backup's cluster is a predecessor only if this node was its member. Otherwise the restore may create a clone. */
+async function findOrigin(
+  target: Target,
+  { own }: Diagnosis,
+  { snapshot: { name, backup }, backupMembers }: RestorePlan,
+  { anotherCluster }: RestoreArguments,
+): Promise<RestoreOrigin> {
+  const source = backup?.clusterId && findSelf(target.member, backupMembers) ? [backup.clusterId] : [];
+  const predecessors = anotherCluster
+    ? []
+    : [...(await listReplaced(target, own.data?.clusterId)), ...source];
+  return { predecessors, ...(backup && { backup: name }) };
 }
 
 async function planRecovery(
@@ -166,6 +184,7 @@ async function planRecovery(
     member: createMemberSettings(target, diagnosis, [...own.members, ...own.removedMembers], now),
     revision: chooseRevision(best?.revision ?? 0, now),
     bumpRevision: 0, // set when the WAL has been applied
+    origin: { predecessors: [own.clusterId] },
   };
 }
 

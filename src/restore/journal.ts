@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Failure } from '../errors.ts';
+import type { RestoreOrigin } from '../etcd/restore-keys.ts';
 import { getAt, tryParseJson } from '../util/json.ts';
 import { ignoreErrors, replaceFile, syncDirectory } from '../util/fs.ts';
 import { stringifyJson } from '../util/format.ts';
@@ -70,6 +71,8 @@ export interface RestoreJournal extends BaseJournal {
   member: MemberSettings;
   /** What etcdutl adds to the snapshot's revision. */
   bumpRevision: number;
+  /** Missing in journals of earlier versions. */
+  origin?: RestoreOrigin;
 }
 
 export interface JoinJournal extends BaseJournal {

@@ -1,6 +1,8 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Failure } from '../errors.ts';
+import { markAccepted, markPaused } from './cluster/acceptance.ts';
+import { tryRecordLineage } from './cluster/lineage.ts';
 import { addMember, promoteMember } from './cluster/join.ts';
 import { announceRestore, findRivals, waitForOldCluster } from './cluster/old-cluster.ts';
 import { describeRivals, rivalsError } from './plan/rivals.ts';
@@ -66,6 +68,7 @@ export async function runPhases(target: Target, from: Journal, options: PhaseOpt
         !target.member.isFuture &&
         !target.k3s && // it starts its controllers together with etcd
         !(journal.method === 'join' && journal.isRejoin));
+    if (isPaused && phase === 'look') await markPaused(target);
     if (isPaused) return journal;
     journal = (await runPhase(target, journal, options, from.phase)) ?? journal;
     target.signal.throwIfAborted();
@@ -108,11 +111,13 @@ async function runPhase(
       note(`starting ${k3s?.program ?? 'etcd'}`);
       await (journal.method === 'join' ? startLearner(target, journal) : startFirstMember(target, journal));
       await verifyMember(target, journal);
+      if (firstNode?.origin) await tryRecordLineage(target, firstNode.origin);
       if (target.pods.has('kube-apiserver')) note('starting the API server');
       return startApiServer(target);
     case 'look':
       if (!member.isFuture) await requireHealth(target);
-      return startAll(target);
+      await startAll(target);
+      return member.isFuture ? undefined : markAccepted(target);
     case 'clean':
       await finishJoin(target);
       return removeRemains(target.home);

@@ -4,6 +4,7 @@ import { EXIT, Failure } from '../errors.ts';
 import type { EtcdAccess } from '../etcd/admin.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { listPeers } from './plan/rivals.ts';
+import { clearPaused, isAcceptedElsewhere } from './cluster/acceptance.ts';
 import { SCRIPT_WAIT_MS } from './cluster/peers.ts';
 import { findEtcdutl } from './data/etcdutl.ts';
 import { handOver, needsNodeSteps } from './hand-over.ts';
@@ -183,7 +184,12 @@ async function undo(target: Target, { yes }: RestoreArguments, context: CommandC
   const journal = await findUndoable(target);
   if (journal === undefined)
     throw new Failure('configuration', 'restore-nothing-to-do', 'there is no restore on this node to undo');
-  if (!yes && journal.phase === 'done') {
+  const isInUse = !yes && journal.phase === 'look' && (await isAcceptedElsewhere(target));
+  if (isInUse)
+    context.print(
+      'Another node has accepted this restore. To accept it here: etcd-upkeep restore --accept\n',
+    );
+  if (isInUse || (!yes && journal.phase === 'done')) {
     context.print(
       `etcd on this node stops, and goes back to ${journal.oldData}. The cluster loses this member. Once a majority has ` +
         'gone back, what was written since the restore is lost.\n',
@@ -195,5 +201,7 @@ async function undo(target: Target, { yes }: RestoreArguments, context: CommandC
       context.note('the undo is not finished. To continue, run the same command again');
     throw error;
   });
+  // The old data can be that of a restore that was never accepted. Its controllers run now.
+  if (result.state === 'running' && result.restored !== undefined) await clearPaused(target);
   context.print(describeUndo(target, result));
 }

@@ -7,7 +7,7 @@ import {
 } from '../backup/catalog.ts';
 import { listLossHolds } from '../backup/loss.ts';
 import { findOutdatedInListing, type Outdated } from '../backup/prune.ts';
-import { type Repository, validateManifest } from '../backup/validate.ts';
+import { type OwnRepository, validateManifest } from '../backup/validate.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
 import { isFailure } from '../errors.ts';
 import { countKeys } from '../etcd/client/keys.ts';
@@ -67,6 +67,7 @@ async function previewLoss(
       raftAppliedIndex,
       startedAt,
       cluster: { name, id: cluster.id },
+      ...(cluster.lineage && { lineage: cluster.lineage }),
     };
     const compared = await withStoreLimit(config.backup.timeoutMs, store, (limited) =>
       compareInFirstStore({ store: limited, cluster: name }, current, { client, cluster, config, recorder }),
@@ -182,10 +183,11 @@ export async function previewRetention(
     hasManifest: true,
     isReleased: false,
   };
-  const toRepository = (of: Store): Required<Repository> => ({
+  const toRepository = (of: Store): OwnRepository => ({
     store: of,
     cluster: config.clusterName ?? cluster.id,
     clusterId: cluster.id,
+    lineage: cluster.lineage,
   });
   const stored = await readListing(store);
   // If the first store fails, the caller reports that separately.

@@ -80,3 +80,5 @@ function toPrintableName(text: string): string {
 
 /** The key of the lock that lets one run at a time work on a cluster. The usage of a database does not count it. */
 export const LOCK_KEY = 'etcd-upkeep/lock';
+/** The beginning of the keys that a restore writes. The usage of a database does not count them. */
+export const RESTORE_PREFIX = 'etcd-upkeep/restore';

@@ -1,6 +1,7 @@
 import { type Diagnostic, withCode } from '../../errors.ts';
 import { parseStatusAlarms } from '../client/alarms.ts';
 import type { Connection } from '../client/connection.ts';
+import { readLocalRange } from '../client/keys.ts';
 import {
   listAlarms,
   readCompactRevision,
@@ -10,6 +11,7 @@ import {
 } from '../client/maintenance.ts';
 import { ASSUMED_QUOTA, readQuota } from '../client/quota.ts';
 import { accessDeniedError, toEtcdError } from '../errors.ts';
+import { LINEAGE_KEY, listPauseWarnings, parseLineageKey, RESTORE_RANGE } from '../restore-keys.ts';
 import {
   type Alarm,
   type ClusterStatus,
@@ -44,6 +46,11 @@ export async function inspect(
   const quotas = await readQuotas(client, members);
   const downgrade = await readDowngrade(client, membership, NEW_CLUSTER_ATTEMPTS);
   const compaction = await readCompaction(client, membership, warnings);
+  // A member that has just failed a read would only cause another timeout.
+  const lineage =
+    compaction.compactRevKey.kind === 'unknown'
+      ? undefined
+      : await readRestoreKeys(client, membership, warnings);
   const hashes = await compareMemberHashes(client, membership, policy);
   if (hashes.kind === 'not-comparable') warnings.push(withCode('analysis-skipped', hashes.message));
   const disk = dataDir === undefined ? undefined : await findDisk(dataDir, client, warnings);
@@ -55,6 +62,7 @@ export async function inspect(
     quotas,
     downgrade,
     ...compaction,
+    ...(lineage && { lineage }),
     hashes,
     disk,
     isDiskUnknown: dataDir !== undefined && disk === undefined,
@@ -96,18 +104,33 @@ async function readMemberQuota(client: ClusterClient, { id, status }: Member): P
   return connection === undefined || status === undefined ? ASSUMED_QUOTA : readQuota(connection, status);
 }
 
-/**
- * Reads what has been compacted so far from the leader, or from any other voting member that responds. Also warns if that
- * member has no keys.
- */
+/** Finds the leader, or any other voting member that responds. */
+const findSource = ({ members, leaderId }: Membership): Member | undefined =>
+  members.find((member) => member.id === leaderId) ?? getVoters({ members }).find((member) => member.status);
+
+/** Reads the lineage, and warns of nodes that wait for --accept. If etcd refuses the read, neither is known. */
+async function readRestoreKeys(
+  client: ClusterClient,
+  membership: Membership,
+  warnings: Diagnostic[],
+): Promise<ClusterStatus['lineage']> {
+  const connection = client.connections.get(findSource(membership)?.id ?? '');
+  const range = { key: Buffer.from(RESTORE_RANGE.from), range_end: Buffer.from(RESTORE_RANGE.below) };
+  const found =
+    connection &&
+    (await readLocalRange(connection, range).catch((error: unknown) => void toEtcdError(error)));
+  const values = new Map(found?.kvs.map(({ key, value }) => [String(key), String(value)]));
+  warnings.push(...listPauseWarnings([...values.keys()], membership.members));
+  return parseLineageKey(values.get(LINEAGE_KEY), client.id);
+}
+
+/** Reads from one member what has been compacted so far. Also warns if that member has no keys. */
 async function readCompaction(
   client: ClusterClient,
-  { members, leaderId }: Membership,
+  membership: Membership,
   warnings: Diagnostic[],
 ): Promise<Pick<ClusterStatus, 'compactRevKey' | 'compactRevision'>> {
-  const source =
-    members.find((member) => member.id === leaderId) ??
-    getVoters({ members }).find((member) => member.status);
+  const source = findSource(membership);
   const connection = source && client.connections.get(source.id);
   if (source === undefined || connection === undefined)
     return { compactRevKey: { kind: 'unknown', message: 'no voting member responded' } };

@@ -10,7 +10,7 @@ export interface Snapshot {
   /** Whether `fetch` returns the given file itself, and so needs no space. */
   isLocal: boolean;
   /** Details from the manifest. Undefined for a file without one. */
-  backup?: { cluster: string; takenAt: string; etcdVersion: string; location: string };
+  backup?: { cluster: string; clusterId?: string; takenAt: string; etcdVersion: string; location: string };
   /**
    * Provides a verified file in the format of `etcdctl snapshot save`. It never changes the source.
    * @returns `target`, or the path of the source if `isLocal` is set

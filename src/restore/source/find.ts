@@ -66,7 +66,13 @@ async function openBackup(which: string, env: Environment, context: CommandConte
     name,
     bytes,
     isLocal: false,
-    backup: { cluster: cluster.name, takenAt: startedAt, etcdVersion, location: repository.store.location },
+    backup: {
+      cluster: cluster.name,
+      clusterId: cluster.id,
+      takenAt: startedAt,
+      etcdVersion,
+      location: repository.store.location,
+    },
     readFiles: async () =>
       (await import('../../backup/files.ts')).readArchive(repository.store, manifest, settings.identities),
     async fetch(target, _signal, options) {

@@ -14,7 +14,14 @@ import {
   type Stores,
   UnreadableSource,
 } from '../../backup/copy.ts';
-import { validateBackup, validateInOrder, getHoldReason, type Repository } from '../../backup/validate.ts';
+import {
+  validateBackup,
+  validateInOrder,
+  getHoldReason,
+  type OwnRepository,
+  type Repository,
+} from '../../backup/validate.ts';
+import { listKeptForRestore } from '../../backup/lineage.ts';
 import { findSurplusHolds } from '../../backup/loss.ts';
 import type { Manifest } from '../../backup/manifest.ts';
 import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
@@ -53,9 +60,10 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
     ...config,
     backup: { ...config.backup, keep: copy.keep },
   }).do;
+  const expected = { cluster: cluster.name, clusterId: cluster.id, lineage: clusterStatus.lineage };
   const task: Task = {
-    from: { store: from, cluster: cluster.name, clusterId: cluster.id },
-    to: { store: to, cluster: cluster.name, clusterId: cluster.id },
+    from: { store: from, ...expected },
+    to: { store: to, ...expected },
     own: backup.name,
     config,
     copy,
@@ -89,8 +97,8 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
 }
 
 interface Task {
-  from: Required<Repository>;
-  to: Required<Repository>;
+  from: OwnRepository;
+  to: OwnRepository;
   /** The name of this run's backup. */
   own: string;
   config: Config;
@@ -258,7 +266,8 @@ async function findMissing(
     rescue: [],
     scheduled: [],
   };
-  for await (const validated of validateInOrder(from, candidates)) {
+  const source = outdated.isLineageInDoubt ? { ...from, lineage: undefined } : from;
+  for await (const validated of validateInOrder(source, candidates)) {
     // Incomplete backups and those of other clusters were logged when the first store was pruned.
     if (!validated.ok) continue;
     const { entry, manifest } = validated;
@@ -278,8 +287,9 @@ async function findMissing(
     ...(await findSurplusHolds([...there, ...missing.held], (entry) => (there.includes(entry) ? to : from))),
     ...selectRescues([...rescues, ...missing.rescue], scheduled, retention),
   ]);
-  return Object.values(missing)
-    .flat()
-    .filter((entry) => !unwanted.has(entry))
+  const all = Object.values(missing).flat();
+  const forRestore = listKeptForRestore([...there, ...all], to.lineage, retention.now);
+  return all
+    .filter((entry) => !unwanted.has(entry) || forRestore.includes(entry.name))
     .toSorted(compareNewestFirst);
 }

@@ -51,7 +51,7 @@ async function deleteOutdated(
   { store, client, cluster, clusterName, config, isRescue, recorder, log }: Run,
   own: VerifiedBackup,
 ): Promise<StepResult> {
-  const repository = { store, cluster: clusterName, clusterId: client.id };
+  const repository = { store, cluster: clusterName, clusterId: client.id, lineage: cluster.lineage };
   const { manifest } = own;
   const { keep, copy } = config.backup;
   const outdated = await findOutdated(repository, {
@@ -124,10 +124,17 @@ function logRetained(retained: Retained, log: Log): void {
 }
 
 function logUntouched({ ignored, future }: Outdated, log: Log): void {
-  for (const { name, reason } of ignored.slice(0, NAMED_IN_LOG))
-    log.warn({ file: name, reason }, 'file in the store left alone');
-  if (ignored.length > NAMED_IN_LOG)
-    log.warn({ files: ignored.length - NAMED_IN_LOG }, 'more files in the store left alone');
+  // Many files with one reason, such as the backups of another cluster, need only an example.
+  const groups = Map.groupBy(ignored, ({ reason }) => reason);
+  const named = ignored
+    .filter((file) => {
+      const group = groups.get(file.reason) ?? [];
+      return group.length <= NAMED_IN_REPORT || group[0] === file;
+    })
+    .slice(0, NAMED_IN_LOG);
+  for (const { name, reason } of named) log.warn({ file: name, reason }, 'file in the store left alone');
+  if (ignored.length > named.length)
+    log.warn({ files: ignored.length - named.length }, 'more files in the store left alone');
   for (const name of future.slice(0, NAMED_IN_LOG))
     log.warn({ backupName: name }, 'backup is dated in the future, kept and not counted');
   if (future.length > NAMED_IN_LOG)

@@ -9,11 +9,14 @@ import { STATIC_PODS } from './fake-node.ts';
 import {
   assertRunsOn,
   backUp,
+  buildNodeEnv,
   CONFIRM_PROMPT,
   confirmOn,
   FORCE,
   failOn,
   loseDisk,
+  readKey,
+  readStatus,
   restoreOn,
   restorePaused,
   saveSnapshot,
@@ -109,4 +112,14 @@ test('a node without data is restored, and has nothing to go back to', async () 
   await restorePaused(node, file, '--yes');
   await failOn(node, 5, 'restore-nothing-to-do', '--undo', '--yes');
   await assertRunsOn(node, 'then');
+});
+
+test('a clone does not inherit the backups of the cluster that it was restored from', async () => {
+  await using production = await startSavedNode();
+  const backup = await backUp(production, buildNodeEnv(node));
+  const replaced = BigInt((await readStatus(node)).clusterId).toString(16);
+  await restoreOn(node, backup, ...FORCE);
+  await assertRunsOn(node, 'now');
+  const lineage = JSON.parse(await readKey(node, 'etcd-upkeep/restore/lineage'));
+  assert.deepEqual([lineage.backup, lineage.predecessors], [backup, [replaced]]);
 });

@@ -176,6 +176,7 @@ function createManifest(
     format: 1,
     name,
     cluster: { name: clusterName, id: client.id },
+    ...(cluster.lineage && { lineage: cluster.lineage }),
     member: { id: member.id, name: member.name },
     etcdVersion: before.version,
     revision,

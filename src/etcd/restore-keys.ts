@@ -1,0 +1,60 @@
+import { type Diagnostic, withCode } from '../errors.ts';
+import { RESTORE_PREFIX } from '../util/etcd-keys.ts';
+import { getList, getString, tryParseJson } from '../util/json.ts';
+
+// The keys that a restore leaves in etcd. They are also in later backups, so each names the cluster or member that it is for.
+
+export const LINEAGE_KEY = `${RESTORE_PREFIX}/lineage`;
+/** Has the cluster ID and the member ID of the last node that accepted a restore. */
+export const ACCEPTED_KEY = `${RESTORE_PREFIX}/accepted`;
+/** Exists while the controllers of the member's node wait for --accept. */
+export const toPausedKey = (memberId: string): string => `${RESTORE_PREFIX}/paused/${memberId}`;
+/** The range of these keys. `0` is the character after the slash. */
+export const RESTORE_RANGE = { from: `${RESTORE_PREFIX}/`, below: `${RESTORE_PREFIX}0` };
+
+/** The last restore of a cluster. */
+export interface Lineage {
+  /** The ID that the cluster has had since. */
+  clusterId: string;
+  /** The IDs of the clusters that this restore and earlier ones replaced, newest first. */
+  predecessors: string[];
+  restoredAt: string;
+  /** The name of the restored backup; missing if the data came from a file or a member. */
+  backup?: string;
+}
+
+/** What a restore replaces, and with which backup. */
+export type RestoreOrigin = Pick<Lineage, 'predecessors' | 'backup'>;
+
+export const MAX_PREDECESSORS = 20;
+const MAX_NAME_LENGTH = 100;
+const isId = (id: unknown): id is string => typeof id === 'string' && /^[0-9a-f]{1,16}$/.test(id);
+
+/** Reads a lineage from parsed JSON. @returns undefined if it is invalid, or belongs to none of these clusters */
+export function parseLineage(value: unknown, ...clusterIds: readonly string[]): Lineage | undefined {
+  const clusterId = getString(value, 'clusterId');
+  const at = new Date(getString(value, 'restoredAt'));
+  if (!clusterIds.includes(clusterId) || Number.isNaN(at.getTime())) return undefined;
+  const predecessors = getList(value, 'predecessors').filter(isId).slice(0, MAX_PREDECESSORS);
+  const backup = getString(value, 'backup').slice(0, MAX_NAME_LENGTH);
+  return { clusterId, predecessors, restoredAt: at.toISOString(), ...(backup !== '' && { backup }) };
+}
+
+/** Like `parseLineage`, for the value of `LINEAGE_KEY`. */
+export const parseLineageKey = (value: string | undefined, ...clusterIds: readonly string[]) =>
+  parseLineage(tryParseJson(value ?? ''), ...clusterIds);
+
+/** @param keys the keys in `RESTORE_RANGE` */
+export const listPauseWarnings = (
+  keys: readonly string[],
+  members: readonly { id: string; name: string }[],
+): Diagnostic[] =>
+  members
+    .filter(({ id }) => keys.includes(toPausedKey(id)))
+    .map(({ id, name }) =>
+      withCode(
+        'restore-not-accepted',
+        `the controllers on ${name || id} are stopped: its restore was not accepted. If the data is correct, run ` +
+          'etcd-upkeep restore --accept on that node',
+      ),
+    );

@@ -1,0 +1,48 @@
+import type { AdminClient } from '../../etcd/admin.ts';
+import {
+  type Lineage,
+  LINEAGE_KEY,
+  MAX_PREDECESSORS,
+  parseLineageKey,
+  type RestoreOrigin,
+} from '../../etcd/restore-keys.ts';
+import type { Target } from '../target.ts';
+import { tryWithClient } from './client.ts';
+
+/**
+ * Records a restore in the restored cluster. It can be repeated.
+ * @param origin.predecessors Runs will prune the backups of these clusters. Name only clusters that ran on this node: the
+ *   cluster of a backup can still be running elsewhere.
+ * @throws EtcdError
+ */
+export async function recordLineage(client: AdminClient, origin: RestoreOrigin): Promise<void> {
+  const { clusterId } = await client.readState();
+  const earlier = parseLineageKey(await client.get(LINEAGE_KEY), clusterId, ...origin.predecessors);
+  const ids = new Set([...origin.predecessors, ...(earlier?.predecessors ?? [])]);
+  const predecessors = [...ids].filter((id) => id !== clusterId).slice(0, MAX_PREDECESSORS);
+  const lineage: Lineage = { ...origin, clusterId, predecessors, restoredAt: new Date().toISOString() };
+  await client.put(LINEAGE_KEY, JSON.stringify(lineage));
+}
+
+/** Like `recordLineage`, on this node's member. A failure is only noted, because the restore matters more. */
+export async function tryRecordLineage(target: Target, origin: RestoreOrigin): Promise<void> {
+  const isRecorded = await tryWithClient(target, target.member.clientUrls, async (client) => {
+    await recordLineage(client, origin);
+    return true;
+  });
+  if (!isRecorded)
+    target.note(
+      `the key ${LINEAGE_KEY} could not be written, so runs will neither prune nor copy backups with an earlier cluster ID`,
+    );
+}
+
+/** The old member may hang, and must not delay the restore. */
+const READ_TIMEOUT_MS = 2000;
+
+/** Lists the cluster of this node's data and, if its member still responds, that cluster's predecessors. */
+export async function listReplaced(target: Target, clusterId: string | undefined): Promise<string[]> {
+  if (clusterId === undefined) return [];
+  const { clientUrls } = target.member;
+  const value = await tryWithClient(target, clientUrls, (client) => client.get(LINEAGE_KEY), READ_TIMEOUT_MS);
+  return [clusterId, ...(parseLineageKey(value, clusterId)?.predecessors ?? [])];
+}
