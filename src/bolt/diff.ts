@@ -1,4 +1,11 @@
-import { createKeyBudget, formatKey, createMemoryBudget, createKeyIds, withKeyIds } from './keys.ts';
+import {
+  createKeyBudget,
+  createKeyHasher,
+  formatKey,
+  createMemoryBudget,
+  createKeyIds,
+  withKeyIds,
+} from './keys.ts';
 import type { Entry, EntryVisitor } from './leaves.ts';
 
 /** How a key changed. A key that was deleted and created again counts as changed. */
@@ -25,8 +32,8 @@ interface ComparisonOptions {
   isLeftOut: (entry: Entry) => boolean;
   /** Whether a key is neither counted nor named. */
   isIgnored: (entry: Entry) => boolean;
-  /** Compares only which keys exist, because the revisions of two histories are unrelated. A key of both counts as changed. */
-  isByName?: boolean;
+  /** For two histories, whose revisions are unrelated: a key is unchanged only if its value and its revision are the same. */
+  isByValue?: boolean;
   maxBytes?: number;
 }
 
@@ -44,8 +51,8 @@ const MAX_BYTES = 128 * 2 ** 20;
  * one does not have was deleted, and if it has another revision, the two do not share one history.
  */
 export function createComparison(options: ComparisonOptions) {
-  const { revisions, isLeftOut, isIgnored, isByName = false, maxBytes = MAX_BYTES } = options;
-  const keys = createComparedKeys(maxBytes, isLeftOut);
+  const { revisions, isLeftOut, isIgnored, isByValue = false, maxBytes = MAX_BYTES } = options;
+  const keys = createComparedKeys(maxBytes, isLeftOut, isByValue);
   /** The first revision that only the older one has. */
   let diverged = Infinity;
 
@@ -66,7 +73,7 @@ export function createComparison(options: ComparisonOptions) {
      */
     visitNewer: (heldBytes: number): EntryVisitor =>
       createVisitor(heldBytes, revisions.newer, (entry) =>
-        visitNewer(keys, isByName ? 0 : revisions.older, entry),
+        visitNewer(keys, isByValue ? 0 : revisions.older, entry),
       ),
     /** Returns the visitor for the older database. @throws TooManyKeys */
     visitOlder: (heldBytes: number): EntryVisitor =>
@@ -75,7 +82,7 @@ export function createComparison(options: ComparisonOptions) {
       }),
     /** Call this after both databases were visited. */
     getDifference(compacted: Compacted): Difference {
-      if (isByName) return listChanges(keys);
+      if (isByValue) return listChanges(keys);
       const revision = Math.min(diverged, findFirstMissing(keys, revisions.older, compacted));
       return revision < Infinity ? { kind: 'other-history', revision } : listChanges(keys);
     },
@@ -130,6 +137,7 @@ function getChange({ before, since, has }: ComparedKeys, keyId: number): Change 
   if (!isWritten && !has(keyId, ONLY_IN_OLDER)) return undefined;
   const existed = before.getMain(keyId) > 0 && !before.isTombstone(keyId);
   const exists = isWritten && !since.isTombstone(keyId);
+  if (existed && exists && before.getDigest(keyId) === since.getDigest(keyId)) return undefined;
   if (existed) return exists ? 'changed' : 'deleted';
   return exists ? 'created' : undefined;
 }
@@ -170,16 +178,20 @@ const LEFT_OUT = 8;
 
 /** The bytes per key in addition to its ID: two revisions and the flags. */
 const KEY_BYTES = 2 * 12 + 1;
+/** The bytes per key for two digests. */
+const DIGEST_BYTES = 2 * 8;
 /** The overhead of a name, as a string and in a map. */
 const NAME_BYTES = 64;
 
 type ComparedKeys = ReturnType<typeof createComparedKeys>;
 
 /** Tracks what the two databases have of each key, by the key's ID. */
-function createComparedKeys(maxBytes: number, isLeftOut: (entry: Entry) => boolean) {
+function createComparedKeys(maxBytes: number, isLeftOut: (entry: Entry) => boolean, isByValue: boolean) {
+  const keyBytes = KEY_BYTES + (isByValue ? DIGEST_BYTES : 0);
+  const digest = isByValue ? createDigester() : undefined;
   const budget = createMemoryBudget(maxBytes);
-  const ids = createKeyIds(budget, Infinity, KEY_BYTES);
-  const hasRoom = createKeyBudget(budget, KEY_BYTES);
+  const ids = createKeyIds(budget, Infinity, keyBytes);
+  const hasRoom = createKeyBudget(budget, keyBytes);
   const flags = new Uint8Array(ids.maxKeys);
   const names = new Map<number, string>();
   let held = 0;
@@ -193,9 +205,9 @@ function createComparedKeys(maxBytes: number, isLeftOut: (entry: Entry) => boole
   return {
     ids,
     /** The newest revision as of the older backup. */
-    before: trackNewestRevisions(ids.maxKeys),
+    before: trackNewestRevisions(ids.maxKeys, digest),
     /** The newest revision since then. */
-    since: trackNewestRevisions(ids.maxKeys),
+    since: trackNewestRevisions(ids.maxKeys, digest),
     has,
     set,
     /** Sets how much memory is in use elsewhere from now on. @throws TooManyKeys */
@@ -224,8 +236,18 @@ function createComparedKeys(maxBytes: number, isLeftOut: (entry: Entry) => boole
   };
 }
 
-/** Tracks the newest revision of each key, in 12 bytes per key. */
-function trackNewestRevisions(maxKeys: number) {
+/** Returns a function that hashes an entry with its revision and its value into 53 bits, which a number holds exactly. */
+function createDigester(): (entry: Entry) => number {
+  const hasher = createKeyHasher();
+  return ({ bytes, recordAt, recordEnd }) => {
+    hasher.update(bytes, recordAt, recordEnd - recordAt);
+    return (hasher.high >>> 11) * 2 ** 32 + hasher.low;
+  };
+}
+
+/** Tracks the newest revision of each key, in 12 bytes per key, and 8 more with `digest`. */
+function trackNewestRevisions(maxKeys: number, digest?: (entry: Entry) => number) {
+  const digests = new Float64Array(digest ? maxKeys : 0);
   const mains = new Float64Array(maxKeys);
   /** Twice the index within the transaction, plus 1 for a tombstone. */
   const suffixes = new Uint32Array(maxKeys);
@@ -237,7 +259,10 @@ function trackNewestRevisions(maxKeys: number) {
       if (compare(entry) <= 0) return;
       mains[entry.keyId] = entry.main;
       suffixes[entry.keyId] = toSuffix(entry);
+      if (digest) digests[entry.keyId] = digest(entry);
     },
+    /** Returns NaN, which equals nothing, if there are no digests. */
+    getDigest: (keyId: number): number => digests[keyId] ?? Number.NaN,
     /** Returns 0 if the key has no revision. No revision is 0. */
     getMain: (keyId: number): number => mains[keyId] ?? 0,
     isTombstone: (keyId: number): boolean => ((suffixes[keyId] ?? 0) & 1) === 1,

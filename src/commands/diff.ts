@@ -1,6 +1,7 @@
 import { explainRestart, toClusterState } from '../backup/forecast.ts';
+import { isRestored } from '../backup/loss.ts';
 import type { Manifest } from '../backup/manifest.ts';
-import { type Change, createComparison, TooManyKeys } from '../bolt/diff.ts';
+import { type Change, createComparison, type Difference, TooManyKeys } from '../bolt/diff.ts';
 import { hasKeyPrefix, isIgnoredKey } from '../bolt/keys.ts';
 import { type Entry, estimateLeafReaderBytes } from '../bolt/leaves.ts';
 import { getCompactRevision } from '../bolt/structure.ts';
@@ -18,6 +19,8 @@ import { FILE_HELP } from '../repository/source.ts';
 import { formatWhen } from '../util/format.ts';
 
 const MAX_TOP = 1_000_000;
+/** A restore raises the revision to the clock's milliseconds. Writes alone never get this far. */
+const MIN_RESTORED_REVISION = 10 ** 12;
 
 export const command = defineCommand({
   summary: 'show which keys changed between two backups',
@@ -39,7 +42,7 @@ ${ENCRYPTION_HELP}`,
   },
   exitCodes: {
     [EXIT.ok]: 'shown',
-    [EXIT.configuration]: 'an argument is invalid, or the cluster was restored between the backups',
+    [EXIT.configuration]: 'an argument is invalid, or the backups do not share a history',
     [EXIT.backupFailed]: UNREADABLE_DATABASE_HELP,
   },
   parse: ({ positionals: [older = '', newer = ''], values: { all = false }, readCount, json }) => {
@@ -65,20 +68,35 @@ async function diffBackups(
       'argument-invalid',
       `both are ${older.name}: specify two different backups`,
     );
-  const refusal =
-    older.backup && newer.backup && findIncomparableError(older.backup.manifest, newer.backup.manifest);
+  const [from, to] = [older.backup?.manifest, newer.backup?.manifest];
+  const isKnownRestore = from !== undefined && to !== undefined && hasRestoreBetween(from, to);
+  const refusal = from && to && !isKnownRestore ? findIncomparableError(from, to) : undefined;
   // A run suggests this command for the backup that it holds, also if the cluster was wiped.
   const mayBeWiped = older.backup?.isBeforeLoss === true && older.name < newer.name;
   if (refusal !== undefined && !mayBeWiped) throw refusal;
   const recorded = (newer.backup ?? older.backup)?.manifest.usage?.objectPrefix;
   const objectPrefix = prefix.isSet ? prefix.objectPrefix : (recorded ?? prefix.objectPrefix);
   const isLeftOut = args.all ? () => false : createShortLivedFilter(objectPrefix);
-  let { difference, revisions } = await compare(older, newer, isLeftOut, refusal !== undefined);
-  if (mayBeWiped && (refusal !== undefined || difference.kind === 'other-history')) {
-    note('the two backups do not have the same history, so every key that is in both counts as changed');
-    if (refusal === undefined) ({ difference, revisions } = await compare(older, newer, isLeftOut, true));
+  // Both structures first: the memory for checking them is free again when the keys of the newer one are kept.
+  const after = { ...(await newer.open()), name: newer.name };
+  const before = { ...(await older.open()), name: older.name };
+  const revisions = { older: before.revision, newer: after.revision };
+  const hasFile = !from || !to;
+  // A file has no date, so only its revision can show that a restore is the reason for another history.
+  const mayBeRestored = hasFile && after.revision > Math.max(before.revision, MIN_RESTORED_REVISION);
+  if (hasFile && !mayBeRestored) requireComparable(before, after);
+  let isByValue = isKnownRestore || refusal !== undefined || (hasFile && !hasCommonMember(before, after));
+  let difference = await compare(before, after, isLeftOut, isByValue);
+  if (difference.kind === 'other-history' && (mayBeWiped || mayBeRestored)) {
+    isByValue = true;
+    difference = await compare(before, after, isLeftOut, true);
   }
   if (difference.kind === 'other-history') throw restoredBetweenError(older, newer, difference.revision);
+  const restored = isKnownRestore || (isByValue && mayBeRestored);
+  if (isByValue)
+    note(
+      `${restored ? 'a restore lies between the two' : 'the two do not have the same history'}, so their values are compared too`,
+    );
   const { keys, leftOut } = difference;
   const grouped = groupChanges(keys, objectPrefix);
   const { kubernetesPrefixes } = grouped;
@@ -95,6 +113,7 @@ async function diffBackups(
     older: older.name,
     newer: newer.name,
     revisions,
+    ...(restored && { restored }),
     ...keys,
     leftOut,
     groups: grouped.resources.map(({ resource, namespace, keys: its }) => ({
@@ -120,24 +139,20 @@ const countChanges = ({ created, changed, deleted }: ChangedKeys): Record<Change
 });
 
 async function compare(
-  older: Contents,
-  newer: Contents,
+  before: Database,
+  after: Database,
   isLeftOut: (entry: Entry) => boolean,
-  isByName: boolean,
-) {
-  // Both structures first: the memory for checking them is free again when the keys of the newer one are kept.
-  const after = { ...(await newer.open()), name: newer.name };
-  const before = { ...(await older.open()), name: older.name };
-  if (!older.backup || !newer.backup) requireComparable(before, after);
+  isByValue: boolean,
+): Promise<Difference> {
   const revisions = { older: before.revision, newer: after.revision };
-  const comparison = createComparison({ revisions, isLeftOut, isByName, isIgnored: isIgnoredKey });
+  const comparison = createComparison({ revisions, isLeftOut, isByValue, isIgnored: isIgnoredKey });
   const compacted = { older: requireCompactRevision(before), newer: requireCompactRevision(after) };
   try {
     const reservedBytes =
       estimateLeafReaderBytes(after.structure) + estimateLeafReaderBytes(before.structure);
     await after.visit(comparison.visitNewer(reservedBytes));
     await before.visit(comparison.visitOlder(reservedBytes));
-    return { difference: comparison.getDifference(compacted), revisions };
+    return comparison.getDifference(compacted);
   } catch (error) {
     throw error instanceof TooManyKeys ? tooManyKeysError() : error;
   }
@@ -146,11 +161,15 @@ async function compare(
 type Named = Pick<Contents, 'name'>;
 type Database = OpenContents & Named;
 
+/** A database also lists its removed members, so this holds after all members were replaced. */
+function hasCommonMember(older: Database, newer: Database): boolean {
+  const [before, after] = [older.structure.memberIds, newer.structure.memberIds];
+  return before.length === 0 || after.length === 0 || before.some((id) => after.includes(id));
+}
+
 /** Does for files what `findIncomparableError` does for manifests. @throws Failure `configuration` */
 function requireComparable(older: Database, newer: Database): void {
-  const [before, after] = [older.structure.memberIds, newer.structure.memberIds];
-  // A database also lists its removed members, so this holds after all members were replaced.
-  if (before.length > 0 && after.length > 0 && !before.some((id) => after.includes(id)))
+  if (!hasCommonMember(older, newer))
     throw new Failure(
       'configuration',
       'backups-incomparable',
@@ -182,8 +201,15 @@ function createShortLivedFilter(objectPrefix: string): (entry: Entry) => boolean
   return (entry) => prefixes.some((prefix) => hasKeyPrefix(entry, prefix));
 }
 
+/** Without CLUSTER_NAME, a restore also changes the cluster's name. */
+const hasRestoreBetween = (older: Manifest, newer: Manifest): boolean =>
+  isRestored(older, newer) &&
+  (older.cluster.name === newer.cluster.name ||
+    newer.lineage?.predecessors.includes(older.cluster.id) === true);
+
 /** Explains why two backups cannot be compared, as far as their manifests show that; undefined if they can. */
 export function findIncomparableError(older: Manifest, newer: Manifest): Failure | undefined {
+  if (hasRestoreBetween(newer, older)) return wrongOrderError(older, newer);
   const before = toClusterState(older);
   const after = toClusterState(newer);
   const isEarlier = after.at < before.at;

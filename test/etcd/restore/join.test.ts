@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict';
-import { writeFile } from 'node:fs/promises';
+import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { readJournal } from '../../../src/restore/journal.ts';
 import { callGateway } from '../../support/etcd/gateway.ts';
+import { runCommand, runJson } from '../../support/process/run-command.ts';
+import { runJob } from '../../support/process/run-job.ts';
 import { STATIC_PODS, type FakeNode, startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
   backUp,
+  buildNodeEnv,
   CONFIRM_PROMPT,
   confirmOn,
   failOn,
@@ -34,6 +37,15 @@ async function raiseAlarm({ clientUrl }: FakeNode, alarm: string): Promise<void>
   const { header } = await callGateway(clientUrl, {}, 'maintenance/status');
   const body = { action: 'ACTIVATE', alarm, memberID: Object(header).member_id };
   await callGateway(clientUrl, {}, 'maintenance/alarm', { body });
+}
+
+const env = { ...buildNodeEnv(cluster.node(0)), ETCDCTL_ENDPOINTS: cluster.node(0).clientUrl };
+
+async function listUnaccepted(command: string): Promise<string[]> {
+  const { stdout, code } = await runCommand([command], env);
+  assert.equal(code, 0, stdout);
+  const lines = stdout.split('\n').filter((line) => line.includes('restore-not-accepted'));
+  return lines.flatMap((line) => /cp-\d/.exec(line) ?? []).toSorted();
 }
 
 test('on the one broken node, restore refuses a backup, and proposes to rejoin', async () => {
@@ -87,14 +99,40 @@ test('a healthy cluster goes back with three commands, although the joins start 
   await early.expectExit(0);
   await using late = await confirmOn(third);
   await late.expectExit(0);
-  for (const node of cluster.nodes) {
-    assert.deepEqual(node.running(), ['etcd', 'kube-apiserver']);
-    await restoreOn(node, '--accept');
-  }
+  for (const node of cluster.nodes) assert.deepEqual(node.running(), ['etcd', 'kube-apiserver']);
+  await restoreOn(first, '--accept');
+  for (const command of ['status', 'check', 'guard'])
+    assert.deepEqual(await listUnaccepted(command), ['cp-2', 'cp-3']);
+  await readKey(third); // waits until the member has applied the acceptance
+  await failOn(third, 2, 'not-confirmed', '--undo');
+  for (const node of [second, third]) await restoreOn(node, '--accept');
   await assertOneCluster(cluster.nodes, 'then');
   const restored = await readStatus(third);
   assert.notEqual(restored.clusterId, old.clusterId);
   assert.ok(restored.revision > old.revision);
+});
+
+test('the restored cluster continues the old backups without a warning, and diff compares across the restore', async () => {
+  const node = cluster.node(0);
+  await node.etcdctl('del', 'etcd-upkeep/lock'); // of the restored backup's own run
+  const { report } = await runJob({
+    ...env,
+    BACKUP_KEEP_LAST: '1',
+    BACKUP_COPY_STORE: `file://${node.root}/copies`,
+    BACKUP_COPY_KEEP_LAST: '1',
+    COMPACTION_ENABLED: 'false',
+    DEFRAG_ENABLED: 'false',
+  });
+  assert.deepEqual(report?.warnings, []);
+  assert.partialDeepStrictEqual(report?.copy, { copied: 2, backups: 2 });
+  const { restored, created, changed, deleted } = await runJson(['diff', backup, 'latest'], env);
+  assert.deepEqual([restored, created, changed, deleted], [true, ['test'], [], []]);
+  const old = (await readdir(node.data))
+    .filter((name) => name.startsWith('member-before-'))
+    .toSorted()
+    .at(-1);
+  const lost = await runJson(['diff', `${node.data}/${old}/snap/db`, 'latest'], env);
+  assert.deepEqual([lost.restored, lost.changed, lost.deleted], [true, [KEY, 'test'], []]);
 });
 
 test('--undo on every node brings back the old cluster', async () => {
