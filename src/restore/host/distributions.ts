@@ -1,11 +1,12 @@
 import { mkdir, stat } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { Failure } from '../../errors.ts';
 import { K3S_UNITS, type K3sProgram } from '../k3s/server.ts';
 import { exists, listDirectory } from './files.ts';
 import { findControlPlane, NoEtcdError } from './find-control-plane.ts';
 import type { ControlPlane } from './member.ts';
 import type { Node } from './paths.ts';
+import { describeK0s, describeKops, describeStatefulSet } from './procedures.ts';
 import { findLockHolder } from './processes.ts';
 
 /** A Kubernetes distribution with its own restore procedure, which needs the snapshot as a file. */
@@ -40,10 +41,7 @@ export async function findDistribution(node: Node): Promise<Distribution | undef
       };
   }
   // A node with its own etcd can also run the pods of another one.
-  const set = own instanceof NoEtcdError ? await findStatefulSet(node) : undefined;
-  return (
-    set && { name: 'a StatefulSet', snapshots: '/var/lib/etcd-upkeep', describe: describeStatefulSet(set) }
-  );
+  return own instanceof NoEtcdError ? findOtherDistribution(node, own) : undefined;
 }
 
 /** Whether the files of k3s or RKE2 are current, and not leftovers beside another etcd. */
@@ -83,38 +81,37 @@ in its unit or configuration. Otherwise it can start a second, empty cluster.
   systemctl start ${K3S_UNITS[program]}
 `;
 
-interface PodSet {
-  namespace: string;
-  name: string;
+const SNAPSHOTS = '/var/lib/etcd-upkeep';
+const K0S = { name: 'k0s', snapshots: SNAPSHOTS, describe: describeK0s };
+const KOPS = { name: 'kOps', snapshots: SNAPSHOTS, describe: describeKops };
+
+/** Finds the distribution of a node that has neither a static pod nor a unit of etcd. */
+async function findOtherDistribution(
+  node: Node,
+  { hasPods }: NoEtcdError,
+): Promise<Distribution | undefined> {
+  const has = (path: string): Promise<boolean> => exists(node.toLocalPath(path));
+  if (await has('/etc/kubernetes/pki/etcd-manager-main')) return KOPS;
+  if (!hasPods && (await has('/var/lib/k0s/pki/etcd'))) return K0S;
+  const set = await findStatefulSet(node);
+  if (set !== undefined) return set;
+  // A new machine for k0s has only the program.
+  return !hasPods && (await has('/usr/local/bin/k0s')) ? K0S : undefined;
 }
 
 /** kubelet keeps the logs of a container in `NAMESPACE_POD_UID/CONTAINER`, also while no API server runs. */
 const LOGS = '/var/log/pods';
 
-async function findStatefulSet(node: Node): Promise<PodSet | undefined> {
+async function findStatefulSet(node: Node): Promise<Distribution | undefined> {
   for (const directory of await listDirectory(node.toLocalPath(LOGS))) {
     // The UID of a static pod, such as etcd-cp-1, has no dashes.
     const [, namespace, name] = /^([^_]+)_(.+)-\d+_[^_]+-[^_]+$/.exec(directory) ?? [];
     if (namespace === undefined || name === undefined) continue;
-    if (await exists(node.toLocalPath(join(LOGS, directory, 'etcd')))) return { namespace, name };
+    if (await exists(node.toLocalPath(join(LOGS, directory, 'etcd'))))
+      return { name: 'a StatefulSet', snapshots: SNAPSHOTS, describe: describeStatefulSet(namespace, name) };
   }
   return undefined;
 }
-
-const describeStatefulSet =
-  ({ namespace, name }: PodSet) =>
-  (file: string) =>
-    `etcd runs in the StatefulSet ${name} of the namespace ${namespace}. Stop it:
-
-  kubectl --namespace ${namespace} scale statefulset ${name} --replicas=0
-
-Then, for each of its volumes, in a pod that mounts it and has this file, restore into an empty directory on the volume:
-
-  etcd-upkeep restore ${basename(file)} --into DIR
-
-With several members, etcdutl snapshot restore needs the --name, the --initial-advertise-peer-urls and the --initial-cluster
-of each. Replace the old member directory with the new one, and scale up again.
-`;
 
 /** Returns a new host path for the snapshot, and creates its directory. */
 export async function createSnapshotPath(

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict';
+import { rm, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { findDistribution } from '../../../src/restore/host/distributions.ts';
+import { describeStatefulSet } from '../../../src/restore/host/procedures.ts';
+import { read } from '../../support/docs/pages.ts';
+import { formatInitialCluster } from '../../support/etcd/cluster-layout.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { plainEnv, runProgram } from '../../support/process/run-program.ts';
+import { etcdutl } from '../../support/tools/tools.ts';
+import { createHost, formatPod, type HostFiles } from './host-files.ts';
+
+test('k0s and kOps get their own procedure, unless the node has another etcd', async () => {
+  const program = { '/usr/local/bin/k0s': '' };
+  const controller = { '/var/lib/k0s/pki/etcd/ca.crt': '' };
+  const set = { '/var/log/pods/db_store-0_0123-abcd/etcd/0.log': '' };
+  const apiServer = {
+    '/etc/kubernetes/manifests/kube-apiserver.manifest': formatPod('kube-apiserver', {
+      command: ['/go-runner'],
+    }),
+  };
+  const kops = {
+    '/etc/kubernetes/manifests/etcd-main-a.manifest': formatPod('etcd-manager', { command: ['/go-runner'] }),
+    '/etc/kubernetes/pki/etcd-manager-main/etcd-clients-ca.crt': '',
+  };
+  const etcd = {
+    '/etc/kubernetes/manifests/etcd.yaml': formatPod('etcd', { command: ['etcd', '--data-dir=/data'] }),
+  };
+  const cases: [HostFiles, string | undefined][] = [
+    [program, 'k0s'],
+    [{ ...controller, ...set }, 'k0s'],
+    [{ ...program, ...set }, 'a StatefulSet'],
+    [{ ...controller, ...etcd }, undefined],
+    [{ ...program, ...apiServer }, undefined],
+    [{ ...kops, ...apiServer }, 'kOps'],
+  ];
+  for (const [files, name] of cases) {
+    await using node = await createHost(files);
+    assert.equal((await findDistribution(node))?.name, name, Object.keys(files).join());
+  }
+});
+
+test('the steps for a StatefulSet end in one cluster with a higher revision, even if a volume is empty', async () => {
+  const [, script = ''] = /^```sh\n(.*?)^```$/ms.exec(read('docs/restore-distributions.md')) ?? [];
+  assert.ok(describeStatefulSet('db', 'store')('/f').replaceAll(/^ {2}/gm, '').includes(script));
+  await using cluster = await startCluster({ size: 3 });
+  const { folder, members } = cluster;
+  await symlink(await etcdutl(), join(folder, 'etcdutl'));
+  const shared = {
+    PATH: `${folder}:${process.env.PATH}`,
+    FILE: join(folder, 'snapshot.db'),
+    MEMBERS: formatInitialCluster(members),
+    NOW: String(Date.now()),
+  };
+  await cluster.etcdctl('put', 'key', 'then');
+  await cluster.member(0).etcdctl('snapshot', 'save', shared.FILE);
+  await cluster.etcdctl('put', 'key', 'now');
+  await Promise.all(members.map((member) => member.kill()));
+  await rm(join(cluster.member(2).dataDir, 'member'), { recursive: true });
+
+  for (const { dataDir: DATA, name: NAME, peerUrl: PEER_URL } of members)
+    await runProgram('sh', ['-c', script], { env: plainEnv({ ...shared, DATA, NAME, PEER_URL }) });
+  await Promise.all(members.map((member) => member.start()));
+
+  await cluster.member(0).etcdctl('put', 'later', 'shared');
+  for (const member of members) {
+    assert.equal(await member.etcdctl('get', 'key', 'm', '--print-value-only'), 'then\nshared\n');
+    assert.ok((await member.status()).revision > Number(shared.NOW));
+  }
+});
