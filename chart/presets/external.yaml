@@ -1,6 +1,6 @@
 # An etcd outside the cluster. The Secret contains ca.crt, tls.crt and tls.key:
 #   kubectl create secret generic etcd-client --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
-# Tested with a three-member etcd 3.6 cluster, in a namespace that enforces the Pod Security level "restricted".
+# The namespace can enforce the Pod Security level "restricted".
 clusterName: my-etcd
 etcd:
   endpoints:

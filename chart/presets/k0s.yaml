@@ -1,5 +1,5 @@
-# k0s with etcd, on controllers that run pods (--enable-worker). Tested with k0s' certificates and addresses on etcd 3.6, not on
-# k0s itself. Start with dryRun: true.
+# k0s with etcd, on controllers that run pods (--enable-worker).
+# Keep a copy of /var/lib/k0s/pki: a restore on a new machine needs it (docs/restore-distributions.md).
 #
 # Each member listens only on 127.0.0.1, and its certificate has no other address, so a run reaches only the local member:
 # - one controller: everything works

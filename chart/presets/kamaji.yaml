@@ -1,6 +1,5 @@
 # The etcd of a Kamaji DataStore, created by the kamaji-etcd chart. This example uses the release "kamaji-etcd" in the namespace
-# "kamaji-system". Untested: it follows the templates of kamaji-etcd 0.17 and Kamaji's source. Start with dryRun: true. Disable
-# everything else that defragments this etcd.
+# "kamaji-system". Disable everything else that defragments this etcd.
 #
 # Install the chart in that namespace. Two Secrets there contain the CA and the certificate of etcd's root user. The first also
 # contains the CA's key, which the chart does not mount. With certManager.enabled, kamaji-etcd-client-certs contains all three

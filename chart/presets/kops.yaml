@@ -1,5 +1,4 @@
-# The main etcd of kOps. Tested with kOps' certificates and names on etcd 3.6, not on kOps itself. Start with dryRun: true.
-# kOps can only restore the backups of its own etcd-manager, so keep those.
+# The main etcd of kOps. Keep etcd-manager's own backups: kOps supports no others (docs/restore-distributions.md).
 #
 # For the events etcd, install a second release with a different clusterName, port 4002, and the names etcd-events-a and so on.
 clusterName: my-kops
@@ -7,12 +6,13 @@ etcd:
   endpoints:
     - https://127.0.0.1:4001
   tls:
-    hostPath:
+    hostPath: # under /etc/srv on Container-Optimized OS
       cacert: /srv/kubernetes/kube-apiserver/etcd-ca.crt
       cert: /srv/kubernetes/kube-apiserver/etcd-client.crt
       key: /srv/kubernetes/kube-apiserver/etcd-client.key
 # The members' names resolve only in etcd-manager's pod, and their certificates do not include the node IPs. With several
-# control-plane nodes, copy the names and IPs from /etc/hosts in an etcd-manager-main-NODE pod. With one node, set this to [].
+# control-plane nodes, list etcd-MEMBER.internal.CLUSTER for each of the cluster's etcdMembers, with the IP of the node in that
+# member's instance group. With one node, set this to [].
 #
 # Update the addresses after each rolling update of the control plane. Until then, runs only back up, and exit with 5.
 hostAliases:

@@ -1,5 +1,4 @@
 # Kubespray with etcd on the control-plane hosts (etcd_deployment_type: host, the default). With the type kubeadm, use no preset.
-# Tested with Kubespray's certificates and addresses on etcd 3.6, not on Kubespray itself. Start with dryRun: true.
 etcd:
   # If etcd runs on dedicated hosts, list them instead: https://ADDRESS:2379
   endpoints:

@@ -1,8 +1,9 @@
 # An etcd that runs as a StatefulSet in the cluster. This example uses the release "etcd" of Bitnami's chart in the namespace
-# "etcd", with a password and without TLS. Untested: it follows that chart's templates. Start with dryRun: true. In that chart,
+# "etcd", with a password and without TLS. Install into that namespace, which has the password's Secret. In Bitnami's chart,
 # disable defrag.enabled and disasterRecovery.enabled. Its Job defragments all members, including the leader, without a pause.
 #
-# etcd-operator: http://NAME-0.NAME.NAMESPACE.svc.cluster.local:2379 for each member, no password.
+# etcd-operator: http://NAME-0.NAME.NAMESPACE.svc.cluster.local:2379 for each member, no password, and the label app: NAME
+# in the podSelector below.
 clusterName: my-statefulset
 etcd:
   endpoints: # one per replica (replicaCount in that chart)
@@ -22,6 +23,8 @@ backup:
     enabled: true
 hostNetwork: false
 priorityClassName: "" # some providers allow the system classes only in kube-system
+podLabels:
+  etcd-client: "true" # with networkPolicy.allowExternal: false, Bitnami's chart admits only pods with RELEASE-client
 networkPolicy:
   enabled: true
   etcd:

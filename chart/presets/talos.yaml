@@ -1,5 +1,4 @@
 # Talos Linux. Its etcd is a system service, and pods should not access its certificates, so they come from a Secret.
-# Tested with Talos' certificates and addresses on etcd 3.6, not on Talos itself. Start with dryRun: true.
 #
 # The Secret (kube-system, or any other namespace) contains ca.crt, tls.crt and tls.key, which talosctl shows in base64:
 #   talosctl -n CONTROL_PLANE get etcdrootsecret etcd -o yaml   # etcdCA.crt
@@ -21,7 +20,7 @@ etcd:
 # - a PVC: set storageClass to a name from "kubectl get storageclass"
 # - a bucket: set persistence.enabled to false, and uncomment store and s3
 backup:
-  persistence: # on a node, only /var is persistent, and a reset wipes it
+  persistence: # on a node, only /var is persistent, and a restore wipes it on the control plane
     enabled: true
     storageClass: "" # required, unless you have installed a default storage class
   # store: s3://my-bucket/etcd

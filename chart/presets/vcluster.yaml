@@ -1,6 +1,5 @@
 # vcluster with a deployed etcd (controlPlane.backingStore.etcd.deploy.enabled). This example uses the virtual cluster
-# "my-vcluster" in the namespace "my-namespace". Tested with vcluster's certificates and names on etcd 3.6, not on vcluster
-# itself. Start with dryRun: true. vcluster's other backing stores (embedded etcd, databases) are not supported.
+# "my-vcluster" in the namespace "my-namespace". Its other backing stores (embedded etcd, databases) are not supported.
 #
 # Install the chart in the virtual cluster's namespace, which has the Secret with the certificates. The Secret also contains
 # the CAs' private keys, but the chart mounts only the three files below.

@@ -75,10 +75,15 @@ test('a preset for worker nodes has no system priority, which would evict other 
   }
 });
 
-test("vcluster: run and guard have the label that vcluster's network policy admits to etcd", async () => {
-  const manifests = await render({
-    file: presets.find((file) => getValuesName(file) === 'vcluster') ?? assert.fail(),
-  });
-  for (const { spec } of [getCronJob(manifests), getCronJob(manifests, 'guard')])
-    assert.equal(spec.jobTemplate.spec.template.metadata.labels['release'], 'my-vcluster');
+test("vcluster and StatefulSet: run and guard have the label that etcd's network policy admits", async () => {
+  for (const [name, label, value] of [
+    ['vcluster', 'release', 'my-vcluster'],
+    ['statefulset', 'etcd-client', 'true'],
+  ] as const) {
+    const manifests = await render({
+      file: presets.find((file) => getValuesName(file) === name) ?? assert.fail(name),
+    });
+    for (const { spec } of [getCronJob(manifests), getCronJob(manifests, 'guard')])
+      assert.equal(spec.jobTemplate.spec.template.metadata.labels[label], value);
+  }
 });
