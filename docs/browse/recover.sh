@@ -75,6 +75,27 @@ render_cronjob() {
     --kube-version "$(kubectl version | sed -n 's/^Server Version: //p')"
 }
 
+# Prints why the Job failed. It skips the two sidecars, which kubelet kills after another container has failed.
+explain_failure() {
+  local reason
+  # shellcheck disable=SC2016 # $name is a variable of the template.
+  reason=$(upkeep get pods --selector "job-name=$JOB" --output go-template='
+    {{- define "containers"}}{{range .}}{{$name := .name}}
+      {{- with .state.waiting}}{{with .message}}{{$name}}: {{.}}{{"\n"}}{{end}}{{end}}
+      {{- with .state.terminated}}{{if and .exitCode .startedAt (not (eq $name "etcd" "kube-apiserver"))}}
+        {{- $name}} failed ({{.reason}}): {{or .message "no message"}}{{"\n"}}
+      {{- end}}{{end}}
+    {{- end}}{{end}}
+    {{- range .items}}{{with .status.message}}{{.}}{{"\n"}}{{end}}
+      {{- template "containers" .status.initContainerStatuses}}{{template "containers" .status.containerStatuses}}
+    {{- end}}')
+  [ -n "$reason" ] || reason=$(upkeep get job "$JOB" --output jsonpath='{.status.conditions[-1:].message}')
+  case $reason in
+    *'[store-unreachable]'*) echo "$reason. Unlike a run on the host network, this pod needs the cluster's DNS: check that first." ;;
+    *) echo "$reason" ;;
+  esac
+}
+
 # Usage: start_server BACKUP
 start_server() {
   stop_server
@@ -91,7 +112,7 @@ start_server() {
     upkeep create --filename -
   until upkeep logs "job/$JOB" --container browse 2>/dev/null | grep "is ready"; do
     upkeep wait --for=condition=Failed --timeout=1s "job/$JOB" 2>/dev/null || continue
-    upkeep describe pods --selector "job-name=$JOB"
+    explain_failure
     exit 1
   done
   upkeep exec "job/$JOB" --container browse -- etcd-upkeep kubeconfig --port "$PORT" >~/recover/kubeconfig

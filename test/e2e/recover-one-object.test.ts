@@ -52,6 +52,13 @@ before(async () => {
 
 after(() => stack.disposeAsync());
 
+test('a failed start prints only the message of the container that failed', async () => {
+  await assert.rejects(
+    runbook.follow(machine, START, { edit: (block) => `cd\n${block.trim()} 20200101T000000Z-1.db.zst` }),
+    / created\nfetch failed .*\[backup-not-found\]\n--- FAILED/,
+  );
+});
+
 test('the temporary API server serves the objects of the backup, and a second attempt needs no cleanup', async () => {
   for (const attempt of ['first', 'second']) assert.match(await follow(START), /^shop +Active/m, attempt);
 });
