@@ -95,8 +95,7 @@ async function undo(node: FakeNode): Promise<void> {
 
 test('restore --from-member can be killed after any rename', async (t) => {
   const steps = await killAtEveryStep(async (nodes) => {
-    const { survivor, pendingEntries, assertNothingLost } = await failDuringWrites(nodes);
-    assert.ok(pendingEntries > 0);
+    const { survivor, assertNothingLost } = await failDuringWrites(nodes);
     const original = join(survivor.root, 'original');
     await cp(join(survivor.data, 'member'), original, { recursive: true });
     return async (step, isUndone) => {

@@ -13,6 +13,16 @@ const isLeader = (fields: string): boolean => /"MemberID" : (\d+)\n[^]*"Leader" 
  * leader's WAL, but not in its database, and the WAL does not say that it was committed.
  */
 export async function failDuringWrites(nodes: readonly FakeNode[]) {
+  for (;;) {
+    const failed = await writeAndFail(nodes);
+    if (failed.pendingEntries > 0) return failed;
+    // etcd commits its database every 100 ms, and has done so just before the failure.
+    for (const node of nodes) node.resume();
+    for (const node of nodes) await node.untilHealthy();
+  }
+}
+
+async function writeAndFail(nodes: readonly FakeNode[]) {
   const roles = await Promise.all(
     nodes.map((node) => node.etcdctl('endpoint', 'status', '--write-out=fields')),
   );
