@@ -1,7 +1,6 @@
 // The process of `warm-job.ts`. For each request it evaluates the program's entry point again, with other arguments and
 // variables. All other modules stay loaded and compiled.
 
-import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 
@@ -34,7 +33,7 @@ async function runJob({ script, args, env }: JobRequest): Promise<void> {
   if (code === 1 || countResources() > 0) exit(code);
   for (const event of EVENTS) process.removeAllListeners(event);
   process.stdout.removeAllListeners('error');
-  for (const descriptor of [1, 2]) writeSync(descriptor, `\0${code}\0`);
+  for (const stream of [process.stdout, process.stderr]) stream.write(`\0${code}\0`);
 }
 
 process.on('message', (request: JobRequest) => void runJob(request));
