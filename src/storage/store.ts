@@ -95,7 +95,7 @@ export interface PendingFile {
 export type StoreErrorCode =
   | 'not-found' // the file does not exist
   | 'taken' // a file of that name exists, and nothing is overwritten
-  | 'no-store' // the bucket that the store is to be in does not exist
+  | 'no-store' // the store's bucket or directory does not exist
   | 'access' // the credentials or the user of the job lack the permission
   | 'retained' // the store keeps the file by a rule of its own: a retention time or a legal hold
   | 'archived' // the file is in an offline tier, and cannot be read until it is rehydrated

@@ -61,7 +61,9 @@ export function toFileError(action: string, path: string, error: unknown): unkno
   const system = getSystemCode(error);
   if (!(error instanceof Error) || system === undefined) return error;
   const [code, why, advice] = EXPLANATIONS[system] ?? UNKNOWN;
-  return new StoreError(code, `could not ${action} ${path}: ${why} (${error.message})`, advice, error);
+  // Every other action needs only the directory.
+  const fault = code === 'not-found' && action !== 'read' ? 'no-store' : code;
+  return new StoreError(fault, `could not ${action} ${path}: ${why} (${error.message})`, advice, error);
 }
 
 /**

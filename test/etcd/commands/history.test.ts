@@ -124,7 +124,7 @@ test('history reports an empty store in every format, and does not fail', async 
   const incomplete = await run(['history'], env);
   assert.equal(empty.stdout + incomplete.stdout, '');
   t.assert.snapshot([empty.stderr, /<h1>.*/.exec(page.stdout)?.[0] ?? '', incomplete.stderr].map(mask));
-  await refuse(['history'], { BACKUP_STORE: '/no/such/folder' }, 4, 'backup-not-found', '/no/such/folder');
+  await refuse(['history'], { BACKUP_STORE: '/no/such/folder' }, 4, 'store-not-found', '/no/such/folder');
 });
 
 test('history escapes markup and control characters from a manifest', async (t) => {

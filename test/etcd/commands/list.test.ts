@@ -95,7 +95,7 @@ test('without CLUSTER_NAME, list selects the only cluster, or names all if there
 test('list reports all problems of the store settings at once', async () => {
   const env = { BACKUP_STORE: 'file://relative', CLUSTER_NAME: '../up' };
   await refuse(['list'], env, 2, 'config-invalid', 'BACKUP_STORE', 'CLUSTER_NAME');
-  await refuse(['list'], { BACKUP_STORE: '/no/such/folder' }, 4, 'backup-not-found', '/no/such/folder');
+  await refuse(['list'], { BACKUP_STORE: '/no/such/folder' }, 4, 'store-not-found', '/no/such/folder');
 });
 
 test('list reads at most 400 manifests, and prints more than a pipe holds before it exits', async () => {

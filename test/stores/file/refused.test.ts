@@ -76,14 +76,14 @@ describe('a store that cannot be written', () => {
     await using place = await createStore();
     await symlink('nowhere', join(place.directory, 'backups'));
     const store = openFileStore({ directory: join(place.directory, 'backups'), cluster: 'prod' });
-    await assertExplained(t, store.prepare(), 'not-found');
+    await assertExplained(t, store.prepare(), 'no-store');
     assert.deepEqual(await readdir(place.directory), ['backups']);
   });
 
   test('a directory that is gone after prepare is not created again, because the volume may be gone', async () => {
     await using place = await createPreparedStore();
     await rm(place.folder, { recursive: true });
-    await assert.rejects(place.store.create(NAME), isStoreError('not-found'));
+    await assert.rejects(place.store.create(NAME), isStoreError('no-store'));
     assert.deepEqual(await readdir(place.directory), []);
   });
 
