@@ -1,9 +1,10 @@
 import type { VerifiedBackup } from '../backup/verify.ts';
 import type { Config } from '../config/config.ts';
 import type { Permit } from '../etcd/client/permit.ts';
-import { awaitApproval, type RecheckInput, type Wait } from '../etcd/cluster/recheck.ts';
+import { awaitApproval, BEFORE_A_CHANGE, type RecheckInput, type Wait } from '../etcd/cluster/recheck.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import type { Run } from './context.ts';
+import { filterAlarms } from './plan/health.ts';
 import { recheckStep } from './plan/plan.ts';
 import type { ChangingStep } from './plan/steps.ts';
 
@@ -37,6 +38,15 @@ export interface Gate {
   waitUntilSafe(wait?: Wait): Promise<ClusterStatus>;
 }
 
+const NOSPACE_STEADY_MS = 2000;
+const RESTART_MS = 60_000;
+
+/** A k3s server that cannot write exits within seconds, again and again. A long healthy period may never come. */
+const adaptToNospace = ({ steadyMs, timeoutMs }: Wait, { defrag }: Config): Wait => ({
+  steadyMs: Math.min(steadyMs, NOSPACE_STEADY_MS),
+  timeoutMs: Math.max(timeoutMs, Math.min(defrag.timeoutMs, RESTART_MS)),
+});
+
 /** The only source of permits, and so the only way for a run to change the cluster. */
 export function openGate(step: ChangingStep, run: Run, guarantee: BackupGuarantee): Gate {
   const { client, cluster: planned, config, lock, log, signal } = run;
@@ -47,14 +57,17 @@ export function openGate(step: ChangingStep, run: Run, guarantee: BackupGuarante
     log,
     signal,
   };
+  const isFull = filterAlarms(planned, 'NOSPACE').length > 0;
+  const waitUntilSafe = (wait = BEFORE_A_CHANGE): Promise<ClusterStatus> =>
+    awaitApproval(input, isFull ? adaptToNospace(wait, config) : wait);
   return {
     guarantee,
     async requestPermit() {
-      const cluster = await awaitApproval(input);
+      const cluster = await waitUntilSafe();
       await lock.ensure();
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the one place that issues permits
       return { cluster } as Permit;
     },
-    waitUntilSafe: (wait) => awaitApproval(input, wait),
+    waitUntilSafe,
   };
 }

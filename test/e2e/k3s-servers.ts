@@ -1,6 +1,7 @@
 import type { Network } from '../support/kubernetes/network.ts';
 import { bootHost, type SystemdHost } from '../support/kubernetes/systemd.ts';
 import { etcdctl, k3s } from '../support/tools/tools.ts';
+import { waitUntil } from '../support/util/wait.ts';
 
 export const SERVER = '/var/lib/rancher/k3s/server';
 const TLS = `${SERVER}/tls/etcd`;
@@ -14,6 +15,7 @@ disable-helm-controller: true
 disable-cloud-controller: true
 disable-scheduler: true
 secrets-encryption: true
+etcd-arg: [quota-backend-bytes=33554432]
 `;
 
 /** The settings that matter of the unit that k3s' install.sh writes. It quotes each argument on a line of its own. */
@@ -61,21 +63,27 @@ export async function installK3s(
   await host.write('/etc/systemd/system/k3s.service.env', env);
   await host.write('/etc/rancher/k3s/config.yaml', CONFIG + config);
   const tls = `ETCDCTL_CACERT=${TLS}/server-ca.crt ETCDCTL_CERT=${TLS}/client.crt ETCDCTL_KEY=${TLS}/client.key`;
-  await host.shell(`ln -s ${program} /usr/local/bin/k3s; systemctl enable k3s`);
+  await host.shell(`cd /usr/local/bin; ln -s ${program} k3s; ln -s k3s kubectl; systemctl enable k3s`);
   return {
     ...host,
     listSecrets: async () =>
-      (await host.shell('k3s kubectl get secrets --output=name')).match(/(?<=\/).+/g) ?? [],
+      (await host.shell('kubectl get secrets --output=name')).match(/(?<=\/).+/g) ?? [],
     etcdctl: (args) => host.shell(`${tls} ${client} --endpoints=https://127.0.0.1:2379 ${args}`),
   };
 }
 
 /** The variables of a run on a server, as the preset sets them. */
 export const RUN_ENV = `ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=${TLS}/server-ca.crt ETCDCTL_CERT=${TLS}/client.crt \
-ETCDCTL_KEY=${TLS}/client.key BACKUP_STORE=/var/backups/etcd-upkeep CLUSTER_NAME=prod LOCK_TTL=5s`;
+ETCDCTL_KEY=${TLS}/client.key BACKUP_STORE=/var/backups/etcd-upkeep CLUSTER_NAME=prod`;
 
 export const createSecret = (host: K3sHost, name: string): Promise<string> =>
-  host.shell(`k3s kubectl create secret generic ${name} --from-literal=key=value`);
+  host.shell(`kubectl create secret generic ${name} --from-literal=key=value`);
 
 export const readRevision = async (host: K3sHost): Promise<number> =>
   JSON.parse(await host.etcdctl('endpoint status --write-out=json'))[0].Status.header.revision;
+
+/** Overwrites one key until etcd raises NOSPACE. */
+export async function fillQuota(host: K3sHost): Promise<void> {
+  await host.shell('head -c 1000000 /dev/urandom >/run/value');
+  await waitUntil('NOSPACE', () => host.etcdctl('put large </run/value').then(() => false, Boolean));
+}

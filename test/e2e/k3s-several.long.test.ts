@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { startNetwork } from '../support/kubernetes/network.ts';
-import { createSecret, installK3s, type K3sHost, RUN_ENV, SERVER } from './k3s-servers.ts';
+import { waitUntil } from '../support/util/wait.ts';
+import { createSecret, fillQuota, installK3s, type K3sHost, RUN_ENV, SERVER } from './k3s-servers.ts';
 import { BACKUP_PROMPT, CONFIRM_PROMPT } from './restore-setup.ts';
 
 // Three real k3s servers under systemd, each configured in another way. Each test continues with the state that the
@@ -28,6 +30,9 @@ async function assertOneCluster(secrets: string[]): Promise<void> {
     assert.equal(await server.shell('find /etc/systemd/system -name "*.conf"'), '');
   }
 }
+
+const hasRestarted = async (server: K3sHost): Promise<boolean> =>
+  (await server.shell('systemctl show --value --property=NRestarts k3s')).trim() !== '0';
 
 async function confirmOn(server: K3sHost, ...args: string[]): Promise<string> {
   await using terminal = server.type('restore', ...args);
@@ -64,4 +69,21 @@ test('after a power failure and the loss of two disks, the last server is recove
   const joins = [one, three].map((server) => server.shell('etcd-upkeep restore --join 10.0.0.2 --yes'));
   await Promise.all([confirmOn(two), ...joins]);
   await assertOneCluster(['before', 'last']);
+});
+
+test('the guard ends NOSPACE while the servers exit, because they cannot write', async (t) => {
+  await fillQuota(one);
+  await waitUntil('a server has restarted', async () =>
+    (await Promise.all(servers.map(hasRestarted))).includes(true),
+  );
+  await one.shell(`systemd-run --unit=guard env ${RUN_ENV} LOG_FORMAT=text etcd-upkeep guard --every 5s`);
+  const isWritable = () => one.etcdctl('put key value').then(Boolean, () => sleep(1000, false));
+  try {
+    await waitUntil('etcd accepts writes', isWritable, 300_000);
+  } finally {
+    t.diagnostic(await one.shell('journalctl --unit=guard --output=cat'));
+  }
+  await waitUntil('Kubernetes accepts writes', () =>
+    createSecret(one, 'written').then(Boolean, () => sleep(1000, false)),
+  );
 });

@@ -26,7 +26,7 @@ export interface Wait {
 }
 
 /** Long enough for an election, too short to overlook an unhealthy member. */
-const BEFORE_A_CHANGE: Wait = { steadyMs: 0, timeoutMs: 10_000 };
+export const BEFORE_A_CHANGE: Wait = { steadyMs: 0, timeoutMs: 10_000 };
 const POLL_MS = [50, 500] as const;
 
 /**
@@ -35,7 +35,7 @@ const POLL_MS = [50, 500] as const;
  */
 export async function awaitApproval(
   { client, planned, decide, log, signal }: RecheckInput,
-  { steadyMs, timeoutMs }: Wait = BEFORE_A_CHANGE,
+  { steadyMs, timeoutMs }: Wait,
 ): Promise<ClusterStatus> {
   const deadline = performance.now() + steadyMs + timeoutMs;
   const shouldWarn = createMinuteThrottle();
