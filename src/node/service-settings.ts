@@ -13,6 +13,6 @@ export async function findServiceSettings(given: Environment) {
   const text = await readFile(PATH, 'utf8').catch(() => undefined); // usually only root may read it
   if (text === undefined) return undefined;
   const { NODE_STORE } = await import('../repository/node-directory.ts');
-  const { parseEnvironmentFile } = await import('../restore/host/unit-syntax.ts');
+  const { parseEnvironmentFile } = await import('../util/systemd-syntax.ts');
   return { path: PATH, env: { BACKUP_STORE: NODE_STORE, ...Object.fromEntries(parseEnvironmentFile(text)) } };
 }

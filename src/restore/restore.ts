@@ -79,9 +79,8 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
   const node = await openNode(given.root, env['PATH']);
   const context = await useNodeStore(caller, node);
   const distribution = await findDistribution(node);
-  // The node script's container would end with the containerd of k3s. A script that confirms nothing only fetches.
-  const mayChange =
-    env['ETCD_UPKEEP_NODE'] === undefined && (given.yes || canPrompt(context) || needsNodeSteps(given));
+  // The node script's container would end with the containerd of k3s. Without --start, a script only fetches.
+  const mayChange = env['ETCD_UPKEEP_NODE'] === undefined && (canPrompt(context) || needsNodeSteps(given));
   const server = distribution?.k3s && mayChange ? await findK3sServer(node, distribution.k3s) : undefined;
   if (distribution !== undefined && server === undefined) return handOver(distribution, node, given, context);
   // A script that captures the ticket from standard output can have a terminal on the other streams.
@@ -89,12 +88,14 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
   const target = await openTarget(node, { signal, note, isInteractive, access: loadAccess(context) }, server);
   if (given.undo) return undo(target, given, context);
   const unfinished = await findUnfinished(target, given, context);
-  if (unfinished === undefined && (given.accept || given.start) && !hasSource(given))
+  if (unfinished === undefined && (given.accept || given.start) && !hasSource(given)) {
+    await clearPaused(target); // the key may have outlived its restore
     throw new Failure(
       'configuration',
       'restore-nothing-to-do',
       'no restore on this node is waiting for --start or --accept',
     );
+  }
   const journal =
     unfinished ??
     (await beginRestore(target, given, context).catch(async (error: unknown) => {

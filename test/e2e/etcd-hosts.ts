@@ -15,7 +15,7 @@ export interface EtcdHost extends SystemdHost {
 /** Installs Debian's package, which creates the user and enables the unit. It does not start etcd. */
 export const installPackage = (host: SystemdHost): Promise<string> =>
   host.shell(`printf '#!/bin/sh\\nexit 101' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
-    dpkg --install --no-triggers ${PACKAGE_FOLDER}/*.deb; systemctl daemon-reload`);
+    dpkg --install --no-triggers ${PACKAGE_FOLDER}/*.deb; chown etcd /var/lib/etcd; systemctl daemon-reload`);
 
 /** The settings that matter of Kubespray's roles/etcd/templates/etcd-host.service.j2. */
 const KUBESPRAY_UNIT = `[Service]

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { listCgroupPaths, removeCgroup } from '../support/kubernetes/cgroup.ts';
-import { buildNamespacesEnv, IN_NAMESPACES } from '../support/kubernetes/sandbox.ts';
+import { buildNamespacesEnv, getSystemdCgroup, IN_NAMESPACES } from '../support/kubernetes/sandbox.ts';
 import { guardCgroup, guardProcess } from '../support/process/process-guard.ts';
 import { k3s } from '../support/tools/tools.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
@@ -32,7 +32,8 @@ async function again(): Promise<number> {
   if (process.argv.some((arg) => arg.includes('/k3s'))) await k3s();
   await using scratch = await scratchFolder('e2e');
   const cgroup = `etcd-upkeep-e2e-${process.pid}`;
-  for (const folder of await listCgroupPaths(cgroup)) guardCgroup(folder);
+  const groups = [cgroup, getSystemdCgroup(cgroup)];
+  for (const group of groups) for (const folder of await listCgroupPaths(group)) guardCgroup(folder);
   const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
   const init = ['/bin/sh', '-c', INIT, 'init', ADDRESS, scratch.path, ...command];
@@ -43,7 +44,7 @@ async function again(): Promise<number> {
   });
   guardProcess(child);
   await once(child, 'exit');
-  await removeCgroup(cgroup);
+  for (const group of groups) await removeCgroup(group);
   return child.exitCode ?? 1;
 }
 

@@ -3,8 +3,7 @@ import { after, test } from 'node:test';
 import { createAgeKey } from '../support/backups/age.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
 import { assertMentions } from '../support/util/mentions.ts';
-import { waitUntil } from '../support/util/wait.ts';
-import { createSecret, installK3s, readRevision, RUN_ENV, SERVER } from './k3s-servers.ts';
+import { createSecret, fillQuota, installK3s, readRevision, RUN_ENV, SERVER } from './k3s-servers.ts';
 import { CONFIRM_PROMPT } from './restore-setup.ts';
 
 // One real k3s server under systemd. Each test continues with the state that the previous one has left.
@@ -12,8 +11,7 @@ import { CONFIRM_PROMPT } from './restore-setup.ts';
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
 const network = stack.use(await startNetwork());
-const config = 'etcd-arg: [quota-backend-bytes=16777216]\n';
-const server = stack.use(await installK3s(network, 1, { flags: ['--cluster-init'], config }));
+const server = stack.use(await installK3s(network, 1, { flags: ['--cluster-init'] }));
 const key = await createAgeKey(server.folder, 'key');
 const store = `BACKUP_STORE=${server.folder}/backups`;
 const restore = `${store} BACKUP_AGE_IDENTITY_FILE=${key.file} etcd-upkeep restore`;
@@ -32,8 +30,8 @@ test('one command restores a healthy server, keeps its old data, and raises the 
   await createSecret(server, 'before');
   await backUp();
   await createSecret(server, 'after');
-  await assert.rejects(server.shell(`${restore} latest --yes`), /\[restore-cluster-healthy\]/);
-  await server.shell(`${restore} latest --replace-healthy --yes`);
+  await assert.rejects(server.shell(`${restore} latest --yes --start`), /\[restore-cluster-healthy\]/);
+  await server.shell(`${restore} latest --replace-healthy --yes --start`);
   assert.deepEqual(await server.listSecrets(), ['before']);
   assert.ok((await readRevision(server)) > 1e12);
   assert.deepEqual(await listData(), [
@@ -52,10 +50,7 @@ test('--undo brings the old data back', async () => {
 });
 
 test('a backup of a full etcd, with its alarm, is restored by the steps that a script gets', async () => {
-  await server.shell(`head -c 1000000 /dev/urandom >${server.folder}/value`);
-  await waitUntil('NOSPACE', () =>
-    server.etcdctl(`put large <${server.folder}/value`).then(() => false, Boolean),
-  );
+  await fillQuota(server);
   await backUp();
   assertMentions(await server.etcdctl('alarm list'), 'NOSPACE');
   const printed = await server.shell(`${restore} latest`);
@@ -67,10 +62,10 @@ test('a backup of a full etcd, with its alarm, is restored by the steps that a s
 
 test('a new machine gets the token from that backup, and a machine with another token is refused', async () => {
   await server.shell('systemctl stop k3s');
-  await using other = await installK3s(network, 2, { config });
+  await using other = await installK3s(network, 2);
   await other.write(`${SERVER}/token`, 'another');
-  await assert.rejects(other.shell(`${restore} latest --yes`), /\[restore-keys-missing\]/);
-  await other.shell(`rm -r ${SERVER}; ${restore} latest --yes`);
+  await assert.rejects(other.shell(`${restore} latest --yes --start`), /\[restore-keys-missing\]/);
+  await other.shell(`rm -r ${SERVER}; ${restore} latest --yes --start`);
   assert.deepEqual(await other.listSecrets(), ['after', 'before']);
   await createSecret(other, 'written');
   assert.equal(await other.shell(`cat ${SERVER}/token`), await server.shell(`cat ${SERVER}/token`));

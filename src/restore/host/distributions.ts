@@ -61,7 +61,9 @@ async function isInUse(node: Node, program: string, own: ControlPlane | Failure)
 
 /** The steps of docs.k3s.io/cli/etcd-snapshot and docs.rke2.io/backup_restore, with the flags of `runReset`. */
 const describeReset = (program: K3sProgram, directory: string) => (file: string) =>
-  `On every server:
+  `With systemd and outside a container, etcd-upkeep restore does the following itself. In a script, add --yes --start.
+
+On every server:
 
   systemctl stop ${K3S_UNITS[program]}
 

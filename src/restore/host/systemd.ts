@@ -6,7 +6,12 @@ import { UNKNOWN } from './command-line.ts';
 import { type Launch, uncertainError } from './etcd-settings.ts';
 import { exists, listDirectory } from './files.ts';
 import type { Node } from './paths.ts';
-import { expandVariables, parseEnvironmentFile, parseServiceSection, splitWords } from './unit-syntax.ts';
+import {
+  expandVariables,
+  parseEnvironmentFile,
+  parseServiceSection,
+  splitWords,
+} from '../../util/systemd-syntax.ts';
 import { misconfiguredError } from '../plan/errors.ts';
 
 export interface Unit extends Launch {

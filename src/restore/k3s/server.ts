@@ -92,7 +92,8 @@ async function describeMember(
     peerUrls: `https://${host}:2380`,
     dataDir: join(directory, 'db/etcd'),
     clientUrls: [`https://${host}:2379`],
-    metricsUrls: [`http://${loopback}:2381`, `https://${loopback}:2382`],
+    // Not the metrics port 2381, which reports health before etcd serves clients.
+    metricsUrls: [`https://${loopback}:2382`],
     ...(found.every(Boolean) && { tls, peerTls }),
     initialCluster: `${name}=https://${host}:2380`,
     sockets: [host, loopback].flatMap((one) => [2379, 2380].map((port) => ({ host: one, port }))),

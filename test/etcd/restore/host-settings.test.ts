@@ -337,12 +337,13 @@ test('leftovers of k3s or RKE2 do not hide another etcd', async () => {
   );
 });
 
+const formatEtcd = (name: string, port: number) =>
+  `metadata: { name: ${name}, namespace: kube-system }\n` +
+  formatPod('etcd', {
+    command: ['etcd', `--data-dir=/data/${name}`, `--listen-client-urls=https://127.0.0.1:${port}`],
+  });
+
 test("of two etcds, the API server's main one is restored, and only its container is stopped", async () => {
-  const formatEtcd = (name: string, port: number) =>
-    `metadata: { name: ${name}, namespace: kube-system }\n` +
-    formatPod('etcd', {
-      command: ['etcd', `--data-dir=/data/${name}`, `--listen-client-urls=https://127.0.0.1:${port}`],
-    });
   await using node = await createHost({
     [`${MANIFESTS}/a-events.yaml`]: formatEtcd('etcd-events', 2382),
     [POD]: formatEtcd('etcd', 2379),

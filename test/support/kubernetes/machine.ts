@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdir } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { plainEnv } from '../process/run-program.ts';
-import { readCgroup } from './sandbox.ts';
+import { getSystemdCgroup } from './sandbox.ts';
 import { type Command } from '../process/component.ts';
 
 export interface MachineOptions {
@@ -72,7 +72,8 @@ const WAIT = 'echo ready; cat >/dev/null';
  * remount the disks. It cannot write to /proc/sys, /sys or the console, and sees only its own control group.
  */
 const BOOT = `
-hostname "$NAME"
+rm -f /etc/hostname /etc/machine-id
+echo "$NAME" >/etc/hostname
 mkdir "$own/units"
 cp -P /lib/systemd/system/*.target /lib/systemd/system/*.slice /lib/systemd/system/systemd-journald*.socket \\
   /lib/systemd/system/systemd-journald.service "$own/units"
@@ -108,7 +109,7 @@ export async function startMachine({
     stdio: ['pipe', 'pipe', 'pipe'],
     env: plainEnv(
       systemdHost
-        ? { OVERLAYS: 'etc usr var', NAME: systemdHost, CGROUP: readCgroup() }
+        ? { OVERLAYS: 'etc usr var', NAME: systemdHost, CGROUP: getSystemdCgroup() }
         : { OVERLAYS: 'etc var' },
     ),
     detached: true, // Ctrl-C is for the tests

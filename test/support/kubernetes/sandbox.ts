@@ -39,7 +39,7 @@ export function buildImagesEnv({ archives, kubeApiServer, pause }: Images): Reco
 /** Reads the settings. Throws outside the namespaces, where a node would take the machine's port 2379. */
 export function readSandbox(): Namespaces & Images {
   return {
-    cgroup: readCgroup(),
+    cgroup: read('CGROUP'),
     address: read('ADDRESS'),
     archives: read('ARCHIVES').split(delimiter),
     kubeApiServer: read('KUBE_APISERVER'),
@@ -47,7 +47,8 @@ export function readSandbox(): Namespaces & Images {
   };
 }
 
-export const readCgroup = (): string => read('CGROUP');
+/** The control group of the hosts with systemd. They can outlive the control plane, which removes its own group. */
+export const getSystemdCgroup = (pods = read('CGROUP')): string => `${pods}-systemd`;
 
 function read(name: string): string {
   const value = process.env[`${VARIABLE}${name}`];

@@ -12,7 +12,7 @@ import type { Host, Network } from './network.ts';
 /** A machine whose process 1 is systemd, with `etcd-upkeep` and `etcdutl` on its PATH. */
 export interface SystemdHost extends Host {
   /** Runs a script as root. */
-  shell(script: string): Promise<string>;
+  shell: (script: string) => Promise<string>;
   write(path: string, content: string): Promise<void>;
   /** Runs `etcd-upkeep` in a terminal. */
   type(...args: string[]): ReturnType<typeof openTerminal>;
@@ -20,6 +20,7 @@ export interface SystemdHost extends Host {
 
 /** The packaged service cannot see a checkout in /tmp. */
 const CHECKOUT = '/usr/local/lib/etcd-upkeep';
+const LOG_ON_FAILURE = `trap '[ $? = 0 ] || journalctl --lines=10 --output=cat | cut -c -300 >&2' EXIT`;
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /** Boots the host NAME-NUMBER at 10.0.0.NUMBER. The directories of etcd's data are on disk. */
@@ -37,7 +38,7 @@ export async function bootHost(network: Network, prefix: string, number: number)
   const host = stack.use(await network.addHost({ name, address, folder, folders, hasSystemd: true }));
   const env = plainEnv({ PATH, NODE_COMPILE_CACHE: join(REPOSITORY, '.cache/compile') });
   const shell = (script: string): Promise<string> => {
-    const [program, ...args] = host.machine.inside(['sh', '-ec', script]);
+    const [program, ...args] = host.machine.inside(['sh', '-ec', `${LOG_ON_FAILURE}\n${script}`]);
     return runProgram(program, args, { env, timeoutMs: 600_000 });
   };
   const write = async (path: string, content: string): Promise<void> => {

@@ -69,7 +69,7 @@ export const K3S: Tool = {
   versionArgs: ['--version'],
   package: 'github.com/k3s-io/k3s',
   k3sModule: 'v1.35.1-0.20260211145931-c5b158798933',
-  takes: '15 minutes',
+  takes: '10 minutes',
 };
 
 /** An etcd that can be made to die at a point in its own code. */

@@ -227,7 +227,7 @@ const FORCED = flags({ replaceHealthy: true });
 testTable(join.decideJoin, {
   'a broken member': [[SELF, BROKEN, flags()], joins(false)],
   'a healthy member': [[SELF, HEALTHY, flags()], joins(true)],
-  '--replace-healthy': [[SELF, HEALTHY, FORCED], joins(false, { oldClusterId: 'old' })],
+  '--replace-healthy': [[SELF, HEALTHY, FORCED], joins(false, { oldClusterId: 'old', oldMemberId: '1' })],
   'a host': [
     [SELF, BROKEN, { ...FORCED, host: 'a' }],
     joins(false, { isHostGiven: true, acceptsOlder: true }),
@@ -278,6 +278,7 @@ testTable(chooseCluster, {
   'the newest cluster': [[{}, [QUORUM, 100], [RESTORED, 2e12]], 2e12],
   'no quorum': [[{}, [MINORITY, 100]], MESSAGE],
   'the cluster that is being replaced': [[{ oldClusterId: 'old' }, [QUORUM, 100]], MESSAGE],
+  'a second reset with its ID': [[{ oldClusterId: 'new', oldMemberId: '1' }, [RESTORED, 2e12]], 2e12],
   'a copy that applies its WAL': [[{}, [{ ...RESTORED, id: REPLAY_CLUSTER_ID }, 2e12]], MESSAGE],
   'a single member that was not restored': [[{}, [RESTORED, 200]], MESSAGE],
   'the same as the host': [[{ isHostGiven: true }, [RESTORED, 200]], 200],
