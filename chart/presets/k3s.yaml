@@ -1,6 +1,4 @@
 # k3s with embedded etcd (--cluster-init). A single server uses SQLite by default, and has no etcd.
-# Untested: it follows k3s' documentation (docs.k3s.io/advanced, docs.k3s.io/installation) and source (pkg/etcd/etcd.go).
-# Start with dryRun: true.
 etcd:
   tls:
     hostPath: # under --data-dir, if you set it
@@ -31,5 +29,6 @@ tolerations:
     operator: Exists
   - key: node-role.kubernetes.io/etcd
     operator: Exists
-# A restore (k3s server --cluster-reset --cluster-reset-restore-path=FILE) also needs the server's token. Keep a copy of
-# /var/lib/rancher/k3s/server/token in a safe place.
+# A restore on a new machine needs the server's token. Keep a copy, or set backup.ageRecipients and this:
+# backup:
+#   files: [/var/lib/rancher/k3s/server/token]

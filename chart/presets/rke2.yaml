@@ -29,8 +29,10 @@ tolerations:
     operator: Exists
   - key: node-role.kubernetes.io/etcd
     operator: Exists
-# With the CIS profile, server-ca.crt is owned by the etcd user. If a run cannot read it (exit code 2), set
+# With the profile cis or etcd, server-ca.crt is owned by the etcd user. If a run cannot read it (exit code 2), set
 # securityContext.capabilities.add: [DAC_OVERRIDE], or put the three files into a Secret (etcd.tls.existingSecret).
 # etcd is a static pod with kubeadm's liveness probe. If a defragmentation takes a minute or more, set
 #   control-plane-probe-configuration: etcd-liveness-failure-threshold=60
-# A restore (rke2 server --cluster-reset --cluster-reset-restore-path=FILE) also needs the server's token.
+# A restore on a new machine needs the server's token. Keep a copy, or set backup.ageRecipients and this:
+# backup:
+#   files: [/var/lib/rancher/rke2/server/token]
