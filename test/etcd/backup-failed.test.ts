@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
-import { open } from 'node:fs/promises';
+import { open, readFile, writeFile } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { after, beforeEach, test } from 'node:test';
 import { assertBackupFails, isBackupRetry } from '../support/run/failing-backup.ts';
 import { createAgeKey } from '../support/backups/age.ts';
+import { runWithStore } from '../support/backups/dated-store.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { flipBitAfter } from '../support/proxies/flip-bit.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
@@ -70,6 +73,17 @@ for (const [form, env] of Object.entries({
     assert.deepEqual([code, result.lines.some(isBackupRetry)], ['store-damages-data', false]);
   });
 }
+
+test('a backup whose name another one takes is repeated, and overwrites nothing', async () => {
+  await using store = await scratchFolder('store');
+  for (const proxy of proxies) proxy.throttle(3 * MIB);
+  const running = runWithStore(cluster, store);
+  const name = (await waitForTemporaryFile(store.path, 0)).replace(/\.etcd-upkeep-.*\.part$/, '');
+  await writeFile(name, 'other', { flag: 'wx' });
+  const { backup } = assertRunEnded(await running, 0, 'nothing-needed');
+  assert.notEqual(backup?.name, basename(name));
+  assert.equal(await readFile(name, 'utf8'), 'other');
+});
 
 test('the backup is retried on another member if its member is killed in the middle of the snapshot', async () => {
   for (const proxy of proxies) proxy.throttle(3 * MIB);

@@ -8,6 +8,8 @@ import { Failure, formatError, isBug, toDiagnostic, withCode } from '../../error
 import { accessDeniedError, EtcdError } from '../../etcd/errors.ts';
 import { formatMember, type Member } from '../../etcd/types.ts';
 import type { StepResult } from '../plan/steps.ts';
+import { isStoreError } from '../../storage/store.ts';
+import { pause } from '../../util/async.ts';
 import { toMegabytesPerSecond } from '../../util/format.ts';
 import { type BackupTimes, takeBackup } from './backup/take.ts';
 import type { Run } from '../context.ts';
@@ -121,8 +123,15 @@ async function backUpFrom(run: Run, source: BackupSource): Promise<SourcedBackup
   const connection = run.client.connections.get(member.id);
   if (connection === undefined)
     throw new Failure('unreachable', 'member-unreachable', `${formatMember(member)} is not reachable`);
+  const take = () => takeBackup({ ...run, member, connection });
   try {
-    return { source, ...(await takeBackup({ ...run, member, connection })) };
+    const taken = await take().catch(async (error: unknown) => {
+      if (!isStoreError(error, 'taken')) throw error;
+      // A name has only the second and the revision, which stands still at NOSPACE and without a quorum.
+      await pause(1000, run.signal);
+      return take();
+    });
+    return { source, ...taken };
   } catch (error) {
     if (error instanceof EtcdError && error.code === 'access')
       throw accessDeniedError(connection.endpoint, error);
