@@ -34,13 +34,9 @@ annotations:
     - kind: added
       description: "**Installation:** presets for Kubespray, kOps and k0s, systemd units, and third-party notices in the image."
     - kind: changed
-      description: Backups, `verify` and `fetch` are faster.
-    - kind: changed
-      description: Messages, help and table headings use standard terms. JSON fields and log `msg` values are unchanged.
-    - kind: changed
       description: In a terminal, a run prints one line per step. `LOG_LEVEL=debug` adds the log.
     - kind: changed
-      description: "`OBJECT_PREFIX` needs no leading slash, and also applies to existing backups."
+      description: "`OBJECT_PREFIX` needs no leading slash, and applies to existing backups."
     - kind: changed
       description: "`forecast` and `history -o json` have `runs`, which replaces the deprecated `nights`."
     - kind: changed
@@ -50,25 +46,15 @@ annotations:
     - kind: changed
       description: By default, the chart starts runs, guard checks and drills in different minutes.
     - kind: fixed
-      description: "`restore` could report success on the old data, let old members take over, stop a healthy cluster, keep NOSPACE, or double the revision. It misread systemd units, `--config-file`, IPv6 addresses, symlinks and a load balancer on port 6443."
+      description: "`restore` could report success on the old data, let old members take over, stop a healthy cluster, keep NOSPACE, or misread a node's settings."
     - kind: fixed
       description: A run could defragment after losing the lock, report work that it had not done, connect to another etcd with the same IDs, or never exit.
     - kind: fixed
-      description: Steady writes, a paused machine, a recreated member, or a password without etcd authentication could fail a run.
+      description: Steady writes, a paused machine, a recreated member or an unused password could fail a run. `--wal-dir` skipped the free space check.
     - kind: fixed
-      description: The free space check was skipped with `--wal-dir`.
+      description: Interrupted runs could leave files in S3. The second store inherited the first store's CAs and STS, and large copies between clouds failed.
     - kind: fixed
-      description: Interrupted runs could leave files in S3. Copies above 16 MiB failed between S3 and the other clouds.
-    - kind: fixed
-      description: The second store inherited the first store's CAs and STS, and could keep a released backup held.
-    - kind: fixed
-      description: "`status` and dry runs announced steps that a run would skip. `diff` did not always list deleted keys first."
-    - kind: fixed
-      description: kine, etcd 3.3, a full learner, an unreadable certificate and several store errors were misdiagnosed.
-    - kind: fixed
-      description: A dead node blocked later guard checks. The Talos preset could evict other pods, and vcluster's network policy blocked the vcluster preset.
-    - kind: fixed
-      description: "`npm install --global git+…` failed, and `npm sbom` omitted the bundled packages."
+      description: A dead node blocked later guard checks. The Talos preset could evict other pods.
   artifacthub.io/images: |
     - name: etcd-upkeep
       image: ghcr.io/etcd-upkeep/etcd-upkeep:0.3.0
