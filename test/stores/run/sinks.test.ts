@@ -64,7 +64,7 @@ test('in both metrics sinks a failed run keeps the last success, and the next su
   assert.deepEqual(warnings, []);
   const afterSuccess = await readSinks();
   const withWarning = { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD: 'not needed' };
-  assertRunEnded(await run({ ...sinks, ...BROKEN, ...withWarning }), 4, 'failed', 'store-failed');
+  assertRunEnded(await run({ ...sinks, ...BROKEN, ...withWarning }), 4, 'failed', 'store-not-found');
   const afterFailure = await readSinks();
   assertRunEnded(await run(sinks), 0, 'nothing-needed');
 
@@ -80,7 +80,7 @@ test('in both metrics sinks a failed run keeps the last success, and the next su
     assert.equal(getValue(failed, 'backup_raw_bytes'), backup?.rawBytes);
     assert.equal(getValue(failed, 'step_status', 'step="backup"', 'status="failed"'), 1);
     assert.ok(getValue(failed, 'last_run_timestamp_seconds') > getValue(first, 'last_run_timestamp_seconds'));
-    assert.deepEqual(listCodeSeries(failed), [['store-failed 1'], ['etcd-auth-disabled 1']]);
+    assert.deepEqual(listCodeSeries(failed), [['store-not-found 1'], ['etcd-auth-disabled 1']]);
     assert.deepEqual(listCodeSeries(last), [['none 0'], ['none 0']]);
   }
 
