@@ -111,7 +111,7 @@ start_server() {
     patch_json "{\"metadata\": {\"name\": \"$JOB\"}, \"spec\": {\"template\": {\"spec\": {\"nodeName\": \"$NODE\"}}}}" |
     upkeep create --filename -
   until upkeep logs "job/$JOB" --container browse 2>/dev/null | grep "is ready"; do
-    upkeep wait --for=condition=Failed --timeout=1s "job/$JOB" 2>/dev/null || continue
+    upkeep wait --for=condition=Failed --timeout=1s "job/$JOB" &>/dev/null || continue
     explain_failure
     exit 1
   done
