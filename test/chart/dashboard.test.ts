@@ -7,7 +7,7 @@ import { sendWarning } from '../../src/guard/metrics.ts';
 import { CHART, type Manifest, render } from '../support/kubernetes/chart.ts';
 import { buildDrillReport } from '../support/backups/drill-report.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { fill } from '../support/etcd/fill.ts';
+import { fill, fillUntilFull } from '../support/etcd/fill.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { type Prometheus, startPrometheus } from '../support/tools/prometheus.ts';
 import { type Pushgateway, startPushgateway } from '../support/tools/pushgateway.ts';
@@ -182,7 +182,7 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
     );
     const broken = { ...buildEnv('prod'), BACKUP_STORE: 'file:///proc/no' };
     const { errorCode = '' } = assertRunEnded(await runJob(broken), 4, 'failed');
-    await assert.rejects(fill(cluster, { keys: 100, valueBytes: 1_000_000 }), /database space exceeded/);
+    await fillUntilFull(cluster, { keys: 100, valueBytes: 1_000_000 });
     const find = (name: string, labels: Record<string, string>) =>
       waitFor(name, async () => {
         const wanted = Object.entries({ alertname: name, ...labels });

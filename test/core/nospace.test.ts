@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fill } from '../support/etcd/fill.ts';
+import { fillUntilFull } from '../support/etcd/fill.ts';
 import { QUOTA_RULE_ONLY, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
@@ -29,12 +29,12 @@ test('at NOSPACE a run compacts, defragments and disarms the alarm, and writes w
 test('with the defaults, a run at NOSPACE also compacts history within COMPACTION_RETENTION', async () => {
   await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
   const { cluster } = proxied;
-  const write = () => fill(cluster, { keys: 1, valueBytes: 32_768, overwrites: 600 });
-  await assert.rejects(write(), /database space exceeded/);
+  const write = () => fillUntilFull(cluster, { keys: 1, valueBytes: 32_768, overwrites: 600 });
+  await write();
   // On a busy machine etcd leaves free pages, and a defragmentation alone would be enough. So fill these, too.
   await cluster.etcdctl('defrag');
   await cluster.etcdctl('alarm', 'disarm');
-  await assert.rejects(write(), /database space exceeded/);
+  await write();
   const defaults = { ...cluster.env, BACKUP_STORE: `file://${proxied.store}` };
 
   const off = await runJob({ ...defaults, COMPACTION_SHORTEN_WHEN_FULL: 'false' });

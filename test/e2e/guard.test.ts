@@ -3,7 +3,7 @@ import { readFile, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { listFiles } from '../support/backups/stored-backup.ts';
-import { fill } from '../support/etcd/fill.ts';
+import { fillUntilFull } from '../support/etcd/fill.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { kubernetes } from '../support/tools/tools.ts';
 import { MIB } from '../support/util/units.ts';
@@ -27,7 +27,7 @@ before(async () => {
 after(() => node[Symbol.asyncDispose]());
 
 test('at NOSPACE no Job can be created, and a guard that is installed afterwards frees the cluster', async () => {
-  await fillUp();
+  await fillUntilFull(node.etcd, HISTORY);
   await assert.rejects(createJob(node, 'too-late'), /database space exceeded/);
   await place();
   await waitUntilWritable('placed');
@@ -40,7 +40,7 @@ test('an installed guard does nothing while the cluster is healthy, and frees a 
     const file = (await listFiles(logs)).find((path) => path.includes(GUARD)) ?? assert.fail('no log');
     return (await readFile(join(logs, file), 'utf8')).includes('"msg":"no run is needed"');
   });
-  await fillUp();
+  await fillUntilFull(node.etcd, HISTORY);
   await waitUntilWritable('there');
 });
 
@@ -48,12 +48,6 @@ test('after the guard has freed the cluster, Jobs run again', async () => {
   await completeJob(node, 'check', GUARD);
   await completeJob(node, 'run');
 });
-
-async function fillUp(): Promise<void> {
-  await assert.rejects(async () => {
-    for (;;) await fill(node.etcd, HISTORY);
-  }, /database space exceeded/);
-}
 
 /** Installs the guard on the node, as the chart notes and the documentation say. */
 async function place(): Promise<void> {

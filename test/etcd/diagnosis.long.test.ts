@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
-import { fill } from '../support/etcd/fill.ts';
+import { fillUntilFull } from '../support/etcd/fill.ts';
 import { assertCommandEnded, runJson } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
@@ -24,9 +24,7 @@ for (const remedy of ['promote', 'remove'])
   test(`a full learner is named, and the remedy "${remedy}" ends NOSPACE`, async () => {
     await using cluster = await startCluster({ quotaBytes: 16 * MIB });
     const learner = await cluster.addMember({ learner: true });
-    await assert.rejects(async () => {
-      for (;;) await fill(cluster, { keys: 4, overwrites: 200, valueBytes: 65_536 });
-    }, /database space exceeded/);
+    await fillUntilFull(cluster, { keys: 4, overwrites: 200, valueBytes: 65_536 });
     await waitUntil('the learner is full', async () => (await learner.status()).dbSize >= 16 * MIB);
     const voter = cluster.member(0);
     const store = `file://${join(cluster.folder, 'backups')}`;

@@ -8,7 +8,7 @@ import { openSnapshot } from '../../../src/etcd/snapshot/snapshot.ts';
 import { viewBytes } from '../../../src/util/streams.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
-import { deleteAll, fill } from '../../support/etcd/fill.ts';
+import { deleteAll, fill, fillUntilFull } from '../../support/etcd/fill.ts';
 import { MIB } from '../../support/util/units.ts';
 
 const TRAILER_BYTES = 32;
@@ -57,7 +57,7 @@ for (const version of ['3.4', '3.5', '3.6', '3.7'] as const) {
     await cluster.etcdctl('defrag');
     await assertSizesFit(cluster, 'defragmented');
 
-    await assert.rejects(fill(cluster, { keys: 50, valueBytes: 20_000, overwrites: 99 }), /space exceeded/);
+    await fillUntilFull(cluster, { keys: 50, valueBytes: 20_000, overwrites: 99 });
     assert.match(await cluster.etcdctl('alarm', 'list'), /NOSPACE/);
     await assertSizesFit(cluster, 'full');
     await cluster.restart(cluster.member(0));

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from './cluster-handle.ts';
@@ -42,6 +43,13 @@ export async function fill(cluster: Cluster, options: FillOptions): Promise<void
     return connection.call('/etcdserverpb.KV/Txn', Buffer.concat(success));
   });
   if (keys * valueBytes * (overwrites + 1) >= MAX_BATCH_BYTES) await sleep(2 * COMMIT_INTERVAL_MS);
+}
+
+/** Fills until etcd refuses a write. It checks the size of its last commit, so any one round may pass. */
+export async function fillUntilFull(cluster: Cluster, options: FillOptions): Promise<void> {
+  await assert.rejects(async () => {
+    for (;;) await fill(cluster, options);
+  }, /database space exceeded/);
 }
 
 /** Makes `revisions` revisions by as many puts of small values to `keys` keys. */

@@ -1,6 +1,5 @@
-import assert from 'node:assert/strict';
 import type { ClusterOptions } from './cluster-layout.ts';
-import { fill } from './fill.ts';
+import { fillUntilFull } from './fill.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../proxies/proxied-cluster.ts';
 import { MIB } from '../util/units.ts';
 
@@ -24,9 +23,5 @@ export async function startFullCluster(
 
 /** Writes until the cluster refuses writes because its quota is reached. */
 export async function fillToQuota({ cluster }: ProxiedCluster, data = MOSTLY_HISTORY): Promise<void> {
-  // etcd checks the size of its last commit, so a first round in flight may still pass.
-  const filling = async (): Promise<void> => {
-    for (;;) await fill(cluster, { ...data, valueBytes: 65_536 });
-  };
-  await assert.rejects(filling(), /database space exceeded/);
+  await fillUntilFull(cluster, { ...data, valueBytes: 65_536 });
 }
