@@ -7,6 +7,7 @@ const SHAPES: Shape[] = [
   { version: '3.4', size: 1, security: 'a password' },
   { version: '3.5', size: 3, security: 'a password' },
   { version: '3.5', size: 1, security: 'TLS' },
+  { version: '3.5.16', size: 3, security: 'TLS', hadLearners: true },
   { version: '3.6', size: 1, security: 'a password' },
   { version: '3.7', size: 3, security: 'a password' },
   { version: '3.7', size: 1, security: 'plain text' },

@@ -70,7 +70,7 @@ export const TIERS = {
   etcd: { tools: [...CORE, ...OTHER_ETCDS, failingEtcd, boltMaker, fuseFolder, ...STORES, chromium] },
   stores: { tools: [...CORE, ...STORES, ...CLOUDS, ...MONITORING, fuseFolder] },
   random: { tools: [...CORE, ...OTHER_ETCDS, versitygw, ...CLOUDS] },
-  matrix: { tools: [...CORE, ...OTHER_ETCDS, ...DRILL, () => helm('4.3')] },
+  matrix: { tools: [...CORE, ...OTHER_ETCDS, ...DRILL, () => helm('4.3'), () => etcdBinary('3.5.16')] },
   chart: { tools: [...CORE, ...API, OLDER_API, ...CONTROLLERS, ...MONITORING, helmDocs, actionlint] },
   e2e: {
     tools: [...CORE, ...STORES, ...API, ...NODE, ...DRILL, imageEtcdutl, () => etcdBinary('3.7')],

@@ -14,7 +14,8 @@ export interface RestoreTarget {
  * the tool refuses the snapshot, whose hash it checks.
  */
 export async function restoreInto(file: string, version: EtcdVersion, target: RestoreTarget): Promise<void> {
-  const tool = version === '3.4' ? await etcdctl('3.4') : await etcdutl(version);
+  const tool =
+    version === '3.4' ? await etcdctl('3.4') : await etcdutl(version === '3.5.16' ? '3.5' : version);
   const args = [
     `--name=${target.name}`,
     `--data-dir=${target.dataDir}`,

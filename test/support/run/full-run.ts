@@ -10,6 +10,7 @@ import { readKeys } from '../etcd/read-keys.ts';
 import { assertRunEnded, assertSteps } from './assertions.ts';
 import { runJob } from '../process/run-job.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
+import { waitUntil } from '../util/wait.ts';
 import { waitForStableSize } from '../etcd/stable-size.ts';
 import { listFiles, readSingleBackup, restoreBackup } from '../backups/stored-backup.ts';
 import type { EtcdVersion } from '../tools/tools.ts';
@@ -19,6 +20,8 @@ export interface Shape {
   version: EtcdVersion;
   size: 1 | 3;
   security: 'plain text' | 'TLS' | 'a password';
+  /** If true, all members but the first join as learners, as with kubeadm. */
+  hadLearners?: boolean;
 }
 
 const REGISTRY = '/registry/';
@@ -39,7 +42,7 @@ const ENV = {
 };
 
 /** Defines the tests of a complete run, which are the same for a cluster of any shape. */
-export function testFullRun({ version, size, security }: Shape): void {
+export function testFullRun({ version, size, security, hadLearners }: Shape): void {
   const auth = security === 'a password' ? { user: 'root', password: 'pass word' } : undefined;
   const options: ClusterOptions = { version, size, tls: security === 'TLS', ...(auth && { auth }) };
 
@@ -50,7 +53,8 @@ export function testFullRun({ version, size, security }: Shape): void {
     let cluster: Cluster;
 
     before(async () => {
-      cluster = await startCluster(options);
+      cluster = await startCluster(hadLearners ? { ...options, size: 1 } : options);
+      while (cluster.members.length < size) await addPromotedLearner(cluster, version);
       await fill(cluster, { keys: KEYS, valueBytes: VALUE_BYTES, overwrites: OVERWRITES });
       await waitForStableSize(cluster);
     });
@@ -121,7 +125,7 @@ export function testFullRun({ version, size, security }: Shape): void {
 
       for (const reported of report.members) {
         assert.equal(reported.defragmented, true, reported.reason);
-        assert.match(reported.version ?? '', new RegExp(`^${version}\\.`));
+        assert.match(reported.version ?? '', new RegExp(`^${version}\\b`));
         assert.equal(reported.role, reported.name === leader.name ? 'leader' : 'follower');
         const { before: was, after: is } = reported;
         assert.ok(was && is, `the sizes of ${reported.name} are known`);
@@ -150,6 +154,20 @@ export function testFullRun({ version, size, security }: Shape): void {
       assert.deepEqual(assertRunEnded(dry, 0, 'dry-run').suspectedLosses, []);
     });
   });
+}
+
+/** etcd refuses a new member for some seconds after the last one, and a promotion until the learner has caught up. */
+async function addPromotedLearner(cluster: Cluster, version: EtcdVersion): Promise<void> {
+  const add = () => cluster.addMember({ learner: true, version }).then(Boolean, () => sleep(500, false));
+  await waitUntil('a learner is added', add);
+  const id = cluster.members.at(-1)?.id ?? '';
+  await waitUntil('it is promoted', () =>
+    cluster
+      .member(0)
+      .etcdctl('member', 'promote', id)
+      .then(Boolean, () => false),
+  );
+  await cluster.waitHealthy();
 }
 
 const LEASE_SECONDS = 20;
