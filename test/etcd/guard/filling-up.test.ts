@@ -9,8 +9,7 @@ import { MIB } from '../../support/util/units.ts';
 const QUOTA = 32 * MIB;
 /** How much faster everything is than in a cluster that fills its quota in two hours. `FASTER=10` takes 24 minutes. */
 const FASTER = Number(process.env.FASTER ?? 120);
-const HOUR = 3600 / FASTER;
-const pace = { bytes: QUOTA, seconds: 2 * HOUR, forSeconds: 3 * HOUR };
+const BYTES_PER_SECOND = QUOTA / 7200;
 
 // Without a guard, the writes are one and a half times the quota.
 describe('a writer that fills the quota in two hours', () => {
@@ -25,9 +24,10 @@ describe('a writer that fills the quota in two hours', () => {
       GUARD_MIN_PAUSE: `${Math.ceil(1_800_000 / FASTER)}ms`,
     };
     await using guard = await startJob(env, { args: ['guard', '--every', '500ms'], timeoutMs: 3_600_000 });
-    const refused = await writeSteadily(cluster, pace);
-    const said = guard.lines.map(({ time, msg, reason }) => JSON.stringify({ time, msg, reason })).join('\n');
-    assert.equal(refused, undefined, said);
+    const count = (message: string) => guard.lines.filter(({ msg }) => msg === message).length;
+    const isRunning = () => count('starting a run') > count('report');
+    // A run cannot be made faster, so the writer has its real pace meanwhile.
+    await writeSteadily(cluster, 1.5 * QUOTA, () => BYTES_PER_SECOND * (isRunning() ? 1 : FASTER));
     const outcomes = guard.lines.flatMap(({ msg, outcome }) => (msg === 'report' ? [outcome] : []));
     assert.ok(outcomes.length > 0);
     assert.deepEqual(new Set(outcomes), new Set(['ok']));

@@ -12,37 +12,31 @@ const BYTES_EACH = 8192;
 const ROUND_SECONDS = 0.25;
 const IN_FLIGHT = 32;
 
-export interface Pace {
-  bytes: number;
-  /** The time in which the writes fill `bytes`, if nothing is compacted. */
-  seconds: number;
-  /** How long to write. */
-  forSeconds: number;
-}
-
 /**
- * Updates a few objects repeatedly, as a broken controller does.
- * @returns the seconds after which etcd refused a write; undefined if it accepted all
+ * Updates a few objects repeatedly, as a broken controller does, until that has taken `bytes` of the file.
+ * @throws if etcd refuses a write for lack of space
  */
-export async function writeSteadily(cluster: Cluster, pace: Pace): Promise<number | undefined> {
-  const began = performance.now();
-  const elapsed = () => (performance.now() - began) / 1000;
-  const putsInRound = Math.ceil((pace.bytes / BYTES_EACH / pace.seconds) * ROUND_SECONDS);
-  for (let round = 0; elapsed() < pace.forSeconds; round += 1) {
+export async function writeSteadily(
+  cluster: Cluster,
+  bytes: number,
+  getBytesPerSecond: () => number,
+): Promise<void> {
+  let left = bytes / BYTES_EACH;
+  while (left > 0) {
     const client = await connectEtcd(cluster, await cluster.leader());
     try {
-      for (; elapsed() < pace.forSeconds; round += 1) {
-        await sleep(Math.max(0, round * ROUND_SECONDS - elapsed()) * 1000);
-        await putMany(client, putsInRound);
+      while (left > 0) {
+        const count = Math.ceil((getBytesPerSecond() / BYTES_EACH) * ROUND_SECONDS);
+        await Promise.all([putMany(client, count), sleep(ROUND_SECONDS * 1000)]);
+        left -= count;
       }
     } catch (error) {
-      if (/database space exceeded/.test(String(error))) return elapsed();
+      if (/database space exceeded/.test(String(error))) throw error;
       // The leadership moves before the leader is defragmented.
     } finally {
       client.close();
     }
   }
-  return undefined;
 }
 
 const putMany = (client: Etcd3, count: number): Promise<void> =>
