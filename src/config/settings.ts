@@ -52,6 +52,7 @@ const readWriteSettings = (env: EnvironmentReader) => ({
   ...readStoreSettings(env),
   compression: env.read('BACKUP_COMPRESSION'),
   recipients: readRecipients(env),
+  files: env.read('BACKUP_FILES') ?? [],
   timeoutMs: env.read('BACKUP_TIMEOUT'),
   objectPrefix: env.read('OBJECT_PREFIX'),
 });

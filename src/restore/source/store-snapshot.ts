@@ -2,6 +2,7 @@ import { open } from 'node:fs/promises';
 import { compareNewestFirst, formatBackupName, isComplete } from '../../backup/catalog.ts';
 import type { Manifest } from '../../backup/manifest.ts';
 import { createEncoding, writeManifest, writeVerified } from '../../backup/publish.ts';
+import { storeFiles } from '../../backup/store-files.ts';
 import { validateInOrder } from '../../backup/validate.ts';
 import { createStructureVerifier, TRAILER_BYTES } from '../../backup/verify.ts';
 import { checkSpace } from '../../backup/write.ts';
@@ -15,7 +16,7 @@ import { loadWriteSettings, type WriteSettings } from '../../config/settings.ts'
 import { Failure, isFailure } from '../../errors.ts';
 import { readRange } from '../../backup/unpack.ts';
 import { openStore } from '../../storage/open.ts';
-import type { Store } from '../../storage/store.ts';
+import type { PendingFile, Store } from '../../storage/store.ts';
 import { viewBytes, type BorrowedChunk } from '../../util/streams.ts';
 import { createMonotonicClock, withTimeout } from '../../util/async.ts';
 import type { CommandContext } from '../../cli/output.ts';
@@ -45,7 +46,9 @@ export async function storeSnapshot(
   const existing = stores.find(({ backups }) => backups !== undefined)?.backups?.cluster;
   const cluster = existing ?? configured.clusterName ?? source.clusterId;
   const recipients = configured.recipients.length > 0 ? configured.recipients : await findRecipients(stores);
-  const task = { file, source, cluster, settings: { ...configured, recipients }, version: context.version };
+  // The files contain private keys, and are only stored encrypted.
+  const files = recipients.length > 0 ? configured.files : [];
+  const task = { file, source, cluster, settings: { ...configured, recipients, files }, context };
   // A first store without backups is gone, or is only the default directory. The second store is then the one in use.
   const candidates = stores.toSorted((a, b) => Number(hasBackups(b)) - Number(hasBackups(a)));
   let failure = new Failure('backup', 'store-not-found', 'no store is available');
@@ -107,12 +110,12 @@ interface Task {
   source: SnapshotOrigin;
   cluster: string;
   settings: WriteSettings;
-  version: string;
+  context: CommandContext;
 }
 
 /** Writes the backup, reads it back, and publishes it with its manifest. After a failure nothing is left. */
 async function writeBackup(store: Store, task: Task, signal: AbortSignal): Promise<string> {
-  const { file, source, cluster, settings, version } = task;
+  const { file, source, cluster, settings, context } = task;
   const { compression, recipients, objectPrefix } = settings;
   await withStoreTimeout((timeout) => store.withSignal(timeout).prepare());
   const startedAt = new Date();
@@ -126,6 +129,7 @@ async function writeBackup(store: Store, task: Task, signal: AbortSignal): Promi
   const announcedBytes = (await handle.stat()).size - TRAILER_BYTES;
   await checkSpace(store, announcedBytes);
   const pending = await store.create(name, announcedBytes);
+  let pendingFiles: PendingFile | undefined;
   try {
     const verifier = createStructureVerifier(
       (damage) => new Failure('backup', 'backup-damaged', `${file} is damaged (${damage})`),
@@ -160,14 +164,16 @@ async function writeBackup(store: Store, task: Task, signal: AbortSignal): Promi
       keys: usage?.total.keys ?? 0,
       ...(usage && { usage }),
       problems: usage ? [RECOVERED] : [RECOVERED, NOT_COUNTED],
-      createdBy: { name: 'etcd-upkeep', version },
+      createdBy: { name: 'etcd-upkeep', version: context.version },
     };
     signal.throwIfAborted();
     await pending.publish();
-    await writeManifest(store, manifest);
+    const files = await storeFiles(store, name, settings, { signal, warn: context.note });
+    pendingFiles = files?.pending;
+    await writeManifest(store, { ...manifest, ...(files && { files: files.archive }) });
     return name;
   } catch (error) {
-    await Promise.allSettled([pending.discard()]); // a later run removes what is left
+    await Promise.allSettled([pending.discard(), pendingFiles?.discard()]); // a later run removes what is left
     throw error;
   }
 }

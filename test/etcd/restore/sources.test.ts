@@ -219,9 +219,9 @@ async function storeRecovered(env: Record<string, string>): Promise<string> {
 describe('a snapshot that was recovered from a member', () => {
   test('a recovered snapshot becomes the latest backup, which list, verify and restore accept', async () => {
     const env = { BACKUP_STORE: await createStore(plain) };
-    const name = await storeRecovered(env);
-    const { keys, problems } = await readManifest(env.BACKUP_STORE, name);
-    assert.deepEqual([keys, problems.length], [52, 1]);
+    const name = await storeRecovered({ ...env, BACKUP_FILES: key.file });
+    const { keys, problems, files } = await readManifest(env.BACKUP_STORE, name);
+    assert.deepEqual([keys, problems.length, files], [52, 1, undefined]);
     assert.ok(assertCommandEnded(await runCommand(['list'], env), 0).stdout.includes(name));
     assertCommandEnded(await runCommand(['verify', name], env), 0);
     const { stdout } = assertCommandEnded(
@@ -232,10 +232,11 @@ describe('a snapshot that was recovered from a member', () => {
     assert.equal((await readdir(join(env.BACKUP_STORE, 'prod'))).length, 4);
   });
 
-  test('a recovered snapshot is encrypted for the recipients of the newest backup if none are configured', async () => {
+  test('a recovered snapshot and its files are encrypted for the recipients of the newest backup if none are configured', async () => {
     const env = { BACKUP_STORE: await createStore(encrypted), BACKUP_COMPRESSION: 'none' };
-    const name = await storeRecovered(env);
+    const name = await storeRecovered({ ...env, BACKUP_FILES: key.file });
     assert.match(name, /\.db\.age$/);
+    assert.deepEqual((await readManifest(env.BACKUP_STORE, name)).files?.paths, [key.file]);
     assertCommandEnded(await runCommand(['verify', name], { ...env, BACKUP_AGE_IDENTITY_FILE: key.file }), 0);
     await writeFile(join(env.BACKUP_STORE, 'prod', `${name}.json`), '{}');
     await rm(join(env.BACKUP_STORE, 'prod', encrypted));

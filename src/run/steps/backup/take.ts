@@ -1,4 +1,5 @@
-import { formatBackupName } from '../../../backup/catalog.ts';
+import { formatBackupName, toArchiveName } from '../../../backup/catalog.ts';
+import { storeFiles } from '../../../backup/store-files.ts';
 import type { Manifest } from '../../../backup/manifest.ts';
 import { createEncoding, writeManifest, writeVerified } from '../../../backup/publish.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../../backup/verify.ts';
@@ -23,7 +24,6 @@ import { withAbort, createMonotonicClock } from '../../../util/async.ts';
 import type { Run } from '../../context.ts';
 import { createContentsChecker } from './check.ts';
 import { compareWithPrevious } from './compare.ts';
-import { storeFiles } from './files.ts';
 import { checkReserve, findReserve, withReserve } from './reserve.ts';
 
 /** The run, and the member that this backup is from. Its `signal` is also aborted by BACKUP_TIMEOUT. */
@@ -87,9 +87,15 @@ export async function takeBackup(task: BackupTask): Promise<{ backup: VerifiedBa
     signal.throwIfAborted();
     await pending.publish();
     // After the data file: retention deletes an archive that has none.
-    const files = await storeFiles(task, name);
+    const files = await storeFiles(store, name, task.config.backup, {
+      signal,
+      warn: (message) => task.recorder.warn('backup-files-missing', message),
+    });
     pendingFiles = files?.pending;
-    if (files !== undefined) manifest.files = files.archive;
+    if (files !== undefined) {
+      manifest.files = files.archive;
+      task.log.info({ file: toArchiveName(name), files: files.count }, 'files stored with the backup');
+    }
     await writeManifest(store, manifest);
     return {
       backup: { kind: 'verified', proof, manifest },

@@ -1,9 +1,8 @@
-import { toArchiveName } from '../../../backup/catalog.ts';
-import type { FileArchive } from '../../../backup/manifest.ts';
-import { formatError } from '../../../errors.ts';
-import type { PendingFile } from '../../../storage/store.ts';
-import { withAbort } from '../../../util/async.ts';
-import type { Run } from '../../context.ts';
+import { formatError } from '../errors.ts';
+import type { PendingFile, Store } from '../storage/store.ts';
+import { withAbort } from '../util/async.ts';
+import { toArchiveName } from './catalog.ts';
+import type { FileArchive } from './manifest.ts';
 
 /** A hanging file system must not use up BACKUP_TIMEOUT. */
 const READ_TIMEOUT_MS = 30_000;
@@ -14,32 +13,31 @@ const MAX_NAMED = 10;
  * @returns undefined if nothing was stored. The caller discards `pending` if the backup fails
  */
 export async function storeFiles(
-  { config, store, log, recorder, signal }: Run,
+  store: Store,
   backup: string,
-): Promise<{ archive: FileArchive; pending: PendingFile } | undefined> {
-  const { files: paths, recipients } = config.backup;
+  { files: paths, recipients }: { files: readonly string[]; recipients: readonly string[] },
+  { signal, warn }: { signal: AbortSignal; warn: (message: string) => void },
+): Promise<{ archive: FileArchive; count: number; pending: PendingFile } | undefined> {
   if (paths.length === 0) return undefined;
   let pending: PendingFile | undefined;
   try {
-    const { collectFiles, writeArchive } = await import('../../../backup/files.ts');
+    const { collectFiles, writeArchive } = await import('./files.ts');
     const timeout = AbortSignal.any([signal, AbortSignal.timeout(READ_TIMEOUT_MS)]);
     const { files, skipped } = await withAbort(collectFiles(paths), timeout);
     const named = skipped.slice(0, MAX_NAMED);
     if (skipped.length > MAX_NAMED) named.push(`${skipped.length - MAX_NAMED} more`);
     if (named.length > 0)
-      recorder.warn(
-        'backup-files-missing',
+      warn(
         `the backup is missing these BACKUP_FILES: ${named.join(', ')}. Check the paths, and that this user can read them`,
       );
     if (files.length === 0) return undefined;
     pending = await store.create(toArchiveName(backup));
     const stored = await writeArchive(pending, files, recipients);
-    log.info({ file: toArchiveName(backup), files: files.length }, 'files stored with the backup');
-    return { archive: { ...stored, paths: [...paths], skipped: named }, pending };
+    return { archive: { ...stored, paths: [...paths], skipped: named }, count: files.length, pending };
   } catch (error) {
     await Promise.allSettled([pending?.discard()]);
     signal.throwIfAborted();
-    recorder.warn('backup-files-missing', `the backup is missing all BACKUP_FILES: ${formatError(error)}`);
+    warn(`the backup is missing all BACKUP_FILES: ${formatError(error)}`);
     return undefined;
   }
 }
