@@ -182,8 +182,10 @@ export function readKeep({ getRaw, read }: EnvironmentReader) {
   };
 }
 
-function warnAboutIdentity({ getRaw, warn }: EnvironmentReader): void {
-  if (getRaw('BACKUP_AGE_IDENTITY_FILE') === undefined) return;
+function warnAboutIdentity({ environment, getRaw, warn }: EnvironmentReader): void {
+  // The node script gives the key to every command.
+  if (getRaw('BACKUP_AGE_IDENTITY_FILE') === undefined || environment['ETCD_UPKEEP_NODE'] !== undefined)
+    return;
   warn(
     'BACKUP_AGE_IDENTITY_FILE is not needed for a run, and anyone with access to the job can read every backup with it: ' +
       'set it only for the commands that read backups',

@@ -5,7 +5,7 @@ import { readFlagVariables } from '../cli/flags.ts';
 import { findNearMiss } from '../config/near-misses.ts';
 import { isForCopy } from '../config/stores/copy-environment.ts';
 import { isKnown, getSecrecy } from '../config/variables.ts';
-import { findNodeStore } from '../repository/node-directory.ts';
+import { AGE_KEY, findNodeStore } from '../repository/node-directory.ts';
 import { escapeControls } from '../util/format.ts';
 import { parseVariables, type ReleaseSettings, readReleaseSettings } from './releases.ts';
 import { readUserSettings, USER_SETTINGS } from './settings-file.ts';
@@ -21,7 +21,6 @@ export interface NodeEnvironment {
   notes: string[];
 }
 
-const AGE_KEY = '/var/restore/backup-key.txt';
 const KUBEADM_TLS = {
   ETCDCTL_CACERT: '/etc/kubernetes/pki/etcd/ca.crt',
   ETCDCTL_CERT: '/etc/kubernetes/pki/etcd/healthcheck-client.crt',

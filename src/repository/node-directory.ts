@@ -7,6 +7,8 @@ import { type Diagnostic, withCode } from '../errors.ts';
 
 /** The default directory for backups on a node. */
 export const NODE_STORE = '/var/backups/etcd-upkeep';
+/** Where the manual tells the operator to save the secret key for a restore. */
+export const AGE_KEY = '/var/restore/backup-key.txt';
 /** The directory of the Kubespray preset. Kubespray's cleanup does not match this name. */
 export const KUBESPRAY_STORE = '/var/backups/upkeep';
 

@@ -65,7 +65,8 @@ test('a new machine gets the token from that backup, and a machine with another 
   await using other = await installK3s(network, 2);
   await other.write(`${SERVER}/token`, 'another');
   await assert.rejects(other.shell(`${restore} latest --yes --start`), /\[restore-keys-missing\]/);
-  await other.shell(`rm -r ${SERVER}; ${restore} latest --yes --start`);
+  await other.shell(`rm -r ${SERVER}; cp ${key.file} /var/restore/backup-key.txt`);
+  await other.shell(`${store} etcd-upkeep restore latest --yes --start`);
   assert.deepEqual(await other.listSecrets(), ['after', 'before']);
   await createSecret(other, 'written');
   assert.equal(await other.shell(`cat ${SERVER}/token`), await server.shell(`cat ${SERVER}/token`));

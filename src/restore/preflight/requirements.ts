@@ -2,9 +2,8 @@ import type { CommandContext } from '../../cli/output.ts';
 import { parseBackupName } from '../../backup/catalog.ts';
 import { loadIdentities } from '../../config/settings.ts';
 import { Failure, isFailure } from '../../errors.ts';
+import { AGE_KEY } from '../../repository/node-directory.ts';
 import { findEtcdutl } from '../data/etcdutl.ts';
-
-const AGE_KEY = '/var/restore/backup-key.txt';
 
 /**
  * Reports all that this machine lacks for the restore of these backups, before the operator chooses one.
@@ -19,11 +18,7 @@ export async function checkRequirements(names: readonly string[], context: Comma
   });
   const needsKey = names.length > 0 && names.every((name) => parseBackupName(name)?.encrypted);
   if (needsKey && loadIdentities(env).length === 0) {
-    const remedy =
-      env['ETCD_UPKEEP_NODE'] === undefined
-        ? 'set BACKUP_AGE_IDENTITY_FILE to its file'
-        : `save it as ${AGE_KEY}`;
-    const message = `${names[0]} is encrypted, and there is no age key: ${remedy}`;
+    const message = `${names[0]} is encrypted, and there is no age key: save it as ${AGE_KEY}, or set BACKUP_AGE_IDENTITY_FILE`;
     missing.push(new Failure('configuration', 'backup-key-missing', message));
   }
   const [first] = missing;

@@ -2,7 +2,7 @@ import { pathToFileURL } from 'node:url';
 import { MissingKey } from '../../backup/codec.ts';
 import { loadStoreSettings } from '../../config/settings.ts';
 import { Failure, formatDiagnostic } from '../../errors.ts';
-import { findNodeStore, NODE_STORE } from '../../repository/node-directory.ts';
+import { AGE_KEY, findNodeStore, NODE_STORE } from '../../repository/node-directory.ts';
 import { findEarlierBackups } from '../../repository/previous-store.ts';
 import type { MemberData } from '../data/member-data.ts';
 import type { Snapshot } from '../data/snapshot.ts';
@@ -14,10 +14,12 @@ import type { CommandContext } from '../../cli/output.ts';
 import { findSnapshot } from './find.ts';
 import { storeSnapshot } from './store-snapshot.ts';
 
-/** Without a store in the environment, the backups are those that the chart's job left on this node. */
+/** Unless the environment names others, the backups and their key are those on this node. */
 export async function useNodeStore(context: CommandContext, node: Node): Promise<CommandContext> {
+  const key = node.toLocalPath(AGE_KEY);
   const env = {
     BACKUP_STORE: pathToFileURL(node.toLocalPath(findNodeStore(node.root))).href,
+    ...((await exists(key)) && { BACKUP_AGE_IDENTITY_FILE: key }),
     ...context.env,
   };
   try {
@@ -38,7 +40,7 @@ export async function adviseOnNode(error: unknown, node: Node, { env, note }: Co
       `this node has no backups in ${NODE_STORE}. Try another control-plane node, or set BACKUP_STORE in /var/restore/env`,
     );
   if (error instanceof Error && error.cause instanceof MissingKey && env['ETCD_UPKEEP_NODE'] !== undefined)
-    note('the node script reads the age key from /var/restore/backup-key.txt');
+    note(`the node script reads the age key from ${AGE_KEY}`);
 }
 
 /** A file can be given by its path on the node, also from within a container. */
