@@ -155,7 +155,8 @@ async function findInStore(
 ): Promise<RepositoryLookup> {
   const cluster = clusterName ?? (await findOnlyCluster(config, caller));
   if (cluster === undefined) {
-    const why = 'there is no backup of any cluster in the store: check BACKUP_STORE';
+    const why =
+      'there is no backup of any cluster in the store: check BACKUP_STORE, which has a directory for each cluster';
     return { kind: 'nothing', why };
   }
   const store = await openStore(config, cluster, caller.signal);

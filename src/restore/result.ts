@@ -46,7 +46,7 @@ If it is not, run this on every restored node: etcd-upkeep restore --undo. Then 
 
 const describeCheck = ({ pods }: Target): string =>
   pods.has('kube-apiserver')
-    ? `etcd and the API server run on the restored data. The controllers of this node are still stopped. Check the data:\n\n  ${KUBECTL}\n`
+    ? `etcd and the API server run on the restored data. The controllers of this node are still stopped. Check the data:\n\n  ${KUBECTL}\n\nIf that cannot connect, point the control-plane endpoint to this node.`
     : 'etcd runs on the restored data, and its clients can use it. Check the data.\n';
 
 /** The old members that have not joined yet. */

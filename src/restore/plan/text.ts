@@ -13,7 +13,7 @@ import type { Target } from '../target.ts';
 const MAX_NAMED = 10;
 
 /** The basis of `estimateDuration`: the usual time for stopping and starting, and etcdutl's speed. */
-const RESTART_SECONDS = 20;
+const RESTART_SECONDS = { kubernetes: 45, etcd: 15 };
 const BYTES_PER_SECOND = 150e6;
 
 const STOP_CONTROLLERS =
@@ -61,7 +61,7 @@ export function describeBackupPlan(
     ],
     [
       ['MEMBERS', formatInitialCluster(members)],
-      ['NEEDS', `${space}; about ${estimateDuration(snapshot.bytes)} in total`],
+      ['NEEDS', `${space}; about ${estimateDuration(target, snapshot.bytes)} in total`],
       ...(validUntil ? [['CERTIFICATES', `valid until ${validUntil.toISOString().slice(0, 10)}`]] : []),
     ],
   );
@@ -151,8 +151,10 @@ function describeEtcd({ member, k3s }: Target): string {
 }
 
 /** The time for all copies of the data, and for the restart. */
-const estimateDuration = (bytes: number): string =>
-  formatDuration(RESTART_SECONDS + (3 * bytes) / BYTES_PER_SECOND);
+const estimateDuration = ({ pods, k3s }: Target, bytes: number): string =>
+  formatDuration(
+    RESTART_SECONDS[pods.size > 0 || k3s ? 'kubernetes' : 'etcd'] + (3 * bytes) / BYTES_PER_SECOND,
+  );
 
 const HEAD = ['RESOURCE', 'REMOVED', 'RESTORED', 'REVERTED'];
 
@@ -213,6 +215,7 @@ export function listNextSteps({ member, pods, k3s }: Target, plan?: RestorePlan)
 
 /** kubeadm refuses a directory with data unless it is told to ignore that. */
 const describeSetUp = ({ name, peerUrls }: LocalMember): string =>
-  'Set up the control plane on this data. Add the flags of the original installation, or put these settings into its --config: ' +
+  'Point the control-plane endpoint to this machine, and set up the control plane on this data. Add the flags of the original ' +
+  'installation, or use its --config with nodeRegistration.name and localAPIEndpoint.advertiseAddress instead of the last two: ' +
   `kubeadm init --ignore-preflight-errors=DirAvailable--var-lib-etcd --node-name=${name} ` +
   `--apiserver-advertise-address=${extractAddress(peerUrls)}`;
