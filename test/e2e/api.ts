@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parse } from 'yaml';
 import type { Node } from '../support/kubernetes/node.ts';
 
 export type ClusterAccess = Pick<Node, 'env' | 'kubectl'>;
@@ -11,7 +12,7 @@ export const TIMEOUT_MS = 180_000;
 
 /** Reads from the API server with the kubeconfig's credentials. For polling: each start of kubectl costs 0.1 CPU seconds. */
 export async function getText({ env }: ClusterAccess, path: string): Promise<string> {
-  const { clusters, users } = JSON.parse(await readFile(env['KUBECONFIG'] ?? '', 'utf8'));
+  const { clusters, users } = parse(await readFile(env['KUBECONFIG'] ?? '', 'utf8'));
   const [[{ cluster }], [{ user }]] = [clusters, users];
   const options = {
     ca: atob(cluster['certificate-authority-data']),

@@ -109,6 +109,16 @@ export async function prepareImages(): Promise<{ archives: string[]; kubeApiServ
   return { archives: [pause, own, ...etcds], kubeApiServer };
 }
 
+/** The archives of the other images that kubeadm needs. Only for long tests: no tier prepares them. */
+export async function prepareKubeadmImages(): Promise<string[]> {
+  const archives = [];
+  for (const name of ['kube-controller-manager', 'kube-scheduler'] as const) {
+    const programs = { [name]: await kubernetes(name) };
+    archives.push(await buildProgramImage(KUBE_APISERVER.replace('kube-apiserver', name), { programs }));
+  }
+  return archives;
+}
+
 const buildEtcd = async (image: string, version: '3.6' | '3.7'): Promise<string> =>
   buildProgramImage(image, {
     programs: {

@@ -3,8 +3,9 @@ import { once } from 'node:events';
 import { listCgroupPaths, removeCgroup } from '../support/kubernetes/cgroup.ts';
 import { buildNamespacesEnv, getSystemdCgroup, IN_NAMESPACES } from '../support/kubernetes/sandbox.ts';
 import { guardCgroup, guardProcess } from '../support/process/process-guard.ts';
-import { k3s } from '../support/tools/tools.ts';
+import { k3s, kubernetes } from '../support/tools/tools.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { prepareKubeadmImages } from './images.ts';
 
 /**
  * Loaded into the process of every end-to-end test file, to restart it in its own Linux namespaces. This isolates it
@@ -28,8 +29,10 @@ exit $code
 `;
 
 async function again(): Promise<number> {
-  // The namespaces have no network, and the build is too long to prepare it for the whole tier.
+  // The namespaces have no network, and these builds are too long to prepare them for the whole tier.
   if (process.argv.some((arg) => arg.includes('/k3s'))) await k3s();
+  if (process.argv.some((arg) => arg.includes('/kubeadm')))
+    await Promise.all([kubernetes('kubeadm'), prepareKubeadmImages()]);
   await using scratch = await scratchFolder('e2e');
   const cgroup = `etcd-upkeep-e2e-${process.pid}`;
   const groups = [cgroup, getSystemdCgroup(cgroup)];

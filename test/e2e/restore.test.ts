@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseBackupName } from '../../src/backup/catalog.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
-import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
+import { type StartedControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { flipBit } from '../support/util/chunks.ts';
@@ -36,7 +36,7 @@ import { readRunbook, type Runbook } from './runbook.ts';
 /** One control-plane node, restored by the runbook's own commands. */
 
 const stack = new AsyncDisposableStack();
-let plane: ControlPlane;
+let plane: StartedControlPlane;
 let host: Host;
 let runbook: Runbook;
 /** The path of the first backup. */

@@ -15,7 +15,7 @@ export const LONG_TESTS = [
   'test/chart/{drift,nulls,upgrades,names,installers,first-job,claim,bounds,apiserver,move,dead-node}.test.ts',
   'test/chart/commands/drill-*.test.ts',
   'test/chart/support/**',
-  'test/e2e/{restore,restore-external,restore-keys,restore-several,restore-command-several}.test.ts',
+  'test/e2e/{restore,restore-external,restore-keys,restore-several}.test.ts',
   'test/e2e/{browse,compose,disruption,external,lifecycle,node,recover-one-object}.test.ts',
 ];
 

@@ -23,11 +23,7 @@ export async function startContainerd(
   { archives, pause }: { archives: string[]; pause: string },
 ): Promise<Containerd> {
   await using stack = new AsyncDisposableStack();
-  const networks = join(folder, 'networks');
-  await mkdir(networks, { recursive: true });
-  await writeFile(join(networks, '10-pods.conflist'), JSON.stringify(podNetwork(folder)));
-  const config = join(folder, 'containerd.toml');
-  await writeFile(config, settings({ folder, networks, pause }));
+  const config = await writeContainerdConfig(folder, pause);
   const component = stack.use(
     startComponent('containerd', machine.inside(['containerd', '--config', config]), folder),
   );
@@ -39,6 +35,16 @@ export async function startContainerd(
   for (const archive of archives) await ctr('images', 'import', archive);
   const owned = stack.move();
   return { socket: SOCKET, [Symbol.asyncDispose]: () => owned.disposeAsync() };
+}
+
+/** Returns the path of the configuration file. */
+export async function writeContainerdConfig(folder: string, pause: string): Promise<string> {
+  const networks = join(folder, 'networks');
+  await mkdir(networks, { recursive: true });
+  await writeFile(join(networks, '10-pods.conflist'), JSON.stringify(podNetwork(folder)));
+  const config = join(folder, 'containerd.toml');
+  await writeFile(config, settings({ folder, networks, pause }));
+  return config;
 }
 
 /** Every pod gets an address and a route to the node, and by it to every address that the node has. */

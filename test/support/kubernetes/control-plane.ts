@@ -28,14 +28,15 @@ export interface ControlPlaneOptions {
 }
 
 /** Kubernetes as kubeadm sets it up: on each machine kubelet starts etcd and the control plane as static pods. */
-export interface ControlPlane
-  extends Pick<ApiServer, 'env' | 'kubectl' | 'kubectlWithInput'>,
-    AsyncDisposable {
+export interface ControlPlane extends Pick<ApiServer, 'env' | 'kubectl' | 'kubectlWithInput'> {
   readonly hosts: Host[];
+  etcdctl(...args: string[]): Promise<string>;
+}
+
+export interface StartedControlPlane extends ControlPlane, AsyncDisposable {
   /** The API server of the first node. */
   readonly url: string;
   readonly authority: Authority;
-  etcdctl(...args: string[]): Promise<string>;
 }
 
 /** Where `ctr run` puts its containers, whatever kubelet does. Test files that run at the same time share it. */
@@ -45,7 +46,7 @@ const CTR_CGROUP = 'k8s.io';
 export async function startControlPlane(
   network: Network,
   options: ControlPlaneOptions,
-): Promise<ControlPlane> {
+): Promise<StartedControlPlane> {
   await using stack = new AsyncDisposableStack();
   const { cgroup } = readSandbox();
   const folder = options.folder ?? stack.use(await scratchFolder('control-plane')).path;

@@ -69,7 +69,7 @@ const WAIT = 'echo ready; cat >/dev/null';
 
 /**
  * Boots this machine's systemd with no services but its journal. Its usual units would set the clock, clean /tmp and
- * remount the disks. It cannot write to /proc/sys, /sys or the console, and sees only its own control group.
+ * remount the disks. It cannot write to /sys, the console or kernel-wide settings, and sees only its own control groups.
  */
 const BOOT = `
 rm -f /etc/hostname /etc/machine-id
@@ -83,13 +83,21 @@ rm /lib/systemd/system/systemd-journald-audit.socket
 mkdir /lib/systemd/system/sockets.target.wants
 ln -s ../systemd-journald.socket /lib/systemd/system/sockets.target.wants/
 for device in console kmsg tty0; do [ ! -e /dev/$device ] || mount --bind /dev/null /dev/$device; done
-mount -o bind,ro /proc/sys /proc/sys
-group=$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)/$CGROUP/$NAME
-mkdir -p "$group"
-echo 0 >"$group/cgroup.procs"
+mount --bind /proc/sys/net /proc/sys/net
+mount --rbind /proc/sys /proc/sys
+mount -o remount,bind,ro /proc/sys
+awk '$3 ~ /^cgroup2?$/ { print $2, $3, $4 }' /proc/mounts >/run/hierarchies
+while read -r root _; do
+  for group in "$root/$CGROUP" "$root/$CGROUP/$NAME"; do
+    mkdir -p "$group"
+    [ ! -e "$root/cpuset.cpus" ] || for set in cpus mems; do cat "$root/cpuset.$set" >"$group/cpuset.$set"; done
+  done
+  echo 0 >"$group/cgroup.procs"
+done </run/hierarchies
 exec unshare --cgroup sh -ec '
   mount -t sysfs -o ro sysfs /sys
-  mount -t cgroup2 cgroup2 /sys/fs/cgroup
+  mount -t tmpfs -o mode=755 tmpfs /sys/fs/cgroup
+  while read -r root type options; do mkdir -p "$root"; mount -t "$type" -o "$options" "$type" "$root"; done </run/hierarchies
   echo ready
   exec env -i container=other /lib/systemd/systemd --unit=multi-user.target </dev/null >/dev/null 2>&1'
 `;

@@ -1,5 +1,5 @@
 import { writeFile } from 'node:fs/promises';
-import { join, relative, resolve } from 'node:path';
+import { basename, join, relative, resolve } from 'node:path';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { waitUntil } from '../util/wait.ts';
 import { etcdutl } from '../tools/tools.ts';
@@ -23,8 +23,13 @@ const CHECKOUT = '/usr/local/lib/etcd-upkeep';
 const LOG_ON_FAILURE = `trap '[ $? = 0 ] || journalctl --lines=10 --output=cat | cut -c -300 >&2' EXIT`;
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** Boots the host NAME-NUMBER at 10.0.0.NUMBER. The directories of etcd's data are on disk. */
-export async function bootHost(network: Network, prefix: string, number: number): Promise<SystemdHost> {
+/** Boots the host NAME-NUMBER at 10.0.0.NUMBER. The directories of etcd's data and `onDisk` are in its folder. */
+export async function bootHost(
+  network: Network,
+  prefix: string,
+  number: number,
+  onDisk: string[] = [],
+): Promise<SystemdHost> {
   await using stack = new AsyncDisposableStack();
   const name = `${prefix}-${number}`;
   const { path: folder } = stack.use(await scratchFolder(name, join(REPOSITORY, '.cache')));
@@ -32,6 +37,7 @@ export async function bootHost(network: Network, prefix: string, number: number)
     '/var/lib/rancher': join(folder, 'rancher'),
     '/var/lib/etcd': join(folder, 'etcd'),
     '/var/restore': join(folder, 'restore'),
+    ...Object.fromEntries(onDisk.map((path) => [path, join(folder, basename(path))])),
     [CHECKOUT]: REPOSITORY,
   };
   const address = `10.0.0.${number}`;

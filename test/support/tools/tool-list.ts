@@ -185,8 +185,14 @@ export type KubernetesProgram =
   | 'kube-apiserver'
   | 'kube-controller-manager'
   | 'kube-scheduler'
+  | 'kubeadm'
   | 'kubelet'
   | 'kubectl';
+
+const VERSION_ARGS: Record<string, string[]> = {
+  kubectl: ['version', '--client'],
+  kubeadm: ['version', '--output=short'],
+};
 
 export function defineKubernetes(
   name: KubernetesProgram,
@@ -197,7 +203,7 @@ export function defineKubernetes(
   return {
     name,
     version,
-    versionArgs: name === 'kubectl' ? ['version', '--client'] : ['--version'],
+    versionArgs: VERSION_ARGS[name] ?? ['--version'],
     package: `k8s.io/kubernetes/cmd/${name}`,
     stamps: [`${variable}.gitVersion`, `${variable}.gitMajor=${major}`, `${variable}.gitMinor=${minor}`],
     takes: name === 'kube-apiserver' ? '5 minutes' : '1 minute',

@@ -1,36 +1,44 @@
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
-import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
+import { cp, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
 import { startNetwork } from '../support/kubernetes/network.ts';
+import { runProgram } from '../support/process/run-program.ts';
+import { age } from '../support/tools/tools.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { waitUntil } from '../support/util/wait.ts';
+import { connectTo, initNode, installKubeadm, joinNode } from './kubeadm-nodes.ts';
 import {
   assertControllersWork,
   assertThreeEqualMembers,
+  BACKUP_PROMPT,
   backUpAndChange,
   CONFIRM_PROMPT,
   damageEtcd,
   findNewestBackup,
   getHost,
-  IMAGES,
   installNodeScript,
   listConfigMaps,
   typeRestore,
 } from './restore-setup.ts';
 
-/** Three control-plane nodes, restored in a terminal as the manual says. Only the first one has the backup. */
+// Three nodes that kubeadm has set up, restored in a terminal as the manual says. Only the first one has the backup.
+// Each test continues with the state that the previous one has left.
 
 const stack = new AsyncDisposableStack();
-let plane: ControlPlane;
-
-before(async () => {
-  const network = stack.use(await startNetwork());
-  plane = stack.use(await startControlPlane(network, { size: 3, ...IMAGES }));
-  await backUpAndChange(plane);
-  for (const host of plane.hosts) await installNodeScript(host);
-});
-
 after(() => stack.disposeAsync());
+const network = stack.use(await startNetwork());
+const first = stack.use(await installKubeadm(network, 1));
+const others = [stack.use(await installKubeadm(network, 2)), stack.use(await installKubeadm(network, 3))];
+await initNode(first);
+for (const host of others) await joinNode(host, first);
+const plane = await connectTo([first, ...others]);
+const key = await runProgram(await age('age-keygen'), []);
+await writeFile(join(first.folder, 'restore/backup-key.txt'), key);
+await backUpAndChange(plane, {
+  backup: { ageRecipients: key.match(/age1\w+/), files: ['/etc/kubernetes/pki'] },
+});
+for (const host of plane.hosts) await installNodeScript(host);
 
 /** Types a command, and confirms its plan. */
 async function restoreOn(index: number, ...args: string[]): Promise<string> {
@@ -86,4 +94,26 @@ test('after a quorum loss under load, no acknowledged write is lost', async () =
   await acceptEverywhere();
   await assertControllersWork(plane, 'newer');
   await assertThreeEqualMembers(plane);
+});
+
+test('after the loss of all nodes, the recovered backup and the age key are enough for kubeadm init on a new machine', async () => {
+  const expected = await listConfigMaps(plane);
+  const host = stack.use(await installKubeadm(network, 4));
+  for (const path of ['backups', 'restore/backup-key.txt'])
+    await cp(join(first.folder, path), join(host.folder, path), { recursive: true });
+  for (const lost of [first, ...others]) await lost[Symbol.asyncDispose]();
+  await installNodeScript(host);
+  await using terminal = typeRestore(host);
+  await terminal.answer(BACKUP_PROMPT, '');
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
+  assertMentions(
+    await terminal.expectExit(0),
+    'kubeadm init',
+    '--node-name=cp-4',
+    '--apiserver-advertise-address=10.0.0.4',
+  );
+  await initNode(host);
+  const restored = await connectTo([host]);
+  assert.deepEqual(await listConfigMaps(restored), expected);
+  await assertControllersWork(restored, 'newest');
 });
