@@ -1,21 +1,19 @@
 import { type Bench, printProgress, type DataKind } from './context.ts';
 import { listCpuSeconds, listSeconds } from './costs.ts';
 import type { Trial } from './goals.ts';
-import { backUp, type Format } from './job.ts';
+import { backUp, chooseBaseline, type Cost, type Format } from './job.ts';
 import { runTimedCommand, type Timing, sumTimings } from './measure.ts';
 import { measurePairs } from './pairs.ts';
 import type { Cluster } from '../support/etcd/cluster.ts';
 import { startS3 } from '../support/stores/s3-server.ts';
 import { startDatabase } from './database.ts';
-import { type Artifact, compress, compressAndEncrypt, saveSnapshot, sync, upload, ZSTD } from './peers.ts';
+import { type Artifact, compress, compressAndEncrypt, saveSnapshot, sync, upload } from './peers.ts';
 import { type BenchStore, createBucketStore, createFileStore } from './stores.ts';
 
 interface BackupCase {
   /** The label of the store and the format. */
   what: string;
-  /** The label of the baseline tools. */
-  against: string;
-  hasGoals?: true;
+  isGoal?: true;
   store: BenchStore;
   format: Format;
   /** What the baseline does after `etcdctl snapshot save`. */
@@ -29,39 +27,36 @@ interface BackupCase {
 async function runBackupTrials(
   bench: Bench,
   cluster: Cluster,
-  { what, against, hasGoals, store, format, theirs }: BackupCase,
+  { what, isGoal, store, format, theirs }: BackupCase,
 ): Promise<Trial[]> {
   const ours = async () => {
     await store.clear();
     return backUp(bench, cluster, store, format);
   };
-  const pairs = await measurePairs(bench.runs, ours, async () => {
+  const byHand = async () => {
     const saved = await saveSnapshot(bench, cluster);
     const spent = sumTimings([saved.spent, ...(await theirs(saved))]);
     await runTimedCommand('sync', []); // otherwise the disk still writes the baseline's files while the job is measured
     printProgress(`baseline, ${what}: ${spent.seconds.toFixed(2)} s, ${spent.cpuSeconds.toFixed(2)} s CPU`);
-    return spent;
-  });
-  const total = pairs.ours.map((run) => run.total);
-  const seconds = listSeconds(pairs.theirs);
-  const bytes = pairs.ours[0]?.rawBytes ?? Number.NaN;
-  const toTrial = (label: string, job: number[], baseline: number[], goal?: Trial['goal']): Trial => ({
-    what: `backup ${what}${label}`,
+    return { seconds: spent.seconds, total: spent };
+  };
+  const baseline = chooseBaseline<{ seconds: number; total: Cost }>(bench, ours, byHand);
+  const pairs = await measurePairs(bench.runs, ours, baseline);
+  const [own, other] = [pairs.ours.map(({ total }) => total), pairs.theirs.map(({ total }) => total)];
+  const toTrial = (label: string, job: number[], peer: number[]): Trial => ({
+    what: `backup ${what}: ${label}`,
     ours: job,
-    theirs: baseline,
-    bytes,
-    ...(hasGoals && goal && { goal }),
+    theirs: peer,
+    bytes: pairs.ours[0]?.rawBytes ?? Number.NaN,
   });
   const readBack = pairs.ours.map(({ readBackSeconds }) => readBackSeconds);
   return [
-    toTrial(`, against ${against}`, listSeconds(total), seconds, 'backup'),
-    toTrial(': CPU time', listCpuSeconds(total), listCpuSeconds(pairs.theirs), 'backupCpu'),
-    toTrial(': time until it is durable', listSeconds(pairs.ours), seconds),
-    toTrial(': time to read it back', readBack, []),
+    { ...toTrial('time', listSeconds(own), listSeconds(other)), isGoal },
+    toTrial('CPU time', listCpuSeconds(own), listCpuSeconds(other)),
+    toTrial('time until it is durable', listSeconds(pairs.ours), listSeconds(pairs.theirs)),
+    toTrial('time to read it back', readBack, []),
   ];
 }
-
-const SAVE = '`etcdctl snapshot save`';
 
 async function runCases(bench: Bench, data: DataKind, cases: readonly BackupCase[]): Promise<Trial[]> {
   await using cluster = await startDatabase(bench, data);
@@ -78,17 +73,20 @@ async function compressAndSync(saved: Artifact): Promise<Timing[]> {
 
 /** Compares default backups to a disk with etcdctl and zstd. */
 export function benchBackup(bench: Bench, data: DataKind): Promise<Trial[]> {
-  const labels = { what: 'to disk', against: `${SAVE}, ${ZSTD}, \`sync\`` };
   return runCases(bench, data, [
-    { ...labels, hasGoals: true, store: createFileStore(bench), format: 'zstd', theirs: compressAndSync },
+    { what: 'to disk', isGoal: true, store: createFileStore(bench), format: 'zstd', theirs: compressAndSync },
   ]);
 }
 
 /** Compares uncompressed backups to a disk with etcdctl. */
 export function benchPlain(bench: Bench, data: DataKind): Promise<Trial[]> {
-  const labels = { what: 'to disk, not compressed', against: SAVE };
   return runCases(bench, data, [
-    { ...labels, store: createFileStore(bench), format: 'none', theirs: async () => [] },
+    {
+      what: 'to disk, not compressed',
+      store: createFileStore(bench),
+      format: 'none',
+      theirs: async () => [],
+    },
   ]);
 }
 
@@ -98,13 +96,8 @@ export function benchPlain(bench: Bench, data: DataKind): Promise<Trial[]> {
  */
 export async function benchS3(bench: Bench, data: DataKind): Promise<Trial[]> {
   await using server = await startS3();
-  const toCase = (
-    format: Format,
-    label: string,
-    encode: (file: string) => Promise<Artifact>,
-  ): BackupCase => ({
+  const toCase = (format: Format, encode: (file: string) => Promise<Artifact>): BackupCase => ({
     what: `to S3, ${format}`,
-    against: `${SAVE},${label} upload`,
     store: createBucketStore(server),
     format,
     theirs: async (saved) => {
@@ -114,8 +107,8 @@ export async function benchS3(bench: Bench, data: DataKind): Promise<Trial[]> {
     },
   });
   return await runCases(bench, data, [
-    toCase('zstd', ` ${ZSTD},`, compress),
-    toCase('zstd and age', ` ${ZSTD} piped into \`age\`,`, (file) => compressAndEncrypt(file, bench)),
-    toCase('none', '', async (file) => ({ file, spent: sumTimings([]) })),
+    toCase('zstd', compress),
+    toCase('zstd and age', (file) => compressAndEncrypt(file, bench)),
+    toCase('none', async (file) => ({ file, spent: sumTimings([]) })),
   ]);
 }

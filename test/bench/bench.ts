@@ -15,7 +15,7 @@ import { describeMachine, startStealMeter } from './machine.ts';
 import { benchMemory, benchS3Memory } from './memory.ts';
 import { benchIdleCheck } from './idle-probe.ts';
 import { benchReading } from './reading.ts';
-import { precompile } from './job.ts';
+import { bundleCommit } from './job.ts';
 import { benchRestore } from './restore.ts';
 import { type Row, formatTable } from './rows.ts';
 import { parseShaModes, useSha } from './sha.ts';
@@ -27,8 +27,8 @@ import { benchFullRun } from './full-run.ts';
 
 /**
  * Compares the job with the baseline, the tools that it replaces. Both run alternately on the same databases, and only
- * the ratios are meaningful. `npm run bench -- NAME... --sha on --corpus objects --runs 5`; without a name, it runs the
- * parts that have goals.
+ * the ratios are meaningful. `npm run bench -- NAME... --sha on --corpus objects --runs 30`; without a name, it runs the
+ * parts that have goals. With `--against COMMIT`, that commit is the baseline.
  */
 
 type Comparison = (bench: Bench, data: DataKind) => Promise<Trial[]>;
@@ -70,7 +70,8 @@ const { values, positionals } = parseArgs({
   options: {
     sha: { type: 'string', default: 'both' },
     corpus: { type: 'string', multiple: true, default: ['objects', 'encrypted'] },
-    runs: { type: 'string', default: '3' },
+    runs: { type: 'string', default: '20' },
+    against: { type: 'string' },
     size: { type: 'string', default: '1Gi' },
     large: { type: 'string', default: '4Gi' },
     'api-size': { type: 'string', multiple: true, default: ['100Mi', '1Gi'] },
@@ -81,15 +82,14 @@ const { values, positionals } = parseArgs({
     filling: { type: 'string', default: 'text' },
   },
 });
-const names =
-  positionals.length > 0
-    ? positionals
-    : [...Object.keys(GOALS), 'api-requests', 'restore', 'fleet', 'hourly'];
-const known = Object.keys({ ...COMPARISONS, ...OTHERS });
+const { against } = values;
+const AGAINST_COMMIT = [...Object.keys(COMPARISONS), 'restore', 'fleet'];
+const known = against === undefined ? Object.keys({ ...COMPARISONS, ...OTHERS }) : AGAINST_COMMIT;
+const names = positionals.length > 0 ? positionals : [...Object.keys(GOALS), 'restore', 'fleet'];
 const unknown = names.filter((name) => !known.includes(name));
 if (unknown.length > 0) throw new Error(`no bench ${unknown.join(', ')}; there are ${known.join(', ')}`);
 
-console.log(describeMachine());
+console.log(`${describeMachine()}\nBaseline: ${against ?? 'the steps by hand, see docs/benchmarks.md'}`);
 const data = values.corpus.map(parseData);
 const filling = parseData(values.filling);
 const ways = parseShaModes(values.sha);
@@ -105,6 +105,7 @@ const bench: Bench = {
   clusters: Number(values.clusters),
   hours: Number(values.hours),
   runs: Number(values.runs),
+  against: against === undefined ? undefined : await bundleCommit(against, folder.path),
   folder: folder.path,
   store: join(folder.path, 'store'),
   key: await createAgeKey(folder.path, 'key'),
@@ -114,7 +115,6 @@ const bench: Bench = {
 const app = join(folder.path, 'app');
 if (process.env.JOB_SCRIPT === undefined) {
   await bundle(app);
-  await precompile(app);
   process.env.JOB_SCRIPT = join(app, 'lib/main.js');
 }
 
@@ -146,5 +146,5 @@ for (const name of names) {
   if (run !== undefined) rows.push(...(await runTimed(name, () => run(bench))));
 }
 
-if (measured.some(({ goal }) => goal)) console.log(`\n${formatGoalTable(measured)}`);
+if (measured.some(({ isGoal }) => isGoal)) console.log(`\n${formatGoalTable(measured)}`);
 console.log(`\n${formatTable(rows)}`);

@@ -29,6 +29,8 @@ export interface Bench {
   hours: number;
   /** The number of repetitions, whose median is reported. */
   runs: number;
+  /** The script of another commit, which replaces the steps by hand as the baseline. */
+  against: string | undefined;
   /** A working directory on a disk. */
   folder: string;
   /** The directory for backups, below the working directory. It does not exist yet. */

@@ -9,7 +9,7 @@ import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { type Bench, printProgress } from './context.ts';
 import { getMedianPeak, listCpuSeconds, listSeconds } from './costs.ts';
-import { type Cost, runStoreCommand } from './job.ts';
+import { chooseBaseline, type Cost, runStoreCommand } from './job.ts';
 import { runTimedCommand } from './measure.ts';
 import { startMinio } from './minio.ts';
 import { measurePairs, median } from './pairs.ts';
@@ -32,14 +32,12 @@ export async function benchFleet(bench: Bench): Promise<Row[]> {
     await putClusters(`${minio.url}/${BUCKET}/${prefix}`, count);
     const env = { ...buildAwsEnv(minio.url), BACKUP_STORE: `s3://${BUCKET}/${prefix}?forcePathStyle=true` };
     const script = [join(REPOSITORY, 'test/bench/fleet-script.ts'), BUCKET, prefix, String(count)];
-    const { ours, theirs } = await measurePairs(
-      bench.runs,
-      () => measureFleet(env, count),
-      () => runTimedCommand(process.execPath, script, env),
-    );
+    const runFleet = () => measureFleet(env, count);
+    const baseline = chooseBaseline(bench, runFleet, () => runTimedCommand(process.execPath, script, env));
+    const { ours, theirs } = await measurePairs(bench.runs, runFleet, baseline);
     const what = `\`fleet\`, ${count} clusters with ${BACKUPS} backups on MinIO`;
     rows.push(
-      buildComparisonRow(`${what}, against a script with the SDK`, listSeconds(ours), listSeconds(theirs)),
+      buildComparisonRow(what, listSeconds(ours), listSeconds(theirs)),
       buildComparisonRow('the same, CPU time', listCpuSeconds(ours), listCpuSeconds(theirs)),
       buildFigureRow('the same, peak memory', formatMebibytes(getMedianPeak(ours))),
     );

@@ -5,9 +5,9 @@ import { type Bench, type DataKind, printProgress } from './context.ts';
 import { listCpuSeconds, listSeconds } from './costs.ts';
 import { startDatabase } from './database.ts';
 import type { Trial } from './goals.ts';
-import { type Cost, measureRun } from './job.ts';
+import { chooseBaseline, type Cost, measureRun } from './job.ts';
 import { measurePairs, median } from './pairs.ts';
-import { runBaselineScript, ZSTD } from './peers.ts';
+import { runBaselineScript } from './peers.ts';
 import { createFileStore } from './stores.ts';
 
 const IDLE_MS = 2000;
@@ -26,17 +26,15 @@ interface Run extends Work {
  */
 export async function benchFullRun(bench: Bench, data: DataKind): Promise<Trial[]> {
   const store = createFileStore(bench);
-  const pairs = await measurePairs(
-    bench.runs,
-    async () => {
-      await store.clear();
-      return measureOnThreeMembers(bench, data, 'the job', (cluster) =>
-        measureRun(cluster, store, { DEFRAG_WAIT: '0s' }),
-      );
-    },
-    () => measureOnThreeMembers(bench, data, 'baseline', (cluster) => runBaselineScript(bench, cluster)),
-  );
-  const { ours, theirs } = pairs;
+  const runJob = async () => {
+    await store.clear();
+    return measureOnThreeMembers(bench, data, 'the job', (cluster) =>
+      measureRun(cluster, store, { DEFRAG_WAIT: '0s' }),
+    );
+  };
+  const byHand = () =>
+    measureOnThreeMembers(bench, data, 'baseline', (cluster) => runBaselineScript(bench, cluster));
+  const { ours, theirs } = await measurePairs(bench.runs, runJob, chooseBaseline(bench, runJob, byHand));
   const writes = (what: string, of: (during: number[], pair: number) => number): Trial => ({
     what: `writes during a full run: ${what}`,
     ours: ours.map(({ during }, pair) => of(during, pair)),
@@ -45,18 +43,17 @@ export async function benchFullRun(bench: Bench, data: DataKind): Promise<Trial[
   // The longer run has more writes, so its own slowest 1 % would look better.
   const rank = (pair: number): number =>
     Math.ceil(Math.min(ours[pair]?.during.length ?? 0, theirs[pair]?.during.length ?? 0) / 100);
-  const byHand = `save, ${ZSTD}, \`sync\`, compact and \`etcdctl defrag\` of each`;
   return [
     {
-      what: `full run on three members, against ${byHand}`,
-      goal: 'run',
+      what: 'full run on three members: time',
+      isGoal: true,
       ours: listSeconds(ours),
       theirs: listSeconds(theirs),
     },
     { what: 'full run: CPU time', ours: listCpuSeconds(ours), theirs: listCpuSeconds(theirs) },
-    { ...writes('slowest 1 %', (during, pair) => getNthSlowest(during, rank(pair))), goal: 'writes' },
+    writes('slowest 1 %', (during, pair) => getNthSlowest(during, rank(pair))),
     writes('median', median),
-    writes('longest', (during) => getNthSlowest(during, 1)),
+    { ...writes('longest', (during) => getNthSlowest(during, 1)), isGoal: true },
     ...idleTrials([...ours, ...theirs].flatMap(({ idle }) => idle)),
   ];
 }

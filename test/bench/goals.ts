@@ -1,22 +1,13 @@
 import type { DataKind } from './context.ts';
 import { compare } from './pairs.ts';
-import { buildSecondsRow, buildComparisonRow, type Row } from './rows.ts';
+import { buildSecondsRow, buildComparisonRow, formatRatio, type Row } from './rows.ts';
 import type { ShaMode } from './sha.ts';
-
-/** The highest acceptable ratio to the baseline, with and without SHA instructions. */
-const GOALS = {
-  backup: { what: 'backup with its verification: time', on: 1, off: 1.1 },
-  backupCpu: { what: 'the same, CPU time', on: 1.25, off: 1.25 },
-  run: { what: 'full run: time', on: 1.25, off: 1.25 },
-  writes: { what: 'slowest 1 % of writes during a full run', on: 0.3, off: 0.3 },
-  verify: { what: '`verify`: time', on: 1.2, off: 1.2 },
-  fetch: { what: '`fetch`: time', on: 1.2, off: 1.2 },
-} as const;
 
 /** The seconds of the job and of the baseline. The baseline has none if only the job was measured. */
 export interface Trial {
   what: string;
-  goal?: keyof typeof GOALS;
+  /** Whether the job should be as fast as the baseline. */
+  isGoal?: boolean | undefined;
   ours: number[];
   theirs: number[];
   /** The size of the uncompressed database. */
@@ -25,36 +16,31 @@ export interface Trial {
 
 export type Measured = Trial & { data: DataKind; sha: ShaMode };
 
-/** One row for each goal that was measured, one column for each database, with SHA instructions and without. */
+/** One row for each goal, one column for each database, with SHA instructions and without. A clear miss is bold. */
 export function formatGoalTable(measured: readonly Measured[]): string {
-  const columns = new Map(measured.map(({ data, sha }) => [formatColumn(data, sha), { data, sha }]));
+  const columns = [...new Set(measured.map(formatColumn))];
+  const goals = Map.groupBy(
+    measured.filter(({ isGoal }) => isGoal),
+    ({ what }) => what,
+  );
   const lines = [
-    ['ratio to the baseline', 'goal (without SHA instructions)', ...columns.keys()],
-    ['---', '---', ...[...columns].map(() => '---')],
+    ['ratio to the baseline (goal: 1.00)', ...columns],
+    ['---', ...columns.map(() => '---')],
+    ...[...goals].map(([what, trials]) => [what, ...trials.map(formatCell)]),
   ];
-  for (const [name, goal] of Object.entries(GOALS)) {
-    const found = measured.filter((one) => one.goal === name);
-    if (found.length === 0) continue;
-    const cells = [...columns.values()].map(({ data, sha }) => {
-      const trial = found.find((one) => one.data === data && one.sha === sha);
-      return trial === undefined ? '' : formatRatio(trial, goal[sha]);
-    });
-    const without = goal.off === goal.on ? '' : ` (${goal.off.toFixed(2)})`;
-    lines.push([goal.what, `${goal.on.toFixed(2)}${without}`, ...cells]);
-  }
   return lines.map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
 
-/** Formats the ratio, in bold if the goal is missed. */
-function formatRatio({ ours, theirs }: Trial, max: number): string {
-  const { ratio } = compare(ours, theirs);
-  return ratio <= max ? ratio.toFixed(2) : `**${ratio.toFixed(2)}**`;
+function formatCell({ ours, theirs }: Trial): string {
+  const found = compare(ours, theirs);
+  return found.low > 1 ? `**${formatRatio(found)}**` : formatRatio(found);
 }
 
-const formatColumn = (data: DataKind, sha: ShaMode): string => (sha === 'on' ? data : `${data}, no SHA`);
+const formatColumn = ({ data, sha }: Measured): string => (sha === 'on' ? data : `${data}, no SHA`);
 
-export function toRow({ what, ours, theirs, bytes, data, sha }: Measured): Row {
-  const name = `${what}; ${formatColumn(data, sha)}`;
+export function toRow(measured: Measured): Row {
+  const { what, ours, theirs, bytes } = measured;
+  const name = `${what}; ${formatColumn(measured)}`;
   return theirs.length === 0
     ? buildSecondsRow(name, ours, bytes)
     : buildComparisonRow(name, ours, theirs, bytes);

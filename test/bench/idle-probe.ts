@@ -15,7 +15,7 @@ const CHECKS_PER_DAY = 144;
 const args = ['guard'];
 
 /**
- * Measures a `guard` check that finds nothing to do, on three members with TLS, bundled and precompiled as in the
+ * Measures a `guard` check that finds nothing to do, on three members with TLS, bundled as in the
  * image.
  */
 export async function benchIdleCheck(): Promise<Row[]> {

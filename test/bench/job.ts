@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Report } from '../../src/run/report.ts';
 import type { Cluster } from '../support/etcd/cluster.ts';
-import { REPOSITORY } from '../support/util/repository.ts';
-import { type JobResult, runJob } from '../support/process/run-job.ts';
+import { checkOut } from '../support/util/check-out.ts';
+import { getJobScript, type JobResult, runJob } from '../support/process/run-job.ts';
+import { runProgram } from '../support/process/run-program.ts';
 import { getReport } from '../support/run/report.ts';
 import { type Bench, printProgress, type DataKind } from './context.ts';
 import { formatMebibytes } from './rows.ts';
@@ -14,16 +16,28 @@ import { startDatabase } from './database.ts';
 
 const TIMEOUT_MS = 600_000;
 
-let compileCache: Record<string, string> = {};
+/** Builds the bundle of a commit with that commit's own build, and returns its script. */
+export async function bundleCommit(commit: string, folder: string): Promise<string> {
+  printProgress(`Building ${commit}`);
+  const root = join(folder, 'against');
+  await mkdir(root);
+  await checkOut(commit, root);
+  await runProgram(process.execPath, ['build/bundle.ts'], { cwd: root });
+  return join(root, 'dist/lib/main.js');
+}
 
-/** Precompiles the bundle in that directory, so that it runs as in the image (see the Dockerfile). */
-export async function precompile(app: string): Promise<void> {
-  compileCache = { NODE_COMPILE_CACHE: join(app, '.compile-cache') };
-  const unreachable = { ETCDCTL_ENDPOINTS: 'http://127.0.0.1:1', ETCDCTL_DIAL_TIMEOUT: '1s' };
-  const loadAll = join(REPOSITORY, 'build/load-all.ts');
-  const options = { script: join(app, 'lib/main.js'), nodeArgs: ['--import', loadAll] };
-  const { code } = await runJob({ ...compileCache, ...unreachable }, options);
-  assert.equal(code, 3, 'the job should find no etcd');
+/** Returns the other side of a comparison: the steps by hand, or with `--against` the same work by that commit. */
+export function chooseBaseline<T>(
+  { against }: Bench,
+  ours: () => Promise<T>,
+  byHand: () => Promise<T>,
+): () => Promise<T> {
+  if (against === undefined) return byHand;
+  return async () => {
+    const own = getJobScript();
+    process.env.JOB_SCRIPT = against;
+    return await ours().finally(() => (process.env.JOB_SCRIPT = own));
+  };
 }
 
 /** The resources that a process used from start to exit. */
@@ -95,7 +109,7 @@ export async function runStoreCommand(
   env: Record<string, string> = {},
 ): Promise<JobResult> {
   const result = await runJob(
-    { ...getShaEnv(), ...compileCache, ...store.env, ...env },
+    { ...getShaEnv(), ...store.env, ...env },
     { args, timeoutMs: TIMEOUT_MS, isCold: true },
   );
   assert.equal(result.code, 0, result.stdout + result.stderr);

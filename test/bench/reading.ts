@@ -4,7 +4,7 @@ import { etcdutl } from '../support/tools/tools.ts';
 import { type Bench, type DataKind, printProgress } from './context.ts';
 import { listCpuSeconds, listSeconds } from './costs.ts';
 import type { Trial } from './goals.ts';
-import { createBackup, type Cost, runStoreCommand } from './job.ts';
+import { chooseBaseline, createBackup, type Cost, runStoreCommand } from './job.ts';
 import { runTimedCommand, type Timing, sumTimings } from './measure.ts';
 import { measurePairs } from './pairs.ts';
 import { sync } from './peers.ts';
@@ -13,7 +13,6 @@ import { createFileStore } from './stores.ts';
 
 interface ReadCase {
   name: 'verify' | 'fetch';
-  against: string;
   ours: () => Promise<Cost>;
   theirs: () => Promise<Timing>;
 }
@@ -32,17 +31,14 @@ export async function benchReading(bench: Bench, data: DataKind): Promise<Trial[
       await runTimedCommand(tool, ['snapshot', 'status', decoded]),
     ]);
   };
-  const against = '`zstd -d` and `etcdutl snapshot status`';
   const trials = [
     ...(await runTrials(bench, {
       name: 'verify',
-      against,
       ours: () => runStoreCommand(store, ['verify', 'latest']),
       theirs: readByHand,
     })),
     ...(await runTrials(bench, {
       name: 'fetch',
-      against: `${against}, with \`sync\` of the file`,
       ours: async () => {
         await rm(fetched, { force: true });
         return runStoreCommand(store, ['fetch', 'latest', fetched]);
@@ -54,14 +50,14 @@ export async function benchReading(bench: Bench, data: DataKind): Promise<Trial[
   return trials;
 }
 
-async function runTrials(bench: Bench, { name, against, ours, theirs }: ReadCase): Promise<Trial[]> {
-  const pairs = await measurePairs(bench.runs, ours, theirs);
+async function runTrials(bench: Bench, { name, ours, theirs }: ReadCase): Promise<Trial[]> {
+  const pairs = await measurePairs(bench.runs, ours, chooseBaseline(bench, ours, theirs));
   const texts = [pairs.ours, pairs.theirs].map((costs) => listSeconds(costs).map(formatSeconds).join(', '));
   printProgress(`${name}: ${texts[0]}; baseline: ${texts[1]}`);
   return [
     {
-      what: `\`${name}\`, against ${against}`,
-      goal: name,
+      what: `\`${name}\`: time`,
+      isGoal: true,
       ours: listSeconds(pairs.ours),
       theirs: listSeconds(pairs.theirs),
     },

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { installMissing } from '../support/tools/debian.ts';
 import { etcdutl } from '../support/tools/tools.ts';
 import { type Bench, printProgress } from './context.ts';
-import { createBackup, runStoreCommand } from './job.ts';
+import { chooseBaseline, createBackup, runStoreCommand } from './job.ts';
 import { runTimedCommand, sumTimings } from './measure.ts';
 import { measurePairs } from './pairs.ts';
 import { buildComparisonRow, buildFigureRow, formatMebibytes, type Row } from './rows.ts';
@@ -56,7 +56,11 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
     return spent;
   }
 
-  const { ours, theirs } = await measurePairs(bench.runs, restoreWithJob, restoreByHand);
+  const { ours, theirs } = await measurePairs(
+    bench.runs,
+    restoreWithJob,
+    chooseBaseline(bench, restoreWithJob, restoreByHand),
+  );
   await reset();
   await rm(`${backup}.json`);
   const bare = await runStoreCommand(store, ['restore', backup, '--into', work], { PATH: bin });
@@ -72,7 +76,7 @@ export async function benchRestore(bench: Bench): Promise<Row[]> {
   const findPeak = (key: 'peakRssBytes' | 'etcdutlBytes'): string =>
     formatMebibytes(Math.max(...ours.map((one) => one[key] ?? Number.NaN)));
   return [
-    compareBy(`\`restore --into\` of ${formatMebibytes(rawBytes)}: time (goal: 1.30)`, 'seconds'),
+    compareBy(`\`restore --into\` of ${formatMebibytes(rawBytes)}: time (goal: 1.00)`, 'seconds'),
     compareBy('the same, CPU time', 'cpuSeconds'),
     buildFigureRow('the same, peak memory (goal: 200 MiB)', findPeak('peakRssBytes')),
     buildFigureRow('the same, peak memory of etcdutl, which maps the database', findPeak('etcdutlBytes')),

@@ -1,7 +1,7 @@
 import { compare, median } from './pairs.ts';
 
 /**
- * A table row: the label, the job's figure, the baseline's figure, the ratio with its spread, and both figures per GiB
+ * A table row: the label, the job's figure, the baseline's figure, the ratio with its interval, and both figures per GiB
  * of raw database.
  */
 export type Row = [what: string, ours: string, theirs: string, ratio: string, perGib: string];
@@ -23,23 +23,20 @@ export function buildComparisonRow(
   bytes?: number,
 ): Row {
   const found = compare(ours, theirs);
-  const [lowest, ratio, highest] = [found.lowest, found.ratio, found.highest].map((one) => one.toFixed(2));
   const each =
     bytes === undefined
       ? ''
       : [found.ours, found.theirs].map((one) => formatSeconds(perGib(one, bytes))).join(' / ');
-  return [
-    what,
-    formatSeconds(found.ours),
-    formatSeconds(found.theirs),
-    `${ratio} (${lowest} to ${highest})`,
-    each,
-  ];
+  return [what, formatSeconds(found.ours), formatSeconds(found.theirs), formatRatio(found), each];
+}
+
+export function formatRatio({ ratio, low, high }: ReturnType<typeof compare>): string {
+  return `${ratio.toFixed(2)} (${Number.isNaN(low) ? 'too few pairs' : `${low.toFixed(2)} to ${high.toFixed(2)}`})`;
 }
 
 export const formatTable = (rows: readonly Row[]): string =>
   [
-    '| what | etcd-upkeep | baseline | ratio (lowest to highest) | per GiB |',
+    '| what | etcd-upkeep | baseline | ratio (95 % interval) | per GiB |',
     '|---|---|---|---|---|',
     ...rows.map((row) => `| ${row.join(' | ')} |`),
   ].join('\n');

@@ -18,20 +18,25 @@ test('benchmark pairs alternate which side runs first', async () => {
   assert.deepEqual(pairs, { ours: [1, 4, 5], theirs: [2, 3, 6] });
 });
 
-test('the ratio is the median of the pairs, with the lowest and the highest', () => {
-  // The two medians would say 0.75.
-  assert.deepEqual(compare([1, 8, 3], [2, 4, 6]), {
-    ours: 3,
-    theirs: 4,
-    ratio: 0.5,
-    lowest: 0.5,
-    highest: 2,
-  });
+test('the ratio is the median of the pairs, not the ratio of the medians', () => {
+  assert.equal(compare([1, 8, 3], [2, 4, 6]).ratio, 0.5);
 });
 
-test('a missing measurement appears as NaN', () => {
-  assert.equal(buildComparisonRow('it', [Number.NaN], [1])[3], 'NaN (NaN to NaN)');
-  assert.equal(buildComparisonRow('it', [1, 2], [1])[3], 'NaN (NaN to NaN)');
+test("the interval has the ranks of the sign test's tables, and needs six pairs", () => {
+  for (const [length, ...limits] of [
+    [5, Number.NaN, Number.NaN],
+    [6, 1, 6],
+    [10, 2, 9],
+    [20, 6, 15],
+    [100, 40, 61],
+  ] as const) {
+    const ours = Array.from({ length }, (_, index) => length - index);
+    const { low, high } = compare(
+      ours,
+      ours.map(() => 1),
+    );
+    assert.deepEqual([low, high], limits);
+  }
 });
 
 test('benchmark rows include the time per GiB', () => {
@@ -40,7 +45,7 @@ test('benchmark rows include the time per GiB', () => {
     'it',
     '2.00 s',
     '4.00 s',
-    '0.50 (0.25 to 0.75)',
+    '0.50 (too few pairs)',
     '4.00 s / 8.00 s',
   ]);
   assert.deepEqual(buildSecondsRow('it', [1, 3, 2], half), ['it', '2.00 s', '', '', '4.00 s']);
