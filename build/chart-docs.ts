@@ -17,7 +17,7 @@ export const README_ARGS = [
 ];
 
 /** The defaults for templates, which can read every file of a chart except values.yaml. */
-export const DEFAULTS_FILE = join(CHART, 'templates/_defaults.tpl');
+export const DEFAULTS_FILE = join(CHART, 'files/defaults.yaml');
 const METADATA_FILE = join(CHART, 'Chart.yaml');
 const KINDS = ['added', 'changed', 'deprecated', 'removed', 'fixed', 'security'];
 
@@ -26,13 +26,9 @@ export interface Change {
   description: string;
 }
 
-export async function buildDefaultsTemplate(): Promise<string> {
+export async function buildDefaults(): Promise<string> {
   const defaults = stringify(parse(await readFile(join(CHART, 'values.yaml'), 'utf8')), { lineWidth: 0 });
-  return [
-    '{{/* Generated from values.yaml by `npm run docs`, for _values.tpl. */}}',
-    '{{- define "etcd-upkeep.defaults" -}}',
-    `${defaults.trimEnd()}\n{{- end }}\n`,
-  ].join('\n');
+  return `# Generated from values.yaml by \`npm run docs\`, because templates cannot read that file.\n${defaults}`;
 }
 
 /** The values that the generated README does not describe. helm-docs drops a comment with a space before `--`. */
@@ -64,7 +60,7 @@ function replaceChanges(metadata: string, changelog: string): string {
 }
 
 if (import.meta.main) {
-  await writeFile(DEFAULTS_FILE, await buildDefaultsTemplate());
+  await writeFile(DEFAULTS_FILE, await buildDefaults());
   const changelog = await readFile(join(CHART, '../CHANGELOG.md'), 'utf8');
   await writeFile(METADATA_FILE, replaceChanges(await readFile(METADATA_FILE, 'utf8'), changelog));
   execFileSync(await helmDocs(), README_ARGS, { stdio: 'inherit' });

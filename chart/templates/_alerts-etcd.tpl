@@ -1,7 +1,4 @@
-{{/*
-Alerts on etcd's own metrics. Unless a comment says otherwise, etcd 3.4 to 3.7 have them. Severities, and most of `for`, are in
-the values.
-*/}}
+{{/* Alerts on etcd's own metrics. Unless a comment says otherwise, etcd 3.4 to 3.7 have them. */}}
 {{- define "etcd-upkeep.etcdAlerts" -}}
 {{- $etcd := .Values.prometheusRule.etcd }}
 {{- $selector := printf "{job=~%q}" $etcd.job }}
@@ -23,7 +20,6 @@ the values.
         description: >-
           At 100%, etcd rejects all writes. Start a run manually to compact and defragment. If that frees too little
           space, delete objects that you do not need, or raise --quota-backend-bytes.
-        {{- include "etcd-upkeep.runbook" (dict "root" $ "alert" "EtcdQuotaUsage") | nindent 8 }}
     {{- end }}
     {{- end }}
     - alert: EtcdFragmentation
@@ -37,7 +33,6 @@ the values.
         description: >-
           Unused space counts against the quota. The next run defragments the member if it exceeds the defrag thresholds.
           If the run skips the member, its report gives the reason.
-        {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdFragmentation") | nindent 8 }}
     - alert: EtcdAlarm
       # etcd 3.6 and later add 1 for every rejected write, and subtract 1 when the alarm is disarmed. So only growth means an alarm.
       # The series is lost when a member restarts, and can be negative after that. /readyz, which kubelet requests, reports
@@ -71,7 +66,6 @@ the values.
           NOSPACE: etcd rejects all writes, and Kubernetes cannot create Jobs. Run etcd-upkeep on a control-plane
           node: it frees space and disarms the alarm. CORRUPT: members have different data. Keep every backup, and
           replace the member that differs.
-        {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdAlarm") | nindent 8 }}
     - alert: EtcdNotCompacted
       expr: |-
         etcd_debugging_mvcc_compact_revision{{ $selector }}
@@ -85,7 +79,6 @@ the values.
           kube-apiserver should compact every five minutes, and etcd-upkeep in every run. Check that kube-apiserver
           can reach etcd and that its --etcd-compaction-interval is above 0. The last run's report explains why the
           compact step did nothing.
-        {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdNotCompacted") | nindent 8 }}
     - alert: EtcdDefragmentationLong
       expr: etcd_disk_defrag_inflight{{ $selector }} > 0
       for: {{ int64 $etcd.defragMinutes }}m
@@ -95,5 +88,4 @@ the values.
         description: >-
           A defragmentation cannot be cancelled. Leave the other members alone until it finishes. Make sure that the
           liveness probe does not restart etcd, and check the disk's performance.
-        {{- include "etcd-upkeep.runbook" (dict "root" . "alert" "EtcdDefragmentationLong") | nindent 8 }}
 {{- end }}

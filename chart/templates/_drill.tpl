@@ -6,16 +6,19 @@ Arguments: root, component.
 */}}
 {{- define "etcd-upkeep.scratchPod" -}}
 {{- with .root }}
-{{- $drill := .Values.drill }}
-{{- $hasApiserver := or (eq $.component "browse") $drill.kubernetes.enabled }}
-{{- $hasWatchdog := and (eq $.component "drill") (include "etcd-upkeep.notifyUrl" .) }}
-{{- $credentials := include "etcd-upkeep.etcdCredentials" . | trim }}
+{{- $isDrill := eq $.component "drill" }}
+{{- $hasApiserver := or (not $isDrill) .Values.drill.kubernetes.enabled }}
+{{- $hasWatchdog := and $isDrill .Derived.notifyUrl }}
+{{- /* The temporary etcd has the same users, so containers that connect to it get these variables, but nothing else from extraEnv. */}}
+{{- $credentials := print (include "etcd-upkeep.etcdAuthEnv" .) (include "etcd-upkeep.extraEnv" (dict "root" . "only" "^ETCDCTL_(USER|PASSWORD)$")) }}
+{{- $notifyEnv := print (include "etcd-upkeep.notifyEnv" .) (include "etcd-upkeep.extraEnv" (dict "root" . "only" "^NOTIFY_")) }}
+{{- $proxyEnv := include "etcd-upkeep.extraEnv" (dict "root" . "only" "(?i)^(HTTPS?|NO)_PROXY$") }}
 {{- $fetchMounts := include "etcd-upkeep.fetchMounts" . | trim }}
 {{- $volumes := include "etcd-upkeep.scratchVolumes" (dict "root" . "hasApiserver" $hasApiserver) | trim }}
-{{- include "etcd-upkeep.checkMounts" (dict "mounts" $fetchMounts "volumes" $volumes "podName" (ternary "the drill" "browse" (eq $.component "drill"))) -}}
+{{- include "etcd-upkeep.checkMounts" (dict "mounts" $fetchMounts "volumes" $volumes "podName" (ternary "the drill" "browse" $isDrill)) -}}
 restartPolicy: Never
 terminationGracePeriodSeconds: 10
-activeDeadlineSeconds: {{ include "etcd-upkeep.scratchDeadline" (dict "root" . "component" $.component) }}
+activeDeadlineSeconds: {{ ternary (int64 .Values.drill.activeDeadlineSeconds) .Derived.deadlines.browse $isDrill }}
 {{- /* Never the node's network: there, the containers would reach the node's etcd instead of the temporary one. */}}
 hostNetwork: false
 {{- /* No priority class: kubelet does not evict a critical pod, even if it exceeds its sizeLimit. */}}
@@ -24,9 +27,10 @@ hostNetwork: false
 If the backups are in a node's directory, the pod runs on the same nodes as the runs. Otherwise it can run anywhere. It tolerates
 the control plane if the volume of a PVC, or the nodes that the values select, can be there.
 */}}
-{{- $storeVolumes := include "etcd-upkeep.storeVolumes" . }}
+{{- $storeVolumes := include "etcd-upkeep.storeVolumes" . | fromYamlArray }}
 {{- $followsRuns := and .Values.hostNetwork (include "etcd-upkeep.hasHostPath" $storeVolumes) }}
-{{- $isBound := or $followsRuns (include "etcd-upkeep.hasNodeSelection" .) (include "etcd-upkeep.hasClaim" $storeVolumes) }}
+{{- $isBound := or $followsRuns .Derived.hasNodeSelection }}
+{{- range $storeVolumes }}{{ $isBound = or $isBound .persistentVolumeClaim }}{{ end }}
 {{ include "etcd-upkeep.placement" (dict "root" . "needsControlPlane" $followsRuns "toleratesControlPlane" (and .Values.hostNetwork $isBound)) }}
 initContainers:
   - name: fetch
@@ -34,14 +38,21 @@ initContainers:
     # A manually created Job can select another BACKUP with kubectl set env.
     args: [fetch, $(BACKUP), /drill/snapshot.db, --receipt, /drill/receipt.json]
     env:
-      {{- include "etcd-upkeep.fetchEnv" . | trim | nindent 6 }}
+      {{- $variables := dict
+        "BACKUP" "latest"
+        "BACKUP_STORE" .Values.backup.store
+        "BACKUP_CHECK_STRUCTURE" .Values.backup.checkStructure
+        "BACKUP_AGE_IDENTITY_FILE" (and .Values.drill.ageIdentity.existingSecret "/identity/identity.txt")
+        "CLUSTER_NAME" .Values.clusterName
+        "CLUSTER_ID" .Values.drill.clusterId
+      }}
+      {{- $env := include "etcd-upkeep.env" (dict "root" . "variables" (merge $variables .Derived.store.settings)) }}
+      {{- $env = print $env (include "etcd-upkeep.env" (dict "root" . "variables" .Derived.store.secrets)) }}
       {{- /* If fetch fails, the last container never starts, and cannot notify. */}}
-      {{- with and (eq $.component "drill") (include "etcd-upkeep.drillNotifyEnv" . | trim) }}
-      {{- . | nindent 6 }}
-      {{- end }}
-      {{- with include "etcd-upkeep.extraEnvForStore" . | trim }}
-      {{- . | nindent 6 }}
-      {{- end }}
+      {{- if $isDrill }}{{ $env = print $env $notifyEnv }}{{ end }}
+      {{- /* It needs no secret of etcd, the webhook or the second store. The URL of a Pushgateway can contain a password. */}}
+      {{- $unneeded := "^(ETCDCTL_USER$|ETCDCTL_PASSWORD$|NOTIFY_|BACKUP_COPY_|METRICS_PUSHGATEWAY_URL$)" }}
+      {{- print $env (include "etcd-upkeep.extraEnv" (dict "root" . "except" $unneeded)) | trim | nindent 6 }}
     volumeMounts:
       {{- $fetchMounts | nindent 6 }}
   {{- if $hasWatchdog }}
@@ -51,7 +62,7 @@ initContainers:
     restartPolicy: Always
     args: [drill, --receipt, /drill/receipt.json, --watch, /drill-result/done]
     env:
-      {{- printf "%s%s" (include "etcd-upkeep.drillNotifyEnv" .) (include "etcd-upkeep.proxyEnv" .) | trim | nindent 6 }}
+      {{- print $notifyEnv $proxyEnv | trim | nindent 6 }}
     volumeMounts:
       - { name: drill, mountPath: /drill, readOnly: true }
       - { name: drill-result, mountPath: /drill-result, readOnly: true }
@@ -93,97 +104,73 @@ initContainers:
       timeoutSeconds: 10
       failureThreshold: 300
   {{- if $hasApiserver }}
-  {{- include "etcd-upkeep.apiserverContainers" . | nindent 2 }}
+  {{- include "etcd-upkeep.apiserverContainers" (dict "root" . "credentials" (trim $credentials)) | nindent 2 }}
   {{- end }}
 containers:
   - name: {{ $.component }}
     {{- include "etcd-upkeep.scratchUpkeepFields" . | nindent 4 }}
-    {{- if eq $.component "browse" }}
-    {{- include "etcd-upkeep.browseContainer" . | nindent 4 }}
-    {{- else }}
-    {{- include "etcd-upkeep.drillContainer" (dict "root" . "hasApiserver" $hasApiserver "hasWatchdog" $hasWatchdog "credentials" (ternary "" $credentials $hasApiserver)) | nindent 4 }}
-    {{- end }}
+    args:
+      - {{ $.component }}
+      - --receipt
+      - /drill/receipt.json
+      {{- if $hasWatchdog }}
+      - --done
+      - /drill-result/done
+      {{- end }}
+      {{- if not $isDrill }}
+      - --ttl
+      - {{ .Values.browse.ttl | quote }}
+      {{- else if $hasApiserver }}
+      - --kubeconfig
+      - /apiserver/kubeconfig
+      {{- end }}
+      {{- if $hasApiserver }}
+      - --apiserver-log
+      - /drill/kube-apiserver.log
+      - --apiserver-timeout
+      - {{ .Values.drill.kubernetes.startupTimeout | quote }}
+      {{- end }}
+    env:
+      {{- if $isDrill }}
+      - name: ETCDCTL_ENDPOINTS
+        value: http://127.0.0.1:2379
+      {{- if and $hasApiserver (ne .Values.objectPrefix "/registry/") }}
+      - name: OBJECT_PREFIX
+        value: {{ .Values.objectPrefix | quote }}
+      {{- end }}
+      {{- /* With a kube-apiserver, the container auth has disabled the passwords. */}}
+      {{- $env = print (ternary "" $credentials $hasApiserver) $notifyEnv }}
+      {{- if or .Derived.pushgatewayUrl .Derived.notifyUrl }}
+      {{- $pushgateway := include "etcd-upkeep.env" (dict "root" . "variables" (dict "METRICS_PUSHGATEWAY_URL" .Values.metrics.pushgatewayUrl)) }}
+      {{- $env = print $env $pushgateway (include "etcd-upkeep.extraEnv" (dict "root" . "only" "^METRICS_PUSHGATEWAY_URL$")) $proxyEnv }}
+      {{- end }}
+      {{- with trim $env }}{{ nindent 6 . }}{{ end }}
+      {{- else }}
+      - name: KUBECONFIG
+        value: /apiserver/kubeconfig
+      - name: POD_NAME
+        valueFrom:
+          fieldRef:
+            fieldPath: metadata.name
+      - name: POD_NAMESPACE
+        valueFrom:
+          fieldRef:
+            fieldPath: metadata.namespace
+      {{- end }}
+    volumeMounts:
+      - { name: drill, mountPath: /drill, readOnly: true }
+      {{- if $hasWatchdog }}
+      - { name: drill-result, mountPath: /drill-result }
+      {{- end }}
+      {{- if $hasApiserver }}
+      - { name: apiserver, mountPath: /apiserver, readOnly: true }
+      {{- end }}
 volumes:
   {{- $volumes | nindent 2 }}
   {{- if $hasWatchdog }}
   - { name: drill-result, emptyDir: { sizeLimit: 1Mi } }
   {{- end }}
 {{- end }}
-{{- end }}
-
-{{/* The last container of a drill. The credentials are those of the temporary etcd. Arguments: root, hasApiserver, hasWatchdog, credentials. */}}
-{{- define "etcd-upkeep.drillContainer" -}}
-{{- with .root -}}
-args:
-  - drill
-  - --receipt
-  - /drill/receipt.json
-  {{- if $.hasWatchdog }}
-  - --done
-  - /drill-result/done
-  {{- end }}
-  {{- if $.hasApiserver }}
-  - --kubeconfig
-  - /apiserver/kubeconfig
-  {{- include "etcd-upkeep.apiserverArgs" . | nindent 2 }}
-  {{- end }}
-env:
-  - name: ETCDCTL_ENDPOINTS
-    value: http://127.0.0.1:2379
-  {{- with $.credentials }}
-  {{- . | nindent 2 }}
-  {{- end }}
-  {{- if and $.hasApiserver (ne .Values.objectPrefix "/registry/") }}
-  - name: OBJECT_PREFIX
-    value: {{ .Values.objectPrefix | quote }}
-  {{- end }}
-  {{- with include "etcd-upkeep.drillSinkEnv" . | trim }}
-  {{- . | nindent 2 }}
-  {{- end }}
-volumeMounts:
-  - { name: drill, mountPath: /drill, readOnly: true }
-  {{- if $.hasWatchdog }}
-  - { name: drill-result, mountPath: /drill-result }
-  {{- end }}
-  {{- if $.hasApiserver }}
-  - { name: apiserver, mountPath: /apiserver, readOnly: true }
-  {{- end }}
-{{- end }}
-{{- end }}
-
-{{- define "etcd-upkeep.browseContainer" -}}
-args:
-  - browse
-  - --receipt
-  - /drill/receipt.json
-  - --ttl
-  - {{ .Values.browse.ttl | quote }}
-  {{- include "etcd-upkeep.apiserverArgs" . | nindent 2 }}
-env:
-  - name: KUBECONFIG
-    value: /apiserver/kubeconfig
-  - name: POD_NAME
-    valueFrom:
-      fieldRef:
-        fieldPath: metadata.name
-  - name: POD_NAMESPACE
-    valueFrom:
-      fieldRef:
-        fieldPath: metadata.namespace
-volumeMounts:
-  - { name: drill, mountPath: /drill, readOnly: true }
-  - { name: apiserver, mountPath: /apiserver, readOnly: true }
-{{- end }}
-
-{{/* The deadline of the pod, in seconds. For "browse", it includes the time to read. Arguments: root, component. */}}
-{{- define "etcd-upkeep.scratchDeadline" -}}
-{{- $deadline := int64 .root.Values.drill.activeDeadlineSeconds }}
-{{- if eq .component "browse" }}
-{{- include "etcd-upkeep.checkDurations" .root }}
-{{- /* The API server rejects a larger deadline. */}}
-{{- $deadline = min 2147483647 (add $deadline (include "etcd-upkeep.toSeconds" .root.Values.browse.ttl | int64)) }}
-{{- end }}
-{{- $deadline }}
 {{- end }}
 
 {{- define "etcd-upkeep.fetchMounts" -}}
@@ -196,74 +183,78 @@ volumeMounts:
 
 {{/* The volumes of the pod. Arguments: root, hasApiserver. */}}
 {{- define "etcd-upkeep.scratchVolumes" -}}
-{{- with .root -}}
+{{- $drill := .root.Values.drill -}}
 - name: drill
   emptyDir:
-    sizeLimit: {{ include "etcd-upkeep.formatValue" .Values.drill.sizeLimit | quote }}
-{{- with .Values.drill.ageIdentity }}
-{{- if .existingSecret }}
-- name: identity
-  secret:
-    secretName: {{ .existingSecret | quote }}
-    defaultMode: 0444
-    items:
-      - key: {{ .secretKey | quote }}
-        path: identity.txt
+    sizeLimit: {{ $drill.sizeLimit | quote }}
+{{- with $drill.ageIdentity.existingSecret }}
+{{- include "etcd-upkeep.fileVolumes" (list (dict "directory" "identity" "name" "identity.txt" "secret" . "key" $drill.ageIdentity.secretKey)) }}
+{{- end }}
+{{- if .hasApiserver }}
+{{- /* In memory, so that keys and tokens are never on a disk. */}}
+- name: apiserver
+  emptyDir:
+    medium: Memory
+    sizeLimit: 16Mi
+{{- $encryption := $drill.kubernetes.encryptionConfig }}
+{{- with $encryption.existingSecret }}
+{{- include "etcd-upkeep.fileVolumes" (list (dict "directory" "encryption-config" "name" "encryption-provider-config.yaml" "secret" . "key" $encryption.secretKey)) }}
 {{- end }}
 {{- end }}
-{{- if $.hasApiserver }}
-{{ include "etcd-upkeep.apiserverVolumes" . }}
-{{- end }}
-{{- include "etcd-upkeep.storeVolumes" . }}
-{{- end }}
+{{- include "etcd-upkeep.storeVolumes" .root }}
 {{- end }}
 
 {{/* The common fields of the containers with the image of etcd-upkeep. */}}
 {{- define "etcd-upkeep.scratchUpkeepFields" -}}
 image: {{ include "etcd-upkeep.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-{{ include "etcd-upkeep.scratchLimits" . }}
-terminationMessagePolicy: FallbackToLogsOnError
+{{ include "etcd-upkeep.scratchFields" . }}
 {{- end }}
 
 {{/* The common fields of the containers with the image of etcd. */}}
 {{- define "etcd-upkeep.scratchEtcdFields" -}}
 image: {{ include "etcd-upkeep.resolveImage" (dict "root" . "image" .Values.drill.image) | quote }}
-{{ include "etcd-upkeep.scratchLimits" . }}
-terminationMessagePolicy: FallbackToLogsOnError
+{{ include "etcd-upkeep.scratchFields" . }}
 volumeMounts:
   - { name: drill, mountPath: /drill }
 {{- end }}
 
-{{- define "etcd-upkeep.scratchLimits" -}}
+{{- define "etcd-upkeep.scratchFields" -}}
 securityContext:
   {{- toYaml .Values.securityContext | nindent 2 }}
 resources:
   {{- toYaml .Values.drill.resources | nindent 2 }}
+terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 
 {{/*
 A kube-apiserver on the temporary etcd, only for its own pod. It listens on loopback, and its keys, token and policy are created
 for this pod. With the token, clients can only read. Restored objects cannot make it send requests: admission webhooks are disabled,
 and aggregated APIs and conversion webhooks would go through a socket that does not exist.
+Arguments: root, credentials.
 */}}
 {{- define "etcd-upkeep.apiserverContainers" -}}
+{{- with .root }}
 {{- $kubernetes := .Values.drill.kubernetes }}
 {{- $encryption := $kubernetes.encryptionConfig }}
-{{- include "etcd-upkeep.checkDurations" . }}
-{{- $credentials := include "etcd-upkeep.etcdCredentials" . | trim -}}
+{{- /* The cluster's version without the suffix of a distribution (+k3s1, -gke.123), which images do not have. */}}
+{{- $version := regexFind "^v[0-9]+[.][0-9]+[.][0-9]+" .Capabilities.KubeVersion.Version }}
+{{- if and (not $kubernetes.image) (semverCompare "<1.29.0" (default "0.0.0" $version)) }}
+{{- fail (printf "\n\nThe kube-apiserver of drill and browse needs the version of the cluster, but Helm cannot determine it (it reports %s). Set drill.kubernetes.image, for example to registry.k8s.io/kube-apiserver:v1.34.2, or render with --kube-version." .Capabilities.KubeVersion.Version) }}
+{{- end }}
+{{- $image := $kubernetes.image | default (printf "registry.k8s.io/kube-apiserver:%s" $version) -}}
 # A backup contains its alarms. With NOSPACE, kube-apiserver would never be ready, because it has to write when it starts.
 - name: alarms
   {{- include "etcd-upkeep.scratchEtcdFields" . | nindent 2 }}
   command: [etcdctl, --endpoints=http://127.0.0.1:2379, alarm, disarm]
-  {{- with $credentials }}
+  {{- with $.credentials }}
   env:
     {{- . | nindent 4 }}
   {{- end }}
-{{- with $credentials }}
+{{- with $.credentials }}
 # kube-apiserver can only authenticate to etcd with a certificate, and the temporary etcd does not request one.
 - name: auth
-  {{- include "etcd-upkeep.scratchEtcdFields" $ | nindent 2 }}
+  {{- include "etcd-upkeep.scratchEtcdFields" $.root | nindent 2 }}
   command: [etcdctl, --endpoints=http://127.0.0.1:2379, auth, disable]
   env:
     {{- . | nindent 4 }}
@@ -283,7 +274,7 @@ and aggregated APIs and conversion webhooks would go through a socket that does 
     - { name: encryption-config, mountPath: /encryption, readOnly: true }
     {{- end }}
 - name: kube-apiserver
-  image: {{ include "etcd-upkeep.apiserverImage" . | quote }}
+  image: {{ include "etcd-upkeep.resolveImage" (dict "root" . "image" $image) | quote }}
   restartPolicy: Always # a sidecar without a probe: the last container waits for it, and reports its errors
   command:
     # kube-apiserver cannot log to a file, so its image contains go-runner for that.
@@ -321,7 +312,14 @@ and aggregated APIs and conversion webhooks would go through a socket that does 
     - {{ . | quote }}
     {{- end }}
   securityContext:
-    {{- include "etcd-upkeep.apiserverSecurityContext" . | nindent 4 }}
+    {{- /*
+    kube-apiserver has the file capability NET_BIND_SERVICE, so it only starts if the container may have it. The process does not
+    get it, because allowPrivilegeEscalation is false.
+    */}}
+    {{- $context := deepCopy .Values.securityContext }}
+    {{- $capabilities := $context.capabilities | default dict }}
+    {{- $added := append ($capabilities.add | default list) "NET_BIND_SERVICE" | uniq }}
+    {{- set $context "capabilities" (set $capabilities "add" $added) | toYaml | nindent 4 }}
   resources:
     {{- toYaml $kubernetes.resources | nindent 4 }}
   terminationMessagePolicy: FallbackToLogsOnError
@@ -329,55 +327,4 @@ and aggregated APIs and conversion webhooks would go through a socket that does 
     - { name: drill, mountPath: /drill }
     - { name: apiserver, mountPath: /apiserver }
 {{- end }}
-
-{{/* The image in the cluster's version, without the suffix of a distribution (+k3s1, -gke.123), which images do not have. */}}
-{{- define "etcd-upkeep.apiserverImage" -}}
-{{- $image := .Values.drill.kubernetes.image }}
-{{- if not $image }}
-{{- $version := regexFind "^v[0-9]+[.][0-9]+[.][0-9]+" .Capabilities.KubeVersion.Version }}
-{{- if semverCompare "<1.29.0" (default "0.0.0" $version) }}
-{{- fail (printf "\n\nThe kube-apiserver of drill and browse needs the version of the cluster, but Helm cannot determine it (it reports %s). Set drill.kubernetes.image, for example to registry.k8s.io/kube-apiserver:v1.34.2, or render with --kube-version." .Capabilities.KubeVersion.Version) }}
-{{- end }}
-{{- $image = printf "registry.k8s.io/kube-apiserver:%s" $version }}
-{{- end }}
-{{- include "etcd-upkeep.resolveImage" (dict "root" . "image" $image) }}
-{{- end }}
-
-{{/* The arguments of the containers that wait for kube-apiserver. */}}
-{{- define "etcd-upkeep.apiserverArgs" -}}
-- --apiserver-log
-- /drill/kube-apiserver.log
-- --apiserver-timeout
-- {{ .Values.drill.kubernetes.startupTimeout | quote }}
-{{- end }}
-
-{{- define "etcd-upkeep.apiserverVolumes" -}}
-{{- /* In memory, so that keys and tokens are never on a disk. */ -}}
-- name: apiserver
-  emptyDir:
-    medium: Memory
-    sizeLimit: 16Mi
-{{- with .Values.drill.kubernetes.encryptionConfig }}
-{{- if .existingSecret }}
-- name: encryption-config
-  secret:
-    secretName: {{ .existingSecret | quote }}
-    defaultMode: 0444
-    items:
-      - key: {{ .secretKey | quote }}
-        path: encryption-provider-config.yaml
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{/*
-kube-apiserver has the file capability NET_BIND_SERVICE, so it only starts if the container may have it. The process does not get
-it, because allowPrivilegeEscalation is false.
-*/}}
-{{- define "etcd-upkeep.apiserverSecurityContext" -}}
-{{- $context := deepCopy .Values.securityContext }}
-{{- $capabilities := $context.capabilities | default dict }}
-{{- $added := append ($capabilities.add | default list) "NET_BIND_SERVICE" | uniq }}
-{{- $_ := set $context "capabilities" (set $capabilities "add" $added) }}
-{{- toYaml $context }}
 {{- end }}

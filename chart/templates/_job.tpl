@@ -4,7 +4,7 @@
 {{- define "etcd-upkeep.jobSpec" -}}
 {{- with .root -}}
 backoffLimit: {{ int64 .Values.backoffLimit }}
-activeDeadlineSeconds: {{ include (ternary "etcd-upkeep.backupDeadlineSeconds" "etcd-upkeep.activeDeadlineSeconds" (eq $.component "backup")) . }}
+activeDeadlineSeconds: {{ ternary .Derived.deadlines.backup .Derived.deadlines.run (eq $.component "backup") }}
 podFailurePolicy:
   rules:
     # A configuration error, a failure after the backup, or another run in progress: a retry would not help.
@@ -21,7 +21,7 @@ template:
   metadata:
     {{- include "etcd-upkeep.metadata" (dict "root" . "component" $.component "labels" .Values.podLabels "annotations" .Values.podAnnotations) | nindent 4 }}
   spec:
-    {{- include "etcd-upkeep.runPod" (dict "root" . "component" $.component) | nindent 4 }}
+    {{- include "etcd-upkeep.runPod" $ | nindent 4 }}
 {{- end }}
 {{- end }}
 
@@ -30,18 +30,14 @@ template:
 {{- with .root }}
 {{- $mounts := include "etcd-upkeep.runMounts" . | trim }}
 {{- $volumes := include "etcd-upkeep.runVolumes" . | trim }}
-{{- if and (ne $.component "guard") (include "etcd-upkeep.hasCopy" .) }}
+{{- if and (ne $.component "guard") .Derived.hasCopy }}
 {{- if hasPrefix "file:" .Values.backup.copy.store }}
 {{- include "etcd-upkeep.checkStoreMounted" (dict "root" . "store" .Values.backup.copy.store "hint" "backup.copy.store. Mount") }}
 {{- end }}
-{{- $files := include "etcd-upkeep.bucketFiles" (dict "values" .Values.backup.copy "owner" "copy") }}
-{{- $mounts = printf "%s%s" $mounts (include "etcd-upkeep.fileMounts" $files) | trim }}
-{{- $volumes = printf "%s%s" $volumes (include "etcd-upkeep.fileVolumes" $files) | trim }}
+{{- $mounts = print $mounts (include "etcd-upkeep.fileMounts" .Derived.copy.files) | trim }}
+{{- $volumes = print $volumes (include "etcd-upkeep.fileVolumes" .Derived.copy.files) | trim }}
 {{- end }}
-{{- $env := include "etcd-upkeep.runEnv" (dict "root" . "component" $.component) | trim }}
-{{- with ternary (include "etcd-upkeep.extraEnvWithoutCopy" . | fromJsonArray) .Values.extraEnv (eq $.component "guard") }}
-{{- $env = printf "%s\n%s" $env (toYaml .) }}
-{{- end }}
+{{- $env := include "etcd-upkeep.runEnv" $ | trimPrefix "\n" }}
 {{- include "etcd-upkeep.checkMounts" (dict "mounts" $mounts "volumes" $volumes "podName" "the run") -}}
 restartPolicy: Never
 terminationGracePeriodSeconds: {{ int64 .Values.terminationGracePeriodSeconds }}
@@ -103,9 +99,9 @@ Helm stores the release in a Secret. Arguments: root, env.
 
 {{- define "etcd-upkeep.runMounts" -}}
 {{- $tls := .Values.etcd.tls }}
-{{- $ownCa := include "etcd-upkeep.caPath" (dict "owner" "etcd" "ca" $tls.ca) }}
+{{- $ownCa := or $tls.ca.existingSecret $tls.ca.existingConfigMap }}
 {{- if $tls.enabled }}
-{{- include "etcd-upkeep.caFiles" (dict "owner" "etcd" "ca" $tls.ca) | include "etcd-upkeep.fileMounts" }}
+{{- if $ownCa }}{{ include "etcd-upkeep.fileMounts" (list (dict "directory" "etcd-ca")) }}{{ end }}
 {{- if and $tls.existingSecret (or $tls.secretKeys.cert (not $ownCa)) }}
 - name: pki
   mountPath: /pki
@@ -131,11 +127,11 @@ Helm stores the release in a Secret. Arguments: root, env.
   mountPath: /etcd-data
   readOnly: true
 {{- end }}
-{{- if include "etcd-upkeep.textfileDirectory" . }}
+{{- if and .Values.metrics.textfile.enabled .Values.metrics.textfile.hostPath }}
 - name: textfile
   mountPath: /textfile
 {{- end }}
-{{- if and .Values.backup.files (not .Values.backup.ageRecipients) (not (has "BACKUP_AGE_RECIPIENTS" (include "etcd-upkeep.extraEnvNames" . | fromJsonArray))) }}
+{{- if and .Values.backup.files (not .Values.backup.ageRecipients) (not (hasKey .Derived.extraEnv "BACKUP_AGE_RECIPIENTS")) }}
 {{- fail "\n\nbackup.files needs backup.ageRecipients: the files contain private keys, so they are only stored encrypted. Add an age public key." }}
 {{- end }}
 {{- /* The same paths as on the node, so that a restore can unpack the files there. */}}
@@ -149,9 +145,11 @@ Helm stores the release in a Secret. Arguments: root, env.
 
 {{- define "etcd-upkeep.runVolumes" -}}
 {{- $tls := .Values.etcd.tls }}
-{{- $ownCa := include "etcd-upkeep.caPath" (dict "owner" "etcd" "ca" $tls.ca) }}
+{{- $ownCa := or $tls.ca.existingSecret $tls.ca.existingConfigMap }}
 {{- if $tls.enabled }}
-{{- include "etcd-upkeep.caFiles" (dict "owner" "etcd" "ca" $tls.ca) | include "etcd-upkeep.fileVolumes" }}
+{{- if $ownCa }}
+{{- include "etcd-upkeep.fileVolumes" (list (dict "directory" "etcd-ca" "name" "ca.crt" "secret" $tls.ca.existingSecret "configMap" $tls.ca.existingConfigMap "key" $tls.ca.key)) }}
+{{- end }}
 {{- /* Without items, all keys of the Secret would be mounted. */}}
 {{- if and $tls.existingSecret (or $tls.secretKeys.cert (not $ownCa)) }}
 - name: pki
@@ -197,7 +195,7 @@ Helm stores the release in a Secret. Arguments: root, env.
     # cluster, the job warns and does not defragment.
     type: DirectoryOrCreate
 {{- end }}
-{{- with include "etcd-upkeep.textfileDirectory" . }}
+{{- with and .Values.metrics.textfile.enabled .Values.metrics.textfile.hostPath }}
 - name: textfile
   hostPath:
     path: {{ . | quote }}
@@ -211,24 +209,6 @@ Helm stores the release in a Secret. Arguments: root, env.
     path: {{ $path | quote }}
 {{- end }}
 {{- include "etcd-upkeep.storeVolumes" . }}
-{{- end }}
-
-{{/* The node's directory for the metrics file. Empty if there is none. */}}
-{{- define "etcd-upkeep.textfileDirectory" -}}
-{{- with .Values.metrics.textfile }}{{ if .enabled }}{{ .hostPath }}{{ end }}{{ end }}
-{{- end }}
-
-{{/* There is no guard without compaction and defragmentation, because a run could not free space. */}}
-{{- define "etcd-upkeep.hasGuard" -}}
-{{- if and .Values.guard.enabled (or .Values.compaction.enabled .Values.defrag.enabled) }}yes{{ end }}
-{{- end }}
-
-{{/*
-Not empty if there is a first Job. An upgrade never has one, because it must not defragment in the middle of the day. Suspended
-runs have none, either.
-*/}}
-{{- define "etcd-upkeep.hasFirstJob" -}}
-{{- if and .Values.runOnInstall .Release.IsInstall (not .Values.suspend) }}yes{{ end }}
 {{- end }}
 
 {{/*

@@ -4,26 +4,6 @@
 {{- include "etcd-upkeep.objectName" (dict "root" . "suffix" "" "maxLength" 52) }}
 {{- end }}
 
-{{- define "etcd-upkeep.backupName" -}}
-{{- include "etcd-upkeep.objectName" (dict "root" . "suffix" "-backup" "maxLength" 52) }}
-{{- end }}
-
-{{- define "etcd-upkeep.guardName" -}}
-{{- include "etcd-upkeep.objectName" (dict "root" . "suffix" "-guard" "maxLength" 52) }}
-{{- end }}
-
-{{- define "etcd-upkeep.drillName" -}}
-{{- include "etcd-upkeep.objectName" (dict "root" . "suffix" "-drill" "maxLength" 52) }}
-{{- end }}
-
-{{- define "etcd-upkeep.browseName" -}}
-{{- include "etcd-upkeep.objectName" (dict "root" . "suffix" "-browse" "maxLength" 52) }}
-{{- end }}
-
-{{- define "etcd-upkeep.dashboardName" -}}
-{{- include "etcd-upkeep.objectName" (dict "root" . "suffix" "-dashboard" "maxLength" 63) }}
-{{- end }}
-
 {{- define "etcd-upkeep.serviceAccountName" -}}
 {{- if .Values.serviceAccount.create }}
 {{- .Values.serviceAccount.name | default (include "etcd-upkeep.fullname" .) }}
@@ -32,26 +12,22 @@
 {{- end }}
 {{- end }}
 
-{{- define "etcd-upkeep.claimName" -}}
-{{- with .Values.backup.persistence.existingClaim }}{{ . }}{{ else }}{{ include "etcd-upkeep.ownClaimName" . }}{{ end }}
-{{- end }}
-
 {{/*
-The name of the chart's own PVC. Earlier charts truncated a long name without a hash: a release that has such a PVC, and none
-under the current name, keeps it with its backups. Only helm install and upgrade can look it up; with other tools, set existingClaim.
+The name of the PVC. Earlier charts truncated a long name without a hash: a release that has such a PVC, and none under the current
+name, keeps it with its backups. Only helm install and upgrade can look it up; with other tools, set existingClaim.
 */}}
-{{- define "etcd-upkeep.ownClaimName" -}}
+{{- define "etcd-upkeep.claimName" -}}
+{{- $existing := .Values.backup.persistence.existingClaim }}
 {{- $name := include "etcd-upkeep.objectName" (dict "root" . "suffix" "-backups" "maxLength" 63) }}
-{{- $baseName := include "etcd-upkeep.baseName" . }}
-{{- $earlierName := printf "%s-backups" ($baseName | trunc 52 | trimSuffix "-") }}
-{{- if ne $earlierName $name }}
+{{- $earlierName := printf "%s-backups" (include "etcd-upkeep.baseName" . | trunc 52 | trimSuffix "-") }}
+{{- if and (not $existing) (ne $earlierName $name) }}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace $earlierName }}
 {{- $instance := dig "metadata" "labels" "app.kubernetes.io/instance" "" $claim }}
 {{- if and (eq $instance .Release.Name) (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $name)) }}
 {{- $name = $earlierName }}
 {{- end }}
 {{- end }}
-{{- $name }}
+{{- $existing | default $name }}
 {{- end }}
 
 {{/* The untruncated start of all names. A parent chart can use an alias such as etcdUpkeep, which is not a valid object name. */}}

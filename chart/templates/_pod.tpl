@@ -8,18 +8,23 @@ enableServiceLinks: false
 {{- with .Values.dnsPolicy }}
 dnsPolicy: {{ . | quote }}
 {{- end }}
-{{- with include "etcd-upkeep.imagePullSecrets" . | trim }}
+{{- $secrets := list }}
+{{- range concat .Values.imagePullSecrets .Values.global.imagePullSecrets }}
+{{- /* An entry is a name or a reference. */}}
+{{- if kindIs "map" . }}{{ $secrets = append $secrets .name }}{{ else }}{{ $secrets = append $secrets . }}{{ end }}
+{{- end }}
+{{- with $secrets | compact | uniq }}
 imagePullSecrets:
-  {{- . | nindent 2 }}
+  {{- range . }}
+  - name: {{ . | quote }}
+  {{- end }}
 {{- end }}
 securityContext:
   {{- include "etcd-upkeep.podSecurityContext" . | nindent 2 }}
 {{- with .Values.hostAliases }}
 hostAliases:
   {{- toYaml . | nindent 2 }}
-{{- $addresses := list }}
-{{- range . }}{{ $addresses = append $addresses .ip }}{{ end }}
-{{- include "etcd-upkeep.checkUnique" (dict "names" $addresses "message" "hostAliases has the address %s twice, which Kubernetes rejects when Helm 4, Flux or Argo CD applies it. Put all its hostnames into one entry.") }}
+{{- include "etcd-upkeep.checkUnique" (dict "items" . "field" "ip" "message" "hostAliases has the address %s twice, which Kubernetes rejects when Helm 4, Flux or Argo CD applies it. Put all its hostnames into one entry.") }}
 {{- end }}
 {{- with .Values.dnsConfig }}
 dnsConfig:
@@ -40,7 +45,7 @@ the run, because no other user can read its backups (mode 0600). The values over
 {{- /* The container's settings override the pod's. */}}
 {{- $merged := include "etcd-upkeep.mergeMaps" (list $given .Values.securityContext) | fromYaml }}
 {{- $default := dict }}
-{{- if include "etcd-upkeep.hasHostPath" (include "etcd-upkeep.runVolumes" .) }}
+{{- if include "etcd-upkeep.hasHostPath" (include "etcd-upkeep.runVolumes" . | fromYamlArray) }}
 {{- $default = dict "runAsUser" 0 "runAsGroup" 0 }}
 {{- else if and (hasKey $merged "runAsUser") (eq (int64 $merged.runAsUser) 0) }}
 {{- $default = dict "runAsGroup" 0 }}
@@ -50,25 +55,19 @@ the run, because no other user can read its backups (mode 0600). The values over
 {{- else }}
 {{- $default = dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 }}
 {{- end }}
-{{- $pod := include "etcd-upkeep.mergeMaps" (list $default $given) | fromYaml }}
-{{- $container := include "etcd-upkeep.mergeMaps" (list $pod .Values.securityContext) | fromYaml }}
+{{- $container := include "etcd-upkeep.mergeMaps" (list $default $merged) | fromYaml }}
 {{- if and $container.runAsNonRoot (hasKey $container "runAsUser") (eq (int64 $container.runAsUser) 0) }}
 {{- fail "\n\nrunAsNonRoot is true, but the pod would run as root, so kubelet would not start it. The pod runs as root if podSecurityContext.runAsUser is 0, or if it uses files on the node: certificates (etcd.tls.hostPath), backups (backup.hostPath), backup.files, metrics (metrics.textfile.hostPath) or a hostPath in extraVolumes. Do one of these:\n- remove runAsNonRoot\n- use a Secret (etcd.tls.existingSecret), and a PVC (backup.persistence.enabled) or a bucket, instead of the node's files\n- set podSecurityContext.runAsUser to a user that can read and write these files" }}
 {{- end }}
-{{- toYaml $pod }}
+{{- include "etcd-upkeep.mergeMaps" (list $default $given) }}
 {{- end }}
 
 {{/*
-Not empty if one of these volumes (YAML) is a file or directory on the node. etcd's data directory does not count: it must not
+Not empty if one of these volumes is a file or directory on the node. etcd's data directory does not count: it must not
 change the pod's user, who could then not read older backups on a PVC.
 */}}
 {{- define "etcd-upkeep.hasHostPath" -}}
-{{- range fromYamlArray . }}{{ if and .hostPath (ne .name "etcd-data") }}yes{{ end }}{{ end }}
-{{- end }}
-
-{{/* Not empty if one of these volumes (YAML) is a PVC, whose volume can be on only one node. */}}
-{{- define "etcd-upkeep.hasClaim" -}}
-{{- range fromYamlArray . }}{{ if .persistentVolumeClaim }}yes{{ end }}{{ end }}
+{{- range . }}{{ if and .hostPath (ne .name "etcd-data") }}yes{{ end }}{{ end }}
 {{- end }}
 
 {{/*
@@ -79,22 +78,20 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- define "etcd-upkeep.placement" -}}
 {{- $values := .root.Values }}
 {{- $controlPlane := "node-role.kubernetes.io/control-plane" }}
-{{- $affinity := $values.affinity }}
+{{- $affinity := deepCopy $values.affinity }}
 {{- $tolerations := $values.tolerations }}
-{{- $pinned := and .needsControlPlane (not (include "etcd-upkeep.hasNodeSelection" .root)) }}
+{{- $pinned := and .needsControlPlane (not .root.Derived.hasNodeSelection) }}
 {{- if $pinned }}
 {{- /* Exists: the label's value is "" on kubeadm, "true" on k3s and RKE2. */}}
 {{- $term := dict "matchExpressions" (list (dict "key" $controlPlane "operator" "Exists")) }}
 {{- $required := dict "nodeSelectorTerms" (list $term) }}
-{{- $node := dict "requiredDuringSchedulingIgnoredDuringExecution" $required }}
-{{- $affinity = include "etcd-upkeep.mergeMaps" (list $affinity (dict "nodeAffinity" $node)) | fromYaml }}
+{{- $_ := set $affinity "nodeAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" $required) }}
 {{- end }}
 {{- if and (eq (include "etcd-upkeep.storeVolumeKind" .root) "claim") (not $affinity.podAffinity) }}
 {{- /* A ReadWriteOnce volume is on one node at a time. Not required: a pod on a dead node would block all others. */}}
 {{- $selector := dict "matchLabels" (include "etcd-upkeep.selectorLabels" .root | fromYaml) }}
 {{- $term := dict "weight" 100 "podAffinityTerm" (dict "labelSelector" $selector "topologyKey" "kubernetes.io/hostname") }}
-{{- $pods := dict "preferredDuringSchedulingIgnoredDuringExecution" (list $term) }}
-{{- $affinity = include "etcd-upkeep.mergeMaps" (list $affinity (dict "podAffinity" $pods)) | fromYaml }}
+{{- $_ := set $affinity "podAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $term)) }}
 {{- end }}
 {{- /* If the chart chooses the nodes, other tolerations must not keep the pod away from them. */}}
 {{- $tolerated := false }}
@@ -114,11 +111,6 @@ tolerations:
 affinity:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- end }}
-
-{{/* Not empty if the values choose nodes. An affinity between pods does not. */}}
-{{- define "etcd-upkeep.hasNodeSelection" -}}
-{{- if or .Values.nodeSelector .Values.affinity.nodeAffinity }}yes{{ end }}
 {{- end }}
 
 {{- define "etcd-upkeep.image" -}}
@@ -141,25 +133,12 @@ Arguments: root, image.
 {{- $image }}
 {{- end }}
 
-{{/* Each Secret once, from the chart's values and the global ones. An entry is a name or a reference. */}}
-{{- define "etcd-upkeep.imagePullSecrets" -}}
-{{- $names := list }}
-{{- range concat .Values.imagePullSecrets .Values.global.imagePullSecrets }}
-{{- $name := . }}
-{{- if kindIs "map" . }}{{ $name = .name }}{{ end }}
-{{- $names = append $names $name }}
-{{- end }}
-{{- range $names | compact | uniq }}
-- name: {{ . | quote }}
-{{- end }}
-{{- end }}
-
 {{/*
-Mounts files from Secrets and ConfigMaps, each in its own directory, so that kubelet updates them. Takes a JSON list of
-{directory, name, secret, configMap, key}, where either secret or configMap is empty.
+Mounts files from Secrets and ConfigMaps, each in its own directory, so that kubelet updates them. Takes a list of
+{directory, name, secret, configMap, key}, where either secret or configMap is set.
 */}}
 {{- define "etcd-upkeep.fileMounts" }}
-{{- range fromJsonArray . }}
+{{- range . }}
 - name: {{ .directory }}
   mountPath: /{{ .directory }}
   readOnly: true
@@ -168,7 +147,7 @@ Mounts files from Secrets and ConfigMaps, each in its own directory, so that kub
 
 {{/* The volumes for fileMounts. */}}
 {{- define "etcd-upkeep.fileVolumes" }}
-{{- range fromJsonArray . }}
+{{- range . }}
 - name: {{ .directory }}
   {{- if .secret }}
   secret:
@@ -186,38 +165,21 @@ Mounts files from Secrets and ConfigMaps, each in its own directory, so that kub
 {{- end }}
 
 {{/*
-A CA from its own Secret or ConfigMap, for example from trust-manager, as a list for fileMounts. Empty if neither is set. The
-owner is "etcd", "store" or "copy".
-Arguments: owner, ca.
-*/}}
-{{- define "etcd-upkeep.caFiles" -}}
-{{- $files := list }}
-{{- if or .ca.existingSecret .ca.existingConfigMap }}
-{{- $files = list (dict "directory" (printf "%s-ca" .owner) "name" "ca.crt" "secret" .ca.existingSecret "configMap" .ca.existingConfigMap "key" .ca.key) }}
-{{- end }}
-{{- toJson $files }}
-{{- end }}
-
-{{/* The path of a CA from caFiles in the pod. Empty if there is none. Arguments: owner, ca. */}}
-{{- define "etcd-upkeep.caPath" -}}
-{{- range include "etcd-upkeep.caFiles" . | fromJsonArray }}/{{ .directory }}/{{ .name }}{{ end }}
-{{- end }}
-
-{{/*
 Fails with an explanation if Kubernetes would refuse a container's mounts or its pod's volumes (both YAML).
 Arguments: mounts, volumes, podName.
 */}}
 {{- define "etcd-upkeep.checkMounts" -}}
-{{- $volumes := list }}
-{{- range .volumes | fromYamlArray }}{{ $volumes = append $volumes .name }}{{ end }}
-{{- include "etcd-upkeep.checkUnique" (dict "names" $volumes "message" "Two volumes are named %s, which Kubernetes rejects. Rename the one in extraVolumes.") }}
+{{- $volumes := fromYamlArray .volumes }}
+{{- include "etcd-upkeep.checkUnique" (dict "items" $volumes "field" "name" "message" "Two volumes are named %s, which Kubernetes rejects. Rename the one in extraVolumes.") }}
+{{- $names := list }}
+{{- range $volumes }}{{ $names = append $names .name }}{{ end }}
 {{- $alternatives := dict
   "backups" "; or, if it is for the backups, set backup.hostPath to \"\" and backup.persistence.enabled to false"
   "textfile" "; or, if it is node_exporter's directory, set metrics.textfile.hostPath to \"\""
 }}
 {{- $volumeByPath := dict }}
 {{- range .mounts | fromYamlArray }}
-{{- if not (has .name $volumes) }}
+{{- if not (has .name $names) }}
 {{- fail (printf "\n\nextraVolumeMounts mounts the volume %s, but the pod of %s does not have it. Add it to extraVolumes, with a unique name." .name $.podName) }}
 {{- end }}
 {{- $name := .name }}

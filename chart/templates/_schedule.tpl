@@ -17,32 +17,27 @@ successfulJobsHistoryLimit: {{ int64 .historyLimits.successfulJobsHistoryLimit }
 failedJobsHistoryLimit: {{ int64 .historyLimits.failedJobsHistoryLimit }}
 {{- end }}
 
-{{/* A minute between 01:00 and 04:59. */}}
-{{- define "etcd-upkeep.schedule" -}}
-{{- $time := mod (include "etcd-upkeep.seed" . | int64) 240 }}
-{{- $others := list .Values.backup.schedule .Values.guard.schedule .Values.drill.schedule }}
-{{- $minute := include "etcd-upkeep.findFreeMinute" (dict "first" $time "period" 60 "schedules" $others) }}
-{{- trim .Values.schedule | default (printf "%s %d * * *" $minute (add 1 (div $time 60))) }}
-{{- end }}
-
-{{/* A minute of the week, between 05:00 and 08:59. */}}
-{{- define "etcd-upkeep.drillSchedule" -}}
-{{- $seed := include "etcd-upkeep.seed" . | int64 }}
+{{/* Sets .Derived.schedules for `run`, `drill` and `guard`: the schedule in the values, or one that the chart chooses. */}}
+{{- define "etcd-upkeep.deriveSchedules" }}
+{{- $backup := .Values.backup.schedule }}
+{{- /* A number for each release and cluster. The checksum of a checksum spreads names that differ in one letter. */}}
+{{- $seed := printf "%s/%s/%s" .Release.Namespace .Release.Name .Values.clusterName | sha256sum | adler32sum | int64 }}
 {{- $time := mod $seed 240 }}
-{{- $others := list .Values.backup.schedule .Values.guard.schedule (include "etcd-upkeep.schedule" .) }}
-{{- $minute := include "etcd-upkeep.findFreeMinute" (dict "first" (add $time 2) "period" 60 "schedules" $others) }}
-{{- trim .Values.drill.schedule | default (printf "%s %d * * %d" $minute (add 5 (div $time 60)) (mod (div $seed 240) 7)) }}
-{{- end }}
-
-{{/* Every ten minutes, with a different offset for each cluster. */}}
-{{- define "etcd-upkeep.guardSchedule" -}}
-{{- $first := add 5 (include "etcd-upkeep.seed" . | int64) }}
-{{- $others := list .Values.backup.schedule (include "etcd-upkeep.schedule" .) (include "etcd-upkeep.drillSchedule" .) }}
-{{- $minute := include "etcd-upkeep.findFreeMinute" (dict "first" $first "period" 10 "schedules" $others) }}
-{{- $schedule := printf "%s-59/10 * * * *" $minute }}
+{{- /* The run: a minute between 01:00 and 04:59. */}}
+{{- $others := list $backup .Values.guard.schedule .Values.drill.schedule }}
+{{- $minute := include "etcd-upkeep.findFreeMinute" (dict "first" $time "period" 60 "schedules" $others) }}
+{{- $run := trim .Values.schedule | default (printf "%s %d * * *" $minute (add 1 (div $time 60))) }}
+{{- /* The drill: a minute of the week, between 05:00 and 08:59. */}}
+{{- $others = list $backup .Values.guard.schedule $run }}
+{{- $minute = include "etcd-upkeep.findFreeMinute" (dict "first" (add $time 2) "period" 60 "schedules" $others) }}
+{{- $drill := trim .Values.drill.schedule | default (printf "%s %d * * %d" $minute (add 5 (div $time 60)) (mod (div $seed 240) 7)) }}
+{{- /* The guard: every ten minutes, with a different offset for each cluster. */}}
+{{- $others = list $backup $run $drill }}
+{{- $minute = include "etcd-upkeep.findFreeMinute" (dict "first" (add 5 $seed) "period" 10 "schedules" $others) }}
+{{- $guard := printf "%s-59/10 * * * *" $minute }}
 {{- $collides := false }}
-{{- if .Values.backup.schedule }}
-{{- range $others }}{{ $collides = or $collides (include "etcd-upkeep.hasCommonStart" (dict "one" $schedule "other" .)) }}{{ end }}
+{{- if $backup }}
+{{- range $others }}{{ $collides = or $collides (include "etcd-upkeep.hasCommonStart" (dict "one" $guard "other" .)) }}{{ end }}
 {{- end }}
 {{- if $collides }}
 {{- /* Backups every three minutes, for example, collide with every ten-minute schedule. So each check moves to the next free minute. */}}
@@ -50,14 +45,9 @@ failedJobsHistoryLimit: {{ int64 .historyLimits.failedJobsHistoryLimit }}
 {{- range untilStep (atoi $minute) 60 10 }}
 {{- $minutes = include "etcd-upkeep.findFreeMinute" (dict "first" . "period" 60 "schedules" $others) | append $minutes }}
 {{- end }}
-{{- $schedule = printf "%s * * * *" (uniq $minutes | join ",") }}
+{{- $guard = printf "%s * * * *" (uniq $minutes | join ",") }}
 {{- end }}
-{{- trim .Values.guard.schedule | default $schedule }}
-{{- end }}
-
-{{/* A number for each release and cluster. The checksum of a checksum spreads names that differ in one letter. */}}
-{{- define "etcd-upkeep.seed" -}}
-{{- printf "%s/%s/%s" .Release.Namespace .Release.Name .Values.clusterName | sha256sum | adler32sum }}
+{{- $_ := set .Derived "schedules" (dict "run" $run "drill" $drill "guard" (trim .Values.guard.schedule | default $guard)) }}
 {{- end }}
 
 {{/*
@@ -175,67 +165,16 @@ a date has to match only one of day and weekday if both are restricted.
 {{- if and $shared.minutes $shared.hours }}yes{{ end }}
 {{- end }}
 
-{{/* The deadline of a Job. Only a backup is retried: a failure after it ends the Job. */}}
-{{- define "etcd-upkeep.activeDeadlineSeconds" -}}
-{{- include "etcd-upkeep.checkDurations" . }}
-{{- $given := .Values.activeDeadlineSeconds }}
-{{- if has $given (list nil "") }}
-{{- $backup := .Values.backup.timeout | toString | include "etcd-upkeep.toSeconds" | int64 }}
-{{- $preflight := 900 }}
-{{- $attempts := add 1 (int64 .Values.backoffLimit) }}
-{{- /* A longer deadline overflows in the Job controller, which then ends the Job immediately. */}}
-{{- min 2147483647 (add (mul $attempts (add $preflight $backup)) (include "etcd-upkeep.unretriedSeconds" .)) }}
-{{- else }}
-{{- /* Converts to float first: int64 would read a string with a leading 0 as octal. */}}
-{{- include "etcd-upkeep.toNumber" $given | float64 | int64 }}
-{{- end }}
-{{- end }}
-
 {{/*
-The deadline of a Job of backup.schedule: the timeouts of one attempt, capped at the deadline of a run. An early failure is
-retried, but a backup that hangs blocks the next ones only once.
+Fails if a duration exceeds its maximum, because the schema cannot add: 23h90m is more than 24h. Sets .Derived.deadlines, in
+seconds: `run`, `backup` and `browse` for their Jobs or pods, and `longestRun`, which a run without retries can take.
 */}}
-{{- define "etcd-upkeep.backupDeadlineSeconds" -}}
-{{- $backup := .Values.backup.timeout | toString | include "etcd-upkeep.toSeconds" }}
-{{- $preflight := 900 }}
-{{- min (include "etcd-upkeep.activeDeadlineSeconds" .) (add $preflight $backup (include "etcd-upkeep.copySeconds" .)) }}
+{{- define "etcd-upkeep.deriveDeadlines" }}
+{{- if gt (include "etcd-upkeep.formatValue" .Values.compaction.retention | include "etcd-upkeep.toSeconds" | int64) (mul 3650 86400) }}
+{{- fail "\n\ncompaction.retention is above the maximum of 3650d. Lower it, or set compaction.enabled to false." }}
 {{- end }}
-
-{{- define "etcd-upkeep.copySeconds" -}}
-{{- if include "etcd-upkeep.hasCopy" . }}
-{{- .Values.backup.copy.timeout | default .Values.backup.timeout | toString | include "etcd-upkeep.toSeconds" }}
-{{- else }}0
-{{- end }}
-{{- end }}
-
-{{/* The longest time that a run can take according to its timeouts, without retries. */}}
-{{- define "etcd-upkeep.maxRunSeconds" -}}
-{{- $backup := .Values.backup.timeout | toString | include "etcd-upkeep.toSeconds" | int64 }}
-{{- add $backup (include "etcd-upkeep.unretriedSeconds" .) }}
-{{- end }}
-
-{{/*
-The time that counts once, however often the backup is retried: the wait for another run, the steps after the backup, and the
-copy.
-*/}}
-{{- define "etcd-upkeep.unretriedSeconds" -}}
-{{- $compact := .Values.compaction.timeout | toString | include "etcd-upkeep.toSeconds" | int64 }}
-{{- $defrag := .Values.defrag.timeout | toString | include "etcd-upkeep.toSeconds" | int64 }}
-{{- $wait := .Values.defrag.wait | toString | include "etcd-upkeep.toSeconds" | int64 }}
-{{- $lock := .Values.lockWait | toString | include "etcd-upkeep.toSeconds" | int64 }}
-{{- if .Values.backup.schedule }}
-{{- /* A run waits for a backup in progress, even beyond lockWait. */}}
-{{- $lock = .Values.backup.timeout | toString | include "etcd-upkeep.toSeconds" | max $lock }}
-{{- end }}
-{{- $copy := include "etcd-upkeep.copySeconds" . }}
-{{- $members := max (int64 .Values.etcd.members) (len .Values.etcd.endpoints) }}
-{{- /* Only one member can overrun: the run waits for its defragmentation up to three times the timeout, then ends the step. */}}
-{{- add $lock (mul $members (add $compact $defrag $wait)) (mul 2 $defrag) $copy }}
-{{- end }}
-
-{{/* Fails if a duration exceeds its maximum. The schema cannot add: 23h90m is more than 24h. */}}
-{{- define "etcd-upkeep.checkDurations" -}}
-{{- $durations := dict
+{{- $seconds := dict }}
+{{- range $key, $duration := dict
   "etcd.dialTimeout" .Values.etcd.dialTimeout
   "etcd.commandTimeout" .Values.etcd.commandTimeout
   "backup.timeout" .Values.backup.timeout
@@ -249,12 +188,36 @@ copy.
   "drill.kubernetes.startupTimeout" .Values.drill.kubernetes.startupTimeout
   "browse.ttl" .Values.browse.ttl
 }}
-{{- if gt (include "etcd-upkeep.toSeconds" (include "etcd-upkeep.formatValue" .Values.compaction.retention) | int64) (mul 3650 86400) }}
-{{- fail "\n\ncompaction.retention is above the maximum of 3650d. Lower it, or set compaction.enabled to false." }}
-{{- end }}
-{{- range $key, $duration := $durations }}
-{{- if gt (include "etcd-upkeep.toSeconds" (toString $duration) | int64) 86400 }}
+{{- $_ := set $seconds $key (toString $duration | include "etcd-upkeep.toSeconds" | int64) }}
+{{- if gt (get $seconds $key) 86400 }}
 {{- fail (printf "\n\n%s is %s, but the maximum is 24h. Lower it." $key $duration) }}
 {{- end }}
 {{- end }}
+{{- $preflight := 900 }}
+{{- $backup := get $seconds "backup.timeout" }}
+{{- $defrag := get $seconds "defrag.timeout" }}
+{{- $copy := 0 }}
+{{- if .Derived.hasCopy }}{{ $copy = ternary $backup (get $seconds "backup.copy.timeout") (empty .Values.backup.copy.timeout) }}{{ end }}
+{{- /* A run waits for a backup in progress, even beyond lockWait. */}}
+{{- $lock := max $seconds.lockWait (ternary 0 $backup (empty .Values.backup.schedule)) }}
+{{- $members := max (int64 .Values.etcd.members) (len .Values.etcd.endpoints) }}
+{{- $perMember := add (get $seconds "compaction.timeout") $defrag (get $seconds "defrag.wait") }}
+{{- /*
+Only a backup is retried, so the other times count once. Only one member can overrun: the run waits for its defragmentation up to
+three times the timeout, then ends the step.
+*/}}
+{{- $unretried := add $lock (mul $members $perMember) (mul 2 $defrag) $copy }}
+{{- /* A longer deadline is rejected for a pod. It overflows in the Job controller, which then ends the Job immediately. */}}
+{{- $maximum := 2147483647 }}
+{{- $run := min $maximum (add (mul (add1 .Values.backoffLimit) (add $preflight $backup)) $unretried) }}
+{{- if not (has .Values.activeDeadlineSeconds (list nil "")) }}
+{{- $run = include "etcd-upkeep.toInteger" .Values.activeDeadlineSeconds | int64 }}
+{{- end }}
+{{- /* backup.schedule gets the time of one attempt: an early failure is retried, but a backup that hangs blocks the next ones only once. */}}
+{{- $_ := set .Derived "deadlines" (dict
+  "run" $run
+  "backup" (min $run (add $preflight $backup $copy))
+  "browse" (min $maximum (add .Values.drill.activeDeadlineSeconds (get $seconds "browse.ttl")))
+  "longestRun" (add $backup $unretried)
+) }}
 {{- end }}

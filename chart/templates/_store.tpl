@@ -1,7 +1,94 @@
+{{/* The backup stores. */}}
+
 {{/*
-The backup stores. Helpers for a bucket serve both: `values` is .Values.backup or its `copy`, `owner` is "store" or "copy", and
-`prefix` is "" or "BACKUP_COPY_".
+Sets .Derived.store or .Derived.copy, as `owner` says, to a map with these keys:
+  prefix    the start of the names of its variables: "" or "BACKUP_COPY_"
+  settings  the variables for a bucket that have literal values
+  secrets   the variables for a bucket that come from Secrets
+  files     the files for a bucket, for fileMounts
+Arguments: root, owner, values (.Values.backup or its `copy`), prefix.
 */}}
+{{- define "etcd-upkeep.deriveStore" }}
+{{- $s3 := .values.s3 }}
+{{- $gcs := .values.gcs }}
+{{- $azure := .values.azure }}
+{{- $settings := dict
+  (print .prefix "AWS_REGION") $s3.region
+  (print .prefix "AWS_ENDPOINT_URL_S3") $s3.endpoint
+  (print .prefix "AZURE_STORAGE_ACCOUNT") $azure.account
+  (print .prefix "AZURE_STORAGE_SERVICE_ENDPOINT") $azure.endpoint
+  (print .prefix "AZURE_CLIENT_ID") $azure.clientId
+  (print .prefix "AZURE_TENANT_ID") $azure.tenantId
+}}
+{{- $secrets := dict }}
+{{- with $s3.existingSecret }}
+{{- $_ := set $secrets (print $.prefix "AWS_ACCESS_KEY_ID") (dict "secret" . "key" $s3.secretKeys.accessKeyId) }}
+{{- $_ := set $secrets (print $.prefix "AWS_SECRET_ACCESS_KEY") (dict "secret" . "key" $s3.secretKeys.secretAccessKey) }}
+{{- end }}
+{{- with $azure.existingSecret }}
+{{- $_ := set $secrets (print $.prefix $azure.variable) (dict "secret" . "key" ($azure.secretKey | default $azure.variable)) }}
+{{- end }}
+{{- $files := list }}
+{{- if or $s3.ca.existingSecret $s3.ca.existingConfigMap }}
+{{- $files = append $files (dict "directory" (print .owner "-ca") "name" "ca.crt" "secret" $s3.ca.existingSecret "configMap" $s3.ca.existingConfigMap "key" $s3.ca.key) }}
+{{- $_ := set $settings (print .prefix "AWS_CA_BUNDLE") (printf "/%s-ca/ca.crt" .owner) }}
+{{- end }}
+{{- with $gcs.existingSecret }}
+{{- $files = append $files (dict "directory" (print $.owner "-google") "name" "credentials.json" "secret" . "key" $gcs.secretKey) }}
+{{- $_ := set $settings (print $.prefix "GOOGLE_APPLICATION_CREDENTIALS") (printf "/%s-google/credentials.json" $.owner) }}
+{{- end }}
+{{- $_ := set .root.Derived .owner (dict "prefix" .prefix "settings" $settings "secrets" $secrets "files" $files) }}
+{{- include "etcd-upkeep.deriveRetention" . }}
+{{- end }}
+
+{{/*
+Adds two keys to the result of deriveStore, and has the same arguments:
+  retention  the variables for the rules. Every pod that prunes gets them, or it would delete hourly backups
+  rules      the counts that a run applies, as the program computes them. None for a copy that inherits them
+*/}}
+{{- define "etcd-upkeep.deriveRetention" }}
+{{- $prefix := printf "%sKEEP_" (.prefix | default "BACKUP_") }}
+{{- $variables := dict }}
+{{- $rules := dict }}
+{{- range $rule := list "last" "hourly" "daily" "weekly" "monthly" }}
+{{- $name := print $prefix (upper $rule) }}
+{{- $count := get $.values (printf "keep%s" (title $rule)) | include "etcd-upkeep.toInteger" }}
+{{- $_ := set $variables $name $count }}
+{{- with dig $name $count $.root.Derived.extraEnv | trim }}{{ $_ := set $rules $rule . }}{{ end }}
+{{- end }}
+{{- if or $rules (eq .owner "store") }}
+{{- /*
+backup.schedule adds 24 hourly backups, unless the store may keep every backup (a count from a Secret can be 0). With those, the
+program disables its default for `last` if a daily or weekly rule is set, so the chart sets it.
+*/}}
+{{- $hasLimit := not $rules.last }}
+{{- range $rules }}{{ $hasLimit = or $hasLimit (gt (atoi .) 0) }}{{ end }}
+{{- $added := dict }}
+{{- if and .root.Values.backup.schedule $hasLimit (not $rules.hourly) }}
+{{- $_ := set $added "hourly" "24" }}
+{{- if and (not $rules.last) (or $rules.daily $rules.weekly) }}{{ $_ := set $added "last" "7" }}{{ end }}
+{{- end }}
+{{- range $rule, $count := $added }}{{ $_ := set $variables (print $prefix (upper $rule)) $count }}{{ end }}
+{{- $rules = merge $rules $added }}
+{{- if not (or $rules.last $rules.daily $rules.weekly) }}
+{{- $rules = merge $rules (dict "last" "7" "daily" "7" "weekly" "4") }}
+{{- else if and (not $rules.last) (eq ($rules.hourly | default "0") "0") }}
+{{- $_ := set $rules "last" "7" }}
+{{- end }}
+{{- end }}
+{{- $store := get .root.Derived .owner }}
+{{- $_ := set $store "retention" $variables }}
+{{- $_ := set $store "rules" $rules }}
+{{- end }}
+
+{{/* Rules in words. Takes a map of rules. */}}
+{{- define "etcd-upkeep.describeRules" -}}
+{{- $parts := list }}
+{{- range list "last" "hourly" "daily" "weekly" "monthly" }}
+{{- if ne (get $ . | default "0") "0" }}{{ $parts = append $parts (printf "%s %s" (get $ .) .) }}{{ end }}
+{{- end }}
+{{- join ", " $parts | default "every backup" }}
+{{- end }}
 
 {{/* The volume of a file:// store: "hostPath", "claim" or "none". */}}
 {{- define "etcd-upkeep.storeVolumeKind" -}}
@@ -20,7 +107,7 @@ Arguments: root, readOnly.
 */}}
 {{- define "etcd-upkeep.storeMounts" }}
 {{- $values := .root.Values }}
-{{- include "etcd-upkeep.bucketFiles" (dict "values" $values.backup "owner" "store") | include "etcd-upkeep.fileMounts" }}
+{{- include "etcd-upkeep.fileMounts" .root.Derived.store.files }}
 {{- if ne (include "etcd-upkeep.storeVolumeKind" .root) "none" }}
 - name: backups
   mountPath: {{ $values.backup.store | trimPrefix "file://" | quote }}
@@ -34,7 +121,7 @@ Arguments: root, readOnly.
 {{- end }}
 
 {{- define "etcd-upkeep.storeVolumes" }}
-{{- include "etcd-upkeep.bucketFiles" (dict "values" .Values.backup "owner" "store") | include "etcd-upkeep.fileVolumes" }}
+{{- include "etcd-upkeep.fileVolumes" .Derived.store.files }}
 {{- $store := include "etcd-upkeep.storeVolumeKind" . }}
 {{- if eq $store "claim" }}
 - name: backups
@@ -63,130 +150,5 @@ Arguments: root, store, hint.
 {{- end }}
 {{- if not $mounted }}
 {{- fail (printf "\n\nNothing is mounted at %s, the directory of %s one of extraVolumes there with extraVolumeMounts." $store .hint) }}
-{{- end }}
-{{- end }}
-
-{{/* The variables for a bucket, as a JSON map. Arguments: values, owner, prefix. */}}
-{{- define "etcd-upkeep.bucketSettings" -}}
-{{- $settings := dict }}
-{{- with .values }}
-{{- range $name, $value := dict
-  "AWS_REGION" .s3.region
-  "AWS_ENDPOINT_URL_S3" .s3.endpoint
-  "AWS_CA_BUNDLE" (include "etcd-upkeep.caPath" (dict "owner" $.owner "ca" .s3.ca))
-  "GOOGLE_APPLICATION_CREDENTIALS" (ternary (printf "/%s-google/credentials.json" $.owner) "" (ne .gcs.existingSecret ""))
-  "AZURE_STORAGE_ACCOUNT" .azure.account
-  "AZURE_STORAGE_SERVICE_ENDPOINT" .azure.endpoint
-  "AZURE_CLIENT_ID" .azure.clientId
-  "AZURE_TENANT_ID" .azure.tenantId
-}}
-{{- $_ := set $settings (printf "%s%s" $.prefix $name) $value }}
-{{- end }}
-{{- end }}
-{{- toJson $settings }}
-{{- end }}
-
-{{/* The variables that come from Secrets, as a JSON map to the Secret's name and key. Arguments: values, prefix. */}}
-{{- define "etcd-upkeep.bucketSecrets" -}}
-{{- $secrets := dict }}
-{{- with .values.s3 }}
-{{- if .existingSecret }}
-{{- $_ := set $secrets (printf "%sAWS_ACCESS_KEY_ID" $.prefix) (dict "name" .existingSecret "key" .secretKeys.accessKeyId) }}
-{{- $_ := set $secrets (printf "%sAWS_SECRET_ACCESS_KEY" $.prefix) (dict "name" .existingSecret "key" .secretKeys.secretAccessKey) }}
-{{- end }}
-{{- end }}
-{{- with .values.azure }}
-{{- if .existingSecret }}
-{{- $_ := set $secrets (printf "%s%s" $.prefix .variable) (dict "name" .existingSecret "key" (.secretKey | default .variable)) }}
-{{- end }}
-{{- end }}
-{{- toJson $secrets }}
-{{- end }}
-
-{{/* The variables of bucketSecrets, for a container. Arguments: skip, values, prefix. */}}
-{{- define "etcd-upkeep.bucketSecretEnv" }}
-{{- range $name, $secret := include "etcd-upkeep.bucketSecrets" . | fromJson }}
-{{- include "etcd-upkeep.secretEnv" (dict "skip" $.skip "name" $name "secret" $secret.name "key" $secret.key) }}
-{{- end }}
-{{- end }}
-
-{{/* The files for a bucket, as a list for fileMounts. Arguments: values, owner. */}}
-{{- define "etcd-upkeep.bucketFiles" -}}
-{{- $files := include "etcd-upkeep.caFiles" (dict "owner" .owner "ca" .values.s3.ca) | fromJsonArray }}
-{{- with .values.gcs }}
-{{- if .existingSecret }}
-{{- $files = append $files (dict "directory" (printf "%s-google" $.owner) "name" "credentials.json" "secret" .existingSecret "configMap" "" "key" .secretKey) }}
-{{- end }}
-{{- end }}
-{{- toJson $files }}
-{{- end }}
-
-{{/* Not empty if there is a second store. Only runs and backups use it, not the guard or a drill. */}}
-{{- define "etcd-upkeep.hasCopy" -}}
-{{- if and .Values.backup.enabled .Values.backup.copy.store }}yes{{ end }}
-{{- end }}
-
-{{/* The variables for the copy, as a JSON map. Without a second store, the job refuses all of them. */}}
-{{- define "etcd-upkeep.copySettings" -}}
-{{- if include "etcd-upkeep.hasCopy" . }}
-{{- with .Values.backup.copy }}
-{{- toJson (merge (include "etcd-upkeep.bucketSettings" (dict "values" . "owner" "copy" "prefix" "BACKUP_COPY_") | fromJson) (dict
-  "BACKUP_COPY_STORE" .store
-  "BACKUP_COPY_KEEP_LAST" (include "etcd-upkeep.toInteger" .keepLast)
-  "BACKUP_COPY_KEEP_HOURLY" (include "etcd-upkeep.toInteger" .keepHourly)
-  "BACKUP_COPY_KEEP_DAILY" (include "etcd-upkeep.toInteger" .keepDaily)
-  "BACKUP_COPY_KEEP_WEEKLY" (include "etcd-upkeep.toInteger" .keepWeekly)
-  "BACKUP_COPY_KEEP_MONTHLY" (include "etcd-upkeep.toInteger" .keepMonthly)
-  "BACKUP_COPY_TIMEOUT" .timeout
-)) }}
-{{- end }}
-{{- else }}{}
-{{- end }}
-{{- end }}
-
-{{/*
-A PVC cannot shrink, or change its access modes or its class. The API server would refuse that in the middle of an upgrade, so it
-is refused here, before anything changes. Only helm install and upgrade know what the cluster has: lookup returns nothing for helm
-template, a client-side dry run and Argo CD, and a rollback renders nothing. lookup needs no additional permission, because Helm
-reads every object that it creates or changes.
-*/}}
-{{- define "etcd-upkeep.checkClaim" -}}
-{{- $name := include "etcd-upkeep.claimName" . }}
-{{- $requested := .Values.backup.persistence }}
-{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace $name }}
-{{- $problems := list }}
-{{- $phase := dig "status" "phase" "" . }}
-{{- $size := .spec.resources.requests.storage }}
-{{- $bytes := include "etcd-upkeep.toBytes" $size | float64 }}
-{{- $requestedBytes := include "etcd-upkeep.toBytes" $requested.size | float64 }}
-{{- if lt $requestedBytes $bytes }}
-{{- $problems = append $problems (printf "Its size is %s and cannot shrink to %s: set backup.persistence.size to %s or more." $size $requested.size $size) }}
-{{- else if and (gt $requestedBytes $bytes) (ne $phase "Bound") }}
-{{- $problems = append $problems (printf "Its size is %s and cannot grow to %s before it is bound to a volume: set backup.persistence.size to %s until then." $size $requested.size $size) }}
-{{- end }}
-{{- if ne (toJson .spec.accessModes) (toJson $requested.accessModes) }}
-{{- $modes := join "," .spec.accessModes }}
-{{- $problems = append $problems (printf "Its access modes are %s and cannot change: set backup.persistence.accessModes to {%s}." $modes $modes) }}
-{{- end }}
-{{- $class := default "" .spec.storageClassName }}
-{{- $requestedClass := ternary "" $requested.storageClass (eq $requested.storageClass "-") }}
-{{- if and (ne $class $requestedClass) (or $requested.storageClass (include "etcd-upkeep.hasExplicitClass" .)) }}
-{{- $problems = append $problems (printf "Its class is %q and cannot change: set backup.persistence.storageClass to %q." $class (default "-" $class)) }}
-{{- end }}
-{{- if $problems }}
-{{- $alternative := "create another PVC, and set backup.persistence.existingClaim to its name." }}
-{{- if eq $phase "Pending" }}
-{{- $alternative = printf "recreate it, because it is not bound to a volume yet and has no data: kubectl -n %s delete pvc %s" .metadata.namespace $name }}
-{{- end }}
-{{- fail (printf "\n\nThe PersistentVolumeClaim %s exists, and does not match the values. Nothing was changed.\n- %s\nOr %s" $name (join "\n- " $problems) $alternative) }}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{/* Not empty if the creator of this PVC chose its class. If Kubernetes chose it, the class can stay while the values specify none. */}}
-{{- define "etcd-upkeep.hasExplicitClass" -}}
-{{- range .metadata.managedFields }}
-{{- $fields := dig "fieldsV1" "f:spec" dict . }}
-{{- if and (hasKey $fields "f:accessModes") (hasKey $fields "f:storageClassName") }}yes{{ end }}
 {{- end }}
 {{- end }}

@@ -2,15 +2,17 @@
 
 {{/*
 Every template starts with this. A value that is null or missing gets its default, because a template would fail or, worse, read
-it as 0. Numeric strings become numbers, and an empty string does not become 0. Only the first template does the work, because
-Helm gives all of them the same map of values.
+it as 0. Numeric strings become numbers, and an empty string does not become 0. It also sets .Derived: see _derived.tpl. Only the
+first template does the work, because Helm gives all of them the same context.
 */}}
 {{- define "etcd-upkeep.normalizeValues" -}}
-{{- if not (hasKey . "isNormalized") }}
+{{- if not (hasKey . "Derived") }}
+{{- $defaults := .Files.Get "files/defaults.yaml" | fromYaml }}
+{{- $_ := set . "Derived" (dict "defaults" (deepCopy $defaults)) }}
 {{- include "etcd-upkeep.dropEarlierDefaults" .Values }}
-{{- include "etcd-upkeep.applyDefaults" (dict "values" .Values "defaults" (include "etcd-upkeep.defaults" . | fromYaml)) }}
+{{- include "etcd-upkeep.applyDefaults" (dict "values" .Values "defaults" $defaults) }}
 {{- include "etcd-upkeep.normalizeSpellings" .Values }}
-{{- $_ := set . "isNormalized" true }}
+{{- include "etcd-upkeep.derive" . }}
 {{- end }}
 {{- end }}
 
@@ -170,14 +172,15 @@ and for a directory in the store.
 {{- end }}
 
 {{/*
-Fails with the message if a name occurs twice, because Kubernetes would refuse or merge the duplicates.
-Arguments: names, message.
+Fails with the message if two items have the same value in a field, because Kubernetes would refuse or merge the duplicates.
+Arguments: items, field, message.
 */}}
 {{- define "etcd-upkeep.checkUnique" -}}
 {{- $seen := list }}
-{{- range .names }}
-{{- if has . $seen }}{{ fail (printf "\n\n%s" (printf $.message .)) }}{{ end }}
-{{- $seen = append $seen . }}
+{{- range .items }}
+{{- $value := index . $.field }}
+{{- if has $value $seen }}{{ fail (printf "\n\n%s" (printf $.message $value)) }}{{ end }}
+{{- $seen = append $seen $value }}
 {{- end }}
 {{- end }}
 

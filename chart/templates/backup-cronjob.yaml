@@ -6,7 +6,7 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  {{- include "etcd-upkeep.metadata" (dict "root" . "component" "backup" "name" (include "etcd-upkeep.backupName" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
+  {{- include "etcd-upkeep.metadata" (dict "root" . "component" "backup" "name" .Derived.names.backup "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
   schedule: {{ .Values.backup.schedule | quote }}
   {{- /* With Replace, a slow backup would never finish. With Allow, waiting backups could take the lock before a waiting run. */}}

@@ -4,7 +4,7 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  {{- include "etcd-upkeep.metadata" (dict "root" . "component" "browse" "name" (include "etcd-upkeep.browseName" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
+  {{- include "etcd-upkeep.metadata" (dict "root" . "component" "browse" "name" .Derived.names.browse "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
   suspend: true
   schedule: "0 0 1 1 *" # unused, but required
@@ -16,7 +16,7 @@ spec:
       # No retry: the user sees the failure, and can create another Job.
       backoffLimit: 0
       {{- /* The pod has its own deadline, and stays for inspection. The Job's deadline ends a Job whose pod never got a node. */}}
-      activeDeadlineSeconds: {{ add 60 (include "etcd-upkeep.scratchDeadline" (dict "root" . "component" "browse")) }}
+      activeDeadlineSeconds: {{ add 60 .Derived.deadlines.browse }}
       # This also deletes the restored data, if the pod could not.
       ttlSecondsAfterFinished: 600
       template:

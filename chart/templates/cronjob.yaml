@@ -4,7 +4,7 @@ kind: CronJob
 metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "name" (include "etcd-upkeep.fullname" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
-  schedule: {{ include "etcd-upkeep.schedule" . | quote }}
+  schedule: {{ .Derived.schedules.run | quote }}
   {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values "concurrencyPolicy" "Forbid") | nindent 2 }}
   jobTemplate:
     metadata:

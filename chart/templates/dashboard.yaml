@@ -4,7 +4,8 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- $name := include "etcd-upkeep.qualifyName" (dict "root" . "namespace" $namespace "name" (include "etcd-upkeep.dashboardName" .)) }}
+  {{- $name := include "etcd-upkeep.objectName" (dict "root" . "suffix" "-dashboard" "maxLength" 63) }}
+  {{- $name = include "etcd-upkeep.qualifyName" (dict "root" . "namespace" $namespace "name" $name) }}
   {{- include "etcd-upkeep.metadata" (dict "root" . "name" $name "namespace" $namespace "labels" .Values.dashboard.labels "annotations" .Values.dashboard.annotations) | nindent 2 }}
 data:
   # The file name must be unique in the sidecar's directory.

@@ -5,9 +5,9 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  {{- include "etcd-upkeep.metadata" (dict "root" . "component" "drill" "name" (include "etcd-upkeep.drillName" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
+  {{- include "etcd-upkeep.metadata" (dict "root" . "component" "drill" "name" .Derived.names.drill "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
-  schedule: {{ include "etcd-upkeep.drillSchedule" . | quote }}
+  schedule: {{ .Derived.schedules.drill | quote }}
   {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values "concurrencyPolicy" "Forbid") | nindent 2 }}
   jobTemplate:
     metadata:

@@ -1,5 +1,5 @@
 {{- include "etcd-upkeep.normalizeValues" . }}
-{{- if include "etcd-upkeep.hasFirstJob" . }}
+{{- if .Derived.hasFirstJob }}
 {{- /*
 Not a Helm hook. Installers wait for the PVC before they run a post-install hook, and so does Argo CD with PostSync. If the PVC
 waits for its first pod, that is a deadlock. A pre-install hook would have no PVC and no ServiceAccount. Hook objects are also

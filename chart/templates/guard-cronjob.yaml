@@ -1,11 +1,11 @@
 {{- include "etcd-upkeep.normalizeValues" . }}
-{{- if include "etcd-upkeep.hasGuard" . }}
+{{- if .Derived.hasGuard }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  {{- include "etcd-upkeep.metadata" (dict "root" . "component" "guard" "name" (include "etcd-upkeep.guardName" .) "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
+  {{- include "etcd-upkeep.metadata" (dict "root" . "component" "guard" "name" .Derived.names.guard "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
-  schedule: {{ include "etcd-upkeep.guardSchedule" . | quote }}
+  schedule: {{ .Derived.schedules.guard | quote }}
   {{- /* Forbid would stop all checks if a node dies during a check, and Replace would interrupt a rescue. The lock prevents concurrent runs. */}}
   {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values.guard "concurrencyPolicy" "Allow") | nindent 2 }}
   jobTemplate:

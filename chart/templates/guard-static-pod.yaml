@@ -1,7 +1,40 @@
 {{- include "etcd-upkeep.normalizeValues" . }}
 {{- if or .Values.guard.staticPod.enabled .Values.nodeScript.enabled }}
-{{- $name := include "etcd-upkeep.guardName" . }}
-{{- $settings := include "etcd-upkeep.nodeScriptSettings" . | fromJson }}
+{{- $name := .Derived.names.guard }}
+{{- $directory := printf "/etc/%s" $name }}
+{{- $pod := include "etcd-upkeep.runPod" (dict "root" . "component" "") | fromYaml }}
+{{- $container := first $pod.containers }}
+{{- /*
+place.sh copies variables to the node if they are from Secrets, ConfigMaps or extraEnv, which can contain a password. The other
+literals are in settings.json. The guard has no variables of the second store.
+*/}}
+{{- $env := dict }}
+{{- $variables := list }}
+{{- $guardVariables := list }}
+{{- range $container.env }}
+{{- $from := .valueFrom | default dict }}
+{{- if or $from.secretKeyRef $from.configMapKeyRef (and (not $from) (hasKey $.Derived.extraEnv .name)) }}
+{{- $variables = append $variables . }}
+{{- if not (hasPrefix "BACKUP_COPY_" .name) }}{{ $guardVariables = append $guardVariables . }}{{ end }}
+{{- else if not $from }}{{ $_ := set $env .name .value }}
+{{- end }}
+{{- end }}
+{{- /* place.sh also copies the files from Secrets and ConfigMaps. `mounts` maps the pod's paths to the node's. */}}
+{{- $sources := dict }}
+{{- $files := list }}
+{{- range $volume := $pod.volumes }}
+{{- if .hostPath }}{{ $_ := set $sources .name .hostPath.path }}{{ end }}
+{{- range (.secret | default .configMap | default dict).items }}
+{{- $_ := set $sources $volume.name (printf "/etc/etcd-upkeep-node/%s" $volume.name) }}
+{{- $files = dict "directory" $volume.name "name" .path "key" .key "secret" (dig "secret" "secretName" "" $volume) "configMap" (dig "configMap" "name" "" $volume) | append $files }}
+{{- end }}
+{{- end }}
+{{- $mounts := dict }}
+{{- range $container.volumeMounts }}
+{{- if hasKey $sources .name }}
+{{- $_ := set $mounts .mountPath (printf "%s/%s" (get $sources .name) (.subPath | default "") | clean) }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -9,10 +42,10 @@ metadata:
 data:
   {{- if .Values.guard.staticPod.enabled }}
   pod.yaml: |
-    {{- include "etcd-upkeep.staticPod" . | nindent 4 }}
+    {{- include "etcd-upkeep.staticPod" (dict "root" . "directory" $directory "variables" $guardVariables) | nindent 4 }}
   {{- end }}
   node-script.sh: {{ .Files.Get "files/node-script.sh" | quote }}
-  settings.json: {{ pick $settings "env" "mounts" | toJson | quote }}
+  settings.json: {{ dict "env" $env "mounts" $mounts | toJson | quote }}
   place.sh: |
     # Prepares this control-plane node. Run it as root. Run it again after you upgrade the chart or change a Secret.
     set -eu
@@ -22,10 +55,8 @@ data:
     {{- if .Values.guard.staticPod.enabled }}
 
     # The guard as a static pod. To remove it: rm /etc/kubernetes/manifests/{{ $name }}.yaml
-    {{- $variables := include "etcd-upkeep.staticPodVariables" . | fromYamlArray }}
-    {{- $files := include "etcd-upkeep.bucketFiles" (dict "values" .Values.backup "owner" "store") | fromJsonArray }}
-    {{- if or $variables $files }}
-    {{- include "etcd-upkeep.writeNodeDirectory" (dict "root" . "path" (include "etcd-upkeep.staticPodDirectory" .) "variables" $variables "files" $files) | nindent 4 }}
+    {{- if or $guardVariables .Derived.store.files }}
+    {{- include "etcd-upkeep.writeNodeDirectory" (dict "root" . "path" $directory "variables" $guardVariables "files" .Derived.store.files) | nindent 4 }}
     {{- end }}
     manifests="${MANIFESTS:-/etc/kubernetes/manifests}"
     pod={{ include "etcd-upkeep.readKeyInShell" (dict "secret" "" "configMap" $name "key" "pod.yaml") }}
@@ -35,11 +66,10 @@ data:
     {{- end }}
 
     # The etcd-upkeep command, with the settings of this release.
-    {{- $files := $settings.files }}
     {{- range list "node-script.sh" "settings.json" }}
     {{- $files = dict "directory" "." "name" . "key" . "secret" "" "configMap" $name | append $files }}
     {{- end }}
-    {{- include "etcd-upkeep.writeNodeDirectory" (dict "root" . "path" "/etc/etcd-upkeep-node" "variables" $settings.variables "files" $files) | nindent 4 }}
+    {{- include "etcd-upkeep.writeNodeDirectory" (dict "root" . "path" "/etc/etcd-upkeep-node" "variables" $variables "files" $files) | nindent 4 }}
     echo {{ include "etcd-upkeep.image" . | squote }} >"$folder/image"
     echo {{ .Release.Namespace }} >"$folder/namespace"
     sh "$folder/node-script.sh" --install

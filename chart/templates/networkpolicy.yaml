@@ -14,13 +14,24 @@ spec:
   # Without ingress rules, all inbound traffic is denied. The API server would drop an empty list, and each apply would show a difference.
   policyTypes: [Ingress, Egress]
   egress:
-    {{- include "etcd-upkeep.runEgress" . | nindent 4 }}
-{{- if .Values.drill.enabled }}
+    {{- include "etcd-upkeep.egressRules" (dict "root" . "component" "run") | nindent 4 }}
+{{- range $component := list "drill" "browse" }}
+{{- if (index $.Values $component).enabled }}
 ---
-{{ include "etcd-upkeep.componentPolicy" (dict "root" . "component" "drill" "rules" (include "etcd-upkeep.drillEgress" .)) }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "etcd-upkeep.metadata" (dict "root" $ "component" $component "name" (get $.Derived.names $component)) | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "etcd-upkeep.selectorLabels" $ | nindent 6 }}
+      app.kubernetes.io/component: {{ $component }}
+  policyTypes: [Ingress, Egress]
+  {{- with include "etcd-upkeep.egressRules" (dict "root" $ "component" $component) }}
+  egress:
+    {{- . | nindent 4 }}
+  {{- end }}
 {{- end }}
-{{- if .Values.browse.enabled }}
----
-{{ include "etcd-upkeep.componentPolicy" (dict "root" . "component" "browse" "rules" (include "etcd-upkeep.browseEgress" .)) }}
 {{- end }}
 {{- end }}

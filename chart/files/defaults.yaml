@@ -1,5 +1,4 @@
-{{/* Generated from values.yaml by `npm run docs`, for _values.tpl. */}}
-{{- define "etcd-upkeep.defaults" -}}
+# Generated from values.yaml by `npm run docs`, because templates cannot read that file.
 global:
   imageRegistry: ""
   imagePullSecrets: []
@@ -498,4 +497,3 @@ networkPolicy:
     to: []
   extraEgress: []
 extraObjects: []
-{{- end }}

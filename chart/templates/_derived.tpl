@@ -1,0 +1,31 @@
+{{/* Fills .Derived with what several templates compute from the values. The other derive helpers add the keys of their topics. */}}
+{{- define "etcd-upkeep.derive" }}
+{{- $values := .Values }}
+{{- include "etcd-upkeep.checkUnique" (dict "items" $values.extraEnv "field" "name" "message" "extraEnv has %s twice, which Kubernetes rejects when Helm 4, Flux or Argo CD applies it. Remove one entry.") }}
+{{- /* extraEnv by name. `$(NAME)` stands for a value from a Secret, which the chart cannot read. */}}
+{{- $extraEnv := dict }}
+{{- range $values.extraEnv }}
+{{- $_ := set $extraEnv .name (ternary (default "" .value) (printf "$(%s)" .name) (empty .valueFrom)) }}
+{{- end }}
+{{- $_ := set .Derived "extraEnv" $extraEnv }}
+{{- $_ := set .Derived "pushgatewayUrl" (dig "METRICS_PUSHGATEWAY_URL" $values.metrics.pushgatewayUrl $extraEnv) }}
+{{- /* The URL of the webhook, or a placeholder if that is in a Secret. */}}
+{{- $_ := set .Derived "notifyUrl" (dig "NOTIFY_WEBHOOK_URL" $values.notify.existingSecret $extraEnv) }}
+{{- /* Only runs and backups use the second store, not the guard or a drill. */}}
+{{- $_ := set .Derived "hasCopy" (all $values.backup.enabled $values.backup.copy.store) }}
+{{- /* There is no guard without compaction and defragmentation, because a run could not free space. */}}
+{{- $_ := set .Derived "hasGuard" (all $values.guard.enabled (or $values.compaction.enabled $values.defrag.enabled)) }}
+{{- /* An upgrade has no first Job, because it must not defragment in the middle of the day. */}}
+{{- $_ := set .Derived "hasFirstJob" (all $values.runOnInstall .Release.IsInstall (not $values.suspend)) }}
+{{- /* An affinity between pods does not choose nodes. */}}
+{{- $_ := set .Derived "hasNodeSelection" (any $values.nodeSelector $values.affinity.nodeAffinity) }}
+{{- $names := dict }}
+{{- range list "backup" "guard" "drill" "browse" }}
+{{- $_ := set $names . (include "etcd-upkeep.objectName" (dict "root" $ "suffix" (printf "-%s" .) "maxLength" 52)) }}
+{{- end }}
+{{- $_ := set .Derived "names" $names }}
+{{- include "etcd-upkeep.deriveStore" (dict "root" . "owner" "store" "values" $values.backup "prefix" "") }}
+{{- include "etcd-upkeep.deriveStore" (dict "root" . "owner" "copy" "values" $values.backup.copy "prefix" "BACKUP_COPY_") }}
+{{- include "etcd-upkeep.deriveSchedules" . }}
+{{- include "etcd-upkeep.deriveDeadlines" . }}
+{{- end }}
