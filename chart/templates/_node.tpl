@@ -42,7 +42,7 @@ Arguments: root, directory, variables (those that it reads from a file).
 {{- $_ := set $container "env" $env }}
 {{- /* The image's entrypoint, with the variables from a file. */}}
 {{- $_ := set $container "command" (list "node" "--disable-sigusr1" (printf "--env-file=%s/env" $.directory) "lib/main.js") }}
-{{- $_ := set $container "volumeMounts" (dict "name" "settings" "mountPath" $.directory "readOnly" true | append $container.volumeMounts) }}
+{{- $_ := set $container "volumeMounts" (dict "name" "settings" "mountPath" $.directory "readOnly" true | append ($container.volumeMounts | default list)) }}
 {{- $volumes = append $volumes (dict "name" "settings" "hostPath" (dict "path" $.directory "type" "Directory")) }}
 {{- end }}
 {{- $_ := set $pod "volumes" $volumes -}}

@@ -117,6 +117,15 @@ test("with a settings file, the static pod uses the image's entrypoint and reads
   assert.equal(command.length, JSON.parse(entrypoint).length + 1);
 });
 
+test('the static pod mounts its settings if it has no other volume', async () => {
+  const backup = { store: 's3://bucket', s3: { existingSecret: 'keys' } };
+  const etcd = { endpoints: ['http://127.0.0.1:2379'], tls: { enabled: false } };
+  const { spec } = await renderStaticPod({ ...ON, clusterName: 'c', etcd, backup });
+  assert.deepEqual(spec.containers[0].volumeMounts, [
+    { name: 'settings', mountPath: FOLDER, readOnly: true },
+  ]);
+});
+
 test("the static pod reaches its bucket without the cluster's DNS, unless the bucket is behind a Service", async () => {
   const values = {
     ...ON,
