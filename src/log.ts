@@ -116,37 +116,22 @@ interface Limits {
  */
 export function truncateFields(line: Fields): Fields {
   const { usage, ...rest } = line;
-  const attempts: (() => Shortened)[] = [
-    () => withRest(rest, shorten({ usage }, { items: 20, characters: 500 })),
+  const attempts: (() => Fields)[] = [
+    () => ({ ...rest, ...shorten({ usage }, { items: 20, characters: 500 }) }),
     () => shorten(line, { items: 20, characters: 2_000 }),
     () => shorten(line, { items: 5, characters: 300 }),
-    () => markUsageDropped(shorten(rest, { items: 5, characters: 100 })),
+    () => shorten(rest, { items: 5, characters: 100 }, ['usage']),
   ];
   let left = line;
   for (const attempt of attempts) {
     if (Buffer.byteLength(stringifyJson(left)) <= MAX_BYTES) return left;
-    const { fields, names } = attempt();
-    left = { ...fields, shortened: names };
+    left = attempt();
   }
   return left;
 }
 
-interface Shortened {
-  readonly fields: Fields;
-  readonly names: string[];
-}
-
-const withRest = (rest: Fields, { fields, names }: Shortened): Shortened => ({
-  fields: { ...rest, ...fields },
-  names,
-});
-
-const markUsageDropped = ({ fields, names }: Shortened): Shortened => ({
-  fields,
-  names: [...names, 'usage'],
-});
-
-function shorten(line: Fields, { items, characters }: Limits): Shortened {
+/** @param dropped the names of fields that the caller has removed */
+function shorten(line: Fields, { items, characters }: Limits, dropped: string[] = []): Fields {
   const names = new Set<string>();
   const short = (value: unknown, path: string): unknown => {
     if (typeof value === 'string') {
@@ -164,7 +149,7 @@ function shorten(line: Fields, { items, characters }: Limits): Shortened {
     return isList ? inner.map(([, one]) => one) : Object.fromEntries(inner);
   };
   const fields = Object.fromEntries(Object.entries(line).map(([name, value]) => [name, short(value, name)]));
-  return { fields, names: [...names] };
+  return { ...fields, shortened: [...names, ...dropped] };
 }
 
 export const logWarning = (log: Log, { code, message }: Diagnostic): void =>

@@ -5,7 +5,6 @@ import { format } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import packageJson from '../package.json' with { type: 'json' };
 import {
-  type Diagnostic,
   EXIT,
   formatDiagnostic,
   getErrorCode,
@@ -62,29 +61,12 @@ const { main } = await import('./cli.ts');
 
 // Node prints its warnings as plain text, which is not a log line.
 process.removeAllListeners('warning');
-const onWarning = (listen: (warning: Diagnostic) => void): void => {
-  process.on('warning', ({ name, message }) => listen(withCode('runtime-warning', `${name}: ${message}`)));
-};
 
 // What a library prints becomes a warning. Otherwise it would not be a log line, and could control a terminal.
 const emitAsWarning = (...parts: unknown[]): void =>
   process.emitWarning(format(...parts).replaceAll(/\s+/g, ' '));
-Object.assign(console, {
-  debug: emitAsWarning,
-  error: emitAsWarning,
-  info: emitAsWarning,
-  log: emitAsWarning,
-  trace: emitAsWarning,
-  warn: emitAsWarning,
-});
-
-// Without a listener Node prints the error with everything in it.
-const onCrash = (listen: (error: unknown) => void): void => {
-  process.on('uncaughtException', (error) => {
-    listen(error);
-    process.exit(EXIT.bug);
-  });
-};
+for (const method of ['debug', 'error', 'info', 'log', 'trace', 'warn'] as const)
+  Object.assign(console, { [method]: emitAsWarning });
 
 async function readLine(): Promise<string | undefined> {
   const { createInterface } = await import('node:readline');
@@ -118,8 +100,14 @@ const exitCode = await main({
   note: (text) => process.stderr.write(text),
   signal: interruption.signal,
   onLoaded: keepYoungGenerationSmall,
-  onWarning,
-  onCrash,
+  onWarning: (listen) =>
+    process.on('warning', ({ name, message }) => listen(withCode('runtime-warning', `${name}: ${message}`))),
+  // Without a listener Node prints the error with everything in it.
+  onCrash: (listen) =>
+    process.on('uncaughtException', (error) => {
+      listen(error);
+      process.exit(EXIT.bug);
+    }),
 });
 // A pipe takes 64 KiB at a time. Without waiting, the rest would be lost.
 await Promise.all(

@@ -1,15 +1,15 @@
 import {
   ConfigurationError,
   createEnvironmentReader,
+  createLoader,
   type Environment,
   type EnvironmentReader,
 } from './environment.ts';
 import { readEtcd } from './etcd.ts';
-import { listRetentionWarnings } from './retention.ts';
 import { readCopyStore, readRecipients, readStore } from './settings.ts';
-import { readBackupSinks, readSinks, type SinksConfig } from './sinks.ts';
+import { readRunSinks } from './sinks.ts';
 import { readForCopy } from './stores/copy-environment.ts';
-import { SCHEMES, type StoreConfig } from './stores/store.ts';
+import { SCHEMES } from './stores/store.ts';
 import { checkUnknownVariables } from './unknown.ts';
 
 /** The configuration of a run. Names that end in `Ms` are milliseconds, those that end in `Bytes` are bytes. */
@@ -46,11 +46,7 @@ export function readConfiguration(environment: Environment, { isBackupOnly = fal
 }
 
 /** Like `readConfiguration`, but throws the error: a ConfigurationError with every problem at once. */
-export function loadConfig(environment: Environment): Config {
-  const configuration = readConfiguration(environment);
-  if (configuration.ok) return configuration.config;
-  throw configuration.error;
-}
+export const loadConfig = createLoader((env) => readAll(env, readReporting(env)));
 
 /** For `check`, which continues after a problem: an invalid variable has its default. Never run with this configuration. */
 export function readConfigWithProblems(environment: Environment) {
@@ -69,12 +65,6 @@ const readReporting = (env: EnvironmentReader, isBackupOnly = false) => ({
   terminationLog: env.read('TERMINATION_LOG'),
   sinks: readRunSinks(env, isBackupOnly),
 });
-
-/** A dry run reports to no sink, but checks their variables. */
-function readRunSinks(env: EnvironmentReader, isBackupOnly: boolean): SinksConfig {
-  const sinks = isBackupOnly ? readBackupSinks(env) : readSinks(env);
-  return env.read('DRY_RUN') ? {} : sinks;
-}
 
 function readAll(env: EnvironmentReader, reporting: ReportingConfig) {
   const { read } = env;
@@ -131,12 +121,18 @@ function readBackup(env: EnvironmentReader) {
   const { read } = env;
   warnAboutIdentity(env);
   const store = readStore(env);
+  const enabled = read('BACKUP_ENABLED');
+  const skipConfirmed = read('BACKUP_SKIP_CONFIRMED');
+  const second = readCopyStore(env, store);
   return {
-    enabled: read('BACKUP_ENABLED'),
-    skipConfirmed: read('BACKUP_SKIP_CONFIRMED'),
+    enabled,
+    skipConfirmed,
     store,
-    /** Undefined: there is no second store. */
-    copy: readCopy(env, store),
+    /** Undefined: there is no second store. Its rules and its timeout are those of the first one, unless it has its own. */
+    copy: second && {
+      ...second,
+      ...readForCopy(env, (copy) => ({ keep: readKeep(copy), timeoutMs: copy.read('BACKUP_TIMEOUT') })),
+    },
     compression: read('BACKUP_COMPRESSION'),
     checkStructure: read('BACKUP_CHECK_STRUCTURE'),
     recipients: readRecipients(env),
@@ -148,17 +144,6 @@ function readBackup(env: EnvironmentReader) {
     lossThreshold: read('BACKUP_LOSS_THRESHOLD'),
     timeoutMs: read('BACKUP_TIMEOUT'),
   };
-}
-
-/** Reads the second store. Its rules and its timeout are those of the first one, unless it has its own. */
-function readCopy(env: EnvironmentReader, first: StoreConfig) {
-  const store = readCopyStore(env, first);
-  return (
-    store && {
-      ...store,
-      ...readForCopy(env, (copy) => ({ keep: readKeep(copy), timeoutMs: copy.read('BACKUP_TIMEOUT') })),
-    }
-  );
 }
 
 const MAIN_RULES = ['BACKUP_KEEP_LAST', 'BACKUP_KEEP_DAILY', 'BACKUP_KEEP_WEEKLY'] as const;
@@ -192,22 +177,21 @@ function warnAboutIdentity({ environment, getRaw, warn }: EnvironmentReader): vo
   );
 }
 
+/** To etcd's --auto-compaction-retention a bare number means hours, so a small one was probably copied from there. */
+const MIN_PLAUSIBLE_REVISIONS = 100;
+
 /** Reports variables that are wrong only in combination. */
 function checkCombinations(
   { backup, clusterName, compaction, defrag, isBackupOnly }: Config,
   { report, warn }: EnvironmentReader,
 ): void {
-  if (backup.enabled && backup.store.kind !== 'file' && clusterName === undefined) {
+  const isFirstBucket = backup.store.kind !== 'file';
+  const kind = isFirstBucket ? backup.store.kind : (backup.copy?.config.kind ?? 'file');
+  if (backup.enabled && kind !== 'file' && clusterName === undefined) {
+    const variable = isFirstBucket ? 'BACKUP_STORE' : 'BACKUP_COPY_STORE';
     report(
       'CLUSTER_NAME',
-      `is required with BACKUP_STORE=${SCHEMES[backup.store.kind]}://...: clusters that share a bucket can have the same ID`,
-    );
-  }
-  const copy = backup.copy?.config.kind ?? 'file';
-  if (backup.enabled && copy !== 'file' && backup.store.kind === 'file' && clusterName === undefined) {
-    report(
-      'CLUSTER_NAME',
-      `is required with BACKUP_COPY_STORE=${SCHEMES[copy]}://...: clusters that share a bucket can have the same ID`,
+      `is required with ${variable}=${SCHEMES[kind]}://...: clusters that share a bucket can have the same ID`,
     );
   }
   if (backup.files.length > 0 && backup.recipients.length === 0)
@@ -221,8 +205,14 @@ function checkCombinations(
     warn('BACKUP_COPY_STORE has no effect, because BACKUP_ENABLED is false');
   if (!backup.enabled && backup.hold !== undefined)
     report('BACKUP_HOLD', 'is set, but BACKUP_ENABLED is false: without a backup there is nothing to hold');
-  if (compaction.enabled) for (const warning of listRetentionWarnings(compaction.retention)) warn(warning);
-  if (compaction.enabled && !backup.enabled && typeof compaction.retention !== 'number') {
+  const { retention } = compaction;
+  if (compaction.enabled && typeof retention === 'number' && retention < MIN_PLAUSIBLE_REVISIONS) {
+    warn(
+      `COMPACTION_RETENTION=${retention} means ${retention} revisions, not hours as in etcd's --auto-compaction-retention. ` +
+        `For a duration, add its unit: ${retention || 1}h`,
+    );
+  }
+  if (compaction.enabled && !backup.enabled && typeof retention !== 'number') {
     report(
       'COMPACTION_RETENTION',
       'is a duration, but BACKUP_ENABLED is false: only backups show how old a revision is. Set a number of revisions, or enable backups',

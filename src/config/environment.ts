@@ -97,7 +97,7 @@ function parseVariable(
   const { parse, default: fallback } = getVariable(name);
   const variable = envVar.from(values).get(name);
   const input = fallback === undefined ? variable.asString() : variable.default(fallback).asString();
-  // Not as an accessor of env-var, which would put its own prefix into the parser's message.
+  // Parse here, because env-var prefixes the errors of its accessors.
   return input === undefined ? undefined : parse(input, formatName);
 }
 
@@ -123,6 +123,16 @@ export class ConfigurationError extends Failure {
     this.lines = lines;
   }
 }
+
+/** Creates a function that reads settings, and throws a ConfigurationError with every problem at once. */
+export const createLoader =
+  <T>(readSettings: (env: EnvironmentReader) => T) =>
+  (environment: Environment): T => {
+    const env = createEnvironmentReader(environment);
+    const loaded = readSettings(env);
+    if (env.problems.length > 0) throw new ConfigurationError(env.problems);
+    return loaded;
+  };
 
 /** Lists the secrets in an environment, for redaction. */
 export function listSecrets(env: Environment): string[] {

@@ -67,7 +67,15 @@ function readEndpoints(env: EnvironmentReader, hasTlsFiles: boolean): string[] {
       env.report(ENDPOINTS, `has the item ${formatValue('address', item)}; ${formatError(error)}`);
     }
   }
-  checkSchemes(env, endpoints, hasTlsFiles);
+  const hasPlain = !endpoints.every(isTls);
+  if (hasPlain && endpoints.some(isTls)) {
+    env.report(ENDPOINTS, 'mixes https and http; all endpoints should have the same scheme');
+  } else if (hasPlain && hasTlsFiles) {
+    env.report(
+      ENDPOINTS,
+      'is http, so ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY would be ignored; use https, or unset them',
+    );
+  }
   return [...new Set(endpoints)];
 }
 
@@ -128,62 +136,32 @@ function isHost(host: string): boolean {
   );
 }
 
-function checkSchemes(env: EnvironmentReader, endpoints: readonly string[], hasTlsFiles: boolean): void {
-  const plain = endpoints.filter((endpoint) => !isTls(endpoint));
-  if (plain.length === 0) return;
-  if (plain.length < endpoints.length) {
-    env.report(ENDPOINTS, 'mixes https and http; all endpoints should have the same scheme');
-    return;
-  }
-  if (hasTlsFiles) {
-    env.report(
-      ENDPOINTS,
-      'is http, so ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY would be ignored; use https, or unset them',
-    );
-  }
-}
-
 interface Credentials {
   readonly username: string;
   readonly password: string;
 }
 
 /** An empty password is refused, because etcdctl then connects without authentication. */
-function readCredentials(env: EnvironmentReader): Credentials | undefined {
-  const { read, report } = env;
+function readCredentials({ read, report, warn }: EnvironmentReader): Credentials | undefined {
   const user = read('ETCDCTL_USER');
-  const password = read('ETCDCTL_PASSWORD');
+  const given = read('ETCDCTL_PASSWORD');
   if (user === undefined) {
-    if (password !== undefined)
+    if (given !== undefined)
       report('ETCDCTL_PASSWORD', 'is set, but ETCDCTL_USER is not; set both or neither');
     return undefined;
   }
-  const credentials = splitCredentials(user, password);
-  if (credentials.password === '') {
-    report('ETCDCTL_USER', 'has no password; set ETCDCTL_PASSWORD');
-  }
-  if (credentials.username === '') report('ETCDCTL_USER', 'should have a name before the colon');
-  warnAboutMistakes(env, user, credentials.password);
-  return credentials;
-}
-
-/** As in etcdctl, the password follows the first colon only if ETCDCTL_PASSWORD is not set. */
-function splitCredentials(user: string, password: string | undefined): Credentials {
-  const colon = user.indexOf(':');
-  if (password !== undefined || colon < 0) return { username: user, password: password ?? '' };
-  return { username: user.slice(0, colon), password: user.slice(colon + 1) };
-}
-
-function warnAboutMistakes({ getRaw, warn }: EnvironmentReader, user: string, password: string): void {
-  if (getRaw('ETCDCTL_PASSWORD') !== undefined && user.includes(':')) {
+  // As in etcdctl, the password follows the first colon only if ETCDCTL_PASSWORD is not set.
+  const [username = '', ...rest] = given === undefined ? user.split(':') : [user, given];
+  const password = rest.join(':');
+  if (password === '') report('ETCDCTL_USER', 'has no password; set ETCDCTL_PASSWORD');
+  if (username === '') report('ETCDCTL_USER', 'should have a name before the colon');
+  if (username.includes(':'))
     warn('ETCDCTL_USER has a colon, which is part of the name because ETCDCTL_PASSWORD is set');
-  }
-  if (/[\r\n]$/.test(user) || /[\r\n]$/.test(password)) {
+  if ([user, password].some((text) => /[\r\n]$/.test(text)))
     warn('ETCDCTL_USER or ETCDCTL_PASSWORD ends with a line break, which is sent to etcd, too');
-  }
-  if ([user, password].some((text) => /^(["']).*\1$/s.test(text))) {
+  if ([user, password].some((text) => /^(["']).*\1$/s.test(text)))
     warn('ETCDCTL_USER or ETCDCTL_PASSWORD is in quotes, which are sent to etcd, too');
-  }
+  return { username, password };
 }
 
 /** The content of the PEM files. Without a CA the system's CAs are trusted. */
@@ -198,8 +176,11 @@ function readTls(env: EnvironmentReader): TlsConfig {
   const ca = env.read('ETCDCTL_CACERT');
   const cert = env.read('ETCDCTL_CERT');
   const key = env.read('ETCDCTL_KEY');
-  checkPair(env, 'ETCDCTL_CERT', 'ETCDCTL_KEY');
-  checkPair(env, 'ETCDCTL_KEY', 'ETCDCTL_CERT');
+  const hasCert = env.getRaw('ETCDCTL_CERT') !== undefined;
+  if (hasCert !== (env.getRaw('ETCDCTL_KEY') !== undefined)) {
+    const [given, missing] = hasCert ? ['ETCDCTL_CERT', 'ETCDCTL_KEY'] : ['ETCDCTL_KEY', 'ETCDCTL_CERT'];
+    env.report(missing, `is not set, but ${given} is; set both the certificate and its key`);
+  }
   if (cert !== undefined && key !== undefined) checkKeyMatches(env, cert, key);
   if (ca !== undefined) warnAboutValidity(env, 'ETCDCTL_CACERT', ca.certificates);
   if (cert !== undefined) {
@@ -207,13 +188,6 @@ function readTls(env: EnvironmentReader): TlsConfig {
     warnAboutKeyUsage(env, 'ETCDCTL_CERT', cert.certificates[0]);
   }
   return { ca: ca?.pem, cert: cert?.pem, key: key?.pem };
-}
-
-type ClientFile = 'ETCDCTL_CERT' | 'ETCDCTL_KEY';
-
-function checkPair(env: EnvironmentReader, one: ClientFile, other: ClientFile): void {
-  if (env.getRaw(one) === undefined || env.getRaw(other) !== undefined) return;
-  env.report(other, `is not set, but ${one} is; set both the certificate and its key`);
 }
 
 function checkKeyMatches(env: EnvironmentReader, cert: CertificateFile, key: KeyFile): void {

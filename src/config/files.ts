@@ -19,17 +19,15 @@ export function readSmallFile(path: string, kind: string): Buffer {
     // Reading a pipe or a device may never end.
     if (!stats.isFile()) throw new Error(NOT_REGULAR);
     const bytes = withFileErrors(path, () => readUpTo(descriptor, MAX_BYTES + 1));
-    if (bytes.length > MAX_BYTES) throw new Error(`should be ${kind}, but ${describeExcess(stats)}`);
-    return bytes;
+    if (bytes.length <= MAX_BYTES) return bytes;
+    const size = stats.size > MAX_BYTES ? stats.size : `more than ${MAX_BYTES}`;
+    throw new Error(`should be ${kind}, but has ${size} bytes`);
   } finally {
     closeSync(descriptor);
   }
 }
 
 const NOT_REGULAR = 'should be a regular file';
-
-const describeExcess = ({ size }: Stats): string =>
-  size > MAX_BYTES ? `has ${size} bytes` : `has more than ${MAX_BYTES} bytes`;
 
 /** The size of a file is no limit: it may have grown, and in /proc every size is 0. */
 function readUpTo(descriptor: number, maxBytes: number): Buffer {

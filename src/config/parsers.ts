@@ -11,9 +11,9 @@ export type NameFormatter = (variable: string) => string;
 
 export const keepName: NameFormatter = (variable) => variable;
 
-const { asBoolStrict, asEnum, asIntPositive, asString } = envVar.accessors;
+const { asBoolStrict, asEnum, asIntPositive } = envVar.accessors;
 
-/** Uses an accessor of env-var, with another message for invalid input. */
+/** Uses a parser, such as an accessor of env-var, with another message for invalid input. */
 function parseWith<T>(accessor: (input: string) => T, input: string, message: string): T {
   try {
     return accessor(input);
@@ -22,7 +22,7 @@ function parseWith<T>(accessor: (input: string) => T, input: string, message: st
   }
 }
 
-export const parseString = (input: string): string => asString(input);
+export const parseString = (input: string): string => input;
 
 /**
  * Whitespace separates items only before an endpoint or a public key of age. Otherwise the second half of a secret key
@@ -106,6 +106,15 @@ export const createDurationParser =
     if (ms % parseDuration(step) !== 0) throw new Error(`should be a multiple of ${step}`);
     return ms;
   };
+
+/** Parses how much history a compaction keeps: a number of revisions, or a duration. */
+export const parseHistoryRetention = (input: string): number | { readonly ms: number } =>
+  parseWith(
+    (text) =>
+      /[a-z]\s*$/i.test(text) ? { ms: createDurationParser('1s', '3650d')(text) } : parseNaturalNumber(text),
+    input,
+    'should be a number of revisions in plain digits, or a duration from 1s to 3650d, such as 30m, 72h or 7d',
+  );
 
 const MS_PER_UNIT: Readonly<Record<string, number>> = {
   ns: 1e-6,

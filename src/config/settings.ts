@@ -1,11 +1,6 @@
 import { type Diagnostic, withCode } from '../errors.ts';
 import { findRecipientProblem } from './age.ts';
-import {
-  ConfigurationError,
-  createEnvironmentReader,
-  type Environment,
-  type EnvironmentReader,
-} from './environment.ts';
+import { createLoader, type EnvironmentReader } from './environment.ts';
 import { readEtcdAccess } from './etcd.ts';
 import { readAzureAccess, withOwnAuthority } from './stores/azure-access.ts';
 import { type CopyVariables, isForCopy, readForCopy } from './stores/copy-environment.ts';
@@ -35,65 +30,52 @@ const readStoreSettings = (env: EnvironmentReader) => ({
   copy: (): CopyStore | undefined => loadCopyStore(env.environment),
 });
 
-/** The settings for reading the content of backups. */
-export type RecoverySettings = ReturnType<typeof readRecoverySettings>;
-
-const readRecoverySettings = (env: EnvironmentReader) => ({
-  ...readStoreSettings(env),
-  /** Secret keys of age. Without one only backups that are not encrypted can be read. */
-  identities: env.read('BACKUP_AGE_IDENTITY_FILE') ?? [],
-  checkStructure: env.read('BACKUP_CHECK_STRUCTURE'),
-});
-
-/** The settings for storing a backup outside a run. */
-export type WriteSettings = ReturnType<typeof readWriteSettings>;
-
-const readWriteSettings = (env: EnvironmentReader) => ({
-  ...readStoreSettings(env),
-  compression: env.read('BACKUP_COMPRESSION'),
-  recipients: readRecipients(env),
-  files: env.read('BACKUP_FILES') ?? [],
-  timeoutMs: env.read('BACKUP_TIMEOUT'),
-  objectPrefix: env.read('OBJECT_PREFIX'),
-});
-
-/** The settings of the pod of a scratch API server. */
-export type PodSettings = ReturnType<typeof readPodSettings>;
-
-function readPodSettings({ read, report }: EnvironmentReader) {
-  const kubeconfig = read('KUBECONFIG') ?? '';
-  if (kubeconfig === '')
-    report('KUBECONFIG', 'is not set; it should be the kubeconfig that the apiserver command wrote');
-  const name = read('POD_NAME');
-  const namespace = read('POD_NAMESPACE');
-  return {
-    kubeconfig,
-    /** Undefined outside Kubernetes. */
-    pod: name === undefined ? undefined : { name, namespace },
-  };
-}
-
-/** Creates a function that throws a ConfigurationError with every problem at once. */
-const createLoader =
-  <T>(readSettings: (env: EnvironmentReader) => T) =>
-  (environment: Environment): T => {
-    const env = createEnvironmentReader(environment);
-    const loaded = readSettings(env);
-    if (env.problems.length > 0) throw new ConfigurationError(env.problems);
-    return loaded;
-  };
+export const loadStoreSettings = createLoader(readStoreSettings);
 
 const loadCopyStore = createLoader((env) => {
   const copy = readCopyStore(env, readStore(env));
   return copy && { ...copy, warnings: env.warnings };
 });
 
-export const loadStoreSettings = createLoader(readStoreSettings);
-export const loadRecoverySettings = createLoader(readRecoverySettings);
+/** The settings for reading the content of backups. */
+export type RecoverySettings = ReturnType<typeof loadRecoverySettings>;
+
+export const loadRecoverySettings = createLoader((env) => ({
+  ...readStoreSettings(env),
+  /** Secret keys of age. Without one only backups that are not encrypted can be read. */
+  identities: env.read('BACKUP_AGE_IDENTITY_FILE') ?? [],
+  checkStructure: env.read('BACKUP_CHECK_STRUCTURE'),
+}));
+
+/** The settings for storing a backup outside a run. */
+export type WriteSettings = ReturnType<typeof loadWriteSettings>;
+
+export const loadWriteSettings = createLoader((env) => ({
+  ...readStoreSettings(env),
+  compression: env.read('BACKUP_COMPRESSION'),
+  recipients: readRecipients(env),
+  files: env.read('BACKUP_FILES') ?? [],
+  timeoutMs: env.read('BACKUP_TIMEOUT'),
+  objectPrefix: env.read('OBJECT_PREFIX'),
+}));
+
+/** The settings of the pod of a scratch API server. */
+export type PodSettings = ReturnType<typeof loadPodSettings>;
+
+export const loadPodSettings = createLoader(({ read, report }) => {
+  const kubeconfig = read('KUBECONFIG') ?? '';
+  if (kubeconfig === '')
+    report('KUBECONFIG', 'is not set; it should be the kubeconfig that the apiserver command wrote');
+  const name = read('POD_NAME');
+  return {
+    kubeconfig,
+    /** Undefined outside Kubernetes. */
+    pod: name === undefined ? undefined : { name, namespace: read('POD_NAMESPACE') },
+  };
+});
+
 export const loadIdentities = createLoader((env) => env.read('BACKUP_AGE_IDENTITY_FILE') ?? []);
-export const loadWriteSettings = createLoader(readWriteSettings);
 export const loadEtcdAccess = createLoader(readEtcdAccess);
-export const loadPodSettings = createLoader(readPodSettings);
 
 /** Reads the public keys of age that backups are encrypted for, each once. Without one backups are not encrypted. */
 export function readRecipients({ read, report }: EnvironmentReader): string[] {

@@ -18,56 +18,47 @@ export interface SinksConfig {
   readonly proxies?: Proxies | undefined;
 }
 
-type HeartbeatVariable = 'HEARTBEAT_URL' | 'BACKUP_HEARTBEAT_URL';
-
-export function readSinks(
-  env: EnvironmentReader,
-  heartbeat: HeartbeatVariable = 'HEARTBEAT_URL',
-): SinksConfig {
-  const { getRaw, read } = env;
+/** @param isBackupOnly the command `backup` has its own heartbeat and textfile, so that a good backup hides no failing run */
+export function readSinks(env: EnvironmentReader, isBackupOnly = false): SinksConfig {
+  const { getRaw, read, warn } = env;
+  const heartbeat = isBackupOnly ? 'BACKUP_HEARTBEAT_URL' : 'HEARTBEAT_URL';
   const pushgatewayUrl = read('METRICS_PUSHGATEWAY_URL');
   const heartbeatUrl = read(heartbeat);
-  warnAboutChatWebhook(env, heartbeat, heartbeatUrl);
+  const service = heartbeatUrl && findChatService(heartbeatUrl);
+  if (service !== undefined)
+    warn(
+      `${heartbeat} looks like a webhook of ${service}, which cannot show a heartbeat; set it as NOTIFY_WEBHOOK_URL`,
+    );
+  if (isBackupOnly && heartbeatUrl !== undefined && getRaw(heartbeat) === getRaw('HEARTBEAT_URL'))
+    warn(
+      'BACKUP_HEARTBEAT_URL is the same as HEARTBEAT_URL, so a good backup hides failing runs. Create a second monitor',
+    );
   const url = read('NOTIFY_WEBHOOK_URL');
   const isAlways = read('NOTIFY_ON') === 'always';
   // Wrong URLs count, too: all problems are reported at once.
   const isAnyGiven =
     (getRaw('METRICS_PUSHGATEWAY_URL') ?? getRaw(heartbeat) ?? getRaw('NOTIFY_WEBHOOK_URL')) !== undefined;
   const proxies = isAnyGiven ? readProxies(env) : undefined;
+  const textfile = read('METRICS_TEXTFILE');
   return {
     pushgatewayUrl,
-    textfile: read('METRICS_TEXTFILE'),
+    textfile: isBackupOnly ? textfile?.replace(/\.prom$/, '.backup.prom') : textfile,
     heartbeatUrl,
     ...(url !== undefined && { webhook: { url, isAlways } }),
     ...(proxies !== undefined && { proxies }),
   };
 }
 
-/** The sinks of the command `backup`. Its own heartbeat and textfile keep a good backup from hiding failing runs. */
-export function readBackupSinks(env: EnvironmentReader): SinksConfig {
-  const sinks = readSinks(env, 'BACKUP_HEARTBEAT_URL');
-  if (sinks.heartbeatUrl !== undefined && env.getRaw('BACKUP_HEARTBEAT_URL') === env.getRaw('HEARTBEAT_URL'))
-    env.warn(
-      'BACKUP_HEARTBEAT_URL is the same as HEARTBEAT_URL, so a good backup hides failing runs. Create a second monitor',
-    );
-  return { ...sinks, textfile: sinks.textfile?.replace(/\.prom$/, '.backup.prom') };
-}
-
-function warnAboutChatWebhook(env: EnvironmentReader, variable: string, url: URL | undefined): void {
-  const service = url && findChatService(url);
-  if (service !== undefined)
-    env.warn(
-      `${variable} looks like a webhook of ${service}, which cannot show a heartbeat; set it as NOTIFY_WEBHOOK_URL`,
-    );
+/** A dry run reports to no sink, but checks their variables. */
+export function readRunSinks(env: EnvironmentReader, isBackupOnly = false): SinksConfig {
+  const sinks = readSinks(env, isBackupOnly);
+  return env.read('DRY_RUN') ? {} : sinks;
 }
 
 /** Reads what a notification needs, and ignores all errors: it may be about one of them. */
-export function readNotifySettings(environment: Environment): {
-  clusterName: string | undefined;
-  sinks: SinksConfig;
-} {
+export function readNotifySettings(environment: Environment) {
   const env = createEnvironmentReader(environment);
-  return { clusterName: env.read('CLUSTER_NAME'), sinks: env.read('DRY_RUN') ? {} : readSinks(env) };
+  return { clusterName: env.read('CLUSTER_NAME'), sinks: readRunSinks(env) };
 }
 
 /**

@@ -13,6 +13,7 @@ import {
   parseClusterId,
   parseClusterName,
   parseEmulatorAddress,
+  parseHistoryRetention,
   parseHoldReason,
   parseHostAndPort,
   parseHttpUrl,
@@ -26,7 +27,6 @@ import {
   parseString,
   parseTextfilePath,
 } from './parsers.ts';
-import { parseHistoryRetention } from './retention.ts';
 import type { Secrecy } from './secrets.ts';
 import {
   parseAccountKey,
