@@ -41,11 +41,16 @@ export const COMMANDS: CommandTable = {
 /** Commands that change something, and have no dry run. */
 const WITHOUT_DRY_RUN = new Set(['copy', 'delete', 'release', 'restore']);
 
+/** A pod's log mixes both streams. Output escapes control characters, so no line of standard output starts with this one. */
+const markLines = (text: string): string => text.replaceAll(/[^\n]*\n/g, '\u001E$&');
+
 /** Runs the command that the arguments name, by default `run`. @returns the exit code */
 export async function main(context: ProcessContext): Promise<number> {
   const flagVariables = readFlagVariables(context.args);
   const service = await findServiceSettings({ ...context.env, ...flagVariables });
   const given = { ...context, env: { ...service?.env, ...context.env } };
+  if (createEnvironmentReader(given.env).read('MARK_STDERR'))
+    given.note = (text) => context.print(markLines(text));
   const nameFlags = createFlagNamer(flagVariables);
   // An error may quote any argument.
   const urls = given.args.flatMap((arg) => /[a-z0-9]+:\/\/.*/is.exec(arg) ?? []);

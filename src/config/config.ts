@@ -112,6 +112,8 @@ function readAll(env: EnvironmentReader, reporting: ReportingConfig) {
     /** What is allowed but looks like a mistake. The checks below may add to it. */
     warnings: env.warnings,
   };
+  // Only validated here: cli.ts applies it to every command.
+  read('MARK_STDERR');
   checkCombinations(config, env);
   checkUnknownVariables(env);
   return config;

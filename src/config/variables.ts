@@ -194,6 +194,8 @@ export const OWN_VARIABLES = {
   },
   /** `json` for log collectors, `text` for people. By default, `text` in a terminal, otherwise `json`. */
   LOG_FORMAT: { parse: createEnumParser(['json', 'text']), secrecy: 'public' },
+  /** Write each line of standard error to standard output, after the character U+001E. The kubectl plugin sets it. */
+  MARK_STDERR: { parse: parseBoolean, default: 'false', secrecy: 'public' },
   /** The file in which Kubernetes expects the outcome of the run. */
   TERMINATION_LOG: { parse: parseString, default: '/dev/termination-log', secrecy: 'public' },
   /** Count Kubernetes objects by resource. */

@@ -98,6 +98,7 @@ const renderRetention = async (backup: object) =>
 /** Variables that no value of the chart sets, and why. */
 const NOT_IN_CHART = {
   BACKUP_HOLD: 'it is for a single run by hand: as a value it would keep every backup',
+  MARK_STDERR: 'the kubectl plugin sets it for its own Jobs',
   TERMINATION_LOG: "its default is Kubernetes' own, and the chart does not change that",
 };
 
