@@ -1,11 +1,24 @@
 import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import type { CommandContext } from '../cli/output.ts';
+import { canPrompt, confirm } from '../cli/prompt.ts';
 import { Failure } from '../errors.ts';
 import type { RestoreOrigin } from '../etcd/restore-keys.ts';
+import { findNodeStore } from '../repository/node-directory.ts';
+import { DAY_MS } from '../util/async.ts';
+import { formatAge } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { parseHost } from './cluster/discover.ts';
 import { checkVersion } from './cluster/join.ts';
 import { listReplaced } from './cluster/lineage.ts';
+import type { MemberSettings } from './data/etcdutl.ts';
+import { DATA, nameOldData } from './data/swap.ts';
+import { measureRecovery, unrecoverableError } from './from-member.ts';
+import { checkFree } from './host/files.ts';
+import { type Journal, removeRemains, removeWork } from './journal.ts';
+import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
+import { type Diagnosis, refuseForceNewCluster, refuseHealthy, refuseNewerPeer } from './plan/diagnosis.ts';
+import { decideJoin, expiredTicketError, findTicketDoubt } from './plan/join.ts';
 import {
   chooseToken,
   findSelf,
@@ -14,37 +27,20 @@ import {
   parseInitialCluster,
   toPeer,
 } from './plan/members.ts';
-import type { MemberSettings } from './data/etcdutl.ts';
-import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
-import { measureRecovery, unrecoverableError } from './data/replay.ts';
-import type { Snapshot } from './data/snapshot.ts';
-import { DATA, nameOldData } from './data/swap.ts';
-import { unpackFiles } from './data/pki.ts';
-import { checkFree } from './host/files.ts';
-import { type Journal, removeRemains, removeWork } from './journal.ts';
-import { checkCertificates } from './preflight/certificates.ts';
-import { type Diagnosis, refuseForceNewCluster, refuseHealthy, refuseNewerPeer } from './plan/diagnosis.ts';
+import { describeBackupPlan, describeJoinPlan, describeRecoveryPlan, listNextSteps } from './plan/text.ts';
+import { checkCertificates, checkRequirements, planRestore } from './preflight/checks.ts';
 import {
+  chooseRemedy,
   diagnose,
   findReasonToLeave,
   findRecoverableData,
   readPeerRevisions,
   waitForRestoreToBegin,
 } from './preflight/diagnose.ts';
-import { planFiles } from './preflight/files.ts';
-import { checkRequirements } from './preflight/requirements.ts';
-import { planRestore } from './preflight/backup.ts';
-import { describeBackupPlan, describeJoinPlan, describeRecoveryPlan, listNextSteps } from './plan/text.ts';
+import { planFiles, unpackFiles } from './preflight/files.ts';
+import { findSnapshotOnNode, selectBackup, type Snapshot } from './source/find.ts';
 import type { Target } from './target.ts';
 import { decodeTicket, type Ticket, toMinorVersion } from './ticket.ts';
-import { formatAge } from '../util/format.ts';
-import { DAY_MS } from '../util/async.ts';
-import type { CommandContext } from '../cli/output.ts';
-import { chooseRemedy, selectBackup } from './choose.ts';
-import { canPrompt, confirm } from '../cli/prompt.ts';
-import { findNodeStore } from '../repository/node-directory.ts';
-import { findSnapshotOnNode } from './source/node-store.ts';
-import { decideJoin, expiredTicketError, findTicketDoubt } from './plan/join.ts';
 
 /** Diagnoses, shows the plan, and writes the journal if the operator agrees. Until then nothing is changed. */
 export async function beginRestore(

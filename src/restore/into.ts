@@ -1,14 +1,18 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { openDatabase } from '../bolt/database.ts';
+import type { CommandContext } from '../cli/output.ts';
 import { Failure } from '../errors.ts';
+import { createMonotonicClock } from '../util/async.ts';
+import { formatSeconds } from '../util/format.ts';
 import { syncDirectory } from '../util/fs.ts';
-import { buildData } from './data/build.ts';
-import { chooseRevision, estimatePeakBytes } from './plan/backup.ts';
-import type { Etcdutl } from './data/etcdutl.ts';
-import { checkFree, exists, listDirectory, move } from './host/files.ts';
-import type { Snapshot } from './data/snapshot.ts';
+import type { RestoreArguments } from './arguments.ts';
+import { buildData, type Etcdutl, findEtcdutl } from './data/etcdutl.ts';
 import { readWal } from './data/wal.ts';
+import { checkFree, exists, listDirectory, move } from './host/files.ts';
+import { chooseRevision, estimatePeakBytes } from './plan/backup.ts';
+import { checkRequirements } from './preflight/checks.ts';
+import { findSnapshot, selectBackup, type Snapshot } from './source/find.ts';
 
 /** Holds unfinished files. The next restore into the directory removes it. */
 const WORK = '.restore';
@@ -66,7 +70,7 @@ async function readRevision(file: string): Promise<number> {
 }
 
 /** @throws Failure `configuration` if the directory has anything but the leftovers of a restore */
-export async function checkEmpty(given: string): Promise<void> {
+async function checkEmpty(given: string): Promise<void> {
   const directory = resolve(given);
   const names = (await listDirectory(directory)).filter((name) => name !== WORK);
   if (names.length === 0) return;
@@ -78,7 +82,7 @@ export async function checkEmpty(given: string): Promise<void> {
 }
 
 /** Says how to start etcd on the directory, listening on loopback only, and how to make a cluster of it. */
-export async function describeUse(directory: string): Promise<string> {
+async function describeUse(directory: string): Promise<string> {
   const { memberId } = await readWal(join(directory, 'member'));
   return `Start an etcd on it with
 
@@ -94,4 +98,24 @@ To replace the data of a cluster:
 4. For each other member, one at a time: etcdctl member add NAME --peer-urls=URL
    Then start it with the ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE that this prints.
 `;
+}
+
+export async function restoreDirectory(
+  into: string,
+  given: RestoreArguments,
+  context: CommandContext,
+): Promise<void> {
+  const { env, print, signal } = context;
+  const startedAt = new Date();
+  const clock = createMonotonicClock(startedAt);
+  await checkEmpty(into);
+  const snapshot = await findSnapshot(await selectBackup(given, context), context);
+  await checkRequirements([snapshot.name], context);
+  const etcdutl = await findEtcdutl(env['PATH'], signal);
+  const directory = await restoreInto(into, { etcdutl, snapshot, startedAt, signal });
+  const seconds = (clock().getTime() - startedAt.getTime()) / 1000;
+  print(
+    `restored ${snapshot.name} into ${directory} in ${formatSeconds(seconds)}\n\n` +
+      (await describeUse(directory)),
+  );
 }

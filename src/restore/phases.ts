@@ -1,23 +1,15 @@
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { Failure } from '../errors.ts';
 import { markAccepted, markPaused } from './cluster/acceptance.ts';
-import { tryRecordLineage } from './cluster/lineage.ts';
 import { addMember, promoteMember } from './cluster/join.ts';
+import { tryRecordLineage } from './cluster/lineage.ts';
 import { announceRestore, findRivals, waitForOldCluster } from './cluster/old-cluster.ts';
-import { describeRivals, rivalsError } from './plan/rivals.ts';
-import { verifyMember } from './cluster/verify.ts';
 import { waitForPeers } from './cluster/peers.ts';
-import { buildData } from './data/build.ts';
-import { chooseRevision } from './plan/backup.ts';
-import { findEtcdutl } from './data/etcdutl.ts';
+import { verifyMember } from './cluster/verify.ts';
+import { buildData, findEtcdutl } from './data/etcdutl.ts';
 import type { MemberData } from './data/member-data.ts';
-import { prepareReplay, readOwnData } from './data/replay.ts';
-import { copyOwnership, DATA, NEW, swapData } from './data/swap.ts';
-import { REPLAY_CLUSTER_ID } from './plan/members.ts';
-import { readWal } from './data/wal.ts';
+import { copyOwnership, swapData } from './data/swap.ts';
+import { prepareReplay, replayWal, saveOwnData } from './from-member.ts';
 import { describeStop, startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
-import { exists } from './host/files.ts';
 import { checkEtcdHealth, type Health } from './host/health.ts';
 import {
   type JoinJournal,
@@ -28,9 +20,10 @@ import {
   type RestoreJournal,
 } from './journal.ts';
 import { finishJoin } from './k3s/join.ts';
-import { prepareReset, replayWithReset, resetCluster } from './k3s/reset.ts';
-import type { Target } from './target.ts';
+import { prepareReset, resetCluster } from './k3s/reset.ts';
 import { refusalError } from './plan/errors.ts';
+import { describeRivals, rivalsError } from './plan/rivals.ts';
+import type { Target } from './target.ts';
 
 /** A journal of format 1 restores all members at once. */
 const NEEDS_PEERS =
@@ -38,7 +31,7 @@ const NEEDS_PEERS =
 
 const ELECTION_MS = 15_000;
 
-export interface PhaseOptions {
+interface PhaseOptions {
   /** The PATH that has `etcdutl`. */
   path: string | undefined;
   /** Whether to continue past `wait`. */
@@ -141,37 +134,6 @@ async function buildMember(target: Target, journal: RestoreJournal, path: string
   const etcdutl = await findEtcdutl(path, signal);
   await copyOwnership(target, await buildData(work, { etcdutl, snapshot, member, bumpRevision, signal }));
   if (target.k3s) await prepareReset(target);
-}
-
-/** Lets etcd apply the WAL on the copy, if the phase `copy` has made one. */
-async function replayWal(target: Target, journal: RestoreJournal, waitMs: number): Promise<void> {
-  const { home, work, k3s, note } = target;
-  await stopControlPlane(target, 0);
-  if (!(await exists(join(work, NEW))) && !(await exists(join(home, journal.oldData)))) return;
-  await waitForOldCluster(target, journal, waitMs);
-  await swapData(target, journal);
-  note('starting etcd on the copy');
-  if (k3s) return replayWithReset(target, k3s, journal);
-  await startEtcd(target);
-  await stopControlPlane(target);
-}
-
-/** Saves the member's database as the snapshot to restore. @returns the journal with the new revision */
-async function saveOwnData(
-  target: Target,
-  journal: RestoreJournal,
-  saveMember: PhaseOptions['saveMember'],
-): Promise<Journal> {
-  const { data, home } = target;
-  const { snapshot } = journal;
-  await stopControlPlane(target, 0);
-  const own = await readOwnData(target);
-  await rm(snapshot, { force: true });
-  const { clusterId } =
-    own.clusterId === REPLAY_CLUSTER_ID ? await readWal(join(home, journal.oldData)) : own;
-  await saveMember({ database: join(data, DATA, 'snap/db'), snapshot, data: { ...own, clusterId } });
-  const revision = Math.max(journal.revision ?? 0, chooseRevision(own.revision, new Date()));
-  return { ...journal, revision, bumpRevision: revision - own.revision };
 }
 
 /**

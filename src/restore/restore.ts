@@ -1,36 +1,37 @@
+import { join } from 'node:path';
+import type { CommandContext } from '../cli/output.ts';
+import { canPrompt } from '../cli/prompt.ts';
 import { ConfigurationError } from '../config/environment.ts';
 import { loadEtcdAccess } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';
 import type { EtcdAccess } from '../etcd/admin.ts';
+import { formatWhen } from '../util/format.ts';
+import { getSystemCode } from '../util/fs.ts';
 import type { RestoreArguments } from './arguments.ts';
-import { listPeers } from './plan/rivals.ts';
-import { clearPaused, isAcceptedElsewhere } from './cluster/acceptance.ts';
+import { beginRestore, hasSource } from './begin.ts';
+import { clearPaused } from './cluster/acceptance.ts';
+import { announceRestore, findRivals } from './cluster/old-cluster.ts';
 import { SCRIPT_WAIT_MS } from './cluster/peers.ts';
-import { findEtcdutl } from './data/etcdutl.ts';
-import { handOver, needsNodeSteps } from './hand-over.ts';
-import { findDistribution } from './host/distributions.ts';
+import { readMemberData } from './data/member-data.ts';
+import { DATA } from './data/swap.ts';
+import { findDistribution, handOver, needsNodeSteps } from './distributions.ts';
+import { exists } from './host/files.ts';
 import { openNode } from './host/paths.ts';
-import { checkEmpty, describeUse, restoreInto } from './into.ts';
-import { type Journal, readJournal } from './journal.ts';
+import { restoreDirectory } from './into.ts';
+import type { Journal } from './journal.ts';
 import { findK3sServer } from './k3s/server.ts';
 import { runPhases } from './phases.ts';
-import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
-import { checkRequirements } from './preflight/requirements.ts';
-import { openTarget, type Target } from './target.ts';
-import { decodeTicket } from './ticket.ts';
-import { findUndoable, undoRestore } from './undo.ts';
-import { formatSeconds, formatWhen } from '../util/format.ts';
-import { getSystemCode } from '../util/fs.ts';
-import { createMonotonicClock } from '../util/async.ts';
-import type { CommandContext } from '../cli/output.ts';
-import { beginRestore, hasSource } from './begin.ts';
 import { refuseForceNewCluster } from './plan/diagnosis.ts';
-import { selectBackup } from './choose.ts';
-import { canPrompt, confirm } from '../cli/prompt.ts';
-import { describeResult, describeUndo } from './result.ts';
-import { adviseOnNode, saveMember, useNodeStore } from './source/node-store.ts';
-import { findSnapshot } from './source/find.ts';
 import { refusalError, stepError } from './plan/errors.ts';
+import { isSameMember, listOthers, type Peer, toPeer } from './plan/members.ts';
+import { formatJoinCommand, listPeers } from './plan/rivals.ts';
+import { formatNames } from './plan/text.ts';
+import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
+import { adviseOnNode, selectBackup, useNodeStore } from './source/find.ts';
+import { saveMember } from './source/store-snapshot.ts';
+import { openTarget, type Target } from './target.ts';
+import { decodeTicket, encodeTicket } from './ticket.ts';
+import { undo } from './undo.ts';
 
 /** How long --start waits for old members that are still stopping. */
 const START_WAIT_MS = 10_000;
@@ -53,26 +54,6 @@ export async function restore(given: RestoreArguments, context: CommandContext):
 
 /** Checks for an error of the operating system, such as a full disk. */
 const isSystemError = (error: unknown): error is Error => getSystemCode(error) !== undefined;
-
-async function restoreDirectory(
-  into: string,
-  given: RestoreArguments,
-  context: CommandContext,
-): Promise<void> {
-  const { env, print, signal } = context;
-  const startedAt = new Date();
-  const clock = createMonotonicClock(startedAt);
-  await checkEmpty(into);
-  const snapshot = await findSnapshot(await selectBackup(given, context), context);
-  await checkRequirements([snapshot.name], context);
-  const etcdutl = await findEtcdutl(env['PATH'], signal);
-  const directory = await restoreInto(into, { etcdutl, snapshot, startedAt, signal });
-  const seconds = (clock().getTime() - startedAt.getTime()) / 1000;
-  print(
-    `restored ${snapshot.name} into ${directory} in ${formatSeconds(seconds)}\n\n` +
-      (await describeUse(directory)),
-  );
-}
 
 async function restoreNode(given: RestoreArguments, caller: CommandContext): Promise<void> {
   const { env, print, note, signal } = caller;
@@ -181,28 +162,65 @@ async function isSameRestore(
   return [journal.asked, journal.backup].includes(await selectBackup(given, context));
 }
 
-async function undo(target: Target, { yes }: RestoreArguments, context: CommandContext): Promise<void> {
-  const journal = await findUndoable(target);
-  if (journal === undefined)
-    throw new Failure('configuration', 'restore-nothing-to-do', 'there is no restore on this node to undo');
-  const isInUse = !yes && journal.phase === 'look' && (await isAcceptedElsewhere(target));
-  if (isInUse)
-    context.print(
-      'Another node has accepted this restore. To accept it here: etcd-upkeep restore --accept\n',
-    );
-  if (isInUse || (!yes && journal.phase === 'done')) {
-    context.print(
-      `etcd on this node stops, and goes back to ${journal.oldData}. The cluster loses this member. Once a majority has ` +
-        'gone back, what was written since the restore is lost.\n',
-    );
-    await confirm(context, target);
-  }
-  const result = await undoRestore(target, journal).catch(async (error: unknown) => {
-    if (['undo', 'restart'].includes((await readJournal(target.home))?.phase ?? ''))
-      context.note('the undo is not finished. To continue, run the same command again');
-    throw error;
-  });
-  // The old data can be that of a restore that was never accepted. Its controllers run now.
-  if (result.state === 'running' && result.restored !== undefined) await clearPaused(target);
-  context.print(describeUndo(target, result));
+const KUBECTL = 'kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes,pods --all-namespaces';
+
+/** Describes the state of a restore, and the next steps. */
+async function describeResult(target: Target, journal: Journal): Promise<string> {
+  if (journal.phase === 'wait') return describePause(target, journal);
+  const missing =
+    journal.method === 'join' || target.member.isFuture ? [] : await listMissingPeers(target, journal);
+  const joinStep =
+    missing.length > 0
+      ? [
+          `If you have not yet, run this on ${formatNames(missing)}: ${formatJoinCommand(toPeer(target.member))}`,
+        ]
+      : [];
+  if (journal.phase === 'look')
+    return `${describeCheck(target)}
+${joinStep.map((step) => `${step}\n`).join('')}If the data is correct, run this on every ${target.pods.size > 0 ? 'control-plane node' : 'member'}: etcd-upkeep restore --accept
+If it is not, run this on every restored node: etcd-upkeep restore --undo. Then you can restore another backup.
+`;
+  const { node, data, home, member } = target;
+  const { backup, oldData, afterwards } = journal;
+  const done =
+    journal.method === 'join'
+      ? `restored ${member.name}: it is a voting member again`
+      : member.isFuture
+        ? `wrote ${backup} to ${node.toHostPath(data)}. etcd has not started on it yet`
+        : `restored ${backup}`;
+  const kept = (await exists(join(home, oldData)))
+    ? `The old data is in ${node.toHostPath(home)}/${oldData}. Remove it when the cluster works.\n`
+    : '';
+  const steps = [...joinStep, ...afterwards].map((step) => `- ${step}\n`).join('');
+  return `${done}\n${kept}${steps && `\nYour next steps:\n${steps}`}`;
+}
+
+const describeCheck = ({ pods }: Target): string =>
+  pods.has('kube-apiserver')
+    ? `etcd and the API server run on the restored data. The controllers of this node are still stopped. Check the data:\n\n  ${KUBECTL}\n\nIf that cannot connect, point the control-plane endpoint to this node.`
+    : 'etcd runs on the restored data, and its clients can use it. Check the data.\n';
+
+/** The old members that have not joined yet. */
+async function listMissingPeers(target: Target, journal: Journal): Promise<Peer[]> {
+  const { data } = await readMemberData(join(target.data, DATA));
+  return listOthers(target.member, listPeers(journal)).filter(
+    (peer) => !data?.members.some((one) => isSameMember(one, peer)),
+  );
+}
+
+/** Scripts search this text for the ticket, for `its new data are ready`, and for the path between `copy` and `of this node`. */
+async function describePause(target: Target, journal: Journal): Promise<string> {
+  const stopped = `etcd on ${target.member.name} is now stopped, and its new data are ready.`;
+  const start =
+    'When etcd is stopped on all of them, run this on each one, this one too: etcd-upkeep restore --start\n';
+  if (journal.method === 'join' || journal.ticket === undefined)
+    return `${stopped} They come from the first node.\n${start}`;
+  const command = await announceRestore(target, await findRivals(target, journal));
+  return `${stopped} Without a terminal, it does not start by itself. If you have not yet, run this on ${formatNames(listOthers(target.member, listPeers(journal)))}:
+
+  etcd-upkeep restore --ticket ${encodeTicket(journal.ticket)} --yes
+
+They get the data from this node, so there is no need to copy ${target.node.toHostPath(journal.snapshot)} of this node.
+${start}Without a ticket: run ${command} on them, and --start only here.
+`;
 }

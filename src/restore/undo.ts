@@ -1,7 +1,10 @@
 import { join } from 'node:path';
+import type { CommandContext } from '../cli/output.ts';
+import { confirm } from '../cli/prompt.ts';
+import { Failure } from '../errors.ts';
+import type { RestoreArguments } from './arguments.ts';
+import { clearPaused, isAcceptedElsewhere } from './cluster/acceptance.ts';
 import { leaveCluster } from './cluster/join.ts';
-import { listPeers } from './plan/rivals.ts';
-import { mergePeers, type RunningCluster } from './plan/members.ts';
 import { surveyPeers, waitForPeers } from './cluster/peers.ts';
 import { readMemberData } from './data/member-data.ts';
 import { DATA, hasOldData, listOldData, nameUndoneData, swapBack } from './data/swap.ts';
@@ -14,15 +17,17 @@ import {
   stopControlPlane,
 } from './host/control-plane.ts';
 import { exists, listDirectory } from './host/files.ts';
-import { type Journal, removeRemains, removeWork } from './journal.ts';
+import { type Journal, readJournal, removeRemains, removeWork } from './journal.ts';
 import { finishJoin } from './k3s/join.ts';
-import type { Target } from './target.ts';
+import { mergePeers, type RunningCluster } from './plan/members.ts';
+import { listPeers } from './plan/rivals.ts';
 import { describeBlocker, isMemberRemoved, needsOldData, noOldDataError } from './plan/undo.ts';
+import type { Target } from './target.ts';
 
 /** How long a script waits for the same command on the other nodes. */
 const UNDO_WAIT_MS = 15_000;
 
-export interface UndoResult {
+interface UndoResult {
   /** The name that the restored data has now. Undefined if it was never in use. */
   restored: string | undefined;
   /**
@@ -36,7 +41,7 @@ export interface UndoResult {
 }
 
 /** The journal of the last restore. For an earlier one, only its old data is left, and that is enough. */
-export async function findUndoable(target: Target): Promise<Journal | undefined> {
+async function findUndoable(target: Target): Promise<Journal | undefined> {
   const oldData = (await listOldData(target)).at(-1);
   if (target.getJournal() !== undefined || oldData === undefined) return target.getJournal();
   const startedAt = new Date().toISOString();
@@ -53,7 +58,7 @@ export async function findUndoable(target: Target): Promise<Journal | undefined>
 }
 
 /** Goes back to the old data, from any phase. */
-export async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
+async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
   const { data, home, note, record } = target;
   // Nothing is changed during the build of a backup, but the restore that this one replaced can have stopped pods.
   const hasStopped = from.method === 'from-member' || (await listDirectory(target.node.stopped)).length > 0;
@@ -109,4 +114,58 @@ async function putOldDataBack(target: Target, journal: Journal): Promise<Journal
   await finishJoin(target);
   await swapBack(target, undoing);
   return undoing;
+}
+
+function describeUndo(
+  { node, data, home, pods, k3s }: Target,
+  { state, restored, blocker }: UndoResult,
+): string {
+  const kept =
+    restored === undefined ? '' : `The restored data is kept in ${node.toHostPath(home)}/${restored}.\n`;
+  const back = `The old data is back in ${node.toHostPath(data)}.\n${kept}`;
+  const clients =
+    pods.size > 0
+      ? 'API server, controller-manager, scheduler and kubelet'
+      : k3s
+        ? 'agent'
+        : 'client of etcd';
+  const texts = {
+    running: `${back}Clients that used the restored data remember revisions that are now in the future: restart every ${clients}.\n`,
+    'no-data':
+      `There was no data on this node before the restore, so etcd stays stopped.\n${kept}` +
+      'Restore another backup with etcd-upkeep restore NAME, or join the other nodes with etcd-upkeep restore --join.\n',
+    removed: `${back}The cluster has removed the old member, so etcd cannot run on that data. To repair it: etcd-upkeep restore --join\n`,
+    blocked: `${back}etcd stays stopped: ${blocker}. To start it afterwards, run etcd-upkeep restore --undo here again.\n`,
+  };
+  return texts[state];
+}
+
+export async function undo(
+  target: Target,
+  { yes }: RestoreArguments,
+  context: CommandContext,
+): Promise<void> {
+  const journal = await findUndoable(target);
+  if (journal === undefined)
+    throw new Failure('configuration', 'restore-nothing-to-do', 'there is no restore on this node to undo');
+  const isInUse = !yes && journal.phase === 'look' && (await isAcceptedElsewhere(target));
+  if (isInUse)
+    context.print(
+      'Another node has accepted this restore. To accept it here: etcd-upkeep restore --accept\n',
+    );
+  if (isInUse || (!yes && journal.phase === 'done')) {
+    context.print(
+      `etcd on this node stops, and goes back to ${journal.oldData}. The cluster loses this member. Once a majority has ` +
+        'gone back, what was written since the restore is lost.\n',
+    );
+    await confirm(context, target);
+  }
+  const result = await undoRestore(target, journal).catch(async (error: unknown) => {
+    if (['undo', 'restart'].includes((await readJournal(target.home))?.phase ?? ''))
+      context.note('the undo is not finished. To continue, run the same command again');
+    throw error;
+  });
+  // The old data can be that of a restore that was never accepted. Its controllers run now.
+  if (result.state === 'running' && result.restored !== undefined) await clearPaused(target);
+  context.print(describeUndo(target, result));
 }

@@ -2,12 +2,13 @@ import { dirname, join } from 'node:path';
 import { Failure } from '../../errors.ts';
 import { pause } from '../../util/async.ts';
 import { getAt, getList, getString, tryParseJson } from '../../util/json.ts';
+import { stepError } from '../plan/errors.ts';
+import type { Target } from '../target.ts';
 import { exists } from './files.ts';
+import type { ControlPlane } from './find-control-plane.ts';
 import { checkApiServerHealth, checkEtcdHealth, type Health } from './health.ts';
-import type { ControlPlane } from './member.ts';
 import type { Node } from './paths.ts';
 import { findLockHolder, isBoundTo, listListeners, type SocketAddress } from './processes.ts';
-import type { Target } from '../target.ts';
 import {
   COMPONENTS,
   findOwner,
@@ -16,7 +17,6 @@ import {
   moveBack,
   readBindAddress,
 } from './static-pods.ts';
-import { stepError } from '../plan/errors.ts';
 
 // Stops and starts the control plane of this node. Every step can be repeated.
 

@@ -1,8 +1,8 @@
-import { lstat, readdir, rename } from 'node:fs/promises';
+import { lstat, open, readdir, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Failure } from '../../errors.ts';
-import { ignoreErrors, readFreeBytes, syncDirectory } from '../../util/fs.ts';
 import { formatBytes } from '../../util/format.ts';
+import { ignoreErrors, readFreeBytes, syncDirectory } from '../../util/fs.ts';
 
 /** Whether the path exists. A dangling symlink counts. */
 export const exists = async (path: string): Promise<boolean> =>
@@ -29,4 +29,17 @@ export async function checkFree(directory: string, bytes: number): Promise<void>
     `not enough space: ${directory} has ${formatBytes(free)} free, and the restore needs ${formatBytes(bytes)}. ` +
       'Nothing was changed. Free up space there, and run the same command again',
   );
+}
+
+/** Writes a stream to a new file, and syncs the file unless it is temporary. */
+export async function writeNewFile(
+  path: string,
+  write: (append: (bytes: Uint8Array) => Promise<void>) => Promise<void>,
+  { isTemporary = false } = {},
+): Promise<void> {
+  await using file = await open(path, 'wx', 0o600);
+  await write(async (bytes) => {
+    for (let at = 0; at < bytes.length; ) at += (await file.write(bytes, at)).bytesWritten;
+  });
+  if (!isTemporary) await file.sync();
 }

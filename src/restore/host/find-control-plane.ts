@@ -1,16 +1,39 @@
-import { stat } from 'node:fs/promises';
+import { X509Certificate } from 'node:crypto';
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { hostname, networkInterfaces } from 'node:os';
 import { dirname, join } from 'node:path';
+import { openDatabase } from '../../bolt/database.ts';
 import { Failure } from '../../errors.ts';
-import { unwrapCommand } from './command-line.ts';
+import { ignoreErrors } from '../../util/fs.ts';
+import { WORK } from '../journal.ts';
+import { misconfiguredError } from '../plan/errors.ts';
+import { extractAddress } from '../plan/members.ts';
 import { exists } from './files.ts';
-import { type ControlPlane, type LocalMember, readMember } from './member.ts';
-import { findMovedManifests, hasUsedData } from './moved-manifests.ts';
-import { createFutureMember, detectIdentity, readFutureMember } from './new-machine.ts';
+import { type LocalMember, readMember, unwrapCommand } from './member.ts';
 import type { Node } from './paths.ts';
 import { findOtherDatabase } from './processes.ts';
-import { findStaticPods, type StaticPod } from './static-pods.ts';
+import { type Component, COMPONENTS, findStaticPods, readStaticPod, type StaticPod } from './static-pods.ts';
 import { findUnit, type Unit } from './systemd.ts';
-import { misconfiguredError } from '../plan/errors.ts';
+
+/** A server of k3s or RKE2, which runs etcd and the control plane itself. */
+export interface K3sServer {
+  program: 'k3s' | 'rke2';
+  unit: Unit;
+  /** The host path of the directory `server`. */
+  directory: string;
+  /** The token in its settings. Without one, the server uses the file `token` in `directory`. */
+  token: string | undefined;
+  /** The port at which other servers join. */
+  port: string;
+}
+
+/** The components on this node that a restore stops. */
+export interface ControlPlane {
+  member: LocalMember;
+  pods: ReadonlyMap<Component, StaticPod>;
+  /** Set if `member.unit` is a server of k3s or RKE2. */
+  k3s?: K3sServer;
+}
 
 const KUBEADM_DATA = '/var/lib/etcd';
 
@@ -129,4 +152,128 @@ async function checkOneFileSystem({ manifests, stopped, toHostPath }: Node): Pro
     `${toHostPath(manifests)} and ${toHostPath(stopped)} are on different file systems, so the manifests cannot be moved ` +
       `atomically. Nothing was changed. Make ${toHostPath(stopped)} a symlink to a new directory next to the manifests`,
   );
+}
+
+// Finds the traces of a control plane whose manifests an operator has moved away, as most restore guides recommend.
+
+/** These directories and their direct subdirectories are searched. */
+const USUAL_PLACES = ['/etc/kubernetes', '/root', '/tmp', '/var/tmp', '/home'];
+const MAX_SUBDIRECTORIES = 200;
+const MAX_MANIFEST_BYTES = 2 ** 20;
+
+/** Returns the host paths of manifests outside kubelet's directory, for the components that are not in `pods`. */
+async function findMovedManifests(node: Node, pods: ControlPlane['pods']): Promise<Map<Component, string>> {
+  const missing = COMPONENTS.filter((component) => !pods.has(component));
+  const list = (directory: string) =>
+    readdir(node.toLocalPath(directory), { withFileTypes: true }).catch(() => []);
+  const found = new Map<Component, string>();
+  for (const place of new Set([dirname(node.toHostPath(node.manifests)), ...USUAL_PLACES])) {
+    const below = (await list(place)).filter((entry) => entry.isDirectory()).slice(0, MAX_SUBDIRECTORIES);
+    for (const directory of [place, ...below.map(({ name }) => join(place, name))])
+      for (const { name } of await list(directory)) {
+        const component = missing.find((one) => name.includes(one) && !found.has(one));
+        const path = join(directory, name);
+        if (component !== undefined && (await isManifest(node, path, component))) found.set(component, path);
+      }
+  }
+  return found;
+}
+
+/** Only files of root count: any user can write to /tmp. */
+async function isManifest(node: Node, path: string, component: Component): Promise<boolean> {
+  try {
+    const { uid, size } = await stat(node.toLocalPath(path));
+    return (
+      uid === 0 && size < MAX_MANIFEST_BYTES && (await readStaticPod(node, path))?.component === component
+    );
+  } catch {
+    return false;
+  }
+}
+
+/** Whether a directory has data that etcd has run on. Data that a restore has just built for a new machine does not count. */
+async function hasUsedData(directory: string): Promise<boolean> {
+  if (!(await exists(join(directory, 'member')))) return false;
+  if (!(await exists(join(directory, WORK)))) return true;
+  const path = join(directory, 'member/snap/db');
+  if (!(await exists(path))) return false;
+  try {
+    await using database = await openDatabase(path);
+    // A member publishes its client URLs when it starts.
+    return [...(await database.readBucket('members')).values()].some((member) =>
+      member.includes('"clientURLs"'),
+    );
+  } catch {
+    return true;
+  }
+}
+
+// A new machine has no etcd yet. The restore writes the data, and `kubeadm init` sets up the control plane on it.
+
+export const PKI = '/etc/kubernetes/pki';
+export const PEER_CERTIFICATE = `${PKI}/etcd/peer.crt`;
+export const ETCD_CA_KEY = `${PKI}/etcd/ca.key`;
+
+/** The name and the address that kubeadm gives a node. */
+interface NodeIdentity {
+  name: string;
+  address: string;
+}
+
+/** The member that kubeadm will set up with the node's certificates. Undefined if the node has neither etcd's CA nor a peer certificate. */
+async function readFutureMember(node: Node): Promise<LocalMember | undefined> {
+  const certificate = await ignoreErrors(['ENOENT'], () => readFile(node.toLocalPath(PEER_CERTIFICATE)));
+  const identity = certificate && parseIdentity(certificate);
+  if (identity) return createFutureMember(identity);
+  return (await exists(node.toLocalPath(ETCD_CA_KEY)))
+    ? createFutureMember(await detectIdentity())
+    : undefined;
+}
+
+export function createFutureMember({ name, address }: NodeIdentity): LocalMember {
+  const host = address.includes(':') ? new URL(`https://[${address}]`).host : address;
+  const peerUrls = `https://${host}:2380`;
+  return {
+    isFuture: true,
+    name,
+    peerUrls,
+    dataDir: KUBEADM_DATA,
+    clientUrls: [`https://${host}:2379`],
+    metricsUrls: [],
+    initialCluster: `${name}=${peerUrls}`,
+    sockets: [],
+  };
+}
+
+/** Reads the identity from etcd's peer certificate. Undefined if it has none, or is not a certificate. */
+export function parseIdentity(certificate: Uint8Array): NodeIdentity | undefined {
+  const { subject = '', subjectAltName = '' } = parseCertificate(certificate) ?? {};
+  const [, name] = /^CN=(.+)$/m.exec(subject) ?? [];
+  const addresses = [...subjectAltName.matchAll(/IP Address:([^,\s]+)/g)].map(([, address = '']) => address);
+  const address = addresses.find((one) => !/^(127\.|0:0:0:0:0:0:0:1$)/.test(one));
+  if (name === undefined || address === undefined) return undefined;
+  return { name, address: address.includes(':') ? extractAddress(`https://[${address}]`) : address };
+}
+
+export function parseCertificate(content: Uint8Array): X509Certificate | undefined {
+  try {
+    return new X509Certificate(content);
+  } catch {
+    return undefined;
+  }
+}
+
+export const isLocalAddress = (address: string): boolean =>
+  Object.values(networkInterfaces()).some((addresses) => addresses?.some((one) => one.address === address));
+
+/** Returns kubeadm's defaults: the host name, and an address of the interface, by default that with the default route. */
+export async function detectIdentity(given?: string): Promise<NodeIdentity> {
+  const device = given ?? /^(\S+)\t0{8}\t/m.exec(await readFile('/proc/net/route', 'utf8'))?.[1] ?? '';
+  const interfaces = networkInterfaces();
+  const found = [interfaces[device], ...Object.values(interfaces)]
+    .flatMap((addresses) => addresses ?? [])
+    .find(({ internal, address }) => !internal && !/^(fe80:|169\.254\.)/.test(address));
+  if (found === undefined)
+    throw misconfiguredError('this machine has no IP address for etcd. Configure its network first');
+  return { name: hostname().toLowerCase(), address: found.address };
 }

@@ -1,9 +1,12 @@
-import { type Launch, readEtcdSettings, uncertainError } from './etcd-settings.ts';
+import { open, readFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { parse } from 'yaml';
+import type { Failure } from '../../errors.ts';
+import { ignoreErrors } from '../../util/fs.ts';
+import { getAt } from '../../util/json.ts';
+import { layoutError } from '../plan/errors.ts';
 import type { Node } from './paths.ts';
 import { type SocketAddress, toConnectHost } from './processes.ts';
-import type { Component, StaticPod } from './static-pods.ts';
-import type { Unit } from './systemd.ts';
-import { layoutError } from '../plan/errors.ts';
 
 interface TlsFiles {
   ca: string;
@@ -37,26 +40,6 @@ export interface LocalMember {
   forcesNewCluster?: true;
   /** The TCP addresses that etcd listens on. */
   sockets: SocketAddress[];
-}
-
-/** A server of k3s or RKE2, which runs etcd and the control plane itself. */
-export interface K3sServer {
-  program: 'k3s' | 'rke2';
-  unit: Unit;
-  /** The host path of the directory `server`. */
-  directory: string;
-  /** The token in its settings. Without one, the server uses the file `token` in `directory`. */
-  token: string | undefined;
-  /** The port at which other servers join. */
-  port: string;
-}
-
-/** The components on this node that a restore stops. */
-export interface ControlPlane {
-  member: LocalMember;
-  pods: ReadonlyMap<Component, StaticPod>;
-  /** Set if `member.unit` is a server of k3s or RKE2. */
-  k3s?: K3sServer;
 }
 
 const DEFAULT_CLIENT_URL = 'http://localhost:2379';
@@ -132,3 +115,172 @@ interface ListenUrl extends SocketAddress {
 
 const toConnectUrl = ({ scheme, host, port }: ListenUrl): string =>
   `${scheme}://${toConnectHost(host)}:${port}`;
+
+// Reads etcd's settings with the precedence of etcd's server/etcdmain/config.go.
+
+/** How a static pod or a systemd unit starts etcd. */
+export interface Launch extends Command {
+  /** The host path of the manifest or the unit, for messages. */
+  source: string;
+  /** Whether the program is a file of the node, and not of an image. */
+  isOnHost: boolean;
+  /** Returns the host path for a path that etcd opens. Undefined if the node does not have it. */
+  locate: (path: string) => string | undefined;
+}
+
+/** Returns a setting by the name of its flag. Undefined if it is not set or empty. */
+type ReadSetting = (flag: string) => string | undefined;
+
+export const uncertainError = (source: string, why: string): Failure =>
+  layoutError(
+    `etcd's settings cannot be determined from ${source}: ${why}. Nothing was changed. On one node only, restore into a directory with ` +
+      '--into DIR, and follow the steps that it prints',
+  );
+
+/** @throws Failure `configuration` if the settings are uncertain. The returned function throws it for a single setting. */
+async function readEtcdSettings(node: Node, launch: Launch): Promise<ReadSetting> {
+  const { source, isOnHost, locate } = launch;
+  const { args, env } = unwrapCommand(launch);
+  const [program = '', ...rest] = args;
+  if (!/^etcd(?:[-_]?v?\d[\w.-]*)?$/.test(basename(program)))
+    throw uncertainError(source, `it starts etcd through ${basename(program.replaceAll(UNKNOWN, '?'))}`);
+  if (isOnHost && (await isScript(node, program)))
+    throw uncertainError(source, `${program} is a wrapper script`);
+  const { flags, others } = parseFlags(rest);
+  // The argument is not quoted, because it may be a secret.
+  if (others.length > 0)
+    throw uncertainError(source, 'an argument is not a flag, or is only known at run time');
+  const lastFlags = new Map(flags);
+  const read: ReadSetting = (flag) => {
+    const value = lastFlags.get(flag) ?? env.get(`ETCD_${flag.toUpperCase().replaceAll('-', '_')}`);
+    if (value?.includes(UNKNOWN)) throw uncertainError(source, `--${flag} is only known at run time`);
+    return value || undefined;
+  };
+  const configFile = read('config-file');
+  if (configFile === undefined) return read;
+  const path = locate(configFile);
+  if (path === undefined)
+    throw uncertainError(source, `its --config-file ${configFile} is not a file on the node`);
+  return readConfigFile(node, path);
+}
+
+const PROGRAM_DIRECTORIES = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin'];
+
+async function isScript(node: Node, program: string): Promise<boolean> {
+  for (const path of program.includes('/')
+    ? [program]
+    : PROGRAM_DIRECTORIES.map((one) => join(one, program))) {
+    if (path.includes(UNKNOWN)) return true;
+    await using file = await ignoreErrors(['ENOENT', 'ENOTDIR'], () => open(node.toLocalPath(path)));
+    if (file !== undefined) return (await file.read(Buffer.alloc(2), 0, 2, 0)).buffer.toString() === '#!';
+  }
+  return false;
+}
+
+/** With a configuration file, etcd ignores all other flags and variables. */
+async function readConfigFile(node: Node, path: string): Promise<ReadSetting> {
+  const text = await ignoreErrors(['ENOENT'], () => readFile(node.toLocalPath(path), 'utf8'));
+  if (text === undefined) throw uncertainError(path, 'the file is missing');
+  let config: unknown;
+  try {
+    config = parse(text, { version: '1.1', uniqueKeys: false, logLevel: 'error' });
+  } catch {
+    throw uncertainError(path, 'it is not valid YAML'); // the parser's message quotes the file
+  }
+  return (flag) => {
+    const [, peer, file] = /^(peer-)?((?:trusted-ca|cert|key)-file)$/.exec(flag) ?? [];
+    const value =
+      file === undefined
+        ? getAt(config, flag)
+        : getAt(config, `${peer ? 'peer' : 'client'}-transport-security`, file);
+    const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
+    return (isScalar && String(value)) || undefined;
+  };
+}
+
+// Reads the command line of a container or a systemd unit, as far as it is known without running it.
+
+/** Stands for a part of a value that is only known at run time, for example the output of `$(hostname)`. */
+export const UNKNOWN = '\0';
+
+export interface Command {
+  /** The program and its arguments. */
+  args: readonly string[];
+  env: ReadonlyMap<string, string>;
+}
+
+const SHELLS = ['sh', 'bash', 'dash', 'ash'];
+const ASSIGNMENT = /^([A-Za-z_]\w*)=(.*)$/s;
+
+/** Removes `sh -c`, `exec`, `env` and variable assignments. A script with more than one command stays as it is. */
+export function unwrapCommand({ args, env }: Command): Command {
+  const [program = '', ...rest] = args;
+  const [, name, value] = ASSIGNMENT.exec(program) ?? [];
+  if (name !== undefined && value !== undefined)
+    return unwrapCommand({ args: rest, env: new Map([...env, [name, value]]) });
+  if (['exec', 'env'].includes(basename(program)) && !rest[0]?.startsWith('-'))
+    return unwrapCommand({ args: rest, env });
+  const [options = '', script = '', ...more] = rest;
+  const hasScript =
+    SHELLS.includes(basename(program)) && /^-[eux]*c[eux]*$/.test(options) && more.length === 0;
+  const words = hasScript ? splitShellWords(script, env) : undefined;
+  return words === undefined ? { args, env } : unwrapCommand({ args: words, env });
+}
+
+const REDIRECTIONS = /(?:[ \t]+[12&]?>>?[ \t]*&?[\w./-]+)+$/;
+const EXPANSION = String.raw`\$\([^()]*\)|\x60[^\x60]*\x60|\$\{[^{}]*\}|\$\w+`;
+/** A quoted string, an escape, an expansion, or any other character. */
+const SHELL_TOKEN = new RegExp(String.raw`'[^']*'|"(?:\\.|[^"\\])*"|\\.|${EXPANSION}|.`, 'gs');
+const IN_DOUBLE_QUOTES = new RegExp(String.raw`\\[$\x60"\\\n]|${EXPANSION}|[$\x60]`, 'g');
+
+/** Splits one simple command as a POSIX shell does. Undefined for any other script. */
+function splitShellWords(script: string, env: Command['env']): string[] | undefined {
+  // The image or the shell may set a variable that is not in `env`.
+  const expand = (token: string): string =>
+    token.startsWith('\\')
+      ? token.slice(1).replace('\n', '')
+      : (env.get(token.replace(/^\$\{?|\}$/g, '')) ?? UNKNOWN);
+  const words: string[] = [];
+  let word: string | undefined;
+  const append = (text: string): void => {
+    word = (word ?? '') + text;
+  };
+  const endWord = (): void => {
+    if (word !== undefined) words.push(word);
+    word = undefined;
+  };
+  for (const [token] of script.trim().replace(REDIRECTIONS, '').matchAll(SHELL_TOKEN)) {
+    if (token === '\\\n') continue;
+    if (/^[ \t]$/.test(token)) endWord();
+    else if (/^[\n;&|<>()`'"$#*?~{]$/.test(token)) return undefined;
+    else if (token.length === 1) append(token);
+    else if (token.startsWith("'")) append(token.slice(1, -1));
+    else if (token.startsWith('"')) append(token.slice(1, -1).replaceAll(IN_DOUBLE_QUOTES, expand));
+    else if (!/^[$`\\]/.test(token)) append(token);
+    else if (token.startsWith('\\') || ASSIGNMENT.test(word ?? '')) append(expand(token));
+    else
+      for (const [index, field] of expand(token).split(/\s+/).entries()) {
+        if (index > 0) endWord();
+        if (field !== '') append(field);
+      }
+  }
+  endWord();
+  return words;
+}
+
+/** Parses `--name=value` and `--name value`, with one or two dashes. A flag without a value is `true`. */
+export function parseFlags(args: readonly string[]): { flags: [string, string][]; others: string[] } {
+  const flags: [string, string][] = [];
+  const others: string[] = [];
+  for (let index = 0; index < args.length; index += 1) {
+    const [arg = '', next = '-'] = args.slice(index, index + 2);
+    const [, name, value] = /^--?(\w[\w.-]*)(?:=(.*))?$/s.exec(arg) ?? [];
+    if (name === undefined) others.push(arg);
+    else if (value !== undefined || next.startsWith('-')) flags.push([name, value ?? 'true']);
+    else {
+      flags.push([name, next]);
+      index += 1;
+    }
+  }
+  return { flags, others };
+}

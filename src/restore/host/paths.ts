@@ -1,14 +1,14 @@
+import { execFile } from 'node:child_process';
 import { lstatSync, readlinkSync } from 'node:fs';
 import { readFile, realpath } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parse } from 'yaml';
 import { Failure } from '../../errors.ts';
-import { getString } from '../../util/json.ts';
 import { ignoreErrors } from '../../util/fs.ts';
+import { getString } from '../../util/json.ts';
+import { argumentError, misconfiguredError, stepError } from '../plan/errors.ts';
 import { exists } from './files.ts';
-import { type ProgramResult, runProgram } from './programs.ts';
-import { argumentError, misconfiguredError } from '../plan/errors.ts';
 
 /** The machine whose etcd is restored. If the command runs in a container, the machine's files are below `root`. */
 export interface Node {
@@ -113,4 +113,42 @@ async function readStaticPodPath(config: string): Promise<string> {
   const text = await ignoreErrors(['ENOENT'], () => readFile(config, 'utf8'));
   if (text === undefined) return MANIFESTS;
   return getString(parse(text, { logLevel: 'error' }), 'staticPodPath') || MANIFESTS;
+}
+
+/** The result of a program. */
+interface ProgramResult {
+  code: number;
+  /** Standard output, followed by standard error. */
+  output: string;
+  stdout: string;
+}
+
+interface ProgramOptions {
+  path: string | undefined;
+  signal: AbortSignal;
+  variables?: Record<string, string> | undefined;
+}
+
+const MAX_OUTPUT_BYTES = 16 * 2 ** 20;
+
+/**
+ * Runs a program to its end. It gets a PATH and `variables`, and inherits nothing: `ETCDUTL_*` and the like would change what it does.
+ * @returns undefined if there is no such program
+ * @throws the signal's reason, after it has sent the program a SIGTERM
+ */
+export function runProgram(
+  [file, ...args]: readonly [string, ...string[]],
+  { path, signal, variables }: ProgramOptions,
+): Promise<ProgramResult | undefined> {
+  const env = { PATH: path ?? '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', ...variables };
+  return new Promise((resolve, reject) => {
+    execFile(file, args, { env, signal, maxBuffer: MAX_OUTPUT_BYTES }, (error, stdout, stderr) => {
+      const output = `${stdout}${stderr}`;
+      if (signal.aborted) reject(signal.reason);
+      else if (error === null) resolve({ code: 0, output, stdout });
+      else if (error.code === 'ENOENT') resolve(undefined);
+      else if (typeof error.code === 'number') resolve({ code: error.code, output, stdout });
+      else reject(stepError(`${file} did not finish: ${error.message}`, { cause: error }));
+    });
+  });
 }

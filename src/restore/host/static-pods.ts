@@ -2,13 +2,13 @@ import { mkdir, readFile, stat } from 'node:fs/promises';
 import { basename, join, relative, resolve } from 'node:path';
 import { parse } from 'yaml';
 import { formatError } from '../../errors.ts';
-import { getAt, getList, getString } from '../../util/json.ts';
 import { ignoreErrors } from '../../util/fs.ts';
-import { type Command, parseFlags, UNKNOWN, unwrapCommand } from './command-line.ts';
+import { getAt, getList, getString } from '../../util/json.ts';
+import { misconfiguredError } from '../plan/errors.ts';
 import { exists, listDirectory, move } from './files.ts';
+import { type Command, parseFlags, UNKNOWN, unwrapCommand } from './member.ts';
 import type { Node } from './paths.ts';
 import type { SocketAddress } from './processes.ts';
-import { misconfiguredError } from '../plan/errors.ts';
 
 /** The static pods that a restore stops, in the order in which they start again. */
 export const COMPONENTS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;

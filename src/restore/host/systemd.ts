@@ -2,10 +2,6 @@ import { readFile, readlink } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, dirname, join, matchesGlob, resolve } from 'node:path';
 import { ignoreErrors } from '../../util/fs.ts';
-import { UNKNOWN } from './command-line.ts';
-import { type Launch, uncertainError } from './etcd-settings.ts';
-import { exists, listDirectory } from './files.ts';
-import type { Node } from './paths.ts';
 import {
   expandVariables,
   parseEnvironmentFile,
@@ -13,6 +9,9 @@ import {
   splitWords,
 } from '../../util/systemd-syntax.ts';
 import { misconfiguredError } from '../plan/errors.ts';
+import { exists, listDirectory } from './files.ts';
+import { type Launch, uncertainError, UNKNOWN } from './member.ts';
+import type { Node } from './paths.ts';
 
 export interface Unit extends Launch {
   /** The value of ExecStart=, as it is written. */

@@ -2,13 +2,13 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { NEW } from '../data/swap.ts';
 import { exists } from '../host/files.ts';
-import type { K3sServer } from '../host/member.ts';
+import type { K3sServer } from '../host/find-control-plane.ts';
 import { RESTORE_DROP_IN } from '../host/systemd.ts';
 import { stepError } from '../plan/errors.ts';
 import { listVoters, type RunningCluster } from '../plan/members.ts';
 import type { Target } from '../target.ts';
 import { getServerFlag } from './reset.ts';
-import { getTokenPath } from './token.ts';
+import { getTokenPath } from './server.ts';
 
 // A server without data adds itself to the cluster that --server names. Its own settings can name a lost server, or none:
 // then it would start a second cluster. So a drop-in overrides them until it has joined.

@@ -1,20 +1,19 @@
 import { createHash } from 'node:crypto';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { TRAILER_BYTES } from '../../backup/verify.ts';
 import { openDatabase } from '../../bolt/database.ts';
 import { ELEMENT_COUNT_OFFSET } from '../../bolt/file/layout.ts';
-import { TRAILER_BYTES } from '../../backup/verify.ts';
 import { readMemberData } from '../data/member-data.ts';
 import { DATA, NEW, swapData } from '../data/swap.ts';
 import { readWal } from '../data/wal.ts';
 import { stopControlPlane } from '../host/control-plane.ts';
 import { listDirectory, move } from '../host/files.ts';
-import type { K3sServer } from '../host/member.ts';
+import type { K3sServer } from '../host/find-control-plane.ts';
 import type { RestoreJournal } from '../journal.ts';
 import { stepError } from '../plan/errors.ts';
 import type { Target } from '../target.ts';
-import { findK3sServer } from './server.ts';
-import { readPassword } from './token.ts';
+import { findK3sServer, readPassword } from './server.ts';
 
 // k3s builds etcd's data itself, with --cluster-reset. It only gets a snapshot, and an empty place for the data.
 

@@ -1,7 +1,10 @@
+import { describeLoss } from '../../backup/loss.ts';
+import { formatWhen } from '../../util/format.ts';
 import type { DataResult, MemberData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
+import type { RestorableBackup } from '../source/find.ts';
 import { refusalError } from './errors.ts';
-import { formatMembers, type Peer, type PeerSurvey, type RunningCluster } from './members.ts';
+import { formatMembers, hasQuorum, type Peer, type PeerSurvey, type RunningCluster } from './members.ts';
 import { formatJoinCommand } from './rivals.ts';
 
 /** The state of this member and its peers. */
@@ -26,7 +29,7 @@ export const countPendingEntries = ({ wal, alarms }: MemberData): number =>
   alarms.some(({ type }) => type === 'CORRUPT') ? 0 : wal.pendingEntries;
 
 /** The highest revision that a member can reach with its WAL: each entry is at most one write. */
-export const estimateRevision = (data: MemberData): number => data.revision + countPendingEntries(data);
+const estimateRevision = (data: MemberData): number => data.revision + countPendingEntries(data);
 
 /** @throws Failure `refused` if this member or a cluster on its peers is healthy */
 export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, own }: Diagnosis): void {
@@ -73,4 +76,100 @@ export function refuseForceNewCluster(member: LocalMember, hasPeers: boolean): v
     'etcd on this node has --force-new-cluster, so it would remove all other members at each start. Remove that setting, ' +
       'and run the same command again',
   );
+}
+
+/** The member's data, or why a new cluster cannot start from it. */
+type OwnData = MemberData | string;
+
+/** The healthy cluster on the peers, unless this member has newer data. */
+export const findOwnCluster = ({ healthyCluster, olderRevision }: Diagnosis): RunningCluster | undefined =>
+  healthyCluster?.id !== undefined && olderRevision === undefined ? healthyCluster : undefined;
+
+/** @throws Failure `refused` if the cluster has a quorum, and another member is the broken one */
+export function findReasonToRejoin(diagnosis: Diagnosis): string | undefined {
+  const { isHealthy, clusters, own } = diagnosis;
+  const cluster = findOwnCluster(diagnosis);
+  if (!isHealthy && cluster !== undefined)
+    return `the cluster on ${formatMembers(cluster.running)} has a quorum, and only this member is broken`;
+  // A CORRUPT alarm makes every member unhealthy.
+  const corrupt = own.members.filter(({ id }) =>
+    own.data?.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === id),
+  );
+  if (corrupt.length === 0 || !clusters.some(hasQuorum)) return undefined;
+  if (corrupt.some(({ id }) => id === own.data?.memberId))
+    return 'the CORRUPT alarm is raised for this member';
+  throw refusalError(
+    'restore-join-instead',
+    `the cluster has a quorum, and its CORRUPT alarm is raised for ${formatMembers(corrupt)}. Nothing was changed. Run ` +
+      'etcd-upkeep restore --join there. To restore a backup instead, specify its name',
+  );
+}
+
+/** An etcd that finds no data starts a new cluster, which is healthy if it has one member. */
+export const mayHaveLostData = ({ isHealthy, healthyCluster, own }: Diagnosis): boolean =>
+  isHealthy && healthyCluster === undefined && own.data !== undefined && own.members.length === 1;
+
+/** Runs go on backing up an empty cluster, so a backup from before the loss counts alone. */
+export function isBehindBackups({ own: { data } }: Diagnosis, backups: readonly RestorableBackup[]): boolean {
+  if (data === undefined || backups.length === 0) return false;
+  const kept = findBackupBeforeLoss(backups);
+  return (kept ? [kept] : backups).every(({ revision }) => revision > estimateRevision(data));
+}
+
+/** A held backup is proposed if the newest one still has less than half of its keys, whatever threshold the run had. */
+const LOST_FRACTION = 0.5;
+
+/** Finds the backup from before a suspected loss from which the cluster has not recovered, for example by a restore. */
+export function findBackupBeforeLoss(backups: readonly RestorableBackup[]): RestorableBackup | undefined {
+  const [newest] = backups;
+  return backups.find(
+    ({ isBeforeLoss, facts }) => isBeforeLoss && newest && describeLoss(facts, newest.facts, LOST_FRACTION),
+  );
+}
+
+export const describeLosses = (backups: readonly RestorableBackup[], now: Date): string =>
+  backups
+    .filter(({ isBeforeLoss }) => isBeforeLoss)
+    .map(
+      ({ name, takenAt }) =>
+        `Data loss is suspected after ${name}, taken ${formatWhen(takenAt, now)}. Newer backups may lack that data.\n`,
+    )
+    .join('');
+
+export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
+  const state = typeof own === 'string' ? `cannot be used: ${own}` : `has revision ${own.revision}`;
+  return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.\n`;
+}
+
+export const findBestRevision = (own: OwnData, best: PeerRevision | undefined): number =>
+  Math.max(best?.revision ?? 0, typeof own === 'string' ? 0 : estimateRevision(own));
+
+/** Chooses the method that loses the least data if there is no quorum. `best` is the most up-to-date running peer. */
+export function proposeRemedy(
+  own: OwnData,
+  best: PeerRevision | undefined,
+  backups: RestorableBackup[],
+  now: Date,
+) {
+  const revision = findBestRevision(own, best);
+  const [newest] = backups;
+  // After an undone restore, the newest backup can have a higher revision, and still be older than the member's data.
+  const ownNewest =
+    typeof own === 'string' ? undefined : backups.find(({ clusterId }) => clusterId === own.clusterId);
+  const isNewer =
+    newest === undefined || ownNewest === undefined || ownNewest === newest || typeof own === 'string'
+      ? revision > (newest?.revision ?? 1)
+      : revision > ownNewest.revision && own.modifiedAt > new Date(newest.takenAt);
+  if (!isNewer) return { method: 'backup' } as const;
+  const comparison =
+    newest === undefined ? 'no backup was found' : `the newest backup has revision ${newest.revision}`;
+  const instead = `${describeLosses(backups, now)}To restore a backup instead, answer no, and run etcd-upkeep restore NAME.\n\n`;
+  if (best === undefined || (typeof own !== 'string' && estimateRevision(own) >= best.revision)) {
+    const text = `Proposed: --from-member, because no member that responds has newer data, and ${comparison}.\n${instead}`;
+    return { method: 'from-member', text } as const;
+  }
+  const text =
+    `The most up-to-date member that responds is ${formatMembers([best.peer])}, with revision ${best.revision}; ${comparison}.\n` +
+    `Proposed: run etcd-upkeep restore --from-member there, and --join here.\n${instead}`;
+  return { method: 'join', text } as const;
 }

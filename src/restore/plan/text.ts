@@ -1,13 +1,13 @@
 import { alignColumns, formatBytes, formatCount, formatDuration, formatWhen } from '../../util/format.ts';
 import type { MemberData } from '../data/member-data.ts';
-import type { Snapshot } from '../data/snapshot.ts';
 import type { LocalMember } from '../host/member.ts';
+import type { ContentDifference } from '../preflight/compare.ts';
+import type { Snapshot } from '../source/find.ts';
+import type { Target } from '../target.ts';
 import { estimatePeakBytes, type RestorePlan } from './backup.ts';
 import { countPendingEntries, type Diagnosis } from './diagnosis.ts';
 import { extractAddress, formatInitialCluster, formatMembers, type Peer, toPeer } from './members.ts';
 import { formatJoinCommand } from './rivals.ts';
-import type { ContentDifference } from '../preflight/compare.ts';
-import type { Target } from '../target.ts';
 
 /** The maximum number of names in each list. */
 const MAX_NAMED = 10;
@@ -50,7 +50,7 @@ export function describeBackupPlan(
   now: Date,
 ): string {
   const { snapshot, compared, notCompared, validUntil, members, foreignTokens } = plan;
-  const space = `${formatBytes(estimatePeakBytes(snapshot, target.k3s))} in ${target.node.toHostPath(target.home)}`;
+  const space = `${formatBytes(estimatePeakBytes(snapshot, Boolean(target.k3s)))} in ${target.node.toHostPath(target.home)}`;
   const table = formatRows(
     target,
     diagnosis,

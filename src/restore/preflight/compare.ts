@@ -1,15 +1,15 @@
+import type { Database, Revision } from '../../bolt/database.ts';
 import { createKeyIds, createMemoryBudget, isIgnoredKey } from '../../bolt/keys.ts';
 import { Failure } from '../../errors.ts';
 import { detectEncryption } from '../../kubernetes/encryption.ts';
 import { parseResource } from '../../util/etcd-keys.ts';
-import type { Database, Revision } from '../../bolt/database.ts';
-import { readFailurePolicies, readToken, readUid } from './objects.ts';
-import type { EncryptedSecrets, EncryptedValue } from '../plan/encryption-keys.ts';
+import { getString, tryParseJson } from '../../util/json.ts';
+import { readBytesField, readFields } from '../../util/protobuf.ts';
 
 /** What the restore does to an object: it disappears, comes back, or returns to an older state. */
-export type Fate = 'gone' | 'back' | 'older';
+type Fate = 'gone' | 'back' | 'older';
 
-export interface ResourceCounts extends Record<Fate, number> {
+interface ResourceCounts extends Record<Fate, number> {
   resource: string;
 }
 
@@ -20,6 +20,15 @@ export interface ContentDifference {
   /** For each resource in `NAMED`, the names of the objects that disappear or come back, with their namespaces. */
   named: Map<string, Record<'gone' | 'back', string[]>>;
 }
+
+/** A value that kube-apiserver encrypted, and its key in etcd. */
+export interface EncryptedValue {
+  path: string;
+  value: Buffer;
+}
+
+/** One encrypted Secret for each key, which is named as `provider:name`. */
+export type EncryptedSecrets = ReadonlyMap<string, EncryptedValue>;
 
 export interface Compared {
   /** Undefined if there is no current data to compare with. */
@@ -203,4 +212,58 @@ function createKeyIndex(prefix: Buffer) {
       };
     },
   };
+}
+
+// Parses the few Kubernetes objects that matter for a restore. kube-apiserver keeps its own resources as protobuf:
+// `k8s\0`, and then a runtime.Unknown (apimachinery's pkg/runtime/generated.proto).
+
+const MAGIC = Buffer.from('k8s\0');
+const RAW = 2;
+const METADATA = 1;
+const UID = 5;
+const SECRET_DATA = 2;
+const SECRET_TYPE = 3;
+const WEBHOOK_LIST = 2;
+const WEBHOOK_NAME = 1;
+const FAILURE_POLICY = 4;
+
+/** Returns the object's own protobuf message; undefined if the value is encrypted or JSON. */
+const unwrapMessage = (value: Buffer): Buffer | undefined =>
+  value.subarray(0, MAGIC.length).equals(MAGIC)
+    ? readBytesField(value.subarray(MAGIC.length), RAW)
+    : undefined;
+
+/** The object's UID; undefined if it cannot be read. */
+function readUid(value: Buffer): string | undefined {
+  const message = unwrapMessage(value);
+  const uid =
+    message === undefined
+      ? getString(tryParseJson(value), 'metadata', 'uid')
+      : readBytesField(readBytesField(message, METADATA), UID).toString();
+  return uid === '' ? undefined : uid;
+}
+
+const TOKEN_TYPE = 'kubernetes.io/service-account-token';
+
+/** The service account token in a Secret; undefined if it has none, or is encrypted. */
+function readToken(value: Buffer): string | undefined {
+  const message = unwrapMessage(value);
+  if (message === undefined || readBytesField(message, SECRET_TYPE).toString() !== TOKEN_TYPE)
+    return undefined;
+  for (const { id, bytes } of readFields(message))
+    if (id === SECRET_DATA && readBytesField(bytes, 1).toString() === 'token')
+      return readBytesField(bytes, 2).toString();
+  return undefined;
+}
+
+/** The webhooks of a configuration, validating or mutating: both have these fields at the same numbers. */
+function readFailurePolicies(value: Buffer): { name: string; policy: string }[] {
+  const message = unwrapMessage(value);
+  if (message === undefined) return [];
+  return [...readFields(message)]
+    .filter(({ id }) => id === WEBHOOK_LIST)
+    .map(({ bytes }) => ({
+      name: readBytesField(bytes, WEBHOOK_NAME).toString(),
+      policy: readBytesField(bytes, FAILURE_POLICY).toString(),
+    }));
 }

@@ -1,8 +1,35 @@
 import { join } from 'node:path';
 import { openDatabase } from '../../bolt/database.ts';
-import { formatError } from '../../errors.ts';
+import { type CommandContext, formatTable } from '../../cli/output.ts';
+import { promptUser } from '../../cli/prompt.ts';
+import { Failure, formatError } from '../../errors.ts';
+import { formatBytes, formatWhen } from '../../util/format.ts';
+import type { RestoreArguments } from '../arguments.ts';
 import { isHealthyCluster, tryWithClient } from '../cluster/client.ts';
 import { discoverPeers } from '../cluster/discover.ts';
+import { hasNotice } from '../cluster/old-cluster.ts';
+import { readPeerRevision, surveyPeers, waitForPeers } from '../cluster/peers.ts';
+import { type MemberData, readMemberData } from '../data/member-data.ts';
+import { DATA } from '../data/swap.ts';
+import { exists } from '../host/files.ts';
+import { checkEtcdHealth } from '../host/health.ts';
+import { findLockHolder } from '../host/processes.ts';
+import {
+  describeLosses,
+  describeOwnData,
+  type Diagnosis,
+  findBackupBeforeLoss,
+  findBestRevision,
+  findOwnCluster,
+  findReasonToRejoin,
+  isBehindBackups,
+  mayHaveLostData,
+  type PeerRevision,
+  proposeRemedy,
+  refuseHealthy,
+} from '../plan/diagnosis.ts';
+import { refusalError } from '../plan/errors.ts';
+import { listOtherClusters, listRunningPeers } from '../plan/join.ts';
 import {
   formatMembers,
   listClientUrls,
@@ -11,17 +38,9 @@ import {
   type Peer,
   type RunningCluster,
 } from '../plan/members.ts';
-import { readPeerRevision, surveyPeers, waitForPeers } from '../cluster/peers.ts';
-import { type MemberData, readMemberData } from '../data/member-data.ts';
-import { DATA } from '../data/swap.ts';
-import { exists } from '../host/files.ts';
-import { checkEtcdHealth } from '../host/health.ts';
-import { findLockHolder } from '../host/processes.ts';
+import { listRestorableBackups, type RestorableBackup } from '../source/find.ts';
 import type { Target } from '../target.ts';
-import { hasNotice } from '../cluster/old-cluster.ts';
-import type { Diagnosis, PeerRevision } from '../plan/diagnosis.ts';
-import { listOtherClusters, listRunningPeers } from '../plan/join.ts';
-import { refusalError } from '../plan/errors.ts';
+import { checkRequirements } from './checks.ts';
 
 /** Reads this member's data, and probes its peers. It changes nothing. @param given Replaces the search for peers. */
 export async function diagnose(target: Target, given?: readonly Peer[]): Promise<Diagnosis> {
@@ -114,4 +133,96 @@ export async function waitForRestoreToBegin(target: Target, { own, peers }: Diag
       'restore-cluster-healthy',
       `${missing}. Nothing was changed. To stop it now and wait for that restore, add --replace-healthy`,
     );
+}
+
+/** The arguments that carry out a remedy. */
+interface Remedy extends Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>> {
+  /** etcd on this node is healthy only because it has started a new, empty cluster. */
+  lostData?: true;
+}
+
+const MAX_LISTED = 20;
+
+/** Explains the state of the cluster, and chooses the remedy that loses least. The remedy then shows its plan. */
+export async function chooseRemedy(
+  target: Target,
+  diagnosis: Diagnosis,
+  { replaceHealthy }: RestoreArguments,
+  context: CommandContext,
+): Promise<Remedy> {
+  const { print } = context;
+  if (replaceHealthy && (diagnosis.isHealthy || findOwnCluster(diagnosis)))
+    return { which: await pickFromList(target, await listRestorableBackups(context), context) };
+  const reason = (await findReasonToLeave(target, diagnosis)) ?? findReasonToRejoin(diagnosis);
+  if (reason) {
+    print(`Proposed: --join, because ${reason}.\n\n`);
+    return { join: true };
+  }
+  const missed = !mayHaveLostData(diagnosis)
+    ? []
+    : await listRestorableBackups(context).catch((error: unknown) => {
+        if (error instanceof Failure && !context.signal.aborted) return [];
+        throw error;
+      });
+  if (isBehindBackups(diagnosis, missed)) {
+    print(
+      'etcd on this node is healthy, but its revision is lower than that of its backups: it has lost its data.\n',
+    );
+    return { which: await pickFromList(target, missed, context), lostData: true };
+  }
+  if (!replaceHealthy) refuseHealthy(diagnosis);
+
+  const own = await findRecoverableData(target, diagnosis);
+  const [best] = await readPeerRevisions(target, diagnosis.clusters);
+  print(describeOwnData(diagnosis, own));
+  const backups = await listRestorableBackups(context).catch((error: unknown) => {
+    if (!(error instanceof Failure) || findBestRevision(own, best) === 0) throw error;
+    context.signal.throwIfAborted();
+    context.note(`the backups could not be listed: ${error.message}`);
+    return [];
+  });
+  const { method, text } = proposeRemedy(own, best, backups, new Date());
+  if (method === 'backup') return { which: await pickFromList(target, backups, context) };
+  print(text);
+  return method === 'join' ? { join: true } : { fromMember: true };
+}
+
+async function pickFromList(
+  target: Target,
+  backups: readonly RestorableBackup[],
+  context: CommandContext,
+): Promise<string> {
+  if (backups.length === 0) return 'latest'; // The error for `latest` names the stores that were searched.
+  await checkRequirements(
+    backups.map(({ name }) => name),
+    context,
+  );
+  const listed = backups.filter(({ isBeforeLoss }, index) => index < MAX_LISTED || isBeforeLoss);
+  const proposed = listed.findIndex((backup) => backup === findBackupBeforeLoss(backups)) + 1 || 1;
+  const columns = {
+    '#': (backup: RestorableBackup) => String(listed.indexOf(backup) + 1),
+    BACKUP: ({ name }: RestorableBackup) => name,
+    TAKEN: ({ takenAt }: RestorableBackup) => formatWhen(takenAt),
+    SIZE: ({ bytes }: RestorableBackup) => formatBytes(bytes),
+    STORE: ({ store }: RestorableBackup) => store,
+    ...(listed.some(({ isBeforeLoss }) => isBeforeLoss) && {
+      NOTE: ({ isBeforeLoss }: RestorableBackup) => (isBeforeLoss ? 'before the loss' : ''),
+    }),
+  };
+  const more = backups.length - listed.length;
+  context.print(
+    `\n${formatTable(columns, listed)}${more > 0 ? `and ${more} older ones: use --before TIME\n` : ''}\n${describeLosses(backups, new Date())}`,
+  );
+  for (;;) {
+    const answer = await promptUser(
+      `Choose the newest backup from before the failure. Type its number or name [${proposed}]:`,
+      context,
+      target,
+    );
+    if (answer === undefined || /^(no?|q)$/i.test(answer))
+      throw new Failure('backup', 'not-confirmed', 'nothing was changed: no backup was chosen');
+    const chosen = backups.find(({ name }) => name === answer) ?? listed[Number(answer || proposed) - 1];
+    if (chosen !== undefined) return chosen.name;
+    context.note(`there is no backup ${JSON.stringify(answer)} in the list. Type no to stop`);
+  }
 }

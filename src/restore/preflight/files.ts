@@ -1,11 +1,11 @@
+import { randomBytes } from 'node:crypto';
+import { chmod, link, lstat, mkdir, open, readFile, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import type { ArchivedFile } from '../../backup/files.ts';
 import { Failure } from '../../errors.ts';
 import { escapeControls } from '../../util/format.ts';
-import { extractAddress, parseInitialCluster } from '../plan/members.ts';
-import type { Snapshot } from '../data/snapshot.ts';
-import { compareFile } from '../data/pki.ts';
+import { ignoreErrors, syncDirectory } from '../../util/fs.ts';
 import { exists } from '../host/files.ts';
-import type { LocalMember } from '../host/member.ts';
 import {
   createFutureMember,
   ETCD_CA_KEY,
@@ -14,12 +14,16 @@ import {
   parseIdentity,
   PEER_CERTIFICATE,
   PKI,
-} from '../host/new-machine.ts';
+} from '../host/find-control-plane.ts';
+import type { LocalMember } from '../host/member.ts';
 import type { Node } from '../host/paths.ts';
+import { refusalError } from '../plan/errors.ts';
+import { extractAddress, parseInitialCluster } from '../plan/members.ts';
 import { formatParagraphs } from '../plan/text.ts';
+import type { Snapshot } from '../source/find.ts';
 
 /** What a restore does with the BACKUP_FILES on a new machine. */
-export interface FilePlan {
+interface FilePlan {
   /** The files can change the member's name and address. */
   member: LocalMember;
   /** The files that the node lacks, and the restore creates. */
@@ -147,3 +151,60 @@ const formatList = (heading: string, items: readonly string[]): string =>
 
 const formatFile = ({ path, mode, content }: ArchivedFile): string =>
   `${mode.toString(8).padStart(4, '0')}  ${path}${content === undefined ? '/' : ''}`;
+
+/**
+ * Compares an archived file with the node's. Modes are not compared.
+ * @param root the directory with the node's files
+ * @throws Failure `refused` if a parent is a symlink or a file, because the write would go to another path
+ */
+async function compareFile(
+  root: string,
+  { path, content }: ArchivedFile,
+): Promise<'missing' | 'same' | 'different'> {
+  for (const parent of listParents(path)) {
+    const status = await ignoreErrors(['ENOENT'], () => lstat(join(root, parent)));
+    if (status === undefined) return 'missing';
+    if (!status.isDirectory())
+      throw refusalError(
+        'restore-node-misconfigured',
+        `${path} cannot be unpacked: ${parent} is a symlink or a file. Make it a directory, and run the same command again`,
+      );
+  }
+  const status = await ignoreErrors(['ENOENT'], () => lstat(join(root, path)));
+  if (status === undefined) return 'missing';
+  if (content === undefined) return status.isDirectory() ? 'same' : 'different';
+  const isSame =
+    status.isFile() && status.size === content.length && (await readFile(join(root, path))).equals(content);
+  return isSame ? 'same' : 'different';
+}
+
+/** Lists the parent directories from the top down, without `/`. */
+const listParents = (path: string): string[] =>
+  dirname(path) === '/' ? [] : [...listParents(dirname(path)), dirname(path)];
+
+/** Creates the files that are missing, each atomically and durably. It replaces nothing, and can be repeated. */
+export async function unpackFiles(root: string, files: readonly ArchivedFile[]): Promise<void> {
+  for (const file of files) {
+    if ((await compareFile(root, file)) !== 'missing') continue;
+    const target = join(root, file.path);
+    await mkdir(dirname(target), { recursive: true, mode: 0o755 });
+    if (file.content === undefined) {
+      await mkdir(target, { mode: file.mode });
+      await chmod(target, file.mode); // regardless of the umask
+    } else await createFile(target, file.content, file.mode);
+    await syncDirectory(dirname(target));
+  }
+}
+
+async function createFile(path: string, content: Uint8Array, mode: number): Promise<void> {
+  const temporary = join(dirname(path), `.etcd-upkeep-${randomBytes(4).toString('hex')}`);
+  try {
+    await using file = await open(temporary, 'wx', 0o600);
+    await file.writeFile(content);
+    await file.chmod(mode);
+    await file.sync();
+    await link(temporary, path); // unlike a rename, this fails if the file exists
+  } finally {
+    await rm(temporary, { force: true });
+  }
+}

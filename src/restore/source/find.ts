@@ -1,26 +1,62 @@
+import { rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { type CatalogEntry, isComplete, compareNewestFirst, parseBackupName } from '../../backup/catalog.ts';
+import { pathToFileURL } from 'node:url';
+import { type CatalogEntry, compareNewestFirst, isComplete, parseBackupName } from '../../backup/catalog.ts';
+import { MissingKey, type Sink } from '../../backup/codec.ts';
+import type { ArchivedFile } from '../../backup/files.ts';
 import { listLossHolds, type LossFacts } from '../../backup/loss.ts';
+import { inspectSnapshotFile, readSnapshotFile } from '../../backup/snapshot-file.ts';
 import { validateInOrder } from '../../backup/validate.ts';
-import { TRAILER_BYTES } from '../../backup/verify.ts';
+import { drain, TRAILER_BYTES } from '../../backup/verify.ts';
 import { writeChunks } from '../../backup/write.ts';
+import type { CommandContext } from '../../cli/output.ts';
 import type { Environment } from '../../config/environment.ts';
 import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../../config/settings.ts';
-import { isFailure } from '../../errors.ts';
-import { describeAlarms } from '../data/member-data.ts';
-import { type Snapshot, writeNewFile } from '../data/snapshot.ts';
-import { openSnapshotFile } from '../data/snapshot-file.ts';
-import { checkFree, exists } from '../host/files.ts';
-import type { CommandContext } from '../../cli/output.ts';
-import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../../repository/pick.ts';
-import { verifyBackup } from '../../repository/read.ts';
-import { resolveFile, unknownSourceError } from '../../repository/source.ts';
+import { Failure, formatDiagnostic, getErrorCode, isFailure } from '../../errors.ts';
+import { AGE_KEY, findNodeStore, NODE_STORE } from '../../repository/node-directory.ts';
 import {
   type ListedRepository,
   openRepository,
   searchStores,
   withStoreTimeout,
 } from '../../repository/open.ts';
+import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../../repository/pick.ts';
+import { findEarlierBackups } from '../../repository/previous-store.ts';
+import { verifyBackup } from '../../repository/read.ts';
+import { resolveFile, unknownSourceError } from '../../repository/source.ts';
+import { StoreError } from '../../storage/store.ts';
+import { formatTime, formatWhen } from '../../util/format.ts';
+import type { RestoreArguments } from '../arguments.ts';
+import { describeAlarms } from '../data/member-data.ts';
+import { checkFree, exists, writeNewFile } from '../host/files.ts';
+import type { Node } from '../host/paths.ts';
+
+/** What is restored: a backup in a store, or a file. */
+export interface Snapshot {
+  /** The name of the backup, or the path of the file. */
+  name: string;
+  /** The size of the file that `fetch` returns. */
+  bytes: number;
+  /** Whether `fetch` returns the given file itself, and so needs no space. */
+  isLocal: boolean;
+  /** Details from the manifest. Undefined for a file without one. */
+  backup?: { cluster: string; clusterId?: string; takenAt: string; etcdVersion: string; location: string };
+  /**
+   * Provides a verified file in the format of `etcdctl snapshot save`. It never changes the source.
+   * @returns `target`, or the path of the source if `isLocal` is set
+   * @throws Failure `backup` if the source is unreadable or damaged, or if there is not enough space
+   */
+  fetch(target: string, signal: AbortSignal, options?: FetchOptions): Promise<string>;
+  /** Reads and verifies the BACKUP_FILES of a backup. */
+  readFiles?(): Promise<ArchivedFile[]>;
+}
+
+interface FetchOptions {
+  /** The file is not needed after a crash, so it is not synced. */
+  isTemporary?: boolean;
+  /** Warn of alarms in the snapshot. For callers that do not start etcd, and so cannot clear them. */
+  reportAlarms?: boolean;
+}
 
 const NOTHING_CHANGED = ', so nothing was changed';
 
@@ -39,13 +75,12 @@ export async function findSnapshot(which: string, context: CommandContext): Prom
 }
 
 async function openSource(which: string, context: CommandContext): Promise<Snapshot> {
-  const { env, note } = context;
   const isFile = which !== 'latest' && (which.includes('/') || (await exists(which)));
   if (!isFile && which !== 'latest' && parseBackupName(which) === undefined) throw unknownSourceError(which);
-  if (!isFile) return openBackup(which, env, context);
+  if (!isFile) return openBackup(which, context.env, context);
   const source = await resolveFile(resolve(which), context);
   return source.kind === 'file'
-    ? openSnapshotFile(source.path, { loadIdentities: () => loadIdentities(env), note })
+    ? openSnapshotFile(source.path, context)
     : openBackup(source.which, source.context.env, context);
 }
 
@@ -160,4 +195,93 @@ export async function listRestorableBackups(context: CommandContext): Promise<Re
   return [...found.values()]
     .toSorted((a, b) => compareNewestFirst(a.entry, b.entry))
     .map(({ backup }) => ({ ...backup, isBeforeLoss: held.has(backup.name) }));
+}
+
+/**
+ * Opens a snapshot or a copy of `member/snap/db`, which may be compressed or encrypted.
+ * @throws Failure `backup` if it is neither; `configuration` without a matching age identity
+ */
+async function openSnapshotFile(path: string, { env, note }: CommandContext): Promise<Snapshot> {
+  const refusal = 'cannot be restored, so nothing was changed';
+  const source = { path, loadIdentities: () => loadIdentities(env), refusal };
+  const inspected = await inspectSnapshotFile(source);
+  const { bytes, isSnapshot: isLocal } = inspected;
+  return {
+    name: path,
+    bytes,
+    isLocal,
+    async fetch(target, signal, options) {
+      if (!isLocal) await checkFree(dirname(target), bytes);
+      const write: Sink = (chunks) => writeNewFile(target, (append) => writeChunks(chunks, append), options);
+      try {
+        const { notChecked } = await readSnapshotFile(source, {
+          inspected,
+          signal,
+          sink: isLocal ? drain : write,
+        });
+        for (const text of notChecked) note(`not checked: ${text}`);
+      } catch (error) {
+        if (!isLocal && getErrorCode(error) !== 'EEXIST') await rm(target, { force: true });
+        throw error;
+      }
+      return isLocal ? path : target;
+    },
+  };
+}
+
+/** Unless the environment names others, the backups and their key are those on this node. */
+export async function useNodeStore(context: CommandContext, node: Node): Promise<CommandContext> {
+  const key = node.toLocalPath(AGE_KEY);
+  const env = {
+    BACKUP_STORE: pathToFileURL(node.toLocalPath(findNodeStore(node.root))).href,
+    ...((await exists(key)) && { BACKUP_AGE_IDENTITY_FILE: key }),
+    ...context.env,
+  };
+  try {
+    const earlier = await findEarlierBackups(env, loadStoreSettings(env).store, context.signal);
+    if (earlier !== undefined) context.note(formatDiagnostic(earlier));
+  } catch (error) {
+    // Not every restore needs a store. One that does reports the wrong setting.
+    if (!(error instanceof Failure)) throw error;
+  }
+  return { ...context, env };
+}
+
+/** Adds what the errors of a store and of a missing key cannot know: where these are on a node. */
+export async function adviseOnNode(error: unknown, node: Node, { env, note }: CommandContext): Promise<void> {
+  const usesNodeStore = env['BACKUP_STORE']?.endsWith(NODE_STORE) && !env['BACKUP_COPY_STORE'];
+  if (error instanceof StoreError && usesNodeStore && !(await exists(node.toLocalPath(NODE_STORE))))
+    note(
+      `this node has no backups in ${NODE_STORE}. Try another control-plane node, or set BACKUP_STORE in /var/restore/env`,
+    );
+  if (error instanceof Error && error.cause instanceof MissingKey && env['ETCD_UPKEEP_NODE'] !== undefined)
+    note(`the node script reads the age key from ${AGE_KEY}`);
+}
+
+/** A file can be given by its path on the node, also from within a container. */
+export async function findSnapshotOnNode(
+  node: Node,
+  which: string,
+  context: CommandContext,
+): Promise<Snapshot> {
+  const isHostPath =
+    which.startsWith('/') && !(await exists(which)) && (await exists(node.toLocalPath(which)));
+  return findSnapshot(isHostPath ? node.toLocalPath(which) : which, context);
+}
+
+/** The backup that the arguments select: a name, a file, the newest one before a time, or `latest`. */
+export async function selectBackup(
+  { which, before }: RestoreArguments,
+  context: CommandContext,
+): Promise<string> {
+  if (before === undefined) return which ?? 'latest';
+  const backups = await listRestorableBackups(context);
+  const found = backups.find(({ takenAt }) => new Date(takenAt) < before);
+  if (found !== undefined) return found.name;
+  const oldest = backups.at(-1);
+  throw new Failure(
+    'backup',
+    'backup-not-found',
+    `there is no backup from before ${formatTime(before)} UTC${oldest ? `: the oldest was taken ${formatWhen(oldest.takenAt)}` : ''}. Nothing was changed`,
+  );
 }

@@ -3,33 +3,61 @@ import { compareNewestFirst, formatBackupName, isComplete } from '../../backup/c
 import type { Manifest } from '../../backup/manifest.ts';
 import { createEncoding, writeManifest, writeVerified } from '../../backup/publish.ts';
 import { storeFiles } from '../../backup/store-files.ts';
+import { readRange } from '../../backup/unpack.ts';
 import { validateInOrder } from '../../backup/validate.ts';
 import { createStructureVerifier, TRAILER_BYTES } from '../../backup/verify.ts';
 import { checkSpace } from '../../backup/write.ts';
 import { openDatabase } from '../../bolt/database.ts';
-import { createMemoryBudget, createKeyIds, withKeyIds } from '../../bolt/keys.ts';
+import { createKeyIds, createMemoryBudget, withKeyIds } from '../../bolt/keys.ts';
 import { createLeafReader, estimateLeafReaderBytes } from '../../bolt/leaves.ts';
 import { MAX_STRUCTURE_BYTES, type Structure } from '../../bolt/structure.ts';
 import { USAGE_KEY_BYTES } from '../../bolt/usage/columns.ts';
 import { createUsageCounter } from '../../bolt/usage/counter.ts';
+import type { CommandContext } from '../../cli/output.ts';
 import { loadWriteSettings, type WriteSettings } from '../../config/settings.ts';
 import { Failure, isFailure } from '../../errors.ts';
-import { readRange } from '../../backup/unpack.ts';
+import { type SearchedStore, searchStores, withStoreTimeout } from '../../repository/open.ts';
 import { openStore } from '../../storage/open.ts';
 import type { PendingFile, Store } from '../../storage/store.ts';
-import { viewBytes, type BorrowedChunk } from '../../util/streams.ts';
 import { createMonotonicClock, withTimeout } from '../../util/async.ts';
-import type { CommandContext } from '../../cli/output.ts';
-import { type SearchedStore, searchStores, withStoreTimeout } from '../../repository/open.ts';
+import { type BorrowedChunk, viewBytes } from '../../util/streams.ts';
+import type { MemberData } from '../data/member-data.ts';
+import type { Target } from '../target.ts';
+import { findSnapshot } from './find.ts';
 
 /** The member whose data the snapshot holds. IDs are in hex. */
-export interface SnapshotOrigin
-  extends Pick<Manifest, 'member' | 'etcdVersion' | 'raftTerm' | 'raftAppliedIndex'> {
+interface SnapshotOrigin extends Pick<Manifest, 'member' | 'etcdVersion' | 'raftTerm' | 'raftAppliedIndex'> {
   clusterId: string;
 }
 
 const RECOVERED = 'it had no quorum, and this backup was recovered from the data of one member';
 const NOT_COUNTED = 'the keys of this backup were not counted: there are too many for the memory limit';
+
+/** Writes a verified snapshot of a stopped member's database. A store that fails does not stop the recovery. */
+export async function saveMember(
+  { member, signal }: Target,
+  { database, snapshot, data }: { database: string; snapshot: string; data: MemberData },
+  context: CommandContext,
+): Promise<void> {
+  await (await findSnapshot(database, { ...context, note: () => undefined })).fetch(snapshot, signal);
+  context.note(`verified the data of ${member.name}: revision ${data.revision}`);
+  const source = {
+    clusterId: data.clusterId,
+    member: { id: data.memberId, name: member.name },
+    etcdVersion: member.version ?? data.clusterVersion,
+    raftTerm: data.wal.term,
+    raftAppliedIndex: data.appliedIndex,
+  };
+  try {
+    context.note(`stored it as the backup ${await storeSnapshot(snapshot, source, context)}`);
+  } catch (error) {
+    signal.throwIfAborted();
+    if (!(error instanceof Failure)) throw error;
+    context.note(
+      `it could not be stored as a backup: ${error.message}. The recovery continues, and keeps the old data`,
+    );
+  }
+}
 
 /**
  * Stores a snapshot file as a backup of the cluster, in the first store that accepts it. It prunes nothing.

@@ -3,7 +3,7 @@ import { readFile, utimes } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { test } from 'node:test';
 import { isFailure } from '../../../src/errors.ts';
-import { findDistribution } from '../../../src/restore/host/distributions.ts';
+import { findDistribution } from '../../../src/restore/distributions.ts';
 import { findControlPlane } from '../../../src/restore/host/find-control-plane.ts';
 import { getApiServerUrl } from '../../../src/restore/host/health.ts';
 import type { LocalMember } from '../../../src/restore/host/member.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { COMMANDS } from '../../../src/cli.ts';
 import { parseInvocation } from '../../../src/cli/arguments.ts';
 import { parseHost } from '../../../src/restore/cluster/discover.ts';
-import { createFutureMember } from '../../../src/restore/host/new-machine.ts';
+import { createFutureMember } from '../../../src/restore/host/find-control-plane.ts';
 import { decodeTicket } from '../../../src/restore/ticket.ts';
 
 const read = async (...args: string[]) => Object(await parseInvocation(COMMANDS, 'restore', args)).args;

@@ -7,10 +7,8 @@ import type { RestoreArguments } from '../../../src/restore/arguments.ts';
 import type { JoinJournal } from '../../../src/restore/journal.ts';
 import * as backup from '../../../src/restore/plan/backup.ts';
 import * as diagnosis from '../../../src/restore/plan/diagnosis.ts';
-import { refuseMissingKeys } from '../../../src/restore/plan/encryption-keys.ts';
 import * as join from '../../../src/restore/plan/join.ts';
 import { REPLAY_CLUSTER_ID, type RunningCluster } from '../../../src/restore/plan/members.ts';
-import * as remedy from '../../../src/restore/plan/remedy.ts';
 import { selectRivals } from '../../../src/restore/plan/rivals.ts';
 import * as undo from '../../../src/restore/plan/undo.ts';
 import * as verify from '../../../src/restore/plan/verify.ts';
@@ -86,7 +84,7 @@ testTable(diagnosis.refuseNewerPeer, {
   'CORRUPT blocks the WAL': [[fakeData(corrupt('1'), 1), peerAt(101), false], 'restore-newer-data'],
 });
 
-testTable(remedy.findReasonToRejoin, {
+testTable(diagnosis.findReasonToRejoin, {
   'a healthy cluster': [[HEALTHY], undefined],
   'only this member is broken': [[BROKEN], MESSAGE],
   'the peers have older data': [[{ ...BROKEN, olderRevision: 1 }], undefined],
@@ -112,7 +110,7 @@ function backupAt(revision: number, fields: Partial<RestorableBackup> = {}): Res
 }
 
 const isDataLost = (found: diagnosis.Diagnosis, ...backups: RestorableBackup[]) =>
-  remedy.mayHaveLostData(found) && remedy.isBehindBackups(found, backups);
+  diagnosis.mayHaveLostData(found) && diagnosis.isBehindBackups(found, backups);
 
 testTable(isDataLost, {
   'no backup': [[ALONE], false],
@@ -123,10 +121,10 @@ testTable(isDataLost, {
 });
 
 const proposeMethod = (
-  own: Parameters<typeof remedy.proposeRemedy>[0],
+  own: Parameters<typeof diagnosis.proposeRemedy>[0],
   peer: number,
   ...all: RestorableBackup[]
-) => remedy.proposeRemedy(own, peer > 0 ? peerAt(peer) : undefined, all, NOW).method;
+) => diagnosis.proposeRemedy(own, peer > 0 ? peerAt(peer) : undefined, all, NOW).method;
 const UNDONE = { clusterId: 'undone' };
 
 testTable(proposeMethod, {
@@ -208,7 +206,7 @@ function checkKeys(path: string | undefined, ...keys: [name: string, byte: numbe
     keys: keys.map(([name, byte]) => ({ name, secret: Buffer.alloc(32, byte).toString('base64') })),
   };
   const config = path === undefined ? '' : JSON.stringify({ resources: [{ providers: [{ aescbc }] }] });
-  refuseMissingKeys(new Map([['aescbc:one', { path: '/registry/secrets/a/b', value }]]), path, config);
+  backup.refuseMissingKeys(new Map([['aescbc:one', { path: '/registry/secrets/a/b', value }]]), path, config);
 }
 
 testTable(checkKeys, {

@@ -1,9 +1,9 @@
 import { test } from 'node:test';
 import type { ArchivedFile } from '../../../src/backup/files.ts';
-import type { K3sServer } from '../../../src/restore/host/member.ts';
+import type { K3sServer } from '../../../src/restore/host/find-control-plane.ts';
 import type { RestorePlan } from '../../../src/restore/plan/backup.ts';
 import { expiredTicketError } from '../../../src/restore/plan/join.ts';
-import { describeOwnData, proposeRemedy } from '../../../src/restore/plan/remedy.ts';
+import { describeOwnData, proposeRemedy } from '../../../src/restore/plan/diagnosis.ts';
 import { describeRivals, rivalsError } from '../../../src/restore/plan/rivals.ts';
 import * as text from '../../../src/restore/plan/text.ts';
 import { noOldDataError } from '../../../src/restore/plan/undo.ts';

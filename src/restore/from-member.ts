@@ -1,14 +1,19 @@
 import { cp, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { Failure, formatError } from '../../errors.ts';
-import { getSystemCode } from '../../util/fs.ts';
-import { checkFree, listDirectory, move } from '../host/files.ts';
-import type { Target } from '../target.ts';
-import { estimateNewDataBytes } from '../plan/backup.ts';
-import { countPendingEntries } from '../plan/diagnosis.ts';
-import { type MemberData, readMemberData } from './member-data.ts';
-import { copyOwnership, DATA, NEW } from './swap.ts';
-import { copyWalForReplay } from './wal.ts';
+import { Failure, formatError } from '../errors.ts';
+import { getSystemCode } from '../util/fs.ts';
+import { waitForOldCluster } from './cluster/old-cluster.ts';
+import { type MemberData, readMemberData } from './data/member-data.ts';
+import { copyOwnership, DATA, NEW, swapData } from './data/swap.ts';
+import { copyWalForReplay, readWal } from './data/wal.ts';
+import { startEtcd, stopControlPlane } from './host/control-plane.ts';
+import { checkFree, exists, listDirectory, move } from './host/files.ts';
+import type { Journal, RestoreJournal } from './journal.ts';
+import { replayWithReset } from './k3s/reset.ts';
+import { chooseRevision, estimateNewDataBytes } from './plan/backup.ts';
+import { countPendingEntries } from './plan/diagnosis.ts';
+import { REPLAY_CLUSTER_ID } from './plan/members.ts';
+import type { Target } from './target.ts';
 
 export function unrecoverableError({ node, data }: Target, problem: string): Failure {
   const directory = node.toHostPath(join(data, DATA));
@@ -21,7 +26,7 @@ export function unrecoverableError({ node, data }: Target, problem: string): Fai
 }
 
 /** @throws Failure `backup` if the data of this node's member cannot be read */
-export async function readOwnData(target: Target): Promise<MemberData> {
+async function readOwnData(target: Target): Promise<MemberData> {
   const { data, problem } = await readMemberData(join(target.data, DATA));
   if (data === undefined) throw unrecoverableError(target, problem);
   return data;
@@ -63,4 +68,35 @@ export async function prepareReplay(target: Target): Promise<void> {
   });
   await copyOwnership(target, dirname(copy));
   await move(dirname(copy), dirname(built));
+}
+
+/** Lets etcd apply the WAL on the copy, if the phase `copy` has made one. */
+export async function replayWal(target: Target, journal: RestoreJournal, waitMs: number): Promise<void> {
+  const { home, work, k3s, note } = target;
+  await stopControlPlane(target, 0);
+  if (!(await exists(join(work, NEW))) && !(await exists(join(home, journal.oldData)))) return;
+  await waitForOldCluster(target, journal, waitMs);
+  await swapData(target, journal);
+  note('starting etcd on the copy');
+  if (k3s) return replayWithReset(target, k3s, journal);
+  await startEtcd(target);
+  await stopControlPlane(target);
+}
+
+/** Saves the member's database as the snapshot to restore. @returns the journal with the new revision */
+export async function saveOwnData(
+  target: Target,
+  journal: RestoreJournal,
+  saveMember: (from: { database: string; snapshot: string; data: MemberData }) => Promise<void>,
+): Promise<Journal> {
+  const { data, home } = target;
+  const { snapshot } = journal;
+  await stopControlPlane(target, 0);
+  const own = await readOwnData(target);
+  await rm(snapshot, { force: true });
+  const { clusterId } =
+    own.clusterId === REPLAY_CLUSTER_ID ? await readWal(join(home, journal.oldData)) : own;
+  await saveMember({ database: join(data, DATA, 'snap/db'), snapshot, data: { ...own, clusterId } });
+  const revision = Math.max(journal.revision ?? 0, chooseRevision(own.revision, new Date()));
+  return { ...journal, revision, bumpRevision: revision - own.revision };
 }

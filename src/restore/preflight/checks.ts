@@ -1,0 +1,247 @@
+import { createPublicKey, type KeyObject, verify, X509Certificate } from 'node:crypto';
+import { readFile, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { parseBackupName } from '../../backup/catalog.ts';
+import { openDatabase } from '../../bolt/database.ts';
+import type { CommandContext } from '../../cli/output.ts';
+import { isTls } from '../../config/etcd.ts';
+import { loadIdentities } from '../../config/settings.ts';
+import { Failure, formatError, isFailure } from '../../errors.ts';
+import type { ClusterMember } from '../../etcd/admin.ts';
+import { GrpcSession } from '../../etcd/grpc/session.ts';
+import { readSnapshotChunks } from '../../etcd/snapshot/chunks.ts';
+import { AGE_KEY } from '../../repository/node-directory.ts';
+import { ignoreErrors, readFreeBytes } from '../../util/fs.ts';
+import type { RestoreArguments } from '../arguments.ts';
+import { findEtcdutl } from '../data/etcdutl.ts';
+import { readRemovedMembers, readStoredAlarms, readStoredMembers } from '../data/member-data.ts';
+import { checkFree, exists, writeNewFile } from '../host/files.ts';
+import type { ControlPlane } from '../host/find-control-plane.ts';
+import type { Node } from '../host/paths.ts';
+import { findLockHolder } from '../host/processes.ts';
+import { planToken } from '../k3s/server.ts';
+import * as plan from '../plan/backup.ts';
+import { estimateNewDataBytes, refuseMissingKeys } from '../plan/backup.ts';
+import { refusalError } from '../plan/errors.ts';
+import type { Snapshot } from '../source/find.ts';
+import type { Target } from '../target.ts';
+import { compareContents, type Compared } from './compare.ts';
+
+/** Fetches the backup, and compares it with the current data. @throws Failure if it must not be restored here */
+export async function planRestore(
+  target: Target,
+  snapshot: Snapshot,
+  given: RestoreArguments,
+  startedAt: Date,
+): Promise<plan.RestorePlan> {
+  const { data, work, member, pods, k3s, signal, node } = target;
+  plan.refuseOldEtcd(snapshot.name, snapshot.backup?.etcdVersion, member.version);
+  const validUntil = await checkCertificates(node, target, startedAt);
+  await checkFree(data, plan.estimatePeakBytes(snapshot, Boolean(k3s)));
+  const file = await snapshot.fetch(`${work}/snapshot.db`, signal);
+  const currentFile = await locateCurrentDatabase(target);
+  const server = pods.get('kube-apiserver');
+  const prefix = `${server?.getFlag('etcd-prefix') ?? '/registry'}/`;
+  await using backup = await openDatabase(file);
+  // A file has no manifest, so its version is known only now.
+  const version = (await backup.readBucket('cluster')).get('clusterVersion')?.toString();
+  plan.refuseOldEtcd(snapshot.name, version, member.version);
+  const inBackup = await readStoredMembers(backup);
+  const knownIds = [...inBackup, ...(await readRemovedMembers(backup))];
+  let notCompared: string | undefined;
+  let compared: Compared | undefined;
+  let inCurrent: ClusterMember[] = [];
+  if (currentFile !== undefined) {
+    try {
+      await using current = await openDatabase(currentFile);
+      inCurrent = await readStoredMembers(current);
+      knownIds.push(...inCurrent, ...(await readRemovedMembers(current)));
+      compared = await compareContents(backup, current, prefix, signal);
+    } catch (error) {
+      signal.throwIfAborted();
+      // Damaged data is a reason for a restore, and must not prevent it.
+      notCompared = formatError(error);
+    }
+    if (currentFile.startsWith(work)) await rm(currentFile, { force: true }); // frees space for the new data
+  }
+  compared ??= await compareContents(backup, undefined, prefix, signal);
+  const files = k3s ? await planToken(node, k3s, snapshot, compared.bootstrapKeys) : [];
+  const facts = { member, inBackup, inCurrent, compared, notCompared };
+  if (!given.anotherCluster) plan.refuseOtherCluster(facts, snapshot.name, node.toHostPath(data));
+  if (server !== undefined && compared.encryptedSecrets.size > 0) {
+    const path = server.getFlag('encryption-provider-config');
+    const config =
+      path === undefined ? '' : await readFile(node.toLocalPath(server.toHostPath(path)), 'utf8');
+    refuseMissingKeys(compared.encryptedSecrets, path, config);
+  }
+  return {
+    snapshot,
+    file,
+    revision: await backup.readRevision(),
+    hasAlarms: (await readStoredAlarms(backup)).length > 0,
+    compared,
+    ...(notCompared !== undefined && { notCompared }),
+    ...(validUntil !== undefined && { validUntil }),
+    foreignTokens: await findForeignTokens(node, target, compared.tokens),
+    ...plan.chooseMembers(facts, given),
+    knownIds,
+    files,
+    lostData: plan.hasLostData(facts),
+  };
+}
+
+/**
+ * Reports all that this machine lacks for the restore of these backups, before the operator chooses one.
+ * @throws Failure `configuration`
+ */
+export async function checkRequirements(names: readonly string[], context: CommandContext): Promise<void> {
+  const { env, signal } = context;
+  const missing: Failure[] = [];
+  await findEtcdutl(env['PATH'], signal).catch((error: unknown) => {
+    if (!isFailure(error, 'configuration')) throw error;
+    missing.push(error);
+  });
+  const needsKey = names.length > 0 && names.every((name) => parseBackupName(name)?.encrypted);
+  if (needsKey && loadIdentities(env).length === 0) {
+    const message = `${names[0]} is encrypted, and there is no age key: save it as ${AGE_KEY}, or set BACKUP_AGE_IDENTITY_FILE`;
+    missing.push(new Failure('configuration', 'backup-key-missing', message));
+  }
+  const [first] = missing;
+  if (first !== undefined)
+    throw new Failure(
+      'configuration',
+      first.errorCode,
+      missing.map(({ message }) => message).join('. Also, '),
+    );
+}
+
+/** The flags of Kubernetes components that name their own certificates. */
+const CERTIFICATE_FLAGS = ['tls-cert-file', 'etcd-certfile', 'kubelet-client-certificate'];
+
+/**
+ * Checks that the certificates of the control plane are valid.
+ * @returns the earliest expiry; undefined if there are no certificates
+ * @throws Failure `refused` if a certificate is not valid now
+ */
+export async function checkCertificates(
+  node: Node,
+  { member, pods, k3s }: ControlPlane,
+  now: Date,
+): Promise<Date | undefined> {
+  if (k3s) return undefined; // it renews its certificates at each start
+  const paths = [...pods.values()].flatMap(({ getFlag, toHostPath }) =>
+    CERTIFICATE_FLAGS.flatMap((name) => getFlag(name) || []).map(toHostPath),
+  );
+  let earliest: Date | undefined;
+  for (const path of [member.tls?.cert, member.peerTls?.cert, ...paths]) {
+    const text = path && (await ignoreErrors(['ENOENT'], () => readFile(node.toLocalPath(path))));
+    if (!text) continue;
+    const { validFromDate, validToDate } = new X509Certificate(text);
+    if (validFromDate > now || validToDate < now)
+      throw refusalError(
+        'certificate-expiring',
+        `the certificate ${path} is valid from ${formatDay(validFromDate)} to ${formatDay(validToDate)}, but the date on ` +
+          `this node is ${formatDay(now)}: the control plane would not start again. Nothing was changed. Correct the clock, or renew the certificate ` +
+          '(kubeadm certs renew all), and run the same command again',
+      );
+    if (earliest === undefined || validToDate < earliest) earliest = validToDate;
+  }
+  return earliest;
+}
+
+const formatDay = (time: Date): string => time.toISOString().slice(0, 10);
+
+const DIAL_TIMEOUT_MS = 5000;
+const CALL_TIMEOUT_MS = 10_000;
+
+/**
+ * Finds the current database, to compare it with the backup. The file of a running etcd changes while it is read, so this
+ * requests a snapshot, which etcd sends even without a leader.
+ * @returns the path of a file; undefined if there is no data, as on a new machine
+ */
+async function locateCurrentDatabase(target: Target): Promise<string | undefined> {
+  const path = join(target.data, 'member/snap/db');
+  if (!(await exists(path))) return undefined;
+  if ((await findLockHolder(target.node, path)) === undefined) return path;
+  const copy = join(target.work, 'present.db');
+  await rm(copy, { force: true });
+  // A copy that fills the disk would stop the running etcd. The file itself is usually readable.
+  const free = await readFreeBytes(target.work);
+  if (free !== undefined && free < estimateNewDataBytes((await stat(path)).size)) return path;
+  try {
+    await saveSnapshot(target, copy);
+    return copy;
+  } catch {
+    await rm(copy, { force: true });
+    target.signal.throwIfAborted();
+    // A member that cannot send a snapshot does not write either.
+    return path;
+  }
+}
+
+async function saveSnapshot({ node, member, signal }: Target, copy: string): Promise<void> {
+  const { tls: files, clientUrls } = member;
+  const [endpoint = ''] = clientUrls;
+  const tls =
+    isTls(endpoint) && files !== undefined
+      ? {
+          ca: await readFile(node.toLocalPath(files.ca)),
+          cert: await readFile(node.toLocalPath(files.cert)),
+          key: await readFile(node.toLocalPath(files.key)),
+        }
+      : undefined;
+  const settings = {
+    endpoints: [endpoint],
+    tls,
+    dialTimeoutMs: DIAL_TIMEOUT_MS,
+    commandTimeoutMs: CALL_TIMEOUT_MS,
+    discoverMembers: false,
+  };
+  using session = await GrpcSession.connect({ endpoint, settings, signal });
+  await writeNewFile(copy, async (append) => {
+    for await (const { chunk } of readSnapshotChunks(session)) await append(chunk);
+  });
+}
+
+/** kubeadm's service account key. It uses an existing one when it sets up a machine. */
+const KUBEADM_KEY = '/etc/kubernetes/pki/sa.pub';
+
+/**
+ * Finds the tokens that the API server of this node will refuse, because none of its keys signed them.
+ * @param tokens service account tokens, by the names of their Secrets
+ * @returns the names of those Secrets
+ */
+async function findForeignTokens(
+  node: Node,
+  { pods, member }: ControlPlane,
+  tokens: ReadonlyMap<string, string>,
+): Promise<string[]> {
+  const server = pods.get('kube-apiserver');
+  const files = server?.getFlags('service-account-key-file').map(server.toHostPath) ?? [];
+  if (member.isFuture) files.push(KUBEADM_KEY);
+  if (tokens.size === 0 || files.length === 0) return [];
+  const keys: KeyObject[] = [];
+  for (const file of files)
+    keys.push(
+      ...parsePublicKeys(
+        (await ignoreErrors(['ENOENT'], () => readFile(node.toLocalPath(file), 'utf8'))) ?? '',
+      ),
+    );
+  return [...tokens]
+    .flatMap(([name, token]) => (keys.some((key) => isSignedBy(token, key)) ? [] : [name]))
+    .toSorted();
+}
+
+/** Parses a PEM file, which may have several keys, public or private, and certificates. */
+const parsePublicKeys = (text: string): KeyObject[] =>
+  (text.match(/-----BEGIN ([A-Z ]+)-----[^]*?-----END \1-----/g) ?? []).map((pem) => createPublicKey(pem));
+
+/** The hash for each curve (RFC 7518, section 3.4). All other keys use SHA-256 here. */
+const HASHES: Record<string, string> = { secp384r1: 'sha384', secp521r1: 'sha512' };
+
+function isSignedBy(token: string, key: KeyObject): boolean {
+  const [head, body, signature = ''] = token.split('.');
+  const hash = HASHES[key.asymmetricKeyDetails?.namedCurve ?? ''] ?? 'sha256';
+  const text = Buffer.from(`${head}.${body}`);
+  return verify(hash, text, { key, dsaEncoding: 'ieee-p1363' }, Buffer.from(signature, 'base64url'));
+}
