@@ -38,7 +38,7 @@ import {
   waitForRestoreToBegin,
 } from './preflight/diagnose.ts';
 import { planFiles, unpackFiles } from './preflight/files.ts';
-import { findSnapshotOnNode, selectBackup, type Snapshot } from './source/find.ts';
+import { findSnapshotOnNode, selectBackup, type Snapshot } from './source.ts';
 import type { Target } from './target.ts';
 import { decodeTicket, type Ticket, toMinorVersion } from './ticket.ts';
 
@@ -160,14 +160,14 @@ async function planRecovery(
   given: RestoreArguments,
   context: CommandContext,
 ): Promise<Journal> {
-  const { node, data, work } = target;
+  const { data, work } = target;
   const now = new Date();
   const own = await findRecoverableData(target, diagnosis);
   if (typeof own === 'string') throw unrecoverableError(target, own);
   const [best] = await readPeerRevisions(target, diagnosis.clusters);
   refuseNewerPeer(own, best, given.replaceHealthy);
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
-  await checkCertificates(node, target, now);
+  await checkCertificates(target, now);
   await checkFree(data, await measureRecovery(join(data, DATA), own));
   context.print(describeRecoveryPlan(target, diagnosis, own, new Date()));
   if (!given.yes) await confirm(context, target);
@@ -191,7 +191,7 @@ async function planJoin(
   context: CommandContext,
   ticket: Ticket | undefined,
 ): Promise<Journal> {
-  const { node, member, k3s, data } = target;
+  const { member, k3s, data } = target;
   if (k3s && member.peerTls === undefined)
     throw new Failure(
       'configuration',
@@ -203,7 +203,7 @@ async function planJoin(
   if (doubt === 'used' || (doubt && (await findReasonToLeave(target, diagnosis)) === undefined))
     throw expiredTicketError(doubt);
   if (diagnosis.healthyCluster !== undefined) await checkVersion(target, diagnosis.healthyCluster);
-  await checkCertificates(node, target, new Date());
+  await checkCertificates(target, new Date());
   await checkFree(data, estimateNewDataBytes(0));
   context.print(describeJoinPlan(target, diagnosis));
   if (!given.yes) await confirm(context, target);

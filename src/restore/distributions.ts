@@ -1,19 +1,21 @@
 import { copyFile, mkdir, mkdtemp, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { CommandContext } from '../cli/output.ts';
-import { Failure, isFailure } from '../errors.ts';
+import { Failure } from '../errors.ts';
 import type { RestoreArguments } from './arguments.ts';
-import { findEtcdutl } from './data/etcdutl.ts';
+import { findEtcdutlProblem } from './data/etcdutl.ts';
+import { warnOfAlarms } from './data/member-data.ts';
 import { formatCompactTime } from './data/swap.ts';
 import { checkFree, exists, listDirectory, move } from './host/files.ts';
 import { type ControlPlane, findControlPlane, NoEtcdError } from './host/find-control-plane.ts';
 import type { Node } from './host/paths.ts';
 import { findLockHolder } from './host/processes.ts';
 import { restoreInto } from './into.ts';
-import { convertForReset } from './k3s/reset.ts';
-import { K3S_UNITS, type K3sProgram } from './k3s/server.ts';
+import { convertForReset, K3S_UNITS, type K3sProgram } from './k3s.ts';
 import { layoutError } from './plan/errors.ts';
-import { findSnapshotOnNode, selectBackup, type Snapshot } from './source/find.ts';
+import { findSnapshotOnNode, selectBackup, type Snapshot } from './source.ts';
+
+// Finds a distribution whose own procedure the operator follows, and fetches a backup for it. Nothing is changed.
 
 /** A Kubernetes distribution with its own restore procedure, which needs the snapshot as a file. */
 interface Distribution {
@@ -117,14 +119,6 @@ async function findStatefulSet(node: Node): Promise<Distribution | undefined> {
   return undefined;
 }
 
-/** Returns a new host path for the snapshot, and creates its directory. */
-async function createSnapshotPath(node: Node, { snapshots }: Distribution, time: string): Promise<string> {
-  await mkdir(node.toLocalPath(snapshots), { recursive: true, mode: 0o700 });
-  return join(snapshots, `etcd-upkeep-${time}.db`);
-}
-
-// For a distribution whose own procedure the operator follows. Nothing is changed.
-
 /** Whether the arguments ask for more than a backup. */
 export const needsNodeSteps = (given: RestoreArguments): boolean =>
   [given.undo, given.start, given.accept, given.join, given.fromMember].includes(true) ||
@@ -137,7 +131,7 @@ export async function handOver(
   given: RestoreArguments,
   context: CommandContext,
 ): Promise<void> {
-  const { name, k3s } = distribution;
+  const { name, k3s, snapshots } = distribution;
   if (needsNodeSteps(given))
     throw layoutError(
       `etcd on this node belongs to ${name}, and here etcd-upkeep restore can only fetch a backup for it. Nothing was changed. ` +
@@ -147,14 +141,13 @@ export async function handOver(
     );
   const snapshot = await findSnapshotOnNode(node, await selectBackup(given, context), context);
   const time = formatCompactTime(new Date().toISOString());
-  const path = node.toLocalPath(await createSnapshotPath(node, distribution, time));
+  await mkdir(node.toLocalPath(snapshots), { recursive: true, mode: 0o700 });
+  const path = node.toLocalPath(join(snapshots, `etcd-upkeep-${time}.db`));
   await checkFree(dirname(path), snapshot.bytes);
   try {
-    const file = node.toHostPath(
-      await (k3s
-        ? fetchForReset(snapshot, path, context)
-        : snapshot.fetch(path, context.signal, { reportAlarms: true })),
-    );
+    const local = await (k3s ? fetchForReset(snapshot, path, context) : snapshot.fetch(path, context.signal));
+    if (!k3s) await warnOfAlarms(local, context.note);
+    const file = node.toHostPath(local);
     context.print(
       `etcd on this node belongs to ${name}, which has its own restore procedure. Nothing was changed.\n` +
         `The verified snapshot is ${file}\n\n${distribution.describe(file)}`,
@@ -168,18 +161,15 @@ export async function handOver(
 /** Writes a snapshot without alarms, and with a raised revision if there is an etcdutl. */
 async function fetchForReset(snapshot: Snapshot, path: string, context: CommandContext): Promise<string> {
   const { env, note, signal } = context;
-  const etcdutl = await findEtcdutl(env['PATH'], signal).catch((error: unknown) => {
-    if (!isFailure(error, 'configuration')) throw error;
-    note(`the revision will go back: ${error.message}`);
-  });
-  if (etcdutl === undefined) {
+  const problem = await findEtcdutlProblem(env['PATH'], signal);
+  if (problem !== undefined) {
+    note(`the revision will go back: ${problem.message}`);
     const file = await snapshot.fetch(path, signal);
     if (file !== path) await copyFile(file, path);
   } else {
     const work = await mkdtemp(`${path}.`);
     try {
-      const quiet = { ...snapshot, fetch: (target: string) => snapshot.fetch(target, signal) };
-      await restoreInto(work, { etcdutl, snapshot: quiet, startedAt: new Date(), signal });
+      await restoreInto(work, snapshot, context);
       await move(join(work, 'member/snap/db'), path);
     } finally {
       await rm(work, { recursive: true, force: true });

@@ -7,12 +7,13 @@ import { createMonotonicClock } from '../util/async.ts';
 import { formatSeconds } from '../util/format.ts';
 import { syncDirectory } from '../util/fs.ts';
 import type { RestoreArguments } from './arguments.ts';
-import { buildData, type Etcdutl, findEtcdutl } from './data/etcdutl.ts';
+import { buildData } from './data/etcdutl.ts';
+import { warnOfAlarms } from './data/member-data.ts';
 import { readWal } from './data/wal.ts';
 import { checkFree, exists, listDirectory, move } from './host/files.ts';
 import { chooseRevision, estimatePeakBytes } from './plan/backup.ts';
 import { checkRequirements } from './preflight/checks.ts';
-import { findSnapshot, selectBackup, type Snapshot } from './source/find.ts';
+import { findSnapshot, selectBackup, type Snapshot } from './source.ts';
 
 /** Holds unfinished files. The next restore into the directory removes it. */
 const WORK = '.restore';
@@ -24,20 +25,33 @@ const MEMBER = {
   initialCluster: 'default=http://localhost:2380',
 };
 
-interface IntoOptions {
-  etcdutl: Etcdutl;
-  snapshot: Snapshot;
-  startedAt: Date;
-  signal: AbortSignal;
+/** Carries out `restore --into`. */
+export async function restoreDirectory(
+  into: string,
+  given: RestoreArguments,
+  context: CommandContext,
+): Promise<void> {
+  const directory = resolve(into);
+  const startedAt = new Date();
+  const clock = createMonotonicClock(startedAt);
+  await checkEmpty(directory);
+  const snapshot = await findSnapshot(await selectBackup(given, context), context);
+  await checkRequirements([snapshot.name], context);
+  await restoreInto(directory, snapshot, context, { startedAt, reportAlarms: true });
+  const seconds = (clock().getTime() - startedAt.getTime()) / 1000;
+  context.print(
+    `restored ${snapshot.name} into ${directory} in ${formatSeconds(seconds)}\n\n` +
+      (await describeUse(directory)),
+  );
 }
 
-/**
- * Restores into an empty directory, for a cluster of one member. The result appears atomically.
- * @returns the absolute path of the directory
- */
-export async function restoreInto(given: string, options: IntoOptions): Promise<string> {
-  const directory = resolve(given);
-  const { etcdutl, snapshot, startedAt, signal } = options;
+/** Restores into an empty directory, for a cluster of one member. The result appears atomically. */
+export async function restoreInto(
+  directory: string,
+  snapshot: Snapshot,
+  { env, note, signal }: CommandContext,
+  { startedAt = new Date(), reportAlarms = false } = {},
+): Promise<void> {
   const isNew = !(await exists(directory));
   await mkdir(directory, { recursive: true, mode: 0o700 });
   const work = join(directory, WORK);
@@ -45,18 +59,15 @@ export async function restoreInto(given: string, options: IntoOptions): Promise<
     await rm(work, { recursive: true, force: true, maxRetries: 5 });
     await mkdir(work, { mode: 0o700 });
     await checkFree(directory, estimatePeakBytes(snapshot));
-    const file = await snapshot.fetch(join(work, 'snapshot.db'), signal, {
-      isTemporary: true,
-      reportAlarms: true,
-    });
+    const file = await snapshot.fetch(join(work, 'snapshot.db'), signal, { isTemporary: true });
+    if (reportAlarms) await warnOfAlarms(file, note);
     const member = { ...MEMBER, token: `restored-${startedAt.getTime()}` };
     const revision = await readRevision(file);
     const bumpRevision = chooseRevision(revision, startedAt) - revision;
     // A file of the user can change after its verification. The private copy cannot.
-    const data = { etcdutl, snapshot: file, member, bumpRevision, skipHashCheck: !snapshot.isLocal, signal };
-    const built = await buildData(work, data);
+    const data = { snapshot: file, member, bumpRevision, skipHashCheck: !snapshot.isLocal, signal };
+    const built = await buildData(work, { ...data, path: env['PATH'] });
     await move(join(built, 'member'), join(directory, 'member'));
-    return directory;
   } finally {
     await rm(work, { recursive: true, force: true, maxRetries: 5 });
     if (isNew && (await listDirectory(directory)).length === 0) await rm(directory, { recursive: true });
@@ -70,8 +81,7 @@ async function readRevision(file: string): Promise<number> {
 }
 
 /** @throws Failure `configuration` if the directory has anything but the leftovers of a restore */
-async function checkEmpty(given: string): Promise<void> {
-  const directory = resolve(given);
+async function checkEmpty(directory: string): Promise<void> {
   const names = (await listDirectory(directory)).filter((name) => name !== WORK);
   if (names.length === 0) return;
   throw new Failure(
@@ -98,24 +108,4 @@ To replace the data of a cluster:
 4. For each other member, one at a time: etcdctl member add NAME --peer-urls=URL
    Then start it with the ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE that this prints.
 `;
-}
-
-export async function restoreDirectory(
-  into: string,
-  given: RestoreArguments,
-  context: CommandContext,
-): Promise<void> {
-  const { env, print, signal } = context;
-  const startedAt = new Date();
-  const clock = createMonotonicClock(startedAt);
-  await checkEmpty(into);
-  const snapshot = await findSnapshot(await selectBackup(given, context), context);
-  await checkRequirements([snapshot.name], context);
-  const etcdutl = await findEtcdutl(env['PATH'], signal);
-  const directory = await restoreInto(into, { etcdutl, snapshot, startedAt, signal });
-  const seconds = (clock().getTime() - startedAt.getTime()) / 1000;
-  print(
-    `restored ${snapshot.name} into ${directory} in ${formatSeconds(seconds)}\n\n` +
-      (await describeUse(directory)),
-  );
 }

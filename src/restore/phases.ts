@@ -1,3 +1,4 @@
+import type { CommandContext } from '../cli/output.ts';
 import { Failure } from '../errors.ts';
 import { markAccepted, markPaused } from './cluster/acceptance.ts';
 import { addMember, promoteMember } from './cluster/join.ts';
@@ -5,8 +6,7 @@ import { tryRecordLineage } from './cluster/lineage.ts';
 import { announceRestore, findRivals, waitForOldCluster } from './cluster/old-cluster.ts';
 import { waitForPeers } from './cluster/peers.ts';
 import { verifyMember } from './cluster/verify.ts';
-import { buildData, findEtcdutl } from './data/etcdutl.ts';
-import type { MemberData } from './data/member-data.ts';
+import { buildData, findEtcdutlProblem } from './data/etcdutl.ts';
 import { copyOwnership, swapData } from './data/swap.ts';
 import { prepareReplay, replayWal, saveOwnData } from './from-member.ts';
 import { describeStop, startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
@@ -19,8 +19,8 @@ import {
   removeRemains,
   type RestoreJournal,
 } from './journal.ts';
+import { prepareReset, resetCluster } from './k3s.ts';
 import { finishJoin } from './k3s/join.ts';
-import { prepareReset, resetCluster } from './k3s/reset.ts';
 import { refusalError } from './plan/errors.ts';
 import { describeRivals, rivalsError } from './plan/rivals.ts';
 import type { Target } from './target.ts';
@@ -32,16 +32,13 @@ const NEEDS_PEERS =
 const ELECTION_MS = 15_000;
 
 interface PhaseOptions {
-  /** The PATH that has `etcdutl`. */
-  path: string | undefined;
+  context: CommandContext;
   /** Whether to continue past `wait`. */
   start: boolean;
   /** How long the first node waits for the old cluster to stop, without a terminal. */
   waitMs: number;
   /** Whether to continue past `look`. */
   accept: boolean;
-  /** Writes a verified snapshot of a stopped member's database, and stores it as a backup if possible. */
-  saveMember: (from: { database: string; snapshot: string; data: MemberData }) => Promise<void>;
 }
 
 /**
@@ -90,9 +87,9 @@ async function runPhase(
     case 'replay':
       return firstNode && replayWal(target, firstNode, options.waitMs);
     case 'save':
-      return firstNode && saveOwnData(target, firstNode, options.saveMember);
+      return firstNode && saveOwnData(target, firstNode, options.context);
     case 'build':
-      return firstNode && buildMember(target, firstNode, options.path);
+      return firstNode && buildMember(target, firstNode, options.context.env['PATH']);
     case 'add':
       return journal.method === 'join' ? addMember(target, journal) : undefined;
     case 'swap':
@@ -131,8 +128,9 @@ async function buildMember(target: Target, journal: RestoreJournal, path: string
   const { work, note, signal } = target;
   const { snapshot, member, bumpRevision } = journal;
   note(`building the new data of ${member.name}`);
-  const etcdutl = await findEtcdutl(path, signal);
-  await copyOwnership(target, await buildData(work, { etcdutl, snapshot, member, bumpRevision, signal }));
+  const problem = await findEtcdutlProblem(path, signal);
+  if (problem !== undefined) throw problem;
+  await copyOwnership(target, await buildData(work, { path, snapshot, member, bumpRevision, signal }));
   if (target.k3s) await prepareReset(target);
 }
 

@@ -19,7 +19,7 @@ import { exists } from './host/files.ts';
 import { openNode } from './host/paths.ts';
 import { restoreDirectory } from './into.ts';
 import type { Journal } from './journal.ts';
-import { findK3sServer } from './k3s/server.ts';
+import { findK3sServer } from './k3s.ts';
 import { runPhases } from './phases.ts';
 import { refuseForceNewCluster } from './plan/diagnosis.ts';
 import { refusalError, stepError } from './plan/errors.ts';
@@ -27,8 +27,7 @@ import { isSameMember, listOthers, type Peer, toPeer } from './plan/members.ts';
 import { formatJoinCommand, listPeers } from './plan/rivals.ts';
 import { formatNames } from './plan/text.ts';
 import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
-import { adviseOnNode, selectBackup, useNodeStore } from './source/find.ts';
-import { saveMember } from './source/store-snapshot.ts';
+import { adviseOnNode, selectBackup, useNodeStore } from './source.ts';
 import { openTarget, type Target } from './target.ts';
 import { decodeTicket, encodeTicket } from './ticket.ts';
 import { undo } from './undo.ts';
@@ -84,11 +83,10 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
       throw error;
     }));
   const result = await runPhases(target, journal, {
-    path: env['PATH'],
+    context,
     start: given.start || isInteractive || journal.ticket === undefined,
     waitMs: given.start && hasSource(given) ? SCRIPT_WAIT_MS : START_WAIT_MS,
     accept: given.accept || given.yes,
-    saveMember: (from) => saveMember(target, from, context),
   }).catch((error: unknown) => {
     note('To continue, run the same command again. To go back to the old data: etcd-upkeep restore --undo');
     throw error;

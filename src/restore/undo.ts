@@ -20,8 +20,8 @@ import { exists, listDirectory } from './host/files.ts';
 import { type Journal, readJournal, removeRemains, removeWork } from './journal.ts';
 import { finishJoin } from './k3s/join.ts';
 import { mergePeers, type RunningCluster } from './plan/members.ts';
+import { describeBlocker, isMemberRemoved, needsOldData, noOldDataError } from './plan/phases.ts';
 import { listPeers } from './plan/rivals.ts';
-import { describeBlocker, isMemberRemoved, needsOldData, noOldDataError } from './plan/undo.ts';
 import type { Target } from './target.ts';
 
 /** How long a script waits for the same command on the other nodes. */
@@ -38,6 +38,37 @@ interface UndoResult {
    */
   state: 'running' | 'no-data' | 'removed' | 'blocked';
   blocker?: string;
+}
+
+/** Carries out `restore --undo`. */
+export async function undo(
+  target: Target,
+  { yes }: RestoreArguments,
+  context: CommandContext,
+): Promise<void> {
+  const journal = await findUndoable(target);
+  if (journal === undefined)
+    throw new Failure('configuration', 'restore-nothing-to-do', 'there is no restore on this node to undo');
+  const isInUse = !yes && journal.phase === 'look' && (await isAcceptedElsewhere(target));
+  if (isInUse)
+    context.print(
+      'Another node has accepted this restore. To accept it here: etcd-upkeep restore --accept\n',
+    );
+  if (isInUse || (!yes && journal.phase === 'done')) {
+    context.print(
+      `etcd on this node stops, and goes back to ${journal.oldData}. The cluster loses this member. Once a majority has ` +
+        'gone back, what was written since the restore is lost.\n',
+    );
+    await confirm(context, target);
+  }
+  const result = await undoRestore(target, journal).catch(async (error: unknown) => {
+    if (['undo', 'restart'].includes((await readJournal(target.home))?.phase ?? ''))
+      context.note('the undo is not finished. To continue, run the same command again');
+    throw error;
+  });
+  // The old data can be that of a restore that was never accepted. Its controllers run now.
+  if (result.state === 'running' && result.restored !== undefined) await clearPaused(target);
+  context.print(describeUndo(target, result));
 }
 
 /** The journal of the last restore. For an earlier one, only its old data is left, and that is enough. */
@@ -138,34 +169,4 @@ function describeUndo(
     blocked: `${back}etcd stays stopped: ${blocker}. To start it afterwards, run etcd-upkeep restore --undo here again.\n`,
   };
   return texts[state];
-}
-
-export async function undo(
-  target: Target,
-  { yes }: RestoreArguments,
-  context: CommandContext,
-): Promise<void> {
-  const journal = await findUndoable(target);
-  if (journal === undefined)
-    throw new Failure('configuration', 'restore-nothing-to-do', 'there is no restore on this node to undo');
-  const isInUse = !yes && journal.phase === 'look' && (await isAcceptedElsewhere(target));
-  if (isInUse)
-    context.print(
-      'Another node has accepted this restore. To accept it here: etcd-upkeep restore --accept\n',
-    );
-  if (isInUse || (!yes && journal.phase === 'done')) {
-    context.print(
-      `etcd on this node stops, and goes back to ${journal.oldData}. The cluster loses this member. Once a majority has ` +
-        'gone back, what was written since the restore is lost.\n',
-    );
-    await confirm(context, target);
-  }
-  const result = await undoRestore(target, journal).catch(async (error: unknown) => {
-    if (['undo', 'restart'].includes((await readJournal(target.home))?.phase ?? ''))
-      context.note('the undo is not finished. To continue, run the same command again');
-    throw error;
-  });
-  // The old data can be that of a restore that was never accepted. Its controllers run now.
-  if (result.state === 'running' && result.restored !== undefined) await clearPaused(target);
-  context.print(describeUndo(target, result));
 }

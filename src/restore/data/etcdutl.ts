@@ -10,8 +10,19 @@ import { stepError } from '../plan/errors.ts';
 
 const UNFINISHED = 'unfinished-';
 
+/** The member that the data is built for, and its cluster. */
+export interface MemberSettings {
+  name: string;
+  /** The peer URLs of this member, separated by commas. */
+  peerUrls: string;
+  /** All members: `name=url,name=url`. */
+  initialCluster: string;
+  token: string;
+}
+
 interface NewData {
-  etcdutl: Etcdutl;
+  /** The PATH that has `etcdutl`. */
+  path: string | undefined;
   /** The path of a verified snapshot. */
   snapshot: string;
   member: MemberSettings;
@@ -27,7 +38,7 @@ interface NewData {
  * @returns the directory that contains `member`
  */
 export async function buildData(directory: string, data: NewData): Promise<string> {
-  const { etcdutl, snapshot, member, skipHashCheck = false, signal } = data;
+  const { snapshot, signal } = data;
   await removeUnfinished(directory);
   await checkFree(directory, estimateNewDataBytes((await stat(snapshot)).size));
   await using source = await openDatabase(snapshot);
@@ -37,7 +48,7 @@ export async function buildData(directory: string, data: NewData): Promise<strin
   // The etcdutl of a killed restore may still be writing, so each attempt gets its own directory.
   const unfinished = join(directory, `${UNFINISHED}${randomBytes(4).toString('hex')}`);
   try {
-    await etcdutl.restore(snapshot, unfinished, member, { bumpRevision, skipHashCheck, signal });
+    await runEtcdutl(unfinished, data, bumpRevision);
     await checkData(unfinished, revision);
   } catch (error) {
     // Frees the space: an etcd that is still running stops if its disk is full.
@@ -70,88 +81,44 @@ async function checkData(directory: string, expected: number): Promise<void> {
   }
 }
 
-/** The member that the data is built for, and its cluster. */
-export interface MemberSettings {
-  name: string;
-  /** The peer URLs of this member, separated by commas. */
-  peerUrls: string;
-  /** All members: `name=url,name=url`. */
-  initialCluster: string;
-  token: string;
-}
-
-/** etcd's `etcdutl`, which builds a data directory from a snapshot. */
-export interface Etcdutl {
-  version: string;
-  /** Creates `directory` with the subdirectory `member`. @throws Failure `step` if etcdutl fails */
-  restore(
-    snapshot: string,
-    directory: string,
-    member: MemberSettings,
-    options: RestoreOptions,
-  ): Promise<void>;
-}
-
-interface RestoreOptions {
-  /** The amount that is added to the revision of the last key. */
-  bumpRevision: number;
-  skipHashCheck: boolean;
-  signal: AbortSignal;
-}
-
-const INSTALL_ADVICE =
-  'use the etcd-upkeep image, which includes it, or put etcdutl 3.6 from an etcd release on the PATH';
-
-/** @throws Failure `configuration` if there is no `etcdutl` on the PATH, or one that is too old */
-export async function findEtcdutl(path: string | undefined, signal: AbortSignal): Promise<Etcdutl> {
+/** Returns the error if there is no `etcdutl` on the PATH, or one that is too old. */
+export async function findEtcdutlProblem(
+  path: string | undefined,
+  signal: AbortSignal,
+): Promise<Failure | undefined> {
   const result = await runProgram(['etcdutl', 'version'], { path, signal });
-  if (result === undefined)
-    throw new Failure(
-      'configuration',
-      'restore-needs-etcdutl',
-      `there is no etcdutl on the PATH, and it is needed to build etcd's data: ${INSTALL_ADVICE}`,
-    );
-  const [, version = ''] = /etcdutl version: (\S+)/.exec(result.output) ?? [];
+  const [, version = ''] = /etcdutl version: (\S+)/.exec(result?.output ?? '') ?? [];
   // From a snapshot of a newer etcd, older versions can build data that etcd does not start on.
-  if (!isAtLeast(version, 3, 6))
-    throw new Failure(
-      'configuration',
-      'restore-needs-etcdutl',
-      `etcdutl on the PATH is ${version || 'of an unknown version'}, too old: ${INSTALL_ADVICE}`,
-    );
-  return {
-    version,
-    async restore(snapshot, directory, member, { bumpRevision, skipHashCheck, signal: ending }) {
-      const args = [
-        `--data-dir=${directory}`,
-        `--name=${member.name}`,
-        `--initial-advertise-peer-urls=${member.peerUrls}`,
-        `--initial-cluster=${member.initialCluster}`,
-        `--initial-cluster-token=${member.token}`,
-        // Without these two flags, watchers that remember a later revision silently miss changes.
-        `--bump-revision=${bumpRevision}`,
-        '--mark-compacted',
-        `--skip-hash-check=${skipHashCheck}`,
-      ];
-      const restored = await runProgram(['etcdutl', 'snapshot', 'restore', snapshot, ...args], {
-        path,
-        signal: ending,
-      });
-      if (restored?.code === 0) return;
-      throw stepError(
-        `etcdutl could not restore ${snapshot}: ${extractReason(restored?.output ?? '')}. Nothing was changed. Correct that, and ` +
-          'run the same command again',
-      );
-    },
-  };
+  if (isAtLeast(version, 3, 6)) return undefined;
+  const problem =
+    result === undefined
+      ? "there is no etcdutl on the PATH, and it is needed to build etcd's data"
+      : `etcdutl on the PATH is ${version || 'of an unknown version'}, too old`;
+  const advice =
+    'use the etcd-upkeep image, which includes it, or put etcdutl 3.6 from an etcd release on the PATH';
+  return new Failure('configuration', 'restore-needs-etcdutl', `${problem}: ${advice}`);
 }
 
-/** Finds the error message among etcdutl's log lines. */
-function extractReason(output: string): string {
-  const lines = output.trim().split('\n');
-  return (
-    lines.findLast((line) => line.startsWith('Error: ')) ??
-    lines.at(-1) ??
-    'it gave no reason'
-  ).replace('Error: ', '');
+/** Creates `directory` with the subdirectory `member`. `bumpRevision` is added to the revision of the last key. */
+async function runEtcdutl(directory: string, data: NewData, bumpRevision: number): Promise<void> {
+  const { path, snapshot, member, skipHashCheck = false, signal } = data;
+  const args = [
+    `--data-dir=${directory}`,
+    `--name=${member.name}`,
+    `--initial-advertise-peer-urls=${member.peerUrls}`,
+    `--initial-cluster=${member.initialCluster}`,
+    `--initial-cluster-token=${member.token}`,
+    // Without these two flags, watchers that remember a later revision silently miss changes.
+    `--bump-revision=${bumpRevision}`,
+    '--mark-compacted',
+    `--skip-hash-check=${skipHashCheck}`,
+  ];
+  const result = await runProgram(['etcdutl', 'snapshot', 'restore', snapshot, ...args], { path, signal });
+  if (result?.code === 0) return;
+  const lines = (result?.output ?? '').trim().split('\n');
+  const reason = lines.findLast((line) => line.startsWith('Error: ')) ?? lines.at(-1) ?? '';
+  throw stepError(
+    `etcdutl could not restore ${snapshot}: ${reason.replace('Error: ', '')}. Nothing was changed. Correct that, and ` +
+      'run the same command again',
+  );
 }

@@ -7,8 +7,8 @@ import { type ClusterMember, type MemberState, parseAlarm } from '../../etcd/adm
 import { Message } from '../../etcd/grpc/message.ts';
 import type { Alarm } from '../../etcd/types.ts';
 import { exists } from '../host/files.ts';
-import { readWal, type Wal } from './wal.ts';
 import { compareNames, parseMembers } from '../plan/members.ts';
+import { readWal, type Wal } from './wal.ts';
 
 /** What the directory `member` holds. */
 export interface MemberData extends MemberState {
@@ -65,21 +65,18 @@ export const readStoredAlarms = async (database: Database): Promise<Alarm[]> =>
     parseAlarm(new Message(Buffer.from(key, 'latin1'))),
   );
 
-/** Describes the alarms in a snapshot, which a restored etcd inherits. Undefined if there are none. */
-export async function describeAlarms(snapshot: string): Promise<string | undefined> {
+/** Warns of the alarms that a restored etcd inherits. For callers that do not start etcd, and so cannot clear them. */
+export async function warnOfAlarms(snapshot: string, note: (text: string) => void): Promise<void> {
   await using database = await openDatabase(snapshot);
   const names = new Set((await readStoredAlarms(database)).map(({ type }) => type));
-  if (names.size === 0) return undefined;
+  if (names.size === 0) return;
   const quota = names.has('NOSPACE')
     ? '. If NOSPACE returns, compact and defragment, or raise --quota-backend-bytes'
     : '';
-  return formatWarning(
-    withCode(
-      names.has('NOSPACE') ? 'etcd-nospace' : 'members-differ',
-      `the snapshot has the alarm ${[...names].join(' and ')}, so the restored etcd refuses writes. ` +
-        `After it starts, run: etcdctl alarm disarm${quota}`,
-    ),
-  );
+  const message =
+    `the snapshot has the alarm ${[...names].join(' and ')}, so the restored etcd refuses writes. ` +
+    `After it starts, run: etcdctl alarm disarm${quota}`;
+  note(formatWarning(withCode(names.has('NOSPACE') ? 'etcd-nospace' : 'members-differ', message)));
 }
 
 /** The members that a database lists, sorted by name. */

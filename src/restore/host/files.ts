@@ -1,4 +1,4 @@
-import { lstat, open, readdir, rename } from 'node:fs/promises';
+import { lstat, open, readdir, readFile, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Failure } from '../../errors.ts';
 import { formatBytes } from '../../util/format.ts';
@@ -11,6 +11,10 @@ export const exists = async (path: string): Promise<boolean> =>
 /** Lists the names in a directory. Empty if the directory does not exist. */
 export const listDirectory = async (directory: string): Promise<string[]> =>
   (await ignoreErrors(['ENOENT'], () => readdir(directory))) ?? [];
+
+/** Reads a text file. Undefined if it does not exist. */
+export const readIfExists = (path: string): Promise<string | undefined> =>
+  ignoreErrors(['ENOENT'], () => readFile(path, 'utf8'));
 
 /** Renames a file, and syncs the directories. */
 export async function move(from: string, to: string): Promise<void> {
@@ -31,7 +35,7 @@ export async function checkFree(directory: string, bytes: number): Promise<void>
   );
 }
 
-/** Writes a stream to a new file, and syncs the file unless it is temporary. */
+/** Writes a stream to a new file, and syncs the file unless it is temporary: such a file is not needed after a crash. */
 export async function writeNewFile(
   path: string,
   write: (append: (bytes: Uint8Array) => Promise<void>) => Promise<void>,

@@ -78,7 +78,7 @@ export async function assumeNewMachine(node: Node, error: unknown): Promise<Cont
   for (const path of ['/etc/kubernetes/kubelet.conf', '/app/lib/main.js'])
     if (await exists(node.toLocalPath(path))) throw error;
   if (await hasUsedData(node.toLocalPath(KUBEADM_DATA))) throw error;
-  return { member: createFutureMember(await detectIdentity()), pods: new Map() };
+  return { member: createUnprovisionedMember(await detectIdentity()), pods: new Map() };
 }
 
 async function readPodMember(node: Node, { file, image, command, locate }: StaticPod): Promise<LocalMember> {
@@ -101,17 +101,18 @@ async function readUnitMember(node: Node, unit: Unit): Promise<LocalMember> {
 async function findWithoutPod(node: Node, pods: ControlPlane['pods']): Promise<LocalMember> {
   const unit = await findUnit(node, 'etcd');
   const member = unit && (await readUnitMember(node, unit));
-  const future = await readFutureMember(node);
+  const unprovisioned = await readUnprovisionedMember(node);
   const data = node.toLocalPath(KUBEADM_DATA);
   const hasData = await hasUsedData(data);
   // Debian's package installs a unit, also on a kubeadm node that only needed etcdctl.
-  const isUnitInDoubt = future !== undefined && hasData && node.toLocalPath(member?.dataDir ?? '/') !== data;
+  const isUnitInDoubt =
+    unprovisioned !== undefined && hasData && node.toLocalPath(member?.dataDir ?? '/') !== data;
   if (member !== undefined && !isUnitInDoubt) return member;
   const moved = await findMovedManifests(node, pods);
   if (moved.has('etcd')) throw movedError(node, moved);
   const missing = `there is no etcd manifest in ${node.toHostPath(node.manifests)}`;
   const putBack = `If you moved manifests away, move all of them to ${node.toHostPath(node.stopped)}, and run the same command again`;
-  if (hasData && (future !== undefined || pods.size > 0))
+  if (hasData && (unprovisioned !== undefined || pods.size > 0))
     throw misconfiguredError(
       `${missing}, but ${KUBEADM_DATA} has etcd's data. Nothing was changed. ${putBack}. If that data is obsolete, rename ` +
         `${KUBEADM_DATA}/member`,
@@ -122,7 +123,7 @@ async function findWithoutPod(node: Node, pods: ControlPlane['pods']): Promise<L
         'external, run the command on its hosts',
       true,
     );
-  if (future !== undefined) return future;
+  if (unprovisioned !== undefined) return unprovisioned;
   throw new NoEtcdError(
     `there is no etcd on this node: neither a manifest in ${node.toHostPath(node.manifests)} nor the systemd unit etcd. ` +
       `${putBack}. Otherwise run it on a control-plane node with the node's files mounted at /host, or restore into a ` +
@@ -221,16 +222,16 @@ interface NodeIdentity {
 }
 
 /** The member that kubeadm will set up with the node's certificates. Undefined if the node has neither etcd's CA nor a peer certificate. */
-async function readFutureMember(node: Node): Promise<LocalMember | undefined> {
+async function readUnprovisionedMember(node: Node): Promise<LocalMember | undefined> {
   const certificate = await ignoreErrors(['ENOENT'], () => readFile(node.toLocalPath(PEER_CERTIFICATE)));
   const identity = certificate && parseIdentity(certificate);
-  if (identity) return createFutureMember(identity);
+  if (identity) return createUnprovisionedMember(identity);
   return (await exists(node.toLocalPath(ETCD_CA_KEY)))
-    ? createFutureMember(await detectIdentity())
+    ? createUnprovisionedMember(await detectIdentity())
     : undefined;
 }
 
-export function createFutureMember({ name, address }: NodeIdentity): LocalMember {
+export function createUnprovisionedMember({ name, address }: NodeIdentity): LocalMember {
   const host = address.includes(':') ? new URL(`https://[${address}]`).host : address;
   const peerUrls = `https://${host}:2380`;
   return {

@@ -1,10 +1,11 @@
-import { open, readFile } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parse } from 'yaml';
 import type { Failure } from '../../errors.ts';
 import { ignoreErrors } from '../../util/fs.ts';
 import { getAt } from '../../util/json.ts';
 import { layoutError } from '../plan/errors.ts';
+import { readIfExists } from './files.ts';
 import type { Node } from './paths.ts';
 import { type SocketAddress, toConnectHost } from './processes.ts';
 
@@ -179,7 +180,7 @@ async function isScript(node: Node, program: string): Promise<boolean> {
 
 /** With a configuration file, etcd ignores all other flags and variables. */
 async function readConfigFile(node: Node, path: string): Promise<ReadSetting> {
-  const text = await ignoreErrors(['ENOENT'], () => readFile(node.toLocalPath(path), 'utf8'));
+  const text = await readIfExists(node.toLocalPath(path));
   if (text === undefined) throw uncertainError(path, 'the file is missing');
   let config: unknown;
   try {

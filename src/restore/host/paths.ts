@@ -1,14 +1,13 @@
 import { execFile } from 'node:child_process';
 import { lstatSync, readlinkSync } from 'node:fs';
-import { readFile, realpath } from 'node:fs/promises';
+import { realpath } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parse } from 'yaml';
 import { Failure } from '../../errors.ts';
-import { ignoreErrors } from '../../util/fs.ts';
 import { getString } from '../../util/json.ts';
 import { argumentError, misconfiguredError, stepError } from '../plan/errors.ts';
-import { exists } from './files.ts';
+import { exists, readIfExists } from './files.ts';
 
 /** The machine whose etcd is restored. If the command runs in a container, the machine's files are below `root`. */
 export interface Node {
@@ -110,7 +109,7 @@ function readLink(path: string): string | undefined {
 }
 
 async function readStaticPodPath(config: string): Promise<string> {
-  const text = await ignoreErrors(['ENOENT'], () => readFile(config, 'utf8'));
+  const text = await readIfExists(config);
   if (text === undefined) return MANIFESTS;
   return getString(parse(text, { logLevel: 'error' }), 'staticPodPath') || MANIFESTS;
 }

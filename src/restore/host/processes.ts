@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { ignoreErrors } from '../../util/fs.ts';
+import { readIfExists } from './files.ts';
 import type { Node } from './paths.ts';
 
 // Reads locks, open files and listening sockets from the node's /proc. The formats are in proc(5).
@@ -96,9 +97,7 @@ const LISTEN_STATE = '0A';
 export async function listListeners(node: Node): Promise<(SocketAddress & { inode: string })[]> {
   const listeners = [];
   for (const table of ['tcp', 'tcp6']) {
-    const text = await ignoreErrors(['ENOENT'], () =>
-      readFile(node.toLocalPath(`/proc/1/net/${table}`), 'utf8'),
-    );
+    const text = await readIfExists(node.toLocalPath(`/proc/1/net/${table}`));
     for (const line of (text ?? '').split('\n')) {
       const fields = line.trim().split(/\s+/);
       const [address = '', port = ''] = fields[1]?.split(':') ?? [];

@@ -4,11 +4,10 @@ import { NEW } from '../data/swap.ts';
 import { exists } from '../host/files.ts';
 import type { K3sServer } from '../host/find-control-plane.ts';
 import { RESTORE_DROP_IN } from '../host/systemd.ts';
+import { getServerFlag, getTokenPath } from '../k3s.ts';
 import { stepError } from '../plan/errors.ts';
 import { listVoters, type RunningCluster } from '../plan/members.ts';
 import type { Target } from '../target.ts';
-import { getServerFlag } from './reset.ts';
-import { getTokenPath } from './server.ts';
 
 // A server without data adds itself to the cluster that --server names. Its own settings can name a lost server, or none:
 // then it would start a second cluster. So a drop-in overrides them until it has joined.

@@ -8,7 +8,7 @@ import { getAt, getList, getString } from '../../util/json.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { Compared, EncryptedSecrets, EncryptedValue } from '../preflight/compare.ts';
-import type { Snapshot } from '../source/find.ts';
+import type { Snapshot } from '../source.ts';
 import { argumentError, refusalError } from './errors.ts';
 import {
   findSelf,

@@ -2,7 +2,7 @@ import { describeLoss } from '../../backup/loss.ts';
 import { formatWhen } from '../../util/format.ts';
 import type { DataResult, MemberData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
-import type { RestorableBackup } from '../source/find.ts';
+import type { RestorableBackup } from '../source.ts';
 import { refusalError } from './errors.ts';
 import { formatMembers, hasQuorum, type Peer, type PeerSurvey, type RunningCluster } from './members.ts';
 import { formatJoinCommand } from './rivals.ts';

@@ -2,7 +2,7 @@ import { alignColumns, formatBytes, formatCount, formatDuration, formatWhen } fr
 import type { MemberData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { ContentDifference } from '../preflight/compare.ts';
-import type { Snapshot } from '../source/find.ts';
+import type { Snapshot } from '../source.ts';
 import type { Target } from '../target.ts';
 import { estimatePeakBytes, type RestorePlan } from './backup.ts';
 import { countPendingEntries, type Diagnosis } from './diagnosis.ts';

@@ -6,24 +6,23 @@ import { openDatabase } from '../../bolt/database.ts';
 import type { CommandContext } from '../../cli/output.ts';
 import { isTls } from '../../config/etcd.ts';
 import { loadIdentities } from '../../config/settings.ts';
-import { Failure, formatError, isFailure } from '../../errors.ts';
+import { Failure, formatError } from '../../errors.ts';
 import type { ClusterMember } from '../../etcd/admin.ts';
 import { GrpcSession } from '../../etcd/grpc/session.ts';
 import { readSnapshotChunks } from '../../etcd/snapshot/chunks.ts';
 import { AGE_KEY } from '../../repository/node-directory.ts';
 import { ignoreErrors, readFreeBytes } from '../../util/fs.ts';
 import type { RestoreArguments } from '../arguments.ts';
-import { findEtcdutl } from '../data/etcdutl.ts';
+import { findEtcdutlProblem } from '../data/etcdutl.ts';
 import { readRemovedMembers, readStoredAlarms, readStoredMembers } from '../data/member-data.ts';
-import { checkFree, exists, writeNewFile } from '../host/files.ts';
-import type { ControlPlane } from '../host/find-control-plane.ts';
-import type { Node } from '../host/paths.ts';
+import { checkFree, exists, readIfExists, writeNewFile } from '../host/files.ts';
+import { readTls } from '../host/health.ts';
 import { findLockHolder } from '../host/processes.ts';
-import { planToken } from '../k3s/server.ts';
+import { planToken } from '../k3s.ts';
 import * as plan from '../plan/backup.ts';
 import { estimateNewDataBytes, refuseMissingKeys } from '../plan/backup.ts';
 import { refusalError } from '../plan/errors.ts';
-import type { Snapshot } from '../source/find.ts';
+import type { Snapshot } from '../source.ts';
 import type { Target } from '../target.ts';
 import { compareContents, type Compared } from './compare.ts';
 
@@ -36,7 +35,7 @@ export async function planRestore(
 ): Promise<plan.RestorePlan> {
   const { data, work, member, pods, k3s, signal, node } = target;
   plan.refuseOldEtcd(snapshot.name, snapshot.backup?.etcdVersion, member.version);
-  const validUntil = await checkCertificates(node, target, startedAt);
+  const validUntil = await checkCertificates(target, startedAt);
   await checkFree(data, plan.estimatePeakBytes(snapshot, Boolean(k3s)));
   const file = await snapshot.fetch(`${work}/snapshot.db`, signal);
   const currentFile = await locateCurrentDatabase(target);
@@ -82,7 +81,7 @@ export async function planRestore(
     compared,
     ...(notCompared !== undefined && { notCompared }),
     ...(validUntil !== undefined && { validUntil }),
-    foreignTokens: await findForeignTokens(node, target, compared.tokens),
+    foreignTokens: await findForeignTokens(target, compared.tokens),
     ...plan.chooseMembers(facts, given),
     knownIds,
     files,
@@ -96,11 +95,8 @@ export async function planRestore(
  */
 export async function checkRequirements(names: readonly string[], context: CommandContext): Promise<void> {
   const { env, signal } = context;
-  const missing: Failure[] = [];
-  await findEtcdutl(env['PATH'], signal).catch((error: unknown) => {
-    if (!isFailure(error, 'configuration')) throw error;
-    missing.push(error);
-  });
+  const problem = await findEtcdutlProblem(env['PATH'], signal);
+  const missing = problem ? [problem] : [];
   const needsKey = names.length > 0 && names.every((name) => parseBackupName(name)?.encrypted);
   if (needsKey && loadIdentities(env).length === 0) {
     const message = `${names[0]} is encrypted, and there is no age key: save it as ${AGE_KEY}, or set BACKUP_AGE_IDENTITY_FILE`;
@@ -124,8 +120,7 @@ const CERTIFICATE_FLAGS = ['tls-cert-file', 'etcd-certfile', 'kubelet-client-cer
  * @throws Failure `refused` if a certificate is not valid now
  */
 export async function checkCertificates(
-  node: Node,
-  { member, pods, k3s }: ControlPlane,
+  { node, member, pods, k3s }: Target,
   now: Date,
 ): Promise<Date | undefined> {
   if (k3s) return undefined; // it renews its certificates at each start
@@ -180,19 +175,10 @@ async function locateCurrentDatabase(target: Target): Promise<string | undefined
 }
 
 async function saveSnapshot({ node, member, signal }: Target, copy: string): Promise<void> {
-  const { tls: files, clientUrls } = member;
-  const [endpoint = ''] = clientUrls;
-  const tls =
-    isTls(endpoint) && files !== undefined
-      ? {
-          ca: await readFile(node.toLocalPath(files.ca)),
-          cert: await readFile(node.toLocalPath(files.cert)),
-          key: await readFile(node.toLocalPath(files.key)),
-        }
-      : undefined;
+  const [endpoint = ''] = member.clientUrls;
   const settings = {
     endpoints: [endpoint],
-    tls,
+    tls: isTls(endpoint) && member.tls ? await readTls(node, member.tls) : undefined,
     dialTimeoutMs: DIAL_TIMEOUT_MS,
     commandTimeoutMs: CALL_TIMEOUT_MS,
     discoverMembers: false,
@@ -212,8 +198,7 @@ const KUBEADM_KEY = '/etc/kubernetes/pki/sa.pub';
  * @returns the names of those Secrets
  */
 async function findForeignTokens(
-  node: Node,
-  { pods, member }: ControlPlane,
+  { node, pods, member }: Target,
   tokens: ReadonlyMap<string, string>,
 ): Promise<string[]> {
   const server = pods.get('kube-apiserver');
@@ -221,12 +206,7 @@ async function findForeignTokens(
   if (member.isFuture) files.push(KUBEADM_KEY);
   if (tokens.size === 0 || files.length === 0) return [];
   const keys: KeyObject[] = [];
-  for (const file of files)
-    keys.push(
-      ...parsePublicKeys(
-        (await ignoreErrors(['ENOENT'], () => readFile(node.toLocalPath(file), 'utf8'))) ?? '',
-      ),
-    );
+  for (const file of files) keys.push(...parsePublicKeys((await readIfExists(node.toLocalPath(file))) ?? ''));
   return [...tokens]
     .flatMap(([name, token]) => (keys.some((key) => isSignedBy(token, key)) ? [] : [name]))
     .toSorted();

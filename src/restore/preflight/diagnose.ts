@@ -38,7 +38,7 @@ import {
   type Peer,
   type RunningCluster,
 } from '../plan/members.ts';
-import { listRestorableBackups, type RestorableBackup } from '../source/find.ts';
+import { listRestorableBackups, type RestorableBackup } from '../source.ts';
 import type { Target } from '../target.ts';
 import { checkRequirements } from './checks.ts';
 

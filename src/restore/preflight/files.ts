@@ -7,7 +7,7 @@ import { escapeControls } from '../../util/format.ts';
 import { ignoreErrors, syncDirectory } from '../../util/fs.ts';
 import { exists } from '../host/files.ts';
 import {
-  createFutureMember,
+  createUnprovisionedMember,
   ETCD_CA_KEY,
   isLocalAddress,
   parseCertificate,
@@ -20,7 +20,7 @@ import type { Node } from '../host/paths.ts';
 import { refusalError } from '../plan/errors.ts';
 import { extractAddress, parseInitialCluster } from '../plan/members.ts';
 import { formatParagraphs } from '../plan/text.ts';
-import type { Snapshot } from '../source/find.ts';
+import type { Snapshot } from '../source.ts';
 
 /** What a restore does with the BACKUP_FILES on a new machine. */
 interface FilePlan {
@@ -82,7 +82,7 @@ export async function planFiles(
   const keepsOld = old && (isLocalAddress(old.address) || !contents.has(ETCD_CA_KEY));
   const member = hasCertificate
     ? detected
-    : (parseOwnMember(initialCluster) ?? (keepsOld ? createFutureMember(old) : detected));
+    : (parseOwnMember(initialCluster) ?? (keepsOld ? createUnprovisionedMember(old) : detected));
   const address = extractAddress(member.peerUrls);
   const hasMoved = old !== undefined && (old.name !== member.name || old.address !== address);
 
@@ -142,7 +142,7 @@ function parseOwnMember(initialCluster: string | undefined): LocalMember | undef
   const [only, ...others] = initialCluster === undefined ? [] : parseInitialCluster(initialCluster);
   const [url] = only?.peerUrls ?? [];
   if (only === undefined || url === undefined || others.length > 0) return undefined;
-  return createFutureMember({ name: only.name, address: extractAddress(url) });
+  return createUnprovisionedMember({ name: only.name, address: extractAddress(url) });
 }
 
 /** Formats a list. Control characters are escaped, so that a name cannot add lines to the plan. */

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { COMMANDS } from '../../../src/cli.ts';
 import { parseInvocation } from '../../../src/cli/arguments.ts';
 import { parseHost } from '../../../src/restore/cluster/discover.ts';
-import { createFutureMember } from '../../../src/restore/host/find-control-plane.ts';
+import { createUnprovisionedMember } from '../../../src/restore/host/find-control-plane.ts';
 import { decodeTicket } from '../../../src/restore/ticket.ts';
 
 const read = async (...args: string[]) => Object(await parseInvocation(COMMANDS, 'restore', args)).args;
@@ -61,7 +61,7 @@ test('the command lines that a released version or its manual prints are accepte
 });
 
 test("a host gets the scheme and the port of this member's peer URL", () => {
-  const member = createFutureMember({ name: 'cp-2', address: '10.0.0.2' });
+  const member = createUnprovisionedMember({ name: 'cp-2', address: '10.0.0.2' });
   for (const [host, url] of Object.entries({
     'cp-1': 'https://cp-1:2380',
     '10.0.0.1:12380': 'https://10.0.0.1:12380',

@@ -6,8 +6,8 @@ import { expiredTicketError } from '../../../src/restore/plan/join.ts';
 import { describeOwnData, proposeRemedy } from '../../../src/restore/plan/diagnosis.ts';
 import { describeRivals, rivalsError } from '../../../src/restore/plan/rivals.ts';
 import * as text from '../../../src/restore/plan/text.ts';
-import { noOldDataError } from '../../../src/restore/plan/undo.ts';
-import type { RestorableBackup } from '../../../src/restore/source/find.ts';
+import { noOldDataError } from '../../../src/restore/plan/phases.ts';
+import type { RestorableBackup } from '../../../src/restore/source.ts';
 import {
   ALL,
   fake,

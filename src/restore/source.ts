@@ -1,35 +1,29 @@
 import { rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type CatalogEntry, compareNewestFirst, isComplete, parseBackupName } from '../../backup/catalog.ts';
-import { MissingKey, type Sink } from '../../backup/codec.ts';
-import type { ArchivedFile } from '../../backup/files.ts';
-import { listLossHolds, type LossFacts } from '../../backup/loss.ts';
-import { inspectSnapshotFile, readSnapshotFile } from '../../backup/snapshot-file.ts';
-import { validateInOrder } from '../../backup/validate.ts';
-import { drain, TRAILER_BYTES } from '../../backup/verify.ts';
-import { writeChunks } from '../../backup/write.ts';
-import type { CommandContext } from '../../cli/output.ts';
-import type { Environment } from '../../config/environment.ts';
-import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../../config/settings.ts';
-import { Failure, formatDiagnostic, getErrorCode, isFailure } from '../../errors.ts';
-import { AGE_KEY, findNodeStore, NODE_STORE } from '../../repository/node-directory.ts';
-import {
-  type ListedRepository,
-  openRepository,
-  searchStores,
-  withStoreTimeout,
-} from '../../repository/open.ts';
-import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../../repository/pick.ts';
-import { findEarlierBackups } from '../../repository/previous-store.ts';
-import { verifyBackup } from '../../repository/read.ts';
-import { resolveFile, unknownSourceError } from '../../repository/source.ts';
-import { StoreError } from '../../storage/store.ts';
-import { formatTime, formatWhen } from '../../util/format.ts';
-import type { RestoreArguments } from '../arguments.ts';
-import { describeAlarms } from '../data/member-data.ts';
-import { checkFree, exists, writeNewFile } from '../host/files.ts';
-import type { Node } from '../host/paths.ts';
+import { type CatalogEntry, compareNewestFirst, isComplete, parseBackupName } from '../backup/catalog.ts';
+import { MissingKey, type Sink } from '../backup/codec.ts';
+import type { ArchivedFile } from '../backup/files.ts';
+import { listLossHolds, type LossFacts } from '../backup/loss.ts';
+import { inspectSnapshotFile, readSnapshotFile } from '../backup/snapshot-file.ts';
+import { validateInOrder } from '../backup/validate.ts';
+import { drain, TRAILER_BYTES } from '../backup/verify.ts';
+import { writeChunks } from '../backup/write.ts';
+import type { CommandContext } from '../cli/output.ts';
+import type { Environment } from '../config/environment.ts';
+import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../config/settings.ts';
+import { Failure, formatDiagnostic, getErrorCode, isFailure } from '../errors.ts';
+import { AGE_KEY, findNodeStore, NODE_STORE } from '../repository/node-directory.ts';
+import { type ListedRepository, openRepository, searchStores, withStoreTimeout } from '../repository/open.ts';
+import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
+import { findEarlierBackups } from '../repository/previous-store.ts';
+import { verifyBackup } from '../repository/read.ts';
+import { resolveFile, unknownSourceError } from '../repository/source.ts';
+import { StoreError } from '../storage/store.ts';
+import { formatTime, formatWhen } from '../util/format.ts';
+import type { RestoreArguments } from './arguments.ts';
+import { checkFree, exists, writeNewFile } from './host/files.ts';
+import type { Node } from './host/paths.ts';
 
 /** What is restored: a backup in a store, or a file. */
 export interface Snapshot {
@@ -46,35 +40,15 @@ export interface Snapshot {
    * @returns `target`, or the path of the source if `isLocal` is set
    * @throws Failure `backup` if the source is unreadable or damaged, or if there is not enough space
    */
-  fetch(target: string, signal: AbortSignal, options?: FetchOptions): Promise<string>;
+  fetch(target: string, signal: AbortSignal, options?: { isTemporary?: boolean }): Promise<string>;
   /** Reads and verifies the BACKUP_FILES of a backup. */
   readFiles?(): Promise<ArchivedFile[]>;
-}
-
-interface FetchOptions {
-  /** The file is not needed after a crash, so it is not synced. */
-  isTemporary?: boolean;
-  /** Warn of alarms in the snapshot. For callers that do not start etcd, and so cannot clear them. */
-  reportAlarms?: boolean;
 }
 
 const NOTHING_CHANGED = ', so nothing was changed';
 
 /** Finds what to restore. A name without a slash is the name of a backup, unless such a file exists. */
 export async function findSnapshot(which: string, context: CommandContext): Promise<Snapshot> {
-  const snapshot = await openSource(which, context);
-  return {
-    ...snapshot,
-    async fetch(target, signal, options) {
-      const file = await snapshot.fetch(target, signal, options);
-      const alarms = options?.reportAlarms ? await describeAlarms(file) : undefined;
-      if (alarms !== undefined) context.note(alarms);
-      return file;
-    },
-  };
-}
-
-async function openSource(which: string, context: CommandContext): Promise<Snapshot> {
   const isFile = which !== 'latest' && (which.includes('/') || (await exists(which)));
   if (!isFile && which !== 'latest' && parseBackupName(which) === undefined) throw unknownSourceError(which);
   if (!isFile) return openBackup(which, context.env, context);
@@ -109,7 +83,7 @@ async function openBackup(which: string, env: Environment, context: CommandConte
       location: repository.store.location,
     },
     readFiles: async () =>
-      (await import('../../backup/files.ts')).readArchive(repository.store, manifest, settings.identities),
+      (await import('../backup/files.ts')).readArchive(repository.store, manifest, settings.identities),
     async fetch(target, _signal, options) {
       await checkFree(dirname(target), bytes);
       try {

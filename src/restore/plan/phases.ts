@@ -4,6 +4,8 @@ import type { Journal } from '../journal.ts';
 import { refusalError } from './errors.ts';
 import { formatMembers, hasQuorum, isSameMember, listVoters, type RunningCluster } from './members.ts';
 
+// The decisions that a restore and an undo make after the plan was confirmed.
+
 /** Restored data that nobody has accepted need not stay in place if there was nothing before it. */
 export const needsOldData = ({ phase, hadNoData }: Journal): boolean =>
   phase === 'look' ? !hadNoData : ['clean', 'done'].includes(phase);
