@@ -4,11 +4,16 @@ import { fileURLToPath } from 'node:url';
 import { readFlagVariables } from '../cli/flags.ts';
 import { findNearMiss } from '../config/near-misses.ts';
 import { isForCopy } from '../config/stores/copy-environment.ts';
-import { isKnown, getSecrecy } from '../config/variables.ts';
+import { getSecrecy, isKnown } from '../config/variables.ts';
 import { AGE_KEY, findNodeStore } from '../repository/node-directory.ts';
 import { escapeControls } from '../util/format.ts';
-import { parseVariables, type ReleaseSettings, readReleaseSettings } from './releases.ts';
-import { readUserSettings, USER_SETTINGS } from './settings-file.ts';
+import {
+  parseVariables,
+  readReleaseSettings,
+  readUserSettings,
+  type ReleaseSettings,
+  USER_SETTINGS,
+} from './settings.ts';
 
 type Variables = Record<string, string>;
 
