@@ -32,7 +32,7 @@ export interface Database extends AsyncDisposable {
   locateBucket(name: string): number | undefined;
   /** Reads the newest revision. */
   readRevision(): Promise<number>;
-  /** Reads the newest revision that still has an entry. After a compaction it can be lower than `revision`. */
+  /** Reads the newest revision that still has an entry. After a compaction it can be lower than `readRevision`. */
   readLastKeyRevision(): Promise<number>;
   /** Visits every revision of every key, in any order. */
   visitRevisions(visit: (revision: Revision) => void, signal: AbortSignal): Promise<void>;

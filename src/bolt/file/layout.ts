@@ -195,7 +195,7 @@ export function buildSnapshotMetas(start: Buffer): Buffer {
 }
 
 /** Parses one meta page. @throws NotADatabase if bbolt would refuse it */
-export function readMetaPage(start: Buffer, offset: number, page: number) {
+function readMetaPage(start: Buffer, offset: number, page: number) {
   const header = new DataView(start.buffer, start.byteOffset + offset, PAGE_HEADER_BYTES);
   const view = new DataView(start.buffer, start.byteOffset + offset + PAGE_HEADER_BYTES, META_BYTES);
   const littleEndian = isLittleEndian(view);

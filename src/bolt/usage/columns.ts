@@ -112,7 +112,7 @@ export function trackHighestScores({ maxKeys, columns, flag, minScore, getScore 
     listTop: (count: number): { key: string; score: number }[] =>
       Array.from({ length: names.getCount() }, (_, index) => ({
         score: getScore(columns, names.getKeyId(index)),
-        name: names.nameAt(index),
+        name: names.getName(index),
       }))
         .filter(({ score }) => score > minScore)
         .toSorted((a, b) => b.score - a.score || Buffer.compare(a.name, b.name))
@@ -163,7 +163,7 @@ function createNameList(maxKeys: number) {
     add,
     getKeyId: (index: number): number => keys[index] ?? 0,
     /** Returns a view that is valid until names are added or dropped. */
-    nameAt: getName,
+    getName,
     /** Calls `isKept` once for each name, in their order, and drops the others. */
     keep(isKept: (keyId: number, index: number) => boolean): void {
       const before = count;

@@ -60,7 +60,7 @@ export interface UsageCounterOptions {
 const IS_LARGE = 2 ** 28;
 const IS_REVISED = 2 ** 29;
 const HAS_LEASE = 2 ** 30;
-/** Value sizes can fall. The more names are kept, the smaller is the largest value that may be missing. */
+/** How many candidates are kept for the list of the largest values. It needs many, because a value can shrink later. */
 const MAX_LARGE = 2 ** 14;
 const MAX_REVISED = 2 ** 11;
 
