@@ -40,20 +40,34 @@ export interface DrillCheck {
 
 /** Compares etcd, and then the API server. @returns the report so far, and the failure that ended the drill */
 export async function conductDrill(
-  original: OriginalBackup,
+  { manifest, startedAt }: OriginalBackup,
   config: Config,
   server: ApiServer | undefined,
   signal: AbortSignal,
 ): Promise<{ report?: DrillReport; failure?: Failure }> {
-  const { manifest } = original;
   let report: DrillReport | undefined;
   try {
     using client = await discover(config.etcd, signal);
-    report = await compareEtcd(client, original);
+    const respondedAt = Date.now();
+    refuseOriginal(client, manifest);
+    const [connection] = client.connections.values();
+    if (connection === undefined) {
+      const message = `no member at ${client.settings.endpoints.join(', ')} responds`;
+      throw new Failure('unreachable', 'drill-not-ready', message);
+    }
+    const checks = await checkMember(connection, manifest);
+    report = {
+      backup: manifest.name,
+      cluster: manifest.cluster,
+      same: checks.every(({ result }) => result !== 'differs'),
+      checks,
+      ...(startedAt !== undefined && {
+        wayBackSeconds: Math.max(0, respondedAt - Date.parse(startedAt)) / 1000,
+      }),
+    };
     // Without the right data, the API server's responses would prove nothing.
     if (!report.same) return { report, failure: differentDataError(manifest.name) };
-    const [connection] = client.connections.values();
-    if (server === undefined || connection === undefined) return { report };
+    if (server === undefined) return { report };
     const scratch = { connection, prefix: config.objectPrefix, manifest, signal };
     const kubernetes = await compareKubernetes(server, scratch);
     const same = kubernetes.resources.every(({ result }) => result !== 'differs');
@@ -82,24 +96,6 @@ const unusableObjectsError = (backup: string, report: KubernetesReport): Failure
       'of the API server that wrote them (drill.kubernetes.image)',
   );
 
-async function compareEtcd(
-  cluster: ClusterClient,
-  { manifest, startedAt }: OriginalBackup,
-): Promise<DrillReport> {
-  const respondedAt = Date.now();
-  refuseOriginal(cluster, manifest);
-  const checks = await checkMember(cluster, manifest);
-  return {
-    backup: manifest.name,
-    cluster: manifest.cluster,
-    same: checks.every(({ result }) => result !== 'differs'),
-    checks,
-    ...(startedAt !== undefined && {
-      wayBackSeconds: Math.max(0, respondedAt - Date.parse(startedAt)) / 1000,
-    }),
-  };
-}
-
 /** Refuses the original cluster: it would pass, too, and that would prove nothing. */
 function refuseOriginal({ id, settings }: ClusterClient, { cluster }: Manifest): void {
   if (id !== cluster.id) return;
@@ -119,17 +115,7 @@ const HASH_TIMEOUT_MS = 120_000;
  * whose lease ended after the restore.
  * @throws Failure `configuration` if etcd denies access, `unreachable` if the member does not respond
  */
-async function checkMember(
-  { connections, settings }: ClusterClient,
-  manifest: Manifest,
-): Promise<DrillCheck[]> {
-  const [connection] = connections.values();
-  if (connection === undefined)
-    throw new Failure(
-      'unreachable',
-      'drill-not-ready',
-      `no member at ${settings.endpoints.join(', ')} responds`,
-    );
+async function checkMember(connection: Connection, manifest: Manifest): Promise<DrillCheck[]> {
   try {
     const { revision } = await readStatus(connection);
     const reached = revision >= manifest.revision;

@@ -1,22 +1,22 @@
-import { Failure, isBug, formatError } from '../errors.ts';
+import { Failure, formatError, isBug } from '../errors.ts';
 import { countObjects, listKeys, type ObjectCounts } from '../etcd/client/keys.ts';
 import { EtcdError } from '../etcd/errors.ts';
 import type { Api } from '../kubernetes/api.ts';
-import { getString } from '../util/json.ts';
-import { type Discovery, discoverResources, type Resource } from '../kubernetes/resources.ts';
-import { toRegistryPath, parseResource } from '../util/etcd-keys.ts';
+import { discoverResources, type Discovery, type Resource } from '../kubernetes/resources.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently, pause } from '../util/async.ts';
-import { type ApiServer, readLastLogLines, openReadyApi } from './scratch.ts';
+import { parseResource, toRegistryPath } from '../util/etcd-keys.ts';
+import { getString } from '../util/json.ts';
 import {
-  shouldBeServed,
   type KubernetesReport,
   listResource,
+  readEach,
   type ResourceCheck,
   type ResourceListing,
-  readEach,
   type RestoredCluster,
+  shouldBeServed,
   type StoredResource,
 } from './objects.ts';
+import { type ApiServer, openReadyApi, readLastLogLines } from './scratch.ts';
 
 /**
  * Waits for the API server, and compares the objects that it serves with those in etcd.
@@ -132,31 +132,27 @@ async function checkResource(
 ): Promise<{ check: ResourceCheck; read: number }> {
   const { label: resource } = target;
   const listing = await listResource(scratch, target);
-  if (listing.kind === 'count' && resource !== 'secrets')
-    return { check: compareCounts(resource, stored, listing.count), read: 0 };
-  const readable = listing.kind === 'webhook' ? { ...target, version: listing.version } : target;
-  const { read, unreadable, isEncryptedByKms: sealedByKms } = await readEach(scratch, readable);
   const listed = compareListed(resource, stored, listing);
+  if (listing.kind === 'count' && resource !== 'secrets') return { check: listed, read: 0 };
+  const readable = listing.kind === 'webhook' ? { ...target, version: listing.version } : target;
+  const { read, unreadable, isEncryptedByKms } = await readEach(scratch, readable);
   if (unreadable === undefined) return { check: listed, read };
-  const result = sealedByKms ? 'not compared' : 'differs';
+  const result = isEncryptedByKms ? 'not compared' : 'differs';
   return { check: { ...listed, result, reason: unreadable.reason, unreadable }, read };
 }
 
 function compareListed(resource: string, stored: number, listing: ResourceListing): ResourceCheck {
-  if (listing.kind === 'count') return compareCounts(resource, stored, listing.count);
   if (listing.kind === 'webhook')
     return createSkippedCheck(
       resource,
       stored,
       'it needs a conversion webhook, which this pod must not call',
     );
-  return { resource, stored, result: 'differs', reason: `it cannot be listed: ${listing.message}` };
-}
-
-function compareCounts(resource: string, stored: number, served: number): ResourceCheck {
-  const check = { resource, stored, served };
-  if (stored === served) return { ...check, result: 'same' };
-  if (stored > 0) return { ...check, result: 'differs', reason: `${served} of ${stored} are served` };
+  if (listing.kind === 'refused')
+    return { resource, stored, result: 'differs', reason: `it cannot be listed: ${listing.message}` };
+  const check = { resource, stored, served: listing.count };
+  if (stored === check.served) return { ...check, result: 'same' };
+  if (stored > 0) return { ...check, result: 'differs', reason: `${check.served} of ${stored} are served` };
   return { ...check, result: 'not compared', reason: 'their place in etcd is unknown' };
 }
 
@@ -164,7 +160,7 @@ function compareCounts(resource: string, stored: number, served: number): Resour
 function listNotServed(
   { byResource, total }: ObjectCounts,
   checks: ReadonlyMap<string, ResourceCheck>,
-  { aggregated, unavailable: unanswered }: Discovery,
+  { aggregated, unavailable }: Discovery,
   definitions: ReadonlySet<string>,
 ): ResourceCheck[] {
   const counted = [...byResource.values()].reduce((sum, count) => sum + count, 0);
@@ -173,7 +169,7 @@ function listNotServed(
     ...left.map(([resource, stored]) =>
       createSkippedCheck(resource, stored, explainNotServed(resource, definitions)),
     ),
-    ...[...unanswered].map(([name, why]) => createSkippedCheck(name, 0, `it is not served: ${why}`)),
+    ...[...unavailable].map(([name, why]) => createSkippedCheck(name, 0, `it is not served: ${why}`)),
     ...aggregated.map(({ name, service }) =>
       createSkippedCheck(
         name,

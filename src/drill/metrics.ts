@@ -2,6 +2,7 @@ import type { SinksConfig } from '../config/sinks.ts';
 import { EXIT, formatDiagnostic } from '../errors.ts';
 import { sendMetrics } from '../sinks/metrics.ts';
 import type { Metric, Value } from '../sinks/prometheus.ts';
+import type { ResourceCheck } from './objects.ts';
 
 export interface DrillFigures {
   readonly exitCode: number;
@@ -11,11 +12,8 @@ export interface DrillFigures {
   readonly resources: readonly DrilledResource[];
 }
 
-interface DrilledResource {
-  readonly resource: string;
-  readonly stored: number;
-  readonly served?: number;
-  readonly unreadable?: { readonly count: number };
+interface DrilledResource extends Pick<ResourceCheck, 'resource' | 'stored' | 'served'> {
+  unreadable?: { count: number };
 }
 
 /** How many resources get a series of their own. */

@@ -2,11 +2,11 @@ import type { Manifest } from '../backup/manifest.ts';
 import type { Connection } from '../etcd/client/connection.ts';
 import { listKeys, readValue } from '../etcd/client/keys.ts';
 import type { Api } from '../kubernetes/api.ts';
-import { type ValueEncryption, detectEncryption } from '../kubernetes/encryption.ts';
-import { getAt, getList, getString } from '../util/json.ts';
-import { countServed, type Listing, type Resource, readMetadata } from '../kubernetes/resources.ts';
-import { quote } from '../util/format.ts';
+import { detectEncryption, type ValueEncryption } from '../kubernetes/encryption.ts';
+import { countServed, type Listing, readMetadata, type Resource } from '../kubernetes/resources.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
+import { quote } from '../util/format.ts';
+import { getAt, getList, getString } from '../util/json.ts';
 
 /** A restored member and the API server on it. */
 export interface RestoredCluster {
@@ -121,24 +121,18 @@ export async function readEach(
   const names: string[] = [];
   let first: Fault | undefined;
   let firstByKms: Fault | undefined;
+  let all = 0;
   let read = 0;
   let count = 0;
   let byKms = 0;
-  let unconverted = 0;
   for await (const page of listKeys(connection, `${prefix}${resource.keyPath}`)) {
     const faults = await mapConcurrently(page, DEFAULT_CONCURRENCY, (name) =>
       checkObject(scratch, resource, name),
     );
     for (const fault of faults) {
-      if (fault === 'gone') continue;
-      if (fault === 'unconverted') {
-        unconverted += 1;
-        continue;
-      }
-      if (fault === undefined) {
-        read += 1;
-        continue;
-      }
+      if (fault !== 'gone') all += 1;
+      if (fault === undefined) read += 1;
+      if (typeof fault !== 'object') continue;
       count += 1;
       if (fault.encryption?.provider === 'kms') {
         byKms += 1;
@@ -152,7 +146,7 @@ export async function readEach(
   if (worst === undefined) return { read, isEncryptedByKms: false };
   const others =
     first !== undefined && byKms > 0 ? `; ${byKms} of them need the plugin of a KMS provider` : '';
-  const reason = `${describeFault(worst, count, read + count + unconverted)}${others}`;
+  const reason = `${describeFault(worst, count, all)}${others}`;
   return { read, unreadable: { count, names, reason }, isEncryptedByKms: byKms === count };
 }
 
@@ -174,9 +168,11 @@ async function checkObject(
   resource: StoredResource,
   key: string,
 ): Promise<Fault | 'gone' | 'unconverted' | undefined> {
-  const object = parseObjectKey(key);
-  const { status, body, message } = await readMetadata(api, resource, object);
-  if (status === 200 && getString(body, 'metadata', 'name') === object.name) return undefined;
+  // The key is `namespace/name`, or only a name.
+  const slash = key.indexOf('/');
+  const [namespace, name] = [slash < 0 ? undefined : key.slice(0, slash), key.slice(slash + 1)];
+  const { status, body, message } = await readMetadata(api, resource, name, namespace);
+  if (status === 200 && getString(body, 'metadata', 'name') === name) return undefined;
   if (resource.custom && UNCONVERTED.test(message)) return 'unconverted';
   const value = await readValue(connection, Buffer.from(`${prefix}${resource.keyPath}${key}`));
   if (value === undefined) return 'gone';
@@ -187,16 +183,8 @@ async function checkObject(
   };
 }
 
-/** Parses an object's key. @param key `namespace/name`, or only a name */
-function parseObjectKey(key: string): { namespace: string | undefined; name: string } {
-  const slash = key.indexOf('/');
-  return slash < 0
-    ? { namespace: undefined, name: key }
-    : { namespace: key.slice(0, slash), name: key.slice(slash + 1) };
-}
-
 function describeFault({ name, message, encryption }: Fault, count: number, all: number): string {
-  const several = count === 1 ? `1 of ${all} cannot be read` : `${count} of ${all} cannot be read`;
+  const several = `${count} of ${all} cannot be read`;
   if (encryption === undefined) return `${several}: ${name}: ${message}`;
   if (encryption.provider === 'kms')
     return `${several}, which is not possible without the plugin of the KMS provider ${quote(encryption.key)}`;

@@ -1,8 +1,8 @@
 import { formatError } from '../errors.ts';
+import { pause, retry, withTimeout } from '../util/async.ts';
 import { readBounded, TooManyBytes } from '../util/bounded.ts';
 import { formatServerText } from '../util/format.ts';
 import { type Agents, createAgents, sendRequest } from '../util/http.ts';
-import { withTimeout, pause, retry } from '../util/async.ts';
 import { getString, stripObjects, tryParseJson } from '../util/json.ts';
 import { type ApiAccess, readConfigFile } from './files.ts';
 
@@ -19,7 +19,6 @@ export interface ApiResponse {
 
 /** A connection to an API server. It only sends reads. */
 export interface Api extends Disposable {
-  readonly server: string;
   /** Sends a request once. The response may have any status. @throws NoResponse; the signal's reason */
   getOnce(path: string, shape?: Shape): Promise<ApiResponse>;
   /** Like `getOnce`, but retries if there was no response or the server was too busy. */
@@ -68,7 +67,6 @@ export function openApi({ server, caFile, token }: ApiAccess, signal: AbortSigna
     }
   };
   return {
-    server,
     getOnce,
     get: (path, shape) => retryRequest(() => getOnce(path, shape), signal),
     [Symbol.dispose]: () => agents?.httpsAgent.destroy(),
@@ -77,31 +75,16 @@ export function openApi({ server, caFile, token }: ApiAccess, signal: AbortSigna
 
 const timeoutError = (): Error => new Error(`no response within ${TIMEOUT_MS / 1000} s`);
 
-/** The server has too many requests, or its cache is not filled yet. */
-class Busy extends Error {
-  readonly response: ApiResponse;
+const shouldRetry = (error: Error): boolean => error instanceof NoResponse && !(error instanceof TooLong);
 
-  constructor(response: ApiResponse) {
-    super(response.message);
-    this.response = response;
-  }
-}
-
-const shouldRetry = (error: Error): boolean =>
-  error instanceof Busy || (error instanceof NoResponse && !(error instanceof TooLong));
-
-async function retryRequest(getOnce: () => Promise<ApiResponse>, signal: AbortSignal): Promise<ApiResponse> {
-  const attempt = async (): Promise<ApiResponse> => {
+function retryRequest(getOnce: () => Promise<ApiResponse>, signal: AbortSignal): Promise<ApiResponse> {
+  const send = async (attempt: number): Promise<ApiResponse> => {
     const response = await getOnce();
-    if (response.status === 429) throw new Busy(response);
+    // The server has too many requests, or its cache is not filled yet.
+    if (response.status === 429 && attempt < ATTEMPTS) throw new NoResponse(response.message);
     return response;
   };
-  try {
-    return await retry(attempt, { attempts: ATTEMPTS, pauseMs: PAUSE_MS, shouldRetry, signal });
-  } catch (error) {
-    if (error instanceof Busy) return error.response;
-    throw error;
-  }
+  return retry(send, { attempts: ATTEMPTS, pauseMs: PAUSE_MS, shouldRetry, signal });
 }
 
 function parseResponse(status: number, bytes: Buffer): ApiResponse {
@@ -142,22 +125,14 @@ async function waitForCheck(api: Api, path: string, timeoutMs: number, signal: A
   let last = 'it does not respond';
   const poll = async (limited: AbortSignal): Promise<void> => {
     for (;;) {
-      const refusal = await probeCheck(api, path);
-      if (refusal === undefined) return;
-      last = refusal;
+      const { status, message } = await api.getOnce(path).catch((error: unknown) => {
+        if (!(error instanceof NoResponse)) throw error;
+        return { status: 0, message: error.message };
+      });
+      if (status === 200) return;
+      last = message;
       await pause(POLL_MS, limited);
     }
   };
   await withTimeout(timeoutMs, () => new NeverReady(last), poll, signal);
-}
-
-/** Returns why the check fails; undefined if it succeeds. */
-async function probeCheck(api: Api, path: string): Promise<string | undefined> {
-  try {
-    const { status, message } = await api.getOnce(path);
-    return status === 200 ? undefined : message;
-  } catch (error) {
-    if (error instanceof NoResponse) return error.message;
-    throw error;
-  }
 }

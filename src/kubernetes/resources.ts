@@ -1,5 +1,5 @@
-import { type ApiResponse, type Api, TooLong } from './api.ts';
 import { getAt, getList, getString } from '../util/json.ts';
+import { type Api, type ApiResponse, TooLong } from './api.ts';
 
 /** A resource that can be listed. */
 export interface Resource {
@@ -130,15 +130,13 @@ const MAX_PAGES = 20_000;
 /** The number of objects, or why they cannot be listed. */
 export type Listing = { kind: 'count'; count: number } | { kind: 'refused'; message: string };
 
-const formatResourcePath = ({ group, version, name }: Resource): string =>
-  `${formatApiPath(group, version)}/${name}`;
-
 /**
  * Lists all objects at a revision, for which the server has to read, decrypt and decode each of them. With
  * `resourceVersionMatch=Exact` it does not use its cache, with which a server with a wrong key only reports that it is busy.
  * @throws NoResponse; the signal's reason
  */
 export async function countServed(api: Api, resource: Resource, revision: number): Promise<Listing> {
+  const path = `${formatApiPath(resource.group, resource.version)}/${resource.name}`;
   let count = 0;
   let next = '';
   const limits = [...PAGE_SIZES];
@@ -149,15 +147,11 @@ export async function countServed(api: Api, resource: Resource, revision: number
       query.set('resourceVersion', String(revision));
       query.set('resourceVersionMatch', 'Exact');
     } else query.set('continue', next);
-    const response = await getPage(
-      api,
-      `${formatResourcePath(resource)}?${query.toString()}`,
-      limits.length > 1,
-    );
-    if (response === 'too long') {
+    const response = await api.get(`${path}?${query.toString()}`, 'rows').catch((error: unknown) => {
+      if (!(error instanceof TooLong) || limits.length === 1) throw error;
       limits.shift();
-      continue;
-    }
+    });
+    if (response === undefined) continue;
     const { status, body, message } = response;
     if (status !== 200) return { kind: 'refused', message };
     if (getString(body, 'kind') !== 'Table')
@@ -169,27 +163,14 @@ export async function countServed(api: Api, resource: Resource, revision: number
   return { kind: 'refused', message: `more than ${MAX_PAGES} pages of objects` };
 }
 
-async function getPage(api: Api, path: string, canShrink: boolean): Promise<ApiResponse | 'too long'> {
-  try {
-    return await api.get(path, 'rows');
-  } catch (error) {
-    if (error instanceof TooLong && canShrink) return 'too long';
-    throw error;
-  }
-}
-
 /** Reads the metadata of one object. */
 export function readMetadata(
   api: Api,
   resource: Resource,
-  { namespace, name }: ObjectName,
+  name: string,
+  namespace?: string,
 ): Promise<ApiResponse> {
   const base = formatApiPath(resource.group, resource.version);
   const within = namespace === undefined ? '' : `/namespaces/${encodeURIComponent(namespace)}`;
   return api.get(`${base}${within}/${resource.name}/${encodeURIComponent(name)}`, 'metadata');
-}
-
-interface ObjectName {
-  namespace: string | undefined;
-  name: string;
 }

@@ -3,10 +3,10 @@ import { mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/prom
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { stringify } from 'yaml';
-import { type ApiResponse, type Api, NoResponse, TooLong } from '../../src/kubernetes/api.ts';
-import { discoverResources, countServed } from '../../src/kubernetes/resources.ts';
+import { type Api, type ApiResponse, NoResponse, TooLong } from '../../src/kubernetes/api.ts';
+import { countServed, discoverResources } from '../../src/kubernetes/resources.ts';
 import { isBug } from '../../src/errors.ts';
-import { parseEncryptionConfig, detectEncryption } from '../../src/kubernetes/encryption.ts';
+import { detectEncryption, parseEncryptionConfig } from '../../src/kubernetes/encryption.ts';
 import { writeServerFiles } from '../../src/kubernetes/files.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
@@ -20,7 +20,7 @@ function createServer(responses: Record<string, unknown>): Api {
         : { status: 200, body, message: '' },
     );
   };
-  return { server: 'https://127.0.0.1:1', getOnce: get, get, [Symbol.dispose]: () => undefined };
+  return { getOnce: get, get, [Symbol.dispose]: () => undefined };
 }
 
 const resource = (name: string, verbs = ['get', 'list'], namespaced = true) => ({ name, namespaced, verbs });
@@ -115,7 +115,7 @@ function createPagingServer(objects: number, maxPageSize: number) {
     const metadata = end < objects ? { continue: String(end) } : {};
     return Promise.resolve({ status: 200, body: { kind: 'Table', metadata, rows }, message: '' });
   };
-  const api: Api = { server: 'https://127.0.0.1:1', getOnce: get, get, [Symbol.dispose]: () => undefined };
+  const api: Api = { getOnce: get, get, [Symbol.dispose]: () => undefined };
   return { api, requests };
 }
 
