@@ -1,6 +1,6 @@
 import { isTls } from '../config/etcd.ts';
-import { toAlarm } from './client/alarms.ts';
 import type { EtcdSettings } from './client/connection.ts';
+import { toAlarm } from './client/responses.ts';
 import { EtcdError, toEtcdError } from './errors.ts';
 import { encodeMessage, type Message } from './grpc/message.ts';
 import { GrpcSession } from './grpc/session.ts';

@@ -32,7 +32,7 @@ const REPORTED_CODES: Partial<Record<EtcdErrorCode, Code>> = {
 };
 
 /** Every code of an `EtcdError`, and whether etcd may have executed the request although the call failed. */
-export const MAY_HAVE_BEEN_DONE = {
+const MAY_HAVE_BEEN_DONE = {
   // Only the response is missing: the request may have been executed, or may still be running.
   /** No connection, a TLS error, a connection that broke; or the member itself reports that it is unavailable. */
   unreachable: true,
@@ -87,6 +87,9 @@ export function toEtcdError(error: unknown): EtcdError {
   return explainedError(classifyNodeError(error), formatError(error), error);
 }
 
+/** For a request that may fail. Like `toEtcdError`, it rethrows an interruption or a bug. */
+export const ignoreEtcdError = (error: unknown): undefined => void toEtcdError(error);
+
 /** The error for a gRPC status that is not OK. */
 export const statusError = (status: GrpcStatus, cause?: unknown): EtcdError =>
   explainedError(classifyStatus(status), status.details, cause);
@@ -94,6 +97,9 @@ export const statusError = (status: GrpcStatus, cause?: unknown): EtcdError =>
 /** The error for a connection that could not be opened. */
 export const connectError = (error: Error): EtcdError =>
   explainedError('unreachable', formatError(error), error);
+
+export const dialTimeoutError = (timeoutMs: number): EtcdError =>
+  new EtcdError('timeout', `no connection within ${timeoutMs / 1000} s`);
 
 /** The failure of a run that lacks a permission in etcd. `where`: the endpoint, or the key. */
 export function accessDeniedError(where: string, error: EtcdError): Failure {
@@ -137,6 +143,9 @@ export const AUTH_DISABLED_WARNING = withCode(
 export function ignoreDisabledAuth(error: unknown): undefined {
   if (toEtcdError(error).code !== 'auth-disabled') throw error;
 }
+
+/** The gRPC code of an error that has only a description. */
+export const GRPC_UNKNOWN = 2;
 
 /** How a gRPC call ended: its code, and the server's own message. */
 interface GrpcStatus {

@@ -1,6 +1,6 @@
 import { Failure } from '../errors.ts';
-import type { MetricsTarget } from './client/status.ts';
-import { EtcdError, toEtcdError } from './errors.ts';
+import type { MemberTarget } from './client/status.ts';
+import { EtcdError, ignoreEtcdError } from './errors.ts';
 import { GrpcSession } from './grpc/session.ts';
 
 /**
@@ -8,17 +8,12 @@ import { GrpcSession } from './grpc/session.ts';
  * its other responses fail depends on its own version. But its member list is always one member, `kine`, without an ID
  * (its pkg/server/cluster.go). The request has no password, because kine has no Auth service.
  */
-export async function detectKine(target: MetricsTarget, error: EtcdError): Promise<EtcdError> {
+export async function detectKine(target: MemberTarget, error: EtcdError): Promise<EtcdError> {
   if (error.code !== 'other' && error.code !== 'no-member') return error;
-  try {
-    using session = await GrpcSession.connect(target);
-    const [member] = (await session.call('/etcdserverpb.Cluster/MemberList')).getMessages(2);
-    const isKine = member?.getString(2) === 'kine' && member.getId(1) === '0';
-    return isKine ? new EtcdError('kine', 'this is kine, not etcd', { cause: error }) : error;
-  } catch (probeError) {
-    toEtcdError(probeError); // throws if the run was ended
-    return error;
-  }
+  using session = await GrpcSession.connect(target).catch(ignoreEtcdError);
+  const [member] = (await session?.listMembers().catch(ignoreEtcdError)) ?? [];
+  const isKine = member?.name === 'kine' && member.id === '0';
+  return isKine ? new EtcdError('kine', 'this is kine, not etcd', { cause: error }) : error;
 }
 
 export const kineError = (endpoint: string): Failure =>

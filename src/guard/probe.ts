@@ -1,17 +1,15 @@
 import { type Diagnostic, Failure } from '../errors.ts';
 import { LOCK_KEY } from '../util/etcd-keys.ts';
 import { mapConcurrently } from '../util/async.ts';
-import { parseStatusAlarms } from '../etcd/client/alarms.ts';
 import type { EtcdSettings } from '../etcd/client/connection.ts';
-import { ASSUMED_QUOTA, readQuota } from '../etcd/client/quota.ts';
-import { parseResponseId } from '../etcd/client/responses.ts';
-import { parseMemberStatus } from '../etcd/client/status.ts';
+import { ASSUMED_QUOTA, listMemberAlarms, type MemberTarget, readQuota } from '../etcd/client/status.ts';
 import { classifyAddresses } from '../etcd/cluster/addresses.ts';
 import {
   accessDeniedError,
   AUTH_DISABLED_WARNING,
   EtcdError,
   type EndpointError,
+  ignoreEtcdError,
   noEndpointError,
   toEtcdError,
 } from '../etcd/errors.ts';
@@ -19,7 +17,7 @@ import { detectKine, kineError } from '../etcd/kine.ts';
 import { listPauseWarnings, RESTORE_RANGE } from '../etcd/restore-keys.ts';
 import { explainUnsupportedVersion } from '../etcd/versions.ts';
 import type { Alarm, ListedMember, Member, MemberStatus, Quota } from '../etcd/types.ts';
-import { encodeMessage, type Message, STATUS_METHOD, toRawStatus } from '../etcd/grpc/message.ts';
+import { encodeMessage } from '../etcd/grpc/message.ts';
 import { GrpcSession } from '../etcd/grpc/session.ts';
 
 /** The state of a cluster from which `guard` decides whether a run is needed. */
@@ -43,7 +41,6 @@ interface MemberProbe {
   quota: Quota;
 }
 
-const MEMBER_LIST = '/etcdserverpb.Cluster/MemberList';
 const RANGE = '/etcdserverpb.KV/Range';
 const CONCURRENCY = 8;
 
@@ -62,40 +59,30 @@ export async function probeCluster(
   quotaBytes: number | undefined,
   signal: AbortSignal,
 ): Promise<ClusterProbe> {
-  const probeEndpoint = (endpoint: string): Promise<MemberProbe> =>
-    withSession({ endpoint, settings, signal }, (session) => probeMember(session, quotaBytes));
-  const {
-    first,
-    list,
-    lock,
-    warnings,
-    endpoint: firstEndpoint,
-  } = await probeFirstEndpoint(settings, quotaBytes, signal);
+  const { first, list, ...seen } = await probeFirstEndpoint(settings, quotaBytes, signal);
   const probes = new Map([[first.status.memberId, first]]);
   const isMissing = ({ id }: ListedMember): boolean => !probes.has(id);
   const probe = async (endpoint: string): Promise<MemberProbe | undefined> => {
-    const found = await probeEndpoint(endpoint).catch(ignoreEtcdError);
+    const target = { endpoint, settings, signal };
+    const found = await withSession(target, (one) => probeMember(one, quotaBytes)).catch(ignoreEtcdError);
     return found?.status.clusterId === first.status.clusterId ? found : undefined;
   };
   // Configured endpoints first: an advertised address can lead to another etcd with the same IDs.
   const configured = list.some(isMissing)
-    ? settings.endpoints.filter((endpoint) => endpoint !== firstEndpoint)
+    ? settings.endpoints.filter((endpoint) => endpoint !== seen.endpoint)
     : [];
   for (const found of await mapConcurrently(configured, CONCURRENCY, probe))
     if (found && list.some((member) => member.id === found.status.memberId && isMissing(member)))
       probes.set(found.status.memberId, found);
-  await mapConcurrently(
-    settings.discoverMembers ? list.filter(isMissing) : [],
-    CONCURRENCY,
-    async (member) => {
-      for (const endpoint of classifyAddresses(member, settings.endpoints).endpoints) {
-        const found = configured.includes(endpoint) ? undefined : await probe(endpoint);
-        if (found?.status.memberId !== member.id) continue;
-        probes.set(member.id, found);
-        return;
-      }
-    },
-  );
+  const advertised = settings.discoverMembers ? list.filter(isMissing) : [];
+  await mapConcurrently(advertised, CONCURRENCY, async (member) => {
+    for (const endpoint of classifyAddresses(member, settings.endpoints).endpoints) {
+      const found = configured.includes(endpoint) ? undefined : await probe(endpoint);
+      if (found?.status.memberId !== member.id) continue;
+      probes.set(member.id, found);
+      return;
+    }
+  });
   const [unsupported] = [...probes.values()].flatMap(
     ({ status }) => explainUnsupportedVersion(status.version) ?? [],
   );
@@ -108,17 +95,15 @@ export async function probeCluster(
   return {
     members: list.map((member) => withStatus(member, probes.get(member.id)?.status)),
     quotas: Object.fromEntries([...probes].map(([id, { quota }]) => [id, quota])),
-    alarms: collectAlarms([...probes.values()]),
-    lock,
+    alarms: listMemberAlarms([...probes.values()]),
     clusterId: first.status.clusterId,
-    endpoint: firstEndpoint,
-    warnings,
+    ...seen,
   };
 }
 
 /** Finds the prefixes below which there is no key. Each has to end with a slash. If etcd does not respond, it finds none. */
 export async function findEmptyPrefixes(
-  target: Parameters<typeof withSession>[0],
+  target: MemberTarget,
   prefixes: readonly string[],
 ): Promise<string[]> {
   const counts = await withSession(target, (session) =>
@@ -134,11 +119,6 @@ export async function findEmptyPrefixes(
 const withStatus = (member: ListedMember, status: MemberStatus | undefined): Member =>
   status === undefined ? member : { ...member, status };
 
-function collectAlarms(probes: readonly MemberProbe[]): Alarm[] {
-  const alarms = probes.flatMap(({ status }) => parseStatusAlarms(status));
-  return [...new Map(alarms.map((alarm) => [`${alarm.memberId} ${alarm.type}`, alarm])).values()];
-}
-
 /** Reads the status, the member list and the lock from the first endpoint that responds. */
 async function probeFirstEndpoint(
   settings: EtcdSettings,
@@ -152,20 +132,13 @@ async function probeFirstEndpoint(
       return await withSession({ endpoint, settings, signal }, async (session) => {
         const [first, list, lock, restoreKeys] = await Promise.all([
           probeMember(session, quotaBytes),
-          session.call(MEMBER_LIST).then(parseMembers),
-          session.call(RANGE, encodeMessage({ 1: LOCK_KEY })).then(parseValue),
+          session.listMembers().then(refuseProxy),
+          readLockValue(session),
           listRestoreKeys(session),
         ]);
-        return {
-          first,
-          list,
-          lock,
-          endpoint,
-          warnings: [
-            ...(session.isPasswordUnused ? [AUTH_DISABLED_WARNING] : []),
-            ...listPauseWarnings(restoreKeys, list),
-          ],
-        };
+        const warnings = listPauseWarnings(restoreKeys, list);
+        if (session.isPasswordUnused) warnings.unshift(AUTH_DISABLED_WARNING);
+        return { first, list, lock, endpoint, warnings };
       });
     } catch (error) {
       const reason = await detectKine({ endpoint, settings, signal }, toEtcdError(error));
@@ -185,40 +158,22 @@ async function listRestoreKeys(session: GrpcSession): Promise<string[]> {
   return response?.getMessages(2).map((pair) => pair.getString(1)) ?? [];
 }
 
-async function withSession<T>(
-  target: { endpoint: string; settings: EtcdSettings; signal: AbortSignal },
-  work: (session: GrpcSession) => Promise<T>,
-): Promise<T> {
+async function withSession<T>(target: MemberTarget, work: (session: GrpcSession) => Promise<T>): Promise<T> {
   using session = await GrpcSession.open(target);
   return await work(session);
 }
 
-/** Ignores the error of a member that does not respond. It rethrows if the run was aborted. */
-function ignoreEtcdError(error: unknown): undefined {
-  toEtcdError(error);
-}
-
 async function probeMember(session: GrpcSession, quotaBytes: number | undefined): Promise<MemberProbe> {
-  const status = parseMemberStatus(toRawStatus(await session.call(STATUS_METHOD)));
-  return {
-    status,
-    quota: quotaBytes === undefined ? await readQuota(session.target, status) : ASSUMED_QUOTA,
-  };
+  const status = await session.readStatus();
+  const quota = quotaBytes === undefined ? await readQuota(session.target, status) : ASSUMED_QUOTA;
+  return { status, quota };
 }
 
-/** Parses etcd's `MemberListResponse`. */
-function parseMembers(message: Message): ListedMember[] {
-  const members = message.getMessages(2).map((member) => ({
-    id: member.getUnsigned(1),
-    name: member.getString(2),
-    learner: member.isTrue(5),
-    clientUrls: member.getStrings(4),
-  }));
-  // etcd's grpc-proxy lists proxies, without IDs.
-  if (members.length === 0 || members.some(({ id }) => id === '0'))
-    throw new EtcdError('no-member', "it is not an etcd member: use the members' own endpoints");
-  return members.map((member) => ({ ...member, id: parseResponseId(member.id, "a member's ID") }));
+/** etcd's grpc-proxy lists proxies, without IDs. */
+function refuseProxy(members: ListedMember[]): ListedMember[] {
+  if (members.length > 0 && members.every(({ id }) => id !== '0')) return members;
+  throw new EtcdError('no-member', "it is not an etcd member: use the members' own endpoints");
 }
 
-/** Returns the value of the only key in etcd's `RangeResponse`. */
-const parseValue = (message: Message): string | undefined => message.getMessages(2)[0]?.getString(5);
+const readLockValue = async (session: GrpcSession): Promise<string | undefined> =>
+  (await session.call(RANGE, encodeMessage({ 1: LOCK_KEY }))).getMessages(2)[0]?.getString(5);

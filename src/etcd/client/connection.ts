@@ -4,19 +4,19 @@ import { Etcd3 } from 'etcd3';
 import type { Config } from '../../config/config.ts';
 import { isTls, lowersProtection } from '../../config/etcd.ts';
 import { withAbort, withTimeout } from '../../util/async.ts';
-import { EtcdError, ignoreDisabledAuth, toEtcdError } from '../errors.ts';
-import { createTlsChannelFactory } from './channels.ts';
+import { dialTimeoutError, EtcdError, ignoreDisabledAuth, toEtcdError } from '../errors.ts';
+import { encodeMessage, Message, STATUS_METHOD } from '../grpc/message.ts';
 import type { Permit } from './permit.ts';
+import { retryRepeatable } from './responses.ts';
 import {
   type CallOptions,
   CHANNEL_OPTIONS,
   buildCallOptions,
   keepChannel,
-  STATUS_DEFINITION,
+  createTlsChannelFactory,
   type TokenCache,
   createTokenCache,
   callUnary,
-  callUnaryByName,
 } from './transport.ts';
 import { bindUnguardedCalls, type UnguardedCalls } from './unguarded.ts';
 
@@ -43,9 +43,10 @@ class RawClient extends Etcd3 {
       faultHandling: { global: noop, host: () => keepChannel },
     });
     this.pool.markFailed = () => undefined; // does for streams what keepChannel does for calls
+    // etcd3's own function repeats a call with an invalid token forever, without a pause.
     this.pool.exec = (service, method, request, options = {}) =>
       this.pool.withConnection(service, ({ client, metadata }) =>
-        callUnaryByName(client, method, request, metadata, options),
+        callUnary((done) => Reflect.get(client, method).call(client, request, metadata, options, done)),
       );
   }
 }
@@ -108,6 +109,11 @@ export class Connection {
     return withAbort(this.callForCleanup(callUnlessAborted, timeoutMs), this.signal);
   }
 
+  /** Like `call`, with the retries of `retryRepeatable`: only for reads, and for the writes of the lock. */
+  callRepeatable<T>(fn: (options: CallOptions) => Promise<T>, timeoutMs?: number): Promise<T> {
+    return retryRepeatable(() => this.call(fn, timeoutMs));
+  }
+
   /** Like `call`, but also works after the run was ended: for clean-up. */
   async callForCleanup<T>(fn: (options: CallOptions) => Promise<T>, timeoutMs: number): Promise<T> {
     return withEtcdTimeout(timeoutMs, (signal) =>
@@ -156,25 +162,14 @@ export class Connection {
   }
 
   /** `Maintenance.Status` with the fields that etcd3 does not know, such as the quota. */
-  fullStatus(timeoutMs?: number): Promise<object> {
-    const { path, requestSerialize, responseDeserialize } = STATUS_DEFINITION;
-    return this.call(
-      (options) =>
-        this.#client.pool.withConnection('Maintenance', ({ client, metadata }) =>
-          callUnary<object>((callback) =>
-            client.makeUnaryRequest(
-              path,
-              requestSerialize,
-              responseDeserialize,
-              {},
-              metadata,
-              options,
-              callback,
-            ),
-          ),
+  fullStatus(timeoutMs?: number): Promise<Message> {
+    const send = (options: CallOptions): Promise<Message> =>
+      this.#client.pool.withConnection('Maintenance', ({ client, metadata }) =>
+        callUnary<Message>((done) =>
+          client.makeUnaryRequest(STATUS_METHOD, encodeMessage, decodeMessage, {}, metadata, options, done),
         ),
-      timeoutMs,
-    );
+      );
+    return this.call(send, timeoutMs);
   }
 
   /** Resolves when connected. @throws EtcdError `timeout` after the dial timeout */
@@ -210,6 +205,8 @@ export class Connection {
 /** The endpoint for gRPC's resolver. Without `dns:` a host with the name `unix` or `ipv4` would count as a scheme. */
 const toGrpcTarget = (endpoint: string): string => endpoint.replace(/^https?:\/\//, 'dns:');
 
+const decodeMessage = (bytes: Buffer): Message => new Message(bytes);
+
 /** Runs `work` with a timeout. @throws EtcdError */
 async function withEtcdTimeout<T>(timeoutMs: number, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   try {
@@ -227,6 +224,3 @@ const waitForReady = (client: Client): Promise<void> =>
 
 const noResponseError = (timeoutMs: number): EtcdError =>
   new EtcdError('timeout', `Deadline exceeded: no response within ${(timeoutMs / 1000).toFixed(1)} s`);
-
-export const dialTimeoutError = (timeoutMs: number): EtcdError =>
-  new EtcdError('timeout', `no connection within ${timeoutMs / 1000} s`);

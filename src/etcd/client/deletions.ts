@@ -1,5 +1,5 @@
 import type { IWatchResponse } from 'etcd3';
-import { statusError } from '../errors.ts';
+import { GRPC_UNKNOWN, statusError } from '../errors.ts';
 import type { DataChange } from '../types.ts';
 import type { Connection } from './connection.ts';
 import { FIRST_KEY } from './keys.ts';
@@ -7,7 +7,6 @@ import { requestOnStream } from './responses.ts';
 
 /** About what a revision takes in the database file, in addition to its key and value. */
 const OVERHEAD_BYTES = 128;
-const GRPC_UNKNOWN = 2;
 
 /**
  * Reads from the history what has changed after the revision `from`, up to the existing revision `to`. Stops early at the first

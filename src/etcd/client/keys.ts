@@ -1,7 +1,7 @@
 import type { IRangeRequest, IRangeResponse } from 'etcd3';
 import { parseResource, toResourcePath } from '../../util/etcd-keys.ts';
 import type { Connection } from './connection.ts';
-import { invalidResponseError, retryRepeatable, parseInteger, withHeader } from './responses.ts';
+import { invalidResponseError, parseInteger, withHeader } from './responses.ts';
 
 /** Reads and counts keys, usually from one member's own data, without a quorum. All throw an `EtcdError`. */
 
@@ -24,17 +24,15 @@ export const readLocalRange = (
   timeoutMs?: number,
 ): Promise<RangeResult> => readRange(connection, { ...request, serializable: true }, timeoutMs);
 
-/** Reads a range as a quorum agrees on it. */
-export const readLinearizableRange = (connection: Connection, request: IRangeRequest): Promise<RangeResult> =>
-  readRange(connection, request);
-
-async function readRange(
+/** Reads a range. By default the read is linearizable: a quorum agrees on it. */
+export async function readRange(
   connection: Connection,
   request: IRangeRequest,
   timeoutMs?: number,
 ): Promise<RangeResult> {
-  const response = await retryRepeatable(() =>
-    connection.call((options) => connection.rpc.range(request, options), timeoutMs),
+  const response = await connection.callRepeatable(
+    (options) => connection.rpc.range(request, options),
+    timeoutMs,
   );
   const { header, kvs, more } = withHeader(response);
   const count = parseInteger(response.count, 'the count of keys');
@@ -127,12 +125,11 @@ function findNextResource(key: Buffer, root: Buffer): { name: string; from: Buff
   // A key that ends with its resource's name is a single object.
   return {
     name,
-    from:
-      resourcePrefix.length === key.length
-        ? Buffer.concat([key, Buffer.from([0])])
-        : getPrefixEnd(resourcePrefix),
+    from: resourcePrefix.length === key.length ? getNextKey(key) : getPrefixEnd(resourcePrefix),
   };
 }
+
+const getNextKey = (key: Buffer): Buffer => Buffer.concat([key, Buffer.from([0])]);
 
 /** Each namespace costs a request. */
 const MAX_NAMESPACES = 200;
@@ -155,11 +152,8 @@ export async function findLargestNamespace(
   for (let requests = 0; key !== undefined && requests < MAX_NAMESPACES; requests += 1) {
     const end = key.indexOf(SLASH, root.length);
     if (end < 0) return undefined;
-    const next = await readFirstKey(
-      connection,
-      { from: getPrefixEnd(key.subarray(0, end + 1)), below },
-      revision,
-    );
+    const from = getPrefixEnd(key.subarray(0, end + 1));
+    const next = await readFirstKey(connection, { from, below }, revision);
     const count = left - next.count;
     if (count > (largest?.count ?? 0)) largest = { namespace: key.toString('utf8', root.length, end), count };
     ({ key, count: left, revision } = next);
@@ -167,26 +161,10 @@ export async function findLargestNamespace(
   return largest;
 }
 
-/** Reads the keys below a prefix in pages, without their values. */
-async function* readKeyPages(
-  connection: Connection,
-  prefix: Buffer,
-): AsyncGenerator<RangeResult['kvs'], void> {
-  const request = { range_end: getPrefixEnd(prefix), limit: String(PAGE_SIZE), keys_only: true };
-  for (let key = prefix; ; ) {
-    const { kvs } = await readLocalRange(connection, { key, ...request });
-    const last = kvs.at(-1);
-    if (last === undefined) return;
-    yield kvs;
-    key = Buffer.concat([last.key, Buffer.from([0])]);
-  }
-}
-
 /** Lists the keys below a prefix in pages, without that prefix. */
 export async function* listKeys(connection: Connection, prefix: string): AsyncGenerator<string[], void> {
-  const root = Buffer.from(prefix);
-  for await (const page of readKeyPages(connection, root))
-    yield page.map(({ key }) => key.toString('utf8', root.length));
+  for await (const page of listAgedKeys(connection, prefix))
+    yield page.map(({ key }) => key.toString('utf8', Buffer.byteLength(prefix)));
 }
 
 /** A key, and the revisions at which it was created and last written. */
@@ -198,12 +176,19 @@ export interface AgedKey {
 
 /** Lists the keys below a prefix in pages. etcd could sort them by age, but would read all their values into memory for it. */
 export async function* listAgedKeys(connection: Connection, prefix: string): AsyncGenerator<AgedKey[], void> {
-  for await (const page of readKeyPages(connection, Buffer.from(prefix)))
-    yield page.map(({ key, create_revision, mod_revision }) => ({
+  const root: Buffer = Buffer.from(prefix);
+  const request = { range_end: getPrefixEnd(root), limit: String(PAGE_SIZE), keys_only: true };
+  for (let from = root; ; ) {
+    const { kvs } = await readLocalRange(connection, { key: from, ...request });
+    const last = kvs.at(-1);
+    if (last === undefined) return;
+    yield kvs.map(({ key, create_revision, mod_revision }) => ({
       key,
       createRevision: Number(create_revision),
       modRevision: Number(mod_revision),
     }));
+    from = getNextKey(last.key);
+  }
 }
 
 /** The end of the range of all keys with this prefix. */

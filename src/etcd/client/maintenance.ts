@@ -1,14 +1,13 @@
-import { status } from '@grpc/grpc-js';
 import type { IWatchResponse } from 'etcd3';
 import { quote } from '../../util/format.ts';
 import { retry } from '../../util/async.ts';
-import { EtcdError, statusError, toEtcdError } from '../errors.ts';
+import { EtcdError, GRPC_UNKNOWN, statusError, toEtcdError } from '../errors.ts';
 import type { Alarm, CompactRevKey, HashKV, ListedMember } from '../types.ts';
-import { toAlarm } from './alarms.ts';
 import type { Connection } from './connection.ts';
 import { FIRST_KEY, readLocalRange } from './keys.ts';
 import {
   requestOnStream,
+  toAlarm,
   toHexId,
   parseResponseId,
   invalidResponseError,
@@ -17,10 +16,7 @@ import {
   withHeader,
 } from './responses.ts';
 
-/**
- * Reads about a member's cluster and database: member list, hash, alarms, compaction, downgrade. All throw an
- * `EtcdError`.
- */
+// Reads the member list, hash, alarms, compaction and downgrade. Every function throws an `EtcdError`.
 
 /** Names appear in every message and in the manifest, so long ones are cut. */
 const MAX_NAME_CHARS = 128;
@@ -35,20 +31,16 @@ const proxyError = (): EtcdError =>
 export const listMembers = (connection: Connection): Promise<ListedMember[]> =>
   retryRepeatable(() => listMembersOnce(connection));
 
-/** Like `listMembers`, without retries: a learner always refuses it, with the error code of a lost connection. */
-export const listMembersOnce = (connection: Connection): Promise<ListedMember[]> =>
-  requestMemberList(connection, false);
-
 /** The member list that a quorum agrees on. */
 export async function listMembersLinearizable(connection: Connection): Promise<ListedMember[]> {
   // etcd 3.4 ignores `linearizable` and gives its local list. After a linearizable read that list is up to date.
-  await retryRepeatable(() =>
-    connection.call((options) => connection.rpc.range({ key: FIRST_KEY, count_only: true }, options)),
-  );
-  return retryRepeatable(() => requestMemberList(connection, true));
+  const request = { key: FIRST_KEY, count_only: true };
+  await connection.callRepeatable((options) => connection.rpc.range(request, options));
+  return retryRepeatable(() => listMembersOnce(connection, true));
 }
 
-async function requestMemberList(connection: Connection, linearizable: boolean): Promise<ListedMember[]> {
+/** Like `listMembers`, without retries: a learner always refuses it, with the error code of a lost connection. */
+export async function listMembersOnce(connection: Connection, linearizable = false): Promise<ListedMember[]> {
   const response = await connection.call((options) => connection.rpc.listMembers({ linearizable }, options));
   // Checked before the header, which is missing too: that it is a proxy explains more.
   if (response.members.some(({ ID }) => ID === NO_ID)) throw proxyError();
@@ -79,7 +71,7 @@ export async function readHashKV(
 
 /** The alarm list that a quorum agrees on. The header is not checked: without alarms etcd 3.4 sends an empty message. */
 export async function listAlarms(connection: Connection): Promise<Alarm[]> {
-  const { alarms } = await retryRepeatable(() => connection.call(connection.rpc.listAlarms));
+  const { alarms } = await connection.callRepeatable(connection.rpc.listAlarms);
   return alarms.flatMap(({ memberID, alarm }) => toAlarm(toHexId(memberID), alarm));
 }
 
@@ -105,24 +97,17 @@ export function toCompactRevKey(text: string, modRevision: number): CompactRevKe
 
 /** The revision that was last compacted to; 0 before the first compaction. */
 export async function readCompactRevision(connection: Connection): Promise<number> {
-  return (await hasFirstRevision(connection)) ? 0 : watchCompactRevision(connection);
-}
-
-/** Whether the first revision can still be read. */
-async function hasFirstRevision(connection: Connection): Promise<boolean> {
   const first = { key: FIRST_KEY, revision: '1', serializable: true, limit: '1' };
   try {
     withHeader(await connection.call((options) => connection.rpc.range(first, options)));
-    return true;
+    return 0;
   } catch (error) {
-    if (toEtcdError(error).code === 'compacted') return false;
-    throw error;
+    if (toEtcdError(error).code !== 'compacted') throw error;
+    return watchCompactRevision(connection);
   }
 }
 
-/**
- * The compact revision, from the error of a watch that starts before it. There is no other cheap call that returns it.
- */
+/** The compact revision, from the error of a watch that starts before it. No other cheap call returns it. */
 export const watchCompactRevision = (connection: Connection): Promise<number> =>
   connection.call(async (options) =>
     requestOnStream(
@@ -137,7 +122,7 @@ function parseCompactRevision(response: IWatchResponse): number | undefined {
   if (response.compact_revision !== '0')
     return parseInteger(response.compact_revision, 'the compact revision', 1);
   if (response.canceled)
-    throw statusError({ code: status.UNKNOWN, details: stripGoPrefix(response.cancel_reason) });
+    throw statusError({ code: GRPC_UNKNOWN, details: stripGoPrefix(response.cancel_reason) });
   return undefined;
 }
 
@@ -161,8 +146,12 @@ export async function isDowngradeEnabled(
   version: string,
   attempts: number,
 ): Promise<boolean> {
+  const validate = (): Promise<unknown> =>
+    connection
+      .callRepeatable((options) => connection.rpc.validateDowngrade(version, options))
+      .then(withHeader);
   try {
-    await retry(() => retryRepeatable(() => validateDowngrade(connection, version)), {
+    await retry(validate, {
       attempts,
       pauseMs: RETRY_DELAY_MS,
       maxPauseMs: MAX_RETRY_DELAY_MS,
@@ -174,8 +163,4 @@ export async function isDowngradeEnabled(
     if (reason.code === 'downgrading') return true;
     throw reason;
   }
-}
-
-async function validateDowngrade(connection: Connection, version: string): Promise<void> {
-  withHeader(await connection.call((options) => connection.rpc.validateDowngrade(version, options)));
 }

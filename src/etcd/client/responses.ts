@@ -1,6 +1,7 @@
 import type { IDuplexStream } from 'etcd3';
 import { retry } from '../../util/async.ts';
 import { EtcdError, type EtcdErrorCode } from '../errors.ts';
+import type { Alarm } from '../types.ts';
 
 /**
  * Checks etcd's responses, and retries requests. protobuf fills in zeros for missing fields, so an empty message looks like
@@ -40,6 +41,13 @@ export const toDecimalId = (hex: string): string => BigInt(`0x${hex}`).toString(
 export const toHexLeaseId = (decimal: string): string =>
   toHexId(BigInt.asUintN(64, BigInt(decimal)).toString());
 export const toDecimalLeaseId = (hex: string): string => BigInt.asIntN(64, BigInt(`0x${hex}`)).toString();
+
+/** @param type etcd's `AlarmType`, by name or by number. etcd3 gives enums by name in responses, whatever its types say */
+export function toAlarm(memberId: string, type: string): Alarm[] {
+  if (/^(nospace|1)$/i.test(type)) return [{ memberId, type: 'NOSPACE' }];
+  if (/^(corrupt|2)$/i.test(type)) return [{ memberId, type: 'CORRUPT' }];
+  return [];
+}
 
 /** etcd needs one or two messages for each of our requests. After this many, the request fails. */
 const MAX_MESSAGES = 100;

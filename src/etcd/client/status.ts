@@ -1,27 +1,13 @@
+import type { IncomingMessage } from 'node:http';
 import { readBounded } from '../../util/bounded.ts';
 import { createAgents, sendRequest } from '../../util/http.ts';
 import { EtcdError, NO_LEADER } from '../errors.ts';
-import type { MemberStatus } from '../types.ts';
-import { explainUnsupportedVersion } from '../versions.ts';
+import type { Message } from '../grpc/message.ts';
+import { type Alarm, DEFAULT_QUOTA_BYTES, type MemberStatus, type Quota } from '../types.ts';
+import { canReportQuota, explainUnsupportedVersion } from '../versions.ts';
 import type { Connection } from './connection.ts';
-import { toHexId, parseResponseId, retryRepeatable, parseInteger } from './responses.ts';
+import { toAlarm, toHexId, parseResponseId, retryRepeatable, parseInteger } from './responses.ts';
 import { buildTlsOptions } from './tls.ts';
-
-/** The result of `toRawStatus`, with int64 as strings. */
-interface RawStatus {
-  header: { cluster_id: string; member_id: string; revision: string };
-  version: string;
-  dbSize: string;
-  dbSizeInUse: string;
-  leader: string;
-  raftIndex: string;
-  raftTerm: string;
-  raftAppliedIndex: string;
-  errors?: string[];
-  isLearner: boolean;
-  dbSizeQuota: string;
-  downgradeInfo?: { enabled: boolean; targetVersion: string } | null;
-}
 
 /** Reads a member's status. @throws EtcdError */
 export const readStatus = (connection: Connection): Promise<MemberStatus> =>
@@ -31,27 +17,35 @@ export const readStatus = (connection: Connection): Promise<MemberStatus> =>
 export const readStatusOnce = async (connection: Connection, timeoutMs?: number): Promise<MemberStatus> =>
   parseMemberStatus(await connection.fullStatus(timeoutMs));
 
-/** Reads a decoded response. @throws EtcdError if it is not valid */
-export function parseMemberStatus(raw: object): MemberStatus {
-  if (!isStatus(raw)) throw new EtcdError('other', 'the member sent a status without a header');
-  const quota = parseInteger(raw.dbSizeQuota, 'the quota', Number.MIN_SAFE_INTEGER); // below 0: none
+/**
+ * Reads etcd's `StatusResponse` (api/etcdserverpb/rpc.proto). etcd3's copy of that file lacks the quota (12) and the
+ * downgrade (13), which etcd reports from 3.6 on.
+ * @throws EtcdError if it is not valid
+ */
+export function parseMemberStatus(message: Message): MemberStatus {
+  const [header] = message.getMessages(1);
+  if (header === undefined) throw new EtcdError('other', 'the member sent a status without a header');
+  const version = message.getString(2);
+  const leaderId = message.getId(4);
+  const quota = parseInteger(message.getSigned(12), 'the quota', Number.MIN_SAFE_INTEGER); // below 0: none
+  const [downgrade] = message.getMessages(13);
   // An old etcd does not report it, which must not look like a file that is all free space.
-  const inUse = explainUnsupportedVersion(raw.version) === undefined ? raw.dbSizeInUse : raw.dbSize;
+  const inUse = message.getSigned(explainUnsupportedVersion(version) === undefined ? 9 : 3);
   return {
-    memberId: parseResponseId(raw.header.member_id, "the member's ID"),
-    clusterId: parseResponseId(raw.header.cluster_id, "the cluster's ID"),
-    version: raw.version,
-    dbSize: parseInteger(raw.dbSize, 'the db size'),
+    memberId: parseResponseId(header.getUnsigned(2), "the member's ID"),
+    clusterId: parseResponseId(header.getUnsigned(1), "the cluster's ID"),
+    version,
+    dbSize: parseInteger(message.getSigned(3), 'the db size'),
     dbSizeInUse: parseInteger(inUse, 'the db size in use'),
-    ...(raw.leader !== '0' && { leaderId: toHexId(raw.leader) }),
-    isLearner: raw.isLearner,
-    revision: parseInteger(raw.header.revision, 'the revision'),
-    raftTerm: parseInteger(raw.raftTerm, 'the raft term'),
-    raftIndex: parseInteger(raw.raftIndex, 'the raft index'),
-    raftAppliedIndex: parseInteger(raw.raftAppliedIndex, 'the raft applied index'),
-    errors: raw.errors ?? [],
+    ...(leaderId !== '0' && { leaderId }),
+    isLearner: message.isTrue(10),
+    revision: parseInteger(header.getSigned(3), 'the revision'),
+    raftTerm: parseInteger(message.getUnsigned(6), 'the raft term'),
+    raftIndex: parseInteger(message.getUnsigned(5), 'the raft index'),
+    raftAppliedIndex: parseInteger(message.getUnsigned(7), 'the raft applied index'),
+    errors: message.getStrings(8),
     ...(quota !== 0 && { quotaBytes: quota }),
-    ...(raw.downgradeInfo?.enabled && { downgradeTo: raw.downgradeInfo.targetVersion }),
+    ...(downgrade?.isTrue(1) && { downgradeTo: downgrade.getString(2) }),
   };
 }
 
@@ -59,23 +53,65 @@ export function parseMemberStatus(raw: object): MemberStatus {
 export const hasLeader = ({ leaderId, errors }: MemberStatus): boolean =>
   leaderId !== undefined && !errors.includes(NO_LEADER);
 
-/** `toRawStatus` fills in all missing fields, except for messages such as the header. */
-const isStatus = (raw: object): raw is RawStatus => 'header' in raw && raw.header !== null;
+/** The alarms in the Status of these members, which needs no quorum. */
+export function listMemberAlarms(members: readonly { status?: MemberStatus }[]): Alarm[] {
+  const errors = members.flatMap(({ status }) => status?.errors ?? []);
+  const alarms = errors.flatMap((text) => {
+    // etcd leaves the ID out if it is 0, which means no certain member.
+    const match = /^\s*(?:memberID:(\d+)\s+)?alarm:(\w+)/.exec(text);
+    return match?.[2] ? toAlarm(toHexId(match[1] ?? '0'), match[2]) : [];
+  });
+  return deduplicateAlarms(alarms);
+}
+
+export const deduplicateAlarms = (alarms: readonly Alarm[]): Alarm[] => [
+  ...new Map(alarms.map((alarm) => [`${alarm.memberId} ${alarm.type}`, alarm])).values(),
+];
+
+const QUOTA_METRIC = 'etcd_server_quota_backend_bytes';
+
+/** The quota of a member that does not report one. */
+export const ASSUMED_QUOTA: Quota = { kind: 'assumed', bytes: DEFAULT_QUOTA_BYTES };
+
+/** A file grows only a little beyond its quota before etcd refuses writes. */
+const MAX_OVERSHOOT = 1.1;
+
+/**
+ * The quota in a member's status or, for versions that do not have it there, in its metrics. Otherwise
+ * the fallback of QUOTA_PREFER_REPORTED, unless the size of the file shows that the real quota is higher.
+ */
+export async function readQuota(
+  target: MemberTarget,
+  { version, quotaBytes, dbSize }: MemberStatus,
+): Promise<Quota> {
+  if (quotaBytes !== undefined && canReportQuota(version)) return toQuota(quotaBytes);
+  const { quotaFallbackBytes = 0 } = target.settings;
+  const fallback = dbSize < MAX_OVERSHOOT * quotaFallbackBytes ? quotaFallbackBytes : undefined;
+  return toQuota((await readMetrics(target)).get(QUOTA_METRIC) ?? fallback);
+}
+
+function toQuota(bytes: number | undefined): Quota {
+  if (bytes === undefined || Number.isNaN(bytes)) return ASSUMED_QUOTA;
+  return bytes < 0 ? { kind: 'none' } : { kind: 'known', bytes };
+}
 
 const MAX_METRICS_BYTES = 8 << 20;
 
 /** The endpoint, TLS settings and abort signal of a request to a member. */
-export type MetricsTarget = Pick<Connection, 'endpoint' | 'settings' | 'signal'>;
+export type MemberTarget = Pick<Connection, 'endpoint' | 'settings' | 'signal'>;
 
 /**
  * Reads a member's metrics from `/metrics` on its client URL, by name; only those without labels. Never throws for etcd's
  * errors, because every use has a fallback: `--listen-client-http-urls` moves `/metrics` elsewhere.
  */
-export const readMetrics = async (connection: MetricsTarget): Promise<ReadonlyMap<string, number>> =>
-  parseMetrics(await tryFetchMetrics(connection));
+export async function readMetrics(target: MemberTarget): Promise<ReadonlyMap<string, number>> {
+  const lines = (await tryFetchMetrics(target)).matchAll(/^([a-z_]+) (\S+)$/gm);
+  const pairs = Array.from(lines, ([, name = '', value]) => [name, Number(value)] as const);
+  return new Map(pairs.filter(([, value]) => Number.isFinite(value)));
+}
 
 /** How many calls of a gRPC method a member is handling now, by its metrics; undefined if they cannot be read. */
-export async function countOpenCalls(connection: MetricsTarget, method: string): Promise<number | undefined> {
+export async function countOpenCalls(connection: MemberTarget, method: string): Promise<number | undefined> {
   const text = await tryFetchMetrics(connection);
   if (text === '') return undefined;
   const count = (metric: string): number => {
@@ -88,33 +124,31 @@ export async function countOpenCalls(connection: MetricsTarget, method: string):
 }
 
 /** Returns the member's metrics in the text format; empty if they cannot be read. */
-async function tryFetchMetrics(connection: MetricsTarget): Promise<string> {
-  const { settings, signal } = connection;
-  const timeout = AbortSignal.timeout(settings.commandTimeoutMs);
-  try {
-    return await fetchMetrics(connection, AbortSignal.any([signal, timeout]));
-  } catch {
-    signal.throwIfAborted();
-    return '';
-  }
-}
-
-function parseMetrics(text: string): Map<string, number> {
-  const lines = text.split('\n').map((line) => /^([a-z_]+) (\S+)$/.exec(line));
-  const pairs = lines.flatMap((match) =>
-    match?.[1] && match[2] ? [[match[1], Number(match[2])] as const] : [],
+async function tryFetchMetrics(target: MemberTarget): Promise<string> {
+  const body = await tryHttpGet(target, '/metrics', target.settings.commandTimeoutMs, (response, signal) =>
+    response.statusCode === 200 ? readBounded(response, MAX_METRICS_BYTES, signal) : undefined,
   );
-  return new Map(pairs.filter(([, value]) => Number.isFinite(value)));
+  return body?.toString() ?? '';
 }
 
-async function fetchMetrics({ endpoint, settings }: MetricsTarget, signal: AbortSignal): Promise<string> {
-  const url = new URL('/metrics', endpoint);
-  const tls = url.protocol === 'https:' ? buildTlsOptions(url, settings.tls) : {};
-  const response = await sendRequest(url, { signal }, createAgents(undefined, tls));
+/** Requests a path of a member's client URL. @returns the result of `read`; undefined if the request fails */
+export async function tryHttpGet<T>(
+  target: MemberTarget,
+  path: string,
+  timeoutMs: number,
+  read: (response: IncomingMessage, signal: AbortSignal) => Promise<T> | T,
+): Promise<T | undefined> {
+  const signal = AbortSignal.any([target.signal, AbortSignal.timeout(timeoutMs)]);
+  let response: IncomingMessage | undefined;
   try {
-    if (response.statusCode !== 200) throw new Error(`HTTP status ${response.statusCode}`);
-    return (await readBounded(response, MAX_METRICS_BYTES, signal)).toString();
+    const url = new URL(path, target.endpoint);
+    const tls = url.protocol === 'https:' ? buildTlsOptions(url, target.settings.tls) : {};
+    response = await sendRequest(url, { signal }, createAgents(undefined, tls));
+    return await read(response, signal);
+  } catch {
+    target.signal.throwIfAborted();
+    return undefined;
   } finally {
-    response.destroy(); // the rest is not read
+    response?.destroy(); // the rest is not read
   }
 }

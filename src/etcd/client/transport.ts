@@ -1,18 +1,24 @@
+import { once } from 'node:events';
+import { connect as connectTcp, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import {
-  type Client,
+  CallCredentials,
+  Channel,
+  ChannelCredentials,
+  type ClientOptions,
   InterceptingCall,
   type Interceptor,
   logVerbosity,
-  type Metadata,
   type ServiceError,
   setLogVerbosity,
   status,
 } from '@grpc/grpc-js';
 import { type IPolicy, noop } from 'cockatiel';
+import { withTrust } from '../../util/trust.ts';
 import { toEtcdError } from '../errors.ts';
-import { Message, STATUS_METHOD, toRawStatus } from '../grpc/message.ts';
+import { buildTlsOptions, extractIpAddress, type TlsSettings } from './tls.ts';
 
-/** What a connection is made of: gRPC's options, single calls, and the token. */
+// The parts of a connection: gRPC's options and credentials, single calls, and the token.
 
 // gRPC would print lines between those of our log. What they say is also in the errors of the calls.
 setLogVerbosity(logVerbosity.NONE);
@@ -31,6 +37,67 @@ export const CHANNEL_OPTIONS = {
   // The proxy variables in the pod's environment are not meant for etcd.
   'grpc.enable_http_proxy': 0,
 };
+
+/** Creates gRPC's channels to an https endpoint. */
+export function createTlsChannelFactory(
+  endpoint: string,
+  tls: TlsSettings,
+): ClientOptions['channelFactoryOverride'] {
+  const secure = new TlsCredentials(endpoint, tls);
+  return (target, _insecure, options) => new Channel(target, secure, options);
+}
+
+/**
+ * Credentials that open TLS connections like all others of this program. Those of gRPC cannot trust an intermediate CA,
+ * and send an IP address as the TLS server name, which Node 26 refuses.
+ */
+class TlsCredentials extends ChannelCredentials {
+  private readonly endpoint: URL;
+  private readonly tls: TlsSettings;
+
+  constructor(endpoint: string, tls: TlsSettings) {
+    super();
+    this.endpoint = new URL(endpoint);
+    this.tls = tls;
+  }
+
+  override _isSecure(): boolean {
+    return true;
+  }
+
+  override _equals(other: ChannelCredentials): boolean {
+    return other === this;
+  }
+
+  override _createSecureConnector(): ReturnType<ChannelCredentials['_createSecureConnector']> {
+    return {
+      connect: async (socket) => ({ socket: await this.secure(socket), secure: true }),
+      waitForReady: () => Promise.resolve(),
+      getCallCredentials: () => CallCredentials.createEmpty(),
+      destroy: () => undefined,
+    };
+  }
+
+  /** Speaks TLS over this connection, or over another one to the same address if it has to try again. */
+  private secure(first: Socket): Promise<Socket> {
+    const { remoteAddress: host, remotePort: port = 0 } = first;
+    const { ca, ...options } = buildTlsOptions(this.endpoint, this.tls);
+    const expected = extractIpAddress(this.endpoint) ?? this.endpoint.hostname;
+    let socket: Socket | undefined = first;
+    return withTrust(ca, async (trust) => {
+      if (socket === undefined) {
+        socket = connectTcp({ host, port });
+        await once(socket, 'connect');
+      }
+      const secured = connectTls({ ...options, ...trust, socket, host: expected, ALPNProtocols: ['h2'] });
+      socket = undefined;
+      // Stays registered: gRPC listens for errors only a moment later.
+      secured.on('error', () => undefined);
+      await once(secured, 'secureConnect');
+      return secured;
+    });
+  }
+}
 
 /**
  * A policy for etcd3 that keeps it from closing a channel after certain errors. That would end all other calls on the
@@ -82,26 +149,6 @@ export const callUnary = <T>(start: (callback: UnaryCallback<T>) => unknown): Pr
       response === undefined ? reject(error ?? new Error('no response')) : resolve(response),
     );
   });
-
-/**
- * A unary call of one of etcd3's services. etcd3's own function repeats a call with an invalid token forever, without a
- * pause.
- */
-export const callUnaryByName = <T>(
-  client: Client,
-  method: string,
-  request: unknown,
-  metadata: Metadata,
-  options: object,
-): Promise<T> =>
-  callUnary<T>((callback) => Reflect.get(client, method).call(client, request, metadata, options, callback));
-
-/** `Maintenance.Status` for gRPC's client, with our own decoder: etcd3's lacks fields such as the quota. */
-export const STATUS_DEFINITION = {
-  path: STATUS_METHOD,
-  requestSerialize: (): Buffer => Buffer.alloc(0),
-  responseDeserialize: (bytes: Buffer): object => toRawStatus(new Message(bytes)),
-};
 
 /** Keeps the token of a connection: signs in when it is first needed, and again after etcd refused the token. */
 export type TokenCache = ReturnType<typeof createTokenCache>;

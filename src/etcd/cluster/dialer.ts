@@ -7,9 +7,11 @@ import {
   accessDeniedError,
   EtcdError,
   formatEndpointErrors,
+  ignoreEtcdError,
   noEndpointError,
   toEtcdError,
 } from '../errors.ts';
+import { GrpcSession } from '../grpc/session.ts';
 import { detectKine, kineError } from '../kine.ts';
 import type { ListedMember, Member, MemberStatus } from '../types.ts';
 
@@ -81,16 +83,13 @@ export class Dialer {
 }
 
 async function dialMember(connection: Connection): Promise<Responder | EtcdError> {
-  const dialled = connection.dial();
   try {
     // The first error counts: the call fails at once if the connection is refused, `dial` if there is no response.
-    const [, responder] = await Promise.all([dialled, identify(connection)]);
+    const [, responder] = await Promise.all([connection.dial(), identify(connection)]);
     return responder;
   } catch (error) {
     connection.close();
     return await detectKine(connection, toEtcdError(error));
-  } finally {
-    dialled.catch(() => undefined); // handled above if it came first
   }
 }
 
@@ -98,9 +97,8 @@ async function dialMember(connection: Connection): Promise<Responder | EtcdError
 async function identify(connection: Connection): Promise<Responder> {
   const found = await readStatus(connection);
   const members = await tryListMembers(connection, found);
-  if (members === undefined) return { connection, status: found };
-  checkMember(members, found.memberId);
-  return { connection, status: found, members };
+  if (members !== undefined) checkMember(members, found.memberId);
+  return { connection, status: found, ...(members && { members }) };
 }
 
 /** The member list; undefined for a learner, which refuses to give it. */
@@ -139,6 +137,23 @@ function checkMember(members: readonly ListedMember[], memberId: string): void {
       'no-member',
       `it is not a member: its own member list does not contain its ID, ${memberId}`,
     );
+}
+
+/** A balancer that picks one of three members at random goes unnoticed once in 729 times. */
+const BALANCER_PROBES = 6;
+
+/**
+ * Whether new connections to the responder's endpoint reach other members. The probes use Node's HTTP/2, as the snapshot
+ * does: if a name has several addresses, it can pick another one than the gRPC library.
+ */
+export async function isLoadBalancer({ connection, status, members }: Responder): Promise<boolean> {
+  if (members?.length === 1) return false;
+  const probe = async (): Promise<MemberStatus> => {
+    using session = await GrpcSession.open(connection);
+    return await session.readStatus();
+  };
+  const probes = Array.from({ length: BALANCER_PROBES }, () => probe().catch(ignoreEtcdError));
+  return (await Promise.all(probes)).some((found) => found && found.memberId !== status.memberId);
 }
 
 /** A member that returned its member list. */

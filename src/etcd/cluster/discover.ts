@@ -12,10 +12,10 @@ import {
 } from '../types.ts';
 import { explainUnsupportedVersion } from '../versions.ts';
 import { classifyAddresses } from './addresses.ts';
-import { isLoadBalancer } from './balancer.ts';
 import {
   MAX_PARALLEL_DIALS,
   Dialer,
+  isLoadBalancer,
   isResponder,
   mergeMemberLists,
   noResponseError,

@@ -1,7 +1,6 @@
 import { type Diagnostic, withCode } from '../../errors.ts';
-import { parseStatusAlarms } from '../client/alarms.ts';
 import type { Connection } from '../client/connection.ts';
-import { readLocalRange } from '../client/keys.ts';
+import { FIRST_KEY, readLocalRange } from '../client/keys.ts';
 import {
   listAlarms,
   readCompactRevision,
@@ -9,8 +8,8 @@ import {
   isDowngradeEnabled,
   NEW_CLUSTER_ATTEMPTS,
 } from '../client/maintenance.ts';
-import { ASSUMED_QUOTA, readQuota } from '../client/quota.ts';
-import { accessDeniedError, toEtcdError } from '../errors.ts';
+import { ASSUMED_QUOTA, deduplicateAlarms, listMemberAlarms, readQuota } from '../client/status.ts';
+import { accessDeniedError, ignoreEtcdError, toEtcdError } from '../errors.ts';
 import { LINEAGE_KEY, listPauseWarnings, parseLineageKey, RESTORE_RANGE } from '../restore-keys.ts';
 import {
   type Alarm,
@@ -26,7 +25,6 @@ import { getDowngradeTarget } from '../versions.ts';
 import { type HashPolicy, compareMemberHashes } from './consistency.ts';
 import type { ClusterClient } from './discover.ts';
 import { findDisk } from './disk.ts';
-import { hasNoKeys, NO_KEYS_WARNING } from './empty.ts';
 import { findLeader, readMembers } from './members.ts';
 
 /**
@@ -79,29 +77,19 @@ export async function readAlarms(
   const leader = client.connections.get(leaderId ?? '');
   if (leader === undefined) return { alarms, warnings: [] };
   try {
-    return { alarms: deduplicate([...alarms, ...(await listAlarms(leader))]), warnings: [] };
+    return { alarms: deduplicateAlarms([...alarms, ...(await listAlarms(leader))]), warnings: [] };
   } catch (error) {
     const warning = `the alarm list could not be read, so only the alarms in each member's status are known: ${toEtcdError(error).message}`;
     return { alarms, warnings: [withCode('etcd-request-failed', warning)] };
   }
 }
 
-/** The alarms in each member's Status. */
-export const listMemberAlarms = (members: readonly Member[]): Alarm[] =>
-  deduplicate(members.flatMap((member) => (member.status ? parseStatusAlarms(member.status) : [])));
-
-const deduplicate = (alarms: readonly Alarm[]): Alarm[] => [
-  ...new Map(alarms.map((alarm) => [`${alarm.memberId} ${alarm.type}`, alarm])).values(),
-];
-
 async function readQuotas(client: ClusterClient, members: readonly Member[]): Promise<Record<string, Quota>> {
-  const quotas = members.map(async (member) => [member.id, await readMemberQuota(client, member)] as const);
+  const quotas = members.map(async ({ id, status }) => {
+    const connection = client.connections.get(id);
+    return [id, connection && status ? await readQuota(connection, status) : ASSUMED_QUOTA] as const;
+  });
   return Object.fromEntries(await Promise.all(quotas));
-}
-
-async function readMemberQuota(client: ClusterClient, { id, status }: Member): Promise<Quota> {
-  const connection = client.connections.get(id);
-  return connection === undefined || status === undefined ? ASSUMED_QUOTA : readQuota(connection, status);
 }
 
 /** Finds the leader, or any other voting member that responds. */
@@ -116,9 +104,7 @@ async function readRestoreKeys(
 ): Promise<ClusterStatus['lineage']> {
   const connection = client.connections.get(findSource(membership)?.id ?? '');
   const range = { key: Buffer.from(RESTORE_RANGE.from), range_end: Buffer.from(RESTORE_RANGE.below) };
-  const found =
-    connection &&
-    (await readLocalRange(connection, range).catch((error: unknown) => void toEtcdError(error)));
+  const found = connection && (await readLocalRange(connection, range).catch(ignoreEtcdError));
   const values = new Map(found?.kvs.map(({ key, value }) => [String(key), String(value)]));
   warnings.push(...listPauseWarnings([...values.keys()], membership.members));
   return parseLineageKey(values.get(LINEAGE_KEY), client.id);
@@ -151,6 +137,27 @@ async function readCompaction(
       typeof key === 'string' ? { kind: 'unknown', message: `${formatMember(source)}: ${key}` } : key,
     ...(typeof revision === 'number' && { compactRevision: revision }),
   };
+}
+
+const NO_KEYS_WARNING = withCode(
+  'etcd-empty',
+  'etcd has no keys, so a backup of it is empty. Check ETCDCTL_ENDPOINTS. If your data is in the v2 API (old Patroni, ' +
+    'flannel), no snapshot contains it: migrate to v3, or use ETCDCTL_API=2 etcdctl backup',
+);
+
+/** All keys except our own, such as the lock. `0` is the character after the slash. */
+const USER_RANGES = [
+  { key: FIRST_KEY, range_end: Buffer.from('etcd-upkeep/') },
+  { key: Buffer.from('etcd-upkeep0'), range_end: FIRST_KEY },
+];
+
+/** Whether the member is known to have no keys except our own. */
+async function hasNoKeys(connection: Connection): Promise<boolean> {
+  for (const range of USER_RANGES) {
+    const found = await readLocalRange(connection, { ...range, count_only: true }).catch(ignoreEtcdError);
+    if (found?.count !== 0) return false;
+  }
+  return true;
 }
 
 /** Returns what was read, or else the reason in words. @throws Failure `configuration` if etcd refuses the permission */

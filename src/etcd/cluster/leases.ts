@@ -1,7 +1,7 @@
 import { mapConcurrently, pause } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
 import { getPrefixEnd, readFirstKey } from '../client/keys.ts';
-import { parseInteger, retryRepeatable, toHexLeaseId, withHeader } from '../client/responses.ts';
+import { parseInteger, toHexLeaseId, withHeader } from '../client/responses.ts';
 
 // Reads the leases of all clients. Every function needs a leader, and throws an `EtcdError`.
 
@@ -17,17 +17,14 @@ const CONCURRENCY = 16;
 
 /** @returns decimal IDs, and how many leases each of them stands for */
 async function sampleLeases(connection: Connection): Promise<{ ids: string[]; weight: number }> {
-  const response = await retryRepeatable(() =>
-    connection.call((options) => connection.rpc.listLeases(options)),
-  );
-  const { leases } = withHeader(response);
+  const { leases } = withHeader(await connection.callRepeatable(connection.rpc.listLeases));
   const weight = Math.ceil(leases.length / MAX_LEASES);
   return { ids: leases.filter((_, index) => index % weight === 0).map(({ ID }) => ID), weight };
 }
 
 async function readLease(connection: Connection, ID: string, withKeys = false) {
-  const { TTL, grantedTTL, keys } = await retryRepeatable(() =>
-    connection.call((options) => connection.rpc.readLeaseTtl({ ID, keys: withKeys }, options)),
+  const { TTL, grantedTTL, keys } = await connection.callRepeatable((options) =>
+    connection.rpc.readLeaseTtl({ ID, keys: withKeys }, options),
   );
   return {
     ID,

@@ -2,11 +2,12 @@ import { Failure } from '../../errors.ts';
 import type { Log } from '../../log.ts';
 import { createBackoff, createMinuteThrottle } from '../../util/async.ts';
 import { listMembersLinearizable } from '../client/maintenance.ts';
+import { listMemberAlarms } from '../client/status.ts';
 import { toEtcdError } from '../errors.ts';
 import type { ClusterStatus, Verdict } from '../types.ts';
 import type { ClusterClient } from './discover.ts';
 import { measureAgain } from './disk.ts';
-import { listMemberAlarms, readDowngrade } from './inspect.ts';
+import { readDowngrade } from './inspect.ts';
 import { tryEachVoter, findLeader, readMembers } from './members.ts';
 
 export interface RecheckInput {

@@ -63,32 +63,3 @@ function encodeVarint(value: bigint): number[] {
 }
 
 export const STATUS_METHOD = '/etcdserverpb.Maintenance/Status';
-
-/**
- * Converts etcd's `StatusResponse` (api/etcdserverpb/rpc.proto) for `parseMemberStatus`. etcd3's copy of that file lacks
- * the quota (12) and the downgrade (13), which etcd reports from 3.6 on.
- */
-export function toRawStatus(message: Message): object {
-  const [header] = message.getMessages(1);
-  const [downgrade] = message.getMessages(13);
-  return {
-    ...(header && {
-      header: {
-        cluster_id: header.getUnsigned(1),
-        member_id: header.getUnsigned(2),
-        revision: header.getSigned(3),
-      },
-    }),
-    version: message.getString(2),
-    dbSize: message.getSigned(3),
-    leader: message.getUnsigned(4),
-    raftIndex: message.getUnsigned(5),
-    raftTerm: message.getUnsigned(6),
-    raftAppliedIndex: message.getUnsigned(7),
-    errors: message.getStrings(8),
-    dbSizeInUse: message.getSigned(9),
-    isLearner: message.isTrue(10),
-    dbSizeQuota: message.getSigned(12),
-    downgradeInfo: downgrade && { enabled: downgrade.isTrue(1), targetVersion: downgrade.getString(2) },
-  };
-}

@@ -11,10 +11,18 @@ import { formatError } from '../../errors.ts';
 import { withTimeout } from '../../util/async.ts';
 import { readBounded, TooManyBytes } from '../../util/bounded.ts';
 import { withTrust } from '../../util/trust.ts';
-import type { MetricsTarget } from '../client/status.ts';
+import { type MemberTarget, parseMemberStatus } from '../client/status.ts';
 import { buildTlsOptions } from '../client/tls.ts';
-import { connectError, EtcdError, ignoreDisabledAuth, statusError, toEtcdError } from '../errors.ts';
-import { encodeMessage, Message } from './message.ts';
+import {
+  connectError,
+  dialTimeoutError,
+  EtcdError,
+  ignoreDisabledAuth,
+  statusError,
+  toEtcdError,
+} from '../errors.ts';
+import type { ListedMember, MemberStatus } from '../types.ts';
+import { encodeMessage, Message, STATUS_METHOD } from './message.ts';
 import { Wire } from './wire.ts';
 
 // A gRPC client on Node's own HTTP/2, for the snapshot, the guard's probe and `restore`. It must not import etcd3 or
@@ -27,7 +35,7 @@ const MAX_RESPONSE_BYTES = 4 << 20;
 /** The HTTP/2 flow control window. With the default of 64 KiB a snapshot has to wait; more than 1 MiB only costs memory. */
 const WINDOW_BYTES = 1 << 20;
 
-export interface GrpcCall {
+interface GrpcCall {
   stream: ClientHttp2Stream;
   /** Settles with the call's gRPC status. It rejects with an `EtcdError`. */
   ended: Promise<void>;
@@ -35,12 +43,12 @@ export interface GrpcCall {
 
 /** A connection to one member. Its methods throw an `EtcdError`, or the reason of the target's signal. */
 export class GrpcSession implements Disposable {
-  readonly target: MetricsTarget;
+  readonly target: MemberTarget;
   readonly wire: Wire;
   private readonly http2: ClientHttp2Session;
   private token: string | undefined;
 
-  private constructor(target: MetricsTarget, wire: Wire, token: string | undefined) {
+  private constructor(target: MemberTarget, wire: Wire, token: string | undefined) {
     this.target = target;
     this.wire = wire;
     this.token = token;
@@ -53,7 +61,7 @@ export class GrpcSession implements Disposable {
   }
 
   /** Connects without authenticating. All calls send `token`, if there is one. */
-  static async connect(target: MetricsTarget, token?: string): Promise<GrpcSession> {
+  static async connect(target: MemberTarget, token?: string): Promise<GrpcSession> {
     if (!isTls(target.endpoint)) return new GrpcSession(target, await dial(target, {}), token);
     const { ca, ...options } = buildTlsOptions(target.endpoint, target.settings.tls);
     return new GrpcSession(
@@ -64,7 +72,7 @@ export class GrpcSession implements Disposable {
   }
 
   /** Connects, and authenticates if the settings have a password. */
-  static async open(target: MetricsTarget): Promise<GrpcSession> {
+  static async open(target: MemberTarget): Promise<GrpcSession> {
     const session = await GrpcSession.connect(target);
     const { credentials } = target.settings;
     if (credentials === undefined) return session;
@@ -88,12 +96,14 @@ export class GrpcSession implements Disposable {
   }
 
   /** Sends a unary call to `/package.Service/Method`, within the command timeout. */
-  call(method: string, request: Buffer = Buffer.alloc(0)): Promise<Message> {
+  call(
+    method: string,
+    request: Buffer = Buffer.alloc(0),
+    toError: (error: Error) => EtcdError = toEtcdError,
+  ): Promise<Message> {
     const { commandTimeoutMs: ms } = this.target.settings;
-    const send = async (signal: AbortSignal): Promise<Message> => {
-      const call = this.send(method, request, signal, toEtcdError);
-      return new Message(await readResponse(call, MAX_RESPONSE_BYTES, signal, (error) => error.message));
-    };
+    const send = (signal: AbortSignal): Promise<Message> =>
+      readResponse(this.send(method, request, signal, toError), signal);
     return withTimeout(
       ms,
       () => new EtcdError('timeout', `no response within ${ms / 1000} s`),
@@ -102,9 +112,24 @@ export class GrpcSession implements Disposable {
     );
   }
 
+  /** @param toError converts the error of a broken stream */
+  async readStatus(toError?: (error: Error) => EtcdError): Promise<MemberStatus> {
+    return parseMemberStatus(await this.call(STATUS_METHOD, undefined, toError));
+  }
+
+  /** Reads the member list without validating it. A missing ID is `0`. */
+  async listMembers(): Promise<ListedMember[]> {
+    return (await this.call('/etcdserverpb.Cluster/MemberList')).getMessages(2).map((member) => ({
+      id: member.getId(1),
+      name: member.getString(2),
+      learner: member.isTrue(5),
+      clientUrls: member.getStrings(4),
+    }));
+  }
+
   /** Starts a call with an empty request and without a timeout. The caller reads the response. */
-  startCall(method: string, signal = this.target.signal): GrpcCall {
-    return this.send(method, Buffer.alloc(0), signal, brokenConnectionError);
+  startCall(method: string): GrpcCall {
+    return this.send(method, Buffer.alloc(0), this.target.signal, brokenConnectionError);
   }
 
   close(): void {
@@ -139,13 +164,17 @@ export class GrpcSession implements Disposable {
   }
 }
 
-async function dial({ endpoint, settings, signal }: MetricsTarget, tls: ConnectionOptions): Promise<Wire> {
+async function dial({ endpoint, settings, signal }: MemberTarget, tls: ConnectionOptions): Promise<Wire> {
   signal.throwIfAborted();
   const { dialTimeoutMs: ms } = settings;
   const wire = new Wire(endpoint, tls, WINDOW_BYTES);
   try {
-    const createError = (): Error => new EtcdError('timeout', `no connection within ${ms / 1000} s`);
-    await withTimeout(ms, createError, () => wire.waitUntilOpen(), signal);
+    await withTimeout(
+      ms,
+      () => dialTimeoutError(ms),
+      () => wire.waitUntilOpen(),
+      signal,
+    );
     return wire;
   } catch (error) {
     wire.destroy();
@@ -154,20 +183,15 @@ async function dial({ endpoint, settings, signal }: MetricsTarget, tls: Connecti
   }
 }
 
-/** Reads the only message of a response, without its gRPC prefix. @throws EtcdError */
-export async function readResponse(
-  { stream, ended }: GrpcCall,
-  maxBytes: number,
-  signal: AbortSignal,
-  describeExcess: (error: TooManyBytes) => string,
-): Promise<Buffer> {
-  const body = await readBounded(stream, maxBytes, signal).catch(async (error: unknown) => {
-    if (error instanceof TooManyBytes) throw new EtcdError('other', `${describeExcess(error)}: is it etcd?`);
+/** Reads the only message of a response. @throws EtcdError */
+async function readResponse({ stream, ended }: GrpcCall, signal: AbortSignal): Promise<Message> {
+  const body = await readBounded(stream, MAX_RESPONSE_BYTES, signal).catch(async (error: unknown) => {
+    if (error instanceof TooManyBytes) throw new EtcdError('other', `${error.message}: is it etcd?`);
     await ended; // rejects with the server's own reason, if it gave one
     throw toEtcdError(error);
   });
   await ended;
-  return body.subarray(GRPC_HEADER_BYTES);
+  return new Message(body.subarray(GRPC_HEADER_BYTES));
 }
 
 function waitForStatus(stream: ClientHttp2Stream, toError: (error: Error) => EtcdError): Promise<void> {
@@ -195,11 +219,7 @@ function waitForStatus(stream: ClientHttp2Stream, toError: (error: Error) => Etc
 }
 
 /** Adds context to Node's message, which can be as short as "Protocol error". */
-const brokenConnectionError = (error: Error): EtcdError =>
-  new EtcdError(
-    'unreachable',
-    `the connection failed before the response was complete: ${formatError(error)}`,
-    {
-      cause: error,
-    },
-  );
+export function brokenConnectionError(cause: Error): EtcdError {
+  const message = `the connection failed before the response was complete: ${formatError(cause)}`;
+  return new EtcdError('unreachable', message, { cause });
+}

@@ -3,13 +3,12 @@ import type { Log } from '../../log.ts';
 import { LOCK_KEY } from '../../util/etcd-keys.ts';
 import { pause } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
-import { readLinearizableRange } from '../client/keys.ts';
+import { readRange } from '../client/keys.ts';
 import {
   requestOnStream,
   invalidResponseError,
   toDecimalLeaseId,
   toHexLeaseId,
-  retryRepeatable,
   parseInteger,
   withHeader,
 } from '../client/responses.ts';
@@ -33,18 +32,12 @@ export interface HeldKey {
  * @returns its ID, never 0: that means no lease, and a key that is put with it would stay forever
  */
 export async function grantLease(connection: Connection, ttlSeconds: number): Promise<string> {
-  const response = withHeader(
-    await retryRepeatable(() =>
-      connection.call((options) => connection.rpc.grantLease({ TTL: ttlSeconds }, options)),
-    ),
+  const { ID, TTL } = withHeader(
+    await connection.callRepeatable((options) => connection.rpc.grantLease({ TTL: ttlSeconds }, options)),
   );
-  parseInteger(response.TTL, "the new lease's TTL", 1);
-  return parseLeaseId(response.ID);
-}
-
-function parseLeaseId(id: string): string {
-  if (/^[1-9]\d*$/.test(id)) return toHexLeaseId(id);
-  throw invalidResponseError(`the lease's ID is ${JSON.stringify(id)}`);
+  parseInteger(TTL, "the new lease's TTL", 1);
+  if (/^[1-9]\d*$/.test(ID)) return toHexLeaseId(ID);
+  throw invalidResponseError(`the lease's ID is ${JSON.stringify(ID)}`);
 }
 
 export async function revokeLease(connection: Connection, leaseId: string, timeoutMs: number): Promise<void> {
@@ -92,7 +85,7 @@ export async function renewLease(
 /** Reads the lock's key with a linearizable read, as it is now or was at a revision. */
 export async function readLockKey(connection: Connection, at?: number): Promise<HeldKey | undefined> {
   const request = { key: Buffer.from(LOCK_KEY), ...(at !== undefined && { revision: String(at) }) };
-  const { kvs } = await readLinearizableRange(connection, request);
+  const { kvs } = await readRange(connection, request);
   const found = kvs[0];
   if (found === undefined) return undefined;
   const value = found.value.toString();
@@ -110,8 +103,8 @@ export async function createLockKey(
   leaseId: string,
 ): Promise<number | undefined> {
   const lease = toDecimalLeaseId(leaseId);
-  const response = await retryRepeatable(() =>
-    connection.call((options) => connection.rpc.createLockKey(Buffer.from(value), lease, options)),
+  const response = await connection.callRepeatable((options) =>
+    connection.rpc.createLockKey(Buffer.from(value), lease, options),
   );
   const { header, succeeded, responses } = withHeader(response);
   if (succeeded && responses.length !== 1)
@@ -122,8 +115,8 @@ export async function createLockKey(
 /** Writes the lock's key, which this run already holds. */
 export async function putLockKey(connection: Connection, value: string, leaseId: string): Promise<void> {
   const lease = toDecimalLeaseId(leaseId);
-  const response = await retryRepeatable(() =>
-    connection.call((options) => connection.rpc.putLockKey(Buffer.from(value), lease, options)),
+  const response = await connection.callRepeatable((options) =>
+    connection.rpc.putLockKey(Buffer.from(value), lease, options),
   );
   withHeader(response);
 }

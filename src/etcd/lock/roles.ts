@@ -1,5 +1,5 @@
 import type { Connection } from '../client/connection.ts';
-import { retryRepeatable, withHeader } from '../client/responses.ts';
+import { withHeader } from '../client/responses.ts';
 import type { CallOptions } from '../client/transport.ts';
 import type { OwnRole } from '../client/unguarded.ts';
 import type { ClusterClient } from '../cluster/discover.ts';
@@ -50,7 +50,7 @@ export class Roles {
     return tryEachVoter(this.client, this.avoidedMember, (connection) => {
       const call = (options: CallOptions): Promise<T> => request(connection, options);
       if (this.isCleanUp) return connection.callForCleanup(call, CLEAN_UP_TIMEOUT_MS);
-      return retryRepeatable(() => connection.call(call));
+      return connection.callRepeatable(call);
     });
   }
 }

@@ -1,18 +1,13 @@
-import { formatError } from '../../errors.ts';
-import { retry, withTimeout } from '../../util/async.ts';
+import { retry } from '../../util/async.ts';
 import { type BorrowedChunk, type Chunks, toBorrowedChunk } from '../../util/streams.ts';
 import type { Connection } from '../client/connection.ts';
-import { parseMemberStatus } from '../client/status.ts';
 import { EtcdError, toEtcdError } from '../errors.ts';
-import { Message, STATUS_METHOD, toRawStatus } from '../grpc/message.ts';
-import { GrpcSession, readResponse } from '../grpc/session.ts';
+import { brokenConnectionError, GrpcSession } from '../grpc/session.ts';
 import { describeIdentityMismatch, type Identity, type MemberStatus } from '../types.ts';
 import { readSnapshotChunks, type SnapshotChunk } from './chunks.ts';
 
 /** A load balancer usually leads each new connection to the next member, so another attempt can reach the expected one. */
 const CONNECT_ATTEMPTS = 10;
-/** A status has a few hundred bytes. */
-const MAX_STATUS_BYTES = 64 * 1024;
 
 export interface SnapshotStream {
   /** The database size that the member announced, without the 32-byte checksum that follows (api/v3rpc/maintenance.go). */
@@ -57,7 +52,8 @@ export async function openSnapshot(
 async function startSnapshot(session: GrpcSession, expected: Identity): Promise<SnapshotStream> {
   const { endpoint, signal } = session.target;
   try {
-    const status = await readSessionStatus(session);
+    // On the snapshot's own connection: behind a load balancer, each connection can lead to another member.
+    const status = await session.readStatus(brokenConnectionError);
     if (describeIdentityMismatch(expected, status) !== undefined) throw otherMemberError(endpoint);
     const chunks = readSnapshotChunks(session);
     const first = await chunks.next();
@@ -92,28 +88,4 @@ async function* prepend(
 ): AsyncGenerator<BorrowedChunk, void> {
   yield toBorrowedChunk(first);
   for await (const { chunk } of rest) yield toBorrowedChunk(chunk);
-}
-
-/** Reads the status on the snapshot's own connection. Behind a load balancer, each connection can lead to another member. */
-async function readSessionStatus(session: GrpcSession): Promise<MemberStatus> {
-  const { commandTimeoutMs: ms } = session.target.settings;
-  const response = await withTimeout(
-    ms,
-    () => new EtcdError('timeout', `no status within ${ms / 1000} s`),
-    (signal) =>
-      readResponse(session.startCall(STATUS_METHOD, signal), MAX_STATUS_BYTES, signal, describeExcess),
-    session.target.signal,
-  );
-  return parseMemberStatus(decodeStatus(response));
-}
-
-const describeExcess = (): string => `its status has more than ${MAX_STATUS_BYTES} bytes`;
-
-function decodeStatus(response: Buffer): object {
-  if (response.length === 0) throw new EtcdError('other', 'the member sent no status');
-  try {
-    return toRawStatus(new Message(response));
-  } catch (error) {
-    throw new EtcdError('other', `its status cannot be read: ${formatError(error)}`, { cause: error });
-  }
 }

@@ -11,7 +11,7 @@ import {
   toCompactRevKey,
 } from '../../../src/etcd/client/maintenance.ts';
 import { parseInteger } from '../../../src/etcd/client/responses.ts';
-import { readStatusOnce } from '../../../src/etcd/client/status.ts';
+import { listMemberAlarms, readStatusOnce } from '../../../src/etcd/client/status.ts';
 import { compactPhysically } from '../../../src/etcd/cluster/changes.ts';
 import { EtcdError } from '../../../src/etcd/errors.ts';
 import {
@@ -23,7 +23,6 @@ import {
   renewLease,
   revokeLease,
 } from '../../../src/etcd/lock/leases.ts';
-import { parseStatusAlarms } from '../../../src/etcd/client/alarms.ts';
 import type { Alarm } from '../../../src/etcd/types.ts';
 import { Failure } from '../../../src/errors.ts';
 import type { ClusterClient } from '../../../src/etcd/cluster/discover.ts';
@@ -181,7 +180,7 @@ for (const [text, alarms] of rows) {
   test(`the status error ${JSON.stringify(text)} is parsed as ${alarms.length} alarms`, () => {
     const { status } = fakeMember('m0');
     assert.ok(status);
-    assert.deepEqual(parseStatusAlarms({ ...status, errors: [text] }), alarms);
+    assert.deepEqual(listMemberAlarms([{ status: { ...status, errors: [text] } }]), alarms);
   });
 }
 
