@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import type { Client } from '@grpc/grpc-js';
 import { noop } from 'cockatiel';
 import { Etcd3 } from 'etcd3';
@@ -38,6 +39,8 @@ class RawClient extends Etcd3 {
       hosts: toGrpcTarget(endpoint),
       grpcOptions: {
         ...CHANNEL_OPTIONS,
+        // Channels with equal options share a socket, so a new client would inherit the backoff of a closed one.
+        'etcd-upkeep.client': randomUUID(),
         ...(isTls(endpoint) && { channelFactoryOverride: createTlsChannelFactory(endpoint, tls) }),
       },
       faultHandling: { global: noop, host: () => keepChannel },

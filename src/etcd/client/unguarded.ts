@@ -1,4 +1,4 @@
-import { AlarmAction, AlarmType, DowngradeAction, type Etcd3 } from 'etcd3';
+import { DowngradeAction, type Etcd3 } from 'etcd3';
 import { LOCK_KEY } from '../../util/etcd-keys.ts';
 import type { CallOptions } from './transport.ts';
 
@@ -15,7 +15,7 @@ export function bindUnguardedCalls({ kv, cluster, watchClient, maintenance, leas
     watch: watchClient.watch.bind(watchClient),
     listMembers: cluster.memberList.bind(cluster),
     listAlarms: (options: CallOptions) =>
-      maintenance.alarm({ action: AlarmAction.Get, memberID: '0', alarm: AlarmType.None }, options),
+      maintenance.alarm({ action: 'Get', memberID: '0', alarm: 'None' }, options),
     validateDowngrade: (version: string, options: CallOptions) =>
       maintenance.downgrade({ action: DowngradeAction.Validate, version }, options),
 

@@ -1,4 +1,3 @@
-import { AlarmAction, AlarmType } from 'etcd3';
 import type { Connection } from '../client/connection.ts';
 import type { Permit } from '../client/permit.ts';
 import { toDecimalId, withHeader } from '../client/responses.ts';
@@ -44,10 +43,6 @@ export async function defragmentMember(
 
 /** Disarms the NOSPACE alarm of one member. There is no call for CORRUPT: only a person may disarm that. */
 export async function disarmNoSpace(permit: Permit, connection: Connection, memberId: string): Promise<void> {
-  const request = {
-    action: AlarmAction.Deactivate,
-    memberID: toDecimalId(memberId),
-    alarm: AlarmType.Nospace,
-  };
+  const request = { action: 'Deactivate', memberID: toDecimalId(memberId), alarm: 'Nospace' } as const;
   await connection.change(permit, ({ maintenance }, options) => maintenance.alarm(request, options));
 }

@@ -25,8 +25,8 @@ import type { ListedMember, MemberStatus } from '../types.ts';
 import { encodeMessage, Message, STATUS_METHOD } from './message.ts';
 import { Wire } from './wire.ts';
 
-// A gRPC client on Node's own HTTP/2, for the snapshot, the guard's probe and `restore`. It must not import etcd3 or
-// grpc-js: loading them takes more time and memory than an entire probe.
+// A gRPC client on Node's own HTTP/2, for snapshots and probes. It must not import etcd3 or grpc-js:
+// loading them takes more time and memory than an entire probe.
 
 /** The prefix of a gRPC message: a flag for compression, and the length. */
 export const GRPC_HEADER_BYTES = 5;

@@ -6,7 +6,7 @@ import type { Target } from '../target.ts';
 import { hasQuorum, listClientUrls, type RunningCluster } from '../plan/members.ts';
 
 /**
- * Sends requests to the first of these client URLs that accepts a connection.
+ * Sends requests to the first of these client URLs that responds.
  * @throws EtcdError
  */
 export async function withClient<T>(

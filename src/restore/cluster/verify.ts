@@ -100,8 +100,7 @@ async function clearInheritedAlarms(target: Target, client: AdminClient, state: 
       );
     const full = alarms.filter(({ type }) => type === 'NOSPACE');
     if (full.length > 0) {
-      await client.compact(revision);
-      await client.defragment();
+      await client.compactAndDefragment(revision);
       for (const alarm of full) await client.disarm(alarm);
     }
     await testWrite(client);
