@@ -41,13 +41,25 @@ export async function pause(ms: number, signal?: AbortSignal): Promise<void> {
   }
 }
 
-/** Returns a function that pauses twice as long on each call, up to `maxMs`. Most waits are short. */
-export function createBackoff(firstMs: number, maxMs: number, signal?: AbortSignal): () => Promise<void> {
-  let ms = firstMs;
-  return async () => {
-    await pause(ms, signal);
-    ms = Math.min(2 * ms, maxMs);
-  };
+interface PollPolicy {
+  /** After this time, no further pause begins. An attempt is never interrupted. */
+  timeoutMs?: number;
+  /** The first pause. Each one is twice the one before, up to `maxPauseMs`. By default all are equal. */
+  pauseMs: number;
+  maxPauseMs?: number;
+  /** Aborts a pause with its reason. */
+  signal?: AbortSignal | undefined;
+}
+
+/** Paces a polling loop, and ends it after the timeout. The first attempt is immediate, and has the number 1. */
+export async function* poll({ timeoutMs = Infinity, pauseMs, maxPauseMs = pauseMs, signal }: PollPolicy) {
+  const deadline = performance.now() + timeoutMs;
+  const isExpired = (): boolean => performance.now() >= deadline;
+  for (let attempt = 1; ; attempt += 1) {
+    yield { attempt, isExpired };
+    if (isExpired()) return;
+    await pause(Math.min(pauseMs * 2 ** (attempt - 1), maxPauseMs), signal);
+  }
 }
 
 /** With a longer delay, Node's timers fire immediately. */

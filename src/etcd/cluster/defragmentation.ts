@@ -1,5 +1,5 @@
 import { Failure } from '../../errors.ts';
-import { pause } from '../../util/async.ts';
+import { pause, poll } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
 import type { Permit } from '../client/permit.ts';
 import { countOpenCalls } from '../client/status.ts';
@@ -69,17 +69,13 @@ const STREAM_POLL_MS = 200;
  * @throws Failure `refused` if a stream stays open
  */
 export async function awaitNoSnapshotStream(connection: Connection, signal: AbortSignal): Promise<boolean> {
-  const deadline = performance.now() + STREAM_TIMEOUT_MS;
-  for (;;) {
+  for await (const _ of poll({ timeoutMs: STREAM_TIMEOUT_MS, pauseMs: STREAM_POLL_MS, signal })) {
     const streams = await countOpenCalls(connection, 'Snapshot');
     if (streams === undefined || streams <= 0) return streams !== undefined;
-    if (performance.now() >= deadline) {
-      throw new Failure(
-        'refused',
-        'member-busy',
-        `another program has been reading a snapshot from it for ${STREAM_TIMEOUT_MS / 1000} s, and would block a defragmentation`,
-      );
-    }
-    await pause(STREAM_POLL_MS, signal);
   }
+  throw new Failure(
+    'refused',
+    'member-busy',
+    `another program has been reading a snapshot from it for ${STREAM_TIMEOUT_MS / 1000} s, and would block a defragmentation`,
+  );
 }

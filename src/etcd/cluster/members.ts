@@ -1,5 +1,5 @@
 import { type Diagnostic, withCode } from '../../errors.ts';
-import { createBackoff, createMinuteThrottle, pause } from '../../util/async.ts';
+import { createMinuteThrottle, pause, poll } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
 import { readStatus, readStatusOnce, hasLeader } from '../client/status.ts';
 import { EtcdError, mayHaveBeenDone, toEtcdError } from '../errors.ts';
@@ -18,7 +18,6 @@ import { type ClusterClient, toIdentity } from './discover.ts';
 
 /** How long a member may take to apply what was committed before its status was read. A healthy one needs milliseconds. */
 const CATCH_UP_MS = 3_000;
-const POLL_MS = [5, 200] as const;
 
 /**
  * Reads the status of every member in the list, and notes the problem of each unhealthy one. A member lags if it does not
@@ -32,11 +31,9 @@ export async function readMembers(
 ): Promise<Member[]> {
   let members = await readOnce(client, list);
   const committed = Math.max(0, ...getVoters({ members }).map((member) => member.status?.raftIndex ?? 0));
-  const deadline = performance.now() + CATCH_UP_MS;
-  const backOff = createBackoff(...POLL_MS, signal);
-  while (members.some((member) => isBehind(member, committed)) && performance.now() < deadline) {
-    await backOff();
-    members = await readOnce(client, list);
+  for await (const { attempt } of poll({ timeoutMs: CATCH_UP_MS, pauseMs: 5, maxPauseMs: 200, signal })) {
+    if (attempt > 1) members = await readOnce(client, list);
+    if (!members.some((member) => isBehind(member, committed))) break;
   }
   const term = findDisputedTerm(members);
   return members.map((member) => withProblem(member, committed, term));

@@ -1,6 +1,6 @@
 import { Failure } from '../../errors.ts';
 import type { Log } from '../../log.ts';
-import { createBackoff, createMinuteThrottle } from '../../util/async.ts';
+import { createMinuteThrottle, poll } from '../../util/async.ts';
 import { listMembersLinearizable } from '../client/maintenance.ts';
 import { listMemberAlarms } from '../client/status.ts';
 import { toEtcdError } from '../errors.ts';
@@ -28,7 +28,7 @@ export interface Wait {
 
 /** Long enough for an election, too short to overlook an unhealthy member. */
 export const BEFORE_A_CHANGE: Wait = { steadyMs: 0, timeoutMs: 10_000 };
-const POLL_MS = [50, 500] as const;
+const PAUSES = { pauseMs: 50, maxPauseMs: 500 };
 
 /**
  * Reads the cluster again until the rules of the plan allow the step.
@@ -38,26 +38,25 @@ export async function awaitApproval(
   { client, planned, decide, log, signal }: RecheckInput,
   { steadyMs, timeoutMs }: Wait,
 ): Promise<ClusterStatus> {
-  const deadline = performance.now() + steadyMs + timeoutMs;
   const shouldWarn = createMinuteThrottle();
   let allowedSince: number | undefined;
-  const backOff = createBackoff(...POLL_MS, signal);
-  for (;;) {
+  let last: Verdict = { kind: 'go' };
+  for await (const { isExpired } of poll({ ...PAUSES, timeoutMs: steadyMs + timeoutMs, signal })) {
     const { cluster, verdict } = await readAndDecide();
     if (verdict.kind === 'never') throw new Failure('refused', verdict.code, verdict.reason);
     const now = performance.now();
     allowedSince = verdict.kind === 'go' ? (allowedSince ?? now) : undefined;
     if (cluster !== undefined && allowedSince !== undefined && now - allowedSince >= steadyMs) return cluster;
-    if (now >= deadline)
-      throw new Failure(
-        'refused',
-        verdict.kind === 'go' ? 'cluster-unhealthy' : verdict.code,
-        explainVerdict(verdict, steadyMs),
-      );
-    if (verdict.kind === 'not-now' && shouldWarn())
+    if (verdict.kind === 'not-now' && !isExpired() && shouldWarn())
       log.warn({ reason: verdict.reason }, 'cluster is not well yet, waiting for it');
-    await backOff();
+    last = verdict;
   }
+  if (last.kind !== 'go') throw new Failure('refused', last.code, last.reason);
+  throw new Failure(
+    'refused',
+    'cluster-unhealthy',
+    `the cluster did not stay healthy for ${steadyMs / 1000} s`,
+  );
 
   async function readAndDecide(): Promise<{ cluster?: ClusterStatus; verdict: Verdict }> {
     try {
@@ -69,9 +68,6 @@ export async function awaitApproval(
     }
   }
 }
-
-const explainVerdict = (verdict: Verdict, steadyMs: number): string =>
-  verdict.kind === 'go' ? `the cluster did not stay healthy for ${steadyMs / 1000} s` : verdict.reason;
 
 /**
  * The cluster as it is now: its member list, the status of every member, the alarms, whether a downgrade is enabled, and

@@ -1,6 +1,6 @@
 import { AdminClient, type EtcdAccess } from '../../etcd/admin.ts';
 import { toEtcdError } from '../../etcd/errors.ts';
-import { pause } from '../../util/async.ts';
+import { poll } from '../../util/async.ts';
 import { probeEndpoint, readTls } from '../host/health.ts';
 import type { Target } from '../target.ts';
 import { hasQuorum, listClientUrls, type RunningCluster } from '../plan/members.ts';
@@ -55,8 +55,7 @@ export async function isHealthyCluster(
   if (!hasQuorum(cluster)) return false;
   const { ca, cert, key } = (await chooseAccess(target)).tls ?? {};
   const tls = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
-  const deadline = performance.now() + electionMs;
-  for (;;) {
+  for await (const _ of poll({ timeoutMs: electionMs, pauseMs: POLL_MS, signal: target.signal })) {
     const responses = await Promise.all(
       listClientUrls(cluster).map((url) =>
         probeEndpoint(`${url}/health?exclude=NOSPACE`, tls, target.signal),
@@ -64,7 +63,7 @@ export async function isHealthyCluster(
     );
     const problems = responses.filter(({ text }) => text.includes('"health":"false"'));
     if (problems.length === 0 || responses.some(({ status }) => status === 200)) return true;
-    if (problems.some(({ text }) => text.includes('"ALARM')) || performance.now() >= deadline) return false;
-    await pause(POLL_MS, target.signal);
+    if (problems.some(({ text }) => text.includes('"ALARM'))) break;
   }
+  return false;
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type RetryPolicy, retry, mapConcurrently, withTimeout } from '../../../src/util/async.ts';
+import { type RetryPolicy, retry, mapConcurrently, poll, withTimeout } from '../../../src/util/async.ts';
 import { limitBytes, readBounded, readHead, TooManyBytes } from '../../../src/util/bounded.ts';
 import {
   viewBytes,
@@ -102,6 +102,25 @@ test('after a failure, mapConcurrently starts no more work and waits for the wor
 });
 
 const late = () => new Error('late');
+
+async function countAttempts(policy: Parameters<typeof poll>[0]): Promise<number> {
+  let count = 0;
+  for await (const { attempt } of poll(policy)) count = attempt;
+  return count;
+}
+
+test('poll makes at least one attempt, and doubles its pauses until the timeout', async () => {
+  assert.equal(await countAttempts({ timeoutMs: 0, pauseMs: 3_600_000 }), 1);
+  const began = performance.now();
+  const attempts = await countAttempts({ timeoutMs: 50, pauseMs: 5, maxPauseMs: 20 });
+  assert.ok(performance.now() - began >= 50);
+  assert.ok(attempts <= 6, `5, 10, 20 and 20 ms: ${attempts} attempts`);
+});
+
+test('the signal aborts the pause of poll with its reason', async () => {
+  const end = new Error('the end');
+  await assert.rejects(countAttempts({ pauseMs: 3_600_000, signal: AbortSignal.abort(end) }), end);
+});
 
 test('withTimeout aborts the signal of work that takes too long', async () => {
   const began = performance.now();
