@@ -8,7 +8,7 @@ import { tryWithClient } from './client.ts';
 
 // Shows in etcd which nodes wait for --accept. A restore works without these keys, so failed requests are ignored.
 
-const tryWrite = (
+const writeMark = (
   target: Target,
   write: (client: AdminClient, own: MemberState) => Promise<void>,
 ): Promise<void> =>
@@ -16,14 +16,14 @@ const tryWrite = (
 
 export async function markPaused(target: Target): Promise<void> {
   if (!target.pods.has('kube-controller-manager') && !target.pods.has('kube-scheduler')) return;
-  await tryWrite(target, (client, { memberId }) => client.put(toPausedKey(memberId), target.member.name));
+  await writeMark(target, (client, { memberId }) => client.put(toPausedKey(memberId), target.member.name));
 }
 
 export const clearPaused = (target: Target): Promise<void> =>
-  tryWrite(target, (client, { memberId }) => client.delete(toPausedKey(memberId)));
+  writeMark(target, (client, { memberId }) => client.delete(toPausedKey(memberId)));
 
 export const markAccepted = (target: Target): Promise<void> =>
-  tryWrite(target, async (client, { clusterId, memberId }) => {
+  writeMark(target, async (client, { clusterId, memberId }) => {
     await client.delete(toPausedKey(memberId));
     await client.put(ACCEPTED_KEY, `${clusterId} ${memberId}`);
   });

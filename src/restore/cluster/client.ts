@@ -1,5 +1,5 @@
 import { AdminClient, type EtcdAccess } from '../../etcd/admin.ts';
-import { toEtcdError } from '../../etcd/errors.ts';
+import { ignoreEtcdError } from '../../etcd/errors.ts';
 import { poll } from '../../util/async.ts';
 import { probeEndpoint, readTls } from '../host/health.ts';
 import type { Target } from '../target.ts';
@@ -23,8 +23,16 @@ export async function withClient<T>(
 export const tryWithClient = <T>(...args: Parameters<typeof withClient<T>>): Promise<T | undefined> =>
   withClient(...args).catch((error: unknown) => {
     args[0].signal.throwIfAborted();
-    return void toEtcdError(error);
+    return ignoreEtcdError(error);
   });
+
+/** Like `tryWithClient`, for writes. @returns whether all of them succeeded */
+export const tryWrite = async (
+  target: Target,
+  urls: readonly string[],
+  write: (client: AdminClient) => Promise<void>,
+): Promise<boolean> =>
+  (await tryWithClient(target, urls, (client) => write(client).then(() => true))) ?? false;
 
 /** Takes the client certificate of the environment, otherwise the API server's, otherwise etcd's own. */
 async function chooseAccess({ access, node, pods, member }: Target): Promise<EtcdAccess> {

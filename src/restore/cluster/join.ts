@@ -19,7 +19,7 @@ import type { Health } from '../host/health.ts';
 import type { JoinJournal } from '../journal.ts';
 import { prepareJoin } from '../k3s/join.ts';
 import type { Target } from '../target.ts';
-import { tryWithClient, withClient } from './client.ts';
+import { tryWrite, withClient } from './client.ts';
 import { hasNotice } from './old-cluster.ts';
 import { listPeers } from '../plan/rivals.ts';
 import { readClusterVersion, SCRIPT_WAIT_MS, surveyPeers, waitForPeers } from './peers.ts';
@@ -110,22 +110,21 @@ async function explainRefusal(attempt: () => Promise<string | undefined>): Promi
   }
 }
 
-async function findJoinedCluster(target: Target, journal: JoinJournal): Promise<RunningCluster | undefined> {
-  const { clusters } = await surveyPeers(target, listPeers(journal));
-  return clusters.find(
-    ({ id, members }) => id === journal.clusterId && findSelf(target.member, members) !== undefined,
-  );
+/** Finds this node's member in the cluster that it joins, and the client URLs of that cluster. */
+async function findJoined(target: Target, journal: JoinJournal) {
+  for (const cluster of (await surveyPeers(target, listPeers(journal))).clusters) {
+    const self = findSelf(target.member, cluster.members);
+    if (cluster.id === journal.clusterId && self) return { ...self, urls: listClientUrls(cluster) };
+  }
+  return undefined;
 }
 
 /** Tries to promote this member. etcd refuses until the learner has caught up. */
 export async function promoteMember(target: Target, journal: JoinJournal): Promise<Health> {
-  const cluster = await findJoinedCluster(target, journal);
-  const self = cluster && findSelf(target.member, cluster.members);
-  if (cluster === undefined || self === undefined)
-    return { isHealthy: false, detail: 'no running member of the cluster lists this member' };
+  const self = await findJoined(target, journal);
+  if (!self) return { isHealthy: false, detail: 'no running member of the cluster lists this member' };
   try {
-    if (self.isLearner)
-      await withClient(target, listClientUrls(cluster), (client) => client.promoteMember(self.id));
+    if (self.isLearner) await withClient(target, self.urls, (client) => client.promoteMember(self.id));
     return { isHealthy: true, detail: '' };
   } catch (error) {
     return { isHealthy: false, detail: toEtcdError(error).message };
@@ -134,13 +133,8 @@ export async function promoteMember(target: Target, journal: JoinJournal): Promi
 
 /** Removes the member that an unfinished join has added. A learner that stays would block every other join. */
 export async function leaveCluster(target: Target, journal: JoinJournal): Promise<void> {
-  const cluster = await findJoinedCluster(target, journal);
-  const self = cluster && findSelf(target.member, cluster.members);
-  if (cluster === undefined || self === undefined || (journal.phase === 'add' && !self.isLearner)) return;
-  const isRemoved = await tryWithClient(target, listClientUrls(cluster), async (client) => {
-    await client.removeMember(self.id);
-    return true;
-  });
-  if (!isRemoved)
+  const self = await findJoined(target, journal);
+  if (self === undefined || (journal.phase === 'add' && !self.isLearner)) return;
+  if (!(await tryWrite(target, self.urls, (client) => client.removeMember(self.id))))
     target.note(`the cluster still lists this member. To remove it: etcdctl member remove ${self.id}`);
 }

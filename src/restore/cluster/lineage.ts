@@ -1,4 +1,3 @@
-import type { AdminClient } from '../../etcd/admin.ts';
 import {
   type Lineage,
   LINEAGE_KEY,
@@ -7,28 +6,21 @@ import {
   type RestoreOrigin,
 } from '../../etcd/restore-keys.ts';
 import type { Target } from '../target.ts';
-import { tryWithClient } from './client.ts';
+import { tryWithClient, tryWrite } from './client.ts';
 
 /**
- * Records a restore in the restored cluster. It can be repeated.
+ * Records a restore in the restored cluster. It can be repeated. A failure is only noted, because the restore matters more.
  * @param origin.predecessors Runs will prune the backups of these clusters. Name only clusters that ran on this node: the
  *   cluster of a backup can still be running elsewhere.
- * @throws EtcdError
  */
-export async function recordLineage(client: AdminClient, origin: RestoreOrigin): Promise<void> {
-  const { clusterId } = await client.readState();
-  const earlier = parseLineageKey(await client.get(LINEAGE_KEY), clusterId, ...origin.predecessors);
-  const ids = new Set([...origin.predecessors, ...(earlier?.predecessors ?? [])]);
-  const predecessors = [...ids].filter((id) => id !== clusterId).slice(0, MAX_PREDECESSORS);
-  const lineage: Lineage = { ...origin, clusterId, predecessors, restoredAt: new Date().toISOString() };
-  await client.put(LINEAGE_KEY, JSON.stringify(lineage));
-}
-
-/** Like `recordLineage`, on this node's member. A failure is only noted, because the restore matters more. */
 export async function tryRecordLineage(target: Target, origin: RestoreOrigin): Promise<void> {
-  const isRecorded = await tryWithClient(target, target.member.clientUrls, async (client) => {
-    await recordLineage(client, origin);
-    return true;
+  const isRecorded = await tryWrite(target, target.member.clientUrls, async (client) => {
+    const { clusterId } = await client.readState();
+    const earlier = parseLineageKey(await client.get(LINEAGE_KEY), clusterId, ...origin.predecessors);
+    const ids = new Set([...origin.predecessors, ...(earlier?.predecessors ?? [])]);
+    const predecessors = [...ids].filter((id) => id !== clusterId).slice(0, MAX_PREDECESSORS);
+    const lineage: Lineage = { ...origin, clusterId, predecessors, restoredAt: new Date().toISOString() };
+    await client.put(LINEAGE_KEY, JSON.stringify(lineage));
   });
   if (!isRecorded)
     target.note(

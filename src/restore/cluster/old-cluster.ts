@@ -4,7 +4,7 @@ import { DATA, NEW } from '../data/swap.ts';
 import { readWal } from '../data/wal.ts';
 import type { RestoreJournal } from '../journal.ts';
 import type { Target } from '../target.ts';
-import { tryWithClient } from './client.ts';
+import { tryWithClient, tryWrite } from './client.ts';
 import { surveyPeers, waitForPeers } from './peers.ts';
 import { describeRivals, formatJoinCommand, listPeers, rivalsError, selectRivals } from '../plan/rivals.ts';
 
@@ -49,13 +49,10 @@ export const RESTORE_KEY = 'etcd-upkeep/restore';
 const TTL_SECONDS = 3600;
 
 /** Writes the notice, and returns whether that succeeded. A cluster with an alarm refuses the write. */
-async function writeNotice(target: Target, cluster: RunningCluster): Promise<boolean> {
-  const written = await tryWithClient(target, listClientUrls(cluster), async (client) => {
-    await client.put(RESTORE_KEY, target.member.peerUrls, TTL_SECONDS);
-    return true;
-  });
-  return written ?? false;
-}
+const writeNotice = (target: Target, cluster: RunningCluster): Promise<boolean> =>
+  tryWrite(target, listClientUrls(cluster), (client) =>
+    client.put(RESTORE_KEY, target.member.peerUrls, TTL_SECONDS),
+  );
 
 /**
  * Whether another node waits to replace this cluster. A notice is void once its author runs in the cluster again.
