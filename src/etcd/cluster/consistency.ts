@@ -30,8 +30,8 @@ export interface HashPolicy {
 }
 
 /**
- * Whether the voting members hold the same data. A single member is not hashed by default: there is nothing to compare, and
- * its writes would wait.
+ * Compares the hashes of all voting members at one revision. The members are hashed one after another, the leader last, because a
+ * member's writes wait meanwhile. A single member is not hashed by default: there is nothing to compare.
  * @throws Failure `configuration` if etcd refuses the permission
  */
 export async function compareMemberHashes(
@@ -42,14 +42,6 @@ export async function compareMemberHashes(
   if (!consistencyCheck) return { kind: 'not-checked', message: 'CONSISTENCY_CHECK is false' };
   if (!hashSingleMember && getVoters(membership).length === 1)
     return { kind: 'not-checked', message: 'there is only one voting member' };
-  return checkConsistency(client, membership);
-}
-
-/**
- * Compares the hashes of all voting members at one revision. The members are hashed one after another, the leader last, because a
- * member's writes wait meanwhile. Hashes are comparable only at equal compact revisions.
- */
-async function checkConsistency(client: ClusterClient, membership: Membership): Promise<HashAgreement> {
   const voters = getVoters(membership)
     .filter((member) => member.status !== undefined)
     .toSorted((a, b) => Number(a.id === membership.leaderId) - Number(b.id === membership.leaderId));
@@ -91,7 +83,7 @@ const findLowestRevision = (voters: readonly Member[]): number =>
 /** The hash of each member by its ID. */
 type Hashes = Record<string, HashKV>;
 
-/** The hashes of these members at one revision. @throws EtcdError if they are not comparable */
+/** The hashes of these members at one revision. @throws EtcdError unless their compact revisions are equal too */
 async function hashAll(client: ClusterClient, voters: readonly Member[], revision: number): Promise<Hashes> {
   const hashes: Hashes = {};
   for (const member of voters) {
@@ -119,25 +111,15 @@ async function readMemberHash(member: Member, connection: Connection, revision: 
 
 /** The newest revision that all of these members have. */
 async function readCommonRevision(client: ClusterClient, voters: readonly Member[]): Promise<number> {
-  const revisions = await Promise.all(
-    voters.map(async (member) => {
-      const connection = client.connections.get(member.id);
-      if (connection === undefined) return [];
-      return readStatusOnce(connection).then(
-        ({ revision }) => [revision],
-        () => [], // the request for its hash comes next, and reports the error
-      );
-    }),
-  );
-  return Math.min(...revisions.flat());
+  const connections = voters.flatMap(({ id }) => client.connections.get(id) ?? []);
+  // Errors are ignored: the request for the member's hash comes next, and reports them.
+  const results = await Promise.allSettled(connections.map((connection) => readStatusOnce(connection)));
+  return Math.min(...results.flatMap((one) => (one.status === 'fulfilled' ? one.value.revision : [])));
 }
 
 function compare(voters: readonly Member[], byMember: Hashes): HashAgreement {
-  const groups = new Map<number, Member[]>();
-  for (const member of voters) {
-    const hash = byMember[member.id]?.hash;
-    if (hash !== undefined) groups.set(hash, [...(groups.get(hash) ?? []), member]);
-  }
+  const hashed = voters.filter(({ id }) => id in byMember);
+  const groups = Map.groupBy(hashed, ({ id }) => byMember[id]?.hash);
   if (groups.size <= 1) return { kind: 'agreed', byMember };
   const majority = [...groups.values()].find((group) => group.length > voters.length / 2) ?? [];
   const differences = [...groups]

@@ -225,10 +225,8 @@ const passwordUncheckedError = (reasons: string): Failure =>
 /** Whether a member responds without a password: that it sees no leader, or that it needs a password. */
 async function isAliveWithoutPassword(settings: EtcdSettings, signal: AbortSignal): Promise<boolean> {
   const { credentials: _unused, ...anonymous } = settings;
-  const alive = await Promise.all(
-    settings.endpoints.map((endpoint) => isAlive(new Connection(endpoint, anonymous, signal))),
-  );
-  return alive.includes(true);
+  const connections = settings.endpoints.map((endpoint) => new Connection(endpoint, anonymous, signal));
+  return (await Promise.all(connections.map(isAlive))).includes(true);
 }
 
 async function isAlive(connection: Connection): Promise<boolean> {

@@ -70,8 +70,8 @@ export async function discover(settings: EtcdSettings, signal: AbortSignal): Pro
     warnings.push(...listUnusedEndpoints(given, members, settings));
     if (responders.some(({ connection }) => connection.isPasswordUnused))
       warnings.push(AUTH_DISABLED_WARNING);
-    const [unsupported] = [...findings.values()].flatMap(({ found }) =>
-      'code' in found ? [] : (explainUnsupportedVersion(found.status.version) ?? []),
+    const [unsupported] = listFound(findings).flatMap(
+      ({ status }) => explainUnsupportedVersion(status.version) ?? [],
     );
     return {
       id,
@@ -97,10 +97,7 @@ export async function discover(settings: EtcdSettings, signal: AbortSignal): Pro
 async function findAll(responders: readonly Responder[], search: SearchContext) {
   const findings = new Map<string, Finding>();
   for (;;) {
-    const found = [...findings.values()].flatMap((finding) =>
-      'code' in finding.found ? [] : [finding.found],
-    );
-    const members = mergeMemberLists([...responders, ...found]);
+    const members = mergeMemberLists([...responders, ...listFound(findings)]);
     if (members === undefined) throw onlyLearnersError(responders);
     const unknown = members.filter(({ id }) => !findings.has(id));
     if (unknown.length === 0) return { members, findings };
@@ -109,6 +106,9 @@ async function findAll(responders: readonly Responder[], search: SearchContext) 
     });
   }
 }
+
+const listFound = (findings: ReadonlyMap<string, Finding>): Responder[] =>
+  [...findings.values()].flatMap(({ found }) => ('code' in found ? [] : found));
 
 function collectConnections(members: readonly Member[], findings: ReadonlyMap<string, Finding>) {
   const connections = new Map<string, Connection>();
@@ -171,21 +171,13 @@ function listUnusedEndpoints(
   const own = new Set(members.flatMap((member) => classifyAddresses(member, settings.endpoints).endpoints));
   return [...given].flatMap(([endpoint, responder]) => {
     if (isResponder(responder)) return [];
-    if (responder.code === 'no-member' || responder.code === 'kine')
-      return [
-        withCode(
-          'etcd-endpoint-unusable',
-          `${endpoint} in ETCDCTL_ENDPOINTS is not used: ${responder.message}`,
-        ),
-      ];
-    return own.has(endpoint)
-      ? []
-      : [
-          withCode(
-            'etcd-endpoint-unusable',
-            `${endpoint} in ETCDCTL_ENDPOINTS did not respond: ${responder.message}`,
-          ),
-        ];
+    const isNoMember = responder.code === 'no-member' || responder.code === 'kine';
+    if (!isNoMember && own.has(endpoint)) return [];
+    const what = isNoMember ? 'is not used' : 'did not respond';
+    return withCode(
+      'etcd-endpoint-unusable',
+      `${endpoint} in ETCDCTL_ENDPOINTS ${what}: ${responder.message}`,
+    );
   });
 }
 
@@ -207,6 +199,15 @@ interface Finding {
   warning?: Diagnostic;
 }
 
+const NOT_CONFIGURED = withCode(
+  'member-address-unusable',
+  'no endpoint in ETCDCTL_ENDPOINTS points to it, and DISCOVER_MEMBERS is false',
+);
+const NOT_STARTED = withCode(
+  'member-not-started',
+  'it was added and never started: it has no name and no client URLs',
+);
+
 /**
  * A configured endpoint wins over an advertised address, which can lead to another etcd with the same IDs: all
  * single-member clusters with default flags share them. Only a load balancer in front of several members is bypassed.
@@ -216,32 +217,15 @@ async function findMember(member: ListedMember, search: SearchContext): Promise<
     .filter(isResponder)
     .filter(({ status }) => status.memberId === member.id && status.clusterId === search.id);
   const [asGiven] = given;
-  if (!search.settings.discoverMembers)
-    return {
-      found:
-        asGiven ??
-        withCode(
-          'member-address-unusable',
-          'no endpoint in ETCDCTL_ENDPOINTS points to it, and DISCOVER_MEMBERS is false',
-        ),
-    };
+  if (!search.settings.discoverMembers) return { found: asGiven ?? NOT_CONFIGURED };
   if (member.name === '' && member.clientUrls.length === 0 && asGiven === undefined)
-    return {
-      found: withCode(
-        'member-not-started',
-        'it was added and never started: it has no name and no client URLs',
-      ),
-    };
+    return { found: NOT_STARTED };
   const { endpoints, plain, refused } = classifyAddresses(member, search.settings.endpoints);
-  const useGiven = (found: Responder): Finding => ({
-    found,
-    ...(plain.length > 0 && {
-      warning: withCode(
-        'member-address-unusable',
-        truncateReason(formatPlainTextWarning(member, plain, found.connection.endpoint)),
-      ),
-    }),
-  });
+  const useGiven = (found: Responder): Finding => {
+    if (plain.length === 0) return { found };
+    const message = `member ${formatMember(member)} is reached through ${found.connection.endpoint} in ETCDCTL_ENDPOINTS: ${explainPlainText(plain)}`;
+    return { found, warning: withCode('member-address-unusable', truncateReason(message)) };
+  };
   for (const responder of given) {
     const isAdvertised = endpoints.includes(responder.connection.endpoint);
     if (isAdvertised || !(await isLoadBalancer(responder))) return useGiven(responder);
@@ -301,7 +285,3 @@ async function findAdvertised(
 const explainPlainText = (plain: readonly string[]): string =>
   `it advertises plain text (${plain.join(', ')}), which is not used if ETCDCTL_ENDPOINTS is https. Set its ` +
   '--advertise-client-urls to https, or add its https URL to ETCDCTL_ENDPOINTS';
-
-/** The same as a warning, for a member that was found at a given endpoint. */
-const formatPlainTextWarning = (member: ListedMember, plain: readonly string[], endpoint: string): string =>
-  `member ${formatMember(member)} is reached through ${endpoint} in ETCDCTL_ENDPOINTS: ${explainPlainText(plain)}`;

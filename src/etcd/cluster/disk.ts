@@ -78,13 +78,8 @@ export function findLocalMember(
 }
 
 /** Reads the free space again; undefined if that fails. */
-export async function measureAgain({ memberId, folder }: MemberDisk): Promise<MemberDisk | undefined> {
-  try {
-    return await withDiskTimeout(() => measure(memberId, folder));
-  } catch {
-    return undefined;
-  }
-}
+export const measureAgain = ({ memberId, folder }: MemberDisk): Promise<MemberDisk | undefined> =>
+  withDiskTimeout(() => measure(memberId, folder)).catch(() => undefined);
 
 const withDiskTimeout = <T>(work: () => Promise<T>): Promise<T> =>
   withTimeout(TIMEOUT_MS, () => new Error(`it did not respond within ${TIMEOUT_MS / 1000} s`), work);
@@ -102,16 +97,14 @@ const HEAD_BYTES = 4096;
  * Reads the IDs of a data directory's member and cluster from etcd's write-ahead log. The database size cannot identify a
  * member, because members often have equal sizes.
  */
-async function readWalIdentity(dataDir: string): Promise<Identity> {
+async function readWalIdentity(dataDir: string): Promise<Identity | undefined> {
   const directory = join(dataDir, 'member', 'wal');
   const logs = (await readdir(directory)).filter((name) => name.endsWith('.wal')).toSorted();
   const newest = logs.at(-1);
-  if (newest === undefined) throw new Error(`${directory} has no etcd write-ahead log`);
+  if (newest === undefined) return undefined;
   await using log = await openRegular(join(directory, newest), constants.O_RDONLY);
   const { buffer, bytesRead } = await log.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
-  const owner = parseWalIdentity(buffer.subarray(0, bytesRead));
-  if (owner === undefined) throw new Error(`${newest} does not identify its member`);
-  return owner;
+  return parseWalIdentity(buffer.subarray(0, bytesRead));
 }
 
 const METADATA_RECORD = 1n;

@@ -52,22 +52,17 @@ function findDisputedTerm(members: readonly Member[]): number | undefined {
 }
 
 function withProblem(member: Member, committed: number, term: number | undefined): Member {
-  const { status } = member;
-  if (member.problem !== undefined || member.learner || status === undefined) return member;
-  const problem = findMemberProblem(status, isBehind(member, committed), committed, term);
+  const problem = member.problem ?? findMemberProblem(member, committed, term);
   return problem === undefined ? member : { ...member, problem };
 }
 
-function findMemberProblem(
-  status: MemberStatus,
-  behind: boolean,
-  committed: number,
-  term?: number,
-): Diagnostic | undefined {
+function findMemberProblem(member: Member, committed: number, term?: number): Diagnostic | undefined {
+  const { learner, status } = member;
+  if (learner || status === undefined) return undefined;
   if (!hasLeader(status)) return withCode('cluster-no-leader', 'it sees no leader');
   if (term !== undefined && status.raftTerm < term)
     return withCode('member-lagging', 'it follows a leader of an older term');
-  if (behind)
+  if (isBehind(member, committed))
     return withCode(
       'member-lagging',
       `it lags: it has applied ${status.raftAppliedIndex} of ${committed} committed entries`,
@@ -77,18 +72,16 @@ function findMemberProblem(
 }
 
 const readOnce = (client: ClusterClient, list: readonly Member[]): Promise<Member[]> =>
-  Promise.all(
-    list.map(async (member) => {
-      const connection = client.connections.get(member.id);
-      if (connection !== undefined) return readMember(member, connection, toIdentity(client, member));
-      return {
-        ...member,
-        problem: client.unreachable.get(member.id) ?? withCode('member-unreachable', 'it cannot be reached'),
-      };
-    }),
-  );
+  Promise.all(list.map((member) => readMember(client, member)));
 
-async function readMember(member: Member, connection: Connection, expected: Identity): Promise<Member> {
+async function readMember(client: ClusterClient, member: Member): Promise<Member> {
+  const connection = client.connections.get(member.id);
+  if (connection === undefined) {
+    const problem =
+      client.unreachable.get(member.id) ?? withCode('member-unreachable', 'it cannot be reached');
+    return { ...member, problem };
+  }
+  const expected = toIdentity(client, member);
   const { endpoint } = connection;
   try {
     const status = await readStatus(connection);
@@ -177,16 +170,14 @@ export async function tryEachVoter<T>(
       return await call(connection);
     } catch (error) {
       last = toEtcdError(error);
-      if (last.code === 'access') throw refusedAtError(connection, last);
+      // Members keep their own tokens, so one may refuse what the others accept.
+      if (last.code === 'access')
+        throw new EtcdError('access', `${last.message} (at ${connection.endpoint})`);
       if (!mayHaveBeenDone(last.code)) throw last;
     }
   }
   throw last ?? new Error('no member to query');
 }
-
-/** Names the endpoint: members keep their own tokens, so one may refuse what the others accept. */
-const refusedAtError = ({ endpoint }: Connection, { code, message }: EtcdError): EtcdError =>
-  new EtcdError(code, `${message} (at ${endpoint})`);
 
 function listVoterConnections(client: ClusterClient, avoided: string | undefined): Connection[] {
   const voters = new Set(getVoters(client).map(({ id }) => id));

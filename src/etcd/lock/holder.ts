@@ -1,5 +1,5 @@
 import { Failure } from '../../errors.ts';
-import { tryParseJson } from '../../util/json.ts';
+import { getString, tryParseJson } from '../../util/json.ts';
 
 /** Identifies one acquisition of the lock. A backup's manifest records it. */
 export interface LockIdentity {
@@ -41,8 +41,6 @@ export function isBackupOfHolder(
   holder: LockHolder,
 ): boolean {
   if (backup.lock !== undefined) return backup.lock.id === holder.id;
-  const fields = tryParseJson(holder.value);
-  const since = typeof fields === 'object' && fields !== null && 'since' in fields ? fields.since : undefined;
-  const leadMs = Date.parse(backup.startedAt) - Date.parse(typeof since === 'string' ? since : '');
+  const leadMs = Date.parse(backup.startedAt) - Date.parse(getString(tryParseJson(holder.value), 'since'));
   return leadMs >= 0 && leadMs <= MAX_LEAD_MS;
 }

@@ -19,7 +19,7 @@ import { LockHeldError, type LockHolder } from './holder.ts';
  * hexadecimal, as in etcdctl. The calls throw an `EtcdError`.
  */
 
-export interface HeldKey {
+interface HeldKey {
   value: string;
   /** The key's lease; undefined if it has none. */
   leaseId?: string;
@@ -141,21 +141,17 @@ interface HeldKeyOptions {
  * timeouts are for the whole watch, even if other runs take the key one after another.
  */
 export class HeldKeyWatch {
+  /** Whether it has waited for a run that was alive, which may have changed the cluster. */
+  hasWaited = false;
   private readonly options: HeldKeyOptions;
   private readonly waitDeadline: number;
   private renewals = createRenewalDetector();
   private deadline = 0;
-  private waits = false;
 
   constructor(options: HeldKeyOptions) {
     this.options = options;
     this.waitDeadline = performance.now() + options.waitMs;
     this.watchNextLease();
-  }
-
-  /** Whether it has waited for a run that was alive, which may have changed the cluster. */
-  get hasWaited(): boolean {
-    return this.waits;
   }
 
   /** @throws Failure `locked` when the key is not going to be free */
@@ -182,7 +178,11 @@ export class HeldKeyWatch {
     const { seconds } = left;
     if (performance.now() > this.deadline)
       throw lockHeldError(holder, explainLongLease(seconds), seconds > 0 ? 'lock-held' : 'lock-stuck');
-    if (this.renewals.isFirst() && !this.waits) this.logWaiting({ holder, secondsLeft: seconds });
+    if (this.renewals.isFirst() && !this.hasWaited)
+      this.options.log.info(
+        { key: LOCK_KEY, holder, secondsLeft: seconds },
+        'lock is held, waiting for it to expire or be renewed',
+      );
   }
 
   /** The holder is alive. @throws Failure `locked` if the time to wait for it is over */
@@ -195,25 +195,18 @@ export class HeldKeyWatch {
         holder,
       );
     }
-    if (!this.waits)
+    if (!this.hasWaited)
       log.info(
         { key: LOCK_KEY, holder: holder.value, waitMs },
         'another run is at work, waiting for its end',
       );
-    this.waits = true;
+    this.hasWaited = true;
     this.watchNextLease();
   }
 
   private watchNextLease(): void {
     this.renewals = createRenewalDetector();
     this.deadline = performance.now() + this.options.ttlMs + GRACE_MS;
-  }
-
-  private logWaiting(fields: { holder: string; secondsLeft: number }): void {
-    this.options.log.info(
-      { key: LOCK_KEY, ...fields },
-      'lock is held, waiting for it to expire or be renewed',
-    );
   }
 }
 
@@ -241,7 +234,7 @@ function createRenewalDetector() {
   let previous: LeaseSample | undefined;
   return {
     isFirst: (): boolean => samples === 1,
-    isRenewed(leaseId: string, { seconds, term }: { seconds: number; term: string }): boolean {
+    isRenewed(leaseId: string, { seconds, term }: LeaseLeft): boolean {
       const sample = { leaseId, seconds, term, at: performance.now() };
       const before = previous;
       previous = sample;
@@ -258,9 +251,7 @@ function createRenewalDetector() {
   };
 }
 
-interface LeaseSample {
+interface LeaseSample extends LeaseLeft {
   leaseId: string;
-  seconds: number;
-  term: string;
   at: number;
 }

@@ -10,7 +10,6 @@ import type { LockHolder, LockIdentity } from './holder.ts';
 import {
   createLockKey,
   grantLease,
-  type HeldKey,
   HeldKeyWatch,
   POLL_MS,
   putLockKey,
@@ -169,7 +168,8 @@ export class Lock {
     const { leaseId } = this;
     if (leaseId === undefined) return false;
     if (leaseId !== before) return true; // taken just now, which was a write
-    return this.put(leaseId);
+    // The database may have filled up since the lock was taken.
+    return tryUnlessNoSpace(this.request((connection) => putLockKey(connection, this.value, leaseId)));
   }
 
   /**
@@ -209,7 +209,7 @@ export class Lock {
     try {
       const stale = await roles.list(...prefixes);
       // If this run has lost the key, a role may be the lock of a run in progress.
-      if (stale.length === 0 || (await this.readKey())?.leaseId !== this.leaseId) return;
+      if (stale.length === 0 || (await this.request(readLockKey))?.leaseId !== this.leaseId) return;
       for (const role of stale) await roles.delete(role);
     } catch (error) {
       this.options.log.debug({ reason: formatError(error) }, 'roles of earlier runs not checked');
@@ -218,10 +218,6 @@ export class Lock {
 
   private request<T>(call: (connection: Connection) => Promise<T>): Promise<T> {
     return tryEachVoter(this.client, this.avoidedMember, call);
-  }
-
-  private readKey(): Promise<HeldKey | undefined> {
-    return this.request(readLockKey);
   }
 
   private async acquireKeyOrRole(): Promise<void> {
@@ -272,7 +268,7 @@ export class Lock {
 
   private async createKey(leaseId: string): Promise<Attempt> {
     const revision = await this.request((connection) => createLockKey(connection, this.value, leaseId));
-    const found = revision === undefined ? await this.readKey() : { leaseId, revision };
+    const found = revision === undefined ? await this.request(readLockKey) : { leaseId, revision };
     if (found === undefined) return 'not-created';
     this.revision = found.revision;
     // If the response was lost after the key was created, the key has this run's lease.
@@ -280,7 +276,7 @@ export class Lock {
   }
 
   private async check(): Promise<void> {
-    const found = await this.readKey();
+    const found = await this.request(readLockKey);
     if (found !== undefined) {
       if (found.leaseId === this.leaseId && this.leaseId !== undefined) return;
       throw refusedError(`the lock ${LOCK_KEY} now belongs to another run (${found.value})`);
@@ -290,18 +286,6 @@ export class Lock {
     const attempt = await this.create();
     if (attempt === 'held-by-another') throw refusedError(`another run took the lock ${LOCK_KEY} first`);
     if (attempt === 'not-created') throw notCreatedError(1);
-  }
-
-  /** Writes the key. @returns false if NOSPACE forbids it */
-  private async put(leaseId: string): Promise<boolean> {
-    try {
-      await this.request((connection) => putLockKey(connection, this.value, leaseId));
-      return true;
-    } catch (error) {
-      const reason = toEtcdError(error);
-      if (reason.code === 'no-space') return false; // it filled up since the lock was taken
-      throw reason;
-    }
   }
 
   private async renew(): Promise<void> {

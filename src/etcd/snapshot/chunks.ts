@@ -25,9 +25,12 @@ export async function* readSnapshotChunks(session: GrpcSession): AsyncGenerator<
   const { stream, ended } = session.startCall(SNAPSHOT_METHOD);
   const ring = new ChunkRing();
   const reader = new BlobReader();
-  const stall = watchForStall(() =>
-    stream.destroy(new EtcdError('timeout', `no snapshot data was received for ${STALL_MS / 1000} s`)),
-  );
+  /** Undefined while the caller processes a chunk, because that time does not count as a stall. */
+  let silentSince: number | undefined = performance.now();
+  const stallTimer = setInterval(() => {
+    if (silentSince !== undefined && performance.now() - silentSince >= STALL_MS)
+      stream.destroy(new EtcdError('timeout', `no snapshot data was received for ${STALL_MS / 1000} s`));
+  }, 1_000);
   let wake: (() => void) | undefined;
   let end: { error?: unknown } | undefined;
 
@@ -35,10 +38,10 @@ export async function* readSnapshotChunks(session: GrpcSession): AsyncGenerator<
     // Only data counts as progress: a member that cannot read its own file sends empty messages forever.
     for (const blob of reader.feed(data)) {
       ring.fill(blob);
-      stall.restart();
+      silentSince = performance.now();
     }
     if (!ring.hasChunk()) return;
-    stall.pause(); // until the next chunk is requested
+    silentSince = undefined; // until the next chunk is requested
     wake?.();
   }
 
@@ -65,7 +68,7 @@ export async function* readSnapshotChunks(session: GrpcSession): AsyncGenerator<
       else
         await new Promise<void>((resolve) => {
           wake = resolve;
-          stall.restart();
+          silentSince = performance.now();
           wire.resumeData();
         });
     }
@@ -73,7 +76,7 @@ export async function* readSnapshotChunks(session: GrpcSession): AsyncGenerator<
     if (!(end.error instanceof EtcdError)) await ended;
     if (end.error) throw toEtcdError(end.error);
   } finally {
-    stall.end();
+    clearInterval(stallTimer);
     stream.destroy();
   }
   const rest = ring.getRest();
@@ -114,23 +117,6 @@ class ChunkRing {
   getRest(): Buffer {
     return this.current.subarray(0, this.filled);
   }
-}
-
-/** Calls `onStall` after too long without data. Time in which the caller processes a chunk does not count. */
-function watchForStall(onStall: () => void) {
-  let since: number | undefined = performance.now();
-  const timer = setInterval(() => {
-    if (since !== undefined && performance.now() - since >= STALL_MS) onStall();
-  }, 1_000);
-  return {
-    restart: (): void => {
-      since = performance.now();
-    },
-    pause: (): void => {
-      since = undefined;
-    },
-    end: (): void => clearInterval(timer),
-  };
 }
 
 const REMAINING_BYTES_FIELD = 2;
