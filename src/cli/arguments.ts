@@ -98,25 +98,7 @@ export async function parseInvocation(
 }
 
 /** Splits the arguments into options and positionals. The error for another command's option differs from that for a typo. */
-async function parseOptions(table: CommandTable, name: string, args: readonly string[], own: Options) {
-  try {
-    return splitArguments(name, args, own);
-  } catch (error) {
-    const unknown = scanArguments(args, { output: OUTPUT, ...own })
-      .filter((token) => token.kind === 'option')
-      .find((token) => !Object.hasOwn(own, token.name));
-    if (unknown === undefined) throw error;
-    const [{ suggestForOption }, commands] = await Promise.all([import('./suggest.ts'), loadCommands(table)]);
-    if ([...commands].some(([other, command]) => Object.hasOwn(getOptions(other, command), unknown.name)))
-      throw new ArgumentError(`${name} has no option --${unknown.name}`);
-    const suggestion = suggestForOption(unknown.name, own);
-    throw new ArgumentError(
-      `${name}: Unknown option '${unknown.rawName}'${suggestion ? `. ${suggestion}` : ''}`,
-    );
-  }
-}
-
-function splitArguments(name: string, given: readonly string[], options: Options) {
+async function parseOptions(table: CommandTable, name: string, given: readonly string[], options: Options) {
   // `parseArgs` does not support optional values, so such a value becomes a positional.
   const args = given.flatMap((arg) => {
     const [, option = '', value = ''] = /^--([^=]+)=(.*)$/s.exec(arg) ?? [];
@@ -128,14 +110,24 @@ function splitArguments(name: string, given: readonly string[], options: Options
     return parseArgs({ args, options, allowPositionals: true, tokens: true });
   } catch (error) {
     if (getErrorCode(error) === undefined) throw error;
+    const unknown = scanArguments(given, { output: OUTPUT, ...options })
+      .filter((token) => token.kind === 'option')
+      .find((token) => !Object.hasOwn(options, token.name));
     // Node's second sentence is about arguments that begin with a dash. No command has any.
-    throw new ArgumentError(`${name}: ${formatError(error).split(/\.\s/)[0]}`);
+    if (unknown === undefined) throw new ArgumentError(`${name}: ${formatError(error).split(/\.\s/)[0]}`);
+    const [{ suggestForOption }, commands] = await Promise.all([import('./suggest.ts'), loadCommands(table)]);
+    if ([...commands].some(([other, command]) => Object.hasOwn(getOptions(other, command), unknown.name)))
+      throw new ArgumentError(`${name} has no option --${unknown.name}`);
+    const suggestion = suggestForOption(unknown.name, options);
+    throw new ArgumentError(
+      `${name}: Unknown option '${unknown.rawName}'${suggestion ? `. ${suggestion}` : ''}`,
+    );
   }
 }
 
 function checkPositionals(
   name: string,
-  { positionals: [min, max] }: CommandDefinition,
+  { positionals: [min, max] = [0, 0] }: CommandDefinition,
   given: readonly string[],
 ): void {
   const extra = given[max];

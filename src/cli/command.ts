@@ -42,9 +42,9 @@ export interface CommandDefinition<Own extends Options = Options, Arguments = un
   synopsis: string;
   /** The description in the help, in lines of at most 80 characters. */
   help: string;
-  /** The number of positional arguments. */
-  positionals: readonly [min: number, max: number];
-  options: Own;
+  /** The number of positional arguments. The default is none. */
+  positionals?: readonly [min: number, max: number];
+  options?: Own;
   /** The meaning of each exit code, except those that all commands share. */
   exitCodes: Readonly<Record<number, string>>;
   /** The store that is used without `--store`. The default is `first`. */

@@ -54,7 +54,7 @@ export const COMMAND_FLAGS: Readonly<Record<string, readonly Flag[]>> = {
 };
 
 /** Returns all options of a command: its own, its flags, and `--help`. Its own `--store` also accepts `first` and `copy`. */
-export function getOptions(name: string, { options }: CommandDefinition): Options {
+export function getOptions(name: string, { options = {} }: CommandDefinition): Options {
   const flags = (COMMAND_FLAGS[name] ?? [])
     .filter((flag) => !Object.hasOwn(options, flag))
     .map((flag) => [flag, { ...FLAGS[flag], help: `${FLAGS[flag].help} (${FLAGS[flag].variable})` }]);
@@ -98,7 +98,7 @@ export function readFlagVariables(args: readonly string[]): Record<string, strin
  */
 export function applyFlags(
   name: string,
-  { options, defaultStore = 'first' }: CommandDefinition,
+  { options = {}, defaultStore = 'first' }: CommandDefinition,
   args: readonly string[],
   given: Environment,
 ): { env: Environment; storeChoice: StoreChoice } {

@@ -3,6 +3,7 @@ import { EXIT } from '../errors.ts';
 import { alignColumns } from '../util/format.ts';
 import type { CommandDefinition } from './command.ts';
 import { COMMAND_FLAGS, getOptions } from './flags.ts';
+import { formatRows } from './output.ts';
 
 // Formats the help, and holds the parts of it that several commands share.
 
@@ -101,4 +102,4 @@ export function formatCodeHelp(code: Code): string {
 }
 
 export const formatCodeList = (): string =>
-  `${alignColumns(CODES.toSorted().map((code) => [code, explainCode(code).cause])).join('\n')}\n`;
+  formatRows(CODES.toSorted().map((code) => [code, explainCode(code).cause]));

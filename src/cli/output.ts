@@ -1,14 +1,14 @@
 import { isBackupFile } from '../backup/catalog.ts';
-import { isCode } from '../codes.ts';
+import { type Code, isCode } from '../codes.ts';
 import {
   ConfigurationError,
   type Environment,
   listPublicValues,
   listSecrets,
 } from '../config/environment.ts';
-import { type Diagnostic, Failure, formatDiagnostic, toDiagnostic, withCode } from '../errors.ts';
-import { type Redactor, createRedactor } from '../util/redact.ts';
-import { alignColumns, stringifyJson, escapeControls, escapeControlsKeepLines } from '../util/format.ts';
+import { type Diagnostic, Failure, formatDiagnostic, formatWarning, toDiagnostic } from '../errors.ts';
+import { alignColumns, escapeControls, escapeControlsKeepLines, stringifyJson } from '../util/format.ts';
+import { createRedactor, type Redactor } from '../util/redact.ts';
 
 /** The process, as `main` sees it. */
 export interface ProcessContext {
@@ -61,15 +61,17 @@ export function createOutput(
 ) {
   const formatRedactedLine = (text: string): string => formatLine(nameFlags(redactor.text(text)));
   return {
-    /** Prints lines for people, or a document for programs, to standard output. */
-    print: (what: string | JsonDocument): void =>
+    /** Prints lines for people, or a JSON document for programs, to standard output. */
+    print: (what: string | object): void =>
       streams.print(
         typeof what === 'string'
           ? escapeControlsKeepLines(redactor.text(what))
-          : formatJson(redactor.data(what.document)),
+          : formatJson(redactor.data(what)),
       ),
     /** Prints one line to standard error. */
     note: (text: string): void => streams.note(formatRedactedLine(text.trimEnd())),
+    /** Prints a warning to standard error. */
+    warn: (warning: Diagnostic): void => streams.note(formatRedactedLine(formatWarning(warning))),
     /** Prints to standard error what ended the command. */
     printError: (error: unknown): void =>
       streams.note(formatErrorLines(error).map(formatRedactedLine).join('')),
@@ -92,7 +94,7 @@ export class UsageFailure extends Failure {
 function formatErrorLines(error: unknown): string[] {
   if (error instanceof ConfigurationError || error instanceof UsageFailure) {
     const [head = '', ...rest] = error.lines;
-    return [`etcd-upkeep: ${formatDiagnostic(withCode(error.errorCode, head))}`, ...rest];
+    return [`etcd-upkeep: ${formatWithCode(head, error.errorCode)}`, ...rest];
   }
   if (error instanceof Failure) return [`etcd-upkeep: ${formatDiagnostic(toDiagnostic(error))}`];
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
@@ -142,12 +144,9 @@ export const formatOrDash = <Value>(value: Value | undefined, format: (value: Va
 /** Formats one line. Line breaks and other control characters are escaped. */
 export const formatLine = (text: string): string => `${escapeControls(text)}\n`;
 
-/** A document for programs. `print` serializes it after redacting secrets. */
-interface JsonDocument {
-  readonly document: unknown;
-}
-
-export const toJsonDocument = (document: unknown): JsonDocument => ({ document });
+/** Formats a message with its code, if it has one. */
+export const formatWithCode = (message: string, code: Code | undefined): string =>
+  code === undefined ? message : formatDiagnostic({ code, message });
 
 /** Serializes a value as indented JSON, with a final line break. */
 export const formatJson = (value: unknown): string => `${stringifyJson(value, 2)}\n`;

@@ -1,6 +1,5 @@
 import { defineCommand } from '../cli/command.ts';
 import { MAX_PORT, PORT } from '../cli/options.ts';
-import type { CommandContext } from '../cli/output.ts';
 import { readSmallFile } from '../config/files.ts';
 import { withConfigurationError } from '../drill/scratch.ts';
 import { EXIT } from '../errors.ts';
@@ -25,34 +24,22 @@ their plugins run on the control plane.`,
     encryptionConfig: values['encryption-provider-config'],
     port: readCount('port', MAX_PORT) ?? SERVER_PORT,
   }),
-  run: writeApiServerFiles,
+  async run({ directory, encryptionConfig: path, port }, { note }) {
+    const encryption =
+      path === undefined
+        ? undefined
+        : await withConfigurationError(
+            () => parseEncryptionConfig(decodeText(readSmallFile(path, 'an EncryptionConfiguration'))),
+            (why) =>
+              `the EncryptionConfiguration ${path} cannot be used: it ${why}; it should be the file that the ` +
+              "cluster's API server used as --encryption-provider-config when the backup was taken",
+          );
+    for (const name of encryption?.kms ?? [])
+      note(`ignored the KMS provider ${name}: its plugin does not run here, so its objects cannot be read`);
+    await withConfigurationError(
+      () => writeServerFiles(directory, port, encryption),
+      (why) => `the API server's files cannot be written to ${directory}: ${why}`,
+    );
+    return EXIT.ok;
+  },
 });
-
-interface ApiServerArguments {
-  directory: string;
-  encryptionConfig: string | undefined;
-  port: number;
-}
-
-/** Writes the files that a kube-apiserver needs to start on a restored etcd. */
-async function writeApiServerFiles(
-  { directory, encryptionConfig: path, port }: ApiServerArguments,
-  { note }: CommandContext,
-): Promise<number> {
-  const encryption =
-    path === undefined
-      ? undefined
-      : await withConfigurationError(
-          () => parseEncryptionConfig(decodeText(readSmallFile(path, 'an EncryptionConfiguration'))),
-          (why) =>
-            `the EncryptionConfiguration ${path} cannot be used: it ${why}; it should be the file that the ` +
-            "cluster's API server used as --encryption-provider-config when the backup was taken",
-        );
-  for (const name of encryption?.kms ?? [])
-    note(`ignored the KMS provider ${name}: its plugin does not run here, so its objects cannot be read`);
-  await withConfigurationError(
-    () => writeServerFiles(directory, port, encryption),
-    (why) => `the API server's files cannot be written to ${directory}: ${why}`,
-  );
-  return EXIT.ok;
-}

@@ -17,8 +17,6 @@ LOCK_TTL.
 It reports separately from runs, so that neither hides the other's failures: to
 BACKUP_HEARTBEAT_URL instead of HEARTBEAT_URL, with the metrics
 etcd_upkeep_backup_*, and to NAME.backup.prom if METRICS_TEXTFILE is NAME.prom.`,
-  positionals: [0, 0],
-  options: {},
   exitCodes: {
     ...RUN_EXIT_CODES,
     [EXIT.ok]: 'a verified backup was stored',

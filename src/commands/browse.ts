@@ -1,6 +1,6 @@
 import { ArgumentError, defineCommand } from '../cli/command.ts';
 import { APISERVER_OPTIONS, parseApiServerOptions, RECEIPT } from '../cli/options.ts';
-import { type CommandContext, formatLine } from '../cli/output.ts';
+import { formatLine } from '../cli/output.ts';
 import { loadPodSettings, type PodSettings } from '../config/settings.ts';
 import {
   type ApiServer,
@@ -20,7 +20,6 @@ export const command = defineCommand({
   synopsis: '--receipt RECEIPT [--ttl TIME]',
   help: `Used by the browse pod. KUBECONFIG is the file that apiserver wrote.
 POD_NAME and POD_NAMESPACE identify the pod.`,
-  positionals: [0, 0],
   options: {
     receipt: RECEIPT,
     ttl: { type: 'string', value: 'TIME', help: 'how long the API server runs (default 1h)' },
@@ -35,59 +34,42 @@ POD_NAME and POD_NAMESPACE identify the pod.`,
     if (receipt === undefined) throw new ArgumentError('browse needs --receipt');
     return { receipt, ttlMs: line.readDuration('ttl') ?? HOUR_MS, server: parseApiServerOptions(line) };
   },
-  run: browse,
+  async run({ receipt, ttlMs, server: options }, { env, print, signal }) {
+    const { kubeconfig, pod } = loadPodSettings(env);
+    const server = { ...options, kubeconfig };
+    const fetched = await readReceipt(receipt, signal);
+    using api = await openReadyApi(server, signal, fetched.manifest.name);
+    const access = pod === undefined ? [ACCESS_ELSEWHERE] : listAccessCommands(pod);
+    print([...describeServer(fetched, ttlMs), '', ...access].map(formatLine).join(''));
+    await watchApiServer(api, server, ttlMs, signal);
+    print(formatLine('The TTL has expired: removing this API server and its data.'));
+    return EXIT.ok;
+  },
 });
 
-/** Prints how to reach the API server, and keeps the pod running until the time is over. */
-async function browse(
-  {
-    receipt,
-    ttlMs,
-    server: options,
-  }: { receipt: string; ttlMs: number; server: Omit<ApiServer, 'kubeconfig'> },
-  { env, print, signal }: CommandContext,
-): Promise<number> {
-  const { kubeconfig, pod } = loadPodSettings(env);
-  const server = { ...options, kubeconfig };
-  const fetched = await readReceipt(receipt, signal);
-  using api = await openReadyApi(server, signal, fetched.manifest.name);
-  print(
-    `${formatIntroduction(fetched, ttlMs)}${pod === undefined ? ACCESS_ELSEWHERE : formatAccessCommands(pod)}`,
-  );
-  await watchApiServer(api, server, ttlMs, signal);
-  print(formatLine('The TTL has expired: removing this API server and its data.'));
-  return EXIT.ok;
-}
-
-function formatIntroduction({ manifest }: Receipt, ttlMs: number): string {
+function describeServer({ manifest }: Receipt, ttlMs: number): string[] {
   const { name, cluster, revision, startedAt } = manifest;
   return [
-    formatLine(
-      `An API server with the data of ${name} is ready: cluster ${cluster.name}, revision ${revision}, ${formatWhen(startedAt)}.`,
-    ),
-    formatLine(`It is read-only, and runs for ${formatDuration(ttlMs / 1000)}.`),
-    '\n',
-  ].join('');
+    `An API server with the data of ${name} is ready: cluster ${cluster.name}, revision ${revision}, ${formatWhen(startedAt)}.`,
+    `It is read-only, and runs for ${formatDuration(ttlMs / 1000)}.`,
+  ];
 }
 
-/** Formats an operator's commands. The third needs a second terminal, because port-forward keeps the first. */
-function formatAccessCommands({ name, namespace }: NonNullable<PodSettings['pod']>): string {
+/** Lists an operator's commands. The third needs a second terminal, because port-forward keeps the first. */
+function listAccessCommands({ name, namespace }: NonNullable<PodSettings['pod']>): string[] {
   const kubectl = `kubectl --namespace ${namespace}`;
   const file = `${name}.kubeconfig`;
   return [
-    formatLine(
-      `  (umask 077; ${kubectl} exec ${name} --container browse -- etcd-upkeep kubeconfig > ${file})`,
-    ),
-    formatLine(`  ${kubectl} port-forward pod/${name} ${FORWARDED_PORT}:${SERVER_PORT}`),
-    formatLine(`  kubectl --kubeconfig ${file} get namespaces    # in another terminal`),
-    '\n',
-    formatLine(`If port ${FORWARDED_PORT} is in use: add --port N to kubeconfig, and forward N instead.`),
-  ].join('');
+    `  (umask 077; ${kubectl} exec ${name} --container browse -- etcd-upkeep kubeconfig > ${file})`,
+    `  ${kubectl} port-forward pod/${name} ${FORWARDED_PORT}:${SERVER_PORT}`,
+    `  kubectl --kubeconfig ${file} get namespaces    # in another terminal`,
+    '',
+    `If port ${FORWARDED_PORT} is in use: add --port N to kubeconfig, and forward N instead.`,
+  ];
 }
 
-const ACCESS_ELSEWHERE = formatLine(
-  'To get a kubeconfig, run etcd-upkeep kubeconfig on the same machine. --port N sets its port.',
-);
+const ACCESS_ELSEWHERE =
+  'To get a kubeconfig, run etcd-upkeep kubeconfig on the same machine. --port N sets its port.';
 
 const POLL_MS = 2000;
 

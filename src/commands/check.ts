@@ -2,8 +2,8 @@ import type { Finding } from '../check/finding.ts';
 import { checkSetup } from '../check/setup.ts';
 import { defineCommand } from '../cli/command.ts';
 import { OUTPUT } from '../cli/options.ts';
-import { type Columns, type CommandContext, formatTable, toJsonDocument } from '../cli/output.ts';
-import { EXIT, formatDiagnostic } from '../errors.ts';
+import { type Columns, formatTable, formatWithCode } from '../cli/output.ts';
+import { EXIT } from '../errors.ts';
 import { pluralize } from '../util/format.ts';
 
 export const command = defineCommand({
@@ -15,7 +15,6 @@ BACKUP_AGE_IDENTITY_FILE is set, tests that it decrypts the newest backup.
 
 Changes nothing in etcd. Writes a small probe file to each store, and deletes it
 if the store allows that. Sends no heartbeat or metrics.`,
-  positionals: [0, 0],
   options: { notify: { type: 'boolean', help: 'send a test message to NOTIFY_WEBHOOK_URL' }, output: OUTPUT },
   exitCodes: {
     [EXIT.ok]: 'no test failed; there may be warnings',
@@ -27,29 +26,25 @@ if the store allows that. Sends no heartbeat or metrics.`,
     [EXIT.locked]: 'a lock that never expires blocks every run',
   },
   parse: ({ json, values: { notify = false } }) => ({ json, notify }),
-  run: check,
+  async run({ json, notify }, context) {
+    const { print, redactor, columns: width } = context;
+    const { findings, exitCode } = await checkSetup(context, { sendsNotification: notify });
+    const count = (status: Finding['status']): number =>
+      findings.filter((one) => one.status === status).length;
+    const summary = `${pluralize(count('failed'), 'problem')}, ${pluralize(count('warning'), 'warning')}`;
+    // Redacted before it is wrapped: a secret on two lines would not be recognized.
+    const rows = findings.map((finding) => ({ ...finding, message: redactor.text(finding.message) }));
+    print(
+      json
+        ? { summary, exitCode, checks: findings }
+        : `${formatTable(COLUMNS, rows, width)}\n${summary} (exit code ${exitCode})\n`,
+    );
+    return exitCode;
+  },
 });
-
-async function check(
-  { json, notify }: { json: boolean; notify: boolean },
-  context: CommandContext,
-): Promise<number> {
-  const { print, redactor, columns: width } = context;
-  const { findings, exitCode } = await checkSetup(context, { sendsNotification: notify });
-  const count = (status: Finding['status']): number => findings.filter((one) => one.status === status).length;
-  const summary = `${pluralize(count('failed'), 'problem')}, ${pluralize(count('warning'), 'warning')}`;
-  // Redacted before it is wrapped: a secret on two lines would not be recognized.
-  const rows = findings.map((finding) => ({ ...finding, message: redactor.text(finding.message) }));
-  print(
-    json
-      ? toJsonDocument({ summary, exitCode, checks: findings })
-      : `${formatTable(COLUMNS, rows, width)}\n${summary} (exit code ${exitCode})\n`,
-  );
-  return exitCode;
-}
 
 const COLUMNS: Columns<Finding> = {
   CHECK: ({ name }) => name,
   RESULT: ({ status }) => (status === 'failed' ? 'FAILED' : status),
-  DETAILS: ({ code, message }) => (code ? formatDiagnostic({ code, message }) : message),
+  DETAILS: ({ code, message }) => formatWithCode(message, code),
 };

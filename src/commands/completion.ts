@@ -1,5 +1,5 @@
 import { ArgumentError, type CommandTable, defineCommand, loadCommands } from '../cli/command.ts';
-import { type Shell, SHELLS, formatCompletion } from '../cli/completion.ts';
+import { formatCompletion, type Shell, SHELLS } from '../cli/completion.ts';
 import { EXIT } from '../errors.ts';
 
 /** Creates the command. It needs the table that it is a part of. */
@@ -12,7 +12,6 @@ export const createCommand = (table: CommandTable) =>
   ~/.zshrc, after compinit     source <(etcd-upkeep completion zsh)
   ~/.config/fish/config.fish   etcd-upkeep completion fish | source`,
     positionals: [1, 1],
-    options: {},
     exitCodes: { [EXIT.ok]: 'printed' },
     parse: ({ positionals: [given] }): Shell => {
       const shell = SHELLS.find((one) => one === given);

@@ -13,9 +13,9 @@ import { validateBackup } from '../backup/validate.ts';
 import { defineCommand } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import { MAX_BACKUP_NAMES, OUTPUT } from '../cli/options.ts';
-import { type CommandContext, toJsonDocument } from '../cli/output.ts';
+import type { CommandContext } from '../cli/output.ts';
 import { type CopyStore, loadStoreSettings } from '../config/settings.ts';
-import { EXIT, Failure, formatWarning, toWarningFields } from '../errors.ts';
+import { EXIT, Failure, toWarningFields } from '../errors.ts';
 import { type ListedRepository, openRepository, requireCopyStore } from '../repository/open.ts';
 import { pickBackup } from '../repository/pick.ts';
 import { openStore } from '../storage/open.ts';
@@ -52,7 +52,7 @@ export async function copyBackups(
   const settings = loadStoreSettings(env);
   const copy = requireCopyStore(settings);
   const { warnings } = copy;
-  for (const warning of warnings) note(formatWarning(warning));
+  for (const warning of warnings) context.warn(warning);
   const repository = await openRepository(settings, context);
   const chosen = new Set<CatalogEntry>();
   for (const name of names) chosen.add(await pickBackup(repository, name, note));
@@ -65,16 +65,14 @@ export async function copyBackups(
   });
   const copies = await listCompleteCopies(task);
   if (json)
-    print(
-      toJsonDocument({
-        from: repository.store.location,
-        to: to.location,
-        ...result,
-        failed: result.failed.map(({ name, problem }) => ({ name, problem })),
-        backups: copies.length,
-        ...(warnings.length > 0 && toWarningFields(warnings)),
-      }),
-    );
+    print({
+      from: repository.store.location,
+      to: to.location,
+      ...result,
+      failed: result.failed.map(({ name, problem }) => ({ name, problem })),
+      backups: copies.length,
+      ...(warnings.length > 0 && toWarningFields(warnings)),
+    });
   const [failure] = result.failed;
   if (failure !== undefined) throw notCopiedError(task, failure, copies.length);
   if (!json) note(`${formatCopyCount(task, copies.length)}. ${describeMissing(copies, repository)}`);

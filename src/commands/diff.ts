@@ -10,7 +10,7 @@ import { OTHER_KEYS } from '../bolt/usage/usage.ts';
 import { ArgumentError, defineCommand } from '../cli/command.ts';
 import { ENCRYPTION_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/help.ts';
 import { DEFAULT_TOP, OUTPUT, STORE, TOP } from '../cli/options.ts';
-import { type CommandContext, toJsonDocument } from '../cli/output.ts';
+import type { CommandContext } from '../cli/output.ts';
 import { loadObjectPrefix } from '../config/object-prefix.ts';
 import { EXIT, Failure } from '../errors.ts';
 import { type ChangedKeys, formatDifference, groupChanges } from '../history/changes.ts';
@@ -109,7 +109,7 @@ async function diffBackups(
     print(formatDifference(difference, grouped, args.top, width));
     return EXIT.ok;
   }
-  const document = {
+  print({
     older: older.name,
     newer: newer.name,
     revisions,
@@ -124,8 +124,7 @@ async function diffBackups(
     prefixes: grouped.others
       .filter(({ resource }) => resource !== OTHER_KEYS)
       .map(({ resource, keys: its }) => ({ prefix: resource, ...countChanges(its) })),
-  };
-  print(toJsonDocument(document));
+  });
   return EXIT.ok;
 }
 

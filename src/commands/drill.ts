@@ -1,7 +1,7 @@
 import { readManifest } from '../backup/validate.ts';
 import { ArgumentError, defineCommand } from '../cli/command.ts';
 import { APISERVER_OPTIONS, OUTPUT, parseApiServerOptions, RECEIPT, STORE } from '../cli/options.ts';
-import { type CommandContext, toJsonDocument } from '../cli/output.ts';
+import type { CommandContext } from '../cli/output.ts';
 import { type Config, loadConfig } from '../config/config.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { conductDrill, type OriginalBackup } from '../drill/compare.ts';
@@ -97,7 +97,7 @@ async function compareAndReport(
   { print, note, signal }: CommandContext,
 ): Promise<void> {
   const { report, failure } = await conductDrill(original, config, server, signal);
-  if (report) print(json ? toJsonDocument(report) : formatDrillReport(report));
+  if (report) print(json ? report : formatDrillReport(report));
   const figures = {
     exitCode: failure === undefined ? EXIT.ok : toExitCode(failure),
     wayBackSeconds: report?.wayBackSeconds,

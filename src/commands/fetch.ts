@@ -6,7 +6,7 @@ import { writeChunks } from '../backup/write.ts';
 import { ArgumentError, defineCommand } from '../cli/command.ts';
 import { ENCRYPTION_HELP, FALLBACK_HELP, STORE_HELP } from '../cli/help.ts';
 import { OUTPUT, RECEIPT, STORE } from '../cli/options.ts';
-import { type CommandContext, formatJson, formatRows, toJsonDocument } from '../cli/output.ts';
+import { type CommandContext, formatJson, formatRows } from '../cli/output.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
 import { notifyOfDrill } from '../drill/notification.ts';
 import type { Receipt } from '../drill/scratch.ts';
@@ -57,14 +57,10 @@ const NOTHING_WRITTEN = ', so nothing was written';
 
 /** Writes a backup as `etcdctl snapshot save` would have. */
 async function fetchBackup(
-  {
-    which,
-    file,
-    receipt: receiptFile,
-    json,
-  }: { which: string; file: string; receipt: string | undefined; json: boolean },
+  args: { which: string; file: string; receipt: string | undefined; json: boolean },
   context: CommandContext,
 ): Promise<number> {
+  const { which, file, receipt: receiptFile, json } = args;
   const { env, print, note } = context;
   const startedAt = new Date();
   const clock = createMonotonicClock(startedAt);
@@ -77,7 +73,7 @@ async function fetchBackup(
   await checkFreeSpace(file, manifest.raw.size + TRAILER_BYTES + MARGIN_BYTES);
   const task = { manifest, startedAt, clock, repository, settings, context };
   const receipt = await writeFiles(file, receiptFile, task);
-  print(json ? toJsonDocument(receipt) : formatReceipt(receipt));
+  print(json ? receipt : formatReceipt(receipt));
   return EXIT.ok;
 }
 
@@ -160,10 +156,10 @@ async function checkTarget(file: string): Promise<void> {
     );
   }
   const path = resolve(file);
-  if ((await lstat(path).catch(treatAsMissing)) !== undefined) {
+  // An unreadable path counts as missing. The cause is reported, with advice, when the file is opened.
+  if (await lstat(path).catch(() => undefined))
     throw new Failure('configuration', 'file-unusable', `${path} already exists: specify another name`);
-  }
-  const directory = await stat(dirname(path)).catch(treatAsMissing);
+  const directory = await stat(dirname(path)).catch(() => undefined);
   if (directory?.isDirectory()) return;
   throw new Failure(
     'configuration',
@@ -171,9 +167,6 @@ async function checkTarget(file: string): Promise<void> {
     `${dirname(path)} is not a directory: create it, or use another one`,
   );
 }
-
-/** Treats an unreadable path as missing. The cause is reported, with advice, when the file is opened. */
-const treatAsMissing = (): undefined => undefined;
 
 /** Checks the free space. @throws Failure `backup` if the file system has less than `bytes` free */
 async function checkFreeSpace(file: string, bytes: number): Promise<void> {
@@ -200,25 +193,21 @@ type Target = Awaited<ReturnType<typeof openTarget>>;
 async function openTarget(file: string, signal: AbortSignal) {
   const path = resolve(file);
   let failure: Failure | undefined;
-  const withWriteError = async <T>(work: () => Promise<T>): Promise<T> => {
-    try {
-      return await work();
-    } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      const explanation = writeError(path, error);
-      failure ??= explanation;
-      throw explanation;
-    }
+  const explain = (error: unknown): never => {
+    if (!(error instanceof StoreError)) throw error;
+    const explanation = writeError(path, error);
+    failure ??= explanation;
+    throw explanation;
   };
-  const pending = await withWriteError(() => createPendingFile(dirname(path), basename(path), signal));
+  const pending = await createPendingFile(dirname(path), basename(path), signal).catch(explain);
   return {
     path,
-    write: (chunk: Uint8Array) => withWriteError(() => pending.write(chunk)),
+    write: (chunk: Uint8Array) => pending.write(chunk).catch(explain),
     /** Resolves when everything written is durable. */
-    flush: () => withWriteError(() => pending.flush()),
-    publish: () => withWriteError(() => pending.publish()),
+    flush: () => pending.flush().catch(explain),
+    publish: () => pending.publish().catch(explain),
     /** Removes the file, published or not. */
-    discard: () => withWriteError(() => pending.discard()),
+    discard: () => pending.discard().catch(explain),
     /** The first error of this file, as opposed to one of its source. */
     getFailure: () => failure,
   };

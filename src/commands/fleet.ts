@@ -1,9 +1,9 @@
 import { defineCommand } from '../cli/command.ts';
 import { OUTPUT, STORE } from '../cli/options.ts';
-import { type CommandContext, toJsonDocument } from '../cli/output.ts';
+import { type CommandContext, formatWithCode } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { formatLocation, type StoreConfig } from '../config/stores/store.ts';
-import { EXIT, Failure, formatDiagnostic, formatWarning, toDiagnostic, toExitCode } from '../errors.ts';
+import { EXIT, Failure, formatDiagnostic, toDiagnostic, toExitCode } from '../errors.ts';
 import { readExpectedNames, splitNames } from '../fleet/names.ts';
 import { buildFleetReport, type FleetReport } from '../fleet/report.ts';
 import { scanStore } from '../fleet/scan.ts';
@@ -26,7 +26,6 @@ The result goes to METRICS_PUSHGATEWAY_URL, METRICS_TEXTFILE, HEARTBEAT_URL and
 NOTIFY_WEBHOOK_URL, if they are set.
 
 Example: etcd-upkeep fleet --max-age 26h --expect prod,staging`,
-  positionals: [0, 0],
   options: {
     'max-age': { type: 'string', value: 'TIME', help: 'fail if a cluster has no backup within this time' },
     expect: { ...REPEATABLE, value: 'A,B', help: 'fail if one of these clusters has no backup' },
@@ -61,7 +60,7 @@ interface FleetArguments {
 async function runFleet(args: FleetArguments, context: CommandContext): Promise<number> {
   const { env, print, note, signal, storeChoice } = context;
   const { sinks, error: sinksError, warnings } = loadSinks(env);
-  for (const warning of warnings) note(formatWarning(warning));
+  for (const warning of warnings) context.warn(warning);
   const send = async (report: FleetReport): Promise<void> => {
     for (const warning of await sendFleetReport(report, sinks, context)) note(formatDiagnostic(warning));
   };
@@ -82,10 +81,9 @@ async function runFleet(args: FleetArguments, context: CommandContext): Promise<
     throw error;
   }
   const { summary, nextStep, clusters, exitCode, errorCode: code } = report;
-  if (args.json) print(toJsonDocument(report));
+  if (args.json) print(report);
   else if (clusters.length > 0) print(formatFleetTable(clusters, context.columns));
-  const message = nextStep === undefined ? summary : `${summary}. ${nextStep}`;
-  note(code ? formatDiagnostic({ code, message }) : message);
+  note(formatWithCode(nextStep === undefined ? summary : `${summary}. ${nextStep}`, code));
   await send(report);
   return exitCode;
 }

@@ -17,7 +17,6 @@ export const command = defineCommand({
   of objects and their mean size in the last backup. Without these, it starts.
 - At NOSPACE a run starts, and keeps as little history as possible.
 - If that run cannot help, checks exit with 5 until the data has changed.`,
-  positionals: [0, 0],
   options: {
     every: { type: 'string', value: 'TIME', help: 'keep checking, and wait TIME between checks' },
   },

@@ -1,7 +1,6 @@
 import { defineCommand } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import { OUTPUT, STORE } from '../cli/options.ts';
-import { type CommandContext, toJsonDocument } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT } from '../errors.ts';
 import { formatShown } from '../history/format.ts';
@@ -23,7 +22,6 @@ Below the table, SIZE and IN USE are drawn with a bar for each backup:
 - a dot means that the value is unknown.
 -o html creates a page with charts: history -o html > history.html
 ${STORE_HELP}`,
-  positionals: [0, 0],
   options: {
     output: { ...OUTPUT, choices: ['table', 'json', 'html'] },
     last: {
@@ -38,30 +36,24 @@ ${STORE_HELP}`,
     [EXIT.backupFailed]: 'the store, or every manifest, cannot be read',
   },
   parse: ({ readCount, format }) => ({ last: readCount('last', MAX_RUNS) ?? DEFAULT_RUNS, format }),
-  run: showHistory,
-});
-
-/** Shows the runs whose backups are in the store. An empty store is no failure. */
-async function showHistory(
-  { last, format }: { last: number; format: string },
-  context: CommandContext,
-): Promise<number> {
-  const { env, print, note, columns: width } = context;
-  const found = await findRepository(loadStoreSettings(env), context);
-  const now = new Date();
-  const history =
-    found.kind === 'repository' ? await readHistory(found.repository, last, now.getTime()) : found.why;
-  if (typeof history === 'string') {
-    note(history);
-    if (format === 'json') print(toJsonDocument(addOldName({ runs: [] })));
-    if (format === 'html') print(renderEmptyPage(history));
+  async run({ last, format }, context) {
+    const { env, print, note, columns: width } = context;
+    const found = await findRepository(loadStoreSettings(env), context);
+    const now = new Date();
+    const history =
+      found.kind === 'repository' ? await readHistory(found.repository, last, now.getTime()) : found.why;
+    if (typeof history === 'string') {
+      note(history);
+      if (format === 'json') print(addOldName({ runs: [] }));
+      if (format === 'html') print(renderEmptyPage(history));
+      return EXIT.ok;
+    }
+    noteContext(history, note);
+    if (format === 'json') print(addOldName(history));
+    else print(format === 'html' ? renderPage(history, now) : formatHistoryTable(history, now, width));
     return EXIT.ok;
-  }
-  noteContext(history, note);
-  if (format === 'json') print(toJsonDocument(addOldName(history)));
-  else print(format === 'html' ? renderPage(history, now) : formatHistoryTable(history, now, width));
-  return EXIT.ok;
-}
+  },
+});
 
 /** Adds the runs under the name that programs know from earlier versions. */
 const addOldName = <T extends Pick<History, 'runs'>>(history: T) => ({ ...history, nights: history.runs });

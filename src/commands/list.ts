@@ -14,18 +14,12 @@ import {
 import { defineCommand } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import { OUTPUT, STORE } from '../cli/options.ts';
-import {
-  type Columns,
-  type CommandContext,
-  formatOrDash,
-  formatTable,
-  toJsonDocument,
-} from '../cli/output.ts';
+import { type Columns, type CommandContext, formatOrDash, formatTable } from '../cli/output.ts';
 import { type KeepPolicy, readKeep } from '../config/config.ts';
 import { createEnvironmentReader } from '../config/environment.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { readForCopy } from '../config/stores/copy-environment.ts';
-import { EXIT, formatDiagnostic, formatWarning, withCode } from '../errors.ts';
+import { EXIT, formatDiagnostic, withCode } from '../errors.ts';
 import { findRepository } from '../repository/open.ts';
 import { explainSeveralClusters } from '../repository/pick.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
@@ -43,7 +37,6 @@ Other values are hold, rescue, restore, future, ignored, and all (no rule). With
 none, the next run deletes the backup. Its new backup can displace more: a dry
 run lists them all.
 ${STORE_HELP}`,
-  positionals: [0, 0],
   options: { output: { ...OUTPUT, choices: ['table', 'wide', 'json'] }, store: STORE },
   exitCodes: {
     [EXIT.ok]: 'listed, even if there is no backup',
@@ -61,14 +54,14 @@ async function listBackups(
   { json, wide }: { json: boolean; wide: boolean },
   context: CommandContext,
 ): Promise<number> {
-  const { env, print, note, signal, columns: width } = context;
+  const { env, print, note, warn, signal, columns: width } = context;
   const settings = loadStoreSettings(env);
   const earlier = await findEarlierBackups(env, settings.store, signal);
   if (earlier !== undefined) note(formatDiagnostic(earlier));
   const found = await findRepository(settings, context);
   if (found.kind === 'nothing') {
     note(found.why);
-    if (json) print(toJsonDocument({ backups: [] }));
+    if (json) print({ backups: [] });
     return EXIT.ok;
   }
   const { repository } = found;
@@ -89,13 +82,9 @@ async function listBackups(
   const newest = findNewestSeries(series);
   if (newest.length < series.length) note(explainSeveralClusters(newest, store.location));
   for (const { name } of listLossHolds(entries))
-    note(
-      formatWarning(
-        withCode('data-loss-suspected', explainLoss({ backup: name, isCopy: repository.isCopy })),
-      ),
-    );
+    warn(withCode('data-loss-suspected', explainLoss({ backup: name, isCopy: repository.isCopy })));
   if (json) {
-    print(toJsonDocument({ store: store.location, cluster, backups }));
+    print({ store: store.location, cluster, backups });
     return EXIT.ok;
   }
   note(`${pluralize(backups.length, 'backup')} of ${cluster} in ${store.location}`);
@@ -109,11 +98,7 @@ async function listBackups(
   if (rescues.length > 0) note(`rescue backups, which retention rules do not count: ${rescues.join(', ')}`);
   if (keep) note(`retention rules: ${formatRules(keep) || 'none, all backups are kept'}`);
   const hasOneId = new Set(backups.flatMap(({ clusterId }) => clusterId ?? [])).size <= 1;
-  print(
-    wide
-      ? formatTable(WIDE_COLUMNS, backups)
-      : formatTable(hasOneId ? COLUMNS : COLUMNS_WITH_ID, backups, width),
-  );
+  print(wide ? formatTable(WIDE_COLUMNS, backups) : formatTable(chooseColumns(hasOneId), backups, width));
   const wrong = backups.filter((backup) => backup.problem !== undefined);
   if (wrong.length > 0) print(`\n${formatTable(PROBLEM_COLUMNS, wrong, width)}`);
   const held = backups.filter((backup) => backup.held !== undefined);
@@ -122,11 +107,11 @@ async function listBackups(
 }
 
 /** Reads the retention rules of the listed store. An invalid rule must not prevent the listing, so it is only noted. */
-function readRules({ env, note }: CommandContext, isCopy = false): KeepPolicy | undefined {
+function readRules({ env, warn }: CommandContext, isCopy = false): KeepPolicy | undefined {
   const reader = createEnvironmentReader(env);
   const keep = isCopy ? readForCopy(reader, readKeep) : readKeep(reader);
   for (const { variable, message } of reader.problems)
-    note(formatWarning(withCode('config-invalid', `${variable} ${message}`)));
+    warn(withCode('config-invalid', `${variable} ${message}`));
   return reader.problems.length === 0 ? keep : undefined;
 }
 
@@ -152,27 +137,7 @@ async function findArchived(
 
 type ListedBackup = ReturnType<typeof describeBackup>;
 
-/** The default columns fit into 80 characters. The name also shows the revision, and whether the backup is encrypted. */
-const NAME_COLUMNS: Columns<ListedBackup> = {
-  NAME: ({ name }) => name,
-  AGE: ({ ageSeconds }) => formatAge(ageSeconds),
-  'TIME (UTC)': ({ time }) => formatMinute(new Date(time)),
-  STORED: ({ storedBytes }) => formatOrDash(storedBytes, formatBytes),
-};
-
-const STATE_COLUMNS: Columns<ListedBackup> = {
-  COMPLETE: ({ complete, archived }) => (complete ? (archived ? 'archived' : 'yes') : 'no'),
-};
-
-const COLUMNS: Columns<ListedBackup> = { ...NAME_COLUMNS, ...STATE_COLUMNS };
-
-const COLUMNS_WITH_ID: Columns<ListedBackup> = {
-  ...NAME_COLUMNS,
-  'CLUSTER ID': ({ clusterId }) => clusterId ?? '-',
-  ...STATE_COLUMNS,
-};
-
-const WIDE_COLUMNS: Columns<ListedBackup> = {
+const WIDE_COLUMNS = {
   NAME: ({ name }) => name,
   'TIME (UTC)': ({ time }) => formatTime(new Date(time)),
   AGE: ({ ageSeconds }) => formatAge(ageSeconds),
@@ -181,9 +146,16 @@ const WIDE_COLUMNS: Columns<ListedBackup> = {
   RAW: ({ rawBytes }) => formatOrDash(rawBytes, formatBytes),
   'CLUSTER ID': ({ clusterId }) => clusterId ?? '-',
   ENCRYPTED: ({ encrypted }) => (encrypted ? 'yes' : 'no'),
-  ...STATE_COLUMNS,
+  COMPLETE: ({ complete, archived }) => (complete ? (archived ? 'archived' : 'yes') : 'no'),
   'KEPT BY': ({ keptBy }) => formatOrDash(keptBy, (rules) => rules.join(',') || 'none'),
-};
+} satisfies Columns<ListedBackup>;
+
+/** The default columns fit into 80 characters. The name also shows the revision, and whether the backup is encrypted. */
+function chooseColumns(hasOneId: boolean): Columns<ListedBackup> {
+  const { NAME, AGE, STORED, 'CLUSTER ID': id, COMPLETE } = WIDE_COLUMNS;
+  const minute = ({ time }: ListedBackup): string => formatMinute(new Date(time));
+  return { NAME, AGE, 'TIME (UTC)': minute, STORED, ...(!hasOneId && { 'CLUSTER ID': id }), COMPLETE };
+}
 
 // Problems and holds have tables of their own, because the main table is as wide as a terminal.
 

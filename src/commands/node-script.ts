@@ -13,8 +13,6 @@ export const command = defineCommand({
 on the node, and run as root: sh FILE --install. The command etcd-upkeep then
 runs the release's image with the release's settings. To override them, use
 options, exported variables, or NAME=VALUE lines in /var/restore/env.`,
-  positionals: [0, 0],
-  options: {},
   exitCodes: { [EXIT.ok]: 'printed' },
   run: async (_, { print }) => {
     print(await readFile(SCRIPT, 'utf8'));

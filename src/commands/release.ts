@@ -2,13 +2,12 @@ import { toReleaseName } from '../backup/catalog.ts';
 import { defineCommand } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import { MAX_BACKUP_NAMES, STORE } from '../cli/options.ts';
-import type { CommandContext } from '../cli/output.ts';
+import { type CommandContext, formatJson } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';
 import { openRepository } from '../repository/open.ts';
 import { findNamed } from '../repository/pick.ts';
 import { isStoreError } from '../storage/store.ts';
-import { stringifyJson } from '../util/format.ts';
 
 export const command = defineCommand({
   summary: 'release a held backup, so that retention can delete it',
@@ -54,7 +53,7 @@ export async function releaseBackups(
       createdBy: { name: 'etcd-upkeep', version },
     };
     try {
-      await repository.store.writeText(toReleaseName(name), `${stringifyJson(release, 2)}\n`);
+      await repository.store.writeText(toReleaseName(name), formatJson(release));
     } catch (error) {
       if (!isStoreError(error, 'taken')) throw error; // Another process has just released it.
     }

@@ -10,8 +10,6 @@ export const command = defineCommand({
   help: `Takes a verified backup, applies retention, compacts the history, and
 defragments the members that need it. An unhealthy cluster is only backed up.
 Start with --dry-run. The log goes to standard output.`,
-  positionals: [0, 0],
-  options: {},
   exitCodes: { [EXIT.ok]: 'done, or nothing was needed', ...RUN_EXIT_CODES },
   run: (_, context) => runOnce(readConfiguration(context.env), context),
 });

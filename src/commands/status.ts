@@ -2,33 +2,25 @@ import { defineCommand } from '../cli/command.ts';
 import { OUTPUT } from '../cli/options.ts';
 import {
   type Columns,
-  type CommandContext,
   formatLine,
   formatOrDash,
   formatRows,
   formatTable,
-  toJsonDocument,
+  formatWithCode,
 } from '../cli/output.ts';
 import type { Code } from '../codes.ts';
 import { type Config, loadConfig } from '../config/config.ts';
-import {
-  EXIT,
-  formatDiagnostic,
-  formatWarning,
-  listCodes,
-  listMessages,
-  toWarningFields,
-} from '../errors.ts';
+import { EXIT, listCodes, listMessages, toWarningFields } from '../errors.ts';
 import { discover } from '../etcd/cluster/discover.ts';
 import { inspect } from '../etcd/cluster/inspect.ts';
 import type { ClusterStatus, Member, Quota } from '../etcd/types.ts';
 import { formatMemberById } from '../run/plan/health.ts';
-import { getQuota } from '../run/plan/quota.ts';
 import { createPlan, listMemberDecisions, type Plan } from '../run/plan/plan.ts';
-import { addTimeline } from '../run/timeline.ts';
 import { type Outcome, predictRun } from '../run/plan/predict.ts';
+import { getQuota } from '../run/plan/quota.ts';
 import { mapPlannedSteps, REPORTED_STEPS } from '../run/plan/steps.ts';
 import { getRole } from '../run/report.ts';
+import { addTimeline } from '../run/timeline.ts';
 import { formatBytes, formatPercent } from '../util/format.ts';
 
 export const command = defineCommand({
@@ -37,7 +29,6 @@ export const command = defineCommand({
   help: `Reads the same variables as a run. Changes neither etcd nor the store.
 A step shows maybe ("conditional": true in JSON) if it depends on how much space
 the compaction frees.`,
-  positionals: [0, 0],
   options: { output: OUTPUT },
   exitCodes: {
     [EXIT.ok]: 'healthy',
@@ -45,21 +36,15 @@ the compaction frees.`,
     [EXIT.partial]: 'a member is unhealthy, there is an alarm, or a run would refuse a step',
   },
   parse: ({ json }) => ({ json }),
-  run: showStatus,
+  async run({ json }, { env, print, warn, signal, columns: width }) {
+    const config = loadConfig(env);
+    const cluster = await inspectCluster(config, signal);
+    const report = buildStatusReport(cluster, createPlan(cluster, config), config);
+    for (const warning of config.warnings) warn(warning);
+    print(json ? report : formatReport(report, width));
+    return isHealthy(report) ? EXIT.ok : EXIT.partial;
+  },
 });
-
-/** Shows the state of the cluster and the plan of a run. */
-async function showStatus(
-  { json }: { json: boolean },
-  { env, print, note, signal, columns: width }: CommandContext,
-): Promise<number> {
-  const config = loadConfig(env);
-  const cluster = await inspectCluster(config, signal);
-  const report = buildStatusReport(cluster, createPlan(cluster, config), config);
-  for (const warning of config.warnings) note(formatWarning(warning));
-  print(json ? toJsonDocument(report) : formatReport(report, width));
-  return isHealthy(report) ? EXIT.ok : EXIT.partial;
-}
 
 async function inspectCluster(config: Config, signal: AbortSignal): Promise<ClusterStatus> {
   const { etcd, consistencyCheck, etcdDataDir: dataDir } = config;
@@ -155,14 +140,14 @@ function formatReport(report: StatusReport, width?: number): string {
     const isBlocked = changesCluster && would === 'refuse' && report.problems.length > 0;
     const message = isBlocked ? 'the cluster is unhealthy, see below' : reason;
     return [
-      [name, conditional ? 'maybe' : would, code ? formatDiagnostic({ code, message }) : message],
+      [name, conditional ? 'maybe' : would, formatWithCode(message, code)],
       ...(isDetailed ? members.map(formatDefragmentationRow) : []),
     ];
   });
   const remarks = [
-    ...report.warnings.map((warning, index) => ['warning', `${warning} [${report.warningCodes[index]}]`]),
+    ...report.warnings.map((text, index) => ['warning', formatWithCode(text, report.warningCodes[index])]),
     ...report.alarms.map(({ type, member }) => ['ALARM', `${type} on ${member}`]),
-    ...report.problems.map((problem, index) => ['PROBLEM', `${problem} [${report.problemCodes[index]}]`]),
+    ...report.problems.map((text, index) => ['PROBLEM', formatWithCode(text, report.problemCodes[index])]),
   ];
   return [
     formatLine(`${cluster.name}: revision ${revision}, compacted to ${compactRevision}`) +

@@ -18,15 +18,9 @@ import {
 import { defineCommand } from '../cli/command.ts';
 import { ENCRYPTION_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/help.ts';
 import { DEFAULT_TOP, OUTPUT, STORE, TOP } from '../cli/options.ts';
-import {
-  type Columns,
-  type CommandContext,
-  formatParagraph,
-  formatTable,
-  toJsonDocument,
-} from '../cli/output.ts';
+import { type Columns, type CommandContext, formatParagraph, formatTable } from '../cli/output.ts';
 import { loadObjectPrefix } from '../config/object-prefix.ts';
-import { EXIT, Failure, formatWarning, isFailure, withCode } from '../errors.ts';
+import { EXIT, Failure, isFailure, withCode } from '../errors.ts';
 import { type Contents, findContents } from '../repository/contents.ts';
 import { FILE_HELP } from '../repository/source.ts';
 import { EVENTS_ADVICE } from '../run/report.ts';
@@ -56,33 +50,27 @@ ${ENCRYPTION_HELP}`,
     top: readCount('top', MAX_TOP),
     json,
   }),
-  run: showUsage,
-});
-
-/** Shows what fills the database in a backup or a file. */
-async function showUsage(
-  { which, top, json }: { which: string; top: number | undefined; json: boolean },
-  context: CommandContext,
-): Promise<number> {
-  const { print, note, columns: width } = context;
-  const prefix = loadObjectPrefix(context.env);
-  const contents = await findContents(which, context);
-  const { name, backup } = contents;
-  const length = top ?? (json ? MAX_USAGE_ITEMS : DEFAULT_TOP);
-  const { usage, revision, source } = await readUsage(contents, prefix, length, note);
-  if (json) {
-    const origin = backup ? { store: backup.store, cluster: backup.cluster, backup: name } : { file: name };
-    print(toJsonDocument({ ...origin, revision, source, ...usage }));
+  async run({ which, top, json }, context) {
+    const { print, note, columns: width } = context;
+    const prefix = loadObjectPrefix(context.env);
+    const contents = await findContents(which, context);
+    const { name, backup } = contents;
+    const length = top ?? (json ? MAX_USAGE_ITEMS : DEFAULT_TOP);
+    const { usage, revision, source } = await readUsage(contents, prefix, length, context);
+    if (json) {
+      const origin = backup ? { store: backup.store, cluster: backup.cluster, backup: name } : { file: name };
+      print({ ...origin, revision, source, ...usage });
+      return EXIT.ok;
+    }
+    if (backup === undefined) note(`${name} at revision ${revision}`);
+    else {
+      note(`${backup.cluster} at revision ${revision}, ${formatWhen(backup.manifest.startedAt)}`);
+      note(`${backup.store}/${name}`);
+    }
+    print(formatUsage(usage, width));
     return EXIT.ok;
-  }
-  if (backup === undefined) note(`${name} at revision ${revision}`);
-  else {
-    note(`${backup.cluster} at revision ${revision}, ${formatWhen(backup.manifest.startedAt)}`);
-    note(`${backup.store}/${name}`);
-  }
-  print(formatUsage(usage, width));
-  return EXIT.ok;
-}
+  },
+});
 
 interface Counted {
   usage: Usage;
@@ -95,7 +83,7 @@ async function readUsage(
   contents: Contents,
   { objectPrefix, isSet }: ReturnType<typeof loadObjectPrefix>,
   length: number,
-  note: CommandContext['note'],
+  { warn }: CommandContext,
 ): Promise<Counted> {
   const { usage, revision = 0 } = contents.backup?.manifest ?? {};
   const wanted = isSet ? objectPrefix : (usage?.objectPrefix ?? objectPrefix);
@@ -106,14 +94,8 @@ async function readUsage(
   if (usage.objectPrefix !== undefined || !isOutdated(usage, wanted, isSet)) return stored;
   return countUsage(contents, wanted, length).catch((error: unknown) => {
     if (!isFailure(error, 'backup') && !isFailure(error, 'configuration')) throw error;
-    note(
-      formatWarning(
-        withCode(
-          error.errorCode,
-          `showing the manifest, which has no prefixes and ignores OBJECT_PREFIX: ${error.message}`,
-        ),
-      ),
-    );
+    const fallback = 'showing the manifest, which has no prefixes and ignores OBJECT_PREFIX';
+    warn(withCode(error.errorCode, `${fallback}: ${error.message}`));
     return stored;
   });
 }
@@ -138,17 +120,15 @@ async function countUsage(contents: Contents, objectPrefix: string, length: numb
   const counter = createUsageCounter({ revision, leases: structure.leases, objectPrefix, keyIds, budget });
   await database.visit(withKeyIds(keyIds, [counter]));
   const usage = counter.getUsage(length);
-  if (usage === undefined) throw tooManyKeysError(contents.name);
+  if (usage === undefined)
+    throw new Failure(
+      'backup',
+      'backup-too-large',
+      `${contents.name} has too many keys for ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory. Restore it into a scratch etcd, and ` +
+        'count there: etcdctl get --prefix --count-only',
+    );
   return { usage, revision: database.revision, source: contents.backup ? 'backup' : 'file' };
 }
-
-const tooManyKeysError = (name: string): Failure =>
-  new Failure(
-    'backup',
-    'backup-too-large',
-    `${name} has too many keys for ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory. Restore it into a scratch etcd, and ` +
-      'count there: etcdctl get --prefix --count-only',
-  );
 
 function formatUsage(usage: Usage, width?: number): string {
   const { total, resources, namespaces, largest, mostRevised } = usage;

@@ -1,30 +1,14 @@
-import type { CatalogEntry } from '../backup/catalog.ts';
 import { MissingKey } from '../backup/codec.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import { readSnapshotFile } from '../backup/snapshot-file.ts';
-import { validateBackup } from '../backup/validate.ts';
+import { validateBackup, type ValidatedBackup } from '../backup/validate.ts';
 import { defineCommand } from '../cli/command.ts';
 import { ENCRYPTION_HELP, STORE_HELP } from '../cli/help.ts';
 import { OUTPUT, STORE } from '../cli/options.ts';
-import {
-  type Columns,
-  type CommandContext,
-  formatOrDash,
-  formatRows,
-  formatTable,
-  toJsonDocument,
-} from '../cli/output.ts';
+import { type Columns, type CommandContext, formatOrDash, formatRows, formatTable } from '../cli/output.ts';
 import type { Code } from '../codes.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
-import {
-  type Diagnostic,
-  EXIT,
-  Failure,
-  formatWarning,
-  isFailure,
-  toDiagnostic,
-  withCode,
-} from '../errors.ts';
+import { type Diagnostic, EXIT, Failure, isFailure, toDiagnostic, withCode } from '../errors.ts';
 import { toSnapshotFile } from '../repository/contents.ts';
 import { openRepository } from '../repository/open.ts';
 import { locateBackup } from '../repository/pick.ts';
@@ -52,27 +36,32 @@ ${ENCRYPTION_HELP}`,
   },
   parse: ({ positionals: [which = 'latest'], json }) => ({ which, json }),
   async run({ which, json }, context) {
-    if (which === 'all') return verifyBackups({ which, json }, context);
+    if (which === 'all') return verifyBackups(which, json, context);
     const source = await resolveSource(which, context);
     return source.kind === 'file'
       ? verifyFile(source.path, json, context)
-      : verifyBackups({ which: source.which, json }, source.context);
+      : verifyBackups(source.which, json, source.context);
   },
 });
 
 /** Verifies a file without a manifest, and shows what was and was not checked. */
 async function verifyFile(name: string, json: boolean, context: CommandContext): Promise<number> {
-  const { print, note, signal, columns: width } = context;
-  const startedAt = performance.now();
-  const measureSeconds = (): number => Math.round(performance.now() - startedAt) / 1000;
+  const { print, warn, signal, columns: width } = context;
+  const began = performance.now();
   const { structure, raw, storedBytes, hasChecksum, notChecked } = await readSnapshotFile(
     toSnapshotFile(name, context),
     { signal },
   ).catch((error: unknown) => {
     if (json && error instanceof Failure && error.kind !== 'interrupted') {
       const unknown = error.kind === 'configuration' && { notVerified: true };
-      const failed = { name, whole: false, ...unknown, problem: error.message, seconds: measureSeconds() };
-      print(toJsonDocument({ file: name, backups: [failed] }));
+      const failed = {
+        name,
+        whole: false,
+        ...unknown,
+        problem: error.message,
+        seconds: measureSeconds(began),
+      };
+      print({ file: name, backups: [failed] });
     }
     throw error;
   });
@@ -87,7 +76,7 @@ async function verifyFile(name: string, json: boolean, context: CommandContext):
     checksumChecked: hasChecksum,
     ...(structure && { revision: structure.revision }),
     notChecked,
-    seconds: measureSeconds(),
+    seconds: measureSeconds(began),
   };
   const checked = [
     ...(hasChecksum ? ["every byte matches etcd's SHA-256 checksum"] : []),
@@ -99,11 +88,11 @@ async function verifyFile(name: string, json: boolean, context: CommandContext):
   ];
   print(
     json
-      ? toJsonDocument({ file: name, backups: [verified] })
+      ? { file: name, backups: [verified] }
       : `${formatTable(COLUMNS, [verified], width)}\n${formatRows(rows, width)}`,
   );
   if (structure?.leaves.length === 0 && structure.inlineLeaf === undefined)
-    note(formatWarning(withCode('etcd-empty', `${name} has no keys`)));
+    warn(withCode('etcd-empty', `${name} has no keys`));
   if (!whole)
     throw new Failure(
       'backup',
@@ -114,10 +103,7 @@ async function verifyFile(name: string, json: boolean, context: CommandContext):
 }
 
 /** Reads backups and shows which of them are intact. */
-async function verifyBackups(
-  { which, json }: { which: string; json: boolean },
-  context: CommandContext,
-): Promise<number> {
+async function verifyBackups(which: string, json: boolean, context: CommandContext): Promise<number> {
   const { env, print, note } = context;
   const settings = loadRecoverySettings(env);
   const first = await openRepository(settings, context);
@@ -128,18 +114,16 @@ async function verifyBackups(
   const backups: Verified[] = [];
   let otherClusterCount = 0;
   for (const entry of chosen) {
-    const { verified, hasOtherId } = await verify(entry, { repository, settings, context });
-    if (isAll && hasOtherId) otherClusterCount += 1;
-    else backups.push(verified);
+    const began = performance.now();
+    const validated = await validateBackup(repository, entry);
+    const result = await verify(validated, { repository, settings, context });
+    if (isAll && !validated.ok && validated.fault === 'other-id' && !result.archived) otherClusterCount += 1;
+    else backups.push({ name: entry.name, ...result, seconds: measureSeconds(began) });
   }
   if (otherClusterCount > 0)
     note(`ignored ${pluralize(otherClusterCount, 'backup')} of other clusters (CLUSTER_ID)`);
   const { store, cluster } = repository;
-  print(
-    json
-      ? toJsonDocument({ store: store.location, cluster, backups })
-      : formatTable(COLUMNS, backups, context.columns),
-  );
+  print(json ? { store: store.location, cluster, backups } : formatTable(COLUMNS, backups, context.columns));
   const notVerified = backups.filter((backup) => backup.notVerified).length;
   const failed = backups.filter(({ whole }) => !whole).length - notVerified;
   if (failed > 0)
@@ -197,46 +181,27 @@ const COLUMNS: Columns<Verified> = {
   },
 };
 
-/** Verifies one backup. `hasOtherId` is true if the only problem is that `CLUSTER_ID` names another cluster. */
-async function verify(
-  entry: CatalogEntry,
-  source: BackupReadContext,
-): Promise<{ verified: Verified; hasOtherId: boolean }> {
-  const { name } = entry;
-  const startedAt = performance.now();
-  const measureSeconds = (): number => Math.round(performance.now() - startedAt) / 1000;
-  const toFailedResult = ({ code, message: problem }: Diagnostic): Verified => ({
-    name,
-    whole: false,
-    code,
-    problem,
-    seconds: measureSeconds(),
-  });
-  const validated = await validateBackup(source.repository, entry);
-  const toArchivedResult = (error: Failure) => ({
-    verified: { ...toFailedResult(toDiagnostic(error)), notVerified: true, archived: true } as const,
-    hasOtherId: false,
-  });
-  if (validated.archived !== undefined) return toArchivedResult(validated.archived);
-  if (!validated.ok) {
-    const { code } = toDiagnostic(validated.storeError, 'backup-damaged');
-    return {
-      verified: toFailedResult(withCode(code, validated.problem)),
-      hasOtherId: validated.fault === 'other-id',
-    };
-  }
-  const { raw, stored } = validated.manifest;
+const measureSeconds = (began: number): number => Math.round(performance.now() - began) / 1000;
+
+type Result = Omit<Verified, 'name' | 'seconds'>;
+
+const toDamaged = ({ code, message }: Diagnostic): Result => ({ whole: false, code, problem: message });
+const toNotVerified = (error: Failure): Result => ({ ...toDamaged(toDiagnostic(error)), notVerified: true });
+
+async function verify(validated: ValidatedBackup, source: BackupReadContext): Promise<Result> {
+  if (validated.archived !== undefined) return { ...toNotVerified(validated.archived), archived: true };
+  if (!validated.ok)
+    return toDamaged(withCode(toDiagnostic(validated.storeError, 'backup-damaged').code, validated.problem));
+  const { manifest } = validated;
   try {
-    const structureChecked = await verifyBackup(validated.manifest, source);
-    await verifyFiles(validated.manifest, source);
-    const facts = { rawBytes: raw.size, storedBytes: stored.size, structureChecked };
-    return { verified: { name, whole: true, ...facts, seconds: measureSeconds() }, hasOtherId: false };
+    const structureChecked = await verifyBackup(manifest, source);
+    await verifyFiles(manifest, source);
+    return { whole: true, rawBytes: manifest.raw.size, storedBytes: manifest.stored.size, structureChecked };
   } catch (error) {
-    if (error instanceof MissingKey)
-      return { verified: { ...toFailedResult(toDiagnostic(error)), notVerified: true }, hasOtherId: false };
+    if (error instanceof MissingKey) return toNotVerified(error);
     if (!isFailure(error, 'backup')) throw error;
-    if (isStoreError(error, 'archived')) return toArchivedResult(error);
-    return { verified: toFailedResult(toDiagnostic(error)), hasOtherId: false };
+    if (isStoreError(error, 'archived')) return { ...toNotVerified(error), archived: true };
+    return toDamaged(toDiagnostic(error));
   }
 }
 

@@ -1,19 +1,19 @@
 import { constants } from 'node:fs';
 import { dirname } from 'node:path';
 import { getTotalBytes, listGroups, type Usage } from '../bolt/usage/usage.ts';
+import { formatWithCode } from '../cli/output.ts';
 import type { Code } from '../codes.ts';
 import { openRegular } from '../util/bounded.ts';
 import {
   alignColumns,
+  escapeControls,
   formatBytes,
   formatMebibytes,
   formatSeconds,
-  stringifyJson,
-  escapeControls,
   pluralize,
+  stringifyJson,
   wrapLines,
 } from '../util/format.ts';
-
 import type { MemberReport, Report, Sizes } from './report.ts';
 import type { ObjectsReport } from './state.ts';
 
@@ -76,9 +76,9 @@ function listDetails(report: Report): string[] {
 
 function listProblems(report: Report): string[] {
   return [
-    ...report.warnings.map((warning, index) => `warning: ${warning} [${report.warningCodes[index]}]`),
-    ...report.problems.map((problem, index) => `problem: ${problem} [${report.problemCodes[index]}]`),
-    ...listErrors(report).map((error) => `error: ${error} [${report.errorCode}]`),
+    ...report.warnings.map((text, index) => formatWithCode(`warning: ${text}`, report.warningCodes[index])),
+    ...report.problems.map((text, index) => formatWithCode(`problem: ${text}`, report.problemCodes[index])),
+    ...listErrors(report).map((text) => formatWithCode(`error: ${text}`, report.errorCode)),
   ];
 }
 

@@ -1,4 +1,4 @@
-import { formatDiagnostic } from '../errors.ts';
+import { formatWithCode } from '../cli/output.ts';
 import type { Log } from '../log.ts';
 import { alignColumns, escapeControls, formatBytes, formatDuration } from '../util/format.ts';
 import type { Screen } from '../util/screen.ts';
@@ -56,7 +56,7 @@ export class RunView {
 
   showStep(name: string, { status, code, reason, durationMs }: StepReport): void {
     const duration = durationMs < 1000 ? '' : ` (${formatDuration(durationMs / 1000)})`;
-    this.#printRow(name, status, `${code ? formatDiagnostic({ code, message: reason }) : reason}${duration}`);
+    this.#printRow(name, status, `${formatWithCode(reason, code)}${duration}`);
   }
 
   showReport(report: Report): void {

@@ -73,7 +73,7 @@ test('a valid command line loads no other command', async () => {
 
 test('an option name has the same type and short form in every command', async () => {
   const seen = new Map<string, string>();
-  for (const { options } of (await loadCommands(COMMANDS)).values()) {
+  for (const { options = {} } of (await loadCommands(COMMANDS)).values()) {
     for (const [name, { type, short }] of Object.entries(options)) {
       const form = `${type} ${short}`;
       assert.equal(form, seen.get(name) ?? form, name);
