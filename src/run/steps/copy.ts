@@ -1,9 +1,9 @@
 import {
   type CatalogEntry,
-  isComplete,
-  toManifestName,
   compareNewestFirst,
+  isComplete,
   readCatalog,
+  toManifestName,
 } from '../../backup/catalog.ts';
 import {
   copyBackup,
@@ -14,31 +14,24 @@ import {
   type Stores,
   UnreadableSource,
 } from '../../backup/copy.ts';
-import {
-  validateBackup,
-  validateInOrder,
-  getHoldReason,
-  type OwnRepository,
-  type Repository,
-} from '../../backup/validate.ts';
 import { listKeptForRestore } from '../../backup/lineage.ts';
 import { findSurplusHolds } from '../../backup/loss.ts';
 import type { Manifest } from '../../backup/manifest.ts';
 import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
 import { type Retention, selectForRemoval, selectRescues } from '../../backup/retention.ts';
+import { getHoldReason, type OwnRepository, validateBackup, validateInOrder } from '../../backup/validate.ts';
 import type { Config, CopyConfig } from '../../config/config.ts';
 import { type Diagnostic, isBug, toDiagnostic, withCode } from '../../errors.ts';
-import type { ClusterStatus } from '../../etcd/types.ts';
-import type { Log } from '../../log.ts';
-import { filterAlarms } from '../plan/health.ts';
-import { decidePrune } from '../plan/backup.ts';
-import { checkReserve, findReserve } from './backup/reserve.ts';
-import type { RunContext } from '../context.ts';
-import { compareInSecondStore, holdIfLost, settleLossHolds } from '../loss.ts';
 import { openStore } from '../../storage/open.ts';
 import { RetainedError } from '../../storage/store.ts';
 import { createProgressReporter } from '../../util/format.ts';
+import type { Run, RunContext } from '../context.ts';
+import { copyEach } from '../copy-loop.ts';
+import { compareInSecondStore, holdIfLost, settleLossHolds } from '../loss.ts';
+import { decidePrune } from '../plan/backup.ts';
+import { filterAlarms } from '../plan/health.ts';
 import type { CopyReport } from '../state.ts';
+import { checkReserve, findReserve } from './backup/reserve.ts';
 
 /**
  * Copies the backup of this run to the second store, and then what is missing there. The cluster is not involved any more, so
@@ -54,25 +47,11 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
   const began = performance.now();
   const timeout = AbortSignal.timeout(copy.timeoutMs);
   const signal = AbortSignal.any([context.signal, timeout]);
-  const from = await openStore(config.backup.store, cluster.name, signal);
-  const to = await openStore(copy.config, cluster.name, signal);
-  const mayDelete = decidePrune(clusterStatus, {
-    ...config,
-    backup: { ...config.backup, keep: copy.keep },
-  }).do;
   const expected = { cluster: cluster.name, clusterId: cluster.id, lineage: clusterStatus.lineage };
-  const task: Task = {
-    from: { store: from, ...expected },
-    to: { store: to, ...expected },
-    own: backup.name,
-    config,
-    copy,
-    mayDelete,
-    cluster: clusterStatus,
-    log: context.log,
-    recorder,
-  };
-  const progress: Progress = { copied: 0, isOwnCopied: false };
+  const from = { store: await openStore(config.backup.store, cluster.name, signal), ...expected };
+  const to = { store: await openStore(copy.config, cluster.name, signal), ...expected };
+  const task: Task = { ...context, from, to, own: backup.name, config, copy, cluster: clusterStatus };
+  const progress: Progress = { copied: 0 };
   let failure: Diagnostic | undefined;
   try {
     await copyAll(task, progress);
@@ -80,70 +59,49 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
     if (isBug(error)) recorder.recordError(error);
     failure = explainFailure(error, { copy, isLate: timeout.aborted && !context.signal.aborted });
   }
-  const report = buildCopyReport(task, progress, failure, Math.round(performance.now() - began));
+  const { copied, missing, backups } = progress;
+  const store = to.store.location;
+  // This run's own backup is the first one.
+  const status = copied > 0 ? 'done' : 'failed';
+  const older = copied > 1 ? `, and ${copied - 1} that ${copied === 2 ? 'was' : 'were'} missing` : '';
+  const reason = copied > 0 ? `copied and read back${older}` : (failure?.message ?? '');
+  const durationMs = Math.round(performance.now() - began);
+  const report: CopyReport = {
+    status,
+    code: failure?.code,
+    reason,
+    store,
+    copied,
+    missing,
+    backups,
+    durationMs,
+  };
   recorder.record({ copy: report });
-  const { status, reason, store } = report;
-  if (status === 'failed')
+  if (failure !== undefined)
     recorder.warnAndLog(
       'copy-failed',
-      `the backup was not copied to ${store}: ${reason}. The next run tries again`,
-    );
-  else if (failure !== undefined)
-    recorder.warnAndLog(
-      'copy-failed',
-      `not all missing backups were copied to ${store}: ${failure.message}. The next run continues`,
+      status === 'failed'
+        ? `the backup was not copied to ${store}: ${reason}. The next run tries again`
+        : `not all missing backups were copied to ${store}: ${failure.message}. The next run continues`,
     );
   context.log[status === 'done' ? 'info' : 'warn']({ copy: report }, `copy ${status}`);
 }
 
-interface Task {
+interface Task extends Pick<Run, 'config' | 'cluster' | 'log' | 'recorder'> {
   from: OwnRepository;
   to: OwnRepository;
   /** The name of this run's backup. */
   own: string;
-  config: Config;
   copy: CopyConfig;
-  /** Whether old copies may be deleted. False if an older backup may be the only good one. */
-  mayDelete: boolean;
-  /** The cluster's status when the plan was made. */
-  cluster: ClusterStatus;
-  log: Log;
-  recorder: RunContext['recorder'];
 }
 
-interface Progress {
-  copied: number;
-  isOwnCopied: boolean;
-  missing?: number;
-  backups?: number;
-}
+type Progress = Pick<CopyReport, 'copied' | 'missing' | 'backups'>;
 
 function explainFailure(error: unknown, { copy, isLate }: { copy: CopyConfig; isLate: boolean }): Diagnostic {
   if (isLate)
     return withCode('backup-timeout', `it took longer than BACKUP_COPY_TIMEOUT (${copy.timeoutMs / 1000} s)`);
   const { code, message } = toDiagnostic(error);
   return withCode(code, error instanceof UnreadableSource ? message : copy.withCopyNames(message));
-}
-
-function buildCopyReport(
-  { to }: Task,
-  { copied, isOwnCopied, missing, backups }: Progress,
-  failure: Diagnostic | undefined,
-  durationMs: number,
-): CopyReport {
-  const older = copied > 1 ? `, and ${copied - 1} that ${copied === 2 ? 'was' : 'were'} missing` : '';
-  const reason = isOwnCopied ? `copied and read back${older}` : (failure?.message ?? '');
-  const status = isOwnCopied ? 'done' : 'failed';
-  return {
-    status,
-    code: failure?.code,
-    reason,
-    store: to.store.location,
-    copied,
-    missing,
-    backups,
-    durationMs,
-  };
 }
 
 async function copyAll(task: Task, progress: Progress): Promise<void> {
@@ -153,16 +111,17 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
   const originals = (await readCatalog(from.store)).filter(isComplete);
   const entry = originals.find(({ name }) => name === own);
   if (entry === undefined) throw new UnreadableSource(`${own} is no longer in ${from.store.location}`);
-  const manifest = await readOriginal(from, entry);
+  const original = await validateBackup(from, entry);
+  if (!original.ok) throw new UnreadableSource(`${own} was not copied: ${original.problem}`);
+  const { manifest } = original;
   // Before the copy, which would become the previous backup.
   const compared = await compareInSecondStore(to, manifest, originals, task.config);
   const { entries: copies } = compared;
   await holdIfLost(to, compared, task.recorder, true);
   // Either another process has copied it, or both stores are the same place. Then both retention rules would delete backups.
   if (copies.some(({ name }) => name === own)) await requireDistinctStores(stores);
-  await copyOne(task, entry, manifest, copies);
+  await copyOne(task, original, copies);
   progress.copied = 1;
-  progress.isOwnCopied = true;
 
   await copyHolds(stores, copies);
   await settleLossHolds(to, compared, task.recorder, true);
@@ -172,15 +131,13 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
   progress.backups = outdated.kept;
   const wanted = await findMissing(task, { originals, copies }, outdated, retention);
   progress.missing = wanted.length;
-  for (const missing of wanted) {
-    try {
-      await copyOne(task, missing, await readOriginal(from, missing), copies);
+  const results = copyEach({ from, to: to.store, copies }, wanted, (one) => copyOne(task, one, copies));
+  for await (const result of results) {
+    if (result.status === 'failed') task.recorder.warnAndLog(result.code, result.message);
+    else {
       progress.copied += 1;
       progress.missing -= 1;
       progress.backups += 1;
-    } catch (error) {
-      if (!(error instanceof UnreadableSource)) throw error;
-      task.recorder.warnAndLog(error.errorCode, error.message);
     }
   }
   // The backups that were missing may have replaced some that other nodes have copied.
@@ -204,34 +161,28 @@ function warnOfDamage({ to, recorder }: Task, { ignored }: Outdated, copied: rea
   );
 }
 
-/** @throws UnreadableSource if it is not a complete backup of this cluster */
-async function readOriginal(from: Repository, entry: CatalogEntry): Promise<Manifest> {
-  const validated = await validateBackup(from, entry);
-  if (!validated.ok) throw new UnreadableSource(`${entry.name} was not copied: ${validated.problem}`);
-  return validated.manifest;
-}
-
 async function copyOne(
   { from, to, cluster, copy, log, recorder }: Task,
-  entry: CatalogEntry,
-  manifest: Manifest,
+  original: { entry: CatalogEntry; manifest: Manifest },
   copies: readonly CatalogEntry[],
-): Promise<void> {
-  const { name, storedSize } = entry;
+): Promise<undefined> {
+  const { name, storedSize } = original.entry;
   const reserve = await findReserve(cluster, copy.config);
   if (reserve !== undefined) await checkReserve(to.store, reserve, storedSize ?? 0);
   const there = copies.find((one) => one.name === name);
   const onRead = createProgressReporter(storedSize ?? 0, ({ percent }) =>
     recorder.showProgress(`${percent} % of ${name}`),
   );
-  const warning = await copyBackup({ from: from.store, to: to.store }, { entry, manifest }, there, onRead);
+  const warning = await copyBackup({ from: from.store, to: to.store }, original, there, onRead);
   if (warning !== undefined) recorder.warnAndLog('backup-files-missing', warning);
   log.info({ backupName: name, storedBytes: storedSize }, 'backup copied');
 }
 
 /** Deletes the copies that no rule keeps. Only what is in the second store counts. */
 async function deleteOutdated(task: Task, retention: Retention): Promise<Outdated> {
-  const { to, copy, mayDelete, log, recorder } = task;
+  const { to, cluster, config, copy, log, recorder } = task;
+  // False if an older backup may be the only good one.
+  const mayDelete = decidePrune(cluster, { ...config, backup: { ...config.backup, keep: copy.keep } }).do;
   const outdated = await findOutdated(to, retention);
   if (!mayDelete) return { ...outdated, kept: outdated.kept + outdated.remove.length };
   const { removed, failures } = await removeBackups(to.store, outdated.remove);
