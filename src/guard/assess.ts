@@ -1,3 +1,6 @@
+import { isComplete, readCatalog } from '../backup/catalog.ts';
+import type { Manifest } from '../backup/manifest.ts';
+import { isAhead, validateInOrder } from '../backup/validate.ts';
 import type { Config } from '../config/config.ts';
 import { Failure, formatError } from '../errors.ts';
 import { discover } from '../etcd/cluster/discover.ts';
@@ -5,14 +8,13 @@ import { inspect } from '../etcd/cluster/inspect.ts';
 import { formatMember } from '../etcd/types.ts';
 import { type Log, logWarning } from '../log.ts';
 import { computeWindow } from '../run/plan/compact.ts';
-import { addTimeline } from '../run/timeline.ts';
-import { countAllKeys } from './count.ts';
-import { estimateFreed, decideRescue, type RescueDecision } from './decide.ts';
-import { type FullestMember, findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
 import { findProblems } from '../run/plan/health.ts';
+import { findFullestMember, formatQuotaUsage, type FullestMember } from '../run/plan/quota.ts';
+import { addTimeline } from '../run/timeline.ts';
+import { openStore } from '../storage/open.ts';
+import { decideRescue, estimateFreed, type PastBackup, type RescueDecision } from './decide.ts';
 import { sendWarning } from './metrics.ts';
-import { findTopResource, describeTopResource } from './top-resource.ts';
-import { type LastRescue, readLastRescue } from './last-rescue.ts';
+import { countAllKeys, describeTopResource, findTopResource } from './top-resource.ts';
 
 /** The timeout for the store: a run that follows reports what is wrong with it. */
 const STORE_TIMEOUT_MS = 30_000;
@@ -36,7 +38,16 @@ export async function assessRescue(
   });
   const fullest = findFullestMember(cluster, config) ?? seen;
   const now = new Date();
-  const { newest, lastRescue } = await tryReadLastRescue(config, client.id, now, log, signal);
+  const since = new Date(now.getTime() - config.guard.minPauseMs);
+  const limited = AbortSignal.any([signal, AbortSignal.timeout(STORE_TIMEOUT_MS)]);
+  const { newest, lastRescue } = await readLastRescue(config, client.id, since, limited).catch(
+    (error: unknown): LastRescue => {
+      signal.throwIfAborted();
+      // A store that does not respond is no reason to leave a full cluster alone.
+      log.warn({ reason: formatError(error) }, 'earlier backups not read');
+      return { newest: undefined, lastRescue: undefined };
+    },
+  );
   const connection = client.connections.get(fullest.member.id);
   if (connection === undefined)
     throw new Failure(
@@ -72,25 +83,50 @@ export async function assessRescue(
   return decision;
 }
 
-/** A store that does not respond is no reason to leave a full cluster alone. */
-async function tryReadLastRescue(
-  config: Config,
+interface LastRescue {
+  newest: PastBackup | undefined;
+  /** When the last run that `guard` started made its backup. */
+  lastRescue: Date | undefined;
+}
+
+/** The most manifests to read. Each costs a request. */
+const MAX_READ = 24;
+
+/**
+ * Reads the newest backup of this cluster, and searches for a rescue backup among those after `since`.
+ * @throws StoreError
+ */
+export async function readLastRescue(
+  { backup, clusterName }: Config,
   clusterId: string,
-  now: Date,
-  log: Log,
+  since: Date,
   signal: AbortSignal,
 ): Promise<LastRescue> {
-  const limited = AbortSignal.any([signal, AbortSignal.timeout(STORE_TIMEOUT_MS)]);
-  try {
-    return await readLastRescue(
-      config,
-      clusterId,
-      new Date(now.getTime() - config.guard.minPauseMs),
-      limited,
-    );
-  } catch (error) {
-    signal.throwIfAborted();
-    log.warn({ reason: formatError(error) }, 'earlier backups not read');
-    return { newest: undefined, lastRescue: undefined };
+  const past: LastRescue = { newest: undefined, lastRescue: undefined };
+  if (!backup.enabled) return past;
+  const cluster = clusterName ?? clusterId;
+  const store = await openStore(backup.store, cluster, signal);
+  const now = new Date().getTime();
+  // A backup from a clock that was ahead would count as the newest one until that time has come.
+  const entries = (await readCatalog(store))
+    .filter((entry) => isComplete(entry) && !isAhead(entry, now))
+    .slice(0, MAX_READ);
+  for await (const validated of validateInOrder({ store, cluster, clusterId }, entries)) {
+    const isOld = validated.entry.at < since;
+    if (validated.ok) {
+      past.newest ??= toPastBackup(validated.manifest);
+      if (validated.manifest.rescue) past.lastRescue ??= new Date(validated.manifest.finishedAt);
+    }
+    if (past.newest !== undefined && (isOld || past.lastRescue !== undefined)) break;
   }
+  return past;
 }
+
+const toPastBackup = ({ name, startedAt, rescue, revision, database, usage }: Manifest): PastBackup => ({
+  name,
+  at: new Date(startedAt),
+  revision,
+  rescueRevision: rescue && revision,
+  inUse: database?.inUse,
+  usage,
+});

@@ -1,27 +1,35 @@
-import type { Config, Configuration } from '../config/config.ts';
-import { type Diagnostic, EXIT, withCode } from '../errors.ts';
-import type { RoleLock } from '../etcd/lock/role-lock.ts';
-import { findEmptyPrefixes, probeCluster, type ClusterProbe } from './probe.ts';
-import type { Logger } from '../log.ts';
-import { type ProbeDecision, decideOnProbe, toRescueConfig } from './decide.ts';
-import { createNotice, type Notice } from './notices.ts';
-import { formatQuotaUsage } from '../run/plan/quota.ts';
-import type { Report } from '../run/report.ts';
-import { toResourcePath } from '../util/etcd-keys.ts';
 import type { CommandContext } from '../cli/output.ts';
+import type { Config, Configuration } from '../config/config.ts';
+import { ConfigurationError } from '../config/environment.ts';
+import { type Diagnostic, EXIT, formatError, toDiagnostic, toExitCode, withCode } from '../errors.ts';
+import type { RoleLock } from '../etcd/lock/role-lock.ts';
+import type { Logger } from '../log.ts';
+import { formatQuotaUsage, type FullestMember } from '../run/plan/quota.ts';
+import type { Report } from '../run/report.ts';
+import type { Notification } from '../sinks/notify.ts';
+import { toResourcePath } from '../util/etcd-keys.ts';
+import { decideOnProbe, type ProbeDecision, toRescueConfig } from './decide.ts';
+import { type ClusterProbe, findEmptyPrefixes, probeCluster } from './probe.ts';
 
 /** A configuration without problems. */
 type Ready = Extract<Configuration, { ok: true }>;
 
-/**
- * What a check led to: nothing; nothing because the quota is unknown; a read of the store that led to nothing; nothing because
- * a run cannot help at NOSPACE; or a run, below the quota or at NOSPACE.
- */
 export interface CheckResult {
-  kind: 'quiet' | 'unknown-quota' | 'assessed' | 'still-full' | 'run' | 'run-at-nospace';
+  kind:
+    | 'quiet' // No run is needed, or another one is in progress.
+    | 'unknown-quota' // No member reports its quota.
+    | 'assessed' // The store was read, and no run was started.
+    | 'still-full' // NOSPACE is active, and a run cannot help.
+    | 'run' // A run was started below the quota.
+    | 'run-at-nospace';
   exitCode: number;
-  /** What people should hear about. */
   notice?: Notice;
+}
+
+/** A problem for NOTIFY_WEBHOOK_URL. */
+export interface Notice extends Pick<Notification, 'summary' | 'nextStep' | 'codes' | 'report'> {
+  /** The same in every check that finds this problem, whatever the sizes and times in its summary are. */
+  key: string;
 }
 
 /** Logs what a check found, and why nothing was done. */
@@ -93,7 +101,7 @@ async function act(
   configuration: Ready,
   options: CheckOptions,
 ): Promise<CheckResult> {
-  const { context, log, logFinding, mayAssess } = options;
+  const { logFinding } = options;
   switch (decision.kind) {
     case 'busy':
       logFinding('info', 'another run is at work', decision.reason);
@@ -101,43 +109,44 @@ async function act(
     case 'quiet':
       logFinding('info', 'no run is needed', decision.reason);
       return QUIET;
-    case 'unknown-quota':
+    case 'unknown-quota': {
       logFinding('warn', 'how full the databases are is not known', decision.reason);
-      return {
-        kind: 'unknown-quota',
-        exitCode: EXIT.ok,
-        notice: createNotice(
-          'unknown-quota',
-          withCode('quota-unknown', `The guard does not know how full etcd is: ${decision.reason}`),
-          'Set QUOTA_BYTES (etcd.quotaBytes in the chart).',
-          EXIT.ok,
-        ),
-      };
+      const problem = withCode(
+        'quota-unknown',
+        `The guard does not know how full etcd is: ${decision.reason}`,
+      );
+      const notice = createNotice(
+        'unknown-quota',
+        problem,
+        'Set QUOTA_BYTES (etcd.quotaBytes in the chart).',
+      );
+      return { kind: 'unknown-quota', exitCode: EXIT.ok, notice };
+    }
     case 'full':
       return actAtNoSpace(decision.reason, configuration, options);
-    case 'assess': {
-      if (!mayAssess) return QUIET;
-      const { assessRescue } = await import('./assess.ts');
-      const { kind, reason } = await assessRescue(
-        configuration.config,
-        decision.fullest,
-        log,
-        context.signal,
-      );
-      if (kind === 'run') return toOutcome('run', await rescue(configuration, options, reason));
-      if (kind === 'pause')
-        logFinding('info', 'no second run so soon', `${formatQuotaUsage(decision.fullest)}; ${reason}`);
-      if (kind !== 'warn') return { kind: 'assessed', exitCode: EXIT.ok };
-      const summary = `etcd is nearly full, and a run would not help: ${formatQuotaUsage(decision.fullest)}; ${reason}`;
-      return {
-        kind: 'assessed',
-        exitCode: EXIT.ok,
-        notice: createNotice('nearly-full', withCode('quota-nearly-full', summary), MAKE_ROOM, EXIT.ok),
-      };
-    }
+    case 'assess':
+      return options.mayAssess ? actNearQuota(decision.fullest, configuration, options) : QUIET;
     default:
       return decision satisfies never;
   }
+}
+
+async function actNearQuota(
+  fullest: FullestMember,
+  configuration: Ready,
+  options: CheckOptions,
+): Promise<CheckResult> {
+  const { context, log, logFinding } = options;
+  const { assessRescue } = await import('./assess.ts');
+  const { kind, reason } = await assessRescue(configuration.config, fullest, log, context.signal);
+  if (kind === 'run') return toOutcome('run', await rescue(configuration, options, reason));
+  const why = `${formatQuotaUsage(fullest)}; ${reason}`;
+  if (kind === 'pause') {
+    logFinding('info', 'no second run so soon', why);
+    return { kind: 'assessed', exitCode: EXIT.ok };
+  }
+  const problem = withCode('quota-nearly-full', `etcd is nearly full, and a run would not help: ${why}`);
+  return { kind: 'assessed', exitCode: EXIT.ok, notice: createNotice('nearly-full', problem, MAKE_ROOM) };
 }
 
 async function actAtNoSpace(
@@ -161,11 +170,11 @@ async function actAtNoSpace(
   const advice =
     "That run's report says what to do: usually, delete what is not needed, or raise --quota-backend-bytes";
   logFinding('warn', 'etcd is full, and another run would not help', `${result.reason}. ${advice}`);
-  const summary = `etcd is full, and another run would not help: ${result.reason}`;
-  return {
-    ...STILL_FULL,
-    notice: createNotice('still-full', withCode('etcd-still-full', summary), MAKE_ROOM, EXIT.partial),
-  };
+  const problem = withCode(
+    'etcd-still-full',
+    `etcd is full, and another run would not help: ${result.reason}`,
+  );
+  return { ...STILL_FULL, notice: createNotice('still-full', problem, MAKE_ROOM, EXIT.partial) };
 }
 
 /** Starts a run like a scheduled one, with its own report. */
@@ -193,12 +202,30 @@ async function toOutcome(kind: CheckResult['kind'], report: Report): Promise<Che
   const key =
     isStillFull && lost.length === 0 ? 'still-full' : [kind, exitCode, deleted.length > 0, ...lost].join(' ');
   const why = isAtNoSpace ? 'etcd was full (NOSPACE)' : 'etcd was nearly full';
-  const notice = {
-    key,
-    summary: `${why}, so the guard started a rescue. ${summary}`,
-    nextStep,
-    codes,
-    report: short,
-  };
-  return { kind, exitCode, notice };
+  const message = `${why}, so the guard started a rescue. ${summary}`;
+  return { kind, exitCode, notice: { key, summary: message, nextStep, codes, report: short } };
+}
+
+function createNotice(
+  key: string,
+  problem: Diagnostic,
+  nextStep: string,
+  exitCode: number = EXIT.ok,
+): Notice {
+  const { code, message: summary } = problem;
+  return { key, summary, nextStep, codes: [code], report: { summary, exitCode, errorCode: code } };
+}
+
+/** The notice of a check that threw an error. */
+export function toErrorNotice(error: unknown): Notice {
+  const variables = error instanceof ConfigurationError ? error.problems.map(({ variable }) => variable) : [];
+  return createNotice(
+    ['error', toExitCode(error), ...variables].join(' '),
+    withCode(
+      toDiagnostic(error).code,
+      `The guard cannot check the cluster: ${formatError(error).replaceAll('\n', ' ')}`,
+    ),
+    'Find the cause with etcd-upkeep check. Until then, the guard cannot free a full etcd.',
+    toExitCode(error),
+  );
 }

@@ -8,11 +8,11 @@ import {
 import type { Config } from '../config/config.ts';
 import { type Diagnostic, listMessages } from '../errors.ts';
 import { type ClusterStatus, getVoters } from '../etcd/types.ts';
-import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
+import type { Policy } from '../run/plan/decision.ts';
 import { decideDefragmentation } from '../run/plan/defragment.ts';
 import { filterAlarms, formatMemberById } from '../run/plan/health.ts';
-import { getQuota, findFullestMember, formatQuotaUsage, type FullestMember } from '../run/plan/quota.ts';
-import type { Policy } from '../run/plan/decision.ts';
+import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
+import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
 
 // Decides whether `guard` starts a run. The first decision rests on the probe alone, the second one also on the store.
 
@@ -66,7 +66,7 @@ export interface PastBackup {
 }
 
 /** What a run would free at one member. */
-export interface Estimate {
+interface Estimate {
   bytes: number;
   /** False if the estimate lacks the history, because no backup shows its size. */
   includesHistory: boolean;
@@ -142,24 +142,21 @@ const URGENT_USAGE = 0.9;
 
 export type RescueDecision = { kind: 'run' | 'pause' | 'warn'; reason: string };
 
+interface Assessment {
+  fullest: FullestMember;
+  estimate: Estimate;
+  /** The time since the last run that `guard` started; undefined if none is known. */
+  sinceRescueMs?: number | undefined;
+  /** Whether no client has written since that run. */
+  isUnchanged?: boolean;
+}
+
 /** Whether a run helps a cluster that is above `GUARD_QUOTA_USAGE`. */
 export function decideRescue(
   cluster: ClusterStatus,
   policy: GuardPolicy,
   problems: readonly Diagnostic[],
-  {
-    fullest,
-    estimate,
-    sinceRescueMs = Infinity,
-    isUnchanged = false,
-  }: {
-    fullest: FullestMember;
-    estimate: Estimate;
-    /** The time since the last run that `guard` started; undefined if none is known. */
-    sinceRescueMs?: number | undefined;
-    /** Whether no client has written since that run. */
-    isUnchanged?: boolean;
-  },
+  { fullest, estimate, sinceRescueMs = Infinity, isUnchanged = false }: Assessment,
 ): RescueDecision {
   const { minPauseMs } = policy.guard;
   if (sinceRescueMs < minPauseMs && fullest.usage < URGENT_USAGE) return toPauseDecision(sinceRescueMs);

@@ -1,13 +1,12 @@
+import { type CommandContext, createEnvironmentRedactor } from '../cli/output.ts';
 import { type Configuration, readConfiguration } from '../config/config.ts';
 import { type Diagnostic, EXIT, formatError, isBug, toExitCode } from '../errors.ts';
-import { type Logger, logWarning } from '../log.ts';
-import { collectGarbage } from '../util/node-workarounds/garbage.ts';
+import { createLog, type Logger, logWarning } from '../log.ts';
 import { HOUR_MS, pause } from '../util/async.ts';
-import { type CommandContext, createEnvironmentRedactor } from '../cli/output.ts';
-import { type LogFinding, checkAndAct, type CheckResult } from './check.ts';
-import { reportCheck } from './metrics.ts';
-import { type Notice, toErrorNotice } from './notices.ts';
-import { GuardNotifier } from './notifier.ts';
+import { collectGarbage } from '../util/node-workarounds/garbage.ts';
+import { checkAndAct, type CheckResult, type LogFinding, type Notice, toErrorNotice } from './check.ts';
+import { sendCheck } from './metrics.ts';
+import type { GuardNotifier } from './notifier.ts';
 
 /** How often the log says the same again, which shows that the process is still checking. */
 const REPEAT_LOG_MS = HOUR_MS;
@@ -19,12 +18,34 @@ const ASSESSMENTS_PER_PAUSE = 6;
 const FIRST_PAUSE_MS = 60_000;
 
 /**
- * Repeats the check until a signal ends the process. Each time it reads the variables and their files again: kubeadm
- * renews certificates.
- * @returns the exit code of the signal
+ * Checks once or, with `everyMs`, until a signal ends the process. Each check reads the variables and their files again:
+ * kubeadm renews certificates.
+ * @returns the exit code of the only check, or of the signal
  */
-export async function runCheckLoop(everyMs: number, context: CommandContext, log: Logger): Promise<number> {
-  const { signal } = context;
+export async function runGuard(everyMs: number | undefined, given: CommandContext): Promise<number> {
+  const { signal } = given;
+  // A rescue copies nothing, so a mistake in the settings of the second store must not prevent it.
+  const env = Object.fromEntries(
+    Object.entries(given.env).filter(([name]) => !name.startsWith('BACKUP_COPY_')),
+  );
+  const first = readConfiguration(env);
+  const log = createLog(first.reporting, given);
+  const isLoop = everyMs !== undefined && first.ok;
+  const check = createCheck(log, isLoop);
+  if (!isLoop) return check(first, { ...given, env });
+  log.info({ everyMs }, 'looking until a signal comes');
+  while (!signal.aborted) {
+    // Keys that were renewed are secrets, too.
+    await check(readConfiguration(env), { ...given, env, redactor: createEnvironmentRedactor(env) });
+    // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
+    collectGarbage();
+    await pause(everyMs, signal).catch(() => undefined); // only the signal ends it
+  }
+  return toExitCode(signal.reason);
+}
+
+/** Returns a function that checks the cluster, and reports to the log and the sinks what is new since its earlier calls. */
+function createCheck(log: Logger, isLoop: boolean) {
   let isNewFinding = detectChanges(REPEAT_LOG_MS);
   const warningDetectors = new Map<string, (warning: string) => boolean>();
   const isNewResult = detectChanges(REPEAT_METRICS_MS);
@@ -39,54 +60,46 @@ export async function runCheckLoop(everyMs: number, context: CommandContext, log
   const backoff = new Backoff();
   let assessedAt = Number.NEGATIVE_INFINITY;
   let clusterId: string | undefined;
-  // Keys that were renewed are secrets, too.
-  const renewContext = (): CommandContext => ({
-    ...context,
-    redactor: createEnvironmentRedactor(context.env),
-  });
-  const notifier = new GuardNotifier(log, { isLoop: true });
-  const send = (notice: Notice, configuration: Configuration): Promise<void> =>
-    notifier.send(notice, configuration, clusterId, renewContext());
-  log.info({ everyMs }, 'looking until a signal comes');
+  let notifier: GuardNotifier | undefined;
 
-  /** @returns whether the check could work */
-  async function checkOnce(configuration: Configuration): Promise<boolean> {
-    if (!configuration.ok) throw configuration.error;
-    const { minPauseMs } = configuration.config.guard;
-    const outcome = await checkAndAct(configuration, {
-      context: renewContext(),
-      log,
-      logFinding,
-      logWarning: logNewWarning,
-      mayAssess: !backoff.isActive && performance.now() - assessedAt >= minPauseMs / ASSESSMENTS_PER_PAUSE,
-      mayRunAtNoSpace: !backoff.blocksNoSpace,
-    });
-    clusterId = outcome.clusterId;
-    if (outcome.kind === 'assessed') assessedAt = performance.now();
-    if (isRun(outcome)) isNewFinding = detectChanges(REPEAT_LOG_MS); // log the first finding after a run, even if it is a repeat
-    backoff.record(outcome, minPauseMs);
-    if (outcome.notice !== undefined) await send(outcome.notice, configuration);
-    return outcome.kind !== 'unknown-quota';
-  }
-
-  while (!signal.aborted) {
-    const configuration = readConfiguration(context.env);
-    const isOk = await checkOnce(configuration).catch(async (error: unknown) => {
-      if (isBug(error)) throw error;
+  return async (configuration: Configuration, context: CommandContext): Promise<number> => {
+    const { signal } = context;
+    const { clusterName, sinks } = configuration.reporting;
+    let isOk = false;
+    let notice: Notice | undefined;
+    try {
+      if (!configuration.ok) throw configuration.error;
+      const { minPauseMs } = configuration.config.guard;
+      const result = await checkAndAct(configuration, {
+        context,
+        log,
+        logFinding,
+        logWarning: logNewWarning,
+        mayAssess: !backoff.isActive && performance.now() - assessedAt >= minPauseMs / ASSESSMENTS_PER_PAUSE,
+        mayRunAtNoSpace: !backoff.blocksNoSpace,
+      });
+      ({ clusterId, notice } = result);
+      isOk = result.kind !== 'unknown-quota';
+      if (result.kind === 'assessed') assessedAt = performance.now();
+      if (isRun(result)) isNewFinding = detectChanges(REPEAT_LOG_MS); // log the first finding after a run, even if it is a repeat
+      backoff.record(result, minPauseMs);
+      return result.exitCode;
+    } catch (error) {
+      if (!signal.aborted) notice = toErrorNotice(error);
+      if (!isLoop || isBug(error)) throw error;
       // etcd restarts, and certificates are being renewed: the next check may work.
-      if (signal.aborted) return false;
-      logFinding('warn', 'could not look at the cluster', formatError(error));
-      await send(toErrorNotice(error), configuration);
-      return false;
-    });
-    if (isNewResult(String(isOk)))
-      for (const warning of await reportCheck(configuration, { isOk, clusterId }, signal))
-        logWarning(log, warning);
-    // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
-    collectGarbage();
-    await pause(everyMs, signal).catch(() => undefined); // only the signal ends it
-  }
-  return toExitCode(signal.reason);
+      if (!signal.aborted) logFinding('warn', 'could not look at the cluster', formatError(error));
+      return toExitCode(error);
+    } finally {
+      const cluster = clusterName ?? clusterId;
+      if (isNewResult(String(isOk)) && !signal.aborted)
+        for (const warning of await sendCheck(isOk, cluster, sinks, signal)) logWarning(log, warning);
+      if (notice !== undefined && sinks.webhook !== undefined) {
+        notifier ??= new (await import('./notifier.ts')).GuardNotifier(log, { isLoop });
+        await notifier.send(notice, configuration, cluster, context);
+      }
+    }
+  };
 }
 
 const isRun = ({ kind }: CheckResult): boolean => kind === 'run' || kind === 'run-at-nospace';

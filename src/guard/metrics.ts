@@ -1,19 +1,14 @@
-import type { Configuration } from '../config/config.ts';
 import type { SinksConfig } from '../config/sinks.ts';
 import type { Diagnostic } from '../errors.ts';
 import { sendMetrics } from '../sinks/metrics.ts';
 import type { Metric } from '../sinks/prometheus.ts';
+import type { TopResource } from './top-resource.ts';
 
 /** What `guard` found in a database that is nearly full and that a run cannot make smaller. */
-export interface GuardFigures {
+interface GuardFigures extends Partial<TopResource> {
   readonly member: string;
   /** The member's quota usage, from 0 to 1. */
   readonly usage: number;
-  readonly resource?: string | undefined;
-  readonly namespace?: string | undefined;
-  readonly count?: number | undefined;
-  readonly growth?: number | undefined;
-  readonly secondsUntilQuota?: number | undefined;
 }
 
 const BATCH = { job: 'etcd-upkeep-guard', action: 'send the metrics', isClusterOptional: true };
@@ -70,17 +65,11 @@ export const sendWarning = (
 ): Promise<Diagnostic[]> =>
   sendMetrics({ ...BATCH, metrics: METRICS, subject: figures, cluster }, sinks, signal);
 
-/**
- * Sends the metrics that show whether a check could work.
- * @param check.clusterId undefined if no check has reached the cluster
- * @returns a warning for each sink that failed
- */
-export async function reportCheck(
-  { reporting: { clusterName, sinks } }: Configuration,
-  check: { isOk: boolean; clusterId: string | undefined },
+/** Sends the metrics that show whether a check could work. @returns a warning for each sink that failed */
+export const sendCheck = (
+  isOk: boolean,
+  cluster: string | undefined,
+  sinks: SinksConfig,
   signal: AbortSignal,
-): Promise<Diagnostic[]> {
-  if (signal.aborted) return [];
-  const cluster = clusterName ?? check.clusterId;
-  return sendMetrics({ ...BATCH, metrics: CHECK_METRICS, subject: check.isOk, cluster }, sinks, signal);
-}
+): Promise<Diagnostic[]> =>
+  sendMetrics({ ...BATCH, metrics: CHECK_METRICS, subject: isOk, cluster }, sinks, signal);

@@ -1,12 +1,17 @@
 import { createHash } from 'node:crypto';
+import { tmpdir } from 'node:os';
 import type { CommandContext } from '../cli/output.ts';
 import type { Configuration } from '../config/config.ts';
+import { createEnvironmentReader, type Environment } from '../config/environment.ts';
+import { readStore } from '../config/settings.ts';
+import type { StoreConfig } from '../config/stores/store.ts';
 import { formatError, isBug } from '../errors.ts';
 import { type Log, logWarning } from '../log.ts';
-import { NOTIFY_TIMEOUT_MS, notify } from '../sinks/notify.ts';
+import { notify, NOTIFY_TIMEOUT_MS } from '../sinks/notify.ts';
+import { openStore } from '../storage/open.ts';
+import { isStoreError } from '../storage/store.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../util/async.ts';
-import { createMemoryLedger, type Ledger, listLedgers, type OpenLedger } from './ledgers.ts';
-import type { Notice } from './notices.ts';
+import type { Notice } from './check.ts';
 
 /** A check that has no ledger at all sends only in these first minutes of an hour: the chart's schedule has one check in them. */
 const UNRECORDED_MINUTES = 10;
@@ -16,42 +21,36 @@ const LEDGER_TIMEOUT_MS = 5_000;
 /** Sends the problems of `guard` to NOTIFY_WEBHOOK_URL: at once, and then less and less often. */
 export class GuardNotifier {
   readonly #log: Log;
-  /** The last resort of a process that keeps running. */
-  readonly #memory: Ledger | undefined;
+  /** The last fallback of a process that keeps running. */
+  readonly #memory: OpenLedger[];
   readonly #triedAt = new Map<string, number>();
 
   constructor(log: Log, { isLoop }: { isLoop: boolean }) {
     this.#log = log;
-    this.#memory = isLoop ? createMemoryLedger() : undefined;
+    this.#memory = isLoop ? [createMemoryLedger()] : [];
   }
 
   async send(
     { key, report, ...notice }: Notice,
     configuration: Configuration,
-    clusterId: string | undefined,
+    cluster: string | undefined,
     context: CommandContext,
   ): Promise<void> {
-    const { clusterName, sinks } = configuration.reporting;
-    if (sinks.webhook === undefined) return;
+    const { sinks } = configuration.reporting;
     // A loop must not query the store, or a webhook that fails, at every check.
     if (performance.now() - (this.#triedAt.get(key) ?? -Infinity) < MINUTE_MS) return;
     this.#triedAt.set(key, performance.now());
-    const cluster = clusterName ?? clusterId;
     const deliver = async (): Promise<boolean> => {
       const message = { command: 'guard', cluster, ...notice, isProblem: true };
       const failures = await notify({ ...message, report: { ...report, cluster } }, sinks, context);
       for (const warning of failures) logWarning(this.#log, warning);
       return failures.length === 0;
     };
-    const subject = [sinks.webhook.url.href, cluster, key];
+    const subject = [sinks.webhook?.url.href, cluster, key];
     const id = createHash('sha256').update(JSON.stringify(subject)).digest('hex').slice(0, 16);
-    const memory = this.#memory;
     // After a signal there is no time for a ledger, and no further check.
     if (context.signal.aborted) return void (await deliver());
-    for (const open of [
-      ...listLedgers(configuration, context.env),
-      ...(memory ? [async () => memory] : []),
-    ]) {
+    for (const open of [...listLedgers(configuration, context.env), ...this.#memory]) {
       try {
         return await deliverIfDue(open, id, deliver, context.signal);
       } catch (error) {
@@ -104,4 +103,81 @@ export function planEntry(
     name: isDue ? `${id}-${Math.floor(now.getTime() / MINUTE_MS)}` : undefined,
     expired: entries.filter((entry) => getAge(entry) >= DAY_MS),
   };
+}
+
+/** A set of names that other processes share. It records which notifications were sent. */
+interface Ledger extends Disposable {
+  list(): Promise<string[]>;
+  /** @returns false if another process has just added that name */
+  add(name: string): Promise<boolean>;
+  remove(name: string): Promise<void>;
+}
+
+type OpenLedger = (signal: AbortSignal) => Promise<Ledger>;
+
+const FILE_PREFIX = 'guard-notified-';
+const ROLE_PREFIX = 'etcd-upkeep/notified/';
+/** The directory of a cluster whose name is not set. Its ID is unknown while etcd is unreachable. */
+const UNNAMED = 'etcd-upkeep-guard';
+
+/** Lists the ledgers. Later ones are fallbacks: the problem to report may be that the store or etcd does not work. */
+function listLedgers(configuration: Configuration, env: Environment): OpenLedger[] {
+  const directory = configuration.reporting.clusterName ?? UNNAMED;
+  // The settings of the store may be valid even if others are not.
+  const reader = createEnvironmentReader(env);
+  const store = readStore(reader);
+  const ledgers: OpenLedger[] = [];
+  if (reader.read('BACKUP_ENABLED') && reader.problems.length === 0)
+    ledgers.push((signal) => openFiles(store, directory, signal));
+  if (configuration.ok) ledgers.push((signal) => openRoles(configuration, signal));
+  // The temporary directory of a pod ends with the pod.
+  if (env.KUBERNETES_SERVICE_HOST === undefined)
+    ledgers.push((signal) => openFiles({ kind: 'file', directory: tmpdir() }, UNNAMED, signal));
+  return ledgers;
+}
+
+async function openFiles(config: StoreConfig, directory: string, signal: AbortSignal): Promise<Ledger> {
+  const store = await openStore(config, directory, signal);
+  return {
+    list: async () =>
+      (await store.list((name) => name.startsWith(FILE_PREFIX))).map(({ name }) =>
+        name.slice(FILE_PREFIX.length),
+      ),
+    add: async (name) => {
+      if (config.kind === 'file') await store.prepare();
+      try {
+        await store.writeText(`${FILE_PREFIX}${name}`, 'etcd-upkeep guard has sent a notification.\n');
+        return true;
+      } catch (error) {
+        if (isStoreError(error, 'taken')) return false;
+        throw error;
+      }
+    },
+    remove: (name) => store.remove(`${FILE_PREFIX}${name}`),
+    [Symbol.dispose]: () => undefined,
+  };
+}
+
+/** Roles, because etcd refuses keys at NOSPACE. */
+async function openRoles({ config }: Configuration & { ok: true }, signal: AbortSignal): Promise<Ledger> {
+  const { discover } = await import('../etcd/cluster/discover.ts');
+  const { Roles } = await import('../etcd/lock/roles.ts');
+  const client = await discover(config.etcd, signal);
+  const roles = new Roles(client, { isCleanUp: true });
+  return {
+    list: async () => (await roles.list(ROLE_PREFIX)).map((role) => role.slice(ROLE_PREFIX.length)),
+    add: (name) => roles.add(`${ROLE_PREFIX}${name}`).then(() => true),
+    remove: (name) => roles.delete(`${ROLE_PREFIX}${name}`),
+    [Symbol.dispose]: () => client.close(),
+  };
+}
+
+function createMemoryLedger(): OpenLedger {
+  const names = new Set<string>();
+  return async () => ({
+    list: async () => [...names],
+    add: async (name) => names.add(name).has(name),
+    remove: async (name) => void names.delete(name),
+    [Symbol.dispose]: () => undefined,
+  });
 }

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
-import { findUsualCause } from '../../src/guard/causes.ts';
+import { findUsualCause } from '../../src/guard/top-resource.ts';
 import type { Environment } from '../../src/config/environment.ts';
 import type { ClusterStatus, Quota } from '../../src/etcd/types.ts';
 import { estimateFreed, decideRescue, decideOnProbe, type PastBackup } from '../../src/guard/decide.ts';
 import { findFullestMember } from '../../src/run/plan/quota.ts';
 import { findProblems } from '../../src/run/plan/health.ts';
 import { formatBackupName } from '../../src/backup/catalog.ts';
-import { readLastRescue } from '../../src/guard/last-rescue.ts';
+import { readLastRescue } from '../../src/guard/assess.ts';
 import {
   fakeLaggingMember,
   fakeCluster,
