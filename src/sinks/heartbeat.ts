@@ -1,7 +1,7 @@
 import type { Usage } from '../bolt/usage/usage.ts';
 import { EXIT } from '../errors.ts';
 import { stringifyJson } from '../util/format.ts';
-import { get, type PostOptions, post } from './send.ts';
+import { post, type PostOptions } from './send.ts';
 
 /** The fields of a report that matter here. A monitor gets all others unchanged. */
 interface Report {
@@ -44,22 +44,15 @@ export async function sendHeartbeat(url: URL, report: Report, options: PostOptio
   const { exitCode } = report;
   if (exitCode === EXIT.locked) return;
   const service = SERVICES.find(({ isAt }) => isAt(url));
-  if (service !== undefined) {
-    await get(exitCode === EXIT.ok ? url : withParameters(url, service.failure(exitCode)), options);
-    return;
-  }
   const target = new URL(url);
+  if (service !== undefined) {
+    const parameters = exitCode === EXIT.ok ? {} : service.failure(exitCode);
+    for (const [name, value] of Object.entries(parameters)) target.searchParams.set(name, value);
+    return post({ url: target, method: 'GET' }, options);
+  }
   if (exitCode !== EXIT.ok) target.pathname = `${url.pathname.replace(/\/+$/, '')}/fail`;
-  await post(
-    { url: target, body: stringifyJson(stripObjectNames(report)), contentType: 'application/json' },
-    options,
-  );
-}
-
-function withParameters(url: URL, parameters: Readonly<Record<string, string>>): URL {
-  const changed = new URL(url);
-  for (const [name, value] of Object.entries(parameters)) changed.searchParams.set(name, value);
-  return changed;
+  const body = stringifyJson(stripObjectNames(report));
+  await post({ url: target, body, contentType: 'application/json' }, options);
 }
 
 /** Removes the names of objects and namespaces, which a monitor outside of the cluster must not get. */

@@ -3,7 +3,7 @@ import { getErrorCode } from '../errors.ts';
 import { readRegular, TooManyBytes } from '../util/bounded.ts';
 import { escapeControls } from '../util/format.ts';
 import { replaceFile } from '../util/fs.ts';
-import { type PostOptions, post } from './send.ts';
+import { post, type PostOptions } from './send.ts';
 
 /** One series of a metric. If its value is undefined, it is left out. */
 export type Value = readonly [value: number | undefined, labels?: Readonly<Record<string, string>>];
@@ -28,28 +28,19 @@ export function buildGauges<Subject>(
 ): Registry {
   const registry = new Registry();
   registry.setDefaultLabels({ cluster });
-  for (const { name, help, values } of metrics)
-    addGauge(registry, { name: `${PREFIX}${name}`, help }, values(subject, now.getTime() / 1000));
+  for (const { name, help, values } of metrics) {
+    const known = values(subject, now.getTime() / 1000).filter(([value]) => value !== undefined);
+    if (known.length === 0) continue;
+    const labelNames = Object.keys(known[0]?.[1] ?? {});
+    const gauge = new Gauge({ name: `${PREFIX}${name}`, help, labelNames, registers: [registry] });
+    for (const [value = 0, labels = {}] of known) gauge.set(escapeLabels(labels), value);
+  }
   return registry;
-}
-
-function addGauge(registry: Registry, what: { name: string; help: string }, values: readonly Value[]): void {
-  const known = values.filter(([value]) => value !== undefined);
-  if (known.length === 0) return;
-  const labelNames = Object.keys(known[0]?.[1] ?? {});
-  const gauge = new Gauge({ ...what, labelNames, registers: [registry] });
-  for (const [value = 0, labels = {}] of known) gauge.set(escapeLabels(labels), value);
 }
 
 /** Shows control characters, for which this format has no escapes: a member's name or a key may contain them. */
 const escapeLabels = (labels: Readonly<Record<string, string>>): Record<string, string> =>
   Object.fromEntries(Object.entries(labels).map(([label, text]) => [label, escapeControls(text)]));
-
-/** The gateway keeps the metrics of each group separately. */
-interface Group {
-  job: string;
-  cluster: string;
-}
 
 /**
  * Pushes metrics into a group of the Pushgateway. With POST, which keeps the metrics that are not pushed: a failed run must
@@ -58,7 +49,7 @@ interface Group {
 export async function pushMetrics(
   gateway: URL,
   registry: Registry,
-  { job, cluster }: Group,
+  { job, cluster }: Record<'job' | 'cluster', string>,
   options: PostOptions,
 ): Promise<void> {
   const url = new URL(gateway);

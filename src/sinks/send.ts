@@ -1,29 +1,26 @@
 import type { IncomingMessage } from 'node:http';
-import packageJson from '../../package.json' with { type: 'json' };
 import { type Diagnostic, formatError, getErrorCode, withCode } from '../errors.ts';
+import { pause } from '../util/async.ts';
 import { readHead } from '../util/bounded.ts';
+import { formatServerText } from '../util/format.ts';
 import {
   adviseOnServiceName,
   createAgents,
-  type Proxies,
   describeProxyFault,
+  type Proxies,
   sendRequest,
   WANTS_PASSWORD,
 } from '../util/http.ts';
-import { pause } from '../util/async.ts';
-import { formatServerText } from '../util/format.ts';
 import { getAt, getString, tryParseJson } from '../util/json.ts';
+import packageJson from '../../package.json' with { type: 'json' };
 
-interface Post {
+interface Message {
   url: URL;
-  body: string;
-  contentType: string;
   /** The default is POST. */
-  method?: 'PUT';
+  method?: 'GET' | 'PUT';
+  body?: string;
+  contentType?: string;
 }
-
-/** A request without a body is a GET. */
-type Message = Pick<Post, 'url'> & Partial<Post>;
 
 export interface PostOptions {
   /** Ends the request and the pauses between attempts. */
@@ -56,31 +53,11 @@ class PostError extends Error {
 }
 
 /**
- * Sends a POST request; up to three times if the network fails, or after a status of 408, 429 or 5xx. Never follows a
+ * Sends a request; up to three times if the network fails, or after a status of 408, 429 or 5xx. Never follows a
  * redirect: the content is for this server alone. Only the beginning of a response is read.
  * @throws an Error that contains neither the path nor the password of the URL
  */
-export const post = (what: Post, options: PostOptions): Promise<void> => deliver(what, options);
-
-/** Like `post`, but sends a GET request, whose URL says everything. */
-export const get = (url: URL, options: PostOptions): Promise<void> => deliver({ url }, options);
-
-/** Sends to a sink, if it is configured. @returns a warning if that failed */
-export async function trySink<Sink>(
-  action: string,
-  variable: string,
-  sink: Sink | undefined,
-  sendTo: (sink: Sink) => Promise<void>,
-): Promise<Diagnostic[]> {
-  try {
-    if (sink !== undefined) await sendTo(sink);
-    return [];
-  } catch (error) {
-    return [withCode('sink-failed', `could not ${action} to ${variable}: ${formatError(error)}`)];
-  }
-}
-
-async function deliver(message: Message, options: PostOptions): Promise<void> {
+export async function post(message: Message, options: PostOptions): Promise<void> {
   let { maxWaitMs: leftMs = SINK_TIMEOUT_MS } = options;
   for (let attempt = 1; ; attempt += 1) {
     const signal = AbortSignal.any([options.signal, AbortSignal.timeout(SINK_TIMEOUT_MS)]);
@@ -97,6 +74,21 @@ async function deliver(message: Message, options: PostOptions): Promise<void> {
   }
 }
 
+/** Sends to a sink, if it is configured. @returns a warning if that failed */
+export async function trySink<Sink>(
+  action: string,
+  variable: string,
+  sink: Sink | undefined,
+  sendTo: (sink: Sink) => Promise<void>,
+): Promise<Diagnostic[]> {
+  try {
+    if (sink !== undefined) await sendTo(sink);
+    return [];
+  } catch (error) {
+    return [withCode('sink-failed', `could not ${action} to ${variable}: ${formatError(error)}`)];
+  }
+}
+
 async function send(message: Message, options: PostOptions): Promise<void> {
   const { signal, proxies } = options;
   const { url, body, contentType, method = 'POST' } = message;
@@ -108,7 +100,7 @@ async function send(message: Message, options: PostOptions): Promise<void> {
     ...(contentType !== undefined && { 'content-type': contentType }),
     ...toAuthorizationHeader(url),
   };
-  const request = { headers, signal, ...(body === undefined ? { method: 'GET' } : { method, body }) };
+  const request = { headers, signal, method, ...(body !== undefined && { body }) };
   const response = await sendRequest(stripCredentials(url), request, createAgents(proxies)).catch(
     (error: unknown) => {
       throw noResponseError(url, error, options);
@@ -126,7 +118,9 @@ async function send(message: Message, options: PostOptions): Promise<void> {
 function noResponseError(url: URL, error: unknown, { signal, proxies, isChat }: PostOptions): PostError {
   const host = isChat ? 'the server' : url.host;
   if (signal.aborted) return new PostError(`${host} ${explainAbort(signal)}`);
-  const fault = isChat ? (getErrorCode(error) ?? 'network error') : explainNetworkError(error);
+  // For a host with several addresses, the first one's error is enough.
+  const first: unknown = error instanceof AggregateError ? (error.errors[0] ?? error) : error;
+  const fault = isChat ? (getErrorCode(error) ?? 'network error') : formatError(first);
   const advice = error instanceof Error ? adviseOnServiceName(error) : undefined;
   const why = describeProxyFault(error, proxies) ?? (advice ? `${fault}. ${advice}` : fault);
   return new PostError(`${host} could not be reached: ${why}`, { isRetryable: true });
@@ -195,10 +189,4 @@ function toAuthorizationHeader({ username, password }: URL): Record<string, stri
   if (username === '' && password === '') return {};
   const text = `${decodeURIComponent(username)}:${decodeURIComponent(password)}`;
   return { authorization: `Basic ${Buffer.from(text).toString('base64')}` };
-}
-
-/** Returns why a connection failed: for a host with several addresses, why the first one did. */
-function explainNetworkError(error: unknown): string {
-  if (error instanceof AggregateError && error.errors.length > 0) return formatError(error.errors[0]);
-  return formatError(error);
 }
