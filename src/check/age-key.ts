@@ -3,10 +3,10 @@ import { MissingKey } from '../backup/codec.ts';
 import { findLatest, readManifest } from '../backup/validate.ts';
 import type { Config } from '../config/config.ts';
 import { createEnvironmentReader, type Environment } from '../config/environment.ts';
-import { EXIT, Failure, toExitCode } from '../errors.ts';
+import { EXIT, Failure } from '../errors.ts';
 import { withStoreLimit } from '../run/preview.ts';
 import { isStoreError, type Store } from '../storage/store.ts';
-import { attempt, failed, type Finding, passed, skipped, warned } from './finding.ts';
+import { attempt, failed, failedWith, type Finding, passed, skipped, warned } from './finding.ts';
 
 const ROW = 'age key';
 
@@ -40,7 +40,7 @@ export async function checkAgeKey(
     return [
       isStoreError(opened, 'archived')
         ? warned(ROW, opened.errorCode, opened.message)
-        : failed(ROW, opened.errorCode, opened.message, toExitCode(opened)),
+        : failedWith(ROW, opened),
     ];
   const newest = opened ?? skipped(ROW, 'the store could not be listed');
   if (recipients.length === 0)

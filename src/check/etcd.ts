@@ -1,6 +1,10 @@
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { connect, type ConnectionOptions } from 'node:tls';
 import type { Config } from '../config/config.ts';
-import { type Diagnostic, EXIT, Failure, toExitCode } from '../errors.ts';
+import { type Diagnostic, EXIT, Failure, formatError, listMessages, toExitCode } from '../errors.ts';
 import { readLocalRange } from '../etcd/client/keys.ts';
+import { buildTlsOptions, extractIpAddress } from '../etcd/client/tls.ts';
 import { type ClusterClient, discover } from '../etcd/cluster/discover.ts';
 import { readMembers } from '../etcd/cluster/members.ts';
 import { accessDeniedError, toEtcdError } from '../etcd/errors.ts';
@@ -11,10 +15,11 @@ import { createPlan } from '../run/plan/plan.ts';
 import { predictRun } from '../run/plan/predict.ts';
 import { findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
 import { readCluster } from '../run/steps/inspect.ts';
+import { DAY_MS } from '../util/async.ts';
 import { LOCK_KEY } from '../util/etcd-keys.ts';
-import { formatBytes, pluralize } from '../util/format.ts';
-import { checkServerCertificate } from './certificates.ts';
-import { attempt, failed, type Finding, passed, skipped, warned } from './finding.ts';
+import { formatBytes, formatWhen, pluralize } from '../util/format.ts';
+import { withTrust } from '../util/trust.ts';
+import { attempt, failed, failedWith, type Finding, passed, skipped, warned } from './finding.ts';
 
 export interface EtcdResult {
   findings: Finding[];
@@ -26,8 +31,7 @@ export interface EtcdResult {
 /** Tests the members, the permissions and the state of the cluster. It only reads. */
 export async function checkEtcd(config: Config, signal: AbortSignal): Promise<EtcdResult> {
   const found = await attempt(discover(config.etcd, signal));
-  if (found instanceof Failure)
-    return { findings: [failed('etcd', found.errorCode, found.message, toExitCode(found))] };
+  if (found instanceof Failure) return { findings: [failedWith('etcd', found)] };
   using client = found;
   const cluster = await attempt(readCluster(config, client, signal));
   const members = cluster instanceof Failure ? await readMembers(client, signal) : cluster.members;
@@ -42,12 +46,9 @@ export async function checkEtcd(config: Config, signal: AbortSignal): Promise<Et
   );
   const findings = perMember.flat();
   if (cluster instanceof Failure) {
-    const exitCode = toExitCode(cluster);
-    const isReported = findings.some((finding) => finding.exitCode === exitCode);
+    const isReported = findings.some(({ exitCode }) => exitCode === toExitCode(cluster));
     findings.push(
-      isReported
-        ? skipped('cluster', 'the permissions are missing')
-        : failed('cluster', cluster.errorCode, cluster.message, exitCode),
+      isReported ? skipped('cluster', 'the permissions are missing') : failedWith('cluster', cluster),
     );
     return { findings, clusterId: client.id };
   }
@@ -144,13 +145,8 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
     ];
   if (fullest === undefined) return [skipped('quota', usage)];
   if (fullest.usage < config.defrag.quotaUsage) return [passed('quota', usage)];
-  return [
-    warned(
-      'quota',
-      'quota-nearly-full',
-      `${usage}. Start a run to free space, or raise --quota-backend-bytes`,
-    ),
-  ];
+  const advice = 'Start a run to free space, or raise --quota-backend-bytes';
+  return [warned('quota', 'quota-nearly-full', `${usage}. ${advice}`)];
 }
 
 function checkDisk(cluster: ClusterStatus): Finding[] {
@@ -160,11 +156,74 @@ function checkDisk(cluster: ClusterStatus): Finding[] {
   const needed = Math.max(0, ...owners.map(computeDiskReserve));
   const space = `${formatBytes(disk.free)} free, and a defragmentation needs ${formatBytes(needed)}`;
   if (disk.free >= needed) return [passed('etcd disk', space)];
-  return [
-    warned(
-      'etcd disk',
-      'etcd-disk-full',
-      `${space}. Free space on the disk of ${owners.map(formatMember).join(', ')}`,
-    ),
-  ];
+  const advice = `Free space on the disk of ${owners.map(formatMember).join(', ')}`;
+  return [warned('etcd disk', 'etcd-disk-full', `${space}. ${advice}`)];
+}
+
+/** As for the certificates in the configuration. */
+const WARNING_MS = 14 * DAY_MS;
+
+const describeExpiry = (end: Date): string => `valid until ${formatWhen(end.toISOString())}`;
+
+/**
+ * Reports when the client certificate and the CA expire. Expiry is only a warning, because etcd decides by its own clock.
+ * @returns also the configuration's warnings that are not about these certificates
+ */
+export function checkOwnCertificates({ etcd: { tls }, warnings }: Config) {
+  const findings: Finding[] = [];
+  let otherWarnings = warnings;
+  for (const [name, variable, pem] of [
+    ['client certificate', 'ETCDCTL_CERT', tls?.cert],
+    ['CA certificate', 'ETCDCTL_CACERT', tls?.ca],
+  ] as const) {
+    const blocks = pem?.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+    const ends = blocks.map((block) => new X509Certificate(block).validToDate.getTime());
+    if (ends[0] === undefined) continue;
+    const own = otherWarnings.filter(({ subject }) => subject === variable);
+    otherWarnings = otherWarnings.filter((warning) => !own.includes(warning));
+    // The client's file may continue with its chain. The CA's file may hold an old CA and its successor.
+    const end = new Date(variable === 'ETCDCTL_CERT' ? ends[0] : Math.max(...ends));
+    findings.push(
+      own[0] ? warned(name, own[0].code, listMessages(own).join('; ')) : passed(name, describeExpiry(end)),
+    );
+  }
+  return { findings, otherWarnings };
+}
+
+/** Reports when the certificate that a member presents expires. */
+async function checkServerCertificate(
+  { name, endpoint }: Member,
+  { tls, dialTimeoutMs }: Config['etcd'],
+  signal: AbortSignal,
+): Promise<Finding[]> {
+  if (tls === undefined || endpoint === undefined) return [];
+  const { hostname, port } = new URL(endpoint);
+  const { ca, ...options } = buildTlsOptions(endpoint, tls);
+  const address = { host: extractIpAddress(endpoint) ?? hostname, port: Number(port || 443) };
+  const limited = AbortSignal.any([signal, AbortSignal.timeout(dialTimeoutMs)]);
+  const row = `certificate ${name}`;
+  try {
+    const end = await withTrust(ca, (trust) =>
+      readServerExpiry({ ...address, ...options, ...trust }, limited),
+    );
+    const expiresSoon = end.getTime() - new Date().getTime() < WARNING_MS;
+    return [
+      expiresSoon
+        ? warned(row, 'certificate-expiring', `${describeExpiry(end)}; renew it`)
+        : passed(row, describeExpiry(end)),
+    ];
+  } catch (error) {
+    signal.throwIfAborted();
+    return [skipped(row, `could not be read: ${formatError(error)}`)];
+  }
+}
+
+async function readServerExpiry(options: ConnectionOptions, signal: AbortSignal): Promise<Date> {
+  const socket = connect({ ...options, ALPNProtocols: ['h2'] }).on('error', () => socket.destroy());
+  try {
+    await once(socket, 'secureConnect', { signal });
+    return new Date(socket.getPeerCertificate().valid_to);
+  } finally {
+    socket.destroy();
+  }
 }

@@ -1,5 +1,5 @@
 import type { Code } from '../codes.ts';
-import { EXIT, Failure } from '../errors.ts';
+import { EXIT, Failure, toExitCode } from '../errors.ts';
 
 /** The result of one test: one line of `check`. */
 export interface Finding {
@@ -32,6 +32,10 @@ export const failed = (name: string, code: Code, message: string, exitCode: numb
   message,
   exitCode,
 });
+
+/** A failed test whose exit code is, by default, that of its error. */
+export const failedWith = (name: string, error: Failure, exitCode = toExitCode(error)): Finding =>
+  failed(name, error.errorCode, error.message, exitCode);
 
 /** Returns the result of the work, or its `Failure`. A signal or a bug is thrown: it ends all tests. */
 export const attempt = <T>(work: Promise<T>): Promise<T | Failure> =>

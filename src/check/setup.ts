@@ -1,17 +1,20 @@
+import { access, constants } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import type { CommandContext } from '../cli/output.ts';
+import type { Code } from '../codes.ts';
 import { type Config, readConfigWithProblems } from '../config/config.ts';
 import { createEnvironmentReader, type EnvironmentReader } from '../config/environment.ts';
 import { readStore } from '../config/settings.ts';
+import { readSinks } from '../config/sinks.ts';
 import { readForCopy } from '../config/stores/copy-environment.ts';
-import { EXIT } from '../errors.ts';
+import { EXIT, formatError } from '../errors.ts';
+import { notify } from '../sinks/notify.ts';
 import { openStore } from '../storage/open.ts';
-import { waitForAll } from '../util/async.ts';
+import { waitForAll, withTimeout } from '../util/async.ts';
+import { pluralize } from '../util/format.ts';
 import { checkAgeKey } from './age-key.ts';
-import { checkOwnCertificates } from './certificates.ts';
-import { checkEtcd, type EtcdResult } from './etcd.ts';
-import { checkFiles } from './files.ts';
+import { checkEtcd, checkOwnCertificates, type EtcdResult } from './etcd.ts';
 import { failed, findExitCode, type Finding, passed, skipped, warned } from './finding.ts';
-import { checkNotification } from './notification.ts';
 import { checkStore, type StoreTarget } from './store.ts';
 
 const INVALID = 'its configuration is not valid';
@@ -98,3 +101,70 @@ async function checkSecondStore(shared: Shared, isValid: boolean): Promise<Findi
 /** A bucket's policy can depend on the cluster's prefix. A directory can be tested without the cluster's name. */
 const canLocate = ({ kind }: Config['backup']['store'], { clusterName }: Shared): boolean =>
   kind === 'file' || clusterName !== undefined;
+
+const FILE_TIMEOUT_MS = 30_000;
+const MAX_NAMED = 10;
+
+/** Tests the local paths that a run reads and writes. As in a run, a fault there is a warning. */
+function checkFiles({ backup, sinks: { textfile } }: Config, signal: AbortSignal): Promise<Finding[]> {
+  const test = (name: string, code: Code, work: () => Promise<string>): Promise<Finding> =>
+    withTimeout(
+      FILE_TIMEOUT_MS,
+      () => new Error(`no response within ${FILE_TIMEOUT_MS / 1000} s`),
+      work,
+      signal,
+    ).then(
+      (message) => passed(name, message),
+      (error: unknown) => {
+        signal.throwIfAborted();
+        return warned(name, code, `${formatError(error)}. Check the path, and this user's permissions`);
+      },
+    );
+  return Promise.all([
+    ...(backup.files.length > 0
+      ? [test('BACKUP_FILES', 'backup-files-missing', () => readFiles(backup.files))]
+      : []),
+    ...(textfile === undefined
+      ? []
+      : [test('METRICS_TEXTFILE', 'sink-failed', () => checkDirectory(dirname(textfile)))]),
+  ]);
+}
+
+async function readFiles(paths: readonly string[]): Promise<string> {
+  const { collectFiles } = await import('../backup/files.ts');
+  const { files, skipped: omitted } = await collectFiles(paths);
+  if (omitted.length > 0) throw new Error(`a backup would omit ${omitted.slice(0, MAX_NAMED).join(', ')}`);
+  return `read ${pluralize(files.filter(({ content }) => content).length, 'file')}`;
+}
+
+async function checkDirectory(directory: string): Promise<string> {
+  await access(directory, constants.W_OK | constants.X_OK);
+  return `${directory} is writable`;
+}
+
+/** Sends a test message to NOTIFY_WEBHOOK_URL, whatever NOTIFY_ON and DRY_RUN are. */
+async function checkNotification(
+  cluster: string | undefined,
+  context: Pick<CommandContext, 'env' | 'redactor' | 'signal'>,
+): Promise<Finding> {
+  const row = 'notification';
+  const reader = createEnvironmentReader(context.env);
+  const sinks = readSinks(reader);
+  // With an invalid proxy, the message would be sent directly.
+  if (reader.problems.some(({ variable }) => /^NOTIFY_WEBHOOK_URL$|_PROXY$/i.test(variable)))
+    return skipped(row, INVALID);
+  if (sinks.webhook === undefined)
+    return failed(
+      row,
+      'config-invalid',
+      'no test message was sent: NOTIFY_WEBHOOK_URL is not set. Set it, or omit --notify',
+      EXIT.configuration,
+    );
+  const summary = 'This is a test message: notifications work.';
+  const report = { summary, exitCode: EXIT.ok, cluster };
+  const message = { command: 'check', cluster, summary, isProblem: true, report };
+  const [problem] = await notify(message, sinks, context);
+  return problem === undefined
+    ? passed(row, 'the webhook accepted a test message; check that the chat shows it')
+    : failed(row, problem.code, problem.message, EXIT.configuration);
+}

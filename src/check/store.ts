@@ -16,7 +16,7 @@ import { openStore } from '../storage/open.ts';
 import { isStoreError, RetainedError, type Store } from '../storage/store.ts';
 import { HOUR_MS } from '../util/async.ts';
 import { formatBytes, pluralize } from '../util/format.ts';
-import { attempt, failed, type Finding, passed, skipped, warned } from './finding.ts';
+import { attempt, failed, failedWith, type Finding, passed, skipped, warned } from './finding.ts';
 
 /** One of the two stores, and what is known of the cluster. */
 export interface StoreTarget {
@@ -46,8 +46,8 @@ const UNKNOWN_CLUSTER = '<cluster>';
 const NO_SIGNAL = new AbortController().signal;
 
 /** A run survives a failed copy, but a setup without its copy is not complete. */
-const toFinding = ({ label }: StoreTarget, test: string, { errorCode, message }: Failure): Finding =>
-  failed(`${label} ${test}`, errorCode, message, label === 'store' ? EXIT.backupFailed : EXIT.partial);
+const toFinding = ({ label }: StoreTarget, test: string, error: Failure): Finding =>
+  failedWith(`${label} ${test}`, error, label === 'store' ? EXIT.backupFailed : EXIT.partial);
 
 /** Tests list, write, read and delete with a small probe, then the free space and the retention. */
 export async function checkStore(target: StoreTarget): Promise<Finding[]> {
@@ -253,7 +253,7 @@ async function checkRetention(target: StoreTarget, store: Store): Promise<Findin
   // A run has more time for a large store.
   if (isStoreError(found, 'unreachable'))
     return [warned(row, 'store-unreachable', 'not tested: the store responded too slowly')];
-  if (found instanceof Failure) return [failed(row, found.errorCode, found.message, EXIT.partial)];
+  if (found instanceof Failure) return [failedWith(row, found, EXIT.partial)];
   const odd = [
     ...found.ignored,
     ...found.future.map((name) => ({ name, reason: 'it is dated in the future' })),
