@@ -12,11 +12,10 @@ import { SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
 import { createMonotonicClock } from '../util/async.ts';
 import type { RunContext } from './context.ts';
 import { BACKUP_METRICS, RUN_METRICS } from './metrics.ts';
-import { toNotification } from './notification.ts';
+import { toNotification, writeTerminationMessage } from './notification.ts';
 import { RunRecorder } from './recorder.ts';
 import { buildReport, type Report } from './report.ts';
 import { runJob } from './run.ts';
-import { writeTerminationMessage } from './table.ts';
 import { RunView } from './view.ts';
 
 /** The names under which each command reports. */

@@ -1,9 +1,9 @@
 import { OTHER, type Usage } from '../bolt/usage/usage.ts';
 import type { Code } from '../codes.ts';
-import { STEP_NAMES, STEP_STATUSES } from './plan/steps.ts';
-import type { MemberReport, Report, Sizes } from './report.ts';
 import { EXIT } from '../errors.ts';
 import type { Metric, Value } from '../sinks/prometheus.ts';
+import { STEP_NAMES, STEP_STATUSES } from './plan/steps.ts';
+import type { MemberReport, Report, Sizes } from './report.ts';
 
 /** The metrics of a run. A value that the run could not find out is left out, so that the previous one stays. */
 export const RUN_METRICS: readonly Metric<Report>[] = [
@@ -246,14 +246,6 @@ function listUsageBytes({ resources }: Usage): Value[] {
 
 /** Returns a value also without a forecast: that of an earlier run must not stay. */
 function toDays(forecast: NonNullable<Report['forecast']>): number {
-  switch (forecast.kind) {
-    case 'days':
-      return forecast.days;
-    case 'not-rising':
-      return Number.POSITIVE_INFINITY;
-    case 'unknown':
-      return Number.NaN;
-    default:
-      return forecast satisfies never;
-  }
+  if (forecast.kind === 'days') return forecast.days;
+  return forecast.kind === 'not-rising' ? Number.POSITIVE_INFINITY : Number.NaN;
 }

@@ -1,12 +1,16 @@
+import { constants } from 'node:fs';
+import { dirname } from 'node:path';
 import { adviseOnLoss } from '../backup/loss.ts';
-import { explainCode } from '../codes.ts';
+import { type Code, explainCode } from '../codes.ts';
 import { EXIT } from '../errors.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import type { Notification } from '../sinks/notify.ts';
+import { openRegular } from '../util/bounded.ts';
+import { stringifyJson } from '../util/format.ts';
 import { filterAlarms } from './plan/health.ts';
-import type { Report } from './report.ts';
-import { findCause, splitAdvice } from './summary.ts';
-import { formatTerminationMessage } from './table.ts';
+import { findCause, type Report, splitAdvice } from './report.ts';
+
+// The short forms of a report: for a chat, and for kubelet.
 
 const AT_NOSPACE = 'Start a run, which frees space and disarms NOSPACE.';
 
@@ -45,4 +49,52 @@ function findNextStep(report: Report): string | undefined {
     return splitAdvice(findCause(report) ?? '')[1] ?? explainCode(errorCode).remedy;
   if (copy?.status !== 'failed') return undefined;
   return splitAdvice(copy.reason)[1] ?? 'Test the second store with etcd-upkeep check.';
+}
+
+const MAX_TERMINATION_BYTES = 4096;
+const MAX_TERMINATION_CODES = 6;
+
+const listFirstCodes = (codes: readonly Code[]): Code[] =>
+  [...new Set(codes)].slice(0, MAX_TERMINATION_CODES);
+
+/** The outcome for `kubectl get pod`, as JSON. kubelet keeps at most 4096 bytes. */
+export function formatTerminationMessage(report: Report): string {
+  const short = {
+    summary: report.summary,
+    outcome: report.outcome,
+    exitCode: report.exitCode,
+    ...(report.cluster !== undefined && { cluster: report.cluster }),
+    ...(report.backup && { backup: report.backup.name, revision: report.backup.revision }),
+    ...(report.compaction?.to !== undefined && { compactRevision: report.compaction.to }),
+    reclaimedBytes: report.reclaimedBytes,
+    steps: Object.fromEntries(Object.entries(report.steps).map(([name, { status }]) => [name, status])),
+    error: report.error ?? '',
+    problems: report.problems.join('; '),
+    errorCode: report.errorCode,
+    problemCodes: listFirstCodes(report.problemCodes),
+    warningCodes: listFirstCodes(report.warningCodes),
+  };
+  let text = stringifyJson(short);
+  // The summary has its own limit, and stays complete.
+  for (let length = 1024; length >= 1 && Buffer.byteLength(text) > MAX_TERMINATION_BYTES; length /= 2) {
+    const [error, problems] = [short.error, short.problems].map((value) => value.slice(0, length));
+    text = stringifyJson({ ...short, error, problems });
+  }
+  return text;
+}
+
+/**
+ * Writes the termination message to the file that kubelet reads. It writes to regular files only: a pipe may have no reader,
+ * and `/dev/stdout` is the log. Outside of a pod there is no such file. It is not created in /dev.
+ */
+export async function writeTerminationMessage(report: Report, path: string): Promise<void> {
+  const create = dirname(path) === '/dev' ? 0 : constants.O_CREAT;
+  try {
+    await using file = await openRegular(path, constants.O_WRONLY | create, 0o644);
+    // Not with O_TRUNC, which empties the file before `openRegular` has checked it.
+    await file.truncate();
+    await file.writeFile(formatTerminationMessage(report));
+  } catch {
+    // By contract skipped if it cannot be written: the report's log line has all of it.
+  }
 }

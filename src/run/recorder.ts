@@ -6,8 +6,8 @@ import { type Diagnostic, isFailure, toDiagnostic } from '../errors.ts';
 import { type ClusterStatus, formatMember } from '../etcd/types.ts';
 import { type Log, logWarning } from '../log.ts';
 import { type Decision, type Declined, skip } from './plan/decision.ts';
-import { listKnownQuotas } from './plan/quota.ts';
 import { listMemberDecisions, type Plan } from './plan/plan.ts';
+import { listKnownQuotas } from './plan/quota.ts';
 import {
   mapPlannedSteps,
   type PlannedStep,
@@ -24,13 +24,7 @@ import {
   type StepResults,
   type SuspectedLoss,
 } from './state.ts';
-
-/** Shows the steps to a person while they run. */
-export interface StepObserver {
-  trackStep(name: string): Disposable;
-  showProgress(text: string): void;
-  showStep(name: string, step: StepReport): void;
-}
+import type { RunView } from './view.ts';
 
 /** Runs the steps, and is the only way for results, warnings and errors into the report. */
 export class RunRecorder {
@@ -38,13 +32,13 @@ export class RunRecorder {
   /** The warnings of the configuration and of the current plan. */
   #planWarnings: readonly Diagnostic[] = [];
   readonly #log: Log | undefined;
-  readonly #observer: StepObserver | undefined;
+  readonly #view: RunView | undefined;
 
-  /** @param log undefined if the observer and the report show everything */
-  constructor(version: string, startedAt: Date, log: Log | undefined, observer?: StepObserver) {
+  /** @param log undefined if the view and the report show everything */
+  constructor(version: string, startedAt: Date, log: Log | undefined, view?: RunView) {
     this.#state = createRunState(version, startedAt);
     this.#log = log;
-    this.#observer = observer;
+    this.#view = view;
   }
 
   get state(): Readonly<RunState> {
@@ -54,12 +48,12 @@ export class RunRecorder {
   /** Steps record each result as soon as it is known, so that the report has it even if the step fails. */
   record(results: StepResults): void {
     this.#update(results);
-    if (results.copy) this.#observer?.showStep('copy', results.copy);
+    if (results.copy) this.#view?.showStep('copy', results.copy);
   }
 
   /** Says what the current step is doing. Only `LOG_FORMAT=text` shows it. */
   showProgress(text: string): void {
-    this.#observer?.showProgress(text);
+    this.#view?.showProgress(text);
   }
 
   /** Records the loss holds of one store. Those of the second store replace its earlier ones, and add only other backups. */
@@ -160,23 +154,18 @@ export class RunRecorder {
     const plannedSteps = STEP_NAMES.filter((name) => wanted[name]?.do);
     const conditionalSteps = plannedSteps.filter((name) => 'conditional' in (wanted[name] ?? {}));
     this.#update({ steps: { ...this.#state.steps, lock, ...planned }, plannedSteps, conditionalSteps });
-    for (const [name, step] of Object.entries({ lock, ...planned })) this.#observer?.showStep(name, step);
+    for (const [name, step] of Object.entries({ lock, ...planned })) this.#view?.showStep(name, step);
   }
 
   /** Records the steps that the command `backup`, or a run without a backup guarantee, leaves out. */
   recordUnchanged({ steps }: Plan): void {
     for (const name of ['compact', 'defragment', 'disarm'] as const)
-      this.#recordStep(name, {
-        status: 'skipped',
-        code: steps[name].code ?? 'step-disabled',
-        reason: steps[name].reason,
-        durationMs: 0,
-      });
+      this.#recordStep(name, toDeclinedStep(skip(steps[name].code ?? 'step-disabled', steps[name].reason)));
   }
 
   /** Runs a step, and records and logs its result. Its error is recorded and thrown again. */
   async runStep<T extends StepResult>(name: StepName, work: () => Promise<T>): Promise<T> {
-    using _progress = this.#observer?.trackStep(name);
+    using _progress = this.#view?.trackStep(name);
     const began = performance.now();
     const finish = ({ status, code, reason }: Omit<StepReport, 'durationMs'>): void =>
       this.#recordStep(name, { status, code, reason, durationMs: Math.round(performance.now() - began) });
@@ -186,11 +175,8 @@ export class RunRecorder {
       return result;
     } catch (error) {
       const { code, message: reason } = toDiagnostic(error);
-      finish({
-        status: isFailure(error, 'refused') || isFailure(error, 'locked') ? 'refused' : 'failed',
-        code,
-        reason,
-      });
+      const isRefused = isFailure(error, 'refused') || isFailure(error, 'locked');
+      finish({ status: isRefused ? 'refused' : 'failed', code, reason });
       throw error;
     }
   }
@@ -203,16 +189,14 @@ export class RunRecorder {
 
   /** Like `runPlanned`, but the run continues if the step fails. The report and the exit code show the failure. */
   async tryPlanned(name: PlannedStep, decision: Decision, work: () => Promise<StepResult>): Promise<void> {
-    try {
-      await this.runPlanned(name, decision, work);
-    } catch (error) {
+    await this.runPlanned(name, decision, work).catch((error: unknown) => {
       if (!isFailure(error, 'step')) throw error;
-    }
+    });
   }
 
   /** Runs a step that has no row in the report. The name ties the call to its row in `STEPS`. */
   async runUnreported(name: UnreportedStep, work: () => Promise<void>): Promise<void> {
-    using _progress = this.#observer?.trackStep(name);
+    using _progress = this.#view?.trackStep(name);
     await work();
   }
 
@@ -220,7 +204,7 @@ export class RunRecorder {
     this.#update({ steps: { ...this.#state.steps, [name]: step } });
     const level = step.status === 'done' || step.status === 'skipped' ? 'info' : 'error';
     this.#log?.[level]({ step: name, ...step }, `step ${step.status}`);
-    this.#observer?.showStep(name, step);
+    this.#view?.showStep(name, step);
   }
 
   #update(changes: Partial<RunState>): void {

@@ -1,6 +1,6 @@
+import { explainLoss, formatDiffCommand, summarizeLoss } from '../backup/loss.ts';
 import { OTHER, OTHER_KEYS, type Usage } from '../bolt/usage/usage.ts';
 import type { Code } from '../codes.ts';
-import type { ConfigProblem } from '../config/environment.ts';
 import {
   EXIT,
   formatError,
@@ -13,71 +13,21 @@ import {
   withCode,
 } from '../errors.ts';
 import type { ObjectCounts } from '../etcd/client/keys.ts';
-import { type ClusterStatus, type Member, getVoters } from '../etcd/types.ts';
-import type { Forecast } from '../backup/forecast.ts';
-import { explainLoss } from '../backup/loss.ts';
+import { type ClusterStatus, getVoters, type Member } from '../etcd/types.ts';
+import { blankParentheses, escapeControls, formatBytes, pluralize, shortenText } from '../util/format.ts';
 import type { Redactor } from '../util/redact.ts';
-import { mapSteps, REPORTED_STEPS, type StepName } from './plan/steps.ts';
-import type {
-  CopyReport,
-  ObjectsReport,
-  Outcome,
-  RunState,
-  StepReport,
-  BackupReport,
-  CompactionReport,
-  DeletedObjects,
-  LeaderTransfer,
-} from './state.ts';
-import { isStopped, summarizeRun } from './summary.ts';
+import { mapSteps, REPORTED_STEPS, STEP_NAMES, type StepName } from './plan/steps.ts';
+import type { RunState, StepReport } from './state.ts';
 
-export type { Outcome };
+export type Outcome = 'ok' | 'nothing-needed' | 'partial' | 'failed' | 'busy' | 'aborted' | 'dry-run';
 
-/** The last log line of a run. JSON leaves out what is undefined. */
-export interface Report {
+/** The last log line of a run. JSON leaves out what is undefined. `RunState` explains the fields that come from it. */
+export interface Report extends Facts {
   /** One sentence for people: the outcome, its reason, and the number of warnings. */
   summary: string;
-  outcome: Outcome;
-  exitCode: number;
-  version: string;
-  cluster?: string | undefined;
-  clusterId?: string | undefined;
-  startedAt: string;
-  durationMs: number;
-  /** What ended the run early. */
-  error?: string | undefined;
-  /** Why the exit code is not 0: the code of the error, of the first problem, or of the first step that was not done. */
-  errorCode?: Code | undefined;
-  problems: readonly string[];
-  /** The code of each problem, in the same order. */
-  problemCodes: readonly Code[];
-  warnings: string[];
-  /** The code of each warning, in the same order. */
-  warningCodes: readonly Code[];
-  configuration?: readonly ConfigProblem[] | undefined;
-  steps: Record<StepName, StepReport>;
-  backup?: BackupReport | undefined;
-  backupOfOtherRun?: RunState['backupOfOtherRun'] | undefined;
-  /** The backups that are held because of a suspected loss of data, newest first. They change neither outcome nor exit code. */
-  suspectedLosses?: RunState['suspectedLosses'] | undefined;
-  compaction?: CompactionReport | undefined;
-  /** What GUARD_EXPENDABLE allowed to delete. */
-  deleted?: readonly DeletedObjects[] | undefined;
-  members: readonly MemberReport[];
-  /** The leader transfer; undefined if this run made none. */
-  leaderTransfer?: LeaderTransfer | undefined;
-  reclaimedBytes: number;
-  /** The number of this cluster's backups in the store after pruning. */
-  backups?: number | undefined;
-  /** The copy in the second store; it changes neither outcome nor exit code. */
-  copy?: CopyReport | undefined;
-  /** What fills the database, if that was counted; with only a few of the largest keys. */
-  usage?: Usage | undefined;
-  objects?: ObjectsReport | undefined;
-  forecast?: Forecast | undefined;
-  /** When the certificate in ETCDCTL_CERT expires. */
-  clientCertificateExpiresAt?: string | undefined;
 }
+
+type Facts = ReturnType<typeof collectFacts>;
 
 export function buildReport(
   state: RunState,
@@ -88,7 +38,7 @@ export function buildReport(
   return { summary: summarizeRun(facts, state), ...facts };
 }
 
-function collectFacts(state: RunState, finishedAt: Date): Omit<Report, 'summary'> {
+function collectFacts(state: RunState, finishedAt: Date) {
   const exitCode = computeExitCode(state);
   const members = (state.clusterStatus?.members ?? []).map((member) => buildMemberReport(member, state));
   const warnings = [
@@ -106,15 +56,19 @@ function collectFacts(state: RunState, finishedAt: Date): Omit<Report, 'summary'
     clusterId: state.cluster?.id,
     startedAt: state.startedAt.toISOString(),
     durationMs: finishedAt.getTime() - state.startedAt.getTime(),
+    /** What ended the run early. */
     error: state.ended === undefined ? undefined : formatError(state.ended),
+    /** Why the exit code is not 0: the code of the error, of the first problem, or of the first step that was not done. */
     errorCode: exitCode === EXIT.ok ? undefined : findErrorCode(state),
     problems: listMessages(state.problems),
+    /** The code of each problem, in the same order. */
     problemCodes: listCodes(state.problems),
     ...toWarningFields(warnings),
     configuration: state.configuration,
     steps: buildStepReports(state),
     backup: state.backup,
     backupOfOtherRun: state.backupOfOtherRun,
+    /** Newest first. Like a failed `copy`, they change neither outcome nor exit code. */
     suspectedLosses: state.suspectedLosses,
     compaction: state.compaction,
     deleted: state.deleted,
@@ -194,24 +148,9 @@ export interface Sizes {
   dbSizeInUse: number;
 }
 
-export interface MemberReport {
-  name: string;
-  id: string;
-  version?: string | undefined;
-  role: 'leader' | 'follower' | 'learner' | 'unknown';
-  before?: Sizes | undefined;
-  after?: Sizes | undefined;
-  defragmented: boolean;
-  /** Why it was not defragmented, or not without a problem. */
-  code?: Code | undefined;
-  reason: string;
-  unavailableSeconds?: number | undefined;
-  /** The quota; undefined if the member has none, or reports none. */
-  quotaBytes?: number | undefined;
-  warning?: string | undefined;
-}
+export type MemberReport = ReturnType<typeof buildMemberReport>;
 
-function buildMemberReport(member: Member, state: RunState): MemberReport {
+function buildMemberReport(member: Member, state: RunState) {
   const { id, name, status } = member;
   const outcome = state.members.get(id);
   const after = state.membersAfter?.find((other) => other.id === id)?.status;
@@ -223,8 +162,10 @@ function buildMemberReport(member: Member, state: RunState): MemberReport {
     before: status && pickSizes(status),
     after: after && pickSizes(after),
     defragmented: outcome?.defragmented ?? false,
+    /** Why it was not defragmented, or not without a problem. */
     code: outcome ? outcome.code : (member.problem?.code ?? 'step-not-reached'),
     reason: outcome?.reason ?? member.problem?.message ?? 'not reached',
+    /** Undefined if the member has no quota, or reports none. */
     quotaBytes: state.quotas.get(id),
     unavailableSeconds: outcome?.unavailableSeconds,
     warning: findLivenessWarning(name, outcome?.unavailableSeconds),
@@ -241,7 +182,7 @@ const findLivenessWarning = (name: string, seconds = 0): string | undefined =>
     ? `${name} did not respond for ${seconds} s: kubelet restarts the etcd of a kubeadm cluster after about two minutes`
     : undefined;
 
-export function getRole(member: Member, cluster: ClusterStatus | undefined): MemberReport['role'] {
+export function getRole(member: Member, cluster: ClusterStatus | undefined) {
   if (member.learner) return 'learner';
   if (member.id === cluster?.leaderId) return 'leader';
   return member.status && cluster && getVoters(cluster).includes(member) ? 'follower' : 'unknown';
@@ -261,19 +202,112 @@ export function countBackupObjects({ resources }: Pick<Usage, 'resources'>): Obj
 export const EVENTS_ADVICE =
   'lower --event-ttl of kube-apiserver (default 1h), or keep them in another etcd with --etcd-servers-overrides';
 
-/** How many resources the report and the metrics name. */
-const NAMED_RESOURCES = 50;
+/** With these limits a summary takes at most 2,800 of the 4,096 bytes of a termination message. */
+const MAX_REASON = 320;
+const MAX_DETAIL = 160;
 
-/** What the report says about objects. */
-export function buildObjectsReport({ byResource, total }: ObjectCounts): ObjectsReport {
-  const largest = [...byResource].toSorted(([, a], [, b]) => b - a).slice(0, NAMED_RESOURCES);
-  const events = byResource.get('events') ?? 0;
-  return {
-    total,
-    byResource: Object.fromEntries(largest),
-    resources: largest.map(([resource, count]) => ({ resource, count })),
-    ...(events > total / 2 && {
-      note: `${Math.floor((events / total) * 100)} % of all objects are Events: ${EVENTS_ADVICE}`,
-    }),
-  };
+/**
+ * One sentence with the outcome of a run, its reason, and the number of warnings.
+ * @param report must be redacted already: a secret that is cut short may no longer be recognized
+ */
+function summarizeRun(
+  report: Facts,
+  { dryRun, backupOfOtherRun, plannedSteps = [], conditionalSteps = [] }: RunState,
+): string {
+  const { outcome, copy, warnings, suspectedLosses: losses = [] } = report;
+  const cause = findCause(report, dryRun);
+  const reason = cause === undefined ? undefined : toClause(cause, MAX_REASON);
+  const but = reason === undefined ? '' : `, but ${reason}`;
+  const done = describeWork(report);
+  const copyFailure = copy?.status === 'failed' ? copy.reason : undefined;
+  const after = report.backup ? ' after a verified backup' : '';
+  const would = plannedSteps.flatMap((step) => {
+    const verb = step === 'prune' ? 'delete old backups' : VERBS[step]?.[0];
+    return verb === undefined ? [] : `${conditionalSteps.includes(step) ? 'possibly ' : ''}${verb}`;
+  });
+  const result = {
+    ok: `Succeeded: ${done}`,
+    'nothing-needed': backupOfOtherRun ? `Skipped: ${report.steps.lock.reason}` : `Succeeded: ${done}`,
+    'dry-run': `Dry run: nothing was changed; a run would ${joinWords(would) || 'do nothing'}${but}`,
+    partial: `Partly done: ${done}${but}`,
+    busy: `Skipped: ${reason}`,
+    aborted: `Aborted${after}: ${reason}`,
+    failed: `${dryRun ? 'Dry run failed' : 'Failed'}${after}: ${reason}`,
+  }[outcome];
+  const copyClause =
+    copyFailure === undefined
+      ? ''
+      : `, ${reason === undefined ? 'but' : 'and'} the copy failed: ${toClause(copyFailure, MAX_DETAIL)}`;
+  const [loss, ...older] = losses;
+  const diff = loss && !(dryRun && loss.reason) ? ` (see ${formatDiffCommand(loss)})` : '';
+  const earlier = older.length === 0 ? '' : `, and after ${pluralize(older.length, 'older held backup')}`;
+  const lossClause = loss ? `; ${summarizeLoss(loss, dryRun)}${diff}${earlier}` : '';
+  // The first warnings are those about the losses. The one about a failed copy has a clause too.
+  const named = warnings.find(
+    (_, index) =>
+      index >= losses.length && !(copyFailure !== undefined && report.warningCodes[index] === 'copy-failed'),
+  );
+  const count = warnings.length === 0 ? 'no warnings' : pluralize(warnings.length, 'warning');
+  const example =
+    named === undefined ? '' : `${warnings.length > 1 ? ', including' : ''}: ${toClause(named, MAX_DETAIL)}`;
+  return `${result}${copyClause}${lossClause}; ${count}${example}`.replace(/\.?$/, '.');
 }
+
+const VERBS: Partial<Record<StepName, readonly [present: string, past: string]>> = {
+  backup: ['back up', 'backed up'],
+  compact: ['compact', 'compacted'],
+  defragment: ['defragment', 'defragmented'],
+  disarm: ['disarm NOSPACE', 'disarmed NOSPACE'],
+};
+
+function describeWork({ outcome, steps, backup, copy, deleted = [], reclaimedBytes }: Facts): string {
+  const objects = deleted.reduce((sum, { count }) => sum + count, 0);
+  const work = joinWords([
+    ...STEP_NAMES.flatMap((step) => (steps[step].status === 'done' ? (VERBS[step]?.[1] ?? []) : [])),
+    ...(objects > 0 ? [`deleted ${pluralize(objects, 'expendable object')}`] : []),
+    ...(reclaimedBytes > 0 ? [`reclaimed ${formatBytes(reclaimedBytes)}`] : []),
+    ...(copy?.status === 'done' ? ['copied the backup'] : []),
+  ]);
+  if (backup === undefined) return work === '' ? 'took no backup' : `${work} without a backup`;
+  return outcome === 'nothing-needed' ? `${work}, with no other work to do` : work;
+}
+
+const isStopped = (step: StepReport | undefined): boolean =>
+  step?.status === 'refused' || step?.status === 'failed';
+
+/** Why the run did not do all its work, in full; undefined if it did. */
+export function findCause(report: Facts, isDryRun = false): string | undefined {
+  const { exitCode, outcome, error, configuration = [], problems } = report;
+  const stopped = Object.entries(report.steps).filter(([, step]) => isStopped(step));
+  const refused = isDryRun ? 'would be refused' : 'was refused';
+  const steps = stopped.map(
+    ([name, { status, reason }]) => `${name} ${status === 'failed' ? status : refused}: ${reason}`,
+  );
+  const [wrong, ...others] = configuration;
+  if (wrong !== undefined) {
+    const more = others.length === 0 ? '' : ` (${configuration.length} problems)`;
+    return `the configuration is not valid${more}: ${wrong.variable} ${wrong.message}`;
+  }
+  if (error !== undefined) {
+    if (exitCode === EXIT.bug) return `unexpected error: ${error}`;
+    const [name, last] = stopped.at(-1) ?? [];
+    if (last?.reason !== error) return error;
+    if (outcome === 'aborted') return `${error} during the ${name} step`;
+    return outcome === 'partial' ? steps.at(-1) : error;
+  }
+  return problems.length > 0 ? `the cluster is unhealthy: ${problems.join('; ')}` : steps[0];
+}
+
+/** Splits an error into its first sentence, and the rest, which by our convention is the next step. A server's text is in parentheses. */
+export function splitAdvice(message: string): [problem: string, advice: string | undefined] {
+  const end = blankParentheses(message).search(/\. [A-Z]/);
+  return end < 0 ? [message, undefined] : [message.slice(0, end), message.slice(end + 2)];
+}
+
+function toClause(message: string, maxLength: number): string {
+  const text = escapeControls(splitAdvice(message)[0].replaceAll('\n', ' ')).replace(/\.$/, '');
+  return shortenText(text, maxLength);
+}
+
+const joinWords = (words: readonly string[]): string =>
+  words.length < 2 ? words.join('') : `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`;

@@ -8,8 +8,6 @@ import type { ClusterStatus, Member } from '../etcd/types.ts';
 import type { ReportedWindow } from './plan/compact.ts';
 import type { StepName, StepStatus } from './plan/steps.ts';
 
-export type Outcome = 'ok' | 'nothing-needed' | 'partial' | 'failed' | 'busy' | 'aborted' | 'dry-run';
-
 /** What a run has seen and done so far. Only `RunRecorder` writes it, and the report is built from it alone. */
 export interface RunState extends StepResults {
   version: string;

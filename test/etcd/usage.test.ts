@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { countBackupObjects, buildReport } from '../../src/run/report.ts';
 import { createRunState, type RunState } from '../../src/run/state.ts';
-import { formatReportTable, formatTerminationMessage } from '../../src/run/table.ts';
+import { formatTerminationMessage } from '../../src/run/notification.ts';
+import { formatReportTable } from '../../src/run/view.ts';
 import { MIB } from '../support/util/units.ts';
 import { buildLargestUsage, buildUsage } from '../support/bolt/usage.ts';
 

@@ -32,7 +32,9 @@ export interface BackupSource {
  */
 export function rankBackupSources(cluster: ClusterStatus): BackupSource[] {
   const members = rankMembers(cluster);
-  const trusted = members.filter((member) => !isAccused(member, cluster) && !isOutvoted(member, cluster));
+  const trusted = members.filter(
+    (member) => !hasCorruptAlarm(member, cluster) && !isOutvoted(member, cluster),
+  );
   const candidates = trusted.length > 0 ? trusted : members.slice(0, 1);
   return candidates.map((member) => ({ member, doubts: listSourceDoubts(member, cluster) }));
 }
@@ -46,7 +48,7 @@ function rankMembers(cluster: ClusterStatus): Member[] {
     const unhealthy = member.problem !== undefined;
     const leads = member.id === cluster.leaderId;
     return [
-      Number(isAccused(member, cluster)),
+      Number(hasCorruptAlarm(member, cluster)),
       Number(isOutvoted(member, cluster)),
       Number(unhealthy),
       Number(leads && !unhealthy),
@@ -64,7 +66,7 @@ function compareRanks(a: readonly number[], b: readonly number[]): number {
   return at < 0 ? 0 : (a[at] ?? 0) - (b[at] ?? 0);
 }
 
-const isAccused = ({ id }: Member, cluster: ClusterStatus): boolean =>
+const hasCorruptAlarm = ({ id }: Member, cluster: ClusterStatus): boolean =>
   filterAlarms(cluster, 'CORRUPT').some(({ memberId }) => memberId === id);
 
 const isOutvoted = ({ id }: Member, { hashes }: ClusterStatus): boolean =>
@@ -73,7 +75,9 @@ const isOutvoted = ({ id }: Member, { hashes }: ClusterStatus): boolean =>
 function listSourceDoubts(member: Member, cluster: ClusterStatus): string[] {
   const { hashes } = cluster;
   return [
-    ...(isAccused(member, cluster) ? ['it has a CORRUPT alarm, and no other voting member responds'] : []),
+    ...(hasCorruptAlarm(member, cluster)
+      ? ['it has a CORRUPT alarm, and no other voting member responds']
+      : []),
     ...(isOutvoted(member, cluster)
       ? ['the majority has different data, but none of its members is usable']
       : []),

@@ -5,7 +5,7 @@ import { decideBackup, decidePrune } from './backup.ts';
 import { decideCompaction } from './compact.ts';
 import type { Decision, Policy } from './decision.ts';
 import { decideDefragmentation } from './defragment.ts';
-import { decideDisarm } from './nospace.ts';
+import { decideDisarm } from './quota.ts';
 
 /** Decides from plain data whether a run does a step, and why. */
 type Decide = (cluster: ClusterStatus, policy: Policy, problems: readonly Diagnostic[]) => Decision;

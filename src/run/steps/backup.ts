@@ -1,18 +1,17 @@
 import { isBackupFile } from '../../backup/catalog.ts';
 import { truncateUsage } from '../../backup/manifest.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../backup/verify.ts';
-import type { Code } from '../../codes.ts';
-import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
-import type { BackupSource } from '../plan/backup.ts';
-import { Failure, formatError, isBug, toDiagnostic, withCode } from '../../errors.ts';
+import { type Diagnostic, Failure, formatError, isBug, toDiagnostic, withCode } from '../../errors.ts';
 import { accessDeniedError, EtcdError } from '../../etcd/errors.ts';
 import { formatMember, type Member } from '../../etcd/types.ts';
-import type { StepResult } from '../plan/steps.ts';
 import { isStoreError } from '../../storage/store.ts';
 import { pause } from '../../util/async.ts';
 import { toMegabytesPerSecond } from '../../util/format.ts';
-import { type BackupTimes, takeBackup } from './backup/take.ts';
 import type { Run } from '../context.ts';
+import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
+import type { BackupSource } from '../plan/backup.ts';
+import type { StepResult } from '../plan/steps.ts';
+import { type BackupTimes, takeBackup } from './backup/take.ts';
 
 /**
  * Makes a backup and verifies it; or none if backups are off. Then only a confirmation gives a guarantee.
@@ -54,21 +53,14 @@ interface SourcedBackup {
   times: BackupTimes;
 }
 
-/** A first attempt that failed because of its member. The second one is from `next`. */
-interface FailedAttempt {
-  member: Member;
-  next: Member;
-  why: string;
-  code: Code;
-}
-
 /** Backs up from the best member or, if that one fails, from the next best, all within BACKUP_TIMEOUT. */
 async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedBackup> {
   const { timeoutMs } = run.config.backup;
   const timeout = AbortSignal.timeout(timeoutMs);
   const signal = AbortSignal.any([run.signal, timeout]);
   const limited = { ...run, store: run.store.withSignal(signal), signal };
-  let failedAttempt: FailedAttempt | undefined;
+  // Why the first attempt failed, if there is a second one.
+  let firstFailure = '';
   try {
     // First of all: what dead runs left behind may be what fills the disk.
     await removeLeftovers(limited);
@@ -78,13 +70,8 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
     } catch (error) {
       if (signal.aborted || !isFaultOfMember(error)) throw error;
       const next = run.plan.sources[1] ?? best;
-      failedAttempt = {
-        member: best.member,
-        next: next.member,
-        why: formatError(error),
-        code: toDiagnostic(error).code,
-      };
-      warnOfSecondAttempt(run, failedAttempt);
+      firstFailure = `${formatError(error)}. The second attempt, from ${formatMember(next.member)}: `;
+      warnOfSecondAttempt(run, best.member, next.member, toDiagnostic(error));
       return await backUpFrom(limited, next);
     }
   } catch (error) {
@@ -94,14 +81,11 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
     const { code, message: why } = timeout.aborted
       ? withCode('backup-timeout', `it took longer than BACKUP_TIMEOUT (${timeoutMs / 1000} s)`)
       : toDiagnostic(error, 'store-failed');
-    const whys = failedAttempt
-      ? `${failedAttempt.why}. The second attempt, from ${formatMember(failedAttempt.next)}: ${why}`
-      : why;
     throw new Failure(
       'backup',
       // What is missing here is the store's directory or the unfinished upload, not a backup.
       code === 'backup-not-found' ? 'store-failed' : code,
-      `the backup of ${formatMember(best.member)} to ${run.store.location} failed: ${whys}. Nothing was changed in the cluster`,
+      `the backup of ${formatMember(best.member)} to ${run.store.location} failed: ${firstFailure}${why}. Nothing was changed in the cluster`,
       { cause: error },
     );
   }
@@ -143,7 +127,12 @@ async function backUpFrom(run: Run, source: BackupSource): Promise<SourcedBackup
 const isFaultOfMember = (error: unknown): boolean =>
   error instanceof EtcdError || error instanceof WrongSnapshot;
 
-function warnOfSecondAttempt({ log, recorder }: Run, { member, next, why, code }: FailedAttempt): void {
+function warnOfSecondAttempt(
+  { log, recorder }: Run,
+  member: Member,
+  next: Member,
+  { code, message: why }: Diagnostic,
+): void {
   const again = next === member ? 'from the same member' : `from ${formatMember(next)}`;
   log.warn(
     { member: formatMember(member), reason: why, next: formatMember(next) },

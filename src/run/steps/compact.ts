@@ -1,28 +1,30 @@
-import type { BackupGuarantee, Gate } from '../gate.ts';
-import type { Permit } from '../../etcd/client/permit.ts';
+import type { Code } from '../../codes.ts';
 import { Failure, listMessages } from '../../errors.ts';
 import { readCompactRevision } from '../../etcd/client/maintenance.ts';
+import type { Permit } from '../../etcd/client/permit.ts';
 import { compactPhysically } from '../../etcd/cluster/changes.ts';
 import { toIdentity } from '../../etcd/cluster/discover.ts';
 import { awaitMember } from '../../etcd/cluster/members.ts';
-import { type EtcdError, mayHaveBeenDone, toEtcdError } from '../../etcd/errors.ts';
-import { type ClusterStatus, formatMember, type Member, getVoters } from '../../etcd/types.ts';
+import { mayHaveBeenDone, toEtcdError } from '../../etcd/errors.ts';
+import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
+import type { Run } from '../context.ts';
+import type { BackupGuarantee, Gate } from '../gate.ts';
 import {
-  listCompactionWarnings,
+  computeTarget,
+  computeWindow,
+  describeKept,
+  explainNothingToCompact,
+  explainShrunkWindow,
   hasRoom,
   isQuotaAtRisk,
   KEEPS_HISTORY,
+  listCompactionWarnings,
   mayShrinkWindow,
-  explainNothingToCompact,
   SHORTER_WINDOWS,
-  explainShrunkWindow,
   toReportedWindow,
-  computeTarget,
-  describeKept,
-  computeWindow,
 } from '../plan/compact.ts';
+import { skip } from '../plan/decision.ts';
 import type { StepResult } from '../plan/steps.ts';
-import type { Run } from '../context.ts';
 
 /**
  * Compacts to the current revision minus the window, on every voting member. The call waits only for the member that
@@ -35,7 +37,7 @@ export async function compact(run: Run, gate: Gate): Promise<StepResult> {
   // The database may have filled up, or an operator may have made room, since the plan was made.
   const current = await gate.waitUntilSafe();
   if (recorder.state.keepsHistory && !run.isRescue && !isQuotaAtRisk(current, config))
-    return { status: 'skipped', code: 'data-loss-suspected', reason: KEEPS_HISTORY };
+    return skip('data-loss-suspected', KEEPS_HISTORY);
   const planned = computeWindow(current, config);
   for (const warning of listCompactionWarnings(current, config))
     if (!listMessages(plan.warnings).includes(warning.message)) recorder.warn(warning.code, warning.message);
@@ -56,11 +58,7 @@ export async function compact(run: Run, gate: Gate): Promise<StepResult> {
   if (kept !== planned) recorder.warn('retention-adjusted', explainShrunkWindow(planned.window, kept.window));
   if (target === undefined) {
     recorder.record({ compaction: { ...toReportedWindow(cluster, config, kept, from), from, to: from } });
-    return {
-      status: 'skipped',
-      code: 'step-not-needed',
-      reason: explainNothingToCompact({ ...cluster, revision: newest }, config, kept),
-    };
+    return skip('step-not-needed', explainNothingToCompact({ ...cluster, revision: newest }, config, kept));
   }
   const to = await tryReadCompactRevision(run);
   recorder.record({
@@ -74,11 +72,7 @@ export async function compact(run: Run, gate: Gate): Promise<StepResult> {
       reason: `compacted to ${target}, keeping ${describeKept(cluster, kept, target)}`,
     };
   const begins = to === undefined ? '' : ` (the history starts at ${to})`;
-  return {
-    status: 'skipped',
-    code: 'step-not-needed',
-    reason: `nothing new: revision ${target} was already compacted${begins}`,
-  };
+  return skip('step-not-needed', `nothing new: revision ${target} was already compacted${begins}`);
 }
 
 /** Never past the revision of the backup: history that no backup has must stay. */
@@ -123,13 +117,12 @@ async function compactMember(
   member: Member,
   revision: number,
 ): Promise<boolean> {
+  const memberError = (code: Code, message: string, options?: ErrorOptions): Failure =>
+    new Failure('step', code, `${formatMember(member)} ${message}`, options);
   const connection = client.connections.get(member.id);
   if (connection === undefined) {
-    throw new Failure(
-      'step',
-      'member-unreachable',
-      `${formatMember(member)} could not be compacted: ${member.problem?.message ?? 'it is not reachable'}`,
-    );
+    const why = member.problem?.message ?? 'it is not reachable';
+    throw memberError('member-unreachable', `could not be compacted: ${why}`);
   }
   const { timeoutMs } = config.compaction;
   for (let attempt = 1; ; attempt += 1) {
@@ -141,9 +134,15 @@ async function compactMember(
     // On the second attempt this is the end of this run's own compaction, whose first response did not arrive. Unless there was
     // nothing to compact, and the first request did not arrive either.
     if (error.code === 'compacted') return attempt > 1 && revision > (cluster.compactRevision ?? 0);
-    if (!mayHaveBeenDone(error.code)) throw notCompactedError(member, revision, error);
-    if (attempt >= MAX_ATTEMPTS) throw unfinishedCompactionError(member, revision, error);
     const { message: reason } = error;
+    if (!mayHaveBeenDone(error.code))
+      throw memberError(error.errorCode, `did not compact to ${revision}: ${reason}`, { cause: error });
+    if (attempt >= MAX_ATTEMPTS)
+      throw memberError(
+        'member-slow',
+        `did not finish its compaction to ${revision} in time: ${reason}. It may still be compacting. Check its log and its disk, or raise COMPACTION_TIMEOUT`,
+        { cause: error },
+      );
     const timedOut = error.code === 'timeout';
     log.warn(
       { member: member.name, revision, timeoutMs, reason },
@@ -151,26 +150,9 @@ async function compactMember(
         ? 'member still compacting after COMPACTION_TIMEOUT, asking again'
         : 'answer of a compaction lost, asking again',
     );
-    if (!timedOut)
-      await awaitMember(connection, toIdentity(client, member), { timeoutMs: timeoutMs, signal });
+    if (!timedOut) await awaitMember(connection, toIdentity(client, member), { timeoutMs, signal });
   }
 }
-
-const notCompactedError = (member: Member, revision: number, cause: EtcdError): Failure =>
-  new Failure(
-    'step',
-    cause.errorCode,
-    `${formatMember(member)} did not compact to ${revision}: ${cause.message}`,
-    { cause },
-  );
-
-const unfinishedCompactionError = (member: Member, revision: number, cause: EtcdError): Failure =>
-  new Failure(
-    'step',
-    'member-slow',
-    `${formatMember(member)} did not finish its compaction to ${revision} in time: ${cause.message}. It may still be compacting. Check its log and its disk, or raise COMPACTION_TIMEOUT`,
-    { cause },
-  );
 
 async function tryReadCompactRevision({ client, cluster, log }: Run): Promise<number | undefined> {
   const connection = client.connections.get(cluster.leaderId ?? '') ?? [...client.connections.values()][0];

@@ -1,28 +1,31 @@
 import type { Code } from '../../codes.ts';
 import { type Diagnostic, Failure, listMessages, withCode } from '../../errors.ts';
 import type { Connection } from '../../etcd/client/connection.ts';
-import type { Gate } from '../gate.ts';
 import type { Permit } from '../../etcd/client/permit.ts';
+import { moveLeader } from '../../etcd/cluster/changes.ts';
 import {
   awaitNoSnapshotStream,
   defragmentAndAwait,
   type DefragmentationResult,
 } from '../../etcd/cluster/defragmentation.ts';
 import { toIdentity } from '../../etcd/cluster/discover.ts';
+import { findRenewedLease } from '../../etcd/cluster/leases.ts';
+import { findLeader, readMembers, tryEachVoter } from '../../etcd/cluster/members.ts';
 import { EtcdError, mayHaveBeenDone, toEtcdError } from '../../etcd/errors.ts';
 import {
   type ClusterStatus,
   formatMember,
+  getVoters,
   type Member,
   type MemberStatus,
-  getVoters,
 } from '../../etcd/types.ts';
-import { isDefragmented, decideMember, NO_THRESHOLD } from '../plan/defragment.ts';
-import type { StepResult } from '../plan/steps.ts';
-import { formatMebibytes } from '../../util/format.ts';
-import type { MemberOutcome } from '../state.ts';
+import { formatMebibytes, formatSeconds } from '../../util/format.ts';
 import type { Run } from '../context.ts';
-import { findReasonToMove, moveLeadership } from './defragment/leadership.ts';
+import type { Gate } from '../gate.ts';
+import { refuse, skip } from '../plan/decision.ts';
+import { decideMember, isDefragmented, NO_THRESHOLD } from '../plan/defragment.ts';
+import type { StepResult } from '../plan/steps.ts';
+import type { MemberOutcome } from '../state.ts';
 
 /** The run, and what belongs to this step alone. */
 interface Defragmentation extends Run {
@@ -34,28 +37,19 @@ interface Defragmentation extends Run {
  * @throws Failure `step` or `refused` at the first problem
  */
 export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
-  const { count, cluster, refused } = await defragmentPicked({ ...run, gate }).catch(throwStopped);
-  const reason = `${count} of ${cluster.members.length} members defragmented`;
-  if (refused[0])
-    return {
-      status: 'refused',
-      code: refused[0].code,
-      reason: `${listMessages(refused).join('; ')}; ${reason}`,
-    };
-  return count > 0
-    ? { status: 'done', reason }
-    : { status: 'skipped', code: 'step-not-needed', reason: NO_THRESHOLD };
-}
-
-async function defragmentPicked(
-  input: Defragmentation,
-): Promise<{ count: number; cluster: ClusterStatus; refused: readonly Diagnostic[] }> {
-  const { waitMs, timeoutMs } = input.config.defrag;
-  if (input.lock.hasTakenOver) await input.gate.waitUntilSafe({ steadyMs: waitMs, timeoutMs: timeoutMs });
-  // The sizes after the compaction decide.
-  const cluster = await input.gate.waitUntilSafe();
-  const { picked, refused } = pickMembers(input, cluster);
-  return { count: await defragmentAll(input, picked), cluster, refused };
+  const { waitMs: steadyMs, timeoutMs } = run.config.defrag;
+  try {
+    if (run.lock.hasTakenOver) await gate.waitUntilSafe({ steadyMs, timeoutMs });
+    // The sizes after the compaction decide.
+    const cluster = await gate.waitUntilSafe();
+    const { picked, refused } = pickMembers(run, cluster);
+    const count = await defragmentAll({ ...run, gate }, picked);
+    const reason = `${count} of ${cluster.members.length} members defragmented`;
+    if (refused[0]) return refuse(refused[0].code, `${listMessages(refused).join('; ')}; ${reason}`);
+    return count > 0 ? { status: 'done', reason } : skip('step-not-needed', NO_THRESHOLD);
+  } catch (error) {
+    return throwStopped(error);
+  }
 }
 
 /** Adds to a failure of this step that it stopped there. */
@@ -67,7 +61,7 @@ function throwStopped(error: unknown): never {
 }
 
 /** The members that are worth it, and why others that are must be left alone. One full disk does not stop the others. */
-function pickMembers({ config, recorder }: Defragmentation, cluster: ClusterStatus) {
+function pickMembers({ config, recorder }: Run, cluster: ClusterStatus) {
   const picked: Member[] = [];
   const refused: Diagnostic[] = [];
   for (const member of getVoters(cluster)) {
@@ -82,7 +76,7 @@ function pickMembers({ config, recorder }: Defragmentation, cluster: ClusterStat
 
 /** @returns how many members were defragmented */
 async function defragmentAll(input: Defragmentation, picked: readonly Member[]): Promise<number> {
-  const { moveLeader } = input.config.defrag;
+  const { defrag } = input.config;
   const times: number[] = [];
   let waiting = picked;
   while (waiting.length > 0) {
@@ -92,10 +86,10 @@ async function defragmentAll(input: Defragmentation, picked: readonly Member[]):
     const next = waiting.find((member) => member.id !== leaderId) ?? waiting[0];
     if (next === undefined) break;
     try {
-      const mayMove = moveLeader === 'auto' && next.id === leaderId && getVoters(cluster).length > 1;
-      const forced = moveLeader === true ? 'DEFRAG_MOVE_LEADER is true' : undefined;
+      const mayMove = defrag.moveLeader === 'auto' && next.id === leaderId && getVoters(cluster).length > 1;
+      const forced = defrag.moveLeader === true ? 'DEFRAG_MOVE_LEADER is true' : undefined;
       const reasonToMove = mayMove ? await findReasonToMove(input, next, times) : forced;
-      const ms = await defragmentWhenReady(input, next, { waiting, reasonToMove });
+      const ms = await defragmentWhenReady(input, next, waiting, reasonToMove);
       if (ms !== undefined) times.push(ms);
     } catch (error) {
       throw withMember(next, error);
@@ -103,12 +97,6 @@ async function defragmentAll(input: Defragmentation, picked: readonly Member[]):
     waiting = waiting.filter((member) => member !== next);
   }
   return times.length;
-}
-
-/** The members that are still to be defragmented, and why the next one must give up its leadership first, if it leads. */
-interface Progress {
-  waiting: readonly Member[];
-  reasonToMove: string | undefined;
 }
 
 /** Adds to a failure of this step which member it was. */
@@ -121,12 +109,15 @@ function withMember(member: Member, error: unknown): unknown {
 
 /**
  * Defragments one member when no client streams a snapshot from it.
+ * @param waiting the members that are still to be defragmented
+ * @param reasonToMove why the member must give up its leadership first, if it leads
  * @returns how many milliseconds it took; undefined if it is no longer worth it: another client has defragmented it
  */
 async function defragmentWhenReady(
   input: Defragmentation,
   member: Member,
-  { waiting, reasonToMove }: Progress,
+  waiting: readonly Member[],
+  reasonToMove: string | undefined,
 ): Promise<number | undefined> {
   const { client, config, gate, log, recorder, signal } = input;
   const connection = client.connections.get(member.id);
@@ -255,4 +246,78 @@ function explainUnchangedSize({ code, message }: EtcdError, after: MemberStatus)
   const file = `its file is no smaller than before (${formatMebibytes(after.dbSize)})`;
   if (code === 'other') return `its defragmentation failed: ${message}, and ${file}. ${SECOND_COPY}`;
   return `the result of its defragmentation is unknown: its response was lost (${message}), and ${file}. ${SECOND_COPY}`;
+}
+
+// While the leader is defragmented, the other members serve reads and writes, but no lease is renewed. A leader transfer avoids
+// that, but etcd drops the writes that are in progress, and resets the TTL of every lease.
+
+/** The speed of a defragmentation on a slow disk, for a leader whose followers were not defragmented. */
+const SLOW_BYTES_PER_MS = (25 * 2 ** 20) / 1000;
+/** Clients renew a lease three times per TTL. A longer pause costs a renewal, and twice that pause costs the lease. */
+const RENEWALS_PER_TTL = 3;
+/** etcd grants no shorter lease with its default election timeout. */
+const MIN_TTL_MS = 2_000;
+
+/**
+ * Decides for DEFRAG_MOVE_LEADER=auto whether the leader's defragmentation would put a renewed lease at risk.
+ * @param times how many milliseconds the other members took, which have the same data
+ * @returns the reason for a transfer; undefined if the leader keeps its leadership
+ */
+async function findReasonToMove(
+  { client, config, lock, recorder, signal }: Run,
+  leader: Member,
+  times: readonly number[],
+): Promise<string | undefined> {
+  const pauseMs =
+    times.length > 0 ? Math.max(...times) : (leader.status?.dbSizeInUse ?? 0) / SLOW_BYTES_PER_MS;
+  const safeTtlMs = RENEWALS_PER_TTL * pauseMs;
+  if (safeTtlMs <= MIN_TTL_MS) return undefined;
+  const pause = `no lease would be renewed for about ${formatSeconds(pauseMs / 1000)}`;
+  if (lock.hasLease && config.lock.ttlMs < safeTtlMs)
+    return `${pause}, and LOCK_TTL is ${config.lock.ttlMs / 1000} s`;
+  recorder.showProgress('checking for short leases that are renewed');
+  try {
+    const lease = await tryEachVoter(client, undefined, (connection) =>
+      findRenewedLease(connection, safeTtlMs / 1000, signal),
+    );
+    return lease && `${pause}, and a client renews the lease ${lease.id} with a TTL of ${lease.ttlSeconds} s`;
+  } catch (error) {
+    // A lost lease can cause a failover, which is worse than a few failed writes.
+    return `${pause}, and the leases could not be read: ${toEtcdError(error).message}`;
+  }
+}
+
+/** Moves the leadership to the healthy voting follower that has applied most, and does not wait to be defragmented. */
+async function moveLeadership(
+  { client, log, recorder, signal }: Run,
+  permit: Permit,
+  connection: Connection,
+  { leader, waiting, reason }: { leader: Member; waiting: readonly Member[]; reason: string },
+): Promise<void> {
+  const successor = getVoters(permit.cluster)
+    .filter(({ id, problem }) => problem === undefined && !waiting.some((member) => member.id === id))
+    .toSorted((a, b) => (b.status?.raftAppliedIndex ?? 0) - (a.status?.raftAppliedIndex ?? 0))[0];
+  if (successor === undefined) {
+    throw new Failure(
+      'refused',
+      'member-busy',
+      'the leader was not defragmented: there is no healthy follower to take over',
+    );
+  }
+  const error = await moveLeader(permit, connection, successor.id).then(() => undefined, toEtcdError);
+  // If the response was lost, the members report who leads. A move that timed out may still fail.
+  const lost = error !== undefined && error.code !== 'timeout' && mayHaveBeenDone(error.code);
+  if (error !== undefined && !(lost && findLeader(await readMembers(client, signal)) === successor.id)) {
+    const { message } = error;
+    throw new Failure(
+      'refused',
+      'member-busy',
+      `the leader was not defragmented: ${formatMember(successor)} did not take the leadership: ${message}`,
+      { cause: error },
+    );
+  }
+  log.info({ from: leader.name, to: successor.name, reason }, 'leadership moved');
+  const note =
+    'the leader transfer reset the TTL of every lease, so Events and other keys with a lease expire later';
+  recorder.record({ leaderTransfer: { from: leader.name, to: successor.name, reason, note } });
 }

@@ -13,8 +13,7 @@ import type { Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
 import { findDiskProblem } from '../plan/defragment.ts';
 import { filterAlarms } from '../plan/health.ts';
-import { computeExcessBytes } from '../plan/nospace.ts';
-import { MAX_USAGE_TO_DISARM } from '../plan/quota.ts';
+import { computeExcessBytes, MAX_USAGE_TO_DISARM } from '../plan/quota.ts';
 import type { DeletedObjects } from '../state.ts';
 
 /** Limits the rounds of deletion. Each round deletes the excess that the previous one left. */

@@ -1,30 +1,30 @@
-import type { BackupGuarantee, Gate } from '../gate.ts';
-import type { Permit } from '../../etcd/client/permit.ts';
-import {
-  adviseOnLearner,
-  isTooFullToDisarm,
-  MAX_USAGE_TO_DISARM,
-  listMembersWithAssumedQuota,
-  getQuota,
-  findFullestMember,
-  formatQuotaUsage,
-} from '../plan/quota.ts';
 import { getTotalBytes, isMostlyLeases, LEASES_ADVICE } from '../../bolt/usage/usage.ts';
 import { Failure } from '../../errors.ts';
 import type { Connection } from '../../etcd/client/connection.ts';
 import { listAlarms } from '../../etcd/client/maintenance.ts';
+import type { Permit } from '../../etcd/client/permit.ts';
 import { disarmNoSpace } from '../../etcd/cluster/changes.ts';
-import { mayHaveBeenDone, toEtcdError } from '../../etcd/errors.ts';
-import { type ClusterStatus, formatMember, type Member, getVoters } from '../../etcd/types.ts';
 import { readAlarms } from '../../etcd/cluster/inspect.ts';
-import type { Decision } from '../plan/decision.ts';
-import { decideDisarm } from '../plan/nospace.ts';
-import { hasRoom } from '../plan/compact.ts';
-import { filterAlarms } from '../plan/health.ts';
-import type { StepResult } from '../plan/steps.ts';
+import { mayHaveBeenDone, toEtcdError } from '../../etcd/errors.ts';
+import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
 import { pause } from '../../util/async.ts';
 import { formatMebibytes } from '../../util/format.ts';
 import type { Run } from '../context.ts';
+import type { BackupGuarantee, Gate } from '../gate.ts';
+import { hasRoom } from '../plan/compact.ts';
+import { type Decision, skip } from '../plan/decision.ts';
+import { filterAlarms } from '../plan/health.ts';
+import {
+  adviseOnLearner,
+  decideDisarm,
+  findFullestMember,
+  formatQuotaUsage,
+  getQuota,
+  isTooFullToDisarm,
+  listMembersWithAssumedQuota,
+  MAX_USAGE_TO_DISARM,
+} from '../plan/quota.ts';
+import type { StepResult } from '../plan/steps.ts';
 
 /** Decides by the current alarms: the database may have filled up since the plan was made. */
 export async function decideDisarmNow({ client, cluster, config, plan, recorder }: Run): Promise<Decision> {
@@ -47,8 +47,7 @@ export async function disarm(run: Run, gate: Gate): Promise<StepResult> {
   if (leader === undefined)
     throw new Failure('step', 'member-unreachable', 'NOSPACE was not disarmed: the leader cannot be reached');
   const alarmed = filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => memberId);
-  if (alarmed.length === 0)
-    return { status: 'skipped', code: 'step-not-needed', reason: 'there is no longer a NOSPACE alarm' };
+  if (alarmed.length === 0) return skip('step-not-needed', 'there is no longer a NOSPACE alarm');
   await disarmMembers(run, permit, leader, { alarmed, guarantee });
   run.log.info({ memberIds: alarmed }, 'alarm NOSPACE disarmed, the cluster takes writes again');
   const fullest = findFullestMember(cluster, run.config);

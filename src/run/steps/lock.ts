@@ -14,6 +14,7 @@ import {
 import { Lock, takeLock } from '../../etcd/lock/lock.ts';
 import { openStore } from '../../storage/open.ts';
 import type { RunContext } from '../context.ts';
+import { skip } from '../plan/decision.ts';
 import type { StepResult } from '../plan/steps.ts';
 
 /** The lock is missing if the command `backup` has nothing left to do. */
@@ -42,12 +43,7 @@ export async function lockCluster(
   const options = { ...config.lock, holder, log, signal };
   if (client.unsupported !== undefined) {
     const reason = `nothing is written to this cluster: ${client.unsupported}`;
-    return {
-      status: 'skipped',
-      code: 'etcd-version-unsafe',
-      reason,
-      lock: new Lock(client, options, roleLock),
-    };
+    return { ...skip('etcd-version-unsafe', reason), lock: new Lock(client, options, roleLock) };
   }
   const began = performance.now();
   for (let hasWaited = false; ; hasWaited = true) {
@@ -63,11 +59,7 @@ export async function lockCluster(
       const stored = maySkip && (await findBackupOfHolder(error.holder, client, config, context));
       if (stored) {
         recorder.record({ backupOfOtherRun: { name: stored.name, finishedAt: stored.finishedAt } });
-        return {
-          status: 'skipped',
-          code: 'lock-held',
-          reason: `another run is in progress, and has stored ${stored.name}`,
-        };
+        return skip('lock-held', `another run is in progress, and has stored ${stored.name}`);
       }
       if (performance.now() - began >= getMaxWaitMs(config, error.holder)) throw error;
     }
@@ -84,7 +76,7 @@ function describeLock(lock: Lock, { recorder }: RunContext): StepResult {
   const what = lock.takesNoWrites ? 'the cluster refuses writes' : 'the lock could not be taken';
   const reason = `${what}, so the run continues without a lock: ${lock.missing}`;
   recorder.warn('lock-unavailable', reason);
-  return { status: 'skipped', code: 'lock-unavailable', reason };
+  return skip('lock-unavailable', reason);
 }
 
 const STORE_TIMEOUT_MS = 30_000;

@@ -1,15 +1,16 @@
 import { listBackupFiles } from '../../backup/catalog.ts';
+import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
 import type { VerifiedBackup } from '../../backup/verify.ts';
-import type { BackupGuarantee } from '../gate.ts';
-import { removeBackups, findOutdated, type Outdated } from '../../backup/prune.ts';
 import { Failure, isFailure } from '../../errors.ts';
 import type { Log } from '../../log.ts';
-import { filterAlarms } from '../plan/health.ts';
-import type { StepResult } from '../plan/steps.ts';
 import { RetainedError, type Store } from '../../storage/store.ts';
 import { formatTime, pluralize } from '../../util/format.ts';
-import type { RunRecorder } from '../recorder.ts';
 import type { Run } from '../context.ts';
+import type { BackupGuarantee } from '../gate.ts';
+import { skip } from '../plan/decision.ts';
+import { filterAlarms } from '../plan/health.ts';
+import type { StepResult } from '../plan/steps.ts';
+import type { RunRecorder } from '../recorder.ts';
 
 /**
  * Deletes the backups that no rule keeps, now that this run's own backup is verified. One run deletes a few hundred.
@@ -17,11 +18,7 @@ import type { Run } from '../context.ts';
  */
 export async function prune(run: Run, guarantee: BackupGuarantee | undefined): Promise<StepResult> {
   if (guarantee?.kind !== 'verified')
-    return {
-      status: 'skipped',
-      code: 'step-disabled',
-      reason: 'this run made no backup, so none is deleted',
-    };
+    return skip('step-disabled', 'this run made no backup, so none is deleted');
   // BACKUP_TIMEOUT covers the backup and this step.
   const backupMs = run.recorder.state.steps.backup?.durationMs ?? 0;
   const leftMs = Math.max(0, run.config.backup.timeoutMs - backupMs);
@@ -30,21 +27,17 @@ export async function prune(run: Run, guarantee: BackupGuarantee | undefined): P
     return await deleteOutdated({ ...run, store: run.store.withSignal(timeout) }, guarantee);
   } catch (error) {
     run.signal.throwIfAborted();
-    if (timeout.aborted) throw pruneTimeoutError(leftMs, run.store, error);
+    if (timeout.aborted)
+      throw new Failure(
+        'step',
+        'backup-timeout',
+        `old backups were not all deleted within the ${Math.ceil(leftMs / 1000)} s that remained of BACKUP_TIMEOUT, so the store will fill. Check ${run.store.location}`,
+        { cause: error },
+      );
     if (isFailure(error, 'backup'))
       throw new Failure('step', error.errorCode, error.message, { cause: error });
     throw error;
   }
-}
-
-function pruneTimeoutError(leftMs: number, store: Store, cause: unknown): Failure {
-  const left = `${Math.ceil(leftMs / 1000)} s that remained of BACKUP_TIMEOUT`;
-  return new Failure(
-    'step',
-    'backup-timeout',
-    `old backups were not all deleted within the ${left}, so the store will fill. Check ${store.location}`,
-    { cause },
-  );
 }
 
 async function deleteOutdated(
@@ -66,11 +59,7 @@ async function deleteOutdated(
   warnOfUntouched(outdated, store, recorder);
   warnOfRepeatedHold(outdated, own, recorder);
   if (manifest.uncompared)
-    return {
-      status: 'skipped',
-      code: 'loss-check-failed',
-      reason: 'no backup is deleted, because the check for a loss of data failed',
-    };
+    return skip('loss-check-failed', 'no backup is deleted, because the check for a loss of data failed');
   const { remove, kept, held, rescues, left } = outdated;
   // A guard may not know of the second store.
   const keepReleases = copy !== undefined || isRescue;
@@ -81,7 +70,8 @@ async function deleteOutdated(
   const retained = failures.flatMap(({ name, error }) =>
     error instanceof RetainedError ? [{ name, error }] : [],
   );
-  logRetained(retained, log);
+  for (const { name, error } of retained.slice(0, NAMED_IN_LOG))
+    log.info({ backupName: name, reason: error.message }, 'old backup kept by the store');
   const [first] = failures.filter(({ error }) => !(error instanceof RetainedError));
   if (first !== undefined) {
     throw new Failure(
@@ -99,9 +89,7 @@ async function deleteOutdated(
   const later = left > 0 ? `, ${left} left to later runs` : '';
   recorder.record({ backups: kept + retained.length });
   const reason = `${pluralize(removed.length, 'backup')} deleted, ${kept} kept${ofThem}${describeRetained(retained)}${later}`;
-  return removed.length + retained.length > 0
-    ? { status: 'done', reason }
-    : { status: 'skipped', code: 'step-not-needed', reason };
+  return removed.length + retained.length > 0 ? { status: 'done', reason } : skip('step-not-needed', reason);
 }
 
 /** Backups that no rule keeps, but that the store does not let this run delete. */
@@ -117,11 +105,6 @@ function describeRetained(retained: Retained): string {
 
 /** How many files the log names for one reason. For more, it has only their number. */
 const NAMED_IN_LOG = 50;
-
-function logRetained(retained: Retained, log: Log): void {
-  for (const { name, error } of retained.slice(0, NAMED_IN_LOG))
-    log.info({ backupName: name, reason: error.message }, 'old backup kept by the store');
-}
 
 function logUntouched({ ignored, future }: Outdated, log: Log): void {
   // Many files with one reason, such as the backups of another cluster, need only an example.

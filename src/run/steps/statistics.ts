@@ -1,35 +1,31 @@
 import { isComplete, readCatalog } from '../../backup/catalog.ts';
+import {
+  computeForecast,
+  FORECAST_RUNS,
+  type PastManifest,
+  readRecentManifests,
+  selectForForecast,
+  toPastRun,
+} from '../../backup/forecast.ts';
 import { findNewestSeries, groupIntoSeries } from '../../backup/validate.ts';
 import { OPENSHIFT_KUBERNETES_PREFIX, OPENSHIFT_PREFIX } from '../../bolt/usage/prefixes.ts';
 import { formatError, isBug } from '../../errors.ts';
 import { countObjects, type ObjectCounts } from '../../etcd/client/keys.ts';
 import { getVoters } from '../../etcd/types.ts';
-import {
-  FORECAST_RUNS,
-  computeForecast,
-  type PastManifest,
-  toPastRun,
-  readRecentManifests,
-  selectForForecast,
-} from '../../backup/forecast.ts';
-import { listMembersWithAssumedQuota } from '../plan/quota.ts';
-import type { Run } from '../context.ts';
 import type { Store } from '../../storage/store.ts';
 import { withAbort } from '../../util/async.ts';
-import { countBackupObjects, buildObjectsReport } from '../report.ts';
+import type { Run } from '../context.ts';
+import { listMembersWithAssumedQuota } from '../plan/quota.ts';
+import { countBackupObjects, EVENTS_ADVICE } from '../report.ts';
+import type { ObjectsReport } from '../state.ts';
 
 const TIMEOUT_MS = 30_000;
-
-type Input = Pick<
-  Run,
-  'client' | 'cluster' | 'clusterName' | 'config' | 'log' | 'recorder' | 'signal' | 'store'
->;
 
 /**
  * Counts the objects in the cluster, and forecasts from earlier backups when the quota is reached. Both are only for the
  * report, so a failure is a warning.
  */
-export async function collectStatistics(run: Input): Promise<void> {
+export async function collectStatistics(run: Run): Promise<void> {
   const { cluster, config, recorder } = run;
   await tryOrWarn(run, 'objects were not counted', async (signal) => {
     const counts = await readObjectCounts(run, signal);
@@ -47,7 +43,7 @@ export async function collectStatistics(run: Input): Promise<void> {
 }
 
 async function tryOrWarn(
-  { log, recorder, signal }: Input,
+  { log, recorder, signal }: Run,
   failure: string,
   read: (signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
@@ -67,7 +63,7 @@ async function tryOrWarn(
  * Warns if the only Kubernetes in this etcd keeps its objects outside OBJECT_PREFIX. Warnings reach a heartbeat monitor, so
  * only a well-known prefix is named.
  */
-function warnOfOtherPrefix({ config, recorder }: Input): void {
+function warnOfOtherPrefix({ config, recorder }: Run): void {
   const found = (recorder.state.usage?.kubernetesPrefixes ?? []).filter((one) => one !== OPENSHIFT_PREFIX);
   if (found.length !== 1) return;
   const prefix =
@@ -80,7 +76,7 @@ function warnOfOtherPrefix({ config, recorder }: Input): void {
 
 /** Counts the objects in the backup. If its contents were not checked, the member that served it counts its own. */
 async function readObjectCounts(
-  { client, config, recorder }: Input,
+  { client, config, recorder }: Run,
   signal: AbortSignal,
 ): Promise<ObjectCounts | undefined> {
   const { backup, usage } = recorder.state;
@@ -95,7 +91,7 @@ const NAMED_IN_LOG = 50;
 
 /** The manifests of this cluster's newest backups. A warning names another cluster's backups in the same place. */
 async function readOwnManifests(
-  { client, clusterName, log, recorder, store }: Input,
+  { client, clusterName, log, recorder, store }: Run,
   signal: AbortSignal,
 ): Promise<PastManifest[]> {
   const repository = { store: store.withSignal(signal), cluster: clusterName };
@@ -120,3 +116,20 @@ async function readOwnManifests(
 const describeOtherCluster = (id: string, newest: string, { location }: Store): string =>
   `ignored backups of another cluster in ${location} (ID ${id}, for example ${newest}). If that cluster still exists, give ` +
   'each cluster its own CLUSTER_NAME. If this one was recreated, move those backups elsewhere';
+
+/** How many resources the report and the metrics name. */
+const NAMED_RESOURCES = 50;
+
+/** What the report says about objects. */
+function buildObjectsReport({ byResource, total }: ObjectCounts): ObjectsReport {
+  const largest = [...byResource].toSorted(([, a], [, b]) => b - a).slice(0, NAMED_RESOURCES);
+  const events = byResource.get('events') ?? 0;
+  return {
+    total,
+    byResource: Object.fromEntries(largest),
+    resources: largest.map(([resource, count]) => ({ resource, count })),
+    ...(events > total / 2 && {
+      note: `${Math.floor((events / total) * 100)} % of all objects are Events: ${EVENTS_ADVICE}`,
+    }),
+  };
+}

@@ -11,12 +11,8 @@ import { Failure, type FailureKind, Interrupted, withCode } from '../../../src/e
 import { STEP_NAMES } from '../../../src/run/plan/steps.ts';
 import { type Outcome, type Report, buildReport } from '../../../src/run/report.ts';
 import { createRunState, type RunState, type StepReport } from '../../../src/run/state.ts';
-import {
-  formatReportTable,
-  formatTerminationMessage,
-  writeTerminationMessage,
-} from '../../../src/run/table.ts';
-import { RunView } from '../../../src/run/view.ts';
+import { formatTerminationMessage, writeTerminationMessage } from '../../../src/run/notification.ts';
+import { formatReportTable, RunView } from '../../../src/run/view.ts';
 import { formatLogLine, Screen } from '../../../src/util/screen.ts';
 import {
   fakeDownMember,

@@ -9,7 +9,7 @@ import type * as Plan from '../../../../src/run/plan/plan.ts';
 import type * as ReportFile from '../../../../src/run/report.ts';
 import type * as Recorder from '../../../../src/run/recorder.ts';
 import type * as StateFile from '../../../../src/run/state.ts';
-import type * as Termination from '../../../../src/run/table.ts';
+import type * as Termination from '../../../../src/run/notification.ts';
 import type * as Metrics from '../../../../src/run/metrics.ts';
 import { buildGauges } from '../../../../src/sinks/prometheus.ts';
 import { loadPolicy, fakeThreeMembers } from '../../../support/etcd/cluster-status.ts';
@@ -103,7 +103,7 @@ async function load(source: string) {
   const recorder: typeof Recorder = await import(file('run/recorder.ts'));
   const report: typeof ReportFile = await import(file('run/report.ts'));
   const state: typeof StateFile = await import(file('run/state.ts'));
-  const termination: typeof Termination = await import(file('run/table.ts'));
+  const termination: typeof Termination = await import(file('run/notification.ts'));
   const status: typeof StatusReport = await import(file('commands/status.ts'));
   const metrics: typeof Metrics = await import(file('run/metrics.ts'));
   return { plan, recorder, report, state, termination, status, metrics };
