@@ -1,6 +1,5 @@
 import type { Compression } from '../config/config.ts';
 import type { Store } from '../storage/store.ts';
-import { parseDate } from './fields.ts';
 
 /** What a backup's file name says. */
 export interface BackupName {
@@ -34,15 +33,13 @@ export function parseBackupName(name: string): BackupName | undefined {
   const match = NAME.exec(name);
   if (match === null) return undefined;
   const [, year, month, day, hour, minute, second, revisionText, suffix, age] = match;
-  const at = parseDate(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
+  const time = `${year}-${month}-${day}T${hour}:${minute}:${second}.000Z`;
+  const at = new Date(time);
   const revision = Number(revisionText);
-  if (at === undefined || !Number.isSafeInteger(revision)) return undefined;
-  return { at, revision, compression: parseCompressionSuffix(suffix), encrypted: age !== undefined };
-}
-
-function parseCompressionSuffix(suffix: string | undefined): BackupName['compression'] {
-  if (suffix === undefined) return 'none';
-  return suffix === '.zst' ? 'zstd' : 'gzip';
+  // `Date` takes 30 February for 2 March.
+  if (at.toJSON() !== time || !Number.isSafeInteger(revision)) return undefined;
+  const compression = suffix === undefined ? 'none' : suffix === '.zst' ? 'zstd' : 'gzip';
+  return { at, revision, compression, encrypted: age !== undefined };
 }
 
 /** The name of a backup's manifest. */

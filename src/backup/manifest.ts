@@ -1,14 +1,23 @@
-import { limitUsage, MAX_USAGE_ITEMS, type Usage, type UsageFigures } from '../bolt/usage/usage.ts';
+import * as z from 'zod/mini';
+import { limitUsage, MAX_USAGE_ITEMS, type Usage } from '../bolt/usage/usage.ts';
 import { MAX_PATHS } from '../config/parsers.ts';
 import { COMPRESSIONS } from '../config/variables.ts';
-import type { LockIdentity } from '../etcd/lock/holder.ts';
-import { type Lineage, parseLineage } from '../etcd/restore-keys.ts';
-import type { ClockOffset } from '../etcd/types.ts';
+import { parseLineage } from '../etcd/restore-keys.ts';
 import { stringifyJson } from '../util/format.ts';
-import type { BackupName } from './catalog.ts';
-import { FieldProblem, type FieldReader, MAX_STRING_LENGTH, parseFields } from './fields.ts';
+import {
+  hex,
+  integer,
+  list,
+  object,
+  oneOf,
+  type Parsed,
+  parseDocument,
+  string,
+  TIME,
+} from '../util/schema.ts';
+import type { Fields } from './fields.ts';
 
-const FORMAT = 1;
+export const MAX_STRING_LENGTH = 1024;
 /** More recipients than fit into an environment variable. */
 const MAX_RECIPIENTS = 4096;
 /** The maximum size in JSON of a resource, a namespace or a key: enough for 1,024 ASCII characters. */
@@ -17,96 +26,137 @@ const MAX_NAME_BYTES = 1200;
 const MAX_PROBLEMS = 100;
 /** More members than a cluster can have. */
 const MAX_CLOCKS = 100;
+/** The maximum number of groups in a usage, including `other`. */
+const MAX_GROUPS = MAX_USAGE_ITEMS + 1;
 
-/**
- * The manifest of a backup. It is stored beside the data file as `<name>.json` and written last: a data file without a
- * manifest is not a backup. Sizes are bytes, times RFC 3339 in UTC, hashes SHA-256 in hex.
- */
-export interface Manifest {
-  format: 1;
-  /** The data file's name, without its directory. */
-  name: string;
-  cluster: { name: string; id: string };
-  /** The cluster's last restore, for commands that do not read etcd; missing if none is recorded. */
-  lineage?: Lineage;
-  member: { id: string; name: string };
-  etcdVersion: string;
-  /** Every write up to this revision is in the snapshot; it may hold a few later ones. */
-  revision: number;
-  raftTerm: number;
-  raftAppliedIndex: number;
-  startedAt: string;
-  finishedAt: string;
-  /** The database file without etcd's trailer of 32 bytes, and the hash in that trailer. */
-  raw: { size: number; sha256: string };
-  stored: { size: number; sha256: string };
-  /** Allows faster verification than SHA-256. Missing in backups of earlier versions. */
-  fingerprints?: Fingerprints;
-  compression: BackupName['compression'];
-  /**
-   * The operator's public keys for which the file is encrypted; empty if it is not encrypted. The run's temporary key is
-   * not listed, because it no longer exists.
-   */
-  encryption: { recipients: string[] };
-  /** Missing if no files are stored with the backup. */
-  files?: FileArchive;
-  /** The number of keys that existed at `revision`. */
-  keys: number;
-  /** How many of them have no lease; missing if that is unknown. The next run compares it, see loss.ts. */
-  keysWithoutLease?: number;
-  /** How many of them the rescue could go on to delete because of GUARD_EXPENDABLE; missing if none. */
-  expendableKeys?: number;
-  /** Set if the comparison with the previous backup failed. The next run then compares with that one. */
-  uncompared?: true;
-  /** Set by the command `backup` from a suspected loss on, so that the next run does not compact. */
-  keepsHistory?: true;
-  /** The member's database at that moment: bytes in use, and its quota if it has one. */
-  database?: { inUse: number; quota?: number };
-  hashKV?: { hash: number; revision: number; compactRevision: number };
-  /** What fills the database as of `revision`; missing if it was not counted. */
-  usage?: Usage;
-  /** The lock that the run held; missing if it had none. */
-  lock?: LockIdentity;
-  /** Shows later runs whether a clock has jumped since; missing unless COMPACTION_RETENTION is a duration. */
-  clocks?: readonly ClockOffset[];
-  node?: string;
-  /** Why the backup is kept until it is released; missing if it is not held. */
-  hold?: string;
-  /** Whether `guard` started the run; missing if not. */
-  rescue?: true;
-  /** What was wrong with the cluster when the backup was taken, in words. */
-  problems: string[];
-  createdBy: { name: 'etcd-upkeep'; version: string };
-}
+const optional = z.exactOptional;
+const STRING = string(MAX_STRING_LENGTH);
+const COUNT = integer(0);
+const ID = hex(/^[0-9a-f]{1,16}$/, 'an etcd ID in hex');
+const MAC = hex(/^[0-9a-f]{32}$/, '32 hex digits');
+const DIGEST = { size: COUNT, sha256: hex(/^[0-9a-f]{64}$/, 'a SHA-256 in hex') };
+const FIGURES = { keys: COUNT, revisions: COUNT, liveBytes: COUNT, historyBytes: COUNT };
+/** Set if the field exists, whatever its value. */
+const FLAG = optional(z.transform((): true => true));
+
+const USAGE: z.ZodMiniType<Usage> = object({
+  total: object(FIGURES),
+  resources: list(object({ resource: STRING, ...FIGURES }), MAX_GROUPS),
+  namespaces: list(object({ namespace: STRING, ...FIGURES }), MAX_GROUPS),
+  largest: list(object({ key: STRING, bytes: COUNT }), MAX_USAGE_ITEMS),
+  mostRevised: list(object({ key: STRING, revisions: COUNT }), MAX_USAGE_ITEMS),
+  objectPrefix: optional(STRING),
+  prefixes: optional(list(object({ prefix: STRING, ...FIGURES }), MAX_USAGE_ITEMS)),
+  kubernetesPrefixes: optional(list(STRING, MAX_USAGE_ITEMS)),
+  leases: optional(object({ count: COUNT, bytes: COUNT })),
+});
 
 /** The archive of BACKUP_FILES, which is stored as `<name>.files.tar.age`. */
-export interface FileArchive {
-  /** Size and hash of the stored file. */
-  size: number;
-  sha256: string;
+export type FileArchive = z.infer<typeof FILE_ARCHIVE>;
+const FILE_ARCHIVE = object({
+  ...DIGEST,
   /** The value of BACKUP_FILES. */
-  paths: string[];
+  paths: list(STRING, MAX_PATHS),
   /** Paths that could not be read, each with the reason. */
-  skipped: string[];
-}
+  skipped: list(STRING, MAX_PATHS),
+});
 
 /**
  * Verifies a backup in a fraction of the time of SHA-256, especially on CPUs without SHA instructions. docs/backups.md
  * explains what they prove.
  */
-interface Fingerprints {
-  /** The Poly1305 key of `snapshot` and `hashes`, in hex. */
-  key: string;
+const FINGERPRINTS = object({
+  /** The Poly1305 key of `snapshot` and `hashes`. */
+  key: hex(/^[0-9a-f]{64}$/, '64 hex digits'),
   /** The Poly1305 MAC of the database file with etcd's trailer. */
-  snapshot: string;
+  snapshot: MAC,
   /** The Poly1305 MAC of `raw` and `stored`, which detects damage to those fields. */
-  hashes: string;
+  hashes: MAC,
   /** The CRC-32 of the stored file. */
-  crc32: number;
-}
+  crc32: COUNT,
+});
 
-/** `problem` continues the sentence "its manifest cannot be used: ". */
-export type ParsedManifest = { ok: true; value: Manifest } | { ok: false; problem: string };
+const CLOCK = object({
+  kind: oneOf('boot', 'member'),
+  id: STRING,
+  offsetMs: integer(Number.MIN_SAFE_INTEGER),
+});
+
+const FIELDS = object({
+  /** Another format may give the same names another meaning. */
+  format: oneOf(1),
+  /** The data file's name, without its directory. */
+  name: STRING,
+  cluster: object({ name: STRING, id: ID }),
+  /** The cluster's last restore, for commands that do not read etcd; missing if none is recorded. */
+  lineage: optional(z.unknown()),
+  member: object({ id: ID, name: STRING }),
+  etcdVersion: STRING,
+  /** Every write up to this revision is in the snapshot; it may hold a few later ones. */
+  revision: COUNT,
+  raftTerm: COUNT,
+  raftAppliedIndex: COUNT,
+  startedAt: TIME,
+  finishedAt: TIME,
+  /** The database file without etcd's trailer of 32 bytes, and the hash in that trailer. */
+  raw: object(DIGEST),
+  stored: object(DIGEST),
+  /** Missing in backups of earlier versions. */
+  fingerprints: optional(FINGERPRINTS),
+  /** This version cannot read gzip, but it is a backup all the same. */
+  compression: oneOf(...COMPRESSIONS, 'gzip'),
+  /**
+   * The operator's public keys for which the file is encrypted; empty if it is not encrypted. The run's temporary key is
+   * not listed, because it no longer exists.
+   */
+  encryption: object({ recipients: list(STRING, MAX_RECIPIENTS) }),
+  /** Missing if no files are stored with the backup. */
+  files: optional(FILE_ARCHIVE),
+  /** The number of keys that existed at `revision`. */
+  keys: COUNT,
+  /** How many of them have no lease; missing if that is unknown. The next run compares it, see loss.ts. */
+  keysWithoutLease: optional(COUNT),
+  /** How many of them the rescue could go on to delete because of GUARD_EXPENDABLE; missing if none. */
+  expendableKeys: optional(COUNT),
+  /** Set if the comparison with the previous backup failed. The next run then compares with that one. */
+  uncompared: FLAG,
+  /** Set by the command `backup` from a suspected loss on, so that the next run does not compact. */
+  keepsHistory: FLAG,
+  /** The member's database at that moment: bytes in use, and its quota if it has one. */
+  database: optional(object({ inUse: COUNT, quota: optional(COUNT) })),
+  /** `compactRevision` is -1 if the database was never compacted. */
+  hashKV: optional(object({ hash: COUNT, revision: COUNT, compactRevision: integer(-1) })),
+  /** What fills the database as of `revision`; missing if it was not counted. */
+  usage: optional(USAGE),
+  /** The lock that the run held; missing if it had none. */
+  lock: optional(object({ id: STRING, revision: COUNT })),
+  /** Shows later runs whether a clock has jumped since; missing unless COMPACTION_RETENTION is a duration. */
+  clocks: optional(z.readonly(list(CLOCK, MAX_CLOCKS))),
+  node: optional(STRING),
+  /** Why the backup is kept until it is released; missing if it is not held. */
+  hold: optional(STRING),
+  /** Whether `guard` started the run; missing if not. */
+  rescue: FLAG,
+  /** What was wrong with the cluster when the backup was taken, in words. */
+  problems: list(STRING, MAX_PROBLEMS),
+  createdBy: object({ name: oneOf('etcd-upkeep'), version: STRING }),
+});
+
+/**
+ * The manifest of a backup. It is stored beside the data file as `<name>.json` and written last: a data file without a
+ * manifest is not a backup. Sizes are bytes.
+ */
+export type Manifest = z.infer<typeof MANIFEST>;
+export const MANIFEST = z.pipe(
+  FIELDS,
+  // An invalid lineage is dropped. Any other invalid field makes the manifest unusable.
+  z.transform(({ format, name, cluster, lineage: unchecked, ...rest }) => {
+    const lineage = parseLineage(unchecked, cluster.id);
+    return { format, name, cluster, ...(lineage && { lineage }), ...rest };
+  }),
+);
+
+export const parseManifest = (text: string): Parsed<Manifest> => parseDocument(MANIFEST, text);
 
 /** Formats a manifest file. Strings for people are truncated if they are longer than `parseManifest` accepts. */
 export function formatManifest(manifest: Manifest): string {
@@ -151,147 +201,4 @@ function truncateAsJson(text: string): string {
     : truncated;
 }
 
-/** Reads a manifest. All fields have to be there. Unknown ones are dropped, because later versions may add some. */
-export function parseManifest(text: string): ParsedManifest {
-  try {
-    return { ok: true, value: readManifestFields(parseFields(text)) };
-  } catch (error) {
-    if (!(error instanceof FieldProblem)) throw error;
-    return { ok: false, problem: error.message };
-  }
-}
-
-/** Reads a manifest from parsed JSON. @throws FieldProblem */
-export function readManifestFields(fields: FieldReader): Manifest {
-  fields.readEnum('format', [FORMAT]); // another format may give the same names another meaning
-  const cluster = fields.readObject('cluster');
-  const member = fields.readObject('member');
-  const createdBy = fields.readObject('createdBy');
-  const lineage = parseLineage(fields.readUnchecked('lineage'), cluster.readId('id'));
-  return {
-    format: FORMAT,
-    name: fields.readString('name'),
-    cluster: { name: cluster.readString('name'), id: cluster.readId('id') },
-    ...(lineage && { lineage }),
-    member: { id: member.readId('id'), name: member.readString('name') },
-    etcdVersion: fields.readString('etcdVersion'),
-    revision: fields.readInteger('revision'),
-    raftTerm: fields.readInteger('raftTerm'),
-    raftAppliedIndex: fields.readInteger('raftAppliedIndex'),
-    startedAt: fields.readTime('startedAt'),
-    finishedAt: fields.readTime('finishedAt'),
-    raw: readDigest(fields.readObject('raw')),
-    stored: readDigest(fields.readObject('stored')),
-    ...(fields.has('fingerprints')
-      ? { fingerprints: readFingerprints(fields.readObject('fingerprints')) }
-      : {}),
-    // This version cannot read gzip, but it is a backup all the same.
-    compression: fields.readEnum('compression', [...COMPRESSIONS, 'gzip']),
-    encryption: { recipients: fields.readObject('encryption').readStrings('recipients', MAX_RECIPIENTS) },
-    ...(fields.has('files') ? { files: readFileArchive(fields.readObject('files')) } : {}),
-    keys: fields.readInteger('keys'),
-    ...(fields.has('keysWithoutLease') ? { keysWithoutLease: fields.readInteger('keysWithoutLease') } : {}),
-    ...(fields.has('expendableKeys') ? { expendableKeys: fields.readInteger('expendableKeys') } : {}),
-    ...(fields.has('uncompared') ? { uncompared: true } : {}),
-    ...(fields.has('keepsHistory') ? { keepsHistory: true } : {}),
-    ...(fields.has('database') ? { database: readDatabaseSizes(fields.readObject('database')) } : {}),
-    ...(fields.has('hashKV') ? { hashKV: readHashKV(fields.readObject('hashKV')) } : {}),
-    ...(fields.has('usage') ? { usage: readUsage(fields.readObject('usage')) } : {}),
-    ...(fields.has('lock') ? { lock: readLock(fields.readObject('lock')) } : {}),
-    ...(fields.has('clocks') ? { clocks: fields.readObjects('clocks', MAX_CLOCKS).map(readClock) } : {}),
-    ...(fields.has('node') ? { node: fields.readString('node') } : {}),
-    ...(fields.has('hold') ? { hold: fields.readString('hold') } : {}),
-    ...(fields.has('rescue') ? { rescue: true } : {}),
-    problems: fields.readStrings('problems', MAX_PROBLEMS),
-    createdBy: {
-      name: createdBy.readEnum('name', ['etcd-upkeep']),
-      version: createdBy.readString('version'),
-    },
-  };
-}
-
-function readDigest(fields: FieldReader): { size: number; sha256: string } {
-  return { size: fields.readInteger('size'), sha256: fields.readSha256('sha256') };
-}
-
-const readFileArchive = (fields: FieldReader): FileArchive => ({
-  ...readDigest(fields),
-  paths: fields.readStrings('paths', MAX_PATHS),
-  skipped: fields.readStrings('skipped', MAX_PATHS),
-});
-
-const readFingerprints = (fields: FieldReader): Fingerprints => ({
-  key: fields.readHex('key', 64),
-  snapshot: fields.readHex('snapshot', 32),
-  hashes: fields.readHex('hashes', 32),
-  crc32: fields.readInteger('crc32'),
-});
-
-const readLock = (fields: FieldReader): LockIdentity => ({
-  id: fields.readString('id'),
-  revision: fields.readInteger('revision'),
-});
-
-const readClock = (fields: FieldReader): ClockOffset => ({
-  kind: fields.readEnum('kind', ['boot', 'member']),
-  id: fields.readString('id'),
-  offsetMs: fields.readInteger('offsetMs', Number.MIN_SAFE_INTEGER),
-});
-
-function readDatabaseSizes(fields: FieldReader): NonNullable<Manifest['database']> {
-  return {
-    inUse: fields.readInteger('inUse'),
-    ...(fields.has('quota') ? { quota: fields.readInteger('quota') } : {}),
-  };
-}
-
-function readHashKV(fields: FieldReader): NonNullable<Manifest['hashKV']> {
-  return {
-    hash: fields.readInteger('hash'),
-    revision: fields.readInteger('revision'),
-    compactRevision: fields.readInteger('compactRevision', -1), // -1: never compacted
-  };
-}
-
-/** The maximum number of groups, including `other`. */
-const MAX_GROUPS = MAX_USAGE_ITEMS + 1;
-
-function readUsage(fields: FieldReader): Usage {
-  return {
-    total: readFigures(fields.readObject('total')),
-    resources: fields
-      .readObjects('resources', MAX_GROUPS)
-      .map((group) => ({ resource: group.readString('resource'), ...readFigures(group) })),
-    namespaces: fields
-      .readObjects('namespaces', MAX_GROUPS)
-      .map((group) => ({ namespace: group.readString('namespace'), ...readFigures(group) })),
-    largest: fields
-      .readObjects('largest', MAX_USAGE_ITEMS)
-      .map((one) => ({ key: one.readString('key'), bytes: one.readInteger('bytes') })),
-    mostRevised: fields
-      .readObjects('mostRevised', MAX_USAGE_ITEMS)
-      .map((one) => ({ key: one.readString('key'), revisions: one.readInteger('revisions') })),
-    ...(fields.has('objectPrefix') && { objectPrefix: fields.readString('objectPrefix') }),
-    ...(fields.has('prefixes') && {
-      prefixes: fields
-        .readObjects('prefixes', MAX_USAGE_ITEMS)
-        .map((group) => ({ prefix: group.readString('prefix'), ...readFigures(group) })),
-    }),
-    ...(fields.has('kubernetesPrefixes') && {
-      kubernetesPrefixes: fields.readStrings('kubernetesPrefixes', MAX_USAGE_ITEMS),
-    }),
-    ...(fields.has('leases') && { leases: readLeases(fields.readObject('leases')) }),
-  };
-}
-
-const readLeases = (fields: FieldReader): NonNullable<Usage['leases']> => ({
-  count: fields.readInteger('count'),
-  bytes: fields.readInteger('bytes'),
-});
-
-const readFigures = (fields: FieldReader): UsageFigures => ({
-  keys: fields.readInteger('keys'),
-  revisions: fields.readInteger('revisions'),
-  liveBytes: fields.readInteger('liveBytes'),
-  historyBytes: fields.readInteger('historyBytes'),
-});
+export const readManifestFields = (fields: Fields): Manifest => fields.read(MANIFEST);

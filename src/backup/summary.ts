@@ -1,4 +1,5 @@
-import { type Manifest, type ParsedManifest, parseManifest } from './manifest.ts';
+import type { Parsed } from '../util/schema.ts';
+import { type Manifest, parseManifest } from './manifest.ts';
 
 // A summary is a shortened manifest that is stored as metadata of the manifest's object. Metadata stays readable when a
 // lifecycle rule archives the object, so retention can still see whose backup it is, and whether it is held.
@@ -33,5 +34,5 @@ export function formatSummary(manifest: Manifest): string | undefined {
   return text.length <= MAX_LENGTH ? text : undefined;
 }
 
-export const parseSummary = (summary: string): ParsedManifest =>
+export const parseSummary = (summary: string): Parsed<Manifest> =>
   parseManifest(Buffer.from(summary, 'base64').toString('utf8'));

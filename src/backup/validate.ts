@@ -2,9 +2,10 @@ import { Failure, formatError, isFailure, toDiagnostic } from '../errors.ts';
 import type { Lineage } from '../etcd/restore-keys.ts';
 import { isStoreError, type Store } from '../storage/store.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
+import type { Parsed } from '../util/schema.ts';
 import { type CatalogEntry, explainIncomplete, toManifestName } from './catalog.ts';
 import { isInherited } from './lineage.ts';
-import { type Manifest, type ParsedManifest, parseManifest } from './manifest.ts';
+import { type Manifest, parseManifest } from './manifest.ts';
 import { parseSummary } from './summary.ts';
 
 // Reads and validates manifests for everything that counts, lists, fetches or deletes backups. A backup needs a valid
@@ -94,7 +95,7 @@ export function getHoldReason(
 async function loadManifest(
   { store }: Repository,
   { name }: CatalogEntry,
-): Promise<ParsedManifest & Pick<BadBackup, 'archived' | 'storeError'>> {
+): Promise<Parsed<Manifest> & Pick<BadBackup, 'archived' | 'storeError'>> {
   try {
     const text = await store.readText(toManifestName(name));
     return text === undefined ? { ok: false, problem: 'it is gone' } : parseManifest(text);
@@ -106,7 +107,7 @@ async function loadManifest(
   }
 }
 
-async function readSummary(store: Store, name: string, archived: Failure): Promise<ParsedManifest> {
+async function readSummary(store: Store, name: string, archived: Failure): Promise<Parsed<Manifest>> {
   let why = 'has no summary in its metadata';
   try {
     const summary = (await store.readArchiveState?.(toManifestName(name)))?.summary;

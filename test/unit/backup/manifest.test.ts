@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { MAX_STRING_LENGTH } from '../../../src/backup/fields.ts';
-import { formatManifest, parseManifest } from '../../../src/backup/manifest.ts';
+import { formatManifest, MAX_STRING_LENGTH, parseManifest } from '../../../src/backup/manifest.ts';
 import { sumFigures } from '../../../src/bolt/usage/usage.ts';
 import { buildManifest } from '../../support/backups/sample-manifest.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
@@ -90,6 +89,7 @@ const BROKEN: [path: string, value: unknown][] = [
   ['member.id', ''],
   ['member.name', long],
   ['node', long],
+  ['node', '😀'.repeat(MAX_STRING_LENGTH)],
   ['problems', [long]],
   ['problems', Array.from({ length: 101 }, () => 'x')],
   ['encryption.recipients', Array.from({ length: 5000 }, () => 'x')],
@@ -133,6 +133,17 @@ test('parseManifest accepts a compression that this version cannot read', () => 
     ok: true,
     value: buildManifest({ compression }),
   });
+});
+
+test('a flag in a manifest is set whatever its value, and an invalid lineage is dropped', () => {
+  for (const flag of ['rescue', 'uncompared', 'keepsHistory'])
+    for (const value of [true, false, null])
+      assert.deepEqual(parseManifest(withField(flag, value)), {
+        ok: true,
+        value: buildManifest({ [flag]: true }),
+      });
+  for (const lineage of [null, 'x', { clusterId: 'another', restoredAt: '2026-03-01T00:00:00Z' }])
+    assert.deepEqual(parseManifest(withField('lineage', lineage)), { ok: true, value: buildManifest() });
 });
 
 describe('an oversized manifest', () => {
