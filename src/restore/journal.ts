@@ -1,15 +1,16 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import * as z from 'zod/mini';
 import { Failure } from '../errors.ts';
 import type { RestoreOrigin } from '../etcd/restore-keys.ts';
-import { getAt, tryParseJson } from '../util/json.ts';
+import { tryParseJson } from '../util/json.ts';
 import { ignoreErrors, replaceFile, syncDirectory } from '../util/fs.ts';
 import { stringifyJson } from '../util/format.ts';
 import type { MemberSettings } from './data/etcdutl.ts';
 import { exists, listDirectory } from './host/files.ts';
 import type { Peer } from './plan/members.ts';
-import type { Ticket } from './ticket.ts';
+import { FORMAT, type Ticket } from './ticket.ts';
 
 /**
  * The phases of each method, in order. The journal names the next phase. Every phase can be repeated from its beginning,
@@ -35,15 +36,18 @@ export const PHASES = {
 /** `undo` puts the old data back, `restart` starts etcd on it. */
 const UNDO_PHASES = ['undo', 'restart'] as const;
 
-export type Method = keyof typeof PHASES;
-export type Phase = (typeof PHASES)[Method][number] | (typeof UNDO_PHASES)[number];
+/**
+ * Only this program writes a journal, and it does so atomically. So the other fields are not checked: a refused journal would
+ * also prevent --undo.
+ */
+const HEADER = z.object({ format: FORMAT, phase: z.enum([...Object.values(PHASES).flat(), ...UNDO_PHASES]) });
 
-/** The state of a restore on its node. It holds no secret. Format 1 has no `method`, `peers` or `revision`. */
+export type Phase = Journal['phase'];
+
+/** The state of a restore on its node. It holds no secret. Format 1 has no `peers` or `revision`. */
 export type Journal = RestoreJournal | JoinJournal;
 
-interface BaseJournal {
-  format: 1 | 2;
-  phase: Phase;
+interface BaseJournal extends z.infer<typeof HEADER> {
   /** What is restored, for messages: a backup's name, a file's path, or a description. */
   backup: string;
   startedAt: string;
@@ -63,7 +67,7 @@ interface BaseJournal {
 
 /** The journal of the first node, which starts a new cluster. */
 export interface RestoreJournal extends BaseJournal {
-  method?: 'backup' | 'from-member';
+  method: 'backup' | 'from-member';
   /** The command's argument: `latest`, a name, or a file. */
   asked: string;
   /** The path of the verified snapshot. */
@@ -105,7 +109,8 @@ export async function readJournal(home: string): Promise<Journal | undefined> {
   const text = await ignoreErrors(['ENOENT'], () => readFile(path, 'utf8'));
   if (text === undefined) return undefined;
   const journal = tryParseJson(text);
-  if (isJournal(journal)) return journal;
+  // Format 1 has no `method`. It keeps its number, because it restores all members at once.
+  if (isJournal(journal)) return Object.assign(journal, { method: journal.method ?? 'backup' });
   throw new Failure(
     'step',
     'restore-unfinished',
@@ -113,10 +118,7 @@ export async function readJournal(home: string): Promise<Journal | undefined> {
   );
 }
 
-/** Only this program writes the file, and it does so atomically. */
-const isJournal = (value: unknown): value is Journal =>
-  [1, 2].includes(Number(getAt(value, 'format'))) &&
-  [...Object.values(PHASES).flat(), ...UNDO_PHASES].some((phase) => phase === getAt(value, 'phase'));
+const isJournal = (value: unknown): value is Journal => HEADER.safeParse(value).success;
 
 /** Writes the journal atomically and durably. On a full disk it uses the reserved space. */
 export async function writeJournal(home: string, journal: Journal): Promise<void> {
