@@ -89,7 +89,7 @@ const BROKEN: [path: string, value: unknown][] = [
   ['member.id', ''],
   ['member.name', long],
   ['node', long],
-  ['node', '😀'.repeat(MAX_STRING_LENGTH)],
+  ['node', `x${'😀'.repeat(MAX_STRING_LENGTH / 2)}`],
   ['problems', [long]],
   ['problems', Array.from({ length: 101 }, () => 'x')],
   ['encryption.recipients', Array.from({ length: 5000 }, () => 'x')],
