@@ -16,7 +16,7 @@ export const formatKnown = (
 ): string | undefined => (value === undefined ? undefined : format(value));
 
 /** Formats a count as `1 backup` or `30 backups`. */
-export const formatBackups = (count: number): string =>
+const formatBackups = (count: number): string =>
   `${formatCount(count)} ${count === 1 ? 'backup' : 'backups'}`;
 
 /** Formats how many backups a history shows, for example `the newest 30 of 100 backups`. */

@@ -2,16 +2,15 @@ import { OTHER } from '../../bolt/usage/usage.ts';
 import { type HistoryRun, listNotes, type ResourceSizes, computeResourceSizes } from '../runs.ts';
 import { formatByteRate, formatBytes, formatCount, formatDuration, formatTime } from '../../util/format.ts';
 import {
-  createByteScale,
-  createCountScale,
-  createDurationScale,
+  createScale,
   isEmptyPlot,
+  type Markup,
+  markup,
   type Plot,
+  type Quantity,
   renderPlot,
-  type Scale,
-  createSpeedScale,
+  type Values,
 } from './plot.ts';
-import { type Markup, markup, type Values } from './shapes.ts';
 import { formatKnown, formatQuotaShare } from '../format.ts';
 
 /** Renders the plots with their legends. @param runs at least one, and none dated in the future */
@@ -43,7 +42,7 @@ function renderDatabaseSizes(runs: readonly HistoryRun[]): Markup {
     {
       title: 'Database size',
       runs,
-      scale: createByteScale(isFar ? maxSize : Math.max(maxSize, maxQuota)),
+      scale: createScale(isFar ? maxSize : Math.max(maxSize, maxQuota), 'bytes'),
       lines,
       ...(!isFar && maxQuota > 0 && { limit: quota }),
       tips: runs.map((run) => formatTip(run, formatSizeTip(run))),
@@ -66,7 +65,7 @@ function renderResourceSizes(runs: readonly HistoryRun[]): Markup[] {
     title: 'Usage by resource',
     runs,
     // The totals in the manifests can differ from the sum of the resources.
-    scale: createByteScale(findMax(runs.map((_, at) => sumRun(resources, at)))),
+    scale: createScale(findMax(runs.map((_, at) => sumRun(resources, at))), 'bytes'),
     // History is on top, because a compaction removes it.
     stack: [
       ...resources.map(({ live }, index) => ({ class: `${colours[index]}`, values: live })),
@@ -100,7 +99,7 @@ const formatUsage = (live: number, history: number): string =>
 interface Measure {
   title: string;
   getValue: (run: HistoryRun) => number | undefined;
-  createScale: (findMax: number) => Scale;
+  quantity: Quantity;
   format: (value: number) => string;
   shape: 'line' | 'bars';
   legend: string;
@@ -110,7 +109,7 @@ const MEASURES: readonly Measure[] = [
   {
     title: 'Revisions per day',
     getValue: ({ revisionsPerDay }) => revisionsPerDay,
-    createScale: createCountScale,
+    quantity: 'count',
     format: (count) => `${formatCount(count)} revisions per day`,
     shape: 'bars',
     legend: 'between two backups; lighter over a gap',
@@ -118,7 +117,7 @@ const MEASURES: readonly Measure[] = [
   {
     title: 'Backup duration',
     getValue: ({ seconds }) => seconds,
-    createScale: createDurationScale,
+    quantity: 'seconds',
     format: formatDuration,
     shape: 'line',
     legend: 'until the backup was verified',
@@ -126,7 +125,7 @@ const MEASURES: readonly Measure[] = [
   {
     title: 'Backup throughput',
     getValue: ({ bytesPerSecond }) => bytesPerSecond,
-    createScale: createSpeedScale,
+    quantity: 'speed',
     format: formatByteRate,
     shape: 'line',
     legend: 'database file / duration',
@@ -134,12 +133,12 @@ const MEASURES: readonly Measure[] = [
 ];
 
 function renderMeasure(measure: Measure, runs: readonly HistoryRun[]): Markup {
-  const { title, createScale, format, shape, legend } = measure;
+  const { title, quantity, format, shape, legend } = measure;
   const values = runs.map(measure.getValue);
   const plot = {
     title,
     runs,
-    scale: createScale(findMax(values)),
+    scale: createScale(findMax(values), quantity),
     ...(shape === 'bars' ? { bars: values } : { lines: [{ class: 'size', values }] }),
     tips: runs.map((run, index) => formatTip(run, formatKnown(values[index], format) ?? 'unknown')),
   };

@@ -11,7 +11,7 @@ import { formatKnown, formatQuotaShare, formatShown, summarizeHistory } from '..
 import type { History } from '../load.ts';
 import { type HistoryRun, listNotes } from '../runs.ts';
 import { renderFigures } from './figures.ts';
-import { type Markup, markup } from './shapes.ts';
+import { type Markup, markup } from './plot.ts';
 
 /** Renders the history as one page. It has no script and loads nothing. */
 export function renderPage(history: History, now: Date): string {

@@ -1,14 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import {
-  buildTimeline,
-  createByteScale,
-  createCountScale,
-  createDurationScale,
-  type Scale,
-  createSpeedScale,
-} from '../../../src/history/html/plot.ts';
-import { markup } from '../../../src/history/html/shapes.ts';
+import { buildTimeline, createScale, markup, type Scale } from '../../../src/history/html/plot.ts';
 import { toHistoryRuns } from '../../../src/history/runs.ts';
 import { formatSparkline } from '../../../src/history/table.ts';
 import { fakeManifest } from '../../support/backups/fake-manifests.ts';
@@ -80,14 +72,14 @@ test('the markup tag escapes every value except markup', () => {
 
 describe('a value axis', () => {
   const axes: [string, Scale, string[]][] = [
-    ['bytes', createByteScale(486 * MIB), ['0', '200 MiB', '400 MiB', '600 MiB']],
-    ['gibibytes', createByteScale(7.5 * 1024 * MIB), ['0', '2 GiB', '4 GiB', '6 GiB', '8 GiB']],
-    ['few bytes', createByteScale(20_480), ['0', '5 KiB', '10 KiB', '15 KiB', '20 KiB']],
-    ['counts', createCountScale(14_395), ['0', '5 k', '10 k', '15 k']],
-    ['seconds', createDurationScale(0.31), ['0', '0.1 s', '0.2 s', '0.3 s', '0.4 s']],
-    ['minutes', createDurationScale(600), ['0', '2.5 min', '5 min', '7.5 min', '10 min']],
-    ['speeds', createSpeedScale(60 * MIB), ['0', '20 MiB/s', '40 MiB/s', '60 MiB/s']],
-    ['nothing', createCountScale(0), ['0', '1']],
+    ['bytes', createScale(486 * MIB, 'bytes'), ['0', '200 MiB', '400 MiB', '600 MiB']],
+    ['gibibytes', createScale(7.5 * 1024 * MIB, 'bytes'), ['0', '2 GiB', '4 GiB', '6 GiB', '8 GiB']],
+    ['few bytes', createScale(20_480, 'bytes'), ['0', '5 KiB', '10 KiB', '15 KiB', '20 KiB']],
+    ['counts', createScale(14_395, 'count'), ['0', '5 k', '10 k', '15 k']],
+    ['seconds', createScale(0.31, 'seconds'), ['0', '0.1 s', '0.2 s', '0.3 s', '0.4 s']],
+    ['minutes', createScale(600, 'seconds'), ['0', '2.5 min', '5 min', '7.5 min', '10 min']],
+    ['speeds', createScale(60 * MIB, 'speed'), ['0', '20 MiB/s', '40 MiB/s', '60 MiB/s']],
+    ['nothing', createScale(0, 'count'), ['0', '1']],
   ];
   for (const [what, { ticks, max }, labels] of axes) {
     test(`a value axis of ${what} has round ticks and covers the maximum`, () => {
