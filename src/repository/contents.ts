@@ -2,14 +2,15 @@ import type { Sink } from '../backup/codec.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import { readSnapshotFile, type SnapshotFile } from '../backup/snapshot-file.ts';
 import { createLeafReader, type EntryVisitor } from '../bolt/leaves.ts';
-import type { Structure } from '../bolt/structure.ts';
+import { MAX_STRUCTURE_BYTES, type Structure } from '../bolt/structure.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadIdentities, loadRecoverySettings } from '../config/settings.ts';
 import { Failure } from '../errors.ts';
+import { formatBytes } from '../util/format.ts';
 import { viewBytes } from '../util/streams.ts';
 import { openRepository } from './open.ts';
-import { pickManifest } from './pick.ts';
-import { openBackupDatabase, tooLargeError } from './read.ts';
+import { pickManifest, unusableBackupError } from './pick.ts';
+import { type BackupReadContext, readWithProgress } from './read.ts';
 import { resolveSource } from './source.ts';
 
 /** A backup or a snapshot file, for commands that read its keys. */
@@ -46,11 +47,41 @@ export async function findContents(which: string, commandContext: CommandContext
       cluster: repository.cluster,
       isBeforeLoss: entry.isBeforeLoss === true,
     },
-    open: async () => ({
-      ...(await openBackupDatabase(manifest, { repository, settings, context })),
-      revision: manifest.revision,
-    }),
+    open: () => openBackup(manifest, { repository, settings, context }),
   };
+}
+
+/** Reads the backup once, because only its end shows which pages are in use. `visit` reads it again. */
+async function openBackup(manifest: Manifest, source: BackupReadContext): Promise<OpenContents> {
+  const { name, revision } = manifest;
+  const refuse = (error: unknown): never => {
+    throw unusableBackupError(name, error);
+  };
+  const options = { label: `${name}, its structure`, checkStructure: true };
+  const structure =
+    (await readWithProgress(manifest, source, options).catch(refuse)) ?? refuse(tooLargeError(manifest));
+  return {
+    structure,
+    revision,
+    async visit(visitor) {
+      const { leaves, sink } = createLeafSink(structure, visitor);
+      const again = { label: `${name}, its keys`, checkStructure: false, sink };
+      const visited = await readWithProgress(manifest, source, again)
+        .then(() => leaves.end())
+        .catch(refuse);
+      const changed = `${name} changed while it was read. Check which other program writes into the store`;
+      if (visited === 'changed') refuse(new Failure('backup', 'store-file-unexpected', changed));
+      if (visited !== 'all') refuse(tooLargeError(manifest));
+    },
+  };
+}
+
+function createLeafSink(structure: Structure, visitor: EntryVisitor) {
+  const leaves = createLeafReader(structure, visitor);
+  const sink: Sink = async (chunks) => {
+    for await (const chunk of chunks) leaves.take(viewBytes(chunk));
+  };
+  return { leaves, sink };
 }
 
 export const toSnapshotFile = (path: string, { env }: CommandContext): SnapshotFile => ({
@@ -69,10 +100,7 @@ async function openFile(path: string, context: CommandContext): Promise<OpenCont
     structure,
     revision: structure.revision,
     async visit(visitor) {
-      const leaves = createLeafReader(structure, visitor);
-      const sink: Sink = async (chunks) => {
-        for await (const chunk of chunks) leaves.take(viewBytes(chunk));
-      };
+      const { leaves, sink } = createLeafSink(structure, visitor);
       const again = await readSnapshotFile(file, { signal, sink, checkStructure: false });
       if (again.raw.sha256 !== raw.sha256)
         throw new Failure(
@@ -84,3 +112,11 @@ async function openFile(path: string, context: CommandContext): Promise<OpenCont
     },
   };
 }
+
+const tooLargeError = ({ name, raw }: Pick<Manifest, 'name' | 'raw'>): Failure =>
+  new Failure(
+    'backup',
+    'backup-too-large',
+    `${name} has ${formatBytes(raw.size)}, which is too large to examine in ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory. ` +
+      'Restore it into a scratch etcd, and inspect it there',
+  );

@@ -113,14 +113,8 @@ async function locateNewerCopy(
     });
   } catch (error) {
     if (!isFailure(error, 'backup') && !isFailure(error, 'configuration')) throw error;
-    note(
-      formatWarning(
-        withCode(
-          toDiagnostic(error).code,
-          `the second store may have a newer backup, but it cannot be used: ${formatError(error)}`,
-        ),
-      ),
-    );
+    const message = `the second store may have a newer backup, but it cannot be used: ${formatError(error)}`;
+    note(formatWarning(withCode(toDiagnostic(error).code, message)));
     return {};
   }
 }
@@ -239,15 +233,8 @@ export function noteLoss(entry: CatalogEntry, repositories: readonly ListedRepos
   for (const { entries, isCopy } of repositories)
     for (const { name } of listLossesBefore(entry, entries))
       if (!held.has(name)) held.set(name, isCopy ? `${name} (--store copy)` : name);
-  if (held.size > 0)
-    note(
-      formatWarning(
-        withCode(
-          'data-loss-suspected',
-          `${entry.name} is from after a suspected data loss. Held from before: ${[...held.values()].join(', ')}`,
-        ),
-      ),
-    );
+  const message = `${entry.name} is from after a suspected data loss. Held from before: ${[...held.values()].join(', ')}`;
+  if (held.size > 0) note(formatWarning(withCode('data-loss-suspected', message)));
 }
 
 /** The maximum number of skipped backups that are named. */
