@@ -43,14 +43,10 @@ export function parseBackupName(name: string): BackupName | undefined {
 }
 
 /** The name of a backup's manifest. */
-export function toManifestName(name: string): string {
-  return `${name}${MANIFEST_SUFFIX}`;
-}
+export const toManifestName = (name: string): string => `${name}${MANIFEST_SUFFIX}`;
 
 /** The name of the file that releases a held backup. Its existence is enough: nothing reads it. */
-export function toReleaseName(name: string): string {
-  return `${name}${RELEASE_SUFFIX}`;
-}
+export const toReleaseName = (name: string): string => `${name}${RELEASE_SUFFIX}`;
 
 /** The name of the file that holds the last backup from before a suspected loss. Its existence is enough, too. */
 export const toHoldName = (name: string): string => `${name}${HOLD_SUFFIX}`;
@@ -96,7 +92,7 @@ export interface CatalogEntry extends BackupName {
 
 /** Lists the store once, and returns what has the name of a backup or of its manifest, newest first. */
 export async function readCatalog(store: Store): Promise<CatalogEntry[]> {
-  return (await readListing(store)).filter((entry) => !isStaleRelease(entry));
+  return (await readListing(store)).filter((entry) => !isOrphan(entry));
 }
 
 /** Like `readCatalog`, with the holds, releases and archives whose backups are gone. */
@@ -123,7 +119,7 @@ const isListed = (name: string): boolean => isBackupFile(name) || parseMarkerNam
  * Whether only the hold, the release or the archive of a backup is left: the removal was interrupted, the bucket kept the file, or a
  * version that does not know these files removed the rest.
  */
-export const isStaleRelease = ({ storedSize, hasManifest }: CatalogEntry): boolean =>
+export const isOrphan = ({ storedSize, hasManifest }: CatalogEntry): boolean =>
   storedSize === undefined && !hasManifest;
 
 function createEntry(name: string): CatalogEntry | undefined {

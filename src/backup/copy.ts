@@ -8,7 +8,7 @@ import {
   type CatalogEntry,
   isBackupFile,
   isComplete,
-  isStaleRelease,
+  isOrphan,
   toManifestName,
   readCatalog,
   readListing,
@@ -17,10 +17,9 @@ import {
 } from './catalog.ts';
 import { type Digest, createDigest, createChecksum, requireSame } from './digest.ts';
 import { holdBeforeLoss, listLossHolds } from './loss.ts';
-import type { Manifest } from './manifest.ts';
+import { formatSummary, type Manifest } from './manifest.ts';
 import { drain } from './verify.ts';
 import { removeBackups } from './prune.ts';
-import { formatSummary } from './summary.ts';
 import { writeChunks } from './write.ts';
 
 // Copies backups from one store to another, as they are stored: no key is needed for an encrypted one.
@@ -58,7 +57,7 @@ export async function copyBackup(
 ): Promise<string | undefined> {
   const { from, to } = stores;
   const { name } = entry;
-  const text = await readSource(() => from.readText(toManifestName(name)));
+  const text = await from.readText(toManifestName(name)).catch(throwUnreadable);
   if (text === undefined)
     throw new UnreadableSource(`${name} was deleted from ${from.location} during the copy`, {
       namesBackup: true,
@@ -122,7 +121,7 @@ export async function copyArchive(
  * @param copies the catalog of the second store. Its entries are updated
  */
 export async function copyHolds(stores: Stores, copies: readonly CatalogEntry[]): Promise<void> {
-  const originals = await readSource(() => readListing(stores.from));
+  const originals = await readListing(stores.from).catch(throwUnreadable);
   const held = new Set(listLossHolds(originals).map(({ name }) => name));
   for (const copy of copies)
     if (held.has(copy.name) && copy.hasManifest) await holdBeforeLoss(stores.to, copy);
@@ -134,18 +133,15 @@ export async function copyHolds(stores: Stores, copies: readonly CatalogEntry[])
     copy.isReleased = true;
   }
   // If the first store is read-only, they stay. They have a few bytes each.
-  await removeBackups(stores.from, releases.filter(isStaleRelease));
+  await removeBackups(stores.from, releases.filter(isOrphan));
 }
 
 /** Ends the hold of a copy whose original was released. */
 async function copyRelease({ from, to }: Stores, { name, isReleased }: CatalogEntry): Promise<void> {
   if (!isReleased) return;
-  const text = await readSource(() =>
-    from.readText(toReleaseName(name)).catch((error: unknown) => {
-      // Only the existence of a release counts, so an archived one need not be read.
-      if (isStoreError(error, 'archived')) return `${JSON.stringify({ format: 1, name })}\n`;
-      throw error;
-    }),
+  const text = await from.readText(toReleaseName(name)).catch((error: unknown) =>
+    // Only the existence of a release counts, so an archived one need not be read.
+    isStoreError(error, 'archived') ? `${JSON.stringify({ format: 1, name })}\n` : throwUnreadable(error),
   );
   if (text !== undefined) await writeOnce(to, toReleaseName(name), text);
 }
@@ -190,23 +186,15 @@ async function* readSourceFile(
       damagedSourceError(name, from)('its file', `more than ${bytes} bytes`),
     );
   } catch (error) {
-    throw toUnreadableError(error);
+    throwUnreadable(error);
   }
 }
 
-async function readSource<T>(read: () => Promise<T>): Promise<T> {
-  try {
-    return await read();
-  } catch (error) {
-    throw toUnreadableError(error);
-  }
+/** Throws a store's failure as an `UnreadableSource`, and a signal's reason unchanged. */
+function throwUnreadable(error: unknown): never {
+  if (!isFailure(error, 'backup') || error instanceof UnreadableSource) throw error;
+  throw new UnreadableSource(error.message, { cause: error });
 }
-
-/** Turns a store's failure into an `UnreadableSource`. A signal's reason is returned unchanged. */
-const toUnreadableError = (error: unknown): unknown =>
-  isFailure(error, 'backup') && !(error instanceof UnreadableSource)
-    ? new UnreadableSource(error.message, { cause: error })
-    : error;
 
 const damagedSourceError =
   (name: string, { location }: Store) =>
@@ -263,7 +251,7 @@ export async function requireDistinctStores({ from, to }: Stores): Promise<void>
   const probe = `etcd-upkeep-probe-${randomUUID()}`;
   await to.writeText(probe, 'You can delete this file.\n');
   try {
-    if ((await readSource(() => from.readText(probe))) === undefined) return;
+    if ((await from.readText(probe).catch(throwUnreadable)) === undefined) return;
   } finally {
     // A copy needs no permission to delete.
     await Promise.allSettled([to.remove(probe)]);

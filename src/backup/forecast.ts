@@ -5,9 +5,7 @@ import { summarizeUsage, type UsageSummary } from '../bolt/usage/usage.ts';
 import { DAY_MS, HOUR_MS } from '../util/async.ts';
 
 /** A manifest without its longest lists, so that hundreds fit into memory. */
-export type PastManifest = Omit<Manifest, 'usage'> & { usage?: PastUsage };
-
-export type PastUsage = UsageSummary;
+export type PastManifest = Omit<Manifest, 'usage'> & { usage?: UsageSummary };
 
 /** A backup whose manifest cannot be used. */
 export interface SkippedManifest {
@@ -75,14 +73,14 @@ export function selectForForecast(entries: readonly CatalogEntry[], minNewest = 
 }
 
 /** Fewer backups, or over fewer days, show chance rather than a trend. */
-const MIN_RUNS = 5;
+export const MIN_RUNS = 5;
 const MIN_DAYS = 3;
 /** The pairs of three days. */
 const MIN_SLOPES = 3;
 /** Less than a day, so that the previous backup of a daily schedule does not count. */
 const PEAK_MS = 23.5 * HOUR_MS;
 /** Older backups say little about the next days. */
-const MAX_DAYS = 30;
+export const MAX_DAYS = 30;
 /** A longer forecast would be a guess. */
 const MAX_FORECAST_DAYS = 365;
 

@@ -7,7 +7,7 @@ import {
   listBackupFiles,
   explainIncomplete,
   isComplete,
-  isStaleRelease,
+  isOrphan,
   readListing,
 } from './catalog.ts';
 import { disprovesLineage, isBeforeRestore, listKeptForRestore } from './lineage.ts';
@@ -88,7 +88,7 @@ export async function findOutdatedInListing(
   retention: Retention,
   limits: Limits = LIMITS,
 ): Promise<Outdated> {
-  const catalog = listing.filter((entry) => !isStaleRelease(entry));
+  const catalog = listing.filter((entry) => !isOrphan(entry));
   const search: Search = {
     repository,
     validate,
@@ -126,7 +126,7 @@ export async function findOutdatedInListing(
     future: selection.future.map(({ name }) => name),
     ignored: listIgnored(catalog, search),
     left,
-    stale: listing.filter(isStaleRelease).slice(0, limits.removals),
+    stale: listing.filter(isOrphan).slice(0, limits.removals),
     ...(search.isLineageInDoubt && { isLineageInDoubt: true }),
   };
 }
@@ -165,7 +165,7 @@ interface Search extends Pick<Contents, 'validate'> {
   held: Map<CatalogEntry, string>;
   /** Files that are not complete backups of this cluster, with the reason. */
   foreign: Map<CatalogEntry, string>;
-  /** Those of `foreign` of which nothing is known, because their manifest is archived. */
+  /** Entries with an archived manifest. They are also in `foreign`. */
   archived: Set<CatalogEntry>;
   isLineageInDoubt: boolean;
 }
@@ -321,23 +321,15 @@ export async function removeBackups(
 ): Promise<Pruned> {
   const pruned: Pruned = { removed: [], failures: [] };
   await mapConcurrently(backups, DEFAULT_CONCURRENCY, async (entry) => {
-    const error = await removeAll(
-      store,
-      listBackupFiles(keepReleases ? { ...entry, isReleased: false } : entry),
-    );
-    if (error === undefined) pruned.removed.push(entry.name);
-    else pruned.failures.push({ name: entry.name, error });
+    const files = listBackupFiles(keepReleases ? { ...entry, isReleased: false } : entry);
+    try {
+      // In order, and only up to a failure: a data file must never be left without its manifest.
+      for (const file of files) await store.remove(file);
+      pruned.removed.push(entry.name);
+    } catch (error) {
+      if (!isFailure(error, 'backup')) throw error;
+      pruned.failures.push({ name: entry.name, error });
+    }
   });
   return pruned;
-}
-
-/** Removes files in order, and stops at a failure: a data file must never be left without its manifest. */
-async function removeAll(store: Store, files: readonly string[]): Promise<Failure | undefined> {
-  try {
-    for (const file of files) await store.remove(file);
-    return undefined;
-  } catch (error) {
-    if (isFailure(error, 'backup')) return error;
-    throw error;
-  }
 }

@@ -2,10 +2,8 @@ import type { PendingFile, Store } from '../storage/store.ts';
 import type { BorrowedChunk, Chunks } from '../util/streams.ts';
 import { toManifestName } from './catalog.ts';
 import type { Encoding } from './codec.ts';
-import { toManifestDigests } from './fingerprints.ts';
-import { formatManifest, type Manifest } from './manifest.ts';
-import { formatSummary } from './summary.ts';
-import { verifyStored, type WrittenDigests } from './verify.ts';
+import { formatManifest, formatSummary, type Manifest } from './manifest.ts';
+import { toManifestDigests, verifyStored, type WrittenDigests } from './verify.ts';
 import { writeSnapshot } from './write.ts';
 
 // The steps by which a snapshot becomes a backup. If one fails, the caller discards the pending file.

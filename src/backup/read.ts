@@ -1,13 +1,17 @@
 import type { Structure } from '../bolt/structure.ts';
-import type { Compression } from '../config/config.ts';
 import { Failure } from '../errors.ts';
 import type { Store } from '../storage/store.ts';
-import { type Chunks, tapChunks } from '../util/streams.ts';
-import { type Encoding, type Layer, MissingKey, type Sink } from './codec.ts';
-import { toWrittenDigests } from './fingerprints.ts';
+import { tapChunks } from '../util/streams.ts';
+import { type Layer, MissingKey, type Sink } from './codec.ts';
 import type { Manifest } from './manifest.ts';
 import { requireSame } from './digest.ts';
-import { type Bounds, digestStored, drain, requireAsWritten, createStructureVerifier } from './verify.ts';
+import {
+  digestStored,
+  drain,
+  requireAsWritten,
+  createStructureVerifier,
+  toWrittenDigests,
+} from './verify.ts';
 
 interface ReadOptions {
   store: Store;
@@ -34,15 +38,24 @@ export async function readBackup(options: ReadOptions): Promise<Structure | unde
   const { store, manifest, identities, signal, onRead, checkStructure, sink = drain } = options;
   const verifier = checkStructure ? createStructureVerifier(damagedDatabaseError) : undefined;
   const both: Sink = verifier ? (chunks) => sink(tapChunks(chunks, (chunk) => verifier.add(chunk))) : sink;
-  const encoding = {
-    compression: requireReadableCompression(manifest),
-    decrypt: await loadDecryption(manifest, identities),
-  };
+  const { compression } = manifest;
+  if (compression === 'gzip')
+    throw new Failure(
+      'backup',
+      'backup-damaged',
+      'it is compressed with gzip, which this version cannot read',
+    );
+  const encoding = { compression, decrypt: await loadDecryption(manifest, identities) };
   const stored = tapChunks(store.read(manifest.name), (chunk) => onRead(chunk.length));
   const written = toWrittenDigests(manifest);
   if (written)
     await requireAsWritten(stored, { ...encoding, ...written }, manifestMismatchError, signal, both);
-  else await requireHashes(stored, encoding, manifest, signal, both);
+  else {
+    // The manifest's sizes limit the decoding: a few KiB can decompress to fill any disk.
+    const found = await digestStored(stored, encoding, { ...manifest, surplus: surplusError }, signal, both);
+    requireSame('the stored file', found.stored, manifest.stored, manifestMismatchError);
+    requireSame('the database in it', found.raw, manifest.raw, manifestMismatchError);
+  }
   const structure = verifier?.getStructure();
   if (structure !== undefined && structure.revision < manifest.revision)
     throw new Failure(
@@ -52,24 +65,6 @@ export async function readBackup(options: ReadOptions): Promise<Structure | unde
         'database',
     );
   return structure;
-}
-
-/** Verifies a backup by SHA-256, for a manifest without valid fingerprints. */
-async function requireHashes(
-  source: Chunks,
-  encoding: Encoding,
-  manifest: Manifest,
-  signal: AbortSignal,
-  sink: Sink,
-): Promise<void> {
-  const found = await digestStored(source, encoding, toBounds(manifest), signal, sink);
-  requireSame('the stored file', found.stored, manifest.stored, manifestMismatchError);
-  requireSame('the database in it', found.raw, manifest.raw, manifestMismatchError);
-}
-
-function requireReadableCompression({ compression }: Manifest): Compression {
-  if (compression !== 'gzip') return compression;
-  throw new Failure('backup', 'backup-damaged', 'it is compressed with gzip, which this version cannot read');
 }
 
 /** Loads the decryption for a backup; undefined if it is not encrypted. */
@@ -83,12 +78,8 @@ async function loadDecryption(
   return (await import('./age.ts')).decryptWith(identities, recipients);
 }
 
-/** Limits decoding to the manifest's sizes: a few KiB can decompress to fill any disk. */
-const toBounds = ({ raw, stored }: Manifest): Bounds => ({
-  raw,
-  stored,
-  surplus: (what, bytes) => manifestMismatchError(what, `more than ${bytes} bytes`),
-});
+const surplusError = (what: string, bytes: number): Failure =>
+  manifestMismatchError(what, `more than ${bytes} bytes`);
 
 const manifestMismatchError = (what: string, difference: string): Failure =>
   new Failure(

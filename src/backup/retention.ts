@@ -38,7 +38,7 @@ interface Rule {
   period(at: Date): number;
 }
 
-const toDayNumber = (at: Date) => Math.floor(at.getTime() / DAY_MS);
+const toDayNumber = (at: Date): number => Math.floor(at.getTime() / DAY_MS);
 
 const RULES: Rule[] = [
   { name: 'last', period: () => Number.NaN },

@@ -5,8 +5,7 @@ import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import type { Parsed } from '../util/schema.ts';
 import { type CatalogEntry, explainIncomplete, toManifestName } from './catalog.ts';
 import { isInherited } from './lineage.ts';
-import { type Manifest, parseManifest } from './manifest.ts';
-import { parseSummary } from './summary.ts';
+import { type Manifest, parseManifest, parseSummary } from './manifest.ts';
 
 // Reads and validates manifests for everything that counts, lists, fetches or deletes backups. A backup needs a valid
 // manifest that agrees with its name, its cluster and the size of its data file.
@@ -62,23 +61,15 @@ export async function validateManifest(
   repository: Repository,
   entry: CatalogEntry,
 ): Promise<ValidatedBackup> {
-  const read = await loadManifest(repository, entry);
-  const archived = read.archived && { archived: read.archived };
-  if (!read.ok && archived)
-    return { entry, ok: false, fault: 'archived', problem: read.problem, ...archived };
+  const { archived, storeError, ...read } = await loadManifest(repository, entry);
+  if (!read.ok && archived) return { entry, ok: false, fault: 'archived', problem: read.problem, archived };
   if (!read.ok) {
     const problem = `its manifest cannot be used: ${read.problem}`;
-    return {
-      entry,
-      ok: false,
-      fault: 'unusable',
-      problem,
-      ...(read.storeError && { storeError: read.storeError }),
-    };
+    return { entry, ok: false, fault: 'unusable', problem, ...(storeError && { storeError }) };
   }
   const disagreement = findDisagreement(read.value, entry, repository);
   return disagreement === undefined
-    ? { entry, ok: true, manifest: read.value, ...archived }
+    ? { entry, ok: true, manifest: read.value, ...(archived && { archived }) }
     : { entry, ok: false, ...disagreement, manifest: read.value };
 }
 
@@ -140,17 +131,15 @@ export async function readManifest(repository: Repository, entry: CatalogEntry):
   throw new Failure('backup', toDiagnostic(validated.storeError, 'backup-damaged').code, validated.problem);
 }
 
-type Expected = Pick<Repository, 'cluster' | 'clusterId' | 'lineage'>;
-
 /** Compares a manifest with the name and the size in the listing. Undefined if all agrees. */
 function findDisagreement(
   manifest: Manifest,
   entry: CatalogEntry,
-  expected: Expected,
+  expected: Repository,
 ): Pick<BadBackup, 'fault' | 'problem'> | undefined {
   const problem =
     findNameProblem(manifest, entry) ??
-    findClusterProblem(manifest, expected) ??
+    (manifest.cluster.name === expected.cluster ? undefined : describeOtherCluster(manifest, expected)) ??
     findSizeProblem(manifest, entry);
   if (problem !== undefined) return { fault: 'disagrees', problem };
   const { id } = manifest.cluster;
@@ -180,11 +169,7 @@ function findNameProblem(
 /** Formats a time without fractions of a second, as in a backup's name. */
 const formatToSecond = (at: Date): string => at.toISOString().replace(/\.\d+/, '');
 
-function findClusterProblem(manifest: Manifest, expected: Expected): string | undefined {
-  return manifest.cluster.name === expected.cluster ? undefined : describeOtherCluster(manifest, expected);
-}
-
-function describeOtherCluster({ cluster }: Manifest, { cluster: name, clusterId }: Expected): string {
+function describeOtherCluster({ cluster }: Manifest, { cluster: name, clusterId }: Repository): string {
   if (clusterId === undefined) return `it is a backup of the cluster ${cluster.name}, not of ${name}`;
   return `it is a backup of the cluster ${cluster.name} (${cluster.id}), not of ${name} (${clusterId})`;
 }
@@ -242,10 +227,22 @@ export async function findLatest(
     .filter((entry) => isAhead(entry, now))
     .map(({ name }) => ({ name, problem: AHEAD }));
   const dated = entries.slice(passedOver.length);
-  const { good, newer, validated } = await findNewestGood(repository, dated);
-  passedOver.push(...newer);
+  const good: GoodBackup[] = [];
+  let [unread, read] = [dated.length, 0];
+  for await (const one of validateInOrder(repository, dated)) {
+    unread -= 1;
+    if (one.ok || one.fault !== 'incomplete') read += 1; // the manifest of an incomplete one is not read
+    if (one.ok) good.push(one);
+    else if (good.length === 0)
+      passedOver.push({
+        name: one.entry.name,
+        problem: one.problem,
+        ...(one.fault === 'archived' && { isArchived: true }),
+      });
+    if (good.length >= MAX_GOOD || read >= MAX_READ) break;
+  }
   const [first] = good;
-  if (first === undefined) return { kind: 'none', passedOver, unread: dated.length - validated };
+  if (first === undefined) return { kind: 'none', passedOver, unread };
   const series = groupIntoSeries(good);
   const newest = findNewestSeries(series);
   if (newest.length < series.length) return { kind: 'several-clusters', newest };
@@ -258,29 +255,6 @@ export const isAhead = ({ at }: CatalogEntry, now: number): boolean =>
 
 /** The reason for skipping a backup that is dated in the future. */
 export const AHEAD = 'it is dated in the future: a clock or its name is wrong';
-
-/** Finds the newest good backups, and the bad ones that are newer than all of them. */
-async function findNewestGood(
-  repository: Repository,
-  entries: readonly CatalogEntry[],
-): Promise<{ good: GoodBackup[]; newer: SkippedBackup[]; validated: number }> {
-  const good: GoodBackup[] = [];
-  const newer: SkippedBackup[] = [];
-  let [validated, read] = [0, 0];
-  for await (const one of validateInOrder(repository, entries)) {
-    validated += 1;
-    if (one.ok || one.fault !== 'incomplete') read += 1; // the manifest of an incomplete one is not read
-    if (one.ok) good.push(one);
-    else if (good.length === 0)
-      newer.push({
-        name: one.entry.name,
-        problem: one.problem,
-        ...(one.fault === 'archived' && { isArchived: true }),
-      });
-    if (good.length >= MAX_GOOD || read >= MAX_READ) break;
-  }
-  return { good, newer, validated };
-}
 
 /** Groups successive backups with the same cluster ID, newest first. Inherited backups count for the newest one's ID. */
 export function groupIntoSeries(

@@ -5,7 +5,7 @@ import { MAX_STRUCTURE_BYTES, type Structure, createStructureReader } from '../b
 import { Failure } from '../errors.ts';
 import type { PendingFile } from '../storage/store.ts';
 import { limitBytes } from '../util/bounded.ts';
-import { viewBytes, type Chunks, type BorrowedChunk, tapChunks } from '../util/streams.ts';
+import { viewBytes, type Chunks, type BorrowedChunk, tapChunks, toBorrowedChunk } from '../util/streams.ts';
 import { decode, type Encoding, type Sink } from './codec.ts';
 import {
   type Checksum,
@@ -15,6 +15,7 @@ import {
   type Fingerprint,
   createChecksum,
   createFingerprint,
+  FINGERPRINT_KEY,
   requireSame,
 } from './digest.ts';
 import type { Manifest } from './manifest.ts';
@@ -42,6 +43,42 @@ export interface WrittenDigests {
   stored: Checksum;
   /** The stored file's digest, if the snapshot is stored unchanged. Otherwise it is computed during the read-back. */
   storedDigest?: Digest;
+}
+
+/** Returns the manifest's fields that identify a backup that was just written. */
+export function toManifestDigests(
+  { snapshot, raw, stored: { crc32 } }: WrittenDigests,
+  stored: Digest,
+): Pick<Manifest, 'raw' | 'stored' | 'fingerprints'> {
+  const key = FINGERPRINT_KEY;
+  return {
+    raw,
+    stored,
+    fingerprints: { key, snapshot: snapshot.mac, hashes: computeHashesMac(key, { raw, stored }), crc32 },
+  };
+}
+
+/**
+ * Returns what `requireAsWritten` compares. Undefined if the manifest has no fingerprints, or they do not match its
+ * hashes.
+ */
+export function toWrittenDigests({ raw, stored, fingerprints }: Manifest) {
+  if (fingerprints === undefined) return undefined;
+  const { key, snapshot, hashes, crc32 } = fingerprints;
+  if (hashes !== computeHashesMac(key, { raw, stored })) return undefined;
+  return {
+    key,
+    snapshot: { size: raw.size + TRAILER_BYTES, mac: snapshot },
+    stored: { size: stored.size, crc32 },
+  };
+}
+
+function computeHashesMac(key: string, { raw, stored }: Pick<Manifest, 'raw' | 'stored'>): string {
+  const fingerprint = createFingerprint(key);
+  fingerprint.add(
+    toBorrowedChunk(Buffer.from([raw, stored].map(({ size, sha256 }) => `${size} ${sha256}\n`).join(''))),
+  );
+  return fingerprint.end().mac;
 }
 
 /**
@@ -163,7 +200,7 @@ export class WrongSnapshot extends Failure {
 /** etcd ends a snapshot with the SHA-256 of all preceding bytes (etcd's server/etcdserver/api/v3rpc/maintenance.go). */
 export const TRAILER_BYTES = 32;
 /** bbolt's smallest unit: the length of a database file is a multiple of it. */
-const SECTOR_BYTES = 512;
+export const SECTOR_BYTES = 512;
 
 /**
  * Verifies a snapshot while it streams: it is an etcd database, it has the size that its meta pages state, and etcd's
@@ -247,16 +284,8 @@ export function createStructureVerifier(createError: (damage: string) => Failure
      */
     getStructure(): Structure | undefined {
       const checked = reader.check();
-      switch (checked.kind) {
-        case 'intact':
-          return checked.structure;
-        case 'not-checked':
-          return undefined;
-        case 'damaged':
-          throw createError(describeDamage(checked.damage));
-        default:
-          return checked satisfies never;
-      }
+      if (checked.kind === 'damaged') throw createError(describeDamage(checked.damage));
+      return checked.kind === 'not-checked' ? undefined : checked.structure;
     },
   };
 }

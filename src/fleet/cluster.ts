@@ -4,6 +4,8 @@ import {
   explainRestart,
   type Forecast,
   FORECAST_RUNS,
+  MAX_DAYS,
+  MIN_RUNS,
   type PastManifest,
   type PastRun,
   readRecentManifests,
@@ -53,10 +55,6 @@ export interface Inspection {
   isIrregular: boolean;
 }
 
-/** A forecast needs this many backups, and uses those of this period. */
-const MIN_RUNS = 5;
-const FORECAST_MS = 30 * DAY_MS;
-
 interface Backup {
   entry: CatalogEntry;
   manifest: PastManifest;
@@ -84,7 +82,7 @@ export async function inspectCluster(
     return { figures: { backups: complete.length - invalid, storedBytes, warnings }, isIrregular: false };
 
   const older = selectForForecast(complete.slice(complete.indexOf(newest.entry))).slice(1);
-  const since = newest.entry.at.getTime() - FORECAST_MS;
+  const since = newest.entry.at.getTime() - MAX_DAYS * DAY_MS;
   const recent = older.slice(0, FORECAST_RUNS - 1).filter(({ at }) => at.getTime() >= since);
   const estimated = isEstimate && recent.length + 1 >= MIN_RUNS;
   const wanted = estimated ? selectEnds(newest.entry, recent) : isEstimate ? recent : older;
