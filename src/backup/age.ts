@@ -16,7 +16,7 @@ import {
   createBufferRing,
   toBorrowedChunk,
 } from '../util/streams.ts';
-import { type Layer, MissingKey } from './codec.ts';
+import { type Layer, MissingKey, withHead } from './codec.ts';
 
 // Encryption with age (https://age-encryption.org/v1). Import this file lazily: age's libraries are slow to load. The
 // library writes and reads the header, which has the file key once for each recipient. This file handles the payload.
@@ -83,16 +83,21 @@ const cannotDecryptError = (problem: string, cause?: unknown): Failure =>
   new Failure('backup', 'backup-damaged', `the stored file cannot be decrypted: ${problem}`, { cause });
 
 function createDecryption(identities: readonly Identity[], createNoMatchError: CreateNoMatchError): Layer {
-  return async function* decrypt(encrypted: Chunks): AsyncGenerator<BorrowedChunk, void> {
-    const chunks = encrypted[Symbol.asyncIterator]();
-    try {
-      const { header, nonce, rest } = await splitHeader(chunks);
-      const fileKey = await decryptFileKey(header, identities, createNoMatchError);
-      yield* decryptPayload(prependChunk(rest, chunks), fileKey, nonce);
-    } finally {
-      await chunks.return?.();
-    }
-  };
+  return (encrypted) =>
+    withHead(
+      encrypted,
+      (head) => hasHeader(head) || head.length > MAX_HEADER_BYTES,
+      async function* (head, readFrom) {
+        if (!hasHeader(head))
+          throw cannotDecryptError(
+            'it does not begin with an age header, so it was truncated or damaged in the store',
+          );
+        const length = findHeaderLength(head);
+        const fileKey = await decryptFileKey(head.subarray(0, length), identities, createNoMatchError);
+        const payload = length + NONCE_BYTES;
+        yield* decryptPayload(readFrom(payload), fileKey, head.subarray(length, payload));
+      },
+    );
 }
 
 async function createHeader(recipients: readonly string[]): Promise<{ header: Buffer; fileKey: Uint8Array }> {
@@ -125,28 +130,10 @@ function findHeaderLength(bytes: Buffer): number {
   return end === null ? 0 : end.index + end[0].length;
 }
 
-async function splitHeader(chunks: AsyncIterator<BorrowedChunk>) {
-  let bytes: Buffer = Buffer.alloc(0);
-  for (;;) {
-    const length = findHeaderLength(bytes);
-    if (length > 0 && bytes.length >= length + NONCE_BYTES) {
-      const payload = length + NONCE_BYTES;
-      return {
-        header: bytes.subarray(0, length),
-        nonce: bytes.subarray(length, payload),
-        rest: bytes.subarray(payload),
-      };
-    }
-    const next = bytes.length > MAX_HEADER_BYTES ? undefined : await chunks.next();
-    if (next === undefined || next.done) {
-      throw new Failure(
-        'backup',
-        'backup-damaged',
-        'the stored file cannot be decrypted: it does not begin with an age header, so it was truncated or damaged in the store',
-      );
-    }
-    bytes = Buffer.concat([bytes, viewBytes(next.value)]);
-  }
+/** Whether these bytes have a complete header, and the nonce that follows it. */
+function hasHeader(bytes: Buffer): boolean {
+  const length = findHeaderLength(bytes);
+  return length > 0 && bytes.length >= length + NONCE_BYTES;
 }
 
 async function decryptFileKey(
@@ -164,14 +151,6 @@ async function decryptFileKey(
     if (why.includes('no identity matched')) throw await createNoMatchError();
     throw cannotDecryptError(`its age header was damaged in the store (${why})`, error);
   }
-}
-
-async function* prependChunk(
-  first: Buffer,
-  chunks: AsyncIterator<BorrowedChunk>,
-): AsyncGenerator<BorrowedChunk, void> {
-  yield toBorrowedChunk(first);
-  for (let next = await chunks.next(); !next.done; next = await chunks.next()) yield next.value;
 }
 
 // The payload of an age file: a nonce, then chunks of 64 KiB, each encrypted with ChaCha20-Poly1305. This uses Node's own
@@ -239,14 +218,11 @@ function decryptChunk(encrypted: Buffer, key: KeyObject, nonce: Buffer, number: 
   return plain;
 }
 
-function damagedChunkError(number: number, problem: string, cause?: unknown): Failure {
-  return new Failure(
-    'backup',
-    'backup-damaged',
-    `the stored file cannot be decrypted: chunk ${number + 1} (64 KiB each) ${problem}, so the file was truncated or damaged in the store`,
-    { cause },
+const damagedChunkError = (number: number, problem: string, cause?: unknown): Failure =>
+  cannotDecryptError(
+    `chunk ${number + 1} (64 KiB each) ${problem}, so the file was truncated or damaged in the store`,
+    cause,
   );
-}
 
 /**
  * Derives the payload key as a key object. With a buffer, the checks and copies for each chunk take longer than its

@@ -3,7 +3,7 @@ import { pipeline } from 'node:stream/promises';
 import { constants, createZstdCompress, createZstdDecompress } from 'node:zlib';
 import type { Compression } from '../config/config.ts';
 import { Failure, getErrorCode } from '../errors.ts';
-import type { Chunks, BorrowedChunk } from '../util/streams.ts';
+import { type Chunks, type BorrowedChunk, toBorrowedChunk, viewBytes } from '../util/streams.ts';
 import { iterateUntilAborted } from '../util/async.ts';
 
 /**
@@ -54,19 +54,10 @@ export function encode(
   signal: AbortSignal,
 ): Promise<void> {
   const last: Sink = encrypt ? (chunks) => sink(encrypt(chunks)) : sink;
-  switch (compression) {
-    case 'none':
-      return pass(source, undefined, last, signal);
-    case 'zstd':
-      return pass(
-        readOneAhead(source),
-        createZstdCompress({ ...STREAM_OPTIONS, params: COMPRESS_PARAMS }),
-        last,
-        signal,
-      );
-    default:
-      return compression satisfies never;
-  }
+  if (compression === 'none') return pass(source, undefined, last, signal);
+  compression satisfies 'zstd';
+  const zstd = createZstdCompress({ ...STREAM_OPTIONS, params: COMPRESS_PARAMS });
+  return pass(readOneAhead(source), zstd, last, signal);
 }
 
 /**
@@ -81,23 +72,22 @@ export function decode(
   signal: AbortSignal,
 ): Promise<void> {
   const first = decrypt ? decrypt(source) : source;
-  switch (compression) {
-    case 'none':
-      return pass(first, undefined, sink, signal);
-    case 'zstd':
-      return decompress(first, sink, signal);
-    default:
-      return compression satisfies never;
-  }
+  if (compression === 'none') return pass(first, undefined, sink, signal);
+  compression satisfies 'zstd';
+  const zstd = createZstdDecompress({ ...STREAM_OPTIONS, params: DECOMPRESS_PARAMS });
+  return pass(first, zstd, sink, signal).catch((error: unknown) => {
+    if (!isZlibError(error)) throw error;
+    throw new Failure(
+      'backup',
+      'backup-damaged',
+      `the stored bytes cannot be decompressed (${error.message}): the file was truncated or damaged in the store`,
+      { cause: error },
+    );
+  });
 }
 
-async function decompress(source: Chunks, sink: Sink, signal: AbortSignal): Promise<void> {
-  try {
-    await pass(source, createZstdDecompress({ ...STREAM_OPTIONS, params: DECOMPRESS_PARAMS }), sink, signal);
-  } catch (error) {
-    throw toDecodeError(error);
-  }
-}
+export const isZlibError = (error: unknown): error is Error =>
+  error instanceof Error && /^Z(?:STD)?_/.test(getErrorCode(error) ?? '');
 
 async function pass(
   source: Chunks,
@@ -138,15 +128,31 @@ async function* readOneAhead(source: Chunks): AsyncGenerator<BorrowedChunk, void
   }
 }
 
-/** Explains an error of zlib, which is recognized by its code. Other errors are returned unchanged. */
-function toDecodeError(error: unknown): unknown {
-  if (!(error instanceof Error) || !/^Z(?:STD)?_/.test(getErrorCode(error) ?? '')) return error;
-  return new Failure(
-    'backup',
-    'backup-damaged',
-    `the stored bytes cannot be decompressed (${error.message}): the file was truncated or damaged in the store`,
-    { cause: error },
-  );
+/**
+ * Reads the first chunks of a stream until `isEnough` or its end, and passes them to `transform`. `readFrom` returns the
+ * stream from an offset within `head`.
+ */
+export async function* withHead(
+  source: Chunks,
+  isEnough: (head: Buffer) => boolean,
+  transform: (head: Buffer, readFrom: (offset: number) => Chunks) => Chunks,
+): Chunks {
+  const iterator = source[Symbol.asyncIterator]();
+  let head: Buffer = Buffer.alloc(0);
+  async function* readFrom(offset: number): Chunks {
+    yield toBorrowedChunk(head.subarray(offset));
+    for (let next = await iterator.next(); !next.done; next = await iterator.next()) yield next.value;
+  }
+  try {
+    while (!isEnough(head)) {
+      const next = await iterator.next();
+      if (next.done) break;
+      head = Buffer.concat([head, viewBytes(next.value)]);
+    }
+    yield* transform(head, readFrom);
+  } finally {
+    await iterator.return?.();
+  }
 }
 
 /** A backup is encrypted, and no given identity opens it. This does not mean that it is damaged. */

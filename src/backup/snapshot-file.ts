@@ -6,10 +6,15 @@ import { Failure, formatError } from '../errors.ts';
 import { iterateUntilAborted } from '../util/async.ts';
 import { openRegular } from '../util/bounded.ts';
 import { viewBytes, type Chunks, copyBytes, toBorrowedChunk, tapChunks } from '../util/streams.ts';
-import type { Sink } from './codec.ts';
-import { isPacked, type LoadIdentities, unpack, withHead } from './unpack.ts';
-import { drain, STRUCTURE_NOT_CHECKED, createStructureVerifier, TRAILER_BYTES } from './verify.ts';
-import { readAt, UnpackError } from './zip.ts';
+import { type Sink, withHead } from './codec.ts';
+import { isPacked, type LoadIdentities, readAt, unpack, UnpackError } from './unpack.ts';
+import {
+  drain,
+  SECTOR_BYTES,
+  STRUCTURE_NOT_CHECKED,
+  createStructureVerifier,
+  TRAILER_BYTES,
+} from './verify.ts';
 
 // Reads a file without a manifest: a snapshot or a copy of `member/snap/db`, which may be compressed or encrypted.
 
@@ -18,9 +23,6 @@ const NO_CHECKSUM = 'the database has no checksum from etcd, so a damaged value 
 const NO_WAL = "a copy of a database does not include the writes that were only in the member's WAL";
 const NO_STRUCTURE = 'the database is too large for a check of its structure';
 const ONE_META = 'one of the two meta pages is damaged, so the last transaction may be missing';
-
-/** The length of a database file is a multiple of this. */
-const SECTOR_BYTES = 512;
 
 export interface SnapshotFile {
   path: string;
@@ -37,9 +39,13 @@ export interface SnapshotFile {
 export const inspectSnapshotFile = (source: SnapshotFile) =>
   withFile(source, (file) => inspect(file, source.loadIdentities));
 
+const hasMetaPages = ({ length }: Buffer): boolean => length >= META_PAGES_BYTES;
+
 async function inspect(file: FileHandle, loadIdentities: LoadIdentities) {
   let start: Buffer = Buffer.alloc(0);
-  for await (const chunk of withHead(unpack(file, loadIdentities), META_PAGES_BYTES, (_, all) => all)) {
+  for await (const chunk of withHead(unpack(file, loadIdentities), hasMetaPages, (_, readFrom) =>
+    readFrom(0),
+  )) {
     start = copyBytes(chunk);
     break;
   }
@@ -72,8 +78,8 @@ export const readSnapshotFile = (
     const { head, bytes, storedBytes } = inspected ?? (await inspect(file, source.loadIdentities));
     const found: Findings = { sha256: '', notChecked: [NO_MANIFEST] };
     const verifier = checkStructure ? createStructureVerifier(damagedDatabaseError) : undefined;
-    const converted = withHead(unpack(file, source.loadIdentities), META_PAGES_BYTES, (start, chunks) =>
-      convertToSnapshot(start, chunks, found),
+    const converted = withHead(unpack(file, source.loadIdentities), hasMetaPages, (start, readFrom) =>
+      convertToSnapshot(start, readFrom(0), found),
     );
     await sink(tapChunks(iterateUntilAborted(converted, signal), (chunk) => verifier?.add(chunk)));
     // bbolt overwrites pages of a transaction only after it has committed a later one, which changes a meta page.

@@ -1,10 +1,9 @@
 import type { FileHandle } from 'node:fs/promises';
 import { pipeline, type Transform } from 'node:stream';
 import { crc32, createGunzip, createInflateRaw, createZstdDecompress } from 'node:zlib';
-import { MissingKey } from './codec.ts';
-import { Failure, getErrorCode } from '../errors.ts';
-import { viewBytes, type Chunks, type BorrowedChunk, toBorrowedChunk } from '../util/streams.ts';
-import { findZipEntry, readAt, UnpackError } from './zip.ts';
+import { isZlibError, MissingKey, withHead } from './codec.ts';
+import { Failure } from '../errors.ts';
+import { viewBytes, type Chunks, toBorrowedChunk } from '../util/streams.ts';
 
 // Removes the compression and the encryption of a file. Formats are recognized by their content, not by the file name.
 
@@ -29,6 +28,9 @@ function detectFormat(head: Buffer): string | undefined {
   const [format] = Object.entries(SIGNATURES).find(([, signature]) => text.startsWith(signature)) ?? [];
   return format ?? (text.startsWith(TAR_MAGIC.text, TAR_MAGIC.offset) ? 'tar' : undefined);
 }
+
+/** The file cannot be unpacked. The message continues "FILE cannot be used: ". */
+export class UnpackError extends Error {}
 
 /** Whether a file with these first bytes is compressed, encrypted or an archive. */
 export const isPacked = (head: Buffer): boolean => detectFormat(head) !== undefined;
@@ -64,11 +66,14 @@ async function* readZip(file: FileHandle): Chunks {
     checksum = crc32(viewBytes(chunk), checksum);
     yield chunk;
   }
-  if (checksum !== entry.crc32) throw new UnpackError('the checksum in the zip archive does not match');
+  if (checksum !== entry.checksum) throw new UnpackError('the checksum in the zip archive does not match');
 }
 
+const canDetectFormat = ({ length }: Buffer): boolean => length >= HEAD_BYTES;
+
 function removeLayers(source: Chunks, loadIdentities: LoadIdentities, depth: number): Chunks {
-  return withHead(source, HEAD_BYTES, (head, chunks) => {
+  return withHead(source, canDetectFormat, (head, readFrom) => {
+    const chunks = readFrom(0);
     const format = depth < MAX_LAYERS ? detectFormat(head) : undefined;
     const next = (inner: Chunks): Chunks => removeLayers(inner, loadIdentities, depth + 1);
     if (format === undefined) return chunks;
@@ -83,37 +88,12 @@ function removeLayers(source: Chunks, loadIdentities: LoadIdentities, depth: num
   });
 }
 
-/** Passes the first `length` bytes of a stream, or all if it is shorter, and the complete stream to `transform`. */
-export async function* withHead(
-  source: Chunks,
-  length: number,
-  transform: (head: Buffer, chunks: Chunks) => Chunks,
-): Chunks {
-  const iterator = source[Symbol.asyncIterator]();
-  try {
-    let head: Buffer = Buffer.alloc(0);
-    while (head.length < length) {
-      const next = await iterator.next();
-      if (next.done) break;
-      head = Buffer.concat([head, viewBytes(next.value)]);
-    }
-    yield* transform(head, prepend(head, iterator));
-  } finally {
-    await iterator.return?.();
-  }
-}
-
-async function* prepend(head: Buffer, rest: AsyncIterator<BorrowedChunk>): Chunks {
-  yield toBorrowedChunk(head);
-  for (let next = await rest.next(); !next.done; next = await rest.next()) yield next.value;
-}
-
 async function* decompress(source: Chunks, decoder: Transform): Chunks {
   pipeline(source, decoder, () => undefined); // the loop below receives the errors
   try {
     for await (const chunk of decoder) yield toBorrowedChunk(chunk);
   } catch (error) {
-    if (!(error instanceof Error && /^Z(?:STD)?_/.test(getErrorCode(error) ?? ''))) throw error;
+    if (!isZlibError(error)) throw error;
     throw new UnpackError(`it is truncated or damaged, so decompression failed (${error.message})`);
   }
 }
@@ -133,4 +113,91 @@ async function* decrypt(source: Chunks, identities: readonly string[]): Chunks {
   } catch (error) {
     throw error instanceof MissingKey ? missingKeyError('none of the given identities decrypts it') : error;
   }
+}
+
+// Finds the file in a zip archive. k3s and RKE2 write theirs with Go's archive/zip: one deflated entry whose sizes follow
+// its data, so only the central directory has them. Format: PKWARE's APPNOTE.TXT, sections 4.3 and 4.5.3.
+
+const END = Buffer.from('PK\x05\x06', 'latin1');
+const ZIP64_LOCATOR = 0x07064b50;
+const DIRECTORY_ENTRY = 0x02014b50;
+/** The end record, the longest comment and the zip64 locator. */
+const MAX_TAIL_BYTES = 22 + 0xffff + 20;
+const MAX_DIRECTORY_BYTES = 2 ** 20;
+/** A field with this value is in the zip64 extra field instead. */
+const IN_ZIP64 = 0xffff_ffff;
+const STORED = 0;
+const DEFLATED = 8;
+
+/**
+ * @returns the offset and the length of the stored bytes, and the CRC-32 of the unpacked ones
+ * @throws UnpackError unless the archive has exactly one file, in a form that can be read
+ */
+async function findZipEntry(file: FileHandle) {
+  try {
+    const headers = (await readDirectory(file)).filter(({ name }) => !/\/$|^__MACOSX\//.test(name));
+    const [only] = headers;
+    if (only === undefined || headers.length > 1)
+      throw new UnpackError(`the zip archive has ${headers.length} files. Extract the snapshot with unzip`);
+    const { isEncrypted, method, offset, length, checksum } = only;
+    if (isEncrypted || ![STORED, DEFLATED].includes(method))
+      throw new UnpackError(
+        'the zip archive has a password or an unsupported compression. Extract it with unzip',
+      );
+    const local = await readAt(file, offset, 30);
+    const start = offset + 30 + local.readUInt16LE(26) + local.readUInt16LE(28);
+    return { start, length, isDeflated: method === DEFLATED, checksum };
+  } catch (error) {
+    throw error instanceof RangeError ? new UnpackError('the zip archive is truncated or damaged') : error;
+  }
+}
+
+/** @throws RangeError if a record is missing or incomplete */
+async function readDirectory(file: FileHandle) {
+  const { size } = await file.stat();
+  const tail = await readAt(file, Math.max(0, size - MAX_TAIL_BYTES), MAX_TAIL_BYTES);
+  const end = tail.lastIndexOf(END);
+  if (end < 0) throw new RangeError('no end record');
+  let start = tail.readUInt32LE(end + 16);
+  if (end >= 20 && tail.readUInt32LE(end - 20) === ZIP64_LOCATOR)
+    start = readNumber(await readAt(file, readNumber(tail, end - 12), 56), 48);
+  const directory = await readAt(file, start, MAX_DIRECTORY_BYTES);
+  const headers = [];
+  for (let at = 0; directory.readUInt32LE(at) === DIRECTORY_ENTRY; ) {
+    const header = parseHeader(directory.subarray(at));
+    headers.push(header);
+    at += header.headerBytes;
+  }
+  return headers;
+}
+
+function parseHeader(bytes: Buffer) {
+  const nameEnd = 46 + bytes.readUInt16LE(28);
+  const extraEnd = nameEnd + bytes.readUInt16LE(30);
+  let extra = nameEnd;
+  while (extra < extraEnd && bytes.readUInt16LE(extra) !== 1) extra += 4 + bytes.readUInt16LE(extra + 2);
+  // The zip64 field has the unpacked size, the stored size and the offset, but only those that do not fit into 32 bits.
+  let next = extra + 4;
+  const [, length = 0, offset = 0] = [24, 20, 42].map((at) => {
+    if (bytes.readUInt32LE(at) !== IN_ZIP64) return bytes.readUInt32LE(at);
+    next += 8;
+    return readNumber(bytes, next - 8);
+  });
+  return {
+    name: bytes.toString('utf8', 46, nameEnd),
+    isEncrypted: (bytes.readUInt16LE(8) & 1) === 1,
+    method: bytes.readUInt16LE(10),
+    checksum: bytes.readUInt32LE(16),
+    length,
+    offset,
+    headerBytes: extraEnd + bytes.readUInt16LE(32),
+  };
+}
+
+const readNumber = (bytes: Buffer, at: number): number => Number(bytes.readBigUInt64LE(at));
+
+/** Reads up to `length` bytes. */
+export async function readAt(file: FileHandle, position: number, length: number): Promise<Buffer> {
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, position);
+  return buffer.subarray(0, bytesRead);
 }
