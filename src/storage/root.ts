@@ -27,7 +27,7 @@ export async function openStoreRoot(config: StoreConfig): Promise<StoreRoot> {
     case 'file':
       return openFileRoot(config.directory);
     case 's3':
-      return openObjectRoot((await import('./s3/direct.ts')).createDirectService(), config);
+      return openObjectRoot((await import('./s3/store.ts')).SERVICE, config);
     case 'gcs':
       return openObjectRoot((await import('./gcs/store.ts')).SERVICE, config);
     case 'azure':

@@ -50,7 +50,6 @@ for (const [root, start] of [
 
 const truncate = (text: string) => text.replace('<IsTruncated>false', '<IsTruncated>true');
 
-/** Any further request would mean that a direct one failed, and that the SDK repeated it. */
 function assertOnlyRead(): void {
   assert.deepEqual(proxy.requests.map(({ operation }) => operation).toSorted(), [
     ...Array(3).fill('GetObject'),
@@ -80,8 +79,8 @@ describe('fleet on S3', () => {
       S3_DENIED,
     ];
     for (const fault of firstPages) {
-      // The direct request and the SDK's get the first page. A request for the second page is denied.
-      const responses = [fault, fault];
+      // A request for the second page is denied.
+      const responses = [fault];
       proxy.fail(({ prefix }) => (prefix === 'etcd/prod/' ? (responses.shift() ?? S3_DENIED) : undefined));
       const { rows } = await runFleet(env, 5, '--max-age', '48h');
       assert.deepEqual(rows, ['prod unreadable', 'prod-2 ok'], fault.kind);
@@ -107,8 +106,7 @@ describe('fleet on S3', () => {
   });
 
   test('a manifest that cannot be read at first never makes its cluster missing', async () => {
-    // The direct request and the SDK's fail.
-    const responses = [S3_DENIED, S3_DENIED];
+    const responses = [S3_DENIED];
     proxy.fail(({ key }) => (key.startsWith('etcd/prod-2/') ? responses.shift() : undefined));
     assert.deepEqual((await runFleet(env, 5, '--max-age', '48h')).rows, ['prod-2 unreadable', 'prod ok']);
   });
