@@ -1,36 +1,21 @@
 import type { StoreConfig } from '../config/stores/store.ts';
+import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import type { ClusterDirectories } from './clusters.ts';
-import { FileStore, listFileClusters } from './file/store.ts';
-import type { Store } from './store.ts';
+import { openStoreRoot } from './root.ts';
+import { isStoreError, type Store } from './store.ts';
 
 /**
- * Opens the store that `BACKUP_STORE` names. Each kind of store has a case here; the code for buckets is loaded on demand.
+ * Opens the store that `BACKUP_STORE` names.
  * @param signal aborts every call of the store
  * @throws Failure `configuration` if the cluster's name cannot name a directory
  */
 export async function openStore(config: StoreConfig, cluster: string, signal: AbortSignal): Promise<Store> {
-  switch (config.kind) {
-    case 'file':
-      return new FileStore({ directory: config.directory, cluster, signal });
-    case 's3': {
-      const { openS3Store } = await import('./s3/store.ts');
-      return openS3Store({ config, cluster, signal });
-    }
-    case 'gcs': {
-      const { openGcsStore } = await import('./gcs/store.ts');
-      return openGcsStore({ config, cluster, signal });
-    }
-    case 'azure': {
-      const { openAzureStore } = await import('./azure/store.ts');
-      return openAzureStore({ config, cluster, signal });
-    }
-    default:
-      return config satisfies never;
-  }
+  return (await openStoreRoot(config)).openCluster(cluster, signal);
 }
 
 /**
- * Lists the clusters that have backups in the store.
+ * Lists the clusters that have backups in the store. A store can have other directories, for example `lost+found` of a disk
+ * or `#recycle` of a network share.
  * @param isBackup recognises a backup by its file name
  * @throws StoreError
  */
@@ -39,22 +24,19 @@ export async function listClusters(
   isBackup: (name: string) => boolean,
   signal: AbortSignal,
 ): Promise<ClusterDirectories> {
-  switch (config.kind) {
-    case 'file':
-      return listFileClusters(config.directory, isBackup, signal);
-    case 's3': {
-      const { listS3Clusters } = await import('./s3/store.ts');
-      return listS3Clusters(config, isBackup, signal);
+  const root = await openStoreRoot(config);
+  const names = (await root.listDirectories(signal)).filter((name) => !name.startsWith('.')).toSorted();
+  const found = await mapConcurrently(names, DEFAULT_CONCURRENCY, async (name) => {
+    try {
+      return { name, hasBackups: await root.containsAny(name, isBackup, signal) };
+    } catch (error) {
+      const isUnreadable = isStoreError(error, 'access') || isStoreError(error, 'other');
+      if (!isUnreadable || !(error instanceof Error)) throw error;
+      return { name, problem: error.message };
     }
-    case 'gcs': {
-      const { listGcsClusters } = await import('./gcs/store.ts');
-      return listGcsClusters(config, isBackup, signal);
-    }
-    case 'azure': {
-      const { listAzureClusters } = await import('./azure/store.ts');
-      return listAzureClusters(config, isBackup, signal);
-    }
-    default:
-      return config satisfies never;
-  }
+  });
+  return {
+    names: found.flatMap(({ name, hasBackups }) => (hasBackups ? [name] : [])),
+    unreadable: found.flatMap(({ name, problem }) => (problem === undefined ? [] : [{ name, problem }])),
+  };
 }

@@ -174,6 +174,9 @@ export class RetainedError extends StoreError {
   }
 }
 
+export const nameTakenError = (location: string): StoreError =>
+  new StoreError('taken', `could not publish ${location}: the name is taken`, 'Nothing is ever overwritten');
+
 export const isStoreError = (error: unknown, code: StoreErrorCode): boolean =>
   error instanceof StoreError && error.code === code;
 

@@ -1,15 +1,11 @@
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import type { Proxies } from '../../util/http.ts';
 import { keepName } from '../parsers.ts';
-import { parseBucketUrl } from './bucket-url.ts';
+import { type BucketConfig, parseBucketUrl } from './bucket-url.ts';
 
 /** A container in Azure Blob Storage or a part of one. How blobs are stored (tier, key, retention) is the container's own setting. */
-export interface AzureStoreConfig {
+export interface AzureStoreConfig extends BucketConfig {
   readonly kind: 'azure';
-  /** The container: what a bucket is elsewhere. */
-  readonly bucket: string;
-  /** Without a slash at either end. Empty for the container's root. */
-  readonly prefix: string;
   /** Undefined only while the configuration is read. */
   readonly access?: AzureAccess | undefined;
 }

@@ -1,5 +1,12 @@
 import { tryDecodeUri } from '../parsers.ts';
 
+/** A bucket or a part of one. Azure calls a bucket a container. */
+export interface BucketConfig {
+  readonly bucket: string;
+  /** Without a slash at either end. Empty for the bucket's root. */
+  readonly prefix: string;
+}
+
 /** What the URLs of a kind of store look like. */
 interface UrlKind {
   readonly scheme: string;
@@ -10,10 +17,7 @@ interface UrlKind {
 }
 
 /** Reads `scheme://bucket/prefix`. The caller checks the bucket's name. No error repeats a value that may be a secret. */
-export function parseBucketUrl(
-  text: string,
-  { scheme, allowed, credentials }: UrlKind,
-): { bucket: string; prefix: string } {
+export function parseBucketUrl(text: string, { scheme, allowed, credentials }: UrlKind): BucketConfig {
   const [, bucket = '', rest = ''] = /^[a-z0-9]+:\/\/([^/?#]*)[^?#]*(.*)$/is.exec(text) ?? [];
   if (!text.toLowerCase().startsWith(`${scheme}://`) || bucket === '') throw new Error(allowed);
   if (bucket.includes('@')) throw new Error(`${allowed}, without credentials: they belong in ${credentials}`);

@@ -1,14 +1,11 @@
 import type { Proxies } from '../../util/http.ts';
 import { keepName } from '../parsers.ts';
-import { parseBucketUrl } from './bucket-url.ts';
+import { type BucketConfig, parseBucketUrl } from './bucket-url.ts';
 import type { GoogleKey } from './google-key.ts';
 
 /** A Google Cloud Storage bucket or a part of one. How objects are stored (class, key, retention) is the bucket's own setting. */
-export interface GcsStoreConfig {
+export interface GcsStoreConfig extends BucketConfig {
   readonly kind: 'gcs';
-  readonly bucket: string;
-  /** Without a slash at either end. Empty for the bucket's root. */
-  readonly prefix: string;
   /** Undefined only while the configuration is read. */
   readonly access?: GcsAccess | undefined;
 }

@@ -1,13 +1,10 @@
 import type { Proxies } from '../../util/http.ts';
 import { findIgnoringCase, keepName, type NameFormatter } from '../parsers.ts';
-import { parseBucketPrefix } from './bucket-url.ts';
+import { type BucketConfig, parseBucketPrefix } from './bucket-url.ts';
 
 /** An S3 bucket or a part of one. The AWS SDK finds the credentials and the endpoint by itself. */
-export interface S3StoreConfig extends S3ObjectSettings {
+export interface S3StoreConfig extends BucketConfig, S3ObjectSettings {
   readonly kind: 's3';
-  readonly bucket: string;
-  /** Without a slash at either end. Empty for the bucket's root. */
-  readonly prefix: string;
   /** `https://host/bucket` instead of `https://bucket.host`. Most servers other than AWS need it. */
   readonly forcePathStyle: boolean;
   /** Undefined: the defaults of the AWS SDK. */

@@ -12,7 +12,7 @@ import {
   signJwt,
   type TokenServer,
 } from '../rest/tokens.ts';
-import { explainAzureTokenError, TRANSIENT_ENTRA_CODES } from './token-errors.ts';
+import { explainAzureTokenError, TRANSIENT_ENTRA_CODES } from './errors.ts';
 import { findXmlText } from './xml.ts';
 
 /** The API version. Emulators do not support the newest ones. */

@@ -6,7 +6,7 @@ import { iterateUntilAborted, waitForAll, withAbort } from '../../util/async.ts'
 import { NotRegular, openRegular } from '../../util/bounded.ts';
 import { ignoreErrors, syncDirectory } from '../../util/fs.ts';
 import { type BorrowedChunk, type Chunks, createBufferRing, toBorrowedChunk } from '../../util/streams.ts';
-import { type PendingFile, StoreError } from '../store.ts';
+import { nameTakenError, type PendingFile, StoreError } from '../store.ts';
 import { runFileOperation, setMode, toFileError } from './system.ts';
 
 /** Creates a temporary file in the directory, to be published there as `name`. The signal aborts every call except `discard`. */
@@ -179,11 +179,7 @@ async function moveWithoutOverwriting(temporary: string, final: string): Promise
     const found = await statIfExists(final);
     if (found === undefined) return rename(temporary, final);
     if (isSameFile(found, await statIfExists(temporary))) return; // a share created the link, and its response was lost
-    throw new StoreError(
-      'taken',
-      `could not publish ${final}: the name is taken`,
-      'Nothing is ever overwritten',
-    );
+    throw nameTakenError(final);
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Stats } from 'node:fs';
-import { lstat, opendir, readdir, unlink } from 'node:fs/promises';
+import { readdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   DEFAULT_CONCURRENCY,
@@ -11,7 +11,6 @@ import {
 import { ignoreErrors, readFreeBytes } from '../../util/fs.ts';
 import { shrinkHeapIfMany } from '../../util/node-workarounds/garbage.ts';
 import type { BorrowedChunk } from '../../util/streams.ts';
-import { type ClusterDirectories, filterClusterDirectories } from '../clusters.ts';
 import {
   type PendingFile,
   publishText,
@@ -29,7 +28,7 @@ import {
   PROBE_FILE_NAME,
   readFileChunks,
 } from './pending.ts';
-import { createDirectories, hasDirectory, runFileOperation } from './system.ts';
+import { createDirectories, hasDirectory, runFileOperation, statIfExists } from './system.ts';
 
 export interface FileStoreOptions {
   /** The store's root; may be a symbolic link or a mount point. */
@@ -52,13 +51,11 @@ const PROBE_BYTES = new Uint8Array(4096);
 export class FileStore implements Store {
   readonly location: string;
   readonly #options: FileStoreOptions;
-  readonly #now: () => number;
 
   /** @throws Failure `configuration` if the cluster's name cannot name a directory */
   constructor(options: FileStoreOptions) {
     this.location = join(options.directory, toClusterDirectory(options.cluster));
     this.#options = options;
-    this.#now = options.now ?? Date.now;
   }
 
   withSignal(signal: AbortSignal): FileStore {
@@ -122,9 +119,10 @@ export class FileStore implements Store {
     const files = await this.#call(() =>
       listFiles(this.location, isTemporary, (name, { mtimeMs }) => ({ name, mtimeMs })),
     );
+    const { now = Date.now } = this.#options;
     const names = files.flatMap(({ name, mtimeMs }) => {
       const final = parseTemporaryName(name);
-      const isOld = this.#now() - mtimeMs > olderThanMs;
+      const isOld = now() - mtimeMs > olderThanMs;
       return isOld && final !== undefined && (final === PROBE_FILE_NAME || isOurs(final)) ? [name] : [];
     });
     await waitForAll(names.map((name) => this.remove(name)));
@@ -164,10 +162,6 @@ async function listFiles<T>(
   return files.filter((file) => file !== undefined);
 }
 
-/** Returns undefined if nothing has that name. */
-const statIfExists = (path: string): Promise<Stats | undefined> =>
-  runFileOperation('check', path, () => ignoreErrors(['ENOENT'], () => lstat(path)));
-
 async function removeFile(path: string): Promise<void> {
   const stats = await statIfExists(path);
   if (stats === undefined) return;
@@ -180,28 +174,3 @@ async function removeFile(path: string): Promise<void> {
   }
   await runFileOperation('remove', path, () => ignoreErrors(['ENOENT'], () => unlink(path)));
 }
-
-/** Lists the clusters that have backups below the root, sorted by name. @throws StoreError */
-export async function listFileClusters(
-  directory: string,
-  isBackup: (name: string) => boolean,
-  signal: AbortSignal,
-): Promise<ClusterDirectories> {
-  signal.throwIfAborted();
-  const listing = runFileOperation('list', directory, () => readdir(directory, { withFileTypes: true }));
-  const entries = await withAbort(listing, signal);
-  const names = entries
-    .filter((entry) => entry.isDirectory() && !entry.name.startsWith('.'))
-    .map(({ name }) => name)
-    .toSorted();
-  return filterClusterDirectories(names, (name) =>
-    withAbort(containsAny(join(directory, name), isBackup), signal),
-  );
-}
-
-/** Returns whether a directory has a file with such a name. Reads no further than the first one. */
-const containsAny = (directory: string, isWanted: (name: string) => boolean): Promise<boolean> =>
-  runFileOperation('list', directory, async () => {
-    for await (const entry of await opendir(directory)) if (isWanted(entry.name)) return true;
-    return false;
-  });

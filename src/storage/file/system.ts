@@ -1,3 +1,4 @@
+import type { Stats } from 'node:fs';
 import { chmod, type FileHandle, lstat, mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { getSystemCode, ignoreErrors, syncDirectory } from '../../util/fs.ts';
@@ -98,15 +99,17 @@ async function createDirectory(path: string): Promise<void> {
   if (isCreated) await setMode(path, 0o700);
 }
 
+/** Returns undefined if nothing has that name. */
+export const statIfExists = (path: string): Promise<Stats | undefined> =>
+  runFileOperation('check', path, () => ignoreErrors(['ENOENT'], () => lstat(path)));
+
 /**
  * Returns whether the cluster's directory exists.
  * @throws StoreError if something else has its name. A symbolic link could lead to files that are not ours, which would
  *   then be listed and pruned.
  */
 export async function hasDirectory(directory: string): Promise<boolean> {
-  const found = await runFileOperation('check', directory, () =>
-    ignoreErrors(['ENOENT'], () => lstat(directory)),
-  );
+  const found = await statIfExists(directory);
   if (found === undefined) return false;
   if (found.isSymbolicLink()) {
     throw new StoreError(

@@ -8,7 +8,7 @@ import {
   describeRequest,
   type StoreRequest,
   toObjectKey,
-} from '../object-store/location.ts';
+} from '../object-store/service.ts';
 import type { RestStoreClient } from '../rest/client.ts';
 import { unexpectedResponseError } from '../rest/errors.ts';
 import { type Authorizer, formatQuery, type RestResponse } from '../rest/requests.ts';
@@ -36,12 +36,10 @@ export function createGcsClient({ bucket, access }: GcsStoreConfig): GcsClient {
     transientCodes: TRANSIENT_REASONS,
     endpoint,
     scheme: 'gs',
-    explainer: {
-      service: 'Google Cloud Storage',
-      addressVariables: 'STORAGE_EMULATOR_HOST',
-      proxies,
-      explain: createGcsExplainer(bucket),
-    },
+    service: 'Google Cloud Storage',
+    addressVariables: 'STORAGE_EMULATOR_HOST',
+    proxies,
+    explain: createGcsExplainer(bucket),
   };
 }
 
@@ -61,7 +59,7 @@ export function parseGcsResource(
 ): GcsResource {
   const fields: GcsResource = Object(tryParseJson(body));
   if (fields['kind'] === kind) return fields;
-  throw unexpectedResponseError(client.explainer, description, `its response is not a ${kind}`);
+  throw unexpectedResponseError(client, description, `its response is not a ${kind}`);
 }
 
 export type GcsResource = Readonly<Record<string, unknown>>;

@@ -13,8 +13,7 @@ import {
   tokenFileError,
   type TokenServer,
 } from '../rest/tokens.ts';
-import { parseGoogleError } from './errors.ts';
-import { explainGoogleTokenError, explainMetadataError } from './token-errors.ts';
+import { explainGoogleTokenError, explainMetadataError, parseGoogleError } from './errors.ts';
 
 // Gets access tokens as Google's own libraries do. https://cloud.google.com/docs/authentication/application-default-credentials
 

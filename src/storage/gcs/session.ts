@@ -1,15 +1,14 @@
 import { crc32c } from '@node-rs/crc32';
 import { pause } from '../../util/async.ts';
-import type { StoreRequest } from '../object-store/location.ts';
-import type { PartsUpload } from '../object-store/upload.ts';
+import type { PartsUpload, StoreRequest } from '../object-store/service.ts';
 import { REST_UPLOAD_ID_KEY, sendStoreRequest, withStoreErrors } from '../rest/client.ts';
 import { unexpectedResponseError } from '../rest/errors.ts';
 import {
   HttpStatusError,
   isTransient,
   requestOnce,
+  requestWithRetries,
   type RestResponse,
-  retryRequest,
 } from '../rest/requests.ts';
 import type { StoreError } from '../store.ts';
 import {
@@ -53,7 +52,7 @@ export async function beginSession(
   );
   const url = URL.parse(headers.location ?? '');
   if (url === null || new URL(object.client.endpoint).protocol !== url.protocol)
-    throw unexpectedResponseError(object.client.explainer, request, 'it started an upload without a URL');
+    throw unexpectedResponseError(object.client, request, 'it started an upload without a URL');
   return new Session(object, request, url);
 }
 
@@ -85,17 +84,10 @@ class Session implements PartsUpload {
 
   async abort(signal: AbortSignal): Promise<void> {
     const { client } = this.#object;
+    const request = { method: 'DELETE', url: this.#url, headers: { 'content-length': '0' } } as const;
     await withStoreErrors(client, { ...this.#request, action: 'abort the upload of' }, signal, (timeout) =>
-      retryRequest(timeout, async () => {
-        try {
-          await requestOnce(
-            client,
-            { method: 'DELETE', url: this.#url, headers: { 'content-length': '0' } },
-            timeout,
-          );
-        } catch (error) {
-          if (!isSessionGone(error)) throw error;
-        }
+      requestWithRetries(client, request, timeout).catch((error: unknown) => {
+        if (!isSessionGone(error)) throw error;
       }),
     );
   }
@@ -155,32 +147,22 @@ class Session implements PartsUpload {
   ): Promise<RestResponse> {
     // The service may have every byte already, and only the end of the upload is missing.
     const part = bytes.byteLength === 0 ? '*' : `${from}-${from + bytes.byteLength - 1}`;
-    return requestOnce(
-      this.#object.client,
-      {
-        method: 'PUT',
-        url: this.#url,
-        headers: {
-          'content-range': `bytes ${part}/${total ?? '*'}`,
-          // The checksum of the complete object: the service refuses the upload if it differs.
-          ...(total !== undefined && { 'x-goog-hash': `crc32c=${encodeCrc(this.#crc)}` }),
-        },
-        body: bytes,
-      },
-      signal,
-    );
+    const headers = {
+      'content-range': `bytes ${part}/${total ?? '*'}`,
+      // The checksum of the complete object: the service refuses the upload if it differs.
+      ...(total !== undefined && { 'x-goog-hash': `crc32c=${encodeCrc(this.#crc)}` }),
+    };
+    return requestOnce(this.#object.client, { method: 'PUT', url: this.#url, headers, body: bytes }, signal);
   }
 
   /** Queries how much the service has persisted, or whether the upload is complete: the response may have been lost. */
   #queryStatus(total: number | undefined, signal: AbortSignal): Promise<RestResponse> {
     const headers = { 'content-range': `bytes */${total ?? '*'}`, 'content-length': '0' };
-    return retryRequest(signal, () =>
-      requestOnce(this.#object.client, { method: 'PUT', url: this.#url, headers }, signal),
-    );
+    return requestWithRetries(this.#object.client, { method: 'PUT', url: this.#url, headers }, signal);
   }
 
   #unexpectedResponseError(why: string): StoreError {
-    return unexpectedResponseError(this.#object.client.explainer, this.#request, why);
+    return unexpectedResponseError(this.#object.client, this.#request, why);
   }
 
   #lostBytesError(next: number, persisted: number): StoreError {

@@ -3,7 +3,7 @@ import { formatServerText } from '../../util/format.ts';
 import { WANTS_PASSWORD } from '../../util/http.ts';
 import { createRedactor } from '../../util/redact.ts';
 import { type Explanation, isStoreError, StoreError } from '../store.ts';
-import type { StoreRequest } from './location.ts';
+import type { StoreRequest } from './service.ts';
 
 // The explanations that are the same for all services. Advice that names variables is in each service's own table.
 

@@ -1,5 +1,5 @@
-import type { BorrowedChunk, Chunks } from '../../util/streams.ts';
-import { type ClusterDirectories, filterClusterDirectories } from '../clusters.ts';
+import type { BucketConfig } from '../../config/stores/bucket-url.ts';
+import type { BorrowedChunk } from '../../util/streams.ts';
 import {
   type ArchiveState,
   type PendingFile,
@@ -10,94 +10,73 @@ import {
   type StoredFile,
   toClusterDirectory,
 } from '../store.ts';
-import { containsAny, type Listable, type ListingPage, listObjects, listSubdirectories } from './listing.ts';
-import { type BucketDirectory, type BucketObject, formatObjectUrl, type ObjectClient } from './location.ts';
-import { ObjectUpload, type ObjectWriter } from './upload.ts';
-
-/**
- * What differs between S3, Google Cloud Storage and Azure Blob Storage. Each call takes the signal that aborts it.
- *
- * A service must:
- * - store custom metadata with each object;
- * - keep the parts of an upload out of its listings.
- */
-export interface ObjectService<Config, Client extends ObjectClient, Start = string> {
-  createClient(config: Config): Client;
-  /** Closes the client's connections. */
-  closeClient?(client: Client): void;
-  /** Lists what is directly below the prefix. A subdirectory is one entry, whatever it contains. */
-  readPage(
-    directory: BucketDirectory<Client>,
-    start: Start | undefined,
-    signal: AbortSignal,
-  ): Promise<ListingPage<Start>>;
-  /** Uses the permissions that a backup needs besides listing, and leaves nothing behind. */
-  checkPermissions(probe: BucketObject<Client>, signal: AbortSignal): Promise<void>;
-  /** @throws StoreError `too-large` if an object of the expected size cannot be uploaded */
-  createWriter(object: BucketObject<Client>, expectedBytes: number, summary?: string): ObjectWriter;
-  /** Missing if the service has no offline storage class. */
-  readArchiveState?(object: BucketObject<Client>, signal: AbortSignal): Promise<ArchiveState | undefined>;
-  read(object: BucketObject<Client>, signal: AbortSignal): Chunks;
-  /** Succeeds if the object does not exist. @throws RetainedError if the bucket retains it */
-  remove(object: BucketObject<Client>, signal: AbortSignal): Promise<void>;
-  /** See `Store.purge`. */
-  purge?(object: BucketObject<Client>, signal: AbortSignal): Promise<void>;
-  /**
-   * Aborts unfinished uploads and returns their names. Missing if the service deletes them by itself.
-   * @param before only uploads that began earlier, in milliseconds since 1970
-   */
-  removeLeftovers?(
-    directory: BucketDirectory<Client>,
-    before: number,
-    isOurs: (name: string) => boolean,
-    signal: AbortSignal,
-  ): Promise<string[]>;
-}
-
-export interface BucketConfig {
-  readonly bucket: string;
-  /** Without a slash at either end. Empty for the bucket's root. */
-  readonly prefix: string;
-}
-
-export interface ObjectStoreOptions<Config> {
-  readonly config: Config;
-  /** The name of the directory below the prefix. */
-  readonly cluster: string;
-  /** Aborts every call. */
-  readonly signal: AbortSignal;
-  /** The clock, in milliseconds since 1970. */
-  readonly now?: () => number;
-}
+import { containsAny, listObjects, listSubdirectories, readAllPages } from './listing.ts';
+import {
+  type BucketDirectory,
+  type BucketObject,
+  formatObjectUrl,
+  type ListingPage,
+  type ObjectClient,
+  type ObjectService,
+} from './service.ts';
+import { ObjectUpload } from './upload.ts';
 
 /** The name with which `prepare` checks the permissions. There is never such an object. */
 const PROBE_NAME = '.etcd-upkeep-probe';
 
-/** A store in a bucket. The objects of a cluster are below `<prefix>/<cluster>/`. */
-export class ObjectStore<Config extends BucketConfig, Client extends ObjectClient, Start> implements Store {
+/** The prefix of a bucket with the directories of all clusters. It implements `StoreRoot`. */
+export class BucketRoot<Client extends ObjectClient, Start = string> {
+  readonly #service: ObjectService<Client, Start>;
+  readonly #root: BucketDirectory<Client>;
+
+  constructor(service: ObjectService<Client, Start>, client: Client, { bucket, prefix }: BucketConfig) {
+    this.#service = service;
+    this.#root = { client, bucket, prefix: prefix === '' ? '' : `${prefix}/` };
+  }
+
+  listDirectories(signal: AbortSignal): Promise<string[]> {
+    return listSubdirectories(this.#root, readPages(this.#service, this.#root, signal));
+  }
+
+  containsAny(name: string, isWanted: (name: string) => boolean, signal: AbortSignal): Promise<boolean> {
+    const directory = this.#toDirectory(name);
+    return containsAny(directory, readPages(this.#service, directory, signal), isWanted);
+  }
+
+  /** @param now the clock, in milliseconds since 1970 */
+  openCluster(cluster: string, signal: AbortSignal, now: () => number = Date.now): Store {
+    return new ObjectStore(this.#service, this.#toDirectory(toClusterDirectory(cluster)), signal, now);
+  }
+
+  #toDirectory(name: string): BucketDirectory<Client> {
+    return { ...this.#root, prefix: `${this.#root.prefix}${name}/` };
+  }
+}
+
+/** The objects of one cluster, which are below `<prefix>/<cluster>/`. */
+class ObjectStore<Client extends ObjectClient, Start> implements Store {
   readonly location: string;
-  readonly #service: ObjectService<Config, Client, Start>;
-  readonly #options: ObjectStoreOptions<Config>;
+  readonly #service: ObjectService<Client, Start>;
   readonly #directory: BucketDirectory<Client>;
   readonly #signal: AbortSignal;
+  readonly #now: () => number;
 
-  /** @throws Failure `configuration` if the cluster's name cannot name a directory */
   constructor(
-    service: ObjectService<Config, Client, Start>,
-    options: ObjectStoreOptions<Config>,
-    client = service.createClient(options.config),
+    service: ObjectService<Client, Start>,
+    directory: BucketDirectory<Client>,
+    signal: AbortSignal,
+    now: () => number,
   ) {
-    const { config, cluster, signal } = options;
+    this.location = formatObjectUrl(directory).replace(/\/$/, '');
     this.#service = service;
-    this.#options = options;
+    this.#directory = directory;
     this.#signal = signal;
-    this.#directory = toSubdirectory(toRootDirectory(client, config), toClusterDirectory(cluster));
-    this.location = formatObjectUrl(this.#directory).replace(/\/$/, '');
+    this.#now = now;
   }
 
   withSignal(signal: AbortSignal): Store {
     const both = AbortSignal.any([this.#signal, signal]);
-    return new ObjectStore(this.#service, { ...this.#options, signal: both }, this.#directory.client);
+    return new ObjectStore(this.#service, this.#directory, both, this.#now);
   }
 
   /** Uses each permission that a backup needs, so that no snapshot is taken in vain. */
@@ -112,19 +91,17 @@ export class ObjectStore<Config extends BucketConfig, Client extends ObjectClien
   }
 
   list(isWanted: (name: string) => boolean = () => true): Promise<StoredFile[]> {
-    return listObjects(toListable(this.#service, this.#directory, this.#signal), isWanted);
+    return listObjects(this.#directory, readPages(this.#service, this.#directory, this.#signal), isWanted);
   }
 
   async create(name: string, expectedBytes = 0): Promise<PendingFile> {
-    return this.#startUpload(name, expectedBytes);
+    return new ObjectUpload(this.#service, this.#toObject(name), { expectedBytes }, this.#signal);
   }
 
   async writeText(name: string, content: string, summary?: string): Promise<void> {
-    await publishText(
-      this.#startUpload(name, 0, summary),
-      content,
-      formatObjectUrl({ ...this.#directory, name }),
-    );
+    const object = this.#toObject(name);
+    const upload = new ObjectUpload(this.#service, object, { summary }, this.#signal);
+    await publishText(upload, content, formatObjectUrl(object));
   }
 
   async readArchiveState(name: string): Promise<ArchiveState | undefined> {
@@ -149,58 +126,23 @@ export class ObjectStore<Config extends BucketConfig, Client extends ObjectClien
 
   async removeLeftovers(olderThanMs: number, isOurs: (name: string) => boolean): Promise<string[]> {
     this.#signal.throwIfAborted();
-    const { now = Date.now } = this.#options;
+    const before = this.#now() - olderThanMs;
     const isLeftover = (name: string): boolean => name === PROBE_NAME || isOurs(name);
-    return (
-      this.#service.removeLeftovers?.(this.#directory, now() - olderThanMs, isLeftover, this.#signal) ?? []
-    );
+    return this.#service.removeLeftovers?.(this.#directory, before, isLeftover, this.#signal) ?? [];
   }
 
   #toObject(name: string): BucketObject<Client> {
     return { ...this.#directory, name: requirePlainName(name) };
   }
-
-  #startUpload(name: string, expectedBytes: number, summary?: string): PendingFile {
-    this.#signal.throwIfAborted();
-    const writer = this.#service.createWriter(this.#toObject(name), expectedBytes, summary);
-    return new ObjectUpload(writer, this.#signal);
-  }
 }
 
-/** Lists the clusters that have backups below the prefix, sorted by name. @throws StoreError */
-export async function listObjectClusters<Config extends BucketConfig, Client extends ObjectClient, Start>(
-  service: ObjectService<Config, Client, Start>,
-  config: Config,
-  isBackup: (name: string) => boolean,
-  signal: AbortSignal,
-): Promise<ClusterDirectories> {
-  const root = toRootDirectory(service.createClient(config), config);
-  try {
-    const names = await listSubdirectories(toListable(service, root, signal));
-    return await filterClusterDirectories(names.filter((name) => !name.startsWith('.')).toSorted(), (name) =>
-      containsAny(toListable(service, toSubdirectory(root, name), signal), isBackup),
-    );
-  } finally {
-    service.closeClient?.(root.client);
-  }
-}
-
-export const toRootDirectory = <Client extends ObjectClient>(
-  client: Client,
-  { bucket, prefix }: BucketConfig,
-): BucketDirectory<Client> => ({ client, bucket, prefix: prefix === '' ? '' : `${prefix}/` });
-
-const toSubdirectory = <Client extends ObjectClient>(
-  parent: BucketDirectory<Client>,
-  name: string,
-): BucketDirectory<Client> => ({ ...parent, prefix: `${parent.prefix}${name}/` });
-
-export const toListable = <Config, Client extends ObjectClient, Start>(
-  service: ObjectService<Config, Client, Start>,
+const readPages = <Client extends ObjectClient, Start>(
+  service: ObjectService<Client, Start>,
   directory: BucketDirectory<Client>,
   signal: AbortSignal,
-): Listable<Start> => ({
-  url: formatObjectUrl(directory),
-  prefix: directory.prefix,
-  readPage: (start) => service.readPage(directory, start, signal),
-});
+): AsyncGenerator<ListingPage<Start>, void> =>
+  readAllPages(
+    directory,
+    (start: Start | undefined) => service.readPage(directory, start, signal),
+    ({ objects, prefixes }) => [...objects.map(({ name }) => name), ...prefixes],
+  );

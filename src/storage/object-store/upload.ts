@@ -1,39 +1,56 @@
 import { randomUUID } from 'node:crypto';
 import { pause, waitForAll, withAbort } from '../../util/async.ts';
 import { limitBytes } from '../../util/bounded.ts';
+import { formatBytes } from '../../util/format.ts';
 import type { Chunks } from '../../util/streams.ts';
-import { isStoreError, type PendingFile, StoreError } from '../store.ts';
-import type { PartSize } from './parts.ts';
+import { isStoreError, nameTakenError, type PendingFile, StoreError } from '../store.ts';
+import {
+  type BucketObject,
+  formatObjectUrl,
+  type ObjectClient,
+  type ObjectService,
+  type PartSize,
+  type PartsUpload,
+} from './service.ts';
 
-/** Writes one object to a service. Each call takes the signal that aborts it. */
-export interface ObjectWriter extends PartSize {
-  /** The object's URL, for messages. */
-  readonly url: string;
-  /** Writes a complete object in one request, if there is none of that name. */
-  putObject(bytes: Uint8Array, uploadId: string, signal: AbortSignal): Promise<void>;
-  /** Begins an upload in parts, of which nothing is visible before it is completed. Two uploads never share a part. */
-  begin(uploadId: string, signal: AbortSignal): Promise<PartsUpload>;
-  /** Reads the object's metadata; undefined if there is none of that name. */
-  stat(signal: AbortSignal): Promise<StoredObject | undefined>;
-  /** Removes the object if it still has this version. */
-  removeVersion(version: string, signal: AbortSignal): Promise<void>;
-  read(signal: AbortSignal): Chunks;
+const MIB = 2 ** 20;
+/** The memory for the buffers of an upload. The chart's memory limit is 384 MiB, and a run needs up to 280 MiB beside them. */
+const MAX_BUFFERS_BYTES = 96 * MIB;
+/** One buffer is filled while the others are sent. */
+const MAX_BUFFERS = 4;
+/** A stored file can be a little larger than the snapshot: zstd adds up to 0.4 %, age 0.03 %. */
+const OVERHEAD = 1.01;
+
+/** A service's limits for an upload in parts. */
+export interface PartLimits {
+  readonly minPartBytes: number;
+  readonly maxParts: number;
+  /** What messages call such an upload. */
+  readonly label: string;
 }
 
-export interface PartsUpload {
-  /** Sends the next part. The bytes must not change until it resolves. */
-  sendPart(bytes: Uint8Array, signal: AbortSignal): Promise<void>;
-  /** Sends the last part and makes the object visible, if there is none of that name. */
-  complete(last: Uint8Array, signal: AbortSignal): Promise<void>;
-  /** Removes what was sent. Succeeds if there is nothing. */
-  abort(signal: AbortSignal): Promise<void>;
-}
-
-export interface StoredObject {
-  /** From the object's metadata; empty if another program created it. Only the run with this ID may remove it again. */
-  readonly uploadId: string;
-  /** The ETag or the generation. */
-  readonly version: string;
+/**
+ * Chooses the size of the parts.
+ * @param url what is uploaded, for the message
+ * @param expectedBytes the size of the snapshot
+ * @throws StoreError `too-large` if so many bytes cannot be uploaded
+ */
+export function choosePartSize(
+  { minPartBytes, maxParts, label }: PartLimits,
+  url: string,
+  expectedBytes: number,
+): PartSize {
+  const needed = Math.ceil((expectedBytes * OVERHEAD) / maxParts / MIB) * MIB;
+  if (needed > MAX_BUFFERS_BYTES) {
+    const limit = formatBytes((MAX_BUFFERS_BYTES * maxParts) / OVERHEAD);
+    throw new StoreError(
+      'too-large',
+      `could not write ${url}: the snapshot has ${formatBytes(expectedBytes)}, and the limit of ${label} is ${limit}`,
+      'Use a directory store (BACKUP_STORE=file:///...)',
+    );
+  }
+  const partBytes = Math.max(minPartBytes, needed);
+  return { partBytes, buffers: Math.min(MAX_BUFFERS, Math.floor(MAX_BUFFERS_BYTES / partBytes)) };
 }
 
 const BEGIN_TIMEOUT_MS = 60_000;
@@ -51,8 +68,11 @@ interface Slot {
  * A file that is uploaded while it is written: in parts, or in one request if it fits into one part. `flush` makes the
  * object visible under its name, so call it only when the content is verified.
  */
-export class ObjectUpload implements PendingFile {
-  readonly #writer: ObjectWriter;
+export class ObjectUpload<Client extends ObjectClient, Start> implements PendingFile {
+  readonly #service: ObjectService<Client, Start>;
+  readonly #object: BucketObject<Client>;
+  readonly #size: PartSize;
+  readonly #summary: string | undefined;
   readonly #id = randomUUID();
   readonly #signal: AbortSignal;
   /** Aborts the requests that send parts. After the run's own signal they may go on for a moment. */
@@ -65,14 +85,24 @@ export class ObjectUpload implements PendingFile {
   #written = 0;
   #state: 'writing' | 'publishing' | 'published' = 'writing';
 
-  constructor(writer: ObjectWriter, signal: AbortSignal) {
-    this.#writer = writer;
+  /** @throws StoreError `too-large` if an object of the expected size cannot be uploaded */
+  constructor(
+    service: ObjectService<Client, Start>,
+    object: BucketObject<Client>,
+    { expectedBytes = 0, summary }: { expectedBytes?: number; summary?: string | undefined },
+    signal: AbortSignal,
+  ) {
+    signal.throwIfAborted();
+    this.#service = service;
+    this.#object = object;
+    this.#size = service.choosePartSize(formatObjectUrl(object), expectedBytes);
+    this.#summary = summary;
     this.#signal = AbortSignal.any([signal, this.#partsController.signal]);
   }
 
   async write(bytes: Uint8Array): Promise<void> {
     this.#signal.throwIfAborted();
-    const { partBytes } = this.#writer;
+    const { partBytes } = this.#size;
     for (let done = 0; done < bytes.byteLength; ) {
       // A full buffer is not sent before more bytes come: it may be the last part, or the only one.
       if (this.#filled === partBytes) await this.#sendPart();
@@ -87,7 +117,8 @@ export class ObjectUpload implements PendingFile {
   async flush(): Promise<void> {
     if (this.#state === 'published') return;
     await withAbort(Promise.all(this.#slots.map(({ sent }) => sent)), this.#signal);
-    if ((await this.#writer.stat(this.#signal)) !== undefined) throw nameTakenError(this.#writer.url);
+    if ((await this.#service.stat(this.#object, this.#signal)) !== undefined)
+      throw nameTakenError(formatObjectUrl(this.#object));
     this.#state = 'publishing';
     try {
       await this.#publish();
@@ -96,7 +127,7 @@ export class ObjectUpload implements PendingFile {
       // The object exists under the name, but its content is wrong.
       if (isStoreError(error, 'damaged')) throw error;
       // If the first response was lost, the second attempt finds the name taken by this upload, or the upload gone.
-      if ((await this.#writer.stat(this.#signal))?.uploadId !== this.#id) throw error;
+      if ((await this.#service.stat(this.#object, this.#signal))?.uploadId !== this.#id) throw error;
     }
     this.#state = 'published';
     this.#slots.length = 0;
@@ -106,10 +137,10 @@ export class ObjectUpload implements PendingFile {
     const tooLongError = () =>
       new StoreError(
         'damaged',
-        `${this.#writer.url} is longer than what was written`,
+        `${formatObjectUrl(this.#object)} is longer than what was written`,
         'This store cannot be trusted: check the server and any proxies in between',
       );
-    return limitBytes(this.#writer.read(this.#signal), this.#written, tooLongError);
+    return limitBytes(this.#service.read(this.#object, this.#signal), this.#written, tooLongError);
   }
 
   publish(): Promise<void> {
@@ -130,21 +161,22 @@ export class ObjectUpload implements PendingFile {
 
   async #publish(): Promise<void> {
     const last = this.#getCurrentSlot().buffer.subarray(0, this.#filled);
-    if (this.#parts === undefined) return this.#writer.putObject(last, this.#id, this.#signal);
+    const metadata = { uploadId: this.#id, summary: this.#summary };
+    if (this.#parts === undefined) return this.#service.putObject(this.#object, last, metadata, this.#signal);
     const parts = await withAbort(this.#parts, this.#signal);
     await parts.complete(last, this.#signal);
   }
 
   #getCurrentSlot(): Slot {
-    return (this.#slots[this.#turn % this.#writer.buffers] ??= {
-      buffer: Buffer.allocUnsafeSlow(this.#writer.partBytes),
+    return (this.#slots[this.#turn % this.#size.buffers] ??= {
+      buffer: Buffer.allocUnsafeSlow(this.#size.partBytes),
       sent: Promise.resolve(),
     });
   }
 
   async #sendPart(): Promise<void> {
     // Not aborted by the run's signal: the server would keep an upload that no run knows.
-    this.#parts ??= this.#writer.begin(this.#id, AbortSignal.timeout(BEGIN_TIMEOUT_MS));
+    this.#parts ??= this.#service.beginUpload(this.#object, this.#id, AbortSignal.timeout(BEGIN_TIMEOUT_MS));
     const parts = await withAbort(this.#parts, this.#signal);
     const slot = this.#getCurrentSlot();
     slot.sent = parts.sendPart(slot.buffer.subarray(0, this.#filled), this.#partsController.signal);
@@ -174,10 +206,7 @@ export class ObjectUpload implements PendingFile {
   /** Removes the object if this upload created it, even if it is unknown whether it was published. */
   async #removeOwnObject(timeout: AbortSignal): Promise<void> {
     if (this.#state === 'writing') return;
-    const found = await this.#writer.stat(timeout);
-    if (found?.uploadId === this.#id) await this.#writer.removeVersion(found.version, timeout);
+    const found = await this.#service.stat(this.#object, timeout);
+    if (found?.uploadId === this.#id) await this.#service.remove(this.#object, timeout, found.version);
   }
 }
-
-const nameTakenError = (url: string): StoreError =>
-  new StoreError('taken', `could not publish ${url}: the name is taken`, 'Nothing is ever overwritten');

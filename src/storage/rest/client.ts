@@ -8,7 +8,7 @@ import {
   parseContentRange,
 } from '../object-store/download.ts';
 import { requestFailedError } from '../object-store/errors.ts';
-import type { ObjectClient, StoreRequest } from '../object-store/location.ts';
+import type { ObjectClient, StoreRequest } from '../object-store/service.ts';
 import { StoreError } from '../store.ts';
 import { type ErrorExplainer, toStoreError } from './errors.ts';
 import {
@@ -21,9 +21,7 @@ import {
 } from './requests.ts';
 
 /** A REST client that can convert its errors into a `StoreError`. */
-export interface RestStoreClient extends RestClient, ObjectClient {
-  readonly explainer: ErrorExplainer;
-}
+export interface RestStoreClient extends RestClient, ObjectClient, ErrorExplainer {}
 
 /** The metadata key for the ID of an object's upload. Azure allows no hyphen in it, so it differs from the key in S3. */
 export const REST_UPLOAD_ID_KEY = 'etcd_upkeep_upload';
@@ -42,7 +40,7 @@ export const sendStoreRequest = (
 
 /** Runs `work` with the timeout of a request, and converts its errors. @throws StoreError; the signal's reason */
 export async function withStoreErrors<T>(
-  { explainer }: RestStoreClient,
+  explainer: ErrorExplainer,
   description: StoreRequest,
   signal: AbortSignal,
   work: (signal: AbortSignal) => Promise<T>,
@@ -59,37 +57,41 @@ export async function withStoreErrors<T>(
   }
 }
 
-/** An object that a REST API serves in ranges. */
-export interface RestObject {
-  /** Describes the download, for messages. */
-  readonly request: StoreRequest;
-  /**
-   * Requests the object from this offset on.
-   * @param version the version that the object must still have; undefined for the first request
-   */
-  openAt(offset: number, version: string | undefined): Promise<IncomingMessage>;
-  /** Returns the ETag or the generation. */
-  getVersion(response: IncomingMessage): string | undefined;
-}
+/**
+ * Requests an object from this offset on.
+ * @param version the version that the object must still have; undefined for the first request
+ */
+export type OpenAt = (offset: number, version: string | undefined) => Promise<IncomingMessage>;
 
-/** Reads an object, and resumes after a broken connection. @throws StoreError; the signal's reason */
+/**
+ * Reads an object, and resumes after a broken connection.
+ * @param versionHeader the header with the ETag or the generation
+ * @throws StoreError; the signal's reason
+ */
 export function downloadRestObject(
   client: RestStoreClient,
-  object: RestObject,
+  request: StoreRequest,
+  versionHeader: string,
+  openAt: OpenAt,
   signal: AbortSignal,
 ): AsyncGenerator<BorrowedChunk, void> {
   const source: DownloadSource = {
-    open: (progress) => withStoreErrors(client, object.request, signal, () => openRange(object, progress)),
+    open: (progress) =>
+      withStoreErrors(client, request, signal, () => openRange(request, versionHeader, openAt, progress)),
     canResume: isTransient,
-    toError: (error) => toStoreError(client.explainer, object.request, error),
+    toError: (error) => toStoreError(client, request, error),
   };
   return downloadObject(source, signal);
 }
 
-async function openRange(object: RestObject, progress: DownloadProgress): Promise<IncomingMessage> {
+async function openRange(
+  { target }: StoreRequest,
+  versionHeader: string,
+  openAt: OpenAt,
+  progress: DownloadProgress,
+): Promise<IncomingMessage> {
   const { offset, version } = progress;
-  const { target } = object.request;
-  const response = await object.openAt(offset, version).catch((error: unknown) => {
+  const response = await openAt(offset, version).catch((error: unknown) => {
     if (version === undefined || !(error instanceof HttpStatusError) || error.response.status !== 412)
       throw error;
     throw new StoreError('changed', `${target} changed while it was read`, 'Try again');
@@ -100,10 +102,10 @@ async function openRange(object: RestObject, progress: DownloadProgress): Promis
     statusCode === 206
       ? parseContentRange(headers['content-range'] ?? '')
       : { from: 0, total: Number(headers['content-length']) };
-  progress.version ??= object.getVersion(response);
+  const found = headers[versionHeader]?.toString();
+  progress.version ??= found;
   progress.size ??= total;
-  if (from === offset && total === progress.size && object.getVersion(response) === progress.version)
-    return response;
+  if (from === offset && total === progress.size && found === progress.version) return response;
   response.destroy();
   throw new StoreError(
     'other',

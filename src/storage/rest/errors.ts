@@ -11,7 +11,7 @@ import {
   sanitizeDetail,
   SERVER_OVERLOADED,
 } from '../object-store/errors.ts';
-import type { StoreRequest } from '../object-store/location.ts';
+import type { StoreRequest } from '../object-store/service.ts';
 import type { Explanation, StoreError } from '../store.ts';
 import { getAttempts, HttpStatusError } from './requests.ts';
 

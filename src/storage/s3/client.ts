@@ -22,8 +22,8 @@ import {
   describeRequest,
   type ObjectClient,
   toObjectKey,
-} from '../object-store/location.ts';
-import type { PartLimits } from '../object-store/parts.ts';
+} from '../object-store/service.ts';
+import type { PartLimits } from '../object-store/upload.ts';
 import { addCredentialCheck } from './credentials.ts';
 import { type S3Request, s3TimeoutError, toS3Error } from './errors.ts';
 import { checkResponses, limitResponses } from './responses.ts';

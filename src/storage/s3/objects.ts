@@ -15,11 +15,10 @@ import {
   PROGRESS_BYTES,
 } from '../object-store/download.ts';
 import { ignoreNotFound } from '../object-store/errors.ts';
-import type { StoredObject } from '../object-store/upload.ts';
+import type { ObjectMetadata, StoredObject } from '../object-store/service.ts';
 import { type ArchiveState, isStoreError, RetainedError, StoreError } from '../store.ts';
 import { describeObjectRequest, type S3Object, sendCommand, toObjectParameters } from './client.ts';
-import { S3_REHYDRATE_ADVICE } from './error-names.ts';
-import { type S3Request, s3TimeoutError, toS3Error } from './errors.ts';
+import { S3_REHYDRATE_ADVICE, type S3Request, s3TimeoutError, toS3Error } from './errors.ts';
 
 // Reads, publishes and removes one object.
 
@@ -101,11 +100,9 @@ const UPLOAD_ID_KEY = 'etcd-upkeep-upload';
 const SUMMARY_KEY = 'etcd-upkeep-summary';
 
 /** Builds the metadata of a new object. */
-export const buildObjectMetadata = (
-  uploadId: string,
-  summary?: string,
-): Readonly<Record<string, string>> => ({
-  [UPLOAD_ID_KEY]: uploadId,
+export const buildObjectMetadata = ({ uploadId, summary }: ObjectMetadata): Record<string, string> => ({
+  // The probe of `prepare` has no ID.
+  ...(uploadId !== '' && { [UPLOAD_ID_KEY]: uploadId }),
   ...(summary !== undefined && { [SUMMARY_KEY]: summary }),
 });
 

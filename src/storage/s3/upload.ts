@@ -11,9 +11,7 @@ import {
 import type { S3ObjectSettings } from '../../config/stores/s3-store.ts';
 import { DAY_MS } from '../../util/async.ts';
 import { ignoreNotFound } from '../object-store/errors.ts';
-import { formatObjectUrl } from '../object-store/location.ts';
-import { choosePartSize } from '../object-store/parts.ts';
-import type { ObjectWriter, PartsUpload } from '../object-store/upload.ts';
+import { formatObjectUrl, type ObjectMetadata, type PartsUpload } from '../object-store/service.ts';
 import { isStoreError, StoreError } from '../store.ts';
 import {
   describeObjectRequest,
@@ -23,22 +21,7 @@ import {
   toObjectParameters,
 } from './client.ts';
 import type { S3Request } from './errors.ts';
-import { buildObjectMetadata, readS3Object, removeS3Object, statS3Object } from './objects.ts';
-
-/** Writes an object, in parts or in one request. @throws StoreError `too-large` if the expected size cannot be uploaded */
-export function createS3Writer(object: S3Object, expectedBytes: number, summary?: string): ObjectWriter {
-  const url = formatObjectUrl(object);
-  return {
-    url,
-    ...choosePartSize(S3_PART_LIMITS, url, expectedBytes),
-    putObject: (bytes, uploadId, signal) =>
-      putObject(object, bytes, buildObjectMetadata(uploadId, summary), signal),
-    begin: (uploadId, signal) => beginMultipart(object, buildObjectMetadata(uploadId), signal),
-    stat: (signal) => statS3Object(object, signal),
-    removeVersion: (_, signal) => removeS3Object(object, signal),
-    read: (signal) => readS3Object(object, signal),
-  };
-}
+import { buildObjectMetadata } from './objects.ts';
 
 const describeWrite = (object: S3Object): S3Request => describeObjectRequest(object, 'write', 's3:PutObject');
 
@@ -54,10 +37,10 @@ const sendIfAbsent = (publishWith: (condition: Condition) => Promise<unknown>): 
     return publishWith({}); // the check before the write has to suffice
   });
 
-async function putObject(
+export async function putS3Object(
   object: S3Object,
   body: Uint8Array,
-  metadata: Readonly<Record<string, string>>,
+  metadata: ObjectMetadata,
   signal: AbortSignal,
 ): Promise<void> {
   const input = {
@@ -70,10 +53,10 @@ async function putObject(
   );
 }
 
-const buildNewObjectParameters = (object: S3Object, metadata: Readonly<Record<string, string>>) => ({
+const buildNewObjectParameters = (object: S3Object, metadata: ObjectMetadata) => ({
   ...toObjectParameters(object),
   ...toSdkSettings(object.client.settings, Date.now()),
-  Metadata: { ...metadata },
+  Metadata: buildObjectMetadata(metadata),
 });
 
 type ObjectSettings = Pick<
@@ -113,13 +96,13 @@ function toSdkSettings(settings: S3ObjectSettings, now: number): ObjectSettings 
  */
 export async function beginMultipart(
   object: S3Object,
-  metadata: Readonly<Record<string, string>>,
+  uploadId: string,
   signal: AbortSignal,
 ): Promise<PartsUpload> {
   // The SDK sends checksums unless AWS_REQUEST_CHECKSUM_CALCULATION forbids it. An upload in parts has to announce them.
   const algorithm: Algorithm = (await sendsChecksums(object)) ? { ChecksumAlgorithm: 'CRC32' } : {};
   const command = new CreateMultipartUploadCommand({
-    ...buildNewObjectParameters(object, metadata),
+    ...buildNewObjectParameters(object, { uploadId }),
     ...algorithm,
   });
   const { UploadId } = await sendCommand(object, describeWrite(object), command, signal);

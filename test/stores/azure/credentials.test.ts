@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { beforeEach, test } from 'node:test';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { type AzureCredentials, parseAzureStore } from '../../../src/config/stores/azure-store.ts';
-import { openAzureStore } from '../../../src/storage/azure/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { CONTAINER } from '../../support/stores/azure-server.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
@@ -13,6 +12,7 @@ import { loadX509 } from '../../support/tls/x509.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { assertExplained } from '../errors.ts';
 import { share, startHttpServer, startTokenMock } from '../fixtures.ts';
+import { openBucket } from '../open-bucket.ts';
 
 /** A metadata server writes the seconds as a string. */
 const TOKEN = { status: 200, body: { access_token: 'eyJ.token', expires_in: '3599' } };
@@ -35,7 +35,7 @@ beforeEach(() => {
 function open(credentials: AzureCredentials): Store {
   const access = { endpoint: `${server.url}/devstoreaccount1`, credentials };
   const config = { ...parseAzureStore(`azblob://${CONTAINER}`), access };
-  return openAzureStore({ config, cluster: 'prod', signal: neverAbort() });
+  return openBucket({ config, cluster: 'prod', signal: neverAbort() });
 }
 
 const sent = () => server.requests.map(({ headers }) => headers.authorization);

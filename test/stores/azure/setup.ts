@@ -1,9 +1,9 @@
 import { parseConnectionString } from '../../../src/config/stores/azure-parsers.ts';
 import { parseAzureStore } from '../../../src/config/stores/azure-store.ts';
-import { openAzureStore } from '../../../src/storage/azure/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { buildConnectionString, CONTAINER } from '../../support/stores/azure-server.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
+import { openBucket } from '../open-bucket.ts';
 
 interface OpenOptions {
   cluster?: string;
@@ -21,5 +21,5 @@ export function openAzure(
     ...parseAzureStore(`azblob://${container}/etcd`),
     access: parseConnectionString(buildConnectionString(url, key)),
   };
-  return openAzureStore({ config, cluster, signal });
+  return openBucket({ config, cluster, signal });
 }

@@ -1,23 +1,10 @@
 import { basename, dirname, join } from 'node:path/posix';
 import { CreateMultipartUploadCommand, ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
-import type { StoreConfig } from '../../../src/config/stores/store.ts';
-import { openAzureStore } from '../../../src/storage/azure/store.ts';
-import { openGcsStore } from '../../../src/storage/gcs/store.ts';
-import type { ObjectStoreOptions } from '../../../src/storage/object-store/store.ts';
 import { createS3Client } from '../../../src/storage/s3/client.ts';
-import { openS3Store } from '../../../src/storage/s3/store.ts';
-import type { Store } from '../../../src/storage/store.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
-import { acceptAnyName, listNames, type Root } from '../conformance/root.ts';
 import { HOUR_MS } from '../../support/util/units.ts';
-
-type Bucket = Exclude<StoreConfig, { kind: 'file' }>;
-
-function openBucket({ config, ...options }: ObjectStoreOptions<Bucket>): Store {
-  if (config.kind === 's3') return openS3Store({ config, ...options });
-  if (config.kind === 'gcs') return openGcsStore({ config, ...options });
-  return openAzureStore({ config, ...options });
-}
+import { acceptAnyName, listNames, type Root } from '../conformance/root.ts';
+import { type Bucket, openBucket } from '../open-bucket.ts';
 
 /** A root for the conformance suite in an existing bucket. It reads, writes and deletes only below `config.prefix`. */
 export function openRoot(config: Bucket): Root {

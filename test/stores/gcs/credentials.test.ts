@@ -6,7 +6,6 @@ import { beforeEach, test } from 'node:test';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { type GcsCredentials, parseGcsStore } from '../../../src/config/stores/gcs-store.ts';
 import { readGoogleKey } from '../../../src/config/stores/google-key.ts';
-import { openGcsStore } from '../../../src/storage/gcs/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { startFaultProxy } from '../../support/proxies/fault-proxy.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
@@ -14,6 +13,7 @@ import { BUCKET, startGcs } from '../../support/stores/gcs-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { assertExplained } from '../errors.ts';
 import { share, startTokenMock } from '../fixtures.ts';
+import { openBucket } from '../open-bucket.ts';
 
 const TOKEN = { status: 200, body: { access_token: 'ya29.token', expires_in: 3599 } };
 const SCOPE = 'https://www.googleapis.com/auth/devstorage.read_write';
@@ -29,7 +29,7 @@ beforeEach(() => {
 
 function open(credentials: GcsCredentials): Store {
   const access = { endpoint: server.proxy.url, credentials };
-  return openGcsStore({
+  return openBucket({
     config: { ...parseGcsStore(`gs://${BUCKET}`), access },
     cluster: 'prod',
     signal: neverAbort(),

@@ -1,8 +1,8 @@
 import { parseGcsStore } from '../../../src/config/stores/gcs-store.ts';
-import { openGcsStore } from '../../../src/storage/gcs/store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
 import { BUCKET } from '../../support/stores/gcs-server.ts';
+import { openBucket } from '../open-bucket.ts';
 
 interface OpenOptions {
   cluster?: string;
@@ -16,5 +16,5 @@ export function openGcs(
   { cluster = 'prod', bucket = BUCKET, signal = neverAbort() }: OpenOptions = {},
 ): Store {
   const access = { endpoint: url, credentials: { kind: 'none' } } as const;
-  return openGcsStore({ config: { ...parseGcsStore(`gs://${bucket}/etcd`), access }, cluster, signal });
+  return openBucket({ config: { ...parseGcsStore(`gs://${bucket}/etcd`), access }, cluster, signal });
 }

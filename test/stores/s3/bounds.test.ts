@@ -5,15 +5,15 @@ import { buffer } from 'node:stream/consumers';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseS3Store } from '../../../src/config/stores/s3-store.ts';
-import { choosePartSize } from '../../../src/storage/object-store/parts.ts';
+import { choosePartSize } from '../../../src/storage/object-store/upload.ts';
 import { S3_PART_LIMITS } from '../../../src/storage/s3/client.ts';
-import { openS3Store } from '../../../src/storage/s3/store.ts';
 import { withEnv } from '../../support/process/env.ts';
-import { collect, NAME, neverAbort, isStoreError } from '../../support/stores/file-store.ts';
+import { collect, isStoreError, NAME, neverAbort } from '../../support/stores/file-store.ts';
 import { buildAwsEnv } from '../../support/stores/s3-server.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { MIB } from '../../support/util/units.ts';
-import { startServer, describeRejection, respondWith } from '../fake-service.ts';
+import { describeRejection, respondWith, startServer } from '../fake-service.ts';
+import { openBucket } from '../open-bucket.ts';
 
 /** Opens a store on a server that responds as no real one can be made to. */
 async function startStore(respond: RequestListener, options: { requestTimeoutMs?: number } = {}) {
@@ -21,7 +21,7 @@ async function startStore(respond: RequestListener, options: { requestTimeoutMs?
   const server = stack.use(await startServer(respond));
   stack.use(withEnv(buildAwsEnv(server.url)));
   const config = parseS3Store('s3://backups/etcd?forcePathStyle=true');
-  const store = openS3Store({ config, cluster: 'prod', signal: neverAbort(), ...options });
+  const store = openBucket({ config, cluster: 'prod', signal: neverAbort(), ...options });
   return { ...server, store, [Symbol.dispose]: () => stack.dispose() };
 }
 

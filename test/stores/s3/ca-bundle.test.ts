@@ -3,7 +3,6 @@ import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
-import { openS3Store } from '../../../src/storage/s3/store.ts';
 import { withEnv } from '../../support/process/env.ts';
 import { isStoreError, NAME, neverAbort } from '../../support/stores/file-store.ts';
 import { buildAwsEnv, startS3 } from '../../support/stores/s3-server.ts';
@@ -12,6 +11,7 @@ import { createAuthority } from '../../support/tls/pki.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { MIB } from '../../support/util/units.ts';
 import { share } from '../fixtures.ts';
+import { openBucket } from '../open-bucket.ts';
 import { openFromEnv, upload } from './setup.ts';
 
 const folder = share(await scratchFolder('ca-bundle'));
@@ -29,7 +29,7 @@ const listCopy = (env: Record<string, string>) => {
   const copy = { BACKUP_COPY_STORE: 's3://backups/copy?forcePathStyle=true', ...env };
   const config = loadStoreSettings({ ...process.env, ...copy }).copy()?.config;
   assert.ok(config?.kind === 's3');
-  return openS3Store({ config, cluster: 'prod', signal: neverAbort() }).list();
+  return openBucket({ config, cluster: 'prod', signal: neverAbort() }).list();
 };
 
 test('a second store with its own endpoint trusts the inherited bundle and the public CAs', async () => {

@@ -3,15 +3,15 @@ import { writeFile } from 'node:fs/promises';
 import type { RequestListener } from 'node:http';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { test, after } from 'node:test';
+import { after, test } from 'node:test';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
-import { openS3Store } from '../../../src/storage/s3/store.ts';
 import { withEnv } from '../../support/process/env.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
-import { buildAwsEnv, ACCESS_KEY } from '../../support/stores/s3-server.ts';
+import { ACCESS_KEY, buildAwsEnv } from '../../support/stores/s3-server.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { startServer, describeRejection, respondWith } from '../fake-service.ts';
+import { describeRejection, respondWith, startServer } from '../fake-service.ts';
+import { openBucket } from '../open-bucket.ts';
 
 // S3, STS and the metadata service are mock servers on loopback. The SDK reads a file of the same name only once.
 
@@ -69,7 +69,7 @@ test("requests to a second store use its own credentials, whatever the first sto
     });
     const config = settings.copy()?.config;
     assert.ok(config?.kind === 's3', what);
-    await assert.rejects(openS3Store({ config, cluster: 'prod', signal: neverAbort() }).prepare());
+    await assert.rejects(openBucket({ config, cluster: 'prod', signal: neverAbort() }).prepare());
     const headers = bucket.requests.at(-1);
     assert.match(headers?.authorization ?? '', new RegExp(`Credential=${key}/`), what);
     assert.equal(headers?.['x-amz-security-token'], session, what);
@@ -103,7 +103,7 @@ test("the token of a second store goes to its own STS, and never to the first st
       ...Object.fromEntries(Object.entries(env).map(([name, value]) => [`BACKUP_COPY_${name}`, value])),
     }).copy()?.config;
     assert.ok(config?.kind === 's3');
-    await assert.rejects(openS3Store({ config, cluster: 'prod', signal: neverAbort() }).list());
+    await assert.rejects(openBucket({ config, cluster: 'prod', signal: neverAbort() }).list());
     assert.deepEqual(first.requests, []);
     return second.requests.map((headers) => headers['x-amz-security-token']);
   };
@@ -124,7 +124,7 @@ async function prepareStore(env: Record<string, string | undefined>): Promise<vo
     BACKUP_STORE: 's3://backups/etcd?forcePathStyle=true',
   });
   assert.ok(store.kind === 's3');
-  await openS3Store({ config: store, cluster: 'prod', signal: neverAbort() }).prepare();
+  await openBucket({ config: store, cluster: 'prod', signal: neverAbort() }).prepare();
 }
 
 const respondEndlessly =

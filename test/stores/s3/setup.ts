@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { parseS3Store } from '../../../src/config/stores/s3-store.ts';
 import { listClusters } from '../../../src/storage/open.ts';
-import { openS3Store } from '../../../src/storage/s3/store.ts';
 import type { PendingFile, Store } from '../../../src/storage/store.ts';
 import { withEnv } from '../../support/process/env.ts';
 import { type S3Proxy, startS3Proxy } from '../../support/proxies/s3-proxy.ts';
 import { NAME, neverAbort } from '../../support/stores/file-store.ts';
 import { type S3Options, startS3 } from '../../support/stores/s3-server.ts';
+import { openBucket } from '../open-bucket.ts';
 
 export const S3_STORE = 's3://backups/etcd?forcePathStyle=true';
 export const KEY = `etcd/prod/${NAME}`;
@@ -43,7 +43,7 @@ export async function startS3Fixture(options: S3Options = {}) {
   stack.use(withEnv(server.env));
   const open = ({ cluster = 'prod', query = '', prefix = '/etcd', ...rest }: OpenOptions = {}): Store => {
     const config = parseS3Store(`s3://${server.bucket}${prefix}?forcePathStyle=true${query}`);
-    return openS3Store({ config, cluster, signal: neverAbort(), ...rest });
+    return openBucket({ config, cluster, signal: neverAbort(), ...rest });
   };
   return { ...server, open, store: open(), [Symbol.asyncDispose]: () => stack.disposeAsync() };
 }
@@ -52,7 +52,7 @@ export async function startS3Fixture(options: S3Options = {}) {
 export function openFromEnv(extra: Record<string, string> = {}): Store {
   const { store: config } = loadStoreSettings({ ...process.env, BACKUP_STORE: S3_STORE, ...extra });
   assert.ok(config.kind === 's3');
-  return openS3Store({ config, cluster: 'prod', signal: neverAbort() });
+  return openBucket({ config, cluster: 'prod', signal: neverAbort() });
 }
 
 /** The clusters below a path in the bucket. */
