@@ -31,25 +31,25 @@ export function readAzureAccess(env: EnvironmentReader): AzureAccess {
 
 const SOURCES = {
   key: 'AZURE_STORAGE_KEY',
-  signature: 'AZURE_STORAGE_SAS_TOKEN',
+  sas: 'AZURE_STORAGE_SAS_TOKEN',
   secret: 'AZURE_CLIENT_SECRET',
   certificate: 'AZURE_CLIENT_CERTIFICATE_PATH',
   federated: 'AZURE_FEDERATED_TOKEN_FILE',
-  machine: 'the identity of this machine',
+  'managed-identity': 'the identity of this machine',
 } as const satisfies Record<AzureCredentials['kind'], string>;
 
 function readCredentials(env: EnvironmentReader, account: string): AzureCredentials {
   const { read, report, formatName } = env;
   const key = read('AZURE_STORAGE_KEY');
   if (key !== undefined) return { kind: 'key', account, key };
-  const signature = read('AZURE_STORAGE_SAS_TOKEN');
-  if (signature !== undefined) return { kind: 'signature', query: signature };
+  const sasToken = read('AZURE_STORAGE_SAS_TOKEN');
+  if (sasToken !== undefined) return { kind: 'sas', query: sasToken };
   const [clientId, tenantId] = [read('AZURE_CLIENT_ID'), read('AZURE_TENANT_ID')];
   const [secret, tokenFile] = [read('AZURE_CLIENT_SECRET'), read('AZURE_FEDERATED_TOKEN_FILE')];
   const certificate = secret === undefined ? readClientCertificate(env) : undefined;
   if ((secret ?? certificate ?? tokenFile) === undefined) {
     refuseUnsupportedCredentials(env, 'azure');
-    return { kind: 'machine', host: read('AZURE_POD_IDENTITY_AUTHORITY_HOST'), clientId };
+    return { kind: 'managed-identity', host: read('AZURE_POD_IDENTITY_AUTHORITY_HOST'), clientId };
   }
   for (const [variable, value] of [
     ['AZURE_CLIENT_ID', clientId],

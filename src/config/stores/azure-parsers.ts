@@ -12,18 +12,16 @@ export function parseConnectionString(input: string): Pick<AzureAccess, 'endpoin
   const fields = parseFields(input);
   if (/^true$/i.test(fields.get('usedevelopmentstorage') ?? '')) return parseConnectionString(EMULATOR);
   const account = fields.get('accountname');
-  const { protocol, suffix } = {
-    protocol: fields.get('defaultendpointsprotocol') ?? 'https',
-    suffix: fields.get('endpointsuffix') ?? 'core.windows.net',
-  };
+  const protocol = fields.get('defaultendpointsprotocol') ?? 'https';
+  const suffix = fields.get('endpointsuffix') ?? 'core.windows.net';
   const blobs = fields.get('blobendpoint') ?? (account && `${protocol}://${account}.blob.${suffix}`);
   if (blobs === undefined) throw new Error('should have AccountName or BlobEndpoint, as Azure shows it');
   const endpoint = parseServerUrl(blobs);
-  const [key, signature] = [fields.get('accountkey'), fields.get('sharedaccesssignature')];
+  const [key, sasToken] = [fields.get('accountkey'), fields.get('sharedaccesssignature')];
   if (key !== undefined && account !== undefined)
     return { endpoint, credentials: { kind: 'key', account, key: parseAccountKey(key) } };
-  if (signature !== undefined)
-    return { endpoint, credentials: { kind: 'signature', query: parseSasToken(signature) } };
+  if (sasToken !== undefined)
+    return { endpoint, credentials: { kind: 'sas', query: parseSasToken(sasToken) } };
   throw new Error('should have AccountName and AccountKey, or SharedAccessSignature, as Azure shows it');
 }
 

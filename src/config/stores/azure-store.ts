@@ -23,7 +23,7 @@ export type AzureCredentials =
   /** The key of the storage account. */
   | { readonly kind: 'key'; readonly account: string; readonly key: Buffer }
   /** A SAS token: the query of a URL, without the question mark. */
-  | { readonly kind: 'signature'; readonly query: string }
+  | { readonly kind: 'sas'; readonly query: string }
   | AzureIdentity;
 
 /** An identity that gets a token from Microsoft Entra ID. */
@@ -33,7 +33,7 @@ export type AzureIdentity =
   | (Application & { readonly kind: 'secret'; readonly secret: string })
   | (Application & ClientCertificate & { readonly kind: 'certificate' })
   /** The identity of the machine. `clientId` chooses one of several. */
-  | { readonly kind: 'machine'; readonly host: string; readonly clientId?: string | undefined };
+  | { readonly kind: 'managed-identity'; readonly host: string; readonly clientId?: string | undefined };
 
 export interface ClientCertificate {
   readonly certificate: X509Certificate;

@@ -41,7 +41,7 @@ function findSharedServer(first: StoreConfig, copy: StoreConfig): string | undef
 
 function findAzureWarnings(first: AzureAccess, copy: AzureAccess, hasOwn: CopyVariables['hasOwn']): string[] {
   const { credentials } = copy;
-  if (credentials.kind === 'key' || credentials.kind === 'signature') return [];
+  if (credentials.kind === 'key' || credentials.kind === 'sas') return [];
   if (findAzureCloud(first.endpoint) === findAzureCloud(copy.endpoint)) return [];
   if (hasOwn('AZURE_CLIENT_ID')) return [];
   return [

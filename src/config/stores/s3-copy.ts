@@ -1,7 +1,6 @@
 import type { EnvironmentReader } from '../environment.ts';
 import type { CopyVariables } from './copy-environment.ts';
-import { readEndpointVariable } from './s3-access.ts';
-import { findProfileFile, type ProfileTarget, readProfileTarget } from './s3-profile.ts';
+import { findProfileFile, type ProfileTarget, readEndpointVariable, readProfileTarget } from './s3-access.ts';
 import type { S3Access, S3CredentialFiles, S3OwnSettings } from './s3-store.ts';
 
 /**

@@ -53,7 +53,7 @@ function createAuthorizer({ credentials, proxies }: AzureAccess, agents: Agents)
     return { ...NO_AUTHORIZATION, getHeaders: async (request) => signRequest(request, account, key) };
   }
   // A SAS token is a part of each URL.
-  if (credentials.kind === 'signature') return NO_AUTHORIZATION;
+  if (credentials.kind === 'sas') return NO_AUTHORIZATION;
   return createTokenAuthorizer(() => fetchToken(credentials, agents, proxies));
 }
 
@@ -107,7 +107,7 @@ async function fetchToken(
   agents: Agents,
   proxies: AzureAccess['proxies'],
 ): Promise<AccessToken> {
-  if (identity.kind === 'machine') {
+  if (identity.kind === 'managed-identity') {
     const url = new URL(`${identity.host}/metadata/identity/oauth2/token`);
     url.searchParams.set('api-version', '2018-02-01');
     url.searchParams.set('resource', RESOURCE);

@@ -193,7 +193,7 @@ function explainAccessError(
   const isUnauthenticated =
     /^(AuthenticationFailed|InvalidAuthenticationInfo)$/.test(server.name) ||
     /failed to authenticate/.test(server.message);
-  if (isUnauthenticated && credentials.kind === 'signature') {
+  if (isUnauthenticated && credentials.kind === 'sas') {
     // By the server's clock. The response to HEAD has no detail.
     const expiry = new Date(new URLSearchParams(credentials.query).get('se') ?? '');
     if (expiry < new Date(response.headers.date ?? ''))
@@ -205,14 +205,14 @@ function explainAccessError(
   if (isUnauthenticated)
     return ['access', 'Azure does not accept the credentials', adviseOnCredentials(credentials)];
   if (server.name === 'AuthorizationFailure') {
-    const other = credentials.kind === 'signature' ? ', or the SAS token is for another resource' : '';
+    const other = credentials.kind === 'sas' ? ', or the SAS token is for another resource' : '';
     return [
       'access',
       `the firewall of the storage account blocks this address${other}`,
       "Add this node's network to that firewall",
     ];
   }
-  if (credentials.kind === 'signature')
+  if (credentials.kind === 'sas')
     return [
       'access',
       `access denied: the SAS token needs the permission ${SAS_PERMISSIONS[action] ?? 'r'}`,
@@ -226,7 +226,7 @@ function explainAccessError(
 }
 
 function adviseOnCredentials({ kind }: AzureCredentials): string {
-  if (kind === 'signature')
+  if (kind === 'sas')
     return 'Check that the SAS token is complete and is for this container, and that its key was not rotated';
   if (kind === 'key')
     return "Check AZURE_STORAGE_KEY or AZURE_STORAGE_CONNECTION_STRING against the account's current keys, and the clock of this node";
@@ -301,7 +301,7 @@ export function explainAzureTokenError(
   { response: { status }, server }: HttpStatusError,
 ): Explanation | undefined {
   if (status === 429 || status >= 500) return undefined;
-  if (kind === 'machine') {
+  if (kind === 'managed-identity') {
     return (
       findAccessError(METADATA, `${server.name} ${server.message}`) ?? [
         'access',

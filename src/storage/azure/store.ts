@@ -64,7 +64,7 @@ function createAzureClient({ bucket, access }: AzureStoreConfig): AzureClient {
     authorizer: createAzureAuthorizer(access, agents),
     parseError: parseAzureError,
     endpoint,
-    sasToken: credentials.kind === 'signature' ? credentials.query : '',
+    sasToken: credentials.kind === 'sas' ? credentials.query : '',
     scheme: 'azblob',
     service: 'Azure Blob Storage',
     addressVariables: 'AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_CONNECTION_STRING',

@@ -43,7 +43,7 @@ const fields = () => new URLSearchParams(mock.requests[0]?.body);
 
 test('Azure credentials of a machine come from its metadata server, which may need a moment', async () => {
   mock.responses = [{ status: 404, body: {} }, { status: 410, body: {} }, TOKEN];
-  await open({ kind: 'machine', host: mock.url, clientId: 'one' }).list();
+  await open({ kind: 'managed-identity', host: mock.url, clientId: 'one' }).list();
   const { pathname, searchParams } = new URL(mock.requests[0]?.path ?? '', 'http://mock');
   assert.equal(pathname, '/metadata/identity/oauth2/token');
   assert.equal(searchParams.get('resource'), 'https://storage.azure.com/');

@@ -148,7 +148,7 @@ describe('the credentials for Azure Blob Storage', () => {
     t.assert.snapshot(credentialsFrom);
     assert.deepEqual(access, {
       endpoint: ENDPOINT,
-      credentials: { kind: 'machine', host: 'http://169.254.169.254', clientId: undefined },
+      credentials: { kind: 'managed-identity', host: 'http://169.254.169.254', clientId: undefined },
       proxies: undefined,
     });
   });
@@ -168,10 +168,10 @@ describe('the credentials for Azure Blob Storage', () => {
     });
   });
 
-  test('Azure credentials may be a secret, a key or a signature', () => {
+  test('Azure credentials may be a secret, a key or a SAS token', () => {
     assert.equal(loadKind({ ...IDENTITY, AZURE_CLIENT_SECRET: 'a-secret' }), 'secret');
     assert.equal(loadKind({ AZURE_STORAGE_KEY: KEY }), 'key');
-    assert.equal(loadKind({ AZURE_STORAGE_SAS_TOKEN: '?sv=2021&sig=abc%3D' }), 'signature');
+    assert.equal(loadKind({ AZURE_STORAGE_SAS_TOKEN: '?sv=2021&sig=abc%3D' }), 'sas');
   });
 
   test('Azure credentials may be in a connection string', () => {
@@ -183,7 +183,7 @@ describe('the credentials for Azure Blob Storage', () => {
     const signed = loadAzure({
       AZURE_STORAGE_CONNECTION_STRING: `BlobEndpoint=${ENDPOINT}/;SharedAccessSignature=sv=2021&sig=abc`,
     });
-    assert.deepEqual(signed.credentials, { kind: 'signature', query: 'sv=2021&sig=abc' });
+    assert.deepEqual(signed.credentials, { kind: 'sas', query: 'sv=2021&sig=abc' });
     assert.equal(signed.endpoint, ENDPOINT);
   });
 
