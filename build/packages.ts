@@ -9,6 +9,9 @@ const LICENSE_SOURCES: [packages: RegExp, source: string][] = [
   [/^@node-rs\/crc32-/, '@node-rs/crc32'],
 ];
 
+/** Packages whose license text is the last section of their README. */
+const LICENSE_IN_README: readonly string[] = ['data-uri-to-buffer'];
+
 const PACKAGE = /^node_modules\/(?:.*\/node_modules\/)?(?:@[^/]+\/)?[^/]+/;
 
 /** Lists the directories of the packages with code in a bundle, such as `node_modules/a/node_modules/b`. */
@@ -27,6 +30,8 @@ export async function readPackageNotice(directory: string, root: string): Promis
     const path = join(root, 'node_modules', source);
     if ((await readPackageJson(path)).license === license) texts = readLicenses(path);
   }
+  if (texts.length === 0 && LICENSE_IN_README.includes(name))
+    texts = (await readFile(join(root, directory, 'README.md'), 'utf8')).split(/^License\n-+\n/m).slice(1);
   return { component: `npm: ${name} ${version}`, texts };
 }
 

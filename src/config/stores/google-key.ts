@@ -5,7 +5,7 @@ import { readSmallFile } from '../files.ts';
 /** What the file of GOOGLE_APPLICATION_CREDENTIALS holds. The clouds' own tools write these files. */
 export type GoogleKey = SourceKey | ImpersonationKey;
 
-type SourceKey = ServiceAccountKey | UserKey | FederationKey;
+export type SourceKey = ServiceAccountKey | UserKey | FederationKey;
 
 /** The key of a service account. */
 interface ServiceAccountKey {
@@ -26,7 +26,7 @@ interface UserKey {
 }
 
 /** Workload Identity Federation: a token of the cluster is exchanged, so the file holds no secret. */
-interface FederationKey {
+export interface FederationKey {
   readonly type: 'external_account';
   readonly audience: string;
   readonly subjectTokenType: string;

@@ -1,15 +1,14 @@
-import { createHmac, hash, randomUUID } from 'node:crypto';
+import { createHmac } from 'node:crypto';
 import type { AzureAccess, AzureIdentity } from '../../config/stores/azure-store.ts';
-import { type Agents, createAgents } from '../../util/http.ts';
+import type { Agents } from '../../util/http.ts';
 import { tryParseJson } from '../../util/json.ts';
 import type { Authorizer, RestRequest, RestResponse, ServerError } from '../rest/requests.ts';
 import {
   type AccessToken,
   createTokenAuthorizer,
   NO_AUTHORIZATION,
-  readTokenFile,
-  requestToken,
-  signJwt,
+  requestMetadataToken,
+  requestTokenWithLibrary,
   type TokenServer,
 } from '../rest/tokens.ts';
 import { explainAzureTokenError, TRANSIENT_ENTRA_CODES } from './errors.ts';
@@ -107,84 +106,30 @@ async function fetchToken(
   agents: Agents,
   proxies: AzureAccess['proxies'],
 ): Promise<AccessToken> {
-  if (identity.kind === 'managed-identity') {
-    const url = new URL(`${identity.host}/metadata/identity/oauth2/token`);
-    url.searchParams.set('api-version', '2018-02-01');
-    url.searchParams.set('resource', RESOURCE);
-    if (identity.clientId !== undefined) url.searchParams.set('client_id', identity.clientId);
-    // Never through a proxy: it would respond with its own identity.
-    const server = describeTokenServer(
-      identity,
-      `the metadata server ${url.host}`,
-      createAgents(undefined),
-      undefined,
+  const server: TokenServer = {
+    agents,
+    proxies,
+    variables: 'AZURE_AUTHORITY_HOST and AZURE_POD_IDENTITY_AUTHORITY_HOST',
+    parseError,
+    transientCodes: identity.kind === 'managed-identity' ? UPDATING : TRANSIENT_ENTRA_CODES,
+    unreachableAdvice:
+      'Outside Azure, set AZURE_STORAGE_CONNECTION_STRING, or AZURE_CLIENT_SECRET with AZURE_CLIENT_ID and AZURE_TENANT_ID',
+    explain: (refused) => explainAzureTokenError(identity.kind, refused),
+    parseToken,
+  };
+  if (identity.kind !== 'managed-identity') {
+    const { runMsal } = await import('./msal.ts');
+    return requestTokenWithLibrary(server, new URL(identity.authority), (send) =>
+      runMsal(identity, `${RESOURCE}.default`, send),
     );
-    const request = { method: 'GET', url, headers: { metadata: 'true' } } as const;
-    return requestToken({ ...server, transientCodes: UPDATING }, request);
   }
-  const url = new URL(`${identity.authority}/${encodeURIComponent(identity.tenantId)}/oauth2/v2.0/token`);
-  const proof: Record<string, string> =
-    identity.kind === 'secret'
-      ? { client_secret: identity.secret }
-      : {
-          client_assertion_type: 'urn:ietf:params:oauth:client-assertion-type:jwt-bearer',
-          client_assertion:
-            identity.kind === 'certificate'
-              ? signAssertion(identity, url)
-              : await readTokenFile(identity.tokenFile, 'AZURE_FEDERATED_TOKEN_FILE'),
-        };
-  const fields = {
-    grant_type: 'client_credentials',
-    client_id: identity.clientId,
-    scope: `${RESOURCE}.default`,
-    ...proof,
-  };
-  return requestToken(describeTokenServer(identity, url.host, agents, proxies), {
-    method: 'POST',
-    url,
-    headers: { 'content-type': 'application/x-www-form-urlencoded' },
-    body: new URLSearchParams(fields).toString(),
-  });
+  // Not with the library, which takes the host from `process.env`, and keeps one for both stores.
+  const url = new URL(`${identity.host}/metadata/identity/oauth2/token`);
+  url.searchParams.set('api-version', '2018-02-01');
+  url.searchParams.set('resource', RESOURCE);
+  if (identity.clientId !== undefined) url.searchParams.set('client_id', identity.clientId);
+  return requestMetadataToken(server, { method: 'GET', url, headers: { metadata: 'true' } });
 }
-
-/** Creates the client assertion (RFC 7523) that proves the possession of a certificate's key. */
-function signAssertion(
-  { clientId, certificate, chain, key }: Extract<AzureIdentity, { kind: 'certificate' }>,
-  tokenUrl: URL,
-): string {
-  const now = Math.floor(Date.now() / 1000);
-  const header = {
-    x5t: hash('sha1', certificate.raw, 'base64url'),
-    x5c: chain?.map(({ raw }) => raw.toString('base64')),
-  };
-  const claims = {
-    aud: tokenUrl.href,
-    iss: clientId,
-    sub: clientId,
-    jti: randomUUID(),
-    nbf: now,
-    exp: now + 600,
-  };
-  return signJwt(header, claims, key);
-}
-
-const describeTokenServer = (
-  { kind }: AzureIdentity,
-  name: string,
-  agents: Agents,
-  proxies: AzureAccess['proxies'],
-): TokenServer => ({
-  name,
-  agents,
-  proxies,
-  variables: 'AZURE_AUTHORITY_HOST and AZURE_POD_IDENTITY_AUTHORITY_HOST',
-  parseError,
-  transientCodes: TRANSIENT_ENTRA_CODES,
-  unreachableAdvice:
-    'Outside Azure, set AZURE_STORAGE_CONNECTION_STRING, or AZURE_CLIENT_SECRET with AZURE_CLIENT_ID and AZURE_TENANT_ID',
-  explain: (refused) => explainAzureTokenError(kind, refused),
-  parseToken,
-});
 
 function parseError({ body }: RestResponse): ServerError {
   const { error, error_description: description } = Object(tryParseJson(body));

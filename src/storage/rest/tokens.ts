@@ -1,8 +1,8 @@
-import { type KeyObject, sign } from 'node:crypto';
 import { Failure, formatError } from '../../errors.ts';
 import { withAbort } from '../../util/async.ts';
 import { readRegular } from '../../util/bounded.ts';
-import type { Agents, Proxies } from '../../util/http.ts';
+import { type Agents, createAgents, type Proxies } from '../../util/http.ts';
+import { sanitizeDetail } from '../object-store/errors.ts';
 import { type Explanation, StoreError } from '../store.ts';
 import { type ErrorExplainer, toStoreError, unexpectedResponseError } from './errors.ts';
 import {
@@ -76,10 +76,8 @@ export const NO_AUTHORIZATION: Authorizer = {
 const TOKEN_TIMEOUT_MS = 60_000;
 const MAX_TOKEN_BYTES = 2 ** 16;
 
-/** A server that issues tokens. */
+/** The token servers of one cloud. */
 export interface TokenServer {
-  /** The server's name, for messages. */
-  readonly name: string;
   readonly agents: Agents;
   readonly proxies: Proxies | undefined;
   /** The variables that decide which server and which identity are used. */
@@ -94,11 +92,55 @@ export interface TokenServer {
   parseToken(body: Buffer): AccessToken | undefined;
 }
 
-/** Requests a token. @throws StoreError */
-export async function requestToken(server: TokenServer, request: RestRequest): Promise<AccessToken> {
-  const { name, agents, parseError, transientCodes = [] } = server;
+const ACTION = 'get credentials for the store from';
+
+/** Requests a token from a metadata server. Never through a proxy: it would respond with its own identity. */
+export function requestMetadataToken(server: TokenServer, request: RestRequest): Promise<AccessToken> {
+  const direct = { ...server, agents: createAgents(undefined), proxies: undefined };
+  return requestToken(direct, request, `the metadata server ${request.url.host}`);
+}
+
+/** Sends a token request that a library has built, and returns the JSON of the response. @throws StoreError */
+export type SendTokenRequest = (request: RestRequest) => Promise<Buffer>;
+
+/**
+ * Lets a vendor's library build the token requests, and returns the token of the last one. This client sends them, because
+ * the libraries have other rules for proxies, no size limit, and errors that can contain secrets.
+ * @param url the first server, for messages
+ * @throws Failure
+ */
+export async function requestTokenWithLibrary(
+  server: TokenServer,
+  url: URL,
+  runLibrary: (send: SendTokenRequest) => Promise<unknown>,
+): Promise<AccessToken> {
+  let last: Promise<TokenResponse> | undefined;
+  try {
+    await runLibrary(async (request) => (await (last = requestToken(server, request))).body);
+    if (last === undefined) throw new Error('the library sent no request');
+    return await last;
+  } catch (error) {
+    await last; // throws the error of a failed request, which the library may have replaced
+    if (error instanceof Failure) throw error;
+    const why = `the credentials cannot be used (${sanitizeDetail(formatError(error))})`;
+    throw new StoreError('access', `could not ${ACTION} ${url.host}: ${why}`, 'Check the credentials', error);
+  }
+}
+
+type TokenResponse = AccessToken & { readonly body: Buffer };
+
+/**
+ * @param name the server's name, for messages
+ * @throws StoreError
+ */
+export async function requestToken(
+  server: TokenServer,
+  request: RestRequest,
+  name = request.url.host,
+): Promise<TokenResponse> {
+  const { agents, parseError, transientCodes = [] } = server;
   const client: RestClient = { agents, authorizer: NO_AUTHORIZATION, parseError, transientCodes };
-  const description = { action: 'get credentials for the store from', target: name, permission: '' };
+  const description = { action: ACTION, target: name, permission: '' };
   const explainer: ErrorExplainer = {
     service: 'a token server',
     addressVariables: server.variables,
@@ -107,13 +149,14 @@ export async function requestToken(server: TokenServer, request: RestRequest): P
   };
   const timeout = AbortSignal.timeout(TOKEN_TIMEOUT_MS);
   try {
-    const token = server.parseToken((await requestWithRetries(client, request, timeout)).body);
-    if (token !== undefined) return token;
+    const { body } = await requestWithRetries(client, request, timeout);
+    const token = server.parseToken(body);
+    if (token !== undefined) return { ...token, body };
   } catch (error) {
     if (!timeout.aborted) throw toStoreError(explainer, description, error);
     throw new StoreError(
       'unreachable',
-      `could not ${description.action} ${name}: it did not respond within ${TOKEN_TIMEOUT_MS / 1000} s`,
+      `could not ${ACTION} ${name}: it did not respond within ${TOKEN_TIMEOUT_MS / 1000} s`,
       server.unreachableAdvice,
       error,
     );
@@ -150,11 +193,3 @@ export const tokenFileError = (path: string, variable: string, why: string, caus
     `could not get credentials for the store: the file ${path}, named in ${variable}, ${why}`,
     { cause },
   );
-
-/** Creates a JSON Web Token that is signed with RS256. */
-export function signJwt(header: object, claims: object, key: KeyObject): string {
-  const signed = [{ alg: 'RS256', typ: 'JWT', ...header }, claims]
-    .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
-    .join('.');
-  return `${signed}.${sign('RSA-SHA256', Buffer.from(signed), key).toString('base64url')}`;
-}

@@ -5,7 +5,10 @@ import { join } from 'node:path';
 import { beforeEach, test } from 'node:test';
 import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { type AzureCredentials, parseAzureStore } from '../../../src/config/stores/azure-store.ts';
+import { runMsal } from '../../../src/storage/azure/msal.ts';
 import type { Store } from '../../../src/storage/store.ts';
+import { withEnv } from '../../support/process/env.ts';
+import { runJob } from '../../support/process/run-job.ts';
 import { CONTAINER } from '../../support/stores/azure-server.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
 import { loadX509 } from '../../support/tls/x509.ts';
@@ -123,6 +126,45 @@ test('Azure credentials of an application with a certificate are an assertion th
   assert.deepEqual([aud, iss, sub], [`http://${mock.host}/tenant/oauth2/v2.0/token`, 'client', 'client']);
   assert.ok(exp * 1000 > Date.now());
   assert.deepEqual(sent(), ['Bearer eyJ.token']);
+
+  // The library also works in the bundle.
+  const more = {
+    AZURE_CLIENT_CERTIFICATE_PASSWORD: 'a-password',
+    AZURE_STORAGE_SERVICE_ENDPOINT: server.url,
+  };
+  await runJob({ ...env, ...more, CLUSTER_NAME: 'prod' }, { args: ['list'] });
+  assert.equal(sent().at(1), 'Bearer eyJ.token');
+});
+
+test("the library sends one request to the authority of each cloud, whatever the environment's region", async () => {
+  using _ = withEnv({ MSAL_FORCE_REGION: 'TryAutoDetect' });
+  for (const authority of [
+    'https://login.microsoftonline.com',
+    'https://login.chinacloudapi.cn',
+    'https://login.stack.test/a',
+  ]) {
+    const urls: string[] = [];
+    await runMsal(
+      { kind: 'secret', ...APPLICATION, authority, secret: 'a-secret' },
+      'scope',
+      async ({ url }) => {
+        urls.push(url.href);
+        return Buffer.from(JSON.stringify(TOKEN.body));
+      },
+    );
+    assert.deepEqual(urls, [`${authority}/tenant/oauth2/v2.0/token`]);
+  }
+});
+
+test('Azure credentials that the library refuses are an error of the store', async () => {
+  const store = open({
+    kind: 'secret',
+    clientId: 'client',
+    tenantId: 'common',
+    authority: mock.url,
+    secret: 'a-secret',
+  });
+  await assert.rejects(store.list(), { errorCode: 'store-access-denied' });
 });
 
 test('refused Azure credentials are reported as such, and the container gets no request', async (t) => {

@@ -7,12 +7,14 @@ import { loadStoreSettings } from '../../../src/config/settings.ts';
 import { type GcsCredentials, parseGcsStore } from '../../../src/config/stores/gcs-store.ts';
 import { readGoogleKey } from '../../../src/config/stores/google-key.ts';
 import type { Store } from '../../../src/storage/store.ts';
+import type { Proxies } from '../../../src/util/http.ts';
+import { runJob } from '../../support/process/run-job.ts';
 import { startFaultProxy } from '../../support/proxies/fault-proxy.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
 import { BUCKET, startGcs } from '../../support/stores/gcs-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { assertExplained } from '../errors.ts';
-import { share, startTokenMock } from '../fixtures.ts';
+import { share, startHttpServer, startTokenMock } from '../fixtures.ts';
 import { openBucket } from '../open-bucket.ts';
 
 const TOKEN = { status: 200, body: { access_token: 'ya29.token', expires_in: 3599 } };
@@ -27,8 +29,8 @@ beforeEach(() => {
   mock.responses = [TOKEN];
 });
 
-function open(credentials: GcsCredentials): Store {
-  const access = { endpoint: server.proxy.url, credentials };
+function open(credentials: GcsCredentials, proxies?: Proxies): Store {
+  const access = { endpoint: server.proxy.url, credentials, proxies };
   return openBucket({
     config: { ...parseGcsStore(`gs://${BUCKET}`), access },
     cluster: 'prod',
@@ -86,6 +88,15 @@ test('Google credentials of a service account are signed with its key', async ()
   const { iss, scope, exp, iat } = JSON.parse(Buffer.from(claims, 'base64url').toString());
   assert.deepEqual([iss, scope, exp - iat], ['etcd@project.iam.gserviceaccount.com', SCOPE, 3600]);
   assert.deepEqual(sent(), ['Bearer ya29.token']);
+
+  // The library also works in the bundle. The job gets no token, so it sends no request to the bucket.
+  mock.responses = [{ status: 400, body: { error: 'invalid_grant' } }];
+  const env = { GOOGLE_APPLICATION_CREDENTIALS: join(folder.path, 'key.json'), GCE_METADATA_HOST: mock.host };
+  const { code } = await runJob(
+    { ...env, BACKUP_STORE: 'gs://backups', CLUSTER_NAME: 'prod' },
+    { args: ['list'] },
+  );
+  assert.deepEqual([code, fields(1).has('assertion')], [4, true]);
 });
 
 test("Google credentials are exchanged for the cluster's token, which is read each time", async () => {
@@ -107,8 +118,25 @@ test("Google credentials are exchanged for the cluster's token, which is read ea
   await store.list();
   assert.equal(fields(0).get('subject_token'), 'of the cluster');
   assert.equal(mock.requests[1]?.headers.authorization, 'Bearer ya29.token');
-  assert.deepEqual(JSON.parse(mock.requests[1]?.body ?? ''), { scope: [SCOPE] });
+  assert.deepEqual(JSON.parse(mock.requests[1]?.body ?? ''), { scope: [SCOPE], lifetime: '3600s' });
   assert.deepEqual(sent(), ['Bearer of the account']);
+});
+
+test("the exchange of the cluster's token uses the store's proxy, and reports a missing file and a refusal", async () => {
+  await using proxy = await startHttpServer((response) =>
+    response.writeHead(400).end('{"error":"invalid_target"}'),
+  );
+  const [path, tokenFile] = [join(folder.path, 'key.json'), join(folder.path, 'late-token')];
+  const pool = { audience: 'pool', subject_token_type: 'jwt', credential_source: { file: tokenFile } };
+  await writeFile(path, JSON.stringify({ type: 'external_account', token_url: `${mock.url}/sts`, ...pool }));
+  const store = open(
+    { kind: 'key', key: readGoogleKey(path) },
+    { http: { variable: 'HTTP_PROXY', url: proxy.url }, direct: '' },
+  );
+  await assert.rejects(store.list(), { errorCode: 'store-credentials-missing' });
+  await writeFile(tokenFile, 'of the cluster');
+  await assert.rejects(store.list(), { errorCode: 'store-access-denied' });
+  assert.deepEqual([proxy.requests.length, mock.requests.length], [1, 0]);
 });
 
 test("Google credentials of gcloud's impersonated login are exchanged for those of the service account", async () => {
