@@ -15,7 +15,6 @@ import {
   string,
   TIME,
 } from '../util/schema.ts';
-import type { Fields } from './fields.ts';
 
 export const MAX_STRING_LENGTH = 1024;
 /** More recipients than fit into an environment variable. */
@@ -200,8 +199,6 @@ function truncateAsJson(text: string): string {
     ? truncate(truncated, MAX_NAME_BYTES / 6)
     : truncated;
 }
-
-export const readManifestFields = (fields: Fields): Manifest => fields.read(MANIFEST);
 
 // A summary is a shortened manifest that is stored as metadata of the manifest's object. Metadata stays readable when a
 // lifecycle rule archives the object, so retention can still see whose backup it is, and whether it is held.

@@ -1,5 +1,5 @@
-import { parseFields } from '../backup/fields.ts';
-import { type Manifest, readManifestFields } from '../backup/manifest.ts';
+import type * as z from 'zod/mini';
+import { MANIFEST } from '../backup/manifest.ts';
 import type { Code } from '../codes.ts';
 import { Failure, isBug, formatError } from '../errors.ts';
 import { type Api, NeverReady, openApi, waitForApi } from '../kubernetes/api.ts';
@@ -7,23 +7,26 @@ import { stripObjects } from '../util/json.ts';
 import { readKubeconfig } from '../kubernetes/files.ts';
 import { readRegular, readTail } from '../util/bounded.ts';
 import { decodeText, formatDuration } from '../util/format.ts';
+import { object, parseDocument, string, TIME } from '../util/schema.ts';
 
 // Shared by the commands that work on a restored backup in a pod: drill, apiserver, browse, kubeconfig.
 
-/** What `fetch --receipt` writes, so that `drill` knows the backup and when the restore began. */
-export interface Receipt {
-  /** The absolute path of the snapshot. */
-  file: string;
-  /** The location of the backup. */
-  store: string;
-  /** The start of the fetch, in RFC 3339 and UTC. */
-  startedAt: string;
-  finishedAt: string;
-  manifest: Manifest;
-}
-
 /** Twice Linux's longest path, because a location can consist of two. */
 const MAX_PATH = 8192;
+
+/** What `fetch --receipt` writes, so that `drill` knows the backup and when the restore began. */
+export type Receipt = z.infer<typeof RECEIPT>;
+const RECEIPT = object({
+  manifest: MANIFEST,
+  /** The absolute path of the snapshot. */
+  file: string(MAX_PATH),
+  /** The location of the backup. */
+  store: string(MAX_PATH),
+  /** The start of the fetch. */
+  startedAt: TIME,
+  finishedAt: TIME,
+});
+
 /** More than the largest manifest. */
 const MAX_BYTES = 2 ** 21;
 const TIMEOUT_MS = 30_000;
@@ -33,15 +36,9 @@ export const readReceipt = (path: string, signal: AbortSignal): Promise<Receipt>
   withConfigurationError(
     async () => {
       const limited = AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]);
-      const fields = parseFields(decodeText(await readRegular(path, MAX_BYTES, limited)));
-      const manifest = readManifestFields(fields.readObject('manifest'));
-      return {
-        file: fields.readString('file', MAX_PATH),
-        store: fields.readString('store', MAX_PATH),
-        startedAt: fields.readTime('startedAt'),
-        finishedAt: fields.readTime('finishedAt'),
-        manifest,
-      };
+      const receipt = parseDocument(RECEIPT, decodeText(await readRegular(path, MAX_BYTES, limited)));
+      if (!receipt.ok) throw new Error(receipt.problem);
+      return receipt.value;
     },
     (why) => `${path} cannot be used: ${why}; it should be what fetch wrote with --receipt`,
     signal,
