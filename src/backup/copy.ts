@@ -4,16 +4,18 @@ import { isStoreError, type Store, StoreError } from '../storage/store.ts';
 import { limitBytes } from '../util/bounded.ts';
 import { type Chunks, type BorrowedChunk, tapChunks } from '../util/streams.ts';
 import { DAY_MS } from '../util/async.ts';
+import type { Code } from '../codes.ts';
+import { formatBytes } from '../util/format.ts';
 import {
   type CatalogEntry,
   isBackupFile,
   isComplete,
   isOrphan,
-  toManifestName,
   readCatalog,
   readListing,
-  toReleaseName,
   toArchiveName,
+  toManifestName,
+  toReleaseName,
 } from './catalog.ts';
 import { type Digest, createDigest, createChecksum, requireSame } from './digest.ts';
 import { holdBeforeLoss, listLossHolds } from './loss.ts';
@@ -21,6 +23,7 @@ import { formatSummary, type Manifest } from './manifest.ts';
 import { drain } from './verify.ts';
 import { removeBackups } from './prune.ts';
 import { writeChunks } from './write.ts';
+import { type Repository, validateBackup } from './validate.ts';
 
 // Copies backups from one store to another, as they are stored: no key is needed for an encrypted one.
 
@@ -280,4 +283,79 @@ export async function removeFinishedLeftovers(to: Store): Promise<string[]> {
   const complete = (await readCatalog(to)).filter(isComplete);
   const names = new Set(complete.flatMap(({ name }) => [name, toManifestName(name), toArchiveName(name)]));
   return to.removeLeftovers(0, (name) => names.has(name));
+}
+
+interface Original {
+  entry: CatalogEntry;
+  manifest: Manifest;
+}
+
+/** `present`: the second store had the backup already. `message` is the `problem` as a sentence that names the backup. */
+export type CopyResult =
+  | { name: string; status: 'copied' | 'present' }
+  | { name: string; status: 'failed'; code: Code; problem: string; message: string };
+
+/**
+ * Copies backups one after another, or checks their existing copies. A backup that cannot be read does not stop the others.
+ * @param copies the catalog of `to`
+ * @param transfer calls `copyBackup`. It returns a message if the copy must count as failed
+ * @throws StoreError of the store `to`
+ */
+export async function* copyEach(
+  { from, to, copies }: { from: Repository; to: Store; copies: readonly CatalogEntry[] },
+  entries: readonly CatalogEntry[],
+  transfer: (original: Original) => Promise<string | undefined>,
+): AsyncGenerator<CopyResult, void> {
+  const byName = new Map(copies.map((copy) => [copy.name, copy]));
+  const target = { ...from, store: to };
+  for (const entry of entries) {
+    const { name } = entry;
+    const existing = byName.get(name);
+    const isPresent = existing !== undefined && isComplete(existing);
+    try {
+      const original = await validateBackup(from, entry);
+      let failure: string | undefined;
+      if (!original.ok) {
+        // The copy may be older than the damage.
+        if (!isPresent || !(await validateBackup(target, existing)).ok)
+          throw new UnreadableSource(original.problem);
+      } else if (isPresent) {
+        const problem = await compareCopy(target, existing, original);
+        if (problem !== undefined) throw new UnreadableSource(problem);
+        // An earlier version copies a backup without its archive.
+        if (!existing.hasArchive)
+          failure = await copyArchive({ from: from.store, to }, original.manifest, existing);
+      } else failure = await transfer(original);
+      if (failure !== undefined) throw new UnreadableSource(failure, { namesBackup: true });
+      yield { name, status: isPresent ? 'present' : 'copied' };
+    } catch (error) {
+      if (!(error instanceof UnreadableSource)) throw error;
+      const { errorCode: code, message: problem, namesBackup } = error;
+      yield {
+        name,
+        status: 'failed',
+        code,
+        problem,
+        message: namesBackup ? problem : `${name} was not copied: ${problem}`,
+      };
+    }
+  }
+}
+
+/** Explains why an existing copy does not match its original; undefined if it does. */
+async function compareCopy(
+  target: Repository,
+  existing: CatalogEntry,
+  { entry, manifest }: Original,
+): Promise<string | undefined> {
+  if (existing.storedSize !== entry.storedSize)
+    return (
+      `its copy has ${formatBytes(existing.storedSize ?? 0)} instead of ${formatBytes(entry.storedSize ?? 0)}. Delete the copy ` +
+      `(etcd-upkeep delete --store copy ${entry.name}), and copy it again`
+    );
+  const copy = await validateBackup(target, existing);
+  if (copy.ok && copy.manifest.stored.sha256 === manifest.stored.sha256) return undefined;
+  if (!copy.ok && copy.archived) return `its copy cannot be compared: ${copy.archived.message}`;
+  const problem = copy.ok ? 'its manifest has a different SHA-256' : copy.problem;
+  return `its copy in ${target.store.location} is not valid: ${problem}. If this happens again, move the copy's files elsewhere, and copy it again`;
 }

@@ -4,13 +4,15 @@ import type { Store } from '../storage/store.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import {
   type CatalogEntry,
-  listBackupFiles,
+  disprovesLineage,
   explainIncomplete,
+  isBeforeRestore,
   isComplete,
   isOrphan,
+  listBackupFiles,
+  listKeptForRestore,
   readListing,
 } from './catalog.ts';
-import { disprovesLineage, isBeforeRestore, listKeptForRestore } from './lineage.ts';
 import { validateManifest, getHoldReason, type OwnRepository, type ValidatedBackup } from './validate.ts';
 import {
   keepsAll,

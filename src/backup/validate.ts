@@ -3,8 +3,7 @@ import type { Lineage } from '../etcd/restore-keys.ts';
 import { isStoreError, type Store } from '../storage/store.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import type { Parsed } from '../util/schema.ts';
-import { type CatalogEntry, explainIncomplete, toManifestName } from './catalog.ts';
-import { isInherited } from './lineage.ts';
+import { type CatalogEntry, explainIncomplete, isInherited, toManifestName } from './catalog.ts';
 import { type Manifest, parseManifest, parseSummary } from './manifest.ts';
 
 // Reads and validates manifests for everything that counts, lists, fetches or deletes backups. A backup needs a valid

@@ -11,10 +11,10 @@ import {
   type CommandTable,
   loadCommands,
   type Options,
+  OUTPUT,
 } from './command.ts';
 import { applyFlags, getOptions, isFlag, scanArguments } from './flags.ts';
 import { formatCodeHelp, formatCodeList, formatHelp, formatOverview, formatSynopsis } from './help.ts';
-import { OUTPUT } from './options.ts';
 import { type StoreChoice, UsageFailure } from './output.ts';
 
 /** What a command line requests: a help text, or a command with valid arguments. */

@@ -2,8 +2,7 @@ import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { Environment } from '../config/environment.ts';
 import type { VariableName } from '../config/variables.ts';
-import { ArgumentError, type CommandDefinition, type Option, type Options } from './command.ts';
-import { HELP, OUTPUT } from './options.ts';
+import { ArgumentError, type CommandDefinition, HELP, type Option, type Options, OUTPUT } from './command.ts';
 import type { StoreChoice } from './output.ts';
 
 // Flags that override a variable. A command does not see them: it reads the variable.

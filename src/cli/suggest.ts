@@ -1,6 +1,6 @@
 import { DESCRIPTIONS } from '../config/descriptions.ts';
 import { isForCopy } from '../config/stores/copy-environment.ts';
-import { REFUSED_VARIABLES } from '../config/unknown.ts';
+import { REFUSED_VARIABLES } from '../config/near-misses.ts';
 import { toCopyVariableName } from '../config/variables.ts';
 import { isAlmostEqual, isMisspelling, splitName } from '../util/spelling.ts';
 import type { Options } from './command.ts';

@@ -1,5 +1,10 @@
-import { ArgumentError, defineCommand } from '../cli/command.ts';
-import { APISERVER_OPTIONS, parseApiServerOptions, RECEIPT } from '../cli/options.ts';
+import {
+  APISERVER_OPTIONS,
+  ArgumentError,
+  defineCommand,
+  parseApiServerOptions,
+  RECEIPT,
+} from '../cli/command.ts';
 import { formatLine } from '../cli/output.ts';
 import { loadPodSettings, type PodSettings } from '../config/settings.ts';
 import {

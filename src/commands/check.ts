@@ -1,7 +1,6 @@
 import type { Finding } from '../check/finding.ts';
 import { checkSetup } from '../check/setup.ts';
-import { defineCommand } from '../cli/command.ts';
-import { OUTPUT } from '../cli/options.ts';
+import { defineCommand, OUTPUT } from '../cli/command.ts';
 import { type Columns, formatTable, formatWithCode } from '../cli/output.ts';
 import { EXIT } from '../errors.ts';
 import { pluralize } from '../util/format.ts';

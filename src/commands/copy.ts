@@ -1,21 +1,21 @@
 import { type CatalogEntry, isComplete, readCatalog } from '../backup/catalog.ts';
 import {
   copyBackup,
+  copyEach,
   copyHolds,
+  type CopyResult,
   prepareTarget,
   removeFinishedLeftovers,
   requireDistinctStores,
   UnreadableSource,
 } from '../backup/copy.ts';
-import { defineCommand } from '../cli/command.ts';
+import { defineCommand, MAX_BACKUP_NAMES, OUTPUT } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
-import { MAX_BACKUP_NAMES, OUTPUT } from '../cli/options.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT, Failure, toWarningFields } from '../errors.ts';
 import { type ListedRepository, openRepository, requireCopyStore } from '../repository/open.ts';
 import { pickBackup } from '../repository/pick.ts';
-import { copyEach, type CopyResult } from '../run/copy-loop.ts';
 import { openStore } from '../storage/open.ts';
 import type { Store } from '../storage/store.ts';
 import { createProgressReporter } from '../util/format.ts';

@@ -1,14 +1,20 @@
 import { readManifest } from '../backup/validate.ts';
-import { ArgumentError, defineCommand } from '../cli/command.ts';
-import { APISERVER_OPTIONS, OUTPUT, parseApiServerOptions, RECEIPT, STORE } from '../cli/options.ts';
+import {
+  APISERVER_OPTIONS,
+  ArgumentError,
+  defineCommand,
+  OUTPUT,
+  parseApiServerOptions,
+  RECEIPT,
+  STORE,
+} from '../cli/command.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { type Config, loadConfig } from '../config/config.ts';
 import { loadStoreSettings } from '../config/settings.ts';
-import { conductDrill, type OriginalBackup } from '../drill/compare.ts';
+import { conductDrill, formatDrillReport, type OriginalBackup } from '../drill/compare.ts';
 import { pushDrill } from '../drill/metrics.ts';
 import { notifyOfDrill } from '../drill/notification.ts';
 import { type ApiServer, readReceipt } from '../drill/scratch.ts';
-import { formatDrillReport } from '../drill/table.ts';
 import { markDone, watchDrill } from '../drill/watchdog.ts';
 import { EXIT, toExitCode } from '../errors.ts';
 import { openRepository } from '../repository/open.ts';

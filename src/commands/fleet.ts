@@ -1,16 +1,14 @@
-import { defineCommand } from '../cli/command.ts';
-import { OUTPUT, STORE } from '../cli/options.ts';
+import { defineCommand, OUTPUT, STORE } from '../cli/command.ts';
 import { type CommandContext, formatWithCode } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { formatLocation, type StoreConfig } from '../config/stores/store.ts';
 import { EXIT, Failure, formatDiagnostic, toDiagnostic, toExitCode } from '../errors.ts';
 import { readExpectedNames, splitNames } from '../fleet/names.ts';
-import { buildFleetReport, type FleetReport } from '../fleet/report.ts';
+import { buildFleetReport, type FleetReport, formatFleetTable } from '../fleet/report.ts';
 import { scanStore } from '../fleet/scan.ts';
 import { loadSinks, sendFleetReport } from '../fleet/sinks.ts';
-import { formatFleetTable } from '../fleet/table.ts';
 import { requireCopyStore } from '../repository/open.ts';
-import { openStoreRoot } from '../storage/root.ts';
+import { openStoreRoot } from '../storage/open.ts';
 
 /** An option that may be repeated. Otherwise the last `--expect` would silently replace the others. */
 const REPEATABLE = { type: 'string', multiple: true } as const;

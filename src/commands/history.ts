@@ -1,11 +1,10 @@
-import { defineCommand } from '../cli/command.ts';
+import { defineCommand, OUTPUT, STORE } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
-import { OUTPUT, STORE } from '../cli/options.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT } from '../errors.ts';
 import { formatShown } from '../history/format.ts';
 import { renderEmptyPage, renderPage } from '../history/html/page.ts';
-import { type History, MAX_RUNS, readHistory } from '../history/load.ts';
+import { type History, MAX_RUNS, readHistory } from '../history/runs.ts';
 import { formatHistoryTable } from '../history/table.ts';
 import { findRepository } from '../repository/open.ts';
 

@@ -1,5 +1,4 @@
-import { defineCommand } from '../cli/command.ts';
-import { MAX_PORT, PORT } from '../cli/options.ts';
+import { defineCommand, MAX_PORT, PORT } from '../cli/command.ts';
 import { loadPodSettings } from '../config/settings.ts';
 import { withConfigurationError } from '../drill/scratch.ts';
 import { EXIT } from '../errors.ts';

@@ -1,7 +1,6 @@
 import { type CatalogEntry, explainIncomplete } from '../backup/catalog.ts';
-import { explainRetention } from '../backup/kept-by.ts';
+import { explainRetention, formatRules } from '../backup/retention.ts';
 import { explainLoss, listLossHolds } from '../backup/loss.ts';
-import { formatRules } from '../backup/retention.ts';
 import {
   AHEAD,
   findNewestSeries,
@@ -11,9 +10,8 @@ import {
   validateBackup,
   type ValidatedBackup,
 } from '../backup/validate.ts';
-import { defineCommand } from '../cli/command.ts';
+import { defineCommand, OUTPUT, STORE } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
-import { OUTPUT, STORE } from '../cli/options.ts';
 import { type Columns, type CommandContext, formatOrDash, formatTable } from '../cli/output.ts';
 import { type KeepPolicy, readKeep } from '../config/config.ts';
 import { createEnvironmentReader } from '../config/environment.ts';

@@ -1,7 +1,6 @@
 import { toReleaseName } from '../backup/catalog.ts';
-import { defineCommand } from '../cli/command.ts';
+import { defineCommand, MAX_BACKUP_NAMES, STORE } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
-import { MAX_BACKUP_NAMES, STORE } from '../cli/options.ts';
 import { type CommandContext, formatJson } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';

@@ -1,6 +1,5 @@
-import { ArgumentError, type CommandLine, defineCommand, type Options } from '../cli/command.ts';
+import { ArgumentError, type CommandLine, defineCommand, type Options, STORE, YES } from '../cli/command.ts';
 import { ENCRYPTION_HELP, FALLBACK_HELP, STORE_HELP } from '../cli/help.ts';
-import { STORE, YES } from '../cli/options.ts';
 import { EXIT } from '../errors.ts';
 import type { RestoreArguments } from '../restore/arguments.ts';
 import { restore } from '../restore/restore.ts';

@@ -1,5 +1,4 @@
-import { defineCommand } from '../cli/command.ts';
-import { OUTPUT } from '../cli/options.ts';
+import { defineCommand, OUTPUT } from '../cli/command.ts';
 import {
   type Columns,
   formatLine,

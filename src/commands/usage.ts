@@ -15,11 +15,10 @@ import {
   type Usage,
   type UsageFigures,
 } from '../bolt/usage/usage.ts';
-import { defineCommand } from '../cli/command.ts';
+import { DEFAULT_TOP, defineCommand, OUTPUT, STORE, TOP } from '../cli/command.ts';
 import { ENCRYPTION_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/help.ts';
-import { DEFAULT_TOP, OUTPUT, STORE, TOP } from '../cli/options.ts';
 import { type Columns, type CommandContext, formatParagraph, formatTable } from '../cli/output.ts';
-import { loadObjectPrefix } from '../config/object-prefix.ts';
+import { loadObjectPrefix } from '../config/settings.ts';
 import { EXIT, Failure, isFailure, withCode } from '../errors.ts';
 import { type Contents, findContents } from '../repository/contents.ts';
 import { FILE_HELP } from '../repository/source.ts';

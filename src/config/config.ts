@@ -10,7 +10,7 @@ import { readCopyStore, readRecipients, readStore } from './settings.ts';
 import { readRunSinks } from './sinks.ts';
 import { readForCopy } from './stores/copy-environment.ts';
 import { SCHEMES } from './stores/store.ts';
-import { checkUnknownVariables } from './unknown.ts';
+import { checkUnknownVariables } from './near-misses.ts';
 
 /** The configuration of a run. Names that end in `Ms` are milliseconds, those that end in `Bytes` are bytes. */
 export type Config = ReturnType<typeof readAll>;

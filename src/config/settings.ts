@@ -168,3 +168,9 @@ function withOwnAccess(
     return { ...store, access: withOwnAuthority(copy, variables, store.access, first.access) };
   return store;
 }
+
+/** Reads OBJECT_PREFIX, and whether it is set. It reads no variable of a store, which a FILE does not need. */
+export const loadObjectPrefix = createLoader(({ getRaw, read }) => ({
+  objectPrefix: read('OBJECT_PREFIX'),
+  isSet: getRaw('OBJECT_PREFIX') !== undefined,
+}));

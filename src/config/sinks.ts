@@ -1,6 +1,5 @@
 import { isIPv4 } from 'node:net';
 import type { Proxies, Proxy } from '../util/http.ts';
-import { findChatService } from './chat.ts';
 import { createEnvironmentReader, type Environment, type EnvironmentReader } from './environment.ts';
 import { tryDecodeUri } from './parsers.ts';
 import type { VariableName } from './variables.ts';
@@ -123,3 +122,28 @@ function toAddressRange(entry: string): string | undefined {
 
 const formatIpv4 = (number: number): string =>
   [24, 16, 8, 0].map((shift) => Math.floor(number / 2 ** shift) % 256).join('.');
+
+/** The incoming webhooks of chat services, by their host and path. */
+const WEBHOOKS = {
+  Slack: /^hooks\.slack(?:-gov)?\.com\//,
+  Mattermost: /\/hooks\/[a-z0-9]{26}$/,
+  'Google Chat': /\/v1\/spaces\/[^/]+\/messages$/,
+  Discord: /\/api(?:\/v\d+)?\/webhooks\/\d+\/[^/]+$/,
+  "Discord's Slack endpoint": /\/api(?:\/v\d+)?\/webhooks\/\d+\/[^/]+\/slack$/,
+  Teams: /\/workflows\/[^/]+\/triggers\/manual\/paths\/invoke$/,
+  'a Teams connector': /\.webhook\.office\.com\//,
+  Feishu: /\/open-apis\/bot\/v2\/hook\/[^/]+$/,
+  DingTalk: /\/robot\/send$/,
+  WeCom: /\/cgi-bin\/webhook\/send$/,
+} as const;
+
+export type ChatService = keyof typeof WEBHOOKS;
+
+const isChatService = (name: string): name is ChatService => Object.hasOwn(WEBHOOKS, name);
+
+export function findChatService({ hostname, pathname }: URL): ChatService | undefined {
+  const address = `${hostname}${pathname.replace(/(?<=.)\/$/, '')}`;
+  return Object.keys(WEBHOOKS)
+    .filter(isChatService)
+    .find((name) => WEBHOOKS[name].test(address));
+}

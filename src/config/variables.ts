@@ -37,8 +37,8 @@ import {
   parseSecret,
   parseServerUrl,
   readCertificateAndKey,
-} from './stores/azure-parsers.ts';
-import { readGoogleKey } from './stores/google-key.ts';
+} from './stores/azure-store.ts';
+import { readGoogleKey } from './stores/gcs-store.ts';
 import { parseStore } from './stores/store.ts';
 
 /** One row of the table. The type of a variable's value is what `parse` returns. */

@@ -7,6 +7,8 @@ import { readHashKV } from '../etcd/client/maintenance.ts';
 import { readStatus } from '../etcd/client/status.ts';
 import { type ClusterClient, discover } from '../etcd/cluster/discover.ts';
 import { accessDeniedError, type EtcdError, toEtcdError } from '../etcd/errors.ts';
+import { type Columns, formatLine, formatTable } from '../cli/output.ts';
+import { formatSeconds, pluralize } from '../util/format.ts';
 import { compareKubernetes } from './kubernetes.ts';
 import type { KubernetesReport, ResourceCheck } from './objects.ts';
 import type { ApiServer } from './scratch.ts';
@@ -198,4 +200,54 @@ function describeDifference({ resource, reason = '', unreadable }: ResourceCheck
   const names = unreadable.names.slice(0, MAX_NAMES).join(', ');
   const more = unreadable.count > MAX_NAMES ? ' and others' : '';
   return `${resource}: ${reason} (${names}${more})`;
+}
+
+const CHECK_COLUMNS: Columns<DrillCheck> = {
+  CHECK: ({ what }) => what,
+  MANIFEST: ({ expected }) => String(expected),
+  RESTORED: ({ found }) => String(found),
+  RESULT: ({ result }) => result,
+};
+
+const RESOURCE_COLUMNS: Columns<ResourceCheck> = {
+  RESOURCE: ({ resource }) => resource,
+  STORED: ({ stored }) => String(stored),
+  SERVED: ({ served }) => String(served ?? '-'),
+  RESULT: ({ result, reason }) => (reason === undefined ? result : `${result}: ${reason}`),
+};
+
+export function formatDrillReport({ backup, checks, same, wayBackSeconds, kubernetes }: DrillReport): string {
+  const took =
+    wayBackSeconds === undefined ? '' : `, ${formatSeconds(wayBackSeconds)} after the download started`;
+  return [
+    formatTable(CHECK_COLUMNS, checks),
+    '\n',
+    ...(kubernetes
+      ? [
+          formatTable(RESOURCE_COLUMNS, selectResources(kubernetes)),
+          '\n',
+          formatLine(formatSummary(kubernetes)),
+        ]
+      : []),
+    formatLine(`${backup} ${same ? 'was restored without a difference' : 'HAS DIFFERENCES'}${took}`),
+  ].join('');
+}
+
+/** Selects the table's rows. A resource without objects is shown only if it has a remark. */
+function selectResources({ resources }: KubernetesReport): ResourceCheck[] {
+  const shown = resources.filter(({ stored, result }) => stored > 0 || result === 'differs');
+  const others = resources.filter((one) => !shown.includes(one) && one.result === 'not compared');
+  return [...shown, ...others];
+}
+
+function formatSummary({ version, resources, secretsRead }: KubernetesReport): string {
+  const served = resources.filter(({ result, stored }) => result === 'same' && stored > 0);
+  const objects = served.reduce((sum, { stored }) => sum + stored, 0);
+  const notCompared = resources.filter(
+    ({ result, stored }) => result === 'not compared' && stored > 0,
+  ).length;
+  return (
+    `Kubernetes ${version} serves ${objects} objects of ${served.length} resources, ${secretsRead} Secrets read by name` +
+    (notCompared === 0 ? '' : `; ${pluralize(notCompared, 'resource')} not compared`)
+  );
 }

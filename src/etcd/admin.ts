@@ -1,8 +1,7 @@
 import type { Etcd3 } from 'etcd3';
-import type { Connection, EtcdSettings } from './client/connection.ts';
+import type { Connection, EtcdSettings, Permit } from './client/connection.ts';
 import { readValue } from './client/keys.ts';
 import { listAlarms } from './client/maintenance.ts';
-import type { Permit } from './client/permit.ts';
 import { toAlarm, toDecimalId, toHexId } from './client/responses.ts';
 import { readStatusOnce } from './client/status.ts';
 import type { CallOptions } from './client/transport.ts';

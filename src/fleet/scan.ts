@@ -1,6 +1,6 @@
 import { FORECAST_RUNS } from '../backup/forecast.ts';
 import { Failure, isFailure } from '../errors.ts';
-import type { StoreRoot } from '../storage/root.ts';
+import type { StoreRoot } from '../storage/open.ts';
 import { StoreError } from '../storage/store.ts';
 import { mapConcurrently, withTimeout } from '../util/async.ts';
 import { createProgressReporter, formatCount } from '../util/format.ts';

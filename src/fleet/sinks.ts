@@ -2,9 +2,8 @@ import type { CommandContext } from '../cli/output.ts';
 import { ConfigurationError, createEnvironmentReader, type Environment } from '../config/environment.ts';
 import { readSinks, type SinksConfig } from '../config/sinks.ts';
 import { type Diagnostic, EXIT } from '../errors.ts';
-import { sendHeartbeat } from '../sinks/heartbeat.ts';
+import { sendHeartbeat, SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
 import { notify } from '../sinks/notify.ts';
-import { SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
 import type { FleetReport } from './report.ts';
 
 /** Reads the sinks. The valid ones can report that another one is wrong, so the error is returned instead of thrown. */

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Config } from '../config/config.ts';
 import { EXIT, formatError, isBug, isFailure } from '../errors.ts';
-import { readDataChange } from '../etcd/client/deletions.ts';
+import { readDataChange } from '../etcd/client/keys.ts';
 import { type ClusterClient, discover } from '../etcd/cluster/discover.ts';
 import { inspect } from '../etcd/cluster/inspect.ts';
 import { tryEachVoter } from '../etcd/cluster/members.ts';

@@ -1,7 +1,6 @@
 import { isMostlyLeases } from '../bolt/usage/usage.ts';
 import { formatAge, formatBytes, formatCount, formatRoundedPercent, pluralize } from '../util/format.ts';
-import type { History } from './load.ts';
-import { findLargestResource, type HistoryRun } from './runs.ts';
+import { findLargestResource, type History, type HistoryRun } from './runs.ts';
 
 // Formats the values and sentences that both the table and the HTML page show.
 

@@ -1,8 +1,7 @@
 import { type Columns, formatOrDash, formatParagraph, formatRows, formatTable } from '../cli/output.ts';
 import { formatAge, formatBytes, formatCount, formatDuration, formatMinute } from '../util/format.ts';
 import { formatQuotaShare, summarizeHistory } from './format.ts';
-import type { History } from './load.ts';
-import { type HistoryRun, listNotes } from './runs.ts';
+import { type History, type HistoryRun, listNotes } from './runs.ts';
 
 /** Formats the history for a terminal. The newest run comes last, next to the prompt. */
 export function formatHistoryTable(history: History, now: Date, width?: number): string {

@@ -2,8 +2,7 @@ import { type CatalogEntry, isBackupFile, isComplete, readCatalog } from '../bac
 import type { Repository } from '../backup/validate.ts';
 import type { CopyStore, StoreSettings } from '../config/settings.ts';
 import { Failure, isFailure } from '../errors.ts';
-import type { ClusterDirectories } from '../storage/clusters.ts';
-import { listClusters, openStore } from '../storage/open.ts';
+import { type ClusterDirectories, listClusters, openStore } from '../storage/open.ts';
 import { withTimeout } from '../util/async.ts';
 import type { CommandContext } from '../cli/output.ts';
 

@@ -8,7 +8,7 @@ import { findNodeStore } from '../repository/node-directory.ts';
 import { DAY_MS } from '../util/async.ts';
 import { formatAge } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
-import { parseHost } from './cluster/discover.ts';
+import { parseHost } from './cluster/peers.ts';
 import { checkVersion } from './cluster/join.ts';
 import { listReplaced } from './cluster/lineage.ts';
 import type { MemberSettings } from './data/etcdutl.ts';

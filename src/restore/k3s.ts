@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { mkdir, open, rm } from 'node:fs/promises';
-import { extname, join } from 'node:path';
+import { mkdir, open, rm, writeFile } from 'node:fs/promises';
+import { dirname, extname, join } from 'node:path';
 import { parse } from 'yaml';
 import type { ArchivedFile } from '../backup/files.ts';
 import { TRAILER_BYTES } from '../backup/verify.ts';
@@ -16,11 +16,12 @@ import { type ControlPlane, detectIdentity, type K3sServer } from './host/find-c
 import { type LocalMember, parseFlags, UNKNOWN } from './host/member.ts';
 import type { Node } from './host/paths.ts';
 import { toConnectHost } from './host/processes.ts';
-import { findUnit, readText, type Unit } from './host/systemd.ts';
+import { findUnit, readText, RESTORE_DROP_IN, type Unit } from './host/systemd.ts';
 import type { RestoreJournal } from './journal.ts';
 import { layoutError, misconfiguredError, refusalError, stepError } from './plan/errors.ts';
 import type { Snapshot } from './source.ts';
 import type { Target } from './target.ts';
+import { listVoters, type RunningCluster } from './plan/members.ts';
 
 // Reads the settings of a k3s server. RKE2 is built on k3s, and has the same settings and files under its own name.
 
@@ -266,3 +267,40 @@ async function runReset(target: Target, server: K3sServer, snapshot?: string): P
 /** k3s takes the last value of a repeated flag, but refuses a flag in both its forms. */
 export const getServerFlag = ({ unit }: K3sServer): string =>
   unit.args.some((arg) => /^--?s(?:=|$)/.test(arg)) ? '-s' : '--server';
+
+// A server without data adds itself to the cluster that --server names. Its own settings can name a lost server, or none:
+// then it would start a second cluster. So a drop-in overrides them until it has joined.
+
+const locateDropIn = ({ node, member }: Target): string =>
+  node.toLocalPath(`/etc/systemd/system/${member.unit}.service.d/${RESTORE_DROP_IN}`);
+
+/** Makes the next start of the server join this cluster. */
+export async function prepareJoin(target: Target, server: K3sServer, cluster: RunningCluster): Promise<void> {
+  const { hostname } = new URL(listVoters(cluster.running)[0]?.peerUrls[0] ?? '');
+  const flags = [`${getServerFlag(server)}=https://${hostname}:${server.port}`];
+  if (server.token === undefined) flags.push(`--token-file=${getTokenPath(server)}`);
+  const text = `# etcd-upkeep restore removes this file when the server has joined.
+[Service]
+ExecStart=
+ExecStart=${server.unit.execStart} ${flags.map((flag) => JSON.stringify(flag)).join(' ')}
+`;
+  const path = locateDropIn(target);
+  await mkdir(dirname(path), { recursive: true });
+  await writeFile(path, text, { mode: 0o600, flush: true }); // the command can include the token
+  await reloadUnits(target);
+  await mkdir(join(target.work, NEW), { recursive: true, mode: 0o700 });
+}
+
+/** Removes the drop-in, if there is one. A server that has data needs no --server. */
+export async function finishJoin(target: Target): Promise<void> {
+  const path = locateDropIn(target);
+  if (!(await exists(path))) return;
+  await rm(path);
+  await reloadUnits(target);
+}
+
+async function reloadUnits({ node, signal }: Target): Promise<void> {
+  const result = await node.run(['systemctl', 'daemon-reload'], signal);
+  if (result?.code !== 0)
+    throw stepError(`systemctl daemon-reload failed: ${result?.output.trim() ?? 'there is no systemctl'}`);
+}

@@ -19,10 +19,9 @@ import {
   removeRemains,
   type RestoreJournal,
 } from './journal.ts';
-import { prepareReset, resetCluster } from './k3s.ts';
-import { finishJoin } from './k3s/join.ts';
+import { finishJoin, prepareReset, resetCluster } from './k3s.ts';
 import { refusalError } from './plan/errors.ts';
-import { describeRivals, rivalsError } from './plan/rivals.ts';
+import { describeRivals, rivalsError } from './plan/phases.ts';
 import type { Target } from './target.ts';
 
 /** A journal of format 1 restores all members at once. */

@@ -24,7 +24,7 @@ import { runPhases } from './phases.ts';
 import { refuseForceNewCluster } from './plan/diagnosis.ts';
 import { refusalError, stepError } from './plan/errors.ts';
 import { isSameMember, listOthers, type Peer, toPeer } from './plan/members.ts';
-import { formatJoinCommand, listPeers } from './plan/rivals.ts';
+import { formatJoinCommand, listPeers } from './plan/phases.ts';
 import { formatNames } from './plan/text.ts';
 import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
 import { adviseOnNode, selectBackup, useNodeStore } from './source.ts';

@@ -18,10 +18,9 @@ import {
 } from './host/control-plane.ts';
 import { exists, listDirectory } from './host/files.ts';
 import { type Journal, readJournal, removeRemains, removeWork } from './journal.ts';
-import { finishJoin } from './k3s/join.ts';
+import { finishJoin } from './k3s.ts';
 import { mergePeers, type RunningCluster } from './plan/members.ts';
-import { describeBlocker, isMemberRemoved, needsOldData, noOldDataError } from './plan/phases.ts';
-import { listPeers } from './plan/rivals.ts';
+import { describeBlocker, isMemberRemoved, listPeers, needsOldData, noOldDataError } from './plan/phases.ts';
 import type { Target } from './target.ts';
 
 /** How long a script waits for the same command on the other nodes. */

@@ -1,6 +1,6 @@
 import type { VerifiedBackup } from '../backup/verify.ts';
 import type { Config } from '../config/config.ts';
-import type { Permit } from '../etcd/client/permit.ts';
+import type { Permit } from '../etcd/client/connection.ts';
 import { awaitApproval, BEFORE_A_CHANGE, type RecheckInput, type Wait } from '../etcd/cluster/recheck.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import type { Run } from './context.ts';

@@ -4,7 +4,7 @@ import type { Manifest } from '../backup/manifest.ts';
 import { validateInOrder } from '../backup/validate.ts';
 import type { Config } from '../config/config.ts';
 import { formatError, isBug } from '../errors.ts';
-import { readMemberClock } from '../etcd/client/clock.ts';
+import { readMemberClock } from '../etcd/client/status.ts';
 import type { ClusterClient } from '../etcd/cluster/discover.ts';
 import { isBackupOfHolder } from '../etcd/lock/holder.ts';
 import { readLockHolderAt } from '../etcd/lock/lock.ts';

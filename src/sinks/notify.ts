@@ -1,6 +1,5 @@
 import type { Code } from '../codes.ts';
-import { type ChatService, findChatService } from '../config/chat.ts';
-import type { SinksConfig } from '../config/sinks.ts';
+import { type ChatService, findChatService, type SinksConfig } from '../config/sinks.ts';
 import type { Diagnostic } from '../errors.ts';
 import { escapeControls, shortenText, stringifyJson } from '../util/format.ts';
 import type { Redactor } from '../util/redact.ts';

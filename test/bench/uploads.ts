@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { appendFile, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeChunks } from '../../src/backup/write.ts';
-import { parseConnectionString } from '../../src/config/stores/azure-parsers.ts';
+import { parseConnectionString } from '../../src/config/stores/azure-store.ts';
 import { parseSize } from '../../src/config/parsers.ts';
 import { parseStore } from '../../src/config/stores/store.ts';
 import { createAzureAuthorizer } from '../../src/storage/azure/credentials.ts';

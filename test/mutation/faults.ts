@@ -226,14 +226,14 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'restore-ignores-other-quorum',
-    file: 'src/restore/plan/rivals.ts',
+    file: 'src/restore/plan/phases.ts',
     find: ' || hasQuorum(cluster)',
     replace: '',
     tests: ['test/unit/restore/plan.test.ts'],
   },
   {
     name: 'restore-accepts-low-revision',
-    file: 'src/restore/plan/verify.ts',
+    file: 'src/restore/plan/phases.ts',
     find: 'revision < lowest',
     replace: 'false',
     tests: ['test/unit/restore/plan.test.ts'],

@@ -1,5 +1,5 @@
 import { GetObjectCommand, paginateListObjectsV2 } from '@aws-sdk/client-s3';
-import { parseConnectionString } from '../../src/config/stores/azure-parsers.ts';
+import { parseConnectionString } from '../../src/config/stores/azure-store.ts';
 import { createAzureAuthorizer } from '../../src/storage/azure/credentials.ts';
 import { findXmlElements, findXmlText } from '../../src/storage/azure/xml.ts';
 import { createAgents } from '../../src/util/http.ts';

@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import { formatError } from '../../errors.ts';
 import type { EnvironmentReader } from '../environment.ts';
 import { readProxies } from '../sinks.ts';
-import type { GcsAccess } from './gcs-store.ts';
-import { type GoogleKey, readGoogleKey } from './google-key.ts';
+import { type GcsAccess, type GoogleKey, readGoogleKey } from './gcs-store.ts';
 import { refuseUnsupportedCredentials } from './unsupported-credentials.ts';
 
 const ENDPOINT = 'https://storage.googleapis.com';

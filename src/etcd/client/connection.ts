@@ -7,7 +7,7 @@ import { isTls, lowersProtection } from '../../config/etcd.ts';
 import { withAbort, withTimeout } from '../../util/async.ts';
 import { dialTimeoutError, EtcdError, ignoreDisabledAuth, toEtcdError } from '../errors.ts';
 import { encodeMessage, Message, STATUS_METHOD } from '../grpc/message.ts';
-import type { Permit } from './permit.ts';
+import type { ClusterStatus } from '../types.ts';
 import { retryRepeatable } from './responses.ts';
 import {
   type CallOptions,
@@ -227,3 +227,13 @@ const waitForReady = (client: Client): Promise<void> =>
 
 const noResponseError = (timeoutMs: number): EtcdError =>
   new EtcdError('timeout', `Deadline exceeded: no response within ${(timeoutMs / 1000).toFixed(1)} s`);
+
+/** Not exported, so that no other file can write a `Permit` without a type assertion, which the linter refuses. */
+declare const PERMIT: unique symbol;
+
+/** Proof that one change of the cluster is safe now. In a run, only `src/run/gate.ts` issues it. Do not keep it for a later change. */
+export interface Permit {
+  readonly [PERMIT]: true;
+  /** The cluster as it was read for this permit. */
+  readonly cluster: ClusterStatus;
+}

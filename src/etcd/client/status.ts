@@ -152,3 +152,17 @@ export async function tryHttpGet<T>(
     response?.destroy(); // the rest is not read
   }
 }
+
+const CLOCK_TIMEOUT_MS = 2_000;
+
+/**
+ * Reads a member's clock from the Date header of an HTTP response, because no gRPC call reports it.
+ * @returns milliseconds since 1970, rounded down to a second; undefined if the client URL serves only gRPC
+ */
+export const readMemberClock = (target: MemberTarget): Promise<number | undefined> =>
+  tryHttpGet(
+    target,
+    '/version',
+    CLOCK_TIMEOUT_MS,
+    ({ headers }) => Date.parse(headers.date ?? '') || undefined,
+  );

@@ -1,5 +1,4 @@
-import type { Connection } from '../client/connection.ts';
-import type { Permit } from '../client/permit.ts';
+import type { Connection, Permit } from '../client/connection.ts';
 import { toDecimalId, withHeader } from '../client/responses.ts';
 
 // The calls by which a run changes a cluster. Each needs a permit.

@@ -1,7 +1,6 @@
 import { Failure } from '../../errors.ts';
 import { pause, poll } from '../../util/async.ts';
-import type { Connection } from '../client/connection.ts';
-import type { Permit } from '../client/permit.ts';
+import type { Connection, Permit } from '../client/connection.ts';
 import { countOpenCalls } from '../client/status.ts';
 import { type EtcdError, mayHaveBeenDone, toEtcdError } from '../errors.ts';
 import type { Identity, MemberStatus } from '../types.ts';

@@ -8,8 +8,7 @@ import {
   formatTime,
 } from '../../util/format.ts';
 import { formatKnown, formatQuotaShare, formatShown, summarizeHistory } from '../format.ts';
-import type { History } from '../load.ts';
-import { type HistoryRun, listNotes } from '../runs.ts';
+import { type History, type HistoryRun, listNotes } from '../runs.ts';
 import { renderFigures } from './figures.ts';
 import { type Markup, markup } from './plot.ts';
 

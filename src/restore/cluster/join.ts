@@ -17,11 +17,11 @@ import { copyOwnership, DATA, NEW } from '../data/swap.ts';
 import { createEmptyWal } from '../data/wal.ts';
 import type { Health } from '../host/health.ts';
 import type { JoinJournal } from '../journal.ts';
-import { prepareJoin } from '../k3s/join.ts';
+import { prepareJoin } from '../k3s.ts';
 import type { Target } from '../target.ts';
 import { tryWrite, withClient } from './client.ts';
 import { hasNotice } from './old-cluster.ts';
-import { listPeers } from '../plan/rivals.ts';
+import { listPeers } from '../plan/phases.ts';
 import { readClusterVersion, SCRIPT_WAIT_MS, surveyPeers, waitForPeers } from './peers.ts';
 import * as plan from '../plan/join.ts';
 

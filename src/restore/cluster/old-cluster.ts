@@ -6,7 +6,7 @@ import type { RestoreJournal } from '../journal.ts';
 import type { Target } from '../target.ts';
 import { tryWithClient, tryWrite } from './client.ts';
 import { surveyPeers, waitForPeers } from './peers.ts';
-import { describeRivals, formatJoinCommand, listPeers, rivalsError, selectRivals } from '../plan/rivals.ts';
+import { describeRivals, formatJoinCommand, listPeers, rivalsError, selectRivals } from '../plan/phases.ts';
 
 /** The clusters on other nodes that must stop before the restored one starts. */
 export async function findRivals(target: Target, journal: RestoreJournal): Promise<RunningCluster[]> {

@@ -12,7 +12,7 @@ import type { Target } from '../target.ts';
 import { withClient } from './client.ts';
 import { RESTORE_KEY } from './old-cluster.ts';
 import { listVoters } from '../plan/members.ts';
-import { compareAlarms, compareState, listStaleAlarms, verifyError } from '../plan/verify.ts';
+import { compareAlarms, compareState, listStaleAlarms, verifyError } from '../plan/phases.ts';
 
 /** The attempts to verify. A member that has just joined or defragmented can cause an election. */
 const ATTEMPTS = 4;

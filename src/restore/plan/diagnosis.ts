@@ -5,7 +5,7 @@ import type { LocalMember } from '../host/member.ts';
 import type { RestorableBackup } from '../source.ts';
 import { refusalError } from './errors.ts';
 import { formatMembers, hasQuorum, type Peer, type PeerSurvey, type RunningCluster } from './members.ts';
-import { formatJoinCommand } from './rivals.ts';
+import { formatJoinCommand } from './phases.ts';
 
 /** The state of this member and its peers. */
 export interface Diagnosis extends PeerSurvey {

@@ -15,7 +15,7 @@ import {
   REPLAY_CLUSTER_ID,
   type RunningCluster,
 } from './members.ts';
-import { listPeers } from './rivals.ts';
+import { listPeers } from './phases.ts';
 import { type Ticket, toMinorVersion } from '../ticket.ts';
 
 // A healthy member is stopped only with --replace-healthy, or for a restore that is in progress on another node.

@@ -1,8 +1,20 @@
-import type { Failure } from '../../errors.ts';
+import { Failure } from '../../errors.ts';
 import type { MemberData } from '../data/member-data.ts';
 import type { Journal } from '../journal.ts';
+import type { MemberState } from '../../etcd/admin.ts';
+import type { WalIdentity } from '../data/wal.ts';
+import type { LocalMember } from '../host/member.ts';
 import { refusalError } from './errors.ts';
-import { formatMembers, hasQuorum, isSameMember, listVoters, type RunningCluster } from './members.ts';
+import {
+  formatMembers,
+  hasQuorum,
+  isSameMember,
+  listVoters,
+  parseInitialCluster,
+  type Peer,
+  type RunningCluster,
+  toPeer,
+} from './members.ts';
 
 // The decisions that a restore and an undo make after the plan was confirmed.
 
@@ -42,3 +54,68 @@ export function describeBlocker(old: MemberData, clusters: readonly RunningClust
     `${formatMembers(rival.running)} can accept writes in another cluster. Run etcd-upkeep restore --undo there, or join that cluster with etcd-upkeep restore --join`
   );
 }
+
+// Never two writable clusters: the first node starts only while no other cluster on its peers has a quorum.
+
+export const listPeers = ({ peers, ticket }: Journal): Peer[] =>
+  peers ?? (ticket === undefined ? [] : parseInitialCluster(ticket.initialCluster));
+
+/** The command that makes a node join the cluster of this member. */
+export function formatJoinCommand({ peerUrls }: Peer): string {
+  const { hostname, host, port } = new URL(peerUrls[0] ?? '');
+  return `etcd-upkeep restore --join ${port === '2380' ? hostname.replaceAll(/[[\]]/g, '') : host}`;
+}
+
+/** A journal of format 1 restores all members at once, so it needs each of them. */
+export const selectRivals = (clusters: RunningCluster[], ownId: string, format: 1 | 2): RunningCluster[] =>
+  clusters.filter((cluster) => cluster.id !== ownId && (format === 1 || hasQuorum(cluster)));
+
+export function describeRivals(rivals: readonly RunningCluster[], command: string): string {
+  const facts = rivals.map(({ members, running, problem }) => {
+    const where = formatMembers(running);
+    if (problem !== undefined) return `etcd may still run on ${where}: its peer port is open (${problem})`;
+    // Members that etcdutl has listed have a name, but no client URL until they have had a quorum.
+    return members.length === 1 || members.every(({ clientUrls }) => clientUrls.length === 0)
+      ? `etcd on ${where} runs its own cluster: it was restored separately, or it lost its data`
+      : `etcd still runs on the old data of ${where}`;
+  });
+  return `${facts.join('; ')}. Two clusters would accept writes. Only one node is restored: on the others, run ${command}`;
+}
+
+export const rivalsError = (description: string): Failure =>
+  refusalError(
+    'restore-second-cluster',
+    `etcd was not started here: ${description}. Then run the same command here, or repeat --start. To join the other cluster instead, run etcd-upkeep restore --join here`,
+  );
+
+export function compareState(member: LocalMember, journal: Journal, ids: WalIdentity, state: MemberState) {
+  const { clusterId, memberId, revision, members } = state;
+  if (clusterId !== ids.clusterId || memberId !== ids.memberId)
+    throw verifyError(
+      `member ${memberId} of cluster ${clusterId} responds, but the restored data belongs to member ${ids.memberId} of cluster ${ids.clusterId}`,
+    );
+  const lowest = journal.revision ?? (journal.method === 'join' ? 0 : journal.bumpRevision);
+  if (revision < lowest) throw verifyError(`its revision is ${revision}, and should be at least ${lowest}`);
+  // Other nodes may be joining, so the list can be longer. It can be shorter too: a node first removes its old member.
+  const own = toPeer(member);
+  if (!members.some((one) => isSameMember(one, own) && !one.isLearner))
+    throw verifyError(`its members are ${formatMembers(members)}, without a voting ${formatMembers([own])}`);
+}
+
+export function compareAlarms([alarm]: MemberState['alarms']): void {
+  if (alarm !== undefined)
+    throw verifyError(
+      `the cluster has the alarm ${alarm.type} for member ${alarm.memberId}. See etcd-upkeep status`,
+    );
+}
+
+/** An alarm outlives its member, and the member that this node replaced may have raised one. */
+export const listStaleAlarms = ({ alarms, members }: MemberState): MemberState['alarms'] =>
+  alarms.filter(({ memberId }) => memberId !== '0' && !members.some(({ id }) => id === memberId));
+
+export const verifyError = (difference: string): Failure =>
+  new Failure(
+    'step',
+    'restore-not-verified',
+    `the restore could not be verified, so it has stopped here: ${difference}`,
+  );

@@ -7,7 +7,7 @@ import type { Target } from '../target.ts';
 import { estimatePeakBytes, type RestorePlan } from './backup.ts';
 import { countPendingEntries, type Diagnosis } from './diagnosis.ts';
 import { extractAddress, formatInitialCluster, formatMembers, type Peer, toPeer } from './members.ts';
-import { formatJoinCommand } from './rivals.ts';
+import { formatJoinCommand } from './phases.ts';
 
 /** The maximum number of names in each list. */
 const MAX_NAMED = 10;

@@ -1,7 +1,7 @@
 import type { Code } from '../../codes.ts';
 import { Failure, listMessages } from '../../errors.ts';
 import { readCompactRevision } from '../../etcd/client/maintenance.ts';
-import type { Permit } from '../../etcd/client/permit.ts';
+import type { Permit } from '../../etcd/client/connection.ts';
 import { compactPhysically } from '../../etcd/cluster/changes.ts';
 import { toIdentity } from '../../etcd/cluster/discover.ts';
 import { awaitMember } from '../../etcd/cluster/members.ts';

@@ -2,11 +2,13 @@ import {
   type CatalogEntry,
   compareNewestFirst,
   isComplete,
+  listKeptForRestore,
   readCatalog,
   toManifestName,
 } from '../../backup/catalog.ts';
 import {
   copyBackup,
+  copyEach,
   copyHolds,
   prepareTarget,
   removeFinishedLeftovers,
@@ -14,7 +16,6 @@ import {
   type Stores,
   UnreadableSource,
 } from '../../backup/copy.ts';
-import { listKeptForRestore } from '../../backup/lineage.ts';
 import { findSurplusHolds } from '../../backup/loss.ts';
 import type { Manifest } from '../../backup/manifest.ts';
 import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
@@ -26,7 +27,6 @@ import { openStore } from '../../storage/open.ts';
 import { RetainedError } from '../../storage/store.ts';
 import { createProgressReporter } from '../../util/format.ts';
 import type { Run, RunContext } from '../context.ts';
-import { copyEach } from '../copy-loop.ts';
 import { compareInSecondStore, holdIfLost, settleLossHolds } from '../loss.ts';
 import { decidePrune } from '../plan/backup.ts';
 import { filterAlarms } from '../plan/health.ts';

@@ -1,7 +1,6 @@
 import type { Code } from '../../codes.ts';
 import { type Diagnostic, Failure, listMessages, withCode } from '../../errors.ts';
-import type { Connection } from '../../etcd/client/connection.ts';
-import type { Permit } from '../../etcd/client/permit.ts';
+import type { Connection, Permit } from '../../etcd/client/connection.ts';
 import { moveLeader } from '../../etcd/cluster/changes.ts';
 import {
   awaitNoSnapshotStream,

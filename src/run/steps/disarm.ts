@@ -1,8 +1,7 @@
 import { getTotalBytes, isMostlyLeases, LEASES_ADVICE } from '../../bolt/usage/usage.ts';
 import { Failure } from '../../errors.ts';
-import type { Connection } from '../../etcd/client/connection.ts';
+import type { Connection, Permit } from '../../etcd/client/connection.ts';
 import { listAlarms } from '../../etcd/client/maintenance.ts';
-import type { Permit } from '../../etcd/client/permit.ts';
 import { disarmNoSpace } from '../../etcd/cluster/changes.ts';
 import { readAlarms } from '../../etcd/cluster/inspect.ts';
 import { mayHaveBeenDone, toEtcdError } from '../../etcd/errors.ts';

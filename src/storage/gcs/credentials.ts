@@ -1,5 +1,4 @@
-import type { GcsAccess } from '../../config/stores/gcs-store.ts';
-import type { GoogleKey } from '../../config/stores/google-key.ts';
+import type { GcsAccess, GoogleKey } from '../../config/stores/gcs-store.ts';
 import type { Agents } from '../../util/http.ts';
 import { tryParseJson } from '../../util/json.ts';
 import type { Authorizer, RestRequest } from '../rest/requests.ts';

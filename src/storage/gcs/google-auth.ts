@@ -1,5 +1,5 @@
 import { type AuthClient, gaxios, IdentityPoolClient, JWT, UserRefreshClient } from 'google-auth-library';
-import type { FederationKey, SourceKey } from '../../config/stores/google-key.ts';
+import type { FederationKey, SourceKey } from '../../config/stores/gcs-store.ts';
 import { tryParseJson } from '../../util/json.ts';
 import { readTokenFile, type SendTokenRequest, tokenFileError } from '../rest/tokens.ts';
 

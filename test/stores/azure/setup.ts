@@ -1,5 +1,4 @@
-import { parseConnectionString } from '../../../src/config/stores/azure-parsers.ts';
-import { parseAzureStore } from '../../../src/config/stores/azure-store.ts';
+import { parseAzureStore, parseConnectionString } from '../../../src/config/stores/azure-store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { buildConnectionString, CONTAINER } from '../../support/stores/azure-server.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';

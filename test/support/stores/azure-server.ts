@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { parseConnectionString } from '../../../src/config/stores/azure-parsers.ts';
+import { parseConnectionString } from '../../../src/config/stores/azure-store.ts';
 import { createAzureAuthorizer } from '../../../src/storage/azure/credentials.ts';
 import { findXmlElements, findXmlText } from '../../../src/storage/azure/xml.ts';
 import type { RestRequest } from '../../../src/storage/rest/requests.ts';

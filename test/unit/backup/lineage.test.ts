@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readCatalog } from '../../../src/backup/catalog.ts';
-import { explainRetention } from '../../../src/backup/kept-by.ts';
+import { explainRetention } from '../../../src/backup/retention.ts';
 import { describeLoss } from '../../../src/backup/loss.ts';
 import { findOutdated } from '../../../src/backup/prune.ts';
 import { findLatest, validateBackup } from '../../../src/backup/validate.ts';

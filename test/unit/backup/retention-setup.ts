@@ -8,7 +8,7 @@ import { deleteBackups } from '../../../src/commands/delete.ts';
 import { releaseBackups } from '../../../src/commands/release.ts';
 import { loadConfig } from '../../../src/config/config.ts';
 import { RunRecorder } from '../../../src/run/recorder.ts';
-import { compareWithPrevious } from '../../../src/run/steps/backup/compare.ts';
+import { compareWithPrevious } from '../../../src/run/loss.ts';
 import { copyToSecondStore } from '../../../src/run/steps/copy.ts';
 import { prune } from '../../../src/run/steps/prune.ts';
 import { deriveNameFields, CLUSTER, buildManifest } from '../../support/backups/sample-manifest.ts';

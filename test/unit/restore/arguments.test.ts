@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { COMMANDS } from '../../../src/cli.ts';
 import { parseInvocation } from '../../../src/cli/arguments.ts';
-import { parseHost } from '../../../src/restore/cluster/discover.ts';
+import { parseHost } from '../../../src/restore/cluster/peers.ts';
 import { createUnprovisionedMember } from '../../../src/restore/host/find-control-plane.ts';
 import { decodeTicket } from '../../../src/restore/ticket.ts';
 

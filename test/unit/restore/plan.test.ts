@@ -9,9 +9,9 @@ import * as backup from '../../../src/restore/plan/backup.ts';
 import * as diagnosis from '../../../src/restore/plan/diagnosis.ts';
 import * as join from '../../../src/restore/plan/join.ts';
 import { REPLAY_CLUSTER_ID, type RunningCluster } from '../../../src/restore/plan/members.ts';
-import { selectRivals } from '../../../src/restore/plan/rivals.ts';
+import { selectRivals } from '../../../src/restore/plan/phases.ts';
 import * as undo from '../../../src/restore/plan/phases.ts';
-import * as verify from '../../../src/restore/plan/verify.ts';
+import * as verify from '../../../src/restore/plan/phases.ts';
 import type { RestorableBackup } from '../../../src/restore/source.ts';
 import type { Ticket } from '../../../src/restore/ticket.ts';
 import {

@@ -4,9 +4,8 @@ import type { K3sServer } from '../../../src/restore/host/find-control-plane.ts'
 import type { RestorePlan } from '../../../src/restore/plan/backup.ts';
 import { expiredTicketError } from '../../../src/restore/plan/join.ts';
 import { describeOwnData, proposeRemedy } from '../../../src/restore/plan/diagnosis.ts';
-import { describeRivals, rivalsError } from '../../../src/restore/plan/rivals.ts';
+import { describeRivals, noOldDataError, rivalsError } from '../../../src/restore/plan/phases.ts';
 import * as text from '../../../src/restore/plan/text.ts';
-import { noOldDataError } from '../../../src/restore/plan/phases.ts';
 import type { RestorableBackup } from '../../../src/restore/source.ts';
 import {
   ALL,

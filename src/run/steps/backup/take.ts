@@ -1,7 +1,6 @@
 import { formatBackupName, toArchiveName } from '../../../backup/catalog.ts';
-import { storeFiles } from '../../../backup/store-files.ts';
+import { createEncoding, storeFiles, writeManifest, writeVerified } from '../../../backup/publish.ts';
 import type { Manifest } from '../../../backup/manifest.ts';
-import { createEncoding, writeManifest, writeVerified } from '../../../backup/publish.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../../backup/verify.ts';
 import { checkAnnouncedSize, checkSpace } from '../../../backup/write.ts';
 import { formatError, listMessages } from '../../../errors.ts';
@@ -23,7 +22,7 @@ import { createProgressReporter } from '../../../util/format.ts';
 import { withAbort, createMonotonicClock } from '../../../util/async.ts';
 import type { Run } from '../../context.ts';
 import { createContentsChecker } from './check.ts';
-import { compareWithPrevious } from './compare.ts';
+import { compareWithPrevious } from '../../loss.ts';
 import { checkReserve, findReserve, withReserve } from './reserve.ts';
 
 /** The run, and the member that this backup is from. Its `signal` is also aborted by BACKUP_TIMEOUT. */
