@@ -15,7 +15,7 @@ import type { MemberSettings } from './data/etcdutl.ts';
 import { DATA, nameOldData } from './data/swap.ts';
 import { measureRecovery, unrecoverableError } from './from-member.ts';
 import { checkFree } from './host/files.ts';
-import { type Journal, removeRemains, removeWork } from './journal.ts';
+import { type Journal, removeTempFiles, removeWork } from './journal.ts';
 import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
 import { type Diagnosis, refuseForceNewCluster, refuseHealthy, refuseNewerPeer } from './plan/diagnosis.ts';
 import { decideJoin, expiredTicketError, findTicketDoubt } from './plan/join.ts';
@@ -58,14 +58,14 @@ export async function beginRestore(
   if (chosen.join || ticket) return target.record(await planJoin(target, diagnosis, chosen, context, ticket));
   if (!given.replaceHealthy) refuseHealthy(diagnosis);
   if (chosen.fromMember) await checkRequirements([], context);
-  await removeRemains(target.home);
+  await removeTempFiles(target.home);
   await mkdir(target.work, { recursive: true, mode: 0o700 });
   try {
     return await target.record(
       await (chosen.fromMember ? planRecovery : planBackup)(target, diagnosis, chosen, context),
     );
   } catch (error) {
-    await (target.getJournal() === undefined ? removeWork : removeRemains)(target.home);
+    await (target.getJournal() === undefined ? removeWork : removeTempFiles)(target.home);
     throw error;
   }
 }
@@ -84,7 +84,7 @@ async function planBackup(
   const which = await selectBackup(given, context);
   const snapshot = await findSnapshotOnNode(target.node, which, context);
   await checkRequirements([snapshot.name], context);
-  const files = target.member.isFuture
+  const files = target.member.isUnprovisioned
     ? await planFiles(target.node, target.member, snapshot, given.initialCluster)
     : undefined;
   if (files !== undefined) target.member = files.member;
@@ -132,7 +132,7 @@ async function planBackup(
     asked: which,
     snapshot: resolve(plan.file),
     // The other nodes join a new machine with kubeadm.
-    ...(plan.members.length > 1 && !target.member.isFuture && { ticket }),
+    ...(plan.members.length > 1 && !target.member.isUnprovisioned && { ticket }),
     member,
     revision,
     bumpRevision: revision - plan.revision,

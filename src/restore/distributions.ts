@@ -59,9 +59,9 @@ async function isInUse(node: Node, program: string, own: ControlPlane | Failure)
   const hasOwnPods = `${node.manifests}/`.startsWith(`${node.toLocalPath(base)}/`);
   if (hasOwnPods || (await findLockHolder(node, database)) !== undefined) return true;
   if (own instanceof Failure) return own instanceof NoEtcdError && !own.hasPods;
-  const { dataDir, isFuture } = own.member;
+  const { dataDir, isUnprovisioned } = own.member;
   if (dataDir.startsWith(base)) return true;
-  if (isFuture) return exists(database);
+  if (isUnprovisioned) return exists(database);
   const other = node.toLocalPath(join(dataDir, DATABASE));
   if (!(await exists(database)) || !(await exists(other))) return false;
   return (await stat(database)).mtimeMs > (await stat(other)).mtimeMs;

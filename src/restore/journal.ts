@@ -139,7 +139,7 @@ export async function writeJournal(home: string, journal: Journal): Promise<void
 }
 
 /** Removes a restore's temporary files. The journal stays, for --undo. */
-export async function removeRemains(home: string): Promise<void> {
+export async function removeTempFiles(home: string): Promise<void> {
   const directory = join(home, WORK);
   for (const name of (await listDirectory(directory)).filter((one) => ![FILE, RESERVE].includes(one)))
     await rm(join(directory, name), { recursive: true, force: true, maxRetries: 5 });

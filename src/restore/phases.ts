@@ -3,7 +3,7 @@ import { Failure } from '../errors.ts';
 import { markAccepted, markPaused } from './cluster/acceptance.ts';
 import { addMember, promoteMember } from './cluster/join.ts';
 import { tryRecordLineage } from './cluster/lineage.ts';
-import { announceRestore, findRivals, waitForOldCluster } from './cluster/old-cluster.ts';
+import { announceRestore, findWritableClusters, waitForOldCluster } from './cluster/old-cluster.ts';
 import { waitForPeers } from './cluster/peers.ts';
 import { verifyMember } from './cluster/verify.ts';
 import { buildData, findEtcdutlProblem } from './data/etcdutl.ts';
@@ -16,12 +16,12 @@ import {
   type Journal,
   type Phase,
   PHASES,
-  removeRemains,
+  removeTempFiles,
   type RestoreJournal,
 } from './journal.ts';
 import { finishJoin, prepareReset, resetCluster } from './k3s.ts';
 import { refusalError } from './plan/errors.ts';
-import { describeRivals, rivalsError } from './plan/phases.ts';
+import { describeWritableClusters, writableClusterError } from './plan/phases.ts';
 import type { Target } from './target.ts';
 
 /** A journal of format 1 restores all members at once. */
@@ -45,7 +45,7 @@ interface PhaseOptions {
  * @returns the journal, in the phase `wait`, `look` or `done`
  */
 export async function runPhases(target: Target, from: Journal, options: PhaseOptions): Promise<Journal> {
-  const order: readonly Phase[] = PHASES[from.method ?? 'backup'];
+  const order: readonly Phase[] = PHASES[from.method];
   let journal = from;
   for (;;) {
     const { phase } = journal;
@@ -54,7 +54,7 @@ export async function runPhases(target: Target, from: Journal, options: PhaseOpt
       (phase === 'wait' && !options.start) ||
       (phase === 'look' &&
         !options.accept &&
-        !target.member.isFuture &&
+        !target.member.isUnprovisioned &&
         !target.k3s && // it starts its controllers together with etcd
         !(journal.method === 'join' && journal.isRejoin));
     if (isPaused && phase === 'look') await markPaused(target);
@@ -96,7 +96,7 @@ async function runPhase(
       await stopControlPlane(target, ['build', 'stop'].includes(firstPhase) ? 0 : undefined);
       return k3s && firstNode ? resetCluster(target, k3s, firstNode) : swapData(target, journal);
     case 'start':
-      if (member.isFuture) return;
+      if (member.isUnprovisioned) return;
       note(`starting ${k3s?.program ?? 'etcd'}`);
       await (journal.method === 'join' ? startLearner(target, journal) : startFirstMember(target, journal));
       await verifyMember(target, journal);
@@ -104,12 +104,12 @@ async function runPhase(
       if (target.pods.has('kube-apiserver')) note('starting the API server');
       return startApiServer(target);
     case 'look':
-      if (!member.isFuture) await requireHealth(target);
+      if (!member.isUnprovisioned) await requireHealth(target);
       await startAll(target);
-      return member.isFuture ? undefined : markAccepted(target);
+      return member.isUnprovisioned ? undefined : markAccepted(target);
     case 'clean':
       await finishJoin(target);
-      return removeRemains(target.home);
+      return removeTempFiles(target.home);
     case 'undo':
     case 'restart':
       throw refusalError(
@@ -138,17 +138,17 @@ async function buildMember(target: Target, journal: RestoreJournal, path: string
  * least one then finds the other.
  */
 async function startFirstMember(target: Target, journal: RestoreJournal): Promise<void> {
-  const refuseRivals = async (): Promise<void> => {
-    const rivals = await findRivals(target, journal);
-    if (rivals.length === 0) return;
+  const refuseWritableClusters = async (): Promise<void> => {
+    const writable = await findWritableClusters(target, journal);
+    if (writable.length === 0) return;
     await stopControlPlane(target);
-    throw rivalsError(describeRivals(rivals, await announceRestore(target, rivals)));
+    throw writableClusterError(describeWritableClusters(writable, await announceRestore(target, writable)));
   };
-  await refuseRivals();
+  await refuseWritableClusters();
   await startEtcd(target, async () => {
     const health = await checkServing(target);
     const needsPeers = !health.isHealthy && journal.format === 1 && journal.ticket !== undefined;
-    if (health.isHealthy || needsPeers) await refuseRivals();
+    if (health.isHealthy || needsPeers) await refuseWritableClusters();
     return needsPeers ? { ...health, detail: NEEDS_PEERS } : health;
   });
 }

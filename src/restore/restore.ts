@@ -10,7 +10,7 @@ import { getSystemCode } from '../util/fs.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { beginRestore, hasSource } from './begin.ts';
 import { clearPaused } from './cluster/acceptance.ts';
-import { announceRestore, findRivals } from './cluster/old-cluster.ts';
+import { announceRestore, findWritableClusters } from './cluster/old-cluster.ts';
 import { SCRIPT_WAIT_MS } from './cluster/peers.ts';
 import { readMemberData } from './data/member-data.ts';
 import { DATA } from './data/swap.ts';
@@ -166,7 +166,7 @@ const KUBECTL = 'kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes,pods 
 async function describeResult(target: Target, journal: Journal): Promise<string> {
   if (journal.phase === 'wait') return describePause(target, journal);
   const missing =
-    journal.method === 'join' || target.member.isFuture ? [] : await listMissingPeers(target, journal);
+    journal.method === 'join' || target.member.isUnprovisioned ? [] : await listMissingPeers(target, journal);
   const joinStep =
     missing.length > 0
       ? [
@@ -183,7 +183,7 @@ If it is not, run this on every restored node: etcd-upkeep restore --undo. Then 
   const done =
     journal.method === 'join'
       ? `restored ${member.name}: it is a voting member again`
-      : member.isFuture
+      : member.isUnprovisioned
         ? `wrote ${backup} to ${node.toHostPath(data)}. etcd has not started on it yet`
         : `restored ${backup}`;
   const kept = (await exists(join(home, oldData)))
@@ -213,7 +213,7 @@ async function describePause(target: Target, journal: Journal): Promise<string> 
     'When etcd is stopped on all of them, run this on each one, this one too: etcd-upkeep restore --start\n';
   if (journal.method === 'join' || journal.ticket === undefined)
     return `${stopped} They come from the first node.\n${start}`;
-  const command = await announceRestore(target, await findRivals(target, journal));
+  const command = await announceRestore(target, await findWritableClusters(target, journal));
   return `${stopped} Without a terminal, it does not start by itself. If you have not yet, run this on ${formatNames(listOthers(target.member, listPeers(journal)))}:
 
   etcd-upkeep restore --ticket ${encodeTicket(journal.ticket)} --yes

@@ -17,7 +17,7 @@ import {
   stopControlPlane,
 } from './host/control-plane.ts';
 import { exists, listDirectory } from './host/files.ts';
-import { type Journal, readJournal, removeRemains, removeWork } from './journal.ts';
+import { type Journal, readJournal, removeTempFiles, removeWork } from './journal.ts';
 import { finishJoin } from './k3s.ts';
 import { mergePeers, type RunningCluster } from './plan/members.ts';
 import { describeBlocker, isMemberRemoved, listPeers, needsOldData, noOldDataError } from './plan/phases.ts';
@@ -101,7 +101,7 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
       ? from
       : await record({ ...(await putOldDataBack(target, from)), phase: 'restart' });
   const restored = (await exists(join(home, nameUndoneData(journal)))) ? nameUndoneData(journal) : undefined;
-  await removeRemains(home);
+  await removeTempFiles(home);
   if (!(await exists(join(data, DATA)))) {
     await removeWork(home);
     return { restored, state: 'no-data' };

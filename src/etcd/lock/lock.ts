@@ -107,7 +107,7 @@ export class Lock {
   }
 
   /** Why this run has no lock; undefined while it has one. */
-  get missing(): string | undefined {
+  get unavailableReason(): string | undefined {
     if (this.leaseId !== undefined || this.roleLock.isHeld) return undefined;
     return this.reason?.message ?? 'not taken';
   }

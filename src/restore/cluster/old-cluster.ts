@@ -6,21 +6,30 @@ import type { RestoreJournal } from '../journal.ts';
 import type { Target } from '../target.ts';
 import { tryWithClient, tryWrite } from './client.ts';
 import { surveyPeers, waitForPeers } from './peers.ts';
-import { describeRivals, formatJoinCommand, listPeers, rivalsError, selectRivals } from '../plan/phases.ts';
+import {
+  describeWritableClusters,
+  formatJoinCommand,
+  listPeers,
+  writableClusterError,
+  selectWritableClusters,
+} from '../plan/phases.ts';
 
 /** The clusters on other nodes that must stop before the restored one starts. */
-export async function findRivals(target: Target, journal: RestoreJournal): Promise<RunningCluster[]> {
+export async function findWritableClusters(
+  target: Target,
+  journal: RestoreJournal,
+): Promise<RunningCluster[]> {
   const { clusters } = await surveyPeers(target, listPeers(journal));
   if (clusters.length === 0) return [];
   const restored = journal.phase === 'start' ? join(target.data, DATA) : join(target.work, NEW);
   // Before the start, other members of the restored cluster can be running only with format 1.
   const ownId = journal.phase === 'start' || journal.format === 1 ? (await readWal(restored)).clusterId : '';
-  return selectRivals(clusters, ownId, journal.format);
+  return selectWritableClusters(clusters, ownId, journal.format);
 }
 
 /** Notifies the members of other clusters that they may stop for this restore. @returns the command to run on them */
-export async function announceRestore(target: Target, rivals: readonly RunningCluster[]): Promise<string> {
-  const written = await Promise.all(rivals.map((cluster) => writeNotice(target, cluster)));
+export async function announceRestore(target: Target, writable: readonly RunningCluster[]): Promise<string> {
+  const written = await Promise.all(writable.map((cluster) => writeNotice(target, cluster)));
   return `${formatJoinCommand(toPeer(target.member))}${written.includes(false) ? ' --replace-healthy' : ''}`;
 }
 
@@ -32,14 +41,14 @@ export async function waitForOldCluster(
 ): Promise<void> {
   let announced = { clusters: '', command: '' };
   const missing = await waitForPeers(target, timeoutMs, async () => {
-    const rivals = await findRivals(target, journal);
-    if (rivals.length === 0) return undefined;
-    const clusters = rivals.map(({ id }) => `${id}`).join();
+    const writable = await findWritableClusters(target, journal);
+    if (writable.length === 0) return undefined;
+    const clusters = writable.map(({ id }) => `${id}`).join();
     if (clusters !== announced.clusters)
-      announced = { clusters, command: await announceRestore(target, rivals) };
-    return describeRivals(rivals, announced.command);
+      announced = { clusters, command: await announceRestore(target, writable) };
+    return describeWritableClusters(writable, announced.command);
   });
-  if (missing !== undefined) throw rivalsError(missing);
+  if (missing !== undefined) throw writableClusterError(missing);
 }
 
 // `--join` stops a healthy member only for a restore that was confirmed on another node. While the old cluster still has a

@@ -161,7 +161,7 @@ export async function discoverPeers(target: Target, inData: readonly Peer[]): Pr
   // The settings are those of the first start, so they can name members that were removed long ago.
   if (listOthers(member, inData).length > 0) return mergePeers(listOthers(member, inData));
   const configured = listOthers(member, readConfiguredPeers(member));
-  return configured.length > 0 || member.isFuture
+  return configured.length > 0 || member.isUnprovisioned
     ? configured
     : listOthers(member, await listenForPeers(target));
 }

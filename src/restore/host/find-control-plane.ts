@@ -235,7 +235,7 @@ export function createUnprovisionedMember({ name, address }: NodeIdentity): Loca
   const host = address.includes(':') ? new URL(`https://[${address}]`).host : address;
   const peerUrls = `https://${host}:2380`;
   return {
-    isFuture: true,
+    isUnprovisioned: true,
     name,
     peerUrls,
     dataDir: KUBEADM_DATA,

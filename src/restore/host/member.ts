@@ -20,7 +20,7 @@ export interface LocalMember {
   /** The systemd unit. Undefined for a static pod. */
   unit?: string;
   /** Set on a new machine, where kubeadm has not set up etcd yet. */
-  isFuture?: true;
+  isUnprovisioned?: true;
   name: string;
   /** The advertised peer URLs, separated by commas. */
   peerUrls: string;

@@ -96,7 +96,8 @@ export function chooseMembers(facts: BackupFacts, { initialCluster, anotherClust
     initialCluster === undefined
       ? known.filter(({ name }) => name !== '')
       : parseInitialCluster(initialCluster);
-  const isOwn = findSelf(member, inBackup) || (inBackup.length > 1 && !anotherCluster && !member.isFuture);
+  const isOwn =
+    findSelf(member, inBackup) || (inBackup.length > 1 && !anotherCluster && !member.isUnprovisioned);
   const backupMembers = isOwn ? inBackup : [];
   if (findSelf(member, members)) return { members, backupMembers };
   // The node has a new address, or is a new machine. The others can join it all the same.

@@ -41,7 +41,7 @@ export const listOtherClusters = ({ own, clusters }: Pick<Diagnosis, 'own' | 'cl
 /** Decides when the member stops, and the `fields` of the journal that limit what it joins. @throws Failure */
 export function decideJoin(member: LocalMember, found: Diagnosis, given: RestoreArguments, ticket?: Ticket) {
   const { peers, isHealthy, own } = found;
-  if (member.isFuture)
+  if (member.isUnprovisioned)
     throw new Failure(
       'configuration',
       'restore-no-etcd',

@@ -46,12 +46,12 @@ export function describeBlocker(old: MemberData, clusters: readonly RunningClust
   const hasSameVoters = ({ members }: RunningCluster): boolean =>
     listVoters(members).length === voters.length &&
     listVoters(members).every((member) => voters.some((voter) => isSameMember(member, voter)));
-  const rival = clusters.find(
+  const other = clusters.find(
     (cluster) => cluster.id !== old.clusterId && hasQuorum(cluster) && !hasSameVoters(cluster),
   );
   return (
-    rival &&
-    `${formatMembers(rival.running)} can accept writes in another cluster. Run etcd-upkeep restore --undo there, or join that cluster with etcd-upkeep restore --join`
+    other &&
+    `${formatMembers(other.running)} can accept writes in another cluster. Run etcd-upkeep restore --undo there, or join that cluster with etcd-upkeep restore --join`
   );
 }
 
@@ -67,11 +67,15 @@ export function formatJoinCommand({ peerUrls }: Peer): string {
 }
 
 /** A journal of format 1 restores all members at once, so it needs each of them. */
-export const selectRivals = (clusters: RunningCluster[], ownId: string, format: 1 | 2): RunningCluster[] =>
+export const selectWritableClusters = (
+  clusters: RunningCluster[],
+  ownId: string,
+  format: 1 | 2,
+): RunningCluster[] =>
   clusters.filter((cluster) => cluster.id !== ownId && (format === 1 || hasQuorum(cluster)));
 
-export function describeRivals(rivals: readonly RunningCluster[], command: string): string {
-  const facts = rivals.map(({ members, running, problem }) => {
+export function describeWritableClusters(writable: readonly RunningCluster[], command: string): string {
+  const facts = writable.map(({ members, running, problem }) => {
     const where = formatMembers(running);
     if (problem !== undefined) return `etcd may still run on ${where}: its peer port is open (${problem})`;
     // Members that etcdutl has listed have a name, but no client URL until they have had a quorum.
@@ -82,7 +86,7 @@ export function describeRivals(rivals: readonly RunningCluster[], command: strin
   return `${facts.join('; ')}. Two clusters would accept writes. Only one node is restored: on the others, run ${command}`;
 }
 
-export const rivalsError = (description: string): Failure =>
+export const writableClusterError = (description: string): Failure =>
   refusalError(
     'restore-second-cluster',
     `etcd was not started here: ${description}. Then run the same command here, or repeat --start. To join the other cluster instead, run etcd-upkeep restore --join here`,

@@ -119,7 +119,7 @@ function describeConsequences(
   // On Kubespray, each API server lists all members.
   const servesOtherNodes = server
     ? peers.length > 0 && (server.getFlag('etcd-servers') ?? '').includes(',')
-    : isKubernetes && !k3s && !member.isFuture;
+    : isKubernetes && !k3s && !member.isUnprovisioned;
   return [
     peers.length > 0 &&
       `This node starts alone, once the other members have no quorum. On ${formatNames(peers)}, run: ${formatJoinCommand(toPeer(member))}`,
@@ -146,7 +146,7 @@ const describeAge = ({ takenAt, etcdVersion, cluster }: NonNullable<Snapshot['ba
 
 function describeEtcd({ member, k3s }: Target): string {
   if (k3s) return `a server of ${k3s.program}`;
-  if (member.isFuture) return 'on which etcd is not set up yet';
+  if (member.isUnprovisioned) return 'on which etcd is not set up yet';
   return `etcd ${member.version ?? 'of an unknown version'}, ${member.unit === undefined ? 'a static pod' : 'a systemd unit'}`;
 }
 
@@ -195,8 +195,8 @@ export function listNextSteps({ member, pods, k3s }: Target, plan?: RestorePlan)
     ? `Restart every agent: systemctl restart ${k3s.program}-agent`
     : 'Restart kubelet on every node, workers too: systemctl restart kubelet';
   return [
-    member.isFuture && describeSetUp(member),
-    member.isFuture &&
+    member.isUnprovisioned && describeSetUp(member),
+    member.isUnprovisioned &&
       plan?.hasAlarms &&
       'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm',
     (pods.size > 0 || k3s || plan?.compared.isKubernetes) &&

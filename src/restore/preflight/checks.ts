@@ -203,7 +203,7 @@ async function findForeignTokens(
 ): Promise<string[]> {
   const server = pods.get('kube-apiserver');
   const files = server?.getFlags('service-account-key-file').map(server.toHostPath) ?? [];
-  if (member.isFuture) files.push(KUBEADM_KEY);
+  if (member.isUnprovisioned) files.push(KUBEADM_KEY);
   if (tokens.size === 0 || files.length === 0) return [];
   const keys: KeyObject[] = [];
   for (const file of files) keys.push(...parsePublicKeys((await readIfExists(node.toLocalPath(file))) ?? ''));

@@ -72,9 +72,9 @@ function getMaxWaitMs({ isBackupOnly: isOwnBackupOnly, lock, backup }: Config, o
 }
 
 function describeLock(lock: Lock, { recorder }: RunContext): StepResult {
-  if (lock.missing === undefined) return { status: 'done', reason: 'no other run on this cluster' };
+  if (lock.unavailableReason === undefined) return { status: 'done', reason: 'no other run on this cluster' };
   const what = lock.takesNoWrites ? 'the cluster refuses writes' : 'the lock could not be taken';
-  const reason = `${what}, so the run continues without a lock: ${lock.missing}`;
+  const reason = `${what}, so the run continues without a lock: ${lock.unavailableReason}`;
   recorder.warn('lock-unavailable', reason);
   return skip('lock-unavailable', reason);
 }

@@ -220,7 +220,7 @@ test('a lock key that can neither be created nor found is not retried forever', 
   const tries = member.server.calls.filter((call) => call === 'KV/Txn').length;
   assert.equal(tries, 5);
   assert.ok(performance.now() - began >= 3_900, 'there is a pause between the tries');
-  assertMentions(lock.missing, 'etcd-upkeep/lock', 5);
+  assertMentions(lock.unavailableReason, 'etcd-upkeep/lock', 5);
   await assert.rejects(lock.ensure(), (error) => error instanceof Failure && error.kind === 'step');
   await lock.release();
   const leases = (method: string) => member.server.calls.filter((call) => call === method).length;
@@ -237,7 +237,7 @@ test('the lock key is never written with an invalid lease, because it would stay
       },
     });
     const lock = await takeLock(createClient(member), options);
-    assert.ok(lock.missing);
+    assert.ok(lock.unavailableReason);
     await assert.rejects(lock.ensure(), (error) => error instanceof Failure && error.kind === 'step');
     await lock.release();
     assert.ok(!member.server.calls.includes('KV/Txn'), 'no key was put');
@@ -253,7 +253,7 @@ test('an unreadable lock key does not count as free', async () => {
     },
   });
   const lock = await takeLock(createClient(member), options);
-  assert.ok(lock.missing);
+  assert.ok(lock.unavailableReason);
   await lock.release();
   assert.deepEqual(member.server.calls, ['KV/Range']);
 });

@@ -305,7 +305,7 @@ test('a node whose manifests were moved away is not taken for a new machine', as
   const logs = { '/var/log/pods/kube-system_etcd-cp-1_0123abcd/etcd/0.log': '' };
   t.assert.snapshot(await listRefusals(cases, { ...pki, ...logs, '/var/lib/rancher/k3s/server/token': '' }));
   await using node = await createHost({ ...pki, '/home/etcd.yaml': 'not: a pod' });
-  assert.equal((await findControlPlane(node)).member.isFuture, true);
+  assert.equal((await findControlPlane(node)).member.isUnprovisioned, true);
 });
 
 test('leftovers of k3s or RKE2 do not hide another etcd', async () => {

@@ -9,7 +9,7 @@ import * as backup from '../../../src/restore/plan/backup.ts';
 import * as diagnosis from '../../../src/restore/plan/diagnosis.ts';
 import * as join from '../../../src/restore/plan/join.ts';
 import { REPLAY_CLUSTER_ID, type RunningCluster } from '../../../src/restore/plan/members.ts';
-import { selectRivals } from '../../../src/restore/plan/phases.ts';
+import { selectWritableClusters } from '../../../src/restore/plan/phases.ts';
 import * as undo from '../../../src/restore/plan/phases.ts';
 import * as verify from '../../../src/restore/plan/phases.ts';
 import type { RestorableBackup } from '../../../src/restore/source.ts';
@@ -232,7 +232,7 @@ testTable(join.decideJoin, {
   ],
   'a ticket': [[SELF, HEALTHY, flags(), TICKET], joins(false, { ticket: TICKET })],
   'a ticket of etcd 3.5': [[SELF, BROKEN, flags(), { ...TICKET, etcd: '3.5' }], 'restore-version-mismatch'],
-  'a new machine': [[{ ...SELF, isFuture: true }, ALONE, flags()], 'restore-no-etcd'],
+  'a new machine': [[{ ...SELF, isUnprovisioned: true }, ALONE, flags()], 'restore-no-etcd'],
   'no known peer': [[SELF, ALONE, flags()], 'argument-invalid'],
   '--force-new-cluster': [
     [{ ...SELF, forcesNewCluster: true }, BROKEN, flags()],
@@ -299,7 +299,7 @@ testTable(findReservedPlace, {
   'a copy that applies its WAL': [[{ id: REPLAY_CLUSTER_ID, members: NOT_STARTED }], undefined],
 });
 
-testTable(selectRivals, {
+testTable(selectWritableClusters, {
   'a quorum': [[[QUORUM, MINORITY], '', 2], [QUORUM]],
   'the restored cluster itself': [[[RESTORED], 'new', 2], []],
   'format 1 needs every member': [[[MINORITY], 'new', 1], [MINORITY]],

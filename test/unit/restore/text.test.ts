@@ -4,7 +4,11 @@ import type { K3sServer } from '../../../src/restore/host/find-control-plane.ts'
 import type { RestorePlan } from '../../../src/restore/plan/backup.ts';
 import { expiredTicketError } from '../../../src/restore/plan/join.ts';
 import { describeOwnData, proposeRemedy } from '../../../src/restore/plan/diagnosis.ts';
-import { describeRivals, noOldDataError, rivalsError } from '../../../src/restore/plan/phases.ts';
+import {
+  describeWritableClusters,
+  noOldDataError,
+  writableClusterError,
+} from '../../../src/restore/plan/phases.ts';
 import * as text from '../../../src/restore/plan/text.ts';
 import type { RestorableBackup } from '../../../src/restore/source.ts';
 import {
@@ -26,7 +30,7 @@ const KUBEADM = fakeTarget(
   SELF,
   new Map([['kube-apiserver', fake({ file: 'kube-apiserver.yaml', getFlag: () => 'URL,URL' })]]),
 );
-const NEW_MACHINE = fakeTarget({ ...SELF, isFuture: true });
+const NEW_MACHINE = fakeTarget({ ...SELF, isUnprovisioned: true });
 const names = { gone: ['newer'], back: Array.from({ length: 11 }, (_, index) => `old-${index}`) };
 const backup = { cluster: 'prod', takenAt, etcdVersion: '3.6.4', location: '' };
 const resources = [{ resource: 'nodes', gone: 1, back: 11, older: 2 }];
@@ -74,7 +78,9 @@ test('the diagnosis', (t) => {
     describeOwnData(fakeDiagnosis({ peers: [] }), 'PROBLEM'),
     proposeRemedy(fakeData(), undefined, [], NOW).text,
     proposeRemedy(fakeData(), { peer: TWO, revision: 101 }, [held], NOW).text,
-    rivalsError(describeRivals([QUORUM, RESTORED, { ...RESTORED, problem: 'PROBLEM' }], 'COMMAND')).message,
+    writableClusterError(
+      describeWritableClusters([QUORUM, RESTORED, { ...RESTORED, problem: 'PROBLEM' }], 'COMMAND'),
+    ).message,
     ...(['used', 'all-running'] as const).map((doubt) => expiredTicketError(doubt).message),
     ...(['look', 'done'] as const).map((phase) => noOldDataError(fake({ phase }), 'DIR').message),
   ]);
