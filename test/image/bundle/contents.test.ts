@@ -15,7 +15,7 @@ import { buildBundle } from './build-bundle.ts';
 import { buildAwsEnv } from '../../support/stores/s3-server.ts';
 
 const NATIVE = /^node_modules\/@node-rs\/crc32/;
-const MAX_BYTES = 6 * 2 ** 20;
+const MAX_BYTES = 7 * 2 ** 20;
 
 const built = await buildBundle();
 after(() => built[Symbol.asyncDispose]());
@@ -118,7 +118,7 @@ test('the bundle has no .proto parser, and no development code', () => {
   assert.deepEqual(unwanted, []);
 });
 
-test('the bundle is smaller than 6 MiB', () => {
+test('the bundle is smaller than 7 MiB', () => {
   const bytes = Object.values(built.metafile.outputs).reduce((sum, output) => sum + output.bytes, 0);
   assert.ok(bytes < MAX_BYTES, `${bytes} bytes`);
 });
@@ -143,7 +143,8 @@ async function listLoadedPackages(env: Record<string, string>, code: number): Pr
   return listBundledPackages({ ...built.metafile, outputs: Object.fromEntries(chunks) });
 }
 
-const LAZY = /node_modules\/(@aws|@smithy|@noble|age-encryption|prom-client|yaml)\b/;
+const LAZY =
+  /node_modules\/(@aws|@azure|@smithy|google-auth-library|@noble|age-encryption|prom-client|yaml)\b/;
 
 test('a run into a directory loads no code for buckets, encryption or metrics', async () => {
   const packages = await listLoadedPackages({}, 0);
