@@ -51,11 +51,11 @@ const RESTORE_PLAN_RULE = {
 const DATES = [
   // Retry-After can be a date.
   'src/sinks/send.ts',
-  'src/storage/s3/retries.ts',
+  'src/storage/s3/client.ts',
   'src/config/certificates.ts',
   'src/storage/{file,object-store}/store.ts',
   'src/storage/s3/{upload,objects}.ts',
-  'src/storage/{azure,gcs}/credentials.ts',
+  'src/storage/gcs/credentials.ts',
   'src/run/{timeline,steps/statistics}.ts',
   'src/commands/list.ts',
   'src/drill/compare.ts',

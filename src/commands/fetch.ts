@@ -7,12 +7,12 @@ import { ArgumentError, defineCommand, OUTPUT, RECEIPT, STORE } from '../cli/com
 import { ENCRYPTION_HELP, FALLBACK_HELP, STORE_HELP } from '../cli/help.ts';
 import { type CommandContext, formatJson, formatRows } from '../cli/output.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
-import { notifyOfDrill } from '../drill/notification.ts';
+import { notifyOfDrill } from '../drill/sinks.ts';
 import type { Receipt } from '../drill/scratch.ts';
 import { EXIT, Failure, formatError } from '../errors.ts';
 import { openRepository } from '../repository/open.ts';
 import { pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
-import { type BackupReadContext, verifyBackup } from '../repository/read.ts';
+import { type BackupReadContext, verifyBackup } from '../repository/contents.ts';
 import { createPendingFile } from '../storage/file/pending.ts';
 import { runFileOperation } from '../storage/file/system.ts';
 import { StoreError, type StoreErrorCode } from '../storage/store.ts';

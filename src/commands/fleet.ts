@@ -2,13 +2,15 @@ import { defineCommand, OUTPUT, STORE } from '../cli/command.ts';
 import { type CommandContext, formatWithCode } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { formatLocation, type StoreConfig } from '../config/stores/store.ts';
-import { EXIT, Failure, formatDiagnostic, toDiagnostic, toExitCode } from '../errors.ts';
-import { readExpectedNames, splitNames } from '../fleet/names.ts';
+import { type Diagnostic, EXIT, Failure, formatDiagnostic, toDiagnostic, toExitCode } from '../errors.ts';
+import { readExpectedNames, scanStore, splitNames } from '../fleet/scan.ts';
 import { buildFleetReport, type FleetReport, formatFleetTable } from '../fleet/report.ts';
-import { scanStore } from '../fleet/scan.ts';
-import { loadSinks, sendFleetReport } from '../fleet/sinks.ts';
 import { requireCopyStore } from '../repository/open.ts';
 import { openStoreRoot } from '../storage/open.ts';
+import { ConfigurationError, createEnvironmentReader, type Environment } from '../config/environment.ts';
+import { readSinks, type SinksConfig } from '../config/sinks.ts';
+import { sendHeartbeat, SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
+import { notify } from '../sinks/notify.ts';
 
 /** An option that may be repeated. Otherwise the last `--expect` would silently replace the others. */
 const REPEATABLE = { type: 'string', multiple: true } as const;
@@ -113,4 +115,50 @@ async function checkFleet(
     now,
   });
   return { ...report, ...(report.nextStep !== undefined && { nextStep: renameVariables(report.nextStep) }) };
+}
+
+/** Reads the sinks. The valid ones can report that another one is wrong, so the error is returned instead of thrown. */
+function loadSinks(environment: Environment) {
+  const env = createEnvironmentReader(environment);
+  const given = readSinks(env);
+  const sinks: SinksConfig = env.read('DRY_RUN') ? {} : given;
+  const error = env.problems.length > 0 ? new ConfigurationError(env.problems) : undefined;
+  return { sinks, error, warnings: env.warnings };
+}
+
+/** Sends the metrics, the heartbeat and the notification. @returns a warning for each sink that failed */
+async function sendFleetReport(
+  unredacted: FleetReport,
+  sinks: SinksConfig,
+  context: Pick<CommandContext, 'redactor' | 'signal'>,
+): Promise<Diagnostic[]> {
+  const report = context.redactor.data(unredacted);
+  const { summary, nextStep, exitCode, errorCode } = report;
+  const hasLosses = report.clusters.some(({ suspectedLosses }) => suspectedLosses);
+  const { pushgatewayUrl, textfile, heartbeatUrl, proxies } = sinks;
+  const metrics =
+    (pushgatewayUrl ?? textfile) === undefined ? undefined : await import('../fleet/metrics.ts');
+  const signal = AbortSignal.any([AbortSignal.timeout(SINK_TIMEOUT_MS), context.signal]);
+  // The rows of a large fleet would exceed the size that a monitor accepts.
+  const { clusters: _, ...short } = report;
+  const failures = await Promise.all([
+    metrics?.sendFleetMetrics(report, sinks, signal) ?? [],
+    trySink('send the heartbeat', 'HEARTBEAT_URL', heartbeatUrl, (url) =>
+      sendHeartbeat(url, short, { signal, proxies }),
+    ),
+    notify(
+      {
+        command: 'fleet',
+        cluster: undefined,
+        summary,
+        nextStep,
+        codes: [...(errorCode ? [errorCode] : []), ...(hasLosses ? ['data-loss-suspected' as const] : [])],
+        isProblem: exitCode !== EXIT.ok || hasLosses,
+        report: short,
+      },
+      sinks,
+      context,
+    ),
+  ]);
+  return failures.flat();
 }

@@ -2,10 +2,9 @@ import { defineCommand, OUTPUT, STORE } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT } from '../errors.ts';
-import { formatShown } from '../history/format.ts';
+import { formatHistoryTable, formatShown } from '../history/table.ts';
 import { renderEmptyPage, renderPage } from '../history/html/page.ts';
 import { type History, MAX_RUNS, readHistory } from '../history/runs.ts';
-import { formatHistoryTable } from '../history/table.ts';
 import { findRepository } from '../repository/open.ts';
 
 const DEFAULT_RUNS = 30;

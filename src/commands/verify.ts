@@ -8,10 +8,9 @@ import { type Columns, type CommandContext, formatOrDash, formatRows, formatTabl
 import type { Code } from '../codes.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
 import { type Diagnostic, EXIT, Failure, isFailure, toDiagnostic, withCode } from '../errors.ts';
-import { toSnapshotFile } from '../repository/contents.ts';
+import { type BackupReadContext, toSnapshotFile, verifyBackup } from '../repository/contents.ts';
 import { openRepository } from '../repository/open.ts';
 import { locateBackup } from '../repository/pick.ts';
-import { type BackupReadContext, verifyBackup } from '../repository/read.ts';
 import { FILE_HELP, resolveSource } from '../repository/source.ts';
 import { isStoreError } from '../storage/store.ts';
 import { formatBytes, formatSeconds, pluralize } from '../util/format.ts';

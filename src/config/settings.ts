@@ -2,14 +2,14 @@ import { type Diagnostic, withCode } from '../errors.ts';
 import { findRecipientProblem } from './age.ts';
 import { createLoader, type EnvironmentReader } from './environment.ts';
 import { readEtcdAccess } from './etcd.ts';
-import { readAzureAccess, withOwnAuthority } from './stores/azure-access.ts';
+import { findAzureCloud, readAzureAccess, withOwnAuthority } from './stores/azure-access.ts';
 import { type CopyVariables, isForCopy, readForCopy } from './stores/copy-environment.ts';
-import { findCopyWarnings } from './stores/copy-warnings.ts';
 import { readGcsAccess } from './stores/gcs-access.ts';
 import { readS3Access } from './stores/s3-access.ts';
-import { readCopyS3Access } from './stores/s3-copy.ts';
+import { isAws, isSameS3Server, readCopyS3Access } from './stores/s3-copy.ts';
 import { formatLocation, type StoreConfig } from './stores/store.ts';
 import { refuseUnsupportedCopyCredentials } from './stores/unsupported-credentials.ts';
+import type { AzureAccess } from './stores/azure-store.ts';
 
 // The settings of commands that do not need etcd. They read no other variable: a missing client certificate, for example,
 // must not keep anyone from a backup.
@@ -174,3 +174,58 @@ export const loadObjectPrefix = createLoader(({ getRaw, read }) => ({
   objectPrefix: read('OBJECT_PREFIX'),
   isSet: getRaw('OBJECT_PREFIX') !== undefined,
 }));
+
+/** Finds what is allowed for two stores, but is probably a mistake. */
+function findCopyWarnings(first: StoreConfig, copy: StoreConfig, { hasOwn }: CopyVariables): string[] {
+  const warnings: string[] = [];
+  const shared = findSharedServer(first, copy);
+  if (shared !== undefined) {
+    warnings.push(
+      `both stores are ${shared}, so one outage can affect both the backups and their copies. Put BACKUP_COPY_STORE elsewhere`,
+    );
+  }
+  if (first.kind === 's3' && copy.kind === 's3' && copy.access?.own?.credentials === undefined) {
+    const [from, to] = [first.access?.endpoint, copy.access?.endpoint];
+    if (!isSameS3Server(from, to))
+      warnings.push(
+        describeInherited(
+          from,
+          to,
+          'BACKUP_COPY_AWS_ACCESS_KEY_ID, BACKUP_COPY_AWS_PROFILE or BACKUP_COPY_AWS_ROLE_ARN',
+        ),
+      );
+  }
+  if (first.kind === 'azure' && copy.kind === 'azure' && first.access && copy.access)
+    warnings.push(...findAzureWarnings(first.access, copy.access, hasOwn));
+  return warnings;
+}
+
+function findSharedServer(first: StoreConfig, copy: StoreConfig): string | undefined {
+  if (first.kind === 'file' || copy.kind === 'file' || first.kind !== copy.kind) return undefined;
+  const [one, other] = [first.access?.endpoint, copy.access?.endpoint];
+  if (first.kind === 'azure')
+    return one === other ? `in the storage account at ${formatHost(one)}` : undefined;
+  if (!isSameS3Server(one, other)) return undefined;
+  if (first.kind === 's3' && !isAws(one)) return `on the server ${formatHost(one)}`;
+  return first.bucket === copy.bucket ? `in the bucket ${first.bucket}` : undefined;
+}
+
+function findAzureWarnings(first: AzureAccess, copy: AzureAccess, hasOwn: CopyVariables['hasOwn']): string[] {
+  const { credentials } = copy;
+  if (credentials.kind === 'key' || credentials.kind === 'sas') return [];
+  if (findAzureCloud(first.endpoint) === findAzureCloud(copy.endpoint)) return [];
+  if (hasOwn('AZURE_CLIENT_ID')) return [];
+  return [
+    describeInherited(
+      first.endpoint,
+      copy.endpoint,
+      'BACKUP_COPY_AZURE_CLIENT_ID or BACKUP_COPY_AZURE_STORAGE_KEY',
+    ),
+  ];
+}
+
+const describeInherited = (from: string | undefined, to: string | undefined, variables: string): string =>
+  `the second store at ${formatHost(to)} inherits the credentials of the first store at ${formatHost(from)}. ` +
+  `Give it its own: set ${variables}`;
+
+const formatHost = (endpoint: string | undefined): string => URL.parse(endpoint ?? '')?.host ?? 'AWS';

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { CommandContext } from '../cli/output.ts';
 import { EXIT, Failure, formatError } from '../errors.ts';
 import { DAY_MS } from '../util/async.ts';
-import { notifyOfDrill } from './notification.ts';
+import { notifyOfDrill } from './sinks.ts';
 import { readReceipt } from './scratch.ts';
 
 /**

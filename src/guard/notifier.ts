@@ -161,7 +161,7 @@ async function openFiles(config: StoreConfig, directory: string, signal: AbortSi
 /** Roles, because etcd refuses keys at NOSPACE. */
 async function openRoles({ config }: Configuration & { ok: true }, signal: AbortSignal): Promise<Ledger> {
   const { discover } = await import('../etcd/cluster/discover.ts');
-  const { Roles } = await import('../etcd/lock/roles.ts');
+  const { Roles } = await import('../etcd/lock/role-lock.ts');
   const client = await discover(config.etcd, signal);
   const roles = new Roles(client, { isCleanUp: true });
   return {

@@ -10,7 +10,7 @@ import {
 } from '../etcd/client/keys.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
 import { formatBytes, formatDuration } from '../util/format.ts';
-import { findPrefixEnds, MAX_PREFIX_DEPTH } from '../util/key-prefixes.ts';
+import { findPrefixEnds, MAX_PREFIX_DEPTH } from '../util/etcd-keys.ts';
 import { estimateGroupBytes, type PastBackup } from './decide.ts';
 
 /** What fills a database, for the warning and the metrics. What is not known is left out. */

@@ -4,13 +4,14 @@ import { readSnapshotFile, type SnapshotFile } from '../backup/snapshot-file.ts'
 import { createLeafReader, type EntryVisitor } from '../bolt/leaves.ts';
 import { MAX_STRUCTURE_BYTES, type Structure } from '../bolt/structure.ts';
 import type { CommandContext } from '../cli/output.ts';
-import { loadIdentities, loadRecoverySettings } from '../config/settings.ts';
+import { loadIdentities, loadRecoverySettings, type RecoverySettings } from '../config/settings.ts';
 import { Failure } from '../errors.ts';
-import { formatBytes } from '../util/format.ts';
+import { createProgressReporter, formatBytes } from '../util/format.ts';
 import { viewBytes } from '../util/streams.ts';
-import { openRepository } from './open.ts';
+import { STRUCTURE_NOT_CHECKED } from '../backup/verify.ts';
+import { readBackup } from '../backup/read.ts';
+import { type ListedRepository, openRepository } from './open.ts';
 import { pickManifest, unusableBackupError } from './pick.ts';
-import { type BackupReadContext, readWithProgress } from './read.ts';
 import { resolveSource } from './source.ts';
 
 /** A backup or a snapshot file, for commands that read its keys. */
@@ -120,3 +121,52 @@ const tooLargeError = ({ name, raw }: Pick<Manifest, 'name' | 'raw'>): Failure =
     `${name} has ${formatBytes(raw.size)}, which is too large to examine in ${MAX_STRUCTURE_BYTES / 2 ** 20} MiB of memory. ` +
       'Restore it into a scratch etcd, and inspect it there',
   );
+
+/** The store that a command reads backups from, and its settings. */
+export interface BackupReadContext {
+  repository: ListedRepository;
+  settings: RecoverySettings;
+  context: CommandContext;
+}
+
+/**
+ * Reads a backup to its end and verifies it.
+ * @param sink receives the snapshot, and must not trust it before this function has resolved
+ * @returns whether the structure of the database was checked
+ * @throws Failure `backup` if it cannot be read or is damaged; what the sink throws
+ */
+export async function verifyBackup(
+  manifest: Manifest,
+  source: BackupReadContext,
+  sink?: Sink,
+): Promise<boolean> {
+  const { name } = manifest;
+  const { checkStructure } = source.settings;
+  const structure = await readWithProgress(manifest, source, {
+    label: name,
+    checkStructure,
+    ...(sink && { sink }),
+  });
+  if (checkStructure && structure === undefined) source.context.note(`${name}: ${STRUCTURE_NOT_CHECKED}`);
+  return structure !== undefined;
+}
+
+/** Reads and verifies a backup, and prints the progress on a terminal. */
+function readWithProgress(
+  manifest: Manifest,
+  { repository, settings, context }: BackupReadContext,
+  { label, ...options }: { label: string; checkStructure: boolean; sink?: Sink },
+): Promise<Structure | undefined> {
+  const { stderrIsTTY, note, signal } = context;
+  const printProgress = createProgressReporter(manifest.stored.size, ({ percent, megabytesPerSecond }) =>
+    note(`${label}: ${percent} % read, ${megabytesPerSecond} MB/s`),
+  );
+  return readBackup({
+    store: repository.store,
+    manifest,
+    identities: settings.identities,
+    signal,
+    onRead: stderrIsTTY ? printProgress : () => undefined,
+    ...options,
+  });
+}

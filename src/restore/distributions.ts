@@ -6,7 +6,7 @@ import type { RestoreArguments } from './arguments.ts';
 import { findEtcdutlProblem } from './data/etcdutl.ts';
 import { warnOfAlarms } from './data/member-data.ts';
 import { formatCompactTime } from './data/swap.ts';
-import { checkFree, exists, listDirectory, move } from './host/files.ts';
+import { checkFree, exists, listDirectory, move } from '../util/fs.ts';
 import { type ControlPlane, findControlPlane, NoEtcdError } from './host/find-control-plane.ts';
 import type { Node } from './host/paths.ts';
 import { findLockHolder } from './host/processes.ts';

@@ -20,14 +20,13 @@ import { type SearchedStore, searchStores, withStoreTimeout } from '../repositor
 import { openStore } from '../storage/open.ts';
 import type { PendingFile, Store } from '../storage/store.ts';
 import { createMonotonicClock, withTimeout } from '../util/async.ts';
-import { getSystemCode } from '../util/fs.ts';
+import { checkFree, exists, getSystemCode, listDirectory, move } from '../util/fs.ts';
 import { type BorrowedChunk, viewBytes } from '../util/streams.ts';
 import { waitForOldCluster } from './cluster/old-cluster.ts';
 import { type MemberData, readMemberData } from './data/member-data.ts';
 import { copyOwnership, DATA, NEW, swapData } from './data/swap.ts';
 import { copyWalForReplay, readWal } from './data/wal.ts';
 import { startEtcd, stopControlPlane } from './host/control-plane.ts';
-import { checkFree, exists, listDirectory, move } from './host/files.ts';
 import type { Journal, RestoreJournal } from './journal.ts';
 import { replayWithReset } from './k3s.ts';
 import { chooseRevision, estimateNewDataBytes } from './plan/backup.ts';

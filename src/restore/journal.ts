@@ -5,10 +5,9 @@ import * as z from 'zod/mini';
 import { Failure } from '../errors.ts';
 import type { RestoreOrigin } from '../etcd/restore-keys.ts';
 import { tryParseJson } from '../util/json.ts';
-import { ignoreErrors, replaceFile, syncDirectory } from '../util/fs.ts';
+import { exists, ignoreErrors, listDirectory, replaceFile, syncDirectory } from '../util/fs.ts';
 import { stringifyJson } from '../util/format.ts';
 import type { MemberSettings } from './data/etcdutl.ts';
-import { exists, listDirectory } from './host/files.ts';
 import type { Peer } from './plan/members.ts';
 import { FORMAT, type Ticket } from './ticket.ts';
 

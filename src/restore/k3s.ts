@@ -11,7 +11,7 @@ import { readMemberData } from './data/member-data.ts';
 import { DATA, NEW, swapData } from './data/swap.ts';
 import { readWal } from './data/wal.ts';
 import { stopControlPlane } from './host/control-plane.ts';
-import { exists, listDirectory, move } from './host/files.ts';
+import { exists, listDirectory, move } from '../util/fs.ts';
 import { type ControlPlane, detectIdentity, type K3sServer } from './host/find-control-plane.ts';
 import { type LocalMember, parseFlags, UNKNOWN } from './host/member.ts';
 import type { Node } from './host/paths.ts';

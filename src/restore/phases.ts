@@ -1,8 +1,7 @@
 import type { CommandContext } from '../cli/output.ts';
 import { Failure } from '../errors.ts';
-import { markAccepted, markPaused } from './cluster/acceptance.ts';
+import { markAccepted, markPaused, tryRecordLineage } from './cluster/records.ts';
 import { addMember, promoteMember } from './cluster/join.ts';
-import { tryRecordLineage } from './cluster/lineage.ts';
 import { announceRestore, findWritableClusters, waitForOldCluster } from './cluster/old-cluster.ts';
 import { waitForPeers } from './cluster/peers.ts';
 import { verifyMember } from './cluster/verify.ts';

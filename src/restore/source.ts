@@ -17,12 +17,12 @@ import { AGE_KEY, findNodeStore, NODE_STORE } from '../repository/node-directory
 import { type ListedRepository, openRepository, searchStores, withStoreTimeout } from '../repository/open.ts';
 import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
-import { verifyBackup } from '../repository/read.ts';
+import { verifyBackup } from '../repository/contents.ts';
 import { resolveFile, unknownSourceError } from '../repository/source.ts';
 import { StoreError } from '../storage/store.ts';
 import { formatTime, formatWhen } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
-import { checkFree, exists, writeNewFile } from './host/files.ts';
+import { checkFree, exists, writeNewFile } from '../util/fs.ts';
 import type { Node } from './host/paths.ts';
 
 /** What is restored: a backup in a store, or a file. */

@@ -3,7 +3,7 @@ import type { CommandContext } from '../cli/output.ts';
 import { confirm } from '../cli/prompt.ts';
 import { Failure } from '../errors.ts';
 import type { RestoreArguments } from './arguments.ts';
-import { clearPaused, isAcceptedElsewhere } from './cluster/acceptance.ts';
+import { clearPaused, isAcceptedElsewhere } from './cluster/records.ts';
 import { leaveCluster } from './cluster/join.ts';
 import { surveyPeers, waitForPeers } from './cluster/peers.ts';
 import { readMemberData } from './data/member-data.ts';
@@ -16,7 +16,7 @@ import {
   startEtcd,
   stopControlPlane,
 } from './host/control-plane.ts';
-import { exists, listDirectory } from './host/files.ts';
+import { exists, listDirectory } from '../util/fs.ts';
 import { type Journal, readJournal, removeTempFiles, removeWork } from './journal.ts';
 import { finishJoin } from './k3s.ts';
 import { mergePeers, type RunningCluster } from './plan/members.ts';

@@ -65,7 +65,7 @@ export function openGate(step: ChangingStep, run: Run, guarantee: BackupGuarante
     async requestPermit() {
       const cluster = await waitUntilSafe();
       await lock.ensure();
-      // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the one place that issues permits
+      // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the one place in a run that issues permits
       return { cluster } as Permit;
     },
     waitUntilSafe,

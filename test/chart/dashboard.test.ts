@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { pushDrill } from '../../src/drill/metrics.ts';
+import { pushDrill } from '../../src/drill/sinks.ts';
 import { sendWarning } from '../../src/guard/metrics.ts';
 import { CHART, type Manifest, render } from '../support/kubernetes/chart.ts';
 import { buildDrillReport } from '../support/backups/drill-report.ts';

@@ -192,8 +192,8 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'restore-ignores-healthy-peers',
     file: 'src/restore/plan/diagnosis.ts',
-    find: 'healthyCluster === undefined',
-    replace: 'true',
+    find: 'if (healthyCluster === undefined) return',
+    replace: 'if (true) return',
     tests: ['test/unit/restore/plan.test.ts'],
   },
   {
@@ -205,7 +205,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'restore-accepts-wrong-encryption-key',
-    file: 'src/restore/plan/encryption-keys.ts',
+    file: 'src/restore/plan/backup.ts',
     find: 'canDecrypt(secret, value) !== false',
     replace: 'true',
     tests: ['test/unit/restore/plan.test.ts'],

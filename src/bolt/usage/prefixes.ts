@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { findPrefixEnds, MAX_PREFIX_DEPTH } from '../../util/key-prefixes.ts';
+import { findPrefixEnds, MAX_PREFIX_DEPTH } from '../../util/etcd-keys.ts';
 import type { MemoryBudget } from '../keys.ts';
 
 /** The limit applies to each depth, so that deep prefixes leave room for short ones. */

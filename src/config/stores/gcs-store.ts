@@ -1,9 +1,8 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import type { Proxies } from '../../util/http.ts';
-import { keepName } from '../parsers.ts';
+import { type BucketConfig, keepName, parseBucketUrl } from '../parsers.ts';
 import { tryParseJson } from '../../util/json.ts';
 import { readSmallFile } from '../files.ts';
-import { type BucketConfig, parseBucketUrl } from './bucket-url.ts';
 
 /** A Google Cloud Storage bucket or a part of one. How objects are stored (class, key, retention) is the bucket's own setting. */
 export interface GcsStoreConfig extends BucketConfig {

@@ -1,6 +1,11 @@
 import type { Proxies } from '../../util/http.ts';
-import { findIgnoringCase, keepName, type NameFormatter } from '../parsers.ts';
-import { type BucketConfig, parseBucketPrefix } from './bucket-url.ts';
+import {
+  type BucketConfig,
+  findIgnoringCase,
+  keepName,
+  type NameFormatter,
+  parseBucketPrefix,
+} from '../parsers.ts';
 
 /** An S3 bucket or a part of one. The AWS SDK finds the credentials and the endpoint by itself. */
 export interface S3StoreConfig extends BucketConfig, S3ObjectSettings {

@@ -17,8 +17,7 @@ import {
   renewLease,
   revokeLease,
 } from './leases.ts';
-import { type LockOptions, RoleLock } from './role-lock.ts';
-import { LOCK_ROLE_PREFIX, PAUSE_ROLE_PREFIX, Roles } from './roles.ts';
+import { LOCK_ROLE_PREFIX, type LockOptions, PAUSE_ROLE_PREFIX, RoleLock, Roles } from './role-lock.ts';
 
 /**
  * Takes the cluster's lock: a key that is bound to a lease, so that it expires if the run dies. If another run holds the

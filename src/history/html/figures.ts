@@ -11,7 +11,7 @@ import {
   renderPlot,
   type Values,
 } from './plot.ts';
-import { formatKnown, formatQuotaShare } from '../format.ts';
+import { formatKnown, formatQuotaShare } from '../table.ts';
 
 /** Renders the plots with their legends. @param runs at least one, and none dated in the future */
 export const renderFigures = (runs: readonly HistoryRun[]): Markup[] => [

@@ -7,7 +7,7 @@ import {
   formatMinute,
   formatTime,
 } from '../../util/format.ts';
-import { formatKnown, formatQuotaShare, formatShown, summarizeHistory } from '../format.ts';
+import { formatKnown, formatQuotaShare, formatShown, summarizeHistory } from '../table.ts';
 import { type History, type HistoryRun, listNotes } from '../runs.ts';
 import { renderFigures } from './figures.ts';
 import { type Markup, markup } from './plot.ts';

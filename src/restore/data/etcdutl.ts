@@ -3,7 +3,7 @@ import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDatabase } from '../../bolt/database.ts';
 import { Failure, formatError } from '../../errors.ts';
-import { checkFree, listDirectory, move } from '../host/files.ts';
+import { checkFree, listDirectory, move } from '../../util/fs.ts';
 import { runProgram } from '../host/paths.ts';
 import { estimateNewDataBytes, isAtLeast } from '../plan/backup.ts';
 import { stepError } from '../plan/errors.ts';

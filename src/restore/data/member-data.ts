@@ -6,7 +6,7 @@ import { formatError, formatWarning, withCode } from '../../errors.ts';
 import { type ClusterMember, type MemberState, parseAlarm } from '../../etcd/admin.ts';
 import { Message } from '../../etcd/grpc/message.ts';
 import type { Alarm } from '../../etcd/types.ts';
-import { exists } from '../host/files.ts';
+import { exists } from '../../util/fs.ts';
 import { compareNames, parseMembers } from '../plan/members.ts';
 import { readWal, type Wal } from './wal.ts';
 

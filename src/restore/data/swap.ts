@@ -1,7 +1,6 @@
 import { chmod, chown, open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectory } from '../../util/fs.ts';
-import { exists, listDirectory, move } from '../host/files.ts';
+import { exists, listDirectory, move, syncDirectory } from '../../util/fs.ts';
 import type { Journal } from '../journal.ts';
 import type { Target } from '../target.ts';
 

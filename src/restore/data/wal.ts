@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { toRawId } from '../../etcd/admin.ts';
 import { encodeMessage, Message } from '../../etcd/grpc/message.ts';
-import { listDirectory } from '../host/files.ts';
+import { listDirectory } from '../../util/fs.ts';
 import { REPLAY_CLUSTER_ID } from '../plan/members.ts';
 
 // Reads and writes etcd's write-ahead log (server/storage/wal), whose format is the same in 3.4 to 3.7. An etcd that finds

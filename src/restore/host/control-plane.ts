@@ -4,7 +4,7 @@ import { pause } from '../../util/async.ts';
 import { getAt, getList, getString, tryParseJson } from '../../util/json.ts';
 import { stepError } from '../plan/errors.ts';
 import type { Target } from '../target.ts';
-import { exists } from './files.ts';
+import { exists } from '../../util/fs.ts';
 import type { ControlPlane } from './find-control-plane.ts';
 import { checkApiServerHealth, checkEtcdHealth, type Health } from './health.ts';
 import type { Node } from './paths.ts';

@@ -2,10 +2,9 @@ import { open } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parse } from 'yaml';
 import type { Failure } from '../../errors.ts';
-import { ignoreErrors } from '../../util/fs.ts';
+import { ignoreErrors, readIfExists } from '../../util/fs.ts';
 import { getAt } from '../../util/json.ts';
 import { layoutError } from '../plan/errors.ts';
-import { readIfExists } from './files.ts';
 import type { Node } from './paths.ts';
 import { type SocketAddress, toConnectHost } from './processes.ts';
 

@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { Failure } from '../../errors.ts';
 import { getString } from '../../util/json.ts';
 import { argumentError, misconfiguredError, stepError } from '../plan/errors.ts';
-import { exists, readIfExists } from './files.ts';
+import { exists, readIfExists } from '../../util/fs.ts';
 
 /** The machine whose etcd is restored. If the command runs in a container, the machine's files are below `root`. */
 export interface Node {

@@ -3,8 +3,7 @@ import { readdir, readFile, readlink, stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
-import { ignoreErrors } from '../../util/fs.ts';
-import { readIfExists } from './files.ts';
+import { ignoreErrors, readIfExists } from '../../util/fs.ts';
 import type { Node } from './paths.ts';
 
 // Reads locks, open files and listening sockets from the node's /proc. The formats are in proc(5).

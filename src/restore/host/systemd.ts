@@ -1,7 +1,7 @@
 import { readFile, readlink } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, dirname, join, matchesGlob, resolve } from 'node:path';
-import { ignoreErrors } from '../../util/fs.ts';
+import { exists, ignoreErrors, listDirectory } from '../../util/fs.ts';
 import {
   expandVariables,
   parseEnvironmentFile,
@@ -9,7 +9,6 @@ import {
   splitWords,
 } from '../../util/systemd-syntax.ts';
 import { misconfiguredError } from '../plan/errors.ts';
-import { exists, listDirectory } from './files.ts';
 import { type Launch, uncertainError, UNKNOWN } from './member.ts';
 import type { Node } from './paths.ts';
 

@@ -10,7 +10,7 @@ import { discoverPeers, readPeerRevision, surveyPeers, waitForPeers } from '../c
 import { hasNotice } from '../cluster/old-cluster.ts';
 import { type MemberData, readMemberData } from '../data/member-data.ts';
 import { DATA } from '../data/swap.ts';
-import { exists } from '../host/files.ts';
+import { exists } from '../../util/fs.ts';
 import { checkEtcdHealth } from '../host/health.ts';
 import { findLockHolder } from '../host/processes.ts';
 import {

@@ -4,8 +4,7 @@ import { dirname, join } from 'node:path';
 import type { ArchivedFile } from '../../backup/files.ts';
 import { Failure } from '../../errors.ts';
 import { escapeControls } from '../../util/format.ts';
-import { ignoreErrors, syncDirectory } from '../../util/fs.ts';
-import { exists } from '../host/files.ts';
+import { exists, ignoreErrors, syncDirectory } from '../../util/fs.ts';
 import {
   createUnprovisionedMember,
   ETCD_CA_KEY,

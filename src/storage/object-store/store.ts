@@ -1,4 +1,4 @@
-import type { BucketConfig } from '../../config/stores/bucket-url.ts';
+import type { BucketConfig } from '../../config/parsers.ts';
 import type { BorrowedChunk } from '../../util/streams.ts';
 import {
   type ArchiveState,

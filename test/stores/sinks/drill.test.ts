@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type DrillFigures, pushDrill } from '../../../src/drill/metrics.ts';
+import { type DrillFigures, pushDrill } from '../../../src/drill/sinks.ts';
 import { buildDrillReport } from '../../support/backups/drill-report.ts';
 import { neverAbort } from '../../support/stores/file-store.ts';
 import { startPushgateway } from '../../support/tools/pushgateway.ts';

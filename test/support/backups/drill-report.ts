@@ -1,4 +1,4 @@
-import type { DrillFigures } from '../../../src/drill/metrics.ts';
+import type { DrillFigures } from '../../../src/drill/sinks.ts';
 
 /** The figures of a successful drill with an API server. */
 export const buildDrillReport = (): DrillFigures => ({
