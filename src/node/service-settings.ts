@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Environment } from '../config/environment.ts';
 
@@ -12,7 +13,11 @@ export async function findServiceSettings(given: Environment) {
   if (['BACKUP_STORE', 'ETCDCTL_ENDPOINTS'].some((name) => given[name])) return undefined;
   const text = await readFile(PATH, 'utf8').catch(() => undefined); // usually only root may read it
   if (text === undefined) return undefined;
-  const { NODE_STORE } = await import('../repository/node-directory.ts');
+  const { AGE_KEY, NODE_STORE } = await import('../repository/node-directory.ts');
   const { parseEnvironmentFile } = await import('../util/systemd-syntax.ts');
-  return { path: PATH, env: { BACKUP_STORE: NODE_STORE, ...Object.fromEntries(parseEnvironmentFile(text)) } };
+  const defaults = {
+    BACKUP_STORE: NODE_STORE,
+    ...(existsSync(AGE_KEY) && { BACKUP_AGE_IDENTITY_FILE: AGE_KEY }),
+  };
+  return { path: PATH, env: { ...defaults, ...Object.fromEntries(parseEnvironmentFile(text)) } };
 }

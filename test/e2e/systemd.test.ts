@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { createAgeKey } from '../support/backups/age.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
 import { bootHost } from '../support/kubernetes/systemd.ts';
@@ -29,6 +30,16 @@ test("the service takes a backup, and a command in a shell finds it through the 
   );
   assert.equal(JSON.parse(await host.shell('etcd-upkeep list -o json')).backups.length, 1);
   await assert.rejects(host.shell('etcd-upkeep list --store /var/missing'), /\[store-not-found\]/);
+});
+
+test('commands in a shell use the age key that was saved for a restore', async () => {
+  const key = await createAgeKey(host.folder, 'key');
+  const cluster = '--cluster encrypted';
+  await host.shell(`BACKUP_AGE_RECIPIENTS=${key.recipient} etcd-upkeep backup ${cluster}`);
+  await assert.rejects(host.shell(`etcd-upkeep verify latest ${cluster}`), /\[backup-key-missing\]/);
+  await host.shell(
+    `install -D ${key.file} /var/restore/backup-key.txt; etcd-upkeep verify latest ${cluster}`,
+  );
 });
 
 test('a backup of a newer etcd is refused in advance', async () => {
