@@ -126,7 +126,7 @@ async function planBackup(
     etcd: toMinorVersion(target.member.unit === undefined ? target.member.version : undefined),
   };
   return {
-    ...createJournal(diagnosis, snapshot.name, listNextSteps(target, plan)),
+    ...createJournal(diagnosis, snapshot.name, listNextSteps(target, diagnosis, plan)),
     method: 'backup',
     phase: 'build',
     asked: which,
@@ -172,7 +172,7 @@ async function planRecovery(
   context.print(describeRecoveryPlan(target, diagnosis, own, new Date()));
   if (!given.yes) await confirm(context, target);
   return {
-    ...createJournal(diagnosis, `the data of ${target.member.name}`, listNextSteps(target)),
+    ...createJournal(diagnosis, `the data of ${target.member.name}`, listNextSteps(target, diagnosis)),
     method: 'from-member',
     phase: 'stop',
     asked: '--from-member',

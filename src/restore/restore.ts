@@ -99,7 +99,7 @@ function loadAccess({ env, note }: CommandContext): EtcdAccess {
     return loadEtcdAccess(env);
   } catch (error) {
     if (!(error instanceof ConfigurationError)) throw error;
-    note(`ignoring the ETCDCTL_ variables: ${error.message}`);
+    note(`ignoring the ETCDCTL_ variables, and using this node's certificates: ${error.lines[1]}`);
     return {};
   }
 }

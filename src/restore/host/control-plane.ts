@@ -30,7 +30,9 @@ const START_TIMEOUT_MS = 5 * 60_000;
 const REMIND_MS = 15_000;
 
 export const describeStop = ({ member, pods }: Target): string =>
-  `stopping ${pods.size > 0 ? 'the control plane of this node' : (member.unit ?? 'etcd')}`;
+  member.isUnprovisioned
+    ? 'checking that etcd is not running'
+    : `stopping ${pods.size > 0 ? 'the control plane of this node' : (member.unit ?? 'etcd')}`;
 
 /** Stops etcd and what writes to it, and waits until none of them runs. */
 export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Promise<void> {

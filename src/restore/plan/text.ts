@@ -68,7 +68,7 @@ export function describeBackupPlan(
   return formatParagraphs(
     table,
     compared.difference === undefined
-      ? `The backup could not be compared with the current data: ${notCompared ?? 'there is none'}`
+      ? notCompared !== undefined && `The backup could not be compared with the current data: ${notCompared}`
       : describeDifference(compared.difference),
     compared.requiredWebhooks.length > 0 &&
       `Nothing can be created until these webhooks from the backup respond: ${shorten(compared.requiredWebhooks)}`,
@@ -184,7 +184,12 @@ const shorten = (names: readonly string[]): string =>
     : `${names.slice(0, MAX_NAMED).join(', ')} and ${formatCount(names.length - MAX_NAMED)} more`;
 
 /** The steps that are left to the operator after a new cluster has started. */
-export function listNextSteps({ member, pods, k3s }: Target, plan?: RestorePlan): string[] {
+export function listNextSteps(
+  { member, pods, k3s }: Target,
+  { silent }: Diagnosis,
+  plan?: RestorePlan,
+): string[] {
+  const isKubernetes = pods.size > 0 || k3s || plan?.compared.isKubernetes;
   const { difference, requiredWebhooks = [] } = plan?.compared ?? {};
   const foreignTokens = plan?.foreignTokens ?? [];
   const list = (resource: string, fate: 'gone' | 'back'): string =>
@@ -199,8 +204,10 @@ export function listNextSteps({ member, pods, k3s }: Target, plan?: RestorePlan)
     member.isUnprovisioned &&
       plan?.hasAlarms &&
       'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm',
-    (pods.size > 0 || k3s || plan?.compared.isKubernetes) &&
-      `${restart}. Otherwise pods keep running that the cluster does not know.`,
+    isKubernetes &&
+      (member.isUnprovisioned || silent.length > 0) &&
+      'Run kubectl delete node for each node that is lost for good. Until then, a Job that ran on it can block scheduled backups.',
+    isKubernetes && `${restart}. Otherwise pods keep running that the cluster does not know.`,
     requiredWebhooks.length > 0 &&
       `Nothing can be created until these webhooks respond: ${shorten(requiredWebhooks)}`,
     foreignTokens.length > 0 &&
@@ -215,7 +222,7 @@ export function listNextSteps({ member, pods, k3s }: Target, plan?: RestorePlan)
 
 /** kubeadm refuses a directory with data unless it is told to ignore that. */
 const describeSetUp = ({ name, peerUrls }: LocalMember): string =>
-  'Point the control-plane endpoint to this machine, and set up the control plane on this data. Add the flags of the original ' +
-  'installation, or use its --config with nodeRegistration.name and localAPIEndpoint.advertiseAddress instead of the last two: ' +
+  'Point the control-plane endpoint to this machine. Then run the following command, and add the flags of the original installation, such as ' +
+  '--control-plane-endpoint. With --config, set nodeRegistration.name and localAPIEndpoint.advertiseAddress instead of the last two flags: ' +
   `kubeadm init --ignore-preflight-errors=DirAvailable--var-lib-etcd --node-name=${name} ` +
   `--apiserver-advertise-address=${extractAddress(peerUrls)}`;

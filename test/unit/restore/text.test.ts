@@ -67,7 +67,10 @@ test('the plans', (t) => {
       NOW,
     ),
     join: text.describeJoinPlan(KUBEADM, fakeDiagnosis({ isHealthy: true })),
-    'next steps': [text.listNextSteps(KUBEADM, PLAN), text.listNextSteps(NEW_MACHINE, DAMAGED)],
+    'next steps': [
+      text.listNextSteps(KUBEADM, fakeDiagnosis({ silent: [THREE] }), PLAN),
+      text.listNextSteps(NEW_MACHINE, fakeDiagnosis(), DAMAGED),
+    ],
   });
 });
 
