@@ -44,6 +44,20 @@ test('a variable or the PATH names a tool; a wrong version is refused in the var
   assert.match(await ask(withPath), /tools\/etcd-3\.6\n$/);
 });
 
+test('a later minor version of Prometheus is accepted, but no earlier one and no other major version', async () => {
+  await using folder = await scratchFolder('tools');
+  const path = join(folder.path, 'prometheus');
+  const module = fileURLToPath(new URL('../../support/tools/tools.ts', import.meta.url));
+  const script = `console.log(await (await import('${module}')).prometheus())`;
+  const env = { PATH: process.env.PATH ?? '', PROMETHEUS_2_42_BIN: path };
+  const find = async (version: string) => {
+    await writeFile(path, `#!/bin/sh\necho "prometheus, version ${version}+ds"\n`, { mode: 0o755 });
+    return runProgram(process.execPath, ['--input-type=module', '-e', script], { env });
+  };
+  assert.equal(await find('2.45.3'), `${path}\n`);
+  for (const version of ['2.9.0', '3.50.0']) await assert.rejects(find(version), /PROMETHEUS_2_42_BIN=/);
+});
+
 test('a unit test gets no tool, found or built', async () => {
   const module = fileURLToPath(new URL('../../support/tools/tools.ts', import.meta.url));
   const script = `await (await import('${module}')).etcdBinary('3.6')`;

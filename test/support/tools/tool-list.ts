@@ -14,6 +14,8 @@ export interface Tool {
   name: string;
   /** The required version. `3.6` matches any 3.6.x. */
   version: string;
+  /** Later minor versions work too, so any distribution's package of this major version will do. */
+  orLater?: boolean;
   /** The arguments that make it print its version. Without any, Go reads the version that it built into the program. */
   versionArgs: string[];
   /** The Go package that it is built from. */
@@ -163,6 +165,7 @@ export const DOCKER_COMPOSE: Tool = {
 export const PROMETHEUS: Tool = {
   name: 'prometheus',
   version: '2.42',
+  orLater: true,
   versionArgs: ['--version'],
   package: '',
   debian: 'prometheus',
@@ -171,6 +174,7 @@ export const PROMTOOL: Tool = { ...PROMETHEUS, name: 'promtool' };
 export const PUSHGATEWAY: Tool = {
   name: 'prometheus-pushgateway',
   version: '1.5',
+  orLater: true,
   versionArgs: ['--version'],
   package: '',
   debian: 'prometheus-pushgateway',

@@ -188,7 +188,12 @@ async function find(wanted: Tool, key: string): Promise<string> {
   );
 }
 
-const fits = (given: string | undefined, { version }: Tool): boolean => `${given}.`.startsWith(`${version}.`);
+function fits(given: string | undefined, { version, orLater }: Tool): boolean {
+  if (!orLater) return `${given}.`.startsWith(`${version}.`);
+  const [major, minor] = `${given}`.split('.');
+  const [wantedMajor, wantedMinor] = version.split('.');
+  return major === wantedMajor && Number(minor) >= Number(wantedMinor);
+}
 
 /** The version of a binary (`3.6.16`), or undefined where it is missing or does not run. */
 async function readVersion(path: string, { versionArgs, package: name }: Tool): Promise<string | undefined> {
