@@ -38,7 +38,7 @@ test('a variable or the PATH names a tool; a wrong version is refused in the var
 
   const path = await fake('3.6.99');
   assert.equal(await ask({ ETCD_3_6_BIN: path }), `${path}\n`);
-  assert.equal(await ask(withPath), 'etcd\n');
+  assert.equal(await ask(withPath), `${path}\n`);
   await fake('3.5.99');
   await assert.rejects(ask({ ETCD_3_6_BIN: path }), /ETCD_3_6_BIN=.* is 3\.5\.99, wanted is etcd 3\.6/);
   assert.match(await ask(withPath), /tools\/etcd-3\.6\n$/);

@@ -173,7 +173,10 @@ async function find(wanted: Tool, key: string): Promise<string> {
     const what = given ?? 'not a program that runs';
     throw new Error(`${variable}=${named} is ${what}, wanted is ${wanted.name} ${wanted.version}`);
   }
-  if (fits(await readVersion(wanted.name, wanted), wanted)) return wanted.name;
+  if (fits(await readVersion(wanted.name, wanted), wanted)) {
+    // The complete path, because tests link and copy tools, and run them with another PATH.
+    return (await runProgram('sh', ['-c', 'command -v "$0"', wanted.name])).trim();
+  }
   const target = join(CACHE, key);
   const cached = wanted.npm ? join(target, 'node_modules/.bin', wanted.name) : target;
   if (await exists(cached)) return cached;
