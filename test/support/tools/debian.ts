@@ -8,13 +8,16 @@ export async function installMissing(who: string, packages: Record<string, strin
   assertNotUnitTier(Object.keys(packages).join(', '));
   const missing: string[] = [];
   for (const [name, file] of Object.entries(packages)) {
-    await access(file).catch(() => missing.push(name));
+    // Docker's package containerd.io has runc in /usr/bin.
+    await access(file)
+      .catch(() => access(file.replace('/sbin/', '/bin/')))
+      .catch(() => missing.push(name));
   }
   if (missing.length === 0) return;
   printStatus(`installing ${missing.join(', ')} (about half a minute, once)`);
   try {
     await aptGet(['update']);
-    await aptGet(['install', '--yes', '--no-install-recommends', ...missing]);
+    await aptGet(['install', '--yes', '--no-remove', '--no-install-recommends', ...missing]);
   } catch (error) {
     const message = `${who} needs ${missing.join(', ')}: install them, or run it on Debian or Ubuntu`;
     throw new Error(message, { cause: error });
