@@ -65,6 +65,7 @@ jobs:
           key: tools-${{ matrix.tier }}-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Dockerfile', 'test/support/tools/tool-list.ts', 'test/support/tools/build-tool.ts', 'test/support/bolt/maker/*', 'test/support/stores/fuse-folder/*') }}
           restore-keys: tools-${{ matrix.tier }}-${{ runner.os }}-${{ runner.arch }}-
       - run: npm ci
+      - run: .github/prepare-runner.sh
       # The tests need root to install packages, build images without a daemon, and run a Kubernetes node.
       - if: steps.tools.outputs.cache-hit != 'true'
         run: |

@@ -45,6 +45,7 @@ jobs:
           go-version: stable
           cache: false
       - run: npm ci
+      - run: .github/prepare-runner.sh
       - env:
           COMMAND: ${{ matrix.command }}
         run: sudo env "PATH=$PATH" "TEST_SEED=$TEST_SEED" bash -c "$COMMAND"

@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# Prepares a disposable CI machine for the tests. Run it as a user with sudo.
+# https://github.com/actions/runner-images describes what ubuntu-24.04 has.
+set -euo pipefail
+: "${RUNNER_TEMP:?this script changes the machine, so it runs only in CI}"
+
+# Some tests start the job from the checkout as another user.
+chmod o+x "$HOME"
