@@ -6,3 +6,6 @@ set -euo pipefail
 
 # Some tests start the job from the checkout as another user.
 chmod o+x "$HOME"
+
+# Some runner images have a static podman, which would hide the distribution's on the PATH.
+sudo rm -f /usr/local/bin/{podman,crun,runc}
