@@ -9,3 +9,9 @@ chmod o+x "$HOME"
 
 # Some runner images have a static podman, which would hide the distribution's on the PATH.
 sudo rm -f /usr/local/bin/{podman,crun,runc}
+
+# etcd 3.3 comes only from conda-forge.
+if ! command -v micromamba; then
+  conda create --yes --quiet --override-channels --channel conda-forge --prefix "$RUNNER_TEMP/mamba" micromamba
+  sudo ln -s "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/
+fi
