@@ -15,3 +15,6 @@ if ! command -v micromamba; then
   conda create --yes --quiet --override-channels --channel conda-forge --prefix "$RUNNER_TEMP/mamba" micromamba
   sudo ln -s "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/
 fi
+
+# Without the device, the tests that mount with FUSE would be skipped, and a release must run them.
+[[ -c /dev/fuse ]] || { echo 'this machine has no /dev/fuse' >&2; exit 1; }
