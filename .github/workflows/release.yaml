@@ -14,10 +14,6 @@ concurrency:
   group: release-${{ github.ref }}
   cancel-in-progress: false
 
-env:
-  IMAGE: ghcr.io/etcd-upkeep/etcd-upkeep
-  CHARTS: ghcr.io/etcd-upkeep/charts
-
 jobs:
   check:
     runs-on: ubuntu-24.04
@@ -27,6 +23,7 @@ jobs:
     outputs:
       version: ${{ steps.version.outputs.version }}
       created: ${{ steps.version.outputs.created }}
+      registry: ${{ steps.version.outputs.registry }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -36,6 +33,7 @@ jobs:
         run: |
           echo "version=${GITHUB_REF_NAME#v}" >>"$GITHUB_OUTPUT"
           echo "created=$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y-%m-%dT%H:%M:%SZ)" >>"$GITHUB_OUTPUT"
+          echo "registry=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >>"$GITHUB_OUTPUT" # image names are lowercase
 
   test:
     needs: check
@@ -53,6 +51,8 @@ jobs:
             runner: ubuntu-24.04
           - arch: arm64
             runner: ubuntu-24.04-arm
+    env:
+      REGISTRY: ${{ needs.check.outputs.registry }}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 20
     permissions:
@@ -65,6 +65,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - run: build/set-owner.sh "$REGISTRY" "$GITHUB_REPOSITORY"
       - uses: docker/setup-buildx-action@37fe631027851001ddb9b187196cc803df7f5f0e # v4.3.0
       - uses: docker/login-action@4907a6ddec9925e35a0a9e82d7399ccc52663121 # v4.1.0
         with:
@@ -80,7 +81,7 @@ jobs:
             VERSION=${{ needs.check.outputs.version }}
             REVISION=${{ github.sha }}
             CREATED=${{ needs.check.outputs.created }}
-          outputs: type=image,name=${{ env.IMAGE }},push-by-digest=true,name-canonical=true,push=true
+          outputs: type=image,name=${{ env.REGISTRY }}/etcd-upkeep,push-by-digest=true,name-canonical=true,push=true
           sbom: true
           provenance: mode=max
       - id: digest
@@ -91,7 +92,9 @@ jobs:
 
   # The images have only digests so far. They get no tag or signature if a high or critical vulnerability has a fix.
   scan:
-    needs: build
+    needs: [check, build]
+    env:
+      IMAGE: ${{ needs.check.outputs.registry }}/etcd-upkeep
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -122,6 +125,8 @@ jobs:
 
   image:
     needs: [check, build, scan]
+    env:
+      IMAGE: ${{ needs.check.outputs.registry }}/etcd-upkeep
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -153,6 +158,8 @@ jobs:
 
   chart:
     needs: [check, image]
+    env:
+      REGISTRY: ${{ needs.check.outputs.registry }}
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -169,18 +176,21 @@ jobs:
           username: ${{ github.actor }}
           password: ${{ github.token }}
       - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
+      - run: build/set-owner.sh "$REGISTRY" "$GITHUB_REPOSITORY"
       - env:
           VERSION: ${{ needs.check.outputs.version }}
           TOKEN: ${{ github.token }}
         run: |
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           helm package chart
-          helm push "etcd-upkeep-$VERSION.tgz" "oci://$CHARTS" 2>&1 | tee push.log
+          helm push "etcd-upkeep-$VERSION.tgz" "oci://$REGISTRY/charts" 2>&1 | tee push.log
           digest=$(sed -n 's/^Digest: *//p' push.log)
-          cosign sign --yes "$CHARTS/etcd-upkeep@${digest:?helm printed no digest}"
+          cosign sign --yes "$REGISTRY/charts/etcd-upkeep@${digest:?helm printed no digest}"
 
   publish:
     needs: [check, image, chart]
+    env:
+      REGISTRY: ${{ needs.check.outputs.registry }}
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -193,6 +203,7 @@ jobs:
         with:
           node-version: 24
       - run: npm ci --ignore-scripts
+      - run: build/set-owner.sh "$REGISTRY" "$GITHUB_REPOSITORY"
       - run: build/release-assets.sh assets
       - env:
           GH_TOKEN: ${{ github.token }}

@@ -111,6 +111,20 @@ test('the image of each architecture is scanned before anything is tagged, signe
   for (const name of ['chart', 'publish']) assert.ok(jobs[name].needs.includes('image'), name);
 });
 
+test('under another owner, the image, the chart and the krew manifest refer to that owner', async () => {
+  await using copy = await scratchFolder('owner');
+  const published = ['Dockerfile', 'chart', 'krew'];
+  for (const name of [...published, 'build/set-owner.sh'])
+    await cp(join(REPOSITORY, name), join(copy.path, name), { recursive: true });
+  await runProgram(join(copy.path, 'build/set-owner.sh'), ['ghcr.io/acme', 'Acme/upkeep']);
+  const read = (name: string) => readFile(join(copy.path, name), 'utf8');
+  for (const name of ['chart/values.yaml', 'chart/files/defaults.yaml'])
+    assert.equal(parse(await read(name)).image.repository, 'ghcr.io/acme/etcd-upkeep');
+  assertMentions(await read(KREW), 'https://github.com/Acme/upkeep/releases/download/');
+  const search = ['-rE', String.raw`\.(io|com)/etcd-upkeep/`, ...published];
+  await assert.rejects(runProgram('grep', search, { cwd: copy.path }), /failed \(1\)/);
+});
+
 /** Returns the message with which check-release refuses a tag. */
 const refuse = (tag: string): Promise<string> =>
   check(tag).then(assert.fail, (error: Error) => error.message.replace(/^[^]*? failed \(\d+\): /, ''));
