@@ -8,9 +8,8 @@ updates:
       aws-sdk: { patterns: ["@aws-sdk/*"] }
       lint: { patterns: ["oxlint", "oxlint-tsgolint", "@biomejs/biome", "typescript"] }
     ignore:
-      # These follow the major version of Node in the image.
+      # These follow the version of Node in the image. Update `node` in the Dockerfile's pull request.
       - dependency-name: node
-        update-types: ["version-update:semver-major"]
       - dependency-name: "@types/node"
         update-types: ["version-update:semver-major"]
   - package-ecosystem: github-actions
@@ -24,3 +23,6 @@ updates:
     ignore:
       - dependency-name: "*"
         update-types: ["version-update:semver-major"]
+      # The image needs etcdutl 3.6.
+      - dependency-name: "*etcd"
+        update-types: ["version-update:semver-minor"]

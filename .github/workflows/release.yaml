@@ -24,6 +24,7 @@ jobs:
       version: ${{ steps.version.outputs.version }}
       created: ${{ steps.version.outputs.created }}
       registry: ${{ steps.version.outputs.registry }}
+      base: ${{ steps.version.outputs.base }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -34,6 +35,7 @@ jobs:
           echo "version=${GITHUB_REF_NAME#v}" >>"$GITHUB_OUTPUT"
           echo "created=$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y-%m-%dT%H:%M:%SZ)" >>"$GITHUB_OUTPUT"
           echo "registry=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >>"$GITHUB_OUTPUT" # image names are lowercase
+          echo "base=$(sed -n 's/^FROM \(.*\) AS node$/\1/p' Dockerfile)" >>"$GITHUB_OUTPUT" # for the label base.name
 
   test:
     needs: check
@@ -78,6 +80,7 @@ jobs:
           context: . # the checkout, instead of a second clone
           platforms: linux/${{ matrix.arch }}
           build-args: |
+            BASE=${{ needs.check.outputs.base }}
             VERSION=${{ needs.check.outputs.version }}
             REVISION=${{ github.sha }}
             CREATED=${{ needs.check.outputs.created }}
