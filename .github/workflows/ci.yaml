@@ -4,7 +4,7 @@ on:
   pull_request:
   push:
     branches: [main]
-  workflow_call: # a release runs it first
+  workflow_call: # for a release whose commit has not passed yet
 
 permissions: {}
 

@@ -19,8 +19,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
     permissions:
+      actions: read
       contents: read
     outputs:
+      tested: ${{ steps.ci.outputs.tested }}
       version: ${{ steps.version.outputs.version }}
       created: ${{ steps.version.outputs.created }}
       registry: ${{ steps.version.outputs.registry }}
@@ -36,16 +38,26 @@ jobs:
           echo "created=$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y-%m-%dT%H:%M:%SZ)" >>"$GITHUB_OUTPUT"
           echo "registry=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >>"$GITHUB_OUTPUT" # image names are lowercase
           echo "base=$(sed -n 's/^FROM \(.*\) AS node$/\1/p' Dockerfile)" >>"$GITHUB_OUTPUT" # for the label base.name
+      # If the query fails, the output is empty, and the tests run.
+      - id: ci
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          passed=(--workflow ci.yaml --commit "$GITHUB_SHA" --event push --status success)
+          echo "tested=$(gh run list "${passed[@]}" --json databaseId --jq 'length > 0')" >>"$GITHUB_OUTPUT"
 
+  # Not repeated if this commit has already passed on main.
   test:
     needs: check
+    if: needs.check.outputs.tested != 'true'
     uses: ./.github/workflows/ci.yaml
     permissions:
       contents: read
 
   # Native runners, because the image contains a compile cache for its CPU architecture. Emulation would get it wrong.
+  # Runs beside the tests, so that the scan reports early.
   build:
-    needs: [check, test]
+    needs: check
     strategy:
       matrix:
         include:
@@ -126,8 +138,10 @@ jobs:
           grype "registry:$IMAGE@$AMD64" --platform linux/amd64 --only-fixed --fail-on high
           grype "registry:$IMAGE@$ARM64" --platform linux/arm64 --only-fixed --fail-on high
 
+  # Without !cancelled(), a skipped `test` would skip this job and all later ones.
   image:
-    needs: [check, build, scan]
+    needs: [check, test, build, scan]
+    if: ${{ !cancelled() && needs.scan.result == 'success' && (needs.test.result == 'success' || needs.check.outputs.tested == 'true') }}
     env:
       IMAGE: ${{ needs.check.outputs.registry }}/etcd-upkeep
     runs-on: ubuntu-24.04
@@ -161,6 +175,7 @@ jobs:
 
   chart:
     needs: [check, image]
+    if: ${{ !cancelled() && needs.image.result == 'success' }}
     env:
       REGISTRY: ${{ needs.check.outputs.registry }}
     runs-on: ubuntu-24.04
@@ -192,6 +207,7 @@ jobs:
 
   publish:
     needs: [check, image, chart]
+    if: ${{ !cancelled() && needs.chart.result == 'success' }}
     env:
       REGISTRY: ${{ needs.check.outputs.registry }}
     runs-on: ubuntu-24.04

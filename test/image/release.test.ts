@@ -101,14 +101,20 @@ test('every action is pinned to a commit, and no job has a permission that it di
   }
 });
 
-test('the image of each architecture is scanned before anything is tagged, signed or published', async () => {
+test('nothing is tagged, signed or published before the tests and the scan of each architecture pass', async () => {
   const { jobs } = parse(await readFile(join(WORKFLOWS, 'release.yaml'), 'utf8'));
   for (const { arch } of jobs.build.strategy.matrix.include) {
     const scan = `grype "registry:$IMAGE@$${arch.toUpperCase()}" --platform linux/${arch} --only-fixed --fail-on high`;
     assert.ok(jobs.scan.steps.at(-1).run.split('\n').includes(scan), arch);
   }
   assert.ok(jobs.image.needs.includes('scan'));
-  for (const name of ['chart', 'publish']) assert.ok(jobs[name].needs.includes('image'), name);
+  // A job with its own condition no longer stops by itself when an earlier job fails.
+  for (const [name, earlier] of Object.entries({ image: 'scan', chart: 'image', publish: 'chart' }))
+    assertMentions(jobs[name].if, `&& needs.${earlier}.result == 'success'`);
+  assertMentions(
+    jobs.image.if,
+    "&& (needs.test.result == 'success' || needs.check.outputs.tested == 'true')",
+  );
 });
 
 test('under another owner, the image, the chart and the krew manifest refer to that owner', async () => {
