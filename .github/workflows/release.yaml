@@ -34,10 +34,12 @@ jobs:
       - run: .ci/check-release "$GITHUB_REF_NAME"
       - id: version
         run: |
-          echo "version=${GITHUB_REF_NAME#v}" >>"$GITHUB_OUTPUT"
-          echo "created=$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y-%m-%dT%H:%M:%SZ)" >>"$GITHUB_OUTPUT"
-          echo "registry=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >>"$GITHUB_OUTPUT" # image names are lowercase
-          echo "base=$(sed -n 's/^FROM \(.*\) AS node$/\1/p' Dockerfile)" >>"$GITHUB_OUTPUT" # for the label base.name
+          {
+            echo "version=${GITHUB_REF_NAME#v}"
+            echo "created=$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y-%m-%dT%H:%M:%SZ)"
+            echo "registry=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" # image names are lowercase
+            echo "base=$(sed -n 's/^FROM \(.*\) AS node$/\1/p' Dockerfile)" # for the label base.name
+          } >>"$GITHUB_OUTPUT"
       # If the query fails, the output is empty, and the tests run.
       - id: ci
         env:
