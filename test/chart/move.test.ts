@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { after, before, beforeEach, test } from 'node:test';
 import { CHART, type Container } from '../support/kubernetes/chart.ts';
 import { toCopyEnv } from '../support/stores/copy-variables.ts';
@@ -8,9 +11,12 @@ import { BUCKET, type GcsServer, startGcs } from '../support/stores/gcs-server.t
 import { read } from '../support/docs/pages.ts';
 import { ENCRYPTED, PLAIN, RELEASED_STORE, ZSTD } from '../support/backups/released-store.ts';
 import { assertCommandEnded, runJson, runCommand } from '../support/process/run-command.ts';
+import { guardProcess } from '../support/process/process-guard.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { ACCESS_KEY, type S3Server, SECRET_KEY, startS3 } from '../support/stores/s3-server.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
+import { waitUntil } from '../support/util/wait.ts';
 import { helm, kubernetes } from '../support/tools/tools.ts';
 import { type Server, startServer } from './server.ts';
 
@@ -65,11 +71,32 @@ async function addToOld(name: string): Promise<void> {
   assertCommandEnded(await runCommand(['copy', name], env), 0);
 }
 
-/** In a shell, without waiting for pods. */
-function runShell(commands: string): Promise<string> {
-  const env = { ...server.api.env, ...s3.env(), PATH: `${join(reader.path, 'bin')}:${process.env['PATH']}` };
-  const script = commands.replaceAll(/^ *until .*\n/gm, '');
-  return runProgram('bash', ['-euc', script], { cwd: reader.path, env });
+const buildEnv = () => ({
+  ...server.api.env,
+  ...s3.env(),
+  PATH: `${join(reader.path, 'bin')}:${join(REPOSITORY, 'bin')}:${process.env['PATH']}`,
+});
+
+const runShell = (commands: string): Promise<string> =>
+  runProgram('bash', ['-euc', commands], { cwd: reader.path, env: buildEnv() });
+
+/** Runs commands that end with a call of the plugin, and returns the container of its Job. Then it stops the plugin. */
+async function readPluginJob(commands: string): Promise<Container & { args?: string[] }> {
+  const script = commands.replace('kubectl etcd-upkeep', 'exec $&');
+  const shell = spawn('bash', ['-euc', script], {
+    cwd: reader.path,
+    env: buildEnv(),
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
+  guardProcess(shell);
+  const [ended, messages] = [once(shell, 'close'), text(shell.stderr)];
+  const listJobs = async () =>
+    JSON.parse(await server.api.kubectl(NAMESPACE, 'get', 'jobs', '--output=json')).items;
+  await waitUntil('a Job exists', async () => shell.exitCode !== null || (await listJobs()).length > 0);
+  const [job] = await listJobs();
+  shell.kill();
+  assert.deepEqual(await ended, [143, null], await messages);
+  return job.spec.template.spec.containers[0];
 }
 
 function readBlocks(page: string, heading: string): string[] {
@@ -91,26 +118,13 @@ async function readVariables({ env }: Container): Promise<Record<string, string>
   return variables;
 }
 
-/** Each Job's container, by the Job's name without its time. */
-async function jobs(): Promise<Map<string, Container & { args?: string[] }>> {
-  const { items } = JSON.parse(await server.api.kubectl(NAMESPACE, 'get', 'jobs', '--output=json'));
-  return new Map(
-    items.map(
-      (job: { metadata: { name: string }; spec: { template: { spec: { containers: unknown[] } } } }) => [
-        job.metadata.name.replace(/-\d+$/, ''),
-        job.spec.template.spec.containers[0],
-      ],
-    ),
-  );
-}
-
 const CLOUDS = {
-  'another bucket in S3': { blocks: [0, 2, 3, 4, 5], store: `s3://${BUCKET}/new?forcePathStyle=true` },
-  'Google Cloud Storage': { blocks: [1, 2, 3, 4, 5], store: `gs://${BUCKET}/new` },
+  'another bucket in S3': { blocks: [0, 2, 3, 4], store: `s3://${BUCKET}/new?forcePathStyle=true` },
+  'Google Cloud Storage': { blocks: [1, 2, 3, 4], store: `gs://${BUCKET}/new` },
 };
 
 for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
-  test(`all backups of a release move to ${where}, including those created during the move`, async () => {
+  test(`all backups of a release move to ${where}, and only copied ones are deleted`, async () => {
     const all = readBlocks('docs/backups.md', 'Move to another store').map((block) =>
       block
         .replaceAll(/(?:s3|gs):\/\/new\/etcd/g, store)
@@ -120,30 +134,28 @@ for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
         .replace('=ID ', `=${ACCESS_KEY} `)
         .replace('=KEY\n', `=${SECRET_KEY}\n`),
     );
-    const [name = '', write = '', change = '', copy = '', remove = ''] = blocks.map((index) => all[index]);
+    const [prepare = '', copy = '', change = '', remove = ''] = blocks.map((index) => all[index]);
     // The servers of this test, which the page does not know.
     const here = { ...s3.env(), ...gcs.env };
     const { AWS_ACCESS_KEY_ID: _id, AWS_SECRET_ACCESS_KEY: _secret, ...servers } = here;
 
-    await runShell(`${name}${write}${change}`);
-    const next = (await jobs()).get('after-the-move');
-    assert.ok(next);
+    // Each shell needs the variable with the new store's values.
+    const [name = ''] = /^new=.*\n/m.exec(prepare) ?? [];
+
+    await addToOld(ZSTD);
+    const job = await readPluginJob(`${prepare}${copy}`);
+    assert.deepEqual(job.args, ['copy']);
+    const { BACKUP_COPY_GOOGLE_APPLICATION_CREDENTIALS: file, ...env } = await readVariables(job);
+    assert.equal(file !== undefined, store.startsWith('gs:'));
+    assertCommandEnded(await runCommand(['copy'], { ...env, ...servers }), 0);
+
+    const next = await readPluginJob(`${name}${change}`);
     const { GOOGLE_APPLICATION_CREDENTIALS: _, ...moved } = await readVariables(next);
     assert.deepEqual(
       Object.keys(moved).filter((variable) => variable.startsWith('BACKUP_COPY_')),
       [],
     );
     assert.equal(moved['BACKUP_KEEP_DAILY'], '5');
-
-    // A run that began before the switch.
-    await addToOld(ZSTD);
-    await runShell(copy);
-    const job = (await jobs()).get('copy');
-    assert.ok(job);
-    assert.deepEqual(job.args, ['copy']);
-    const { BACKUP_COPY_GOOGLE_APPLICATION_CREDENTIALS: file, ...env } = await readVariables(job);
-    assert.equal(file !== undefined, store.startsWith('gs:'));
-    assertCommandEnded(await runCommand(['copy'], { ...env, ...servers }), 0);
 
     // A guard that still has the old settings.
     await addToOld(ENCRYPTED);
@@ -158,7 +170,6 @@ for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
       [[ZSTD, PLAIN], `${store.replace(/\?.*/, '')}/prod`],
     );
 
-    await runShell(copy);
     assertCommandEnded(await runCommand(['copy'], { ...env, ...servers }), 0);
     assert.equal((await runJson(['list'], { ...moved, ...servers })).backups.length, 3);
   });
@@ -166,12 +177,10 @@ for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
 
 test('helm rollback leads back to the old bucket', async () => {
   const [name = '', , write = '', change = ''] = readBlocks('docs/backups.md', 'Move to another store');
-  await runShell(`${name}${write}${change}`);
+  await runShell(`${name}${write}${change}`.replaceAll(/(?:aws|kubectl etcd-upkeep) /g, ': '));
   const history = JSON.parse(await runShell(`helm history etcd-upkeep ${NAMESPACE} --output=json`));
   await runShell(`helm rollback etcd-upkeep ${history.at(-3).revision} ${NAMESPACE}`);
-  await runShell(`kubectl ${NAMESPACE} create job --from=cronjob/etcd-upkeep back`);
-  const job = (await jobs()).get('back');
-  assert.ok(job);
+  const job = await readPluginJob('kubectl etcd-upkeep run');
   await runShell(`kubectl ${NAMESPACE} delete secret new-backups`);
   const { BACKUP_STORE, BACKUP_COPY_STORE, AWS_ACCESS_KEY_ID } = await readVariables(job);
   assert.deepEqual([BACKUP_STORE, BACKUP_COPY_STORE, AWS_ACCESS_KEY_ID], [OLD, undefined, ACCESS_KEY]);
