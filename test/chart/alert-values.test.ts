@@ -57,7 +57,7 @@ test('the values name every alert, with the severity in the documentation', asyn
   assert.deepEqual(Object.keys(values.prometheusRule.alerts), [...new Set(getNames(standard))]);
   const page = await readFile(join(REPOSITORY, 'docs/monitoring.md'), 'utf8');
   for (const name of new Set(getNames(standard))) {
-    const [, documented = ''] = new RegExp(`^\\| \\[${name}\\][^|]*\\| ([^|]*) \\|`, 'm').exec(page) ?? [];
+    const [, documented = ''] = new RegExp(`^### ${name}\n\n\\((.*?)\\)`, 'm').exec(page) ?? [];
     const severities = named(standard, name).map(({ labels }) => labels.severity);
     assert.deepEqual(documented.split(', ').toSorted(), severities.toSorted(), name);
   }
