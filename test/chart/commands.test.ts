@@ -11,14 +11,15 @@ import { type Server, startServer } from './server.ts';
 
 /** Runs the commands of the documentation, unchanged and in order, on an empty cluster. */
 
-const PAGES = ['docs/install.md', 'chart/README.md'];
+/** Each page, and how many releases it installs: one on kubeadm, and one for an external etcd. */
+const PAGES = Object.entries({ 'docs/install.md': 2, 'chart/README.md': 1 });
 /** The files that the reader has. Their content is not read. */
 const FILES = ['ca.crt', 'tls.crt', 'tls.key', 'backup-key.txt'];
 const EXAMPLE_VALUES = 'docs/examples/values.yaml';
 /** A well-formed age public key, for the placeholder in the example values. */
 const RECIPIENT = `age1${'q'.repeat(58)}`;
 
-for (const [index, page] of PAGES.entries()) {
+for (const [index, [page, releases]] of PAGES.entries()) {
   const version = pickHelm(index);
 
   describe(`helm ${version}`, () => {
@@ -59,7 +60,7 @@ for (const [index, page] of PAGES.entries()) {
       for (const block of extractCommands(await readFile(join(REPOSITORY, page), 'utf8')))
         await shell.run(block);
       const listed = await server.helm(version, 'default', 'list', '--all-namespaces', '--short');
-      assert.equal(listed, 'etcd-upkeep\netcd-upkeep\n', 'one on kubeadm, one for any other etcd');
+      assert.equal(listed, 'etcd-upkeep\n'.repeat(releases));
     });
   });
 }
