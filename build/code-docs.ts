@@ -6,8 +6,8 @@ import { CODE_GROUPS } from '../src/codes.ts';
 
 export const TROUBLESHOOTING = join(import.meta.dirname, '../docs/troubleshooting.md');
 
-/** Their messages end with the next step, or there is none. */
-const WITHOUT_REMEDY = new Set(['skipped', 'command', 'restore']);
+/** The page has the remedies of failed backups and urgent problems. `help CODE` prints the others. */
+const WITHOUT_REMEDY = new Set(['deferrable', 'warning', 'skipped', 'command', 'restore']);
 
 function formatGroup(name: string, rows: Record<string, readonly [string, string]>): string {
   const codes = Object.keys(rows).map((code) => `\`${code}\``);

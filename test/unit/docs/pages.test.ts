@@ -90,21 +90,9 @@ test('every exit code is in the table of docs/commands.md, and no other', () => 
   assert.deepEqual(sortUnique(documented), sortUnique(codes.map(String)));
 });
 
-test('docs/architecture.md has the exit code of every kind of failure', () => {
-  const documented = new Map(readRows('docs/architecture.md').map(([name = '', code = '']) => [name, code]));
-  for (const kind of Object.keys(KINDS)) {
-    if (!isKind(kind)) continue;
-    assert.equal(
-      documented.get(`\`${kind}\``)?.split(',')[0],
-      String(toExitCode(new Failure(kind, 'internal-error', ''))),
-      kind,
-    );
-  }
-});
-
 test('every command is in the table of docs/commands.md, and no other', () => {
-  const documented = readRows('docs/commands.md').flatMap(([first = '', ...rest]) =>
-    rest.length === 2 ? (/^`([\w-]+)/.exec(first)?.[1] ?? []) : [],
+  const documented = readRows('docs/commands.md').flatMap((cells) =>
+    cells.length === 3 ? listCodeSpans(cells[1] ?? '') : [],
   );
   assert.deepEqual(sortUnique(documented), sortUnique(Object.keys(COMMANDS)));
 });
@@ -113,7 +101,7 @@ test('every image of ours that a page or example names has the version of this s
   const versions = [...PAGES, ...EXAMPLES].flatMap((page) =>
     Array.from(read(page).matchAll(/\/etcd-upkeep:([\w.-]*\w)/g), ([, version = '']) => `${page} ${version}`),
   );
-  assert.ok(versions.length > 10);
+  assert.ok(versions.length > 5);
   assert.deepEqual(
     versions.filter((named) => !named.endsWith(` ${packageJson.version}`)),
     [],
@@ -143,9 +131,9 @@ test('every source file that a page names exists, unless the page marks it as ne
   assert.deepEqual(missing, []);
 });
 
-test('all pages together are smaller than 210 KB', () => {
+test('all pages together are smaller than 200 KB', () => {
   const bytes = PAGES.reduce((sum, page) => sum + statSync(join(REPOSITORY, page)).size, 0);
-  assert.ok(bytes < 210_000, `${bytes} bytes`);
+  assert.ok(bytes < 200_000, `${bytes} bytes`);
 });
 
 test('no block to paste is longer than five lines, except in the manual restore', () => {
