@@ -1,19 +1,20 @@
-# The defaults are the pinned stages below. To use other images, pass --build-arg BASE=... or ETCD=...
-ARG BASE=node
-ARG ETCD=etcd
+# To replace a pinned image, pass --build-arg BASE=... or ETCD=...
+# Their defaults are in the FROM lines, because buildah 1.28 skips a stage that only the default of an ARG names.
+ARG BASE
+ARG ETCD
 # The job reports the version in package.json. The build fails if this one differs.
 ARG VERSION=0.3.0
 
 # Pinned by the digest of the multi-platform index, because a tag can move between two builds of one commit.
 # The pins are in FROM lines, because Dependabot does not read ARG.
-FROM docker.io/library/node:24.21.0-bookworm-slim@sha256:d6aa754f16b3197301076f047b5def2f02ea1dbbc2ca920407d46d7ec7f87b20 AS node
+FROM docker.io/library/node:24.21.0-bookworm-slim@sha256:d6aa754f16b3197301076f047b5def2f02ea1dbbc2ca920407d46d7ec7f87b20 AS pinned-node
 # Provides etcdutl, which creates a member's data directory for `restore`. Version 3.6 reads snapshots of etcd 3.5 to 3.7.
 # After changing it, run `npm run notices`.
-FROM quay.io/coreos/etcd:v3.6.16@sha256:a9c7cc12156f4b26ca41f0b57ba5b76c45037ff6c1e47ea3d68cb7908d48a965 AS etcd
+FROM quay.io/coreos/etcd:v3.6.16@sha256:a9c7cc12156f4b26ca41f0b57ba5b76c45037ff6c1e47ea3d68cb7908d48a965 AS pinned-etcd
 
-FROM ${ETCD} AS etcdutl
+FROM ${ETCD:-pinned-etcd} AS etcd
 
-FROM ${BASE} AS build
+FROM ${BASE:-pinned-node} AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 # Install scripts are for development only.
@@ -35,7 +36,7 @@ RUN ETCDCTL_ENDPOINTS=http://127.0.0.1:1 ETCDCTL_DIAL_TIMEOUT=1s NODE_COMPILE_CA
     node --import /build/build/load-all.ts lib/main.js; test $? -eq 3 \
  && cd .compile-cache && for cache in *-0; do ln -s "$cache" "${cache%-0}-65532"; done \
  && chmod -R a+rX,go-w /app
-COPY --from=etcdutl /usr/local/bin/etcdutl /image/usr/local/bin/etcdutl
+COPY --from=etcd /usr/local/bin/etcdutl /image/usr/local/bin/etcdutl
 # Fails if a component has no license text.
 RUN sh /build/build/image-root.sh /image $(find /app -name '*.node') \
  && node /build/build/notices/image.ts /image /app

@@ -38,7 +38,7 @@ jobs:
             echo "version=${GITHUB_REF_NAME#v}"
             echo "created=$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y-%m-%dT%H:%M:%SZ)"
             echo "registry=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" # image names are lowercase
-            echo "base=$(sed -n 's/^FROM \(.*\) AS node$/\1/p' Dockerfile)" # for the label base.name
+            echo "base=$(sed -n 's/^FROM \(.*\) AS pinned-node$/\1/p' Dockerfile)" # for the label base.name
           } >>"$GITHUB_OUTPUT"
       # If the query fails, the output is empty, and the tests run.
       - id: ci

@@ -51,13 +51,15 @@ describe('the lock file', () => {
 describe('the Dockerfile', () => {
   test('the Dockerfile pins its base image by digest, with the Node version that is tested', async () => {
     const dockerfile = await read('Dockerfile');
-    const base = /^FROM (\S+) AS node$/m.exec(dockerfile)?.[1] ?? '';
+    const base = /^FROM (\S+) AS pinned-node$/m.exec(dockerfile)?.[1] ?? '';
     assert.match(base, /^docker\.io\/library\/node:\d+\.\d+\.\d+-bookworm-slim@sha256:[0-9a-f]{64}$/);
     const { devDependencies } = JSON.parse(await read('package.json'));
     assert.ok(base.includes(`node:${devDependencies.node}-`), `${base} is not Node ${devDependencies.node}`);
     for (const [line] of dockerfile.matchAll(/^FROM .*/gm))
-      assert.match(line, /^FROM (\$\{(BASE|ETCD)\}|\S+ AS (node|etcd)$|scratch$)/);
-    assert.match(dockerfile, /^ARG BASE=node\nARG ETCD=etcd$/m);
-    assert.match(dockerfile, /^FROM quay\.io\/coreos\/etcd:v3\.6\.\d+@sha256:[0-9a-f]{64} AS etcd$/m);
+      assert.match(
+        line,
+        /^FROM (\$\{(BASE:-pinned-node|ETCD:-pinned-etcd)\}|\S+ AS pinned-(node|etcd)$|scratch$)/,
+      );
+    assert.match(dockerfile, /^FROM quay\.io\/coreos\/etcd:v3\.6\.\d+@sha256:[0-9a-f]{64} AS pinned-etcd$/m);
   });
 });
