@@ -4,6 +4,7 @@ import { join, dirname, normalize } from 'node:path';
 import { test } from 'node:test';
 import { CODES, explainCode } from '../../../src/codes.ts';
 import { COMMANDS } from '../../../src/cli.ts';
+import { loadConfig } from '../../../src/config/config.ts';
 import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { type EndSignal, toExitCode, Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
 import { insertCodes } from '../../../build/code-docs.ts';
@@ -72,6 +73,16 @@ test('docs/configuration.md lists the values of variables that take only a few',
       () => OWN_VARIABLES[name].parse('x'),
       ({ message }: Error) => message.includes(`[${listCodeSpans(values).join(', ')}]`),
     );
+  }
+});
+
+test('the examples of retention in docs/backups.md show the rules that a run applies', () => {
+  const [, ...examples] = readRows('docs/backups.md').filter((cells) => cells.length === 6);
+  assert.ok(examples.length > 0);
+  for (const [given = '', ...counts] of examples) {
+    const env = Object.fromEntries(listCodeSpans(given).map((rule) => `BACKUP_KEEP_${rule}`.split('=')));
+    const { last, hourly, daily, weekly, monthly } = loadConfig(env).backup.keep;
+    assert.deepEqual([last, hourly, daily, weekly, monthly], counts.map(Number), given);
   }
 });
 
