@@ -49,6 +49,7 @@ const MISTAKES: [string[], string][] = [
   [['run', '--dry-run=client'], '"--dry-run=client"'],
   [['run', '--hold', '--dry-run'], '--hold'],
   [['run', '--hold='], '--hold'],
+  [['drill', 'latest'], '"latest"'],
   [['list', '-n'], '-n'],
   [['delete', 'NAME', '--yes', '--dry-run'], '--dry-run'],
   [['--store', 'copy', 'runs'], '"--store"'],

@@ -17,6 +17,7 @@ import { installPlugin, type Plugin, type PluginResult, readHistory } from './pl
 import {
   completeJob,
   createJob,
+  DRILL,
   install,
   listJobs,
   NAMESPACE,
@@ -94,6 +95,21 @@ test('a run shows its log as text, holds its backup, and counts as a run of the 
   assert.equal(pings, 1);
   assert.equal((await listBackups())[0]?.held, ODD);
   await poll('a recorded success', async () => (await readHistory(node)).lastSuccessfulTime);
+});
+
+test('a drill shows its result, or the log and exit code of the container that failed', async () => {
+  const { stdout } = assertExit(await plugin.call('drill'), 0);
+  assertMentions(stdout, (await listBackups())[0]?.name ?? 'a backup');
+  await configure({ clusterName: 'empty', drill: { enabled: true } });
+  const failed = assertExit(await plugin.call('drill'), 4, 'fetch');
+  assertMentions(failed.stdout, '[backup-not-found]');
+  const owners = '--output=jsonpath={.items[*].metadata.ownerReferences[0].name}';
+  const drills = await kubectl('get', 'jobs', '--selector=app.kubernetes.io/component=drill', owners);
+  assert.equal(drills, `${DRILL} ${DRILL}`);
+  await kubectl('delete', 'jobs', '--selector=app.kubernetes.io/component=drill');
+  await configure({ drill: { enabled: false } });
+  assertExit(await plugin.call('drill'), 2, 'drill.enabled');
+  await configure({ guard: { enabled: true }, drill: { enabled: true } });
 });
 
 test('other commands and a dry run leave the history alone, and send no heartbeat', async () => {
