@@ -80,6 +80,9 @@ const buildEnv = () => ({
 const runShell = (commands: string): Promise<string> =>
   runProgram('bash', ['-euc', commands], { cwd: reader.path, env: buildEnv() });
 
+const listJobs = async () =>
+  JSON.parse(await server.api.kubectl(NAMESPACE, 'get', 'jobs', '--output=json')).items;
+
 /** Runs commands that end with a call of the plugin, and returns the container of its Job. Then it stops the plugin. */
 async function readPluginJob(commands: string): Promise<Container & { args?: string[] }> {
   const script = commands.replace('kubectl etcd-upkeep', 'exec $&');
@@ -90,8 +93,6 @@ async function readPluginJob(commands: string): Promise<Container & { args?: str
   });
   guardProcess(shell);
   const [ended, messages] = [once(shell, 'close'), text(shell.stderr)];
-  const listJobs = async () =>
-    JSON.parse(await server.api.kubectl(NAMESPACE, 'get', 'jobs', '--output=json')).items;
   await waitUntil('a Job exists', async () => shell.exitCode !== null || (await listJobs()).length > 0);
   const [job] = await listJobs();
   shell.kill();
