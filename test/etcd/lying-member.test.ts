@@ -151,7 +151,7 @@ describe('a member that sends invalid responses', () => {
 
   test('a member is refused if its status response never ends', async () => {
     fakeStatus(endless(Buffer.alloc(5), Buffer.alloc(65_536)));
-    assertMentions(await assertRefused('etcd-request-failed'), 65_536);
+    assertMentions(await assertRefused('etcd-request-failed'), 4 * 2 ** 20);
   });
 
   test('a member is refused if its status response is garbage', async () => {
