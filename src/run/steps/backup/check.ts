@@ -6,6 +6,7 @@ import { createLeafReader, estimateLeafReaderBytes } from '../../../bolt/leaves.
 import { getCompactRevision, MAX_STRUCTURE_BYTES, type Structure } from '../../../bolt/structure.ts';
 import { createUsageCounter, getUsageRevision } from '../../../bolt/usage/counter.ts';
 import { type ClusterStatus, type HashKV, formatMember, type Member } from '../../../etcd/types.ts';
+import { collectGarbage } from '../../../util/node-workarounds/garbage.ts';
 import { viewBytes, type BorrowedChunk } from '../../../util/streams.ts';
 import type { Run } from '../../context.ts';
 
@@ -41,6 +42,7 @@ export function createContentsChecker(source: Source, origin: Origin) {
       const structure = verifier.getStructure();
       if (structure === undefined) return recorder.warn('analysis-skipped', STRUCTURE_NOT_CHECKED);
       if (structure.revision < origin.revision) throw staleSnapshotError(member, structure, origin);
+      collectGarbage(); // otherwise the page index stays until long after the key counters have been allocated
       keys = createKeysChecker(source, origin, structure);
     },
     onReadBack: (chunk: BorrowedChunk): void => keys?.onReadBack(chunk),
