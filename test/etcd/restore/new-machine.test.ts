@@ -144,3 +144,18 @@ test('without the PKI a machine is refused, and with its own CA or certificate i
   const named = await createMachine({ [`${PKI}/etcd/peer.crt`]: Buffer.from(certificate) });
   assertMentions(await restore(named, 0, '--yes'), 'cp-9=https://192.0.2.99:2380');
 });
+
+test('settings that name certificates which the machine does not have yet are ignored with one plain line', async () => {
+  const root = await createMachine({ [`${PKI}/etcd/ca.key`]: 'the key of the CA' });
+  const env = {
+    ...site.env,
+    BACKUP_AGE_IDENTITY_FILE: join(scratch, 'key.txt'),
+    ETCDCTL_CACERT: join(root, 'missing-ca.crt'),
+  };
+  const { stderr } = assertCommandEnded(
+    await runRestore(scratch, ['latest', '--root', root, '--yes'], env),
+    0,
+  );
+  assertMentions(stderr, 'missing-ca.crt');
+  assert.doesNotMatch(stderr, /U\+000A/);
+});
