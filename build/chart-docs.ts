@@ -16,8 +16,8 @@ export const README_ARGS = [
   '--log-level=warn',
 ];
 
-/** The defaults for templates, which can read every file of a chart except values.yaml. */
-export const DEFAULTS_FILE = join(CHART, 'files/defaults.yaml');
+/** Templates cannot read values.yaml. This is a template, not a file, because recover.sh renders a release from its templates alone. */
+export const DEFAULTS_FILE = join(CHART, 'templates/_defaults.tpl');
 const METADATA_FILE = join(CHART, 'Chart.yaml');
 const KINDS = ['added', 'changed', 'deprecated', 'removed', 'fixed', 'security'];
 
@@ -26,9 +26,13 @@ export interface Change {
   description: string;
 }
 
-export async function buildDefaults(): Promise<string> {
+export async function buildDefaultsTemplate(): Promise<string> {
   const defaults = stringify(parse(await readFile(join(CHART, 'values.yaml'), 'utf8')), { lineWidth: 0 });
-  return `# Generated from values.yaml by \`npm run docs\`, because templates cannot read that file.\n${defaults}`;
+  return [
+    '{{/* Generated from values.yaml by `npm run docs`, for _values.tpl. */}}',
+    '{{- define "etcd-upkeep.defaults" -}}',
+    `${defaults.trimEnd()}\n{{- end }}\n`,
+  ].join('\n');
 }
 
 /** The values that the generated README does not describe. helm-docs drops a comment with a space before `--`. */
@@ -60,7 +64,7 @@ function replaceChanges(metadata: string, changelog: string): string {
 }
 
 if (import.meta.main) {
-  await writeFile(DEFAULTS_FILE, await buildDefaults());
+  await writeFile(DEFAULTS_FILE, await buildDefaultsTemplate());
   const changelog = await readFile(join(CHART, '../CHANGELOG.md'), 'utf8');
   await writeFile(METADATA_FILE, replaceChanges(await readFile(METADATA_FILE, 'utf8'), changelog));
   execFileSync(await helmDocs(), README_ARGS, { stdio: 'inherit' });

@@ -7,7 +7,7 @@ first template does the work, because Helm gives all of them the same context.
 */}}
 {{- define "etcd-upkeep.normalizeValues" -}}
 {{- if not (hasKey . "Derived") }}
-{{- $defaults := .Files.Get "files/defaults.yaml" | fromYaml }}
+{{- $defaults := include "etcd-upkeep.defaults" . | fromYaml }}
 {{- $_ := set . "Derived" (dict "defaults" (deepCopy $defaults)) }}
 {{- include "etcd-upkeep.dropEarlierDefaults" .Values }}
 {{- include "etcd-upkeep.applyDefaults" (dict "values" .Values "defaults" $defaults) }}

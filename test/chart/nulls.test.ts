@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { before, describe, test } from 'node:test';
 import { HELM_VERSIONS, parseManifests, renderText, renderPod } from '../support/kubernetes/chart.ts';
-import { DEFAULTS_FILE, buildDefaults } from '../../build/chart-docs.ts';
+import { DEFAULTS_FILE, buildDefaultsTemplate } from '../../build/chart-docs.ts';
 import { renderTexts } from './batch-render.ts';
 import { validateValues } from './schema.ts';
 import { KNOWN_PATHS, fillWithNulls, getValue, setNull, omitPath } from './values.ts';
@@ -54,9 +54,9 @@ async function renderOutcomes(rows: readonly object[]): Promise<string[]> {
   );
 }
 
-test('files/defaults.yaml matches values.yaml', async () => {
+test('_defaults.tpl matches values.yaml', async () => {
   const said = 'values.yaml changed: npm run docs updates it';
-  assert.ok((await readFile(DEFAULTS_FILE, 'utf8')) === (await buildDefaults()), said);
+  assert.ok((await readFile(DEFAULTS_FILE, 'utf8')) === (await buildDefaultsTemplate()), said);
 });
 
 const LEVELS = [...new Set(KNOWN_PATHS.map(({ length }) => length))];

@@ -1,4 +1,5 @@
-# Generated from values.yaml by `npm run docs`, because templates cannot read that file.
+{{/* Generated from values.yaml by `npm run docs`, for _values.tpl. */}}
+{{- define "etcd-upkeep.defaults" -}}
 global:
   imageRegistry: ""
   imagePullSecrets: []
@@ -497,3 +498,4 @@ networkPolicy:
     to: []
   extraEgress: []
 extraObjects: []
+{{- end }}
