@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { formatWarning } from '../../errors.ts';
 import { type AdminClient, LONG_CALL_TIMEOUT_MS, type MemberState } from '../../etcd/admin.ts';
 import { AUTH_DISABLED_WARNING, toEtcdError } from '../../etcd/errors.ts';
-import { pause } from '../../util/async.ts';
+import { pause, poll } from '../../util/async.ts';
 import { readMemberData } from '../data/member-data.ts';
 import { DATA } from '../data/swap.ts';
 import { readWal, type WalIdentity } from '../data/wal.ts';
@@ -24,7 +24,7 @@ const ATTEMPTS = 4;
 export async function verifyMember(target: Target, journal: Journal): Promise<void> {
   const { node, member, data, note, signal } = target;
   const directory = join(data, DATA);
-  if ((await findLockHolder(node, join(directory, 'snap/db'))) === undefined)
+  if (!(await isInUse(target, join(directory, 'snap/db'))))
     throw verifyError(
       `etcd responds, but it does not use ${node.toHostPath(directory)}. Compare its --data-dir with that directory`,
     );
@@ -115,4 +115,11 @@ async function clearInheritedAlarms(target: Target, client: AdminClient, state: 
 async function testWrite(client: AdminClient): Promise<void> {
   await client.put(RESTORE_KEY, '');
   await client.delete(RESTORE_KEY);
+}
+
+/** Asks for a while, because a defragmentation unlocks and replaces the database. k3s runs one at every start. */
+async function isInUse({ node, signal }: Target, database: string): Promise<boolean> {
+  for await (const _ of poll({ timeoutMs: 5000, pauseMs: 100, signal }))
+    if ((await findLockHolder(node, database)) !== undefined) return true;
+  return false;
 }
