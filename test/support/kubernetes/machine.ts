@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir } from 'node:fs/promises';
+import { mkdir, readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { plainEnv } from '../process/run-program.ts';
 import { getSystemdCgroup } from './sandbox.ts';
@@ -128,6 +128,7 @@ export async function startMachine({
   if (!ready || child.pid === undefined) {
     throw new Error(`the node's namespaces could not be made: ${(await complaint).trim()}`);
   }
+  const initPid = Number(await readFile(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8'));
   const own = `/proc/${child.pid}/ns`;
   const entered = [
     `--mount=${own}/mnt`,
@@ -139,8 +140,9 @@ export async function startMachine({
     pid: child.pid,
     inside: (command) => ['nsenter', ...entered, '--', ...command],
     [Symbol.asyncDispose]: async () => {
-      // A shutdown of systemd would unmount the disks.
-      if (systemdHost) child.kill('SIGKILL');
+      // A shutdown of systemd would unmount the disks. If unshare itself were killed, it would end before the machine's processes.
+      if (systemdHost && child.exitCode === null && child.signalCode === null)
+        process.kill(initPid, 'SIGKILL');
       child.stdin.end();
       await ended;
     },
