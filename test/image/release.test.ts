@@ -124,8 +124,8 @@ test('under another owner, the image, the chart and the krew manifest refer to t
     await cp(join(REPOSITORY, name), join(copy.path, name), { recursive: true });
   await runProgram(join(copy.path, 'build/set-owner.sh'), ['ghcr.io/acme', 'Acme/upkeep']);
   const read = (name: string) => readFile(join(copy.path, name), 'utf8');
-  for (const name of ['chart/values.yaml', 'chart/templates/_defaults.tpl'])
-    assert.equal(parse(await read(name)).image.repository, 'ghcr.io/acme/etcd-upkeep');
+  assert.equal(parse(await read('chart/values.yaml')).image.repository, 'ghcr.io/acme/etcd-upkeep');
+  assertMentions(await read('chart/templates/_defaults.tpl'), 'ghcr.io/acme/etcd-upkeep');
   assertMentions(await read(KREW), 'https://github.com/Acme/upkeep/releases/download/');
   const search = ['-rE', String.raw`\.(io|com)/etcd-upkeep/`, ...published];
   await assert.rejects(runProgram('grep', search, { cwd: copy.path }), /failed \(1\)/);
