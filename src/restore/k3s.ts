@@ -6,6 +6,7 @@ import type { ArchivedFile } from '../backup/files.ts';
 import { TRAILER_BYTES } from '../backup/verify.ts';
 import { openDatabase } from '../bolt/database.ts';
 import { ELEMENT_COUNT_OFFSET } from '../bolt/file/layout.ts';
+import { poll } from '../util/async.ts';
 import { getAt } from '../util/json.ts';
 import { readMemberData } from './data/member-data.ts';
 import { DATA, NEW, swapData } from './data/swap.ts';
@@ -175,6 +176,8 @@ const SNAPSHOT = 'reset.db';
 const SUCCESS = 'membership has been reset';
 /** A reset that cannot write to etcd tries again for ever. */
 const TIMEOUT_MS = 15 * 60_000;
+/** A reset can fail by chance: k3s copies etcd's directory while its own defragmentation renames a file in it. */
+const RESET_ATTEMPTS = 3;
 
 /**
  * Turns a database, or a snapshot, into a snapshot without alarms. k3s clears only the alarms of its own member ID, and
@@ -208,11 +211,16 @@ export async function resetCluster(
   server: K3sServer,
   journal: RestoreJournal,
 ): Promise<void> {
-  const { node, data, work, note } = target;
+  const { node, data, work, note, signal } = target;
   await mkdir(join(work, NEW), { recursive: true, mode: 0o700 }); // an earlier attempt has used it
   await swapData(target, journal);
   note(`running ${server.program} server --cluster-reset`);
-  const problem = await runReset(target, server, node.toHostPath(join(work, SNAPSHOT)));
+  let problem: string | undefined;
+  for await (const { attempt } of poll({ timeoutMs: TIMEOUT_MS, pauseMs: 1000, signal })) {
+    if (problem !== undefined) note(`repeating the reset, which failed: ${problem}`);
+    problem = await runReset(target, server, node.toHostPath(join(work, SNAPSHOT)));
+    if (problem === undefined || attempt === RESET_ATTEMPTS) break;
+  }
   const revision = (await readMemberData(join(data, DATA))).data?.revision ?? 0;
   if (problem !== undefined || revision < (journal.revision ?? 0))
     throw resetError(server, problem ?? `the data has only revision ${revision}`);
@@ -254,7 +262,7 @@ async function runReset(target: Target, server: K3sServer, snapshot?: string): P
     return { output: `it did not finish within ${TIMEOUT_MS / 60_000} minutes` };
   });
   await stopControlPlane(target, 0);
-  // k3s keeps what it has replaced, which was only the empty place.
+  // k3s keeps what it has replaced, which was only the empty place, or the result of a failed attempt.
   for (const name of await listDirectory(home))
     if (name.startsWith('etcd-old-') && !before.includes(name))
       await rm(join(home, name), { recursive: true });

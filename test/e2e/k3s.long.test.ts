@@ -49,6 +49,21 @@ test('--undo brings the old data back', async () => {
   assert.deepEqual(await server.listSecrets(), ['after', 'before']);
 });
 
+test('a reset that fails is repeated, and one that keeps failing can be continued', async () => {
+  // k3s cannot remove a mount point, so it fails where it copies etcd's directory, as in its race with a defragmentation.
+  const copy = `${SERVER}/db/etcd-tmp`;
+  const command = `${restore} latest --replace-healthy --yes --start`;
+  await backUp();
+  await createSecret(server, 'lost');
+  await server.shell(`mkdir ${copy}; mount -t tmpfs tmpfs ${copy}`);
+  await assert.rejects(server.shell(command), /temporary datastore client[^]*\[restore-step-failed\]/);
+  await server.shell(`
+    (until grep -qs 'temporary datastore client' /run/output; do sleep 0.1; done; umount ${copy}) &
+    ${command} >/run/output 2>&1 || { cat /run/output >&2; exit 1; }
+    grep -q 'temporary datastore client' /run/output`);
+  assert.deepEqual(await server.listSecrets(), ['after', 'before']);
+});
+
 test('a backup of a full etcd, with its alarm, is restored by the steps that a script gets', async () => {
   await fillQuota(server);
   await backUp();
