@@ -118,7 +118,10 @@ async function testWrite(client: AdminClient): Promise<void> {
 }
 
 /** Asks for a while, because a defragmentation unlocks and replaces the database. k3s runs one at every start. */
-async function isInUse({ node, signal }: Target, database: string): Promise<boolean> {
+export async function isInUse(
+  { node, signal }: Pick<Target, 'node' | 'signal'>,
+  database: string,
+): Promise<boolean> {
   for await (const _ of poll({ timeoutMs: 5000, pauseMs: 100, signal }))
     if ((await findLockHolder(node, database)) !== undefined) return true;
   return false;

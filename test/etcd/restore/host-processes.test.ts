@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { findControlPlane } from '../../../src/restore/host/find-control-plane.ts';
 import { checkApiServerHealth, checkEtcdHealth } from '../../../src/restore/host/health.ts';
+import { isInUse } from '../../../src/restore/cluster/verify.ts';
 import { findLockHolder } from '../../../src/restore/host/processes.ts';
 import { listRunningComponents } from '../../../src/restore/host/control-plane.ts';
 import { freePort } from '../../support/util/free-port.ts';
@@ -83,6 +84,15 @@ test('a lock on the same inode number of another file system is not that of the 
   await writeHostFiles(node.root, { '/proc/locks': locks, [`/proc/${pid}`]: `-> /proc/${pid}` });
   assert.equal(await findLockHolder(node, locked), pid);
   assert.equal(await findLockHolder(node, free), undefined);
+});
+
+test('a database that is unlocked for a moment, as in a defragmentation, counts as in use', async () => {
+  await using node = await createHost({ '/db': '' });
+  const database = join(node.root, 'db');
+  const result = isInUse({ node, signal: new AbortController().signal }, database);
+  assert.equal(await findLockHolder(node, database), undefined);
+  await using _holder = start('flock', ['--no-fork', database, 'sleep', '60']);
+  assert.equal(await result, true);
 });
 
 test('etcd and the API server are probed over IPv6, and an etcd on other data than configured is refused', async () => {
