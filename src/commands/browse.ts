@@ -17,7 +17,7 @@ import {
 import { EXIT, Failure } from '../errors.ts';
 import { type Api, NoResponse } from '../kubernetes/api.ts';
 import { FORWARDED_PORT, SERVER_PORT } from '../kubernetes/files.ts';
-import { HOUR_MS, pause } from '../util/async.ts';
+import { HOUR_MS, poll } from '../util/async.ts';
 import { formatDuration, formatWhen } from '../util/format.ts';
 
 export const command = defineCommand({
@@ -88,10 +88,8 @@ async function watchApiServer(
   ttlMs: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const endsAt = performance.now() + ttlMs;
   let respondedAt = performance.now();
-  for (let left = ttlMs; left > 0; left = endsAt - performance.now()) {
-    await pause(Math.min(POLL_MS, left), signal);
+  for await (const _ of poll({ timeoutMs: ttlMs, pauseMs: Math.min(POLL_MS, ttlMs), signal })) {
     if (await isResponding(api)) respondedAt = performance.now();
     else if (performance.now() - respondedAt > server.timeoutMs)
       throw new Failure(

@@ -3,7 +3,7 @@ import { countObjects, listKeys, type ObjectCounts } from '../etcd/client/keys.t
 import { EtcdError } from '../etcd/errors.ts';
 import type { Api } from '../kubernetes/api.ts';
 import { discoverResources, type Discovery, type Resource } from '../kubernetes/resources.ts';
-import { DEFAULT_CONCURRENCY, mapConcurrently, pause } from '../util/async.ts';
+import { DEFAULT_CONCURRENCY, mapConcurrently, poll } from '../util/async.ts';
 import { parseResource, toRegistryPath } from '../util/etcd-keys.ts';
 import { getString } from '../util/json.ts';
 import {
@@ -104,13 +104,13 @@ async function discoverAll(
   { api, signal }: RestoredCluster,
   definitions: ReadonlySet<string>,
 ): Promise<Discovery> {
-  for (let attempt = 1; ; attempt += 1) {
-    const discovery = await discoverResources(api);
+  let discovery = await discoverResources(api);
+  for await (const { attempt } of poll({ pauseMs: DISCOVERY_PAUSE_MS, signal })) {
+    if (attempt > 1) discovery = await discoverResources(api);
     const shown = new Set(discovery.resources.map(({ name, group }) => `${name}.${group}`));
-    const all = [...definitions].every((name) => shown.has(name));
-    if (all || attempt === DISCOVERY_ATTEMPTS) return discovery;
-    await pause(DISCOVERY_PAUSE_MS, signal);
+    if ([...definitions].every((name) => shown.has(name)) || attempt === DISCOVERY_ATTEMPTS) break;
   }
+  return discovery;
 }
 
 /** Groups of Kubernetes whose objects are stored like custom resources. */

@@ -1,5 +1,5 @@
 import { formatError } from '../errors.ts';
-import { pause, retry, withTimeout } from '../util/async.ts';
+import { poll, retry, withTimeout } from '../util/async.ts';
 import { readBounded, TooManyBytes } from '../util/bounded.ts';
 import { formatServerText } from '../util/format.ts';
 import { type Agents, createAgents, sendRequest } from '../util/http.ts';
@@ -123,16 +123,15 @@ export async function waitForApi(api: Api, timeoutMs: number, signal: AbortSigna
 
 async function waitForCheck(api: Api, path: string, timeoutMs: number, signal: AbortSignal): Promise<void> {
   let last = 'it does not respond';
-  const poll = async (limited: AbortSignal): Promise<void> => {
-    for (;;) {
+  const wait = async (limited: AbortSignal): Promise<void> => {
+    for await (const _ of poll({ pauseMs: POLL_MS, signal: limited })) {
       const { status, message } = await api.getOnce(path).catch((error: unknown) => {
         if (!(error instanceof NoResponse)) throw error;
         return { status: 0, message: error.message };
       });
       if (status === 200) return;
       last = message;
-      await pause(POLL_MS, limited);
     }
   };
-  await withTimeout(timeoutMs, () => new NeverReady(last), poll, signal);
+  await withTimeout(timeoutMs, () => new NeverReady(last), wait, signal);
 }

@@ -5,7 +5,7 @@ import { connect, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { Failure } from '../errors.ts';
 import type { EtcdAccess } from '../etcd/admin.ts';
-import { pause, withAbort } from '../util/async.ts';
+import { poll, withAbort } from '../util/async.ts';
 import { ignoreErrors } from '../util/fs.ts';
 import { assumeNewMachine, type ControlPlane, findControlPlane } from './host/find-control-plane.ts';
 import type { Node } from './host/paths.ts';
@@ -112,8 +112,9 @@ async function lockDataDirectory(data: string, shown: string, ending: AbortSigna
       () => true,
       () => false,
     );
-  for (const began = performance.now(); !(await listen()); await pause(POLL_MS, ending)) {
-    if (performance.now() - began > TAKEOVER_MS)
+  for await (const { elapsedMs } of poll({ pauseMs: POLL_MS, signal: ending })) {
+    if (await listen()) break;
+    if (elapsedMs > TAKEOVER_MS)
       throw new Failure(
         'locked',
         'lock-held',

@@ -49,16 +49,26 @@ interface PollPolicy {
   maxPauseMs?: number;
   /** Aborts a pause with its reason. */
   signal?: AbortSignal | undefined;
+  /** Wraps each pause. */
+  whileIdle?: (wait: () => Promise<void>) => Promise<void>;
 }
 
 /** Paces a polling loop, and ends it after the timeout. The first attempt is immediate, and has the number 1. */
-export async function* poll({ timeoutMs = Infinity, pauseMs, maxPauseMs = pauseMs, signal }: PollPolicy) {
-  const deadline = performance.now() + timeoutMs;
-  const isExpired = (): boolean => performance.now() >= deadline;
+export async function* poll(policy: PollPolicy) {
+  const {
+    timeoutMs = Infinity,
+    pauseMs,
+    maxPauseMs = pauseMs,
+    signal,
+    whileIdle = (wait) => wait(),
+  } = policy;
+  const began = performance.now();
+  const getElapsedMs = (): number => performance.now() - began;
+  const isExpired = (): boolean => getElapsedMs() >= timeoutMs;
   for (let attempt = 1; ; attempt += 1) {
-    yield { attempt, isExpired };
+    yield { attempt, elapsedMs: getElapsedMs(), isExpired };
     if (isExpired()) return;
-    await pause(Math.min(pauseMs * 2 ** (attempt - 1), maxPauseMs), signal);
+    await whileIdle(() => pause(Math.min(pauseMs * 2 ** (attempt - 1), maxPauseMs), signal));
   }
 }
 

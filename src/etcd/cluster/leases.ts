@@ -1,4 +1,4 @@
-import { mapConcurrently, pause } from '../../util/async.ts';
+import { mapConcurrently, poll } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
 import { getPrefixEnd, readFirstKey } from '../client/keys.ts';
 import { parseInteger, toHexLeaseId, withHeader } from '../client/responses.ts';
@@ -73,22 +73,20 @@ export async function findRenewedLease(
   const readAll = (ids: string[]) => mapConcurrently(ids, CONCURRENCY, (id) => readLease(connection, id));
   const all = await readAll((await sampleLeases(connection)).ids);
   let watched = all.filter(({ ttlSeconds }) => ttlSeconds < maxTtlSeconds);
-  const began = performance.now();
   const firstLeft = new Map(watched.map(({ ID, secondsLeft }) => [ID, secondsLeft]));
-  for (;;) {
-    // etcd rounds the remaining time down.
-    watched = watched.filter(
-      (one) => one.secondsLeft >= 0 && one.secondsLeft + 1 > UNRENEWED_BELOW * one.ttlSeconds,
-    );
-    if (watched.length === 0) return undefined;
-    await pause(POLL_MS, signal);
-    const elapsedMs = performance.now() - began;
-    watched = await readAll(watched.map(({ ID }) => ID));
+  for await (const { attempt, elapsedMs } of poll({ pauseMs: POLL_MS, signal })) {
+    if (attempt > 1) watched = await readAll(watched.map(({ ID }) => ID));
     const renewed = watched.find(
       ({ ID, secondsLeft }) =>
         secondsLeft >= 0 &&
         (secondsLeft > (firstLeft.get(ID) ?? 0) + 1 - elapsedMs / 1000 || elapsedMs > MAX_WATCH_MS),
     );
     if (renewed) return { id: toHexLeaseId(renewed.ID), ttlSeconds: renewed.ttlSeconds };
+    // etcd rounds the remaining time down.
+    watched = watched.filter(
+      (one) => one.secondsLeft >= 0 && one.secondsLeft + 1 > UNRENEWED_BELOW * one.ttlSeconds,
+    );
+    if (watched.length === 0) break;
   }
+  return undefined;
 }

@@ -1,5 +1,5 @@
 import { type Diagnostic, withCode } from '../../errors.ts';
-import { createMinuteThrottle, pause, poll } from '../../util/async.ts';
+import { createMinuteThrottle, poll } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
 import { readStatus, readStatusOnce, hasLeader } from '../client/status.ts';
 import { EtcdError, mayHaveBeenDone, toEtcdError } from '../errors.ts';
@@ -123,18 +123,14 @@ export async function awaitMember(
   expected: Identity,
   { timeoutMs, signal, onSilence }: WaitOptions,
 ): Promise<MemberStatus | EtcdError | undefined> {
-  const deadline = performance.now() + timeoutMs;
   const shouldReport = createMinuteThrottle();
-  for (;;) {
-    signal.throwIfAborted();
-    const leftMs = Math.max(1, deadline - performance.now());
-    const response = await tryStatus(connection, expected, leftMs);
+  signal.throwIfAborted();
+  for await (const { elapsedMs, isExpired } of poll({ timeoutMs, pauseMs: RESPONSE_POLL_MS, signal })) {
+    const response = await tryStatus(connection, expected, Math.max(1, timeoutMs - elapsedMs));
     if (response !== undefined) return response;
-    const now = performance.now();
-    if (now >= deadline) return undefined;
-    if (shouldReport()) onSilence?.();
-    await pause(Math.min(RESPONSE_POLL_MS, deadline - now), signal);
+    if (!isExpired() && shouldReport()) onSilence?.();
   }
+  return undefined;
 }
 
 /** The member's status, or the error `access`; undefined if it does not respond, or another member does. */

@@ -1,7 +1,7 @@
 import { Failure } from '../../errors.ts';
 import type { Log } from '../../log.ts';
 import { LOCK_KEY } from '../../util/etcd-keys.ts';
-import { pause } from '../../util/async.ts';
+import { poll } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
 import { readRange } from '../client/keys.ts';
 import {
@@ -157,12 +157,11 @@ export class HeldKeyWatch {
   /** @throws Failure `locked` when the key is not going to be free */
   async waitUntilFree(): Promise<void> {
     const { request, signal } = this.options;
-    for (;;) {
-      signal.throwIfAborted();
+    signal.throwIfAborted();
+    for await (const _ of poll({ pauseMs: POLL_MS, signal })) {
       const found = await request(readLockKey);
       if (found === undefined) return;
       await this.checkHolder(found);
-      await pause(POLL_MS, signal);
     }
   }
 

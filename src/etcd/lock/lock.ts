@@ -1,6 +1,6 @@
 import { Failure, formatError } from '../../errors.ts';
 import { LOCK_KEY } from '../../util/etcd-keys.ts';
-import { pause } from '../../util/async.ts';
+import { pause, poll } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
 import type { OwnRole } from '../client/unguarded.ts';
 import type { ClusterClient } from '../cluster/discover.ts';
@@ -230,13 +230,12 @@ export class Lock {
   private async acquire(): Promise<void> {
     const { ttlMs, waitMs, log, signal } = this.options;
     const watch = new HeldKeyWatch({ request: (call) => this.request(call), ttlMs, waitMs, log, signal });
-    for (let attempts = 0; attempts < MAX_CREATE_ATTEMPTS; attempts += 1) {
+    for await (const { attempt } of poll({ pauseMs: POLL_MS, signal })) {
       await watch.waitUntilFree();
       this.waited ||= watch.hasWaited;
       if ((await this.create()) === 'created') return;
-      await pause(POLL_MS, signal);
+      if (attempt === MAX_CREATE_ATTEMPTS) throw notCreatedError(attempt);
     }
-    throw notCreatedError(MAX_CREATE_ATTEMPTS);
   }
 
   private async acceptMissing(error: unknown): Promise<void> {

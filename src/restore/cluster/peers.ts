@@ -4,7 +4,7 @@ import { isIPv6 } from 'node:net';
 import { formatError, getErrorCode } from '../../errors.ts';
 import type { ClusterMember } from '../../etcd/admin.ts';
 import { getAt } from '../../util/json.ts';
-import { pause } from '../../util/async.ts';
+import { pause, poll } from '../../util/async.ts';
 import {
   findSelf,
   listOthers,
@@ -129,27 +129,27 @@ export const SCRIPT_WAIT_MS = 30 * 60_000;
 
 /**
  * Polls until other nodes have done their part, and prints what it waits for.
- * @param poll Returns what is still missing, or undefined if the wait is over.
+ * @param findMissing Returns what is still missing, or undefined if the wait is over.
  * @param timeoutMs Applies only without a terminal.
  * @returns what was still missing when the time was up
  */
 export async function waitForPeers(
   { isInteractive, note, signal, whileIdle }: Target,
   timeoutMs: number,
-  poll: () => Promise<string | undefined>,
+  findMissing: () => Promise<string | undefined>,
 ): Promise<string | undefined> {
-  const began = performance.now();
-  let last = { missing: '', at: began };
-  for (;;) {
-    const missing = await poll();
-    const now = performance.now();
-    if (missing === undefined || (!isInteractive && now - began >= timeoutMs)) return missing;
-    if (missing !== last.missing || now - last.at > REMIND_MS) {
+  const policy = { timeoutMs: isInteractive ? Infinity : timeoutMs, pauseMs: POLL_MS, signal, whileIdle };
+  let missing: string | undefined;
+  let noted = { missing: '', at: 0 };
+  for await (const { elapsedMs, isExpired } of poll(policy)) {
+    missing = await findMissing();
+    if (missing === undefined || isExpired()) break;
+    if (missing !== noted.missing || elapsedMs - noted.at > REMIND_MS) {
       note(`waiting: ${missing}`);
-      last = { missing, at: now };
+      noted = { missing, at: elapsedMs };
     }
-    await whileIdle(() => pause(POLL_MS, signal));
   }
+  return missing;
 }
 
 /** How long to listen for peers. etcd dials a member that is down several times a second. */

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { Failure } from '../../errors.ts';
-import { pause } from '../../util/async.ts';
+import { poll } from '../../util/async.ts';
 import { getAt, getList, getString, tryParseJson } from '../../util/json.ts';
 import { stepError } from '../plan/errors.ts';
 import type { Target } from '../target.ts';
@@ -48,12 +48,10 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
   // RKE2's unit leaves its static pods running.
   if (target.k3s?.program === 'rke2')
     await node.run([join(dirname(target.k3s.unit.args[0] ?? ''), 'rke2-killall.sh')], signal);
-  const began = performance.now();
   let quietSince: number | undefined;
-  let remindAt = began + REMIND_MS;
-  let leftoverAt = began + LEFTOVER_MS;
-  for (;;) {
-    const now = performance.now();
+  let remindAt = REMIND_MS;
+  let leftoverAt = LEFTOVER_MS;
+  for await (const { elapsedMs: now } of poll({ pauseMs: POLL_MS, signal })) {
     const running = await listRunningComponents(target);
     if (running.length === 0) {
       quietSince ??= now;
@@ -67,12 +65,11 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
       await stopLeftovers(target);
       leftoverAt = now + LEFTOVER_MS;
     }
-    if (now - began > STOP_TIMEOUT_MS)
+    if (now > STOP_TIMEOUT_MS)
       throw stepError(
         `${running.join(', ')} did not stop within ${STOP_TIMEOUT_MS / 60_000} minutes, so the data was not changed. ` +
           `${pods.size > 0 ? 'Restart kubelet (systemctl restart kubelet)' : 'Stop it'}, and run the same command again`,
       );
-    await pause(POLL_MS, signal);
   }
 }
 
@@ -196,24 +193,21 @@ async function waitFor(
   advice: string,
   probe: () => Promise<Health>,
 ): Promise<void> {
-  const began = performance.now();
   const hasUnit = member.unit !== undefined && what !== 'kube-apiserver';
   const log = hasUnit ? `journalctl -u ${member.unit}` : 'crictl ps --all, crictl logs ID';
-  let remindAt = began + REMIND_MS;
-  for (;;) {
+  let remindAt = REMIND_MS;
+  for await (const { elapsedMs: now } of poll({ pauseMs: POLL_MS, signal, whileIdle })) {
     const { isHealthy, detail } = await probe();
     if (isHealthy) return;
-    const now = performance.now();
     if (now >= remindAt) {
       note(`waiting for ${what}: ${detail}`);
       remindAt = now + REMIND_MS;
     }
-    if (now - began > START_TIMEOUT_MS)
+    if (now > START_TIMEOUT_MS)
       throw new Failure(
         'unreachable',
         'restore-not-ready',
         `${what} did not become ready within ${START_TIMEOUT_MS / 60_000} minutes: ${detail}. Check its log (${log}). ${advice}`,
       );
-    await whileIdle(() => pause(POLL_MS, signal));
   }
 }
