@@ -13,9 +13,8 @@ Arguments: root, component.
 {{- $credentials := print (include "etcd-upkeep.etcdAuthEnv" .) (include "etcd-upkeep.extraEnv" (dict "root" . "only" "^ETCDCTL_(USER|PASSWORD)$")) }}
 {{- $notifyEnv := print (include "etcd-upkeep.notifyEnv" .) (include "etcd-upkeep.extraEnv" (dict "root" . "only" "^NOTIFY_")) }}
 {{- $proxyEnv := include "etcd-upkeep.extraEnv" (dict "root" . "only" "(?i)^(HTTPS?|NO)_PROXY$") }}
-{{- $fetchMounts := include "etcd-upkeep.fetchMounts" . | trim }}
-{{- $volumes := include "etcd-upkeep.scratchVolumes" (dict "root" . "hasApiserver" $hasApiserver) | trim }}
-{{- include "etcd-upkeep.checkMounts" (dict "mounts" $fetchMounts "volumes" $volumes "podName" (ternary "the drill" "browse" $isDrill)) -}}
+{{- $entries := include "etcd-upkeep.scratchVolumes" (dict "root" . "hasApiserver" $hasApiserver) }}
+{{- $pod := include "etcd-upkeep.splitVolumes" (dict "entries" $entries "podName" (ternary "the drill" "browse" $isDrill)) | fromJson -}}
 restartPolicy: Never
 terminationGracePeriodSeconds: 10
 activeDeadlineSeconds: {{ ternary (int64 .Values.drill.activeDeadlineSeconds) .Derived.deadlines.browse $isDrill }}
@@ -27,10 +26,9 @@ hostNetwork: false
 If the backups are in a node's directory, the pod runs on the same nodes as the runs. Otherwise it can run anywhere. It tolerates
 the control plane if the volume of a PVC, or the nodes that the values select, can be there.
 */}}
-{{- $storeVolumes := include "etcd-upkeep.storeVolumes" . | fromYamlArray }}
-{{- $followsRuns := and .Values.hostNetwork (include "etcd-upkeep.hasHostPath" $storeVolumes) }}
+{{- $followsRuns := and .Values.hostNetwork (include "etcd-upkeep.hasHostPath" $pod.volumes) }}
 {{- $isBound := or $followsRuns .Derived.hasNodeSelection }}
-{{- range $storeVolumes }}{{ $isBound = or $isBound .persistentVolumeClaim }}{{ end }}
+{{- range $pod.volumes }}{{ $isBound = or $isBound .persistentVolumeClaim }}{{ end }}
 {{ include "etcd-upkeep.placement" (dict "root" . "needsControlPlane" $followsRuns "toleratesControlPlane" (and .Values.hostNetwork $isBound)) }}
 initContainers:
   - name: fetch
@@ -54,7 +52,7 @@ initContainers:
       {{- $unneeded := "^(ETCDCTL_USER$|ETCDCTL_PASSWORD$|NOTIFY_|BACKUP_COPY_|METRICS_PUSHGATEWAY_URL$)" }}
       {{- print $env (include "etcd-upkeep.extraEnv" (dict "root" . "except" $unneeded)) | trim | nindent 6 }}
     volumeMounts:
-      {{- $fetchMounts | nindent 6 }}
+      {{- toYaml $pod.mounts | nindent 6 }}
   {{- if $hasWatchdog }}
   # If one of the next containers fails or never starts, the last one cannot notify. This sidecar does that when the pod ends.
   - name: watchdog
@@ -166,25 +164,18 @@ containers:
       - { name: apiserver, mountPath: /apiserver, readOnly: true }
       {{- end }}
 volumes:
-  {{- $volumes | nindent 2 }}
+  {{- toYaml $pod.volumes | nindent 2 }}
   {{- if $hasWatchdog }}
   - { name: drill-result, emptyDir: { sizeLimit: 1Mi } }
   {{- end }}
 {{- end }}
 {{- end }}
 
-{{- define "etcd-upkeep.fetchMounts" -}}
-- { name: drill, mountPath: /drill }
-{{- if .Values.drill.ageIdentity.existingSecret }}
-- { name: identity, mountPath: /identity, readOnly: true }
-{{- end }}
-{{- include "etcd-upkeep.storeMounts" (dict "root" . "readOnly" true) }}
-{{- end }}
-
-{{/* The volumes of the pod. Arguments: root, hasApiserver. */}}
+{{/* The entries for splitVolumes, with the mounts of fetch. Arguments: root, hasApiserver. */}}
 {{- define "etcd-upkeep.scratchVolumes" -}}
 {{- $drill := .root.Values.drill -}}
 - name: drill
+  mount: { mountPath: /drill }
   emptyDir:
     sizeLimit: {{ $drill.sizeLimit | quote }}
 {{- with $drill.ageIdentity.existingSecret }}
@@ -198,10 +189,10 @@ volumes:
     sizeLimit: 16Mi
 {{- $encryption := $drill.kubernetes.encryptionConfig }}
 {{- with $encryption.existingSecret }}
-{{- include "etcd-upkeep.fileVolumes" (list (dict "directory" "encryption-config" "name" "encryption-provider-config.yaml" "secret" . "key" $encryption.secretKey)) }}
+{{- include "etcd-upkeep.fileVolumes" (list (dict "directory" "encryption-config" "name" "encryption-provider-config.yaml" "secret" . "key" $encryption.secretKey "isUnmounted" true)) }}
 {{- end }}
 {{- end }}
-{{- include "etcd-upkeep.storeVolumes" .root }}
+{{- include "etcd-upkeep.storeVolumes" (dict "root" .root "readOnly" true) }}
 {{- end }}
 
 {{/* The common fields of the containers with the image of etcd-upkeep. */}}

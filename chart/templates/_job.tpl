@@ -28,17 +28,15 @@ template:
 {{/* The pod of a run (component ""), of "backup", "guard" or "test". Arguments: root, component. */}}
 {{- define "etcd-upkeep.runPod" -}}
 {{- with .root }}
-{{- $mounts := include "etcd-upkeep.runMounts" . | trim }}
-{{- $volumes := include "etcd-upkeep.runVolumes" . | trim }}
+{{- $entries := include "etcd-upkeep.runVolumes" . }}
 {{- if and (ne $.component "guard") .Derived.hasCopy }}
 {{- if hasPrefix "file:" .Values.backup.copy.store }}
 {{- include "etcd-upkeep.checkStoreMounted" (dict "root" . "store" .Values.backup.copy.store "hint" "backup.copy.store. Mount") }}
 {{- end }}
-{{- $mounts = print $mounts (include "etcd-upkeep.fileMounts" .Derived.copy.files) | trim }}
-{{- $volumes = print $volumes (include "etcd-upkeep.fileVolumes" .Derived.copy.files) | trim }}
+{{- $entries = print $entries (include "etcd-upkeep.fileVolumes" .Derived.copy.files) }}
 {{- end }}
 {{- $env := include "etcd-upkeep.runEnv" $ | trimPrefix "\n" }}
-{{- include "etcd-upkeep.checkMounts" (dict "mounts" $mounts "volumes" $volumes "podName" "the run") -}}
+{{- $pod := include "etcd-upkeep.splitVolumes" (dict "entries" $entries "podName" "the run") | fromJson -}}
 restartPolicy: Never
 terminationGracePeriodSeconds: {{ int64 .Values.terminationGracePeriodSeconds }}
 hostNetwork: {{ .Values.hostNetwork }}
@@ -65,13 +63,13 @@ containers:
       {{- toYaml .Values.resources | nindent 6 }}
     # If the process dies without a report, Kubernetes shows the end of its log instead.
     terminationMessagePolicy: FallbackToLogsOnError
-    {{- with $mounts }}
+    {{- with $pod.mounts }}
     volumeMounts:
-      {{- . | nindent 6 }}
+      {{- toYaml . | nindent 6 }}
     {{- end }}
-{{- with $volumes }}
+{{- with $pod.volumes }}
 volumes:
-  {{- . | nindent 2 }}
+  {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -97,52 +95,7 @@ Helm stores the release in a Secret. Arguments: root, env.
 {{- end }}
 {{- end }}
 
-{{- define "etcd-upkeep.runMounts" -}}
-{{- $tls := .Values.etcd.tls }}
-{{- $ownCa := or $tls.ca.existingSecret $tls.ca.existingConfigMap }}
-{{- if $tls.enabled }}
-{{- if $ownCa }}{{ include "etcd-upkeep.fileMounts" (list (dict "directory" "etcd-ca")) }}{{ end }}
-{{- if and $tls.existingSecret (or $tls.secretKeys.cert (not $ownCa)) }}
-- name: pki
-  mountPath: /pki
-  readOnly: true
-{{- else if not $tls.existingSecret }}
-{{- if not $ownCa }}
-- name: etcd-ca
-  mountPath: /pki/ca.crt
-  readOnly: true
-{{- end }}
-{{- if $tls.hostPath.cert }}
-- name: etcd-cert
-  mountPath: /pki/client.crt
-  readOnly: true
-- name: etcd-key
-  mountPath: /pki/client.key
-  readOnly: true
-{{- end }}
-{{- end }}
-{{- end }}
-{{- if .Values.etcd.dataDir }}
-- name: etcd-data
-  mountPath: /etcd-data
-  readOnly: true
-{{- end }}
-{{- if and .Values.metrics.textfile.enabled .Values.metrics.textfile.hostPath }}
-- name: textfile
-  mountPath: /textfile
-{{- end }}
-{{- if and .Values.backup.files (not .Values.backup.ageRecipients) (not (hasKey .Derived.extraEnv "BACKUP_AGE_RECIPIENTS")) }}
-{{- fail "\n\nbackup.files needs backup.ageRecipients: the files contain private keys, so they are only stored encrypted. Add an age public key." }}
-{{- end }}
-{{- /* The same paths as on the node, so that a restore can unpack the files there. */}}
-{{- range $index, $path := .Values.backup.files }}
-- name: backup-file-{{ $index }}
-  mountPath: {{ $path | quote }}
-  readOnly: true
-{{- end }}
-{{- include "etcd-upkeep.storeMounts" (dict "root" . "readOnly" false) }}
-{{- end }}
-
+{{/* The entries for splitVolumes. */}}
 {{- define "etcd-upkeep.runVolumes" -}}
 {{- $tls := .Values.etcd.tls }}
 {{- $ownCa := or $tls.ca.existingSecret $tls.ca.existingConfigMap }}
@@ -153,6 +106,7 @@ Helm stores the release in a Secret. Arguments: root, env.
 {{- /* Without items, all keys of the Secret would be mounted. */}}
 {{- if and $tls.existingSecret (or $tls.secretKeys.cert (not $ownCa)) }}
 - name: pki
+  mount: { mountPath: /pki, readOnly: true }
   secret:
     secretName: {{ $tls.existingSecret | quote }}
     # The pod's user must be able to read them, and the pod has no other user.
@@ -171,16 +125,19 @@ Helm stores the release in a Secret. Arguments: root, env.
 {{- else if not $tls.existingSecret }}
 {{- if not $ownCa }}
 - name: etcd-ca
+  mount: { mountPath: /pki/ca.crt, readOnly: true }
   hostPath:
     path: {{ $tls.hostPath.cacert | quote }}
     type: File
 {{- end }}
 {{- if $tls.hostPath.cert }}
 - name: etcd-cert
+  mount: { mountPath: /pki/client.crt, readOnly: true }
   hostPath:
     path: {{ $tls.hostPath.cert | quote }}
     type: File
 - name: etcd-key
+  mount: { mountPath: /pki/client.key, readOnly: true }
   hostPath:
     path: {{ $tls.hostPath.key | quote }}
     type: File
@@ -189,6 +146,7 @@ Helm stores the release in a Secret. Arguments: root, env.
 {{- end }}
 {{- with .Values.etcd.dataDir }}
 - name: etcd-data
+  mount: { mountPath: /etcd-data, readOnly: true }
   hostPath:
     path: {{ . | quote }}
     # A wrong path must not prevent a backup, so a missing directory is created. If it contains no data of this
@@ -197,18 +155,24 @@ Helm stores the release in a Secret. Arguments: root, env.
 {{- end }}
 {{- with and .Values.metrics.textfile.enabled .Values.metrics.textfile.hostPath }}
 - name: textfile
+  mount: { mountPath: /textfile }
   hostPath:
     path: {{ . | quote }}
     # A missing directory must not prevent a backup.
     type: DirectoryOrCreate
 {{- end }}
-{{- /* Without a type, because a missing path must not prevent the backup of etcd. */}}
+{{- if and .Values.backup.files (not .Values.backup.ageRecipients) (not (hasKey .Derived.extraEnv "BACKUP_AGE_RECIPIENTS")) }}
+{{- fail "\n\nbackup.files needs backup.ageRecipients: the files contain private keys, so they are only stored encrypted. Add an age public key." }}
+{{- end }}
 {{- range $index, $path := .Values.backup.files }}
 - name: backup-file-{{ $index }}
+  # The same path as on the node, so that a restore can unpack the files there.
+  mount: { mountPath: {{ $path | quote }}, readOnly: true }
+  # Without a type, because a missing path must not prevent the backup of etcd.
   hostPath:
     path: {{ $path | quote }}
 {{- end }}
-{{- include "etcd-upkeep.storeVolumes" . }}
+{{- include "etcd-upkeep.storeVolumes" (dict "root" . "readOnly" false) }}
 {{- end }}
 
 {{/*

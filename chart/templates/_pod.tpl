@@ -135,20 +135,14 @@ Arguments: root, image.
 
 {{/*
 Mounts files from Secrets and ConfigMaps, each in its own directory, so that kubelet updates them. Takes a list of
-{directory, name, secret, configMap, key}, where either secret or configMap is set.
+{directory, name, secret, configMap, key, isUnmounted}, where either secret or configMap is set. Returns entries for splitVolumes.
 */}}
-{{- define "etcd-upkeep.fileMounts" }}
-{{- range . }}
-- name: {{ .directory }}
-  mountPath: /{{ .directory }}
-  readOnly: true
-{{- end }}
-{{- end }}
-
-{{/* The volumes for fileMounts. */}}
 {{- define "etcd-upkeep.fileVolumes" }}
 {{- range . }}
 - name: {{ .directory }}
+  {{- if not .isUnmounted }}
+  mount: { mountPath: /{{ .directory }}, readOnly: true }
+  {{- end }}
   {{- if .secret }}
   secret:
     secretName: {{ .secret | quote }}
@@ -165,20 +159,25 @@ Mounts files from Secrets and ConfigMaps, each in its own directory, so that kub
 {{- end }}
 
 {{/*
-Fails with an explanation if Kubernetes would refuse a container's mounts or its pod's volumes (both YAML).
-Arguments: mounts, volumes, podName.
+Splits a YAML list into the `volumes` of a pod and the `mounts` of its container, as JSON. An entry is a volume, a `mount`, or a
+volume with its `mount`. Fails with an explanation if Kubernetes would refuse the result.
+Arguments: entries, podName.
 */}}
-{{- define "etcd-upkeep.checkMounts" -}}
-{{- $volumes := fromYamlArray .volumes }}
-{{- include "etcd-upkeep.checkUnique" (dict "items" $volumes "field" "name" "message" "Two volumes are named %s, which Kubernetes rejects. Rename the one in extraVolumes.") }}
+{{- define "etcd-upkeep.splitVolumes" -}}
+{{- $volumes := list }}
+{{- $mounts := list }}
 {{- $names := list }}
-{{- range $volumes }}{{ $names = append $names .name }}{{ end }}
+{{- range fromYamlArray .entries }}
+{{- if .mount }}{{ $mounts = append $mounts (merge .mount (pick . "name")) }}{{ end }}
+{{- if omit . "mount" }}{{ $volumes = append $volumes (omit . "mount") }}{{ $names = append $names .name }}{{ end }}
+{{- end }}
+{{- include "etcd-upkeep.checkUnique" (dict "items" $volumes "field" "name" "message" "Two volumes are named %s, which Kubernetes rejects. Rename the one in extraVolumes.") }}
 {{- $alternatives := dict
   "backups" "; or, if it is for the backups, set backup.hostPath to \"\" and backup.persistence.enabled to false"
   "textfile" "; or, if it is node_exporter's directory, set metrics.textfile.hostPath to \"\""
 }}
 {{- $volumeByPath := dict }}
-{{- range .mounts | fromYamlArray }}
+{{- range $mounts }}
 {{- if not (has .name $names) }}
 {{- fail (printf "\n\nextraVolumeMounts mounts the volume %s, but the pod of %s does not have it. Add it to extraVolumes, with a unique name." .name $.podName) }}
 {{- end }}
@@ -189,4 +188,5 @@ Arguments: mounts, volumes, podName.
 {{- end }}
 {{- $_ := set $volumeByPath $path .name }}
 {{- end }}
+{{- toJson (dict "volumes" $volumes "mounts" $mounts) }}
 {{- end }}

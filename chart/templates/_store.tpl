@@ -5,7 +5,7 @@ Sets .Derived.store or .Derived.copy, as `owner` says, to a map with these keys:
   prefix    the start of the names of its variables: "" or "BACKUP_COPY_"
   settings  the variables for a bucket that have literal values
   secrets   the variables for a bucket that come from Secrets
-  files     the files for a bucket, for fileMounts
+  files     the files for a bucket, for fileVolumes
 Arguments: root, owner, values (.Values.backup or its `copy`), prefix.
 */}}
 {{- define "etcd-upkeep.deriveStore" }}
@@ -102,39 +102,30 @@ program disables its default for `last` if a daily or weekly rule is set, so the
 {{- end }}
 
 {{/*
-The mounts of the store, of the files for a bucket, and extraVolumeMounts, because one of them can be the store.
+The entries for splitVolumes of the store, of the files for a bucket, and the extra ones, because one of them can be the store.
 Arguments: root, readOnly.
 */}}
-{{- define "etcd-upkeep.storeMounts" }}
+{{- define "etcd-upkeep.storeVolumes" }}
 {{- $values := .root.Values }}
-{{- include "etcd-upkeep.fileMounts" .root.Derived.store.files }}
-{{- if ne (include "etcd-upkeep.storeVolumeKind" .root) "none" }}
+{{- include "etcd-upkeep.fileVolumes" .root.Derived.store.files }}
+{{- $kind := include "etcd-upkeep.storeVolumeKind" .root }}
+{{- if ne $kind "none" }}
 - name: backups
-  mountPath: {{ $values.backup.store | trimPrefix "file://" | quote }}
-  {{- if .readOnly }}
-  readOnly: true
+  mount: { mountPath: {{ $values.backup.store | trimPrefix "file://" | quote }}{{ if .readOnly }}, readOnly: true{{ end }} }
+  {{- if eq $kind "claim" }}
+  persistentVolumeClaim:
+    claimName: {{ include "etcd-upkeep.claimName" .root | quote }}
+  {{- else }}
+  hostPath:
+    path: {{ $values.backup.hostPath | quote }}
+    type: DirectoryOrCreate
   {{- end }}
 {{- end }}
-{{- with $values.extraVolumeMounts }}
-{{ toYaml . }}
+{{- range $values.extraVolumes }}
+- {{ toJson . }}
 {{- end }}
-{{- end }}
-
-{{- define "etcd-upkeep.storeVolumes" }}
-{{- include "etcd-upkeep.fileVolumes" .Derived.store.files }}
-{{- $store := include "etcd-upkeep.storeVolumeKind" . }}
-{{- if eq $store "claim" }}
-- name: backups
-  persistentVolumeClaim:
-    claimName: {{ include "etcd-upkeep.claimName" . | quote }}
-{{- else if eq $store "hostPath" }}
-- name: backups
-  hostPath:
-    path: {{ .Values.backup.hostPath | quote }}
-    type: DirectoryOrCreate
-{{- end }}
-{{- with .Values.extraVolumes }}
-{{ toYaml . }}
+{{- range $values.extraVolumeMounts }}
+- mount: {{ toJson . }}
 {{- end }}
 {{- end }}
 
