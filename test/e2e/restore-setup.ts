@@ -8,6 +8,7 @@ import type { Host } from '../support/kubernetes/network.ts';
 import { plainEnv } from '../support/process/run-program.ts';
 import { openTerminal } from '../support/process/terminal.ts';
 import { age, etcdutl, kubernetes } from '../support/tools/tools.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { getText, poll } from './api.ts';
 import { ETCD, IMAGE } from './images.ts';
@@ -42,6 +43,11 @@ export async function createPrograms(stack: AsyncDisposableStack): Promise<strin
   const { path: folder } = stack.use(await scratchFolder('programs'));
   await symlink(await kubernetes('kubectl'), join(folder, 'kubectl'));
   await writeProgram(join(folder, 'etcdutl'), `exec ${await etcdutl()} "$@"\n`);
+  const plugin = join(REPOSITORY, 'bin/kubectl-etcd_upkeep');
+  await writeProgram(
+    join(folder, basename(plugin)),
+    `KUBECONFIG=/etc/kubernetes/admin.conf exec ${plugin} "$@"\n`,
+  );
   await writeProgram(join(folder, 'age'), `exec ${await age()} "$@"\n`);
   return folder;
 }
