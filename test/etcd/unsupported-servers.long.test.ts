@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listFiles } from '../support/backups/stored-backup.ts';
-import { type Server, startEtcd33, startKine } from '../support/etcd/unsupported-servers.ts';
+import { type Server, startEtcd33, startKine, WITH_ETCD_3_3 } from '../support/etcd/unsupported-servers.ts';
 import { assertCommandEnded, runJson, runCommand, getPrintedCode } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
@@ -26,26 +26,30 @@ test('every command names kine, also with a password, and writes nothing', async
   assert.deepEqual(await listFiles(store.path), []);
 });
 
-test('etcd 3.3 is backed up, nothing is written to it, and every command asks for 3.4', async () => {
-  await using etcd = await startEtcd33();
-  await using store = await scratchFolder('store');
-  const env = { ETCDCTL_ENDPOINTS: etcd.url, BACKUP_STORE: `file://${store.path}` };
-  await etcd.etcdctl('put', '/registry/a', 'value');
-  const revision = await readRevision(etcd);
+test(
+  'etcd 3.3 is backed up, nothing is written to it, and every command asks for 3.4',
+  WITH_ETCD_3_3,
+  async () => {
+    await using etcd = await startEtcd33();
+    await using store = await scratchFolder('store');
+    const env = { ETCDCTL_ENDPOINTS: etcd.url, BACKUP_STORE: `file://${store.path}` };
+    await etcd.etcdctl('put', '/registry/a', 'value');
+    const revision = await readRevision(etcd);
 
-  const report = assertRunEnded(await runJob(env), 5, 'partial');
-  assertSteps(report, { backup: 'done', compact: 'refused' });
-  assert.deepEqual(report.problemCodes, ['etcd-version-unsafe']);
-  assertMentions(report.problems[0], '3.3.', '3.4');
-  assertCommandEnded(await runCommand(['verify', 'latest'], env), 0);
+    const report = assertRunEnded(await runJob(env), 5, 'partial');
+    assertSteps(report, { backup: 'done', compact: 'refused' });
+    assert.deepEqual(report.problemCodes, ['etcd-version-unsafe']);
+    assertMentions(report.problems[0], '3.3.', '3.4');
+    assertCommandEnded(await runCommand(['verify', 'latest'], env), 0);
 
-  const status = await runJson(['status'], env, 5);
-  assert.deepEqual([status.problemCodes, status.members[0].fragmentation], [report.problemCodes, 0]);
-  assert.deepEqual(getReport(await runJob({ ...env, DRY_RUN: 'true' })).problemCodes, report.problemCodes);
-  assert.equal(
-    getPrintedCode(assertCommandEnded(await runCommand(['guard'], env), 5)),
-    'etcd-version-unsafe',
-  );
-  assertMentions((await runCommand(['check'], env)).stdout, 'etcd-version-unsafe');
-  assert.equal(await readRevision(etcd), revision);
-});
+    const status = await runJson(['status'], env, 5);
+    assert.deepEqual([status.problemCodes, status.members[0].fragmentation], [report.problemCodes, 0]);
+    assert.deepEqual(getReport(await runJob({ ...env, DRY_RUN: 'true' })).problemCodes, report.problemCodes);
+    assert.equal(
+      getPrintedCode(assertCommandEnded(await runCommand(['guard'], env), 5)),
+      'etcd-version-unsafe',
+    );
+    assertMentions((await runCommand(['check'], env)).stdout, 'etcd-version-unsafe');
+    assert.equal(await readRevision(etcd), revision);
+  },
+);

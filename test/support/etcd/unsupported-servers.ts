@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { runEtcdctl } from './etcdctl.ts';
@@ -25,6 +26,9 @@ export async function startKine(...flags: string[]): Promise<Server> {
     ...flags,
   ]);
 }
+
+const hasEtcd33 = process.env['ETCD_3_3_BIN'] || spawnSync('micromamba', ['--version']).status === 0;
+export const WITH_ETCD_3_3 = { skip: hasEtcd33 ? false : 'etcd 3.3 needs micromamba or ETCD_3_3_BIN' };
 
 /** Starts a single member of etcd 3.3. */
 export async function startEtcd33(): Promise<Server> {
