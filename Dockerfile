@@ -5,12 +5,11 @@ ARG ETCD
 # The job reports the version in package.json. The build fails if this one differs.
 ARG VERSION=0.3.0
 
-# Pinned by the digest of the multi-platform index, because a tag can move between two builds of one commit.
-# The pins are in FROM lines, because Dependabot does not read ARG.
-FROM docker.io/library/node:24.21.0-bookworm-slim@sha256:d6aa754f16b3197301076f047b5def2f02ea1dbbc2ca920407d46d7ec7f87b20 AS pinned-node
+# The pins are in FROM lines, because Dependabot does not read ARG. A release's provenance records their digests.
+FROM docker.io/library/node:24.24.0-bookworm-slim AS pinned-node
 # Provides etcdutl, which creates a member's data directory for `restore`. Version 3.6 reads snapshots of etcd 3.5 to 3.7.
 # After changing it, run `npm run notices`.
-FROM quay.io/coreos/etcd:v3.6.16@sha256:a9c7cc12156f4b26ca41f0b57ba5b76c45037ff6c1e47ea3d68cb7908d48a965 AS pinned-etcd
+FROM quay.io/coreos/etcd:v3.6.18 AS pinned-etcd
 
 FROM ${ETCD:-pinned-etcd} AS etcd
 

@@ -10,7 +10,7 @@ import { formatNotices, type Notice, readLicenses } from './notices.ts';
 /** The version of the etcd image in the Dockerfile, such as `3.6.16`. */
 export function readEtcdVersion(): string {
   const dockerfile = readFileSync(join(import.meta.dirname, '../../Dockerfile'), 'utf8');
-  return /^FROM \S+:v([\d.]+)@\S+ AS pinned-etcd$/m.exec(dockerfile)?.[1] ?? '';
+  return /^FROM \S+:v([\d.]+)(?:@\S+)? AS pinned-etcd$/m.exec(dockerfile)?.[1] ?? '';
 }
 
 /** Downloads the sources of etcdutl, and reads the licenses of the packages that it links. */
