@@ -5,7 +5,9 @@ import {
   age,
   azurite,
   boltMaker,
+  buildkit,
   dockerCompose,
+  dockerRegistry,
   etcdBinary,
   etcdctl,
   etcdutl,
@@ -84,11 +86,12 @@ export const TIERS = {
   image: { tools: [...CORE, imageEtcdutl, () => etcdutl('3.5'), actionlint], maxParallel: 2 },
 } satisfies Record<string, Tier>;
 
-/** What `npm run demo`, `fuzz` and `bench` need. */
+/** What `npm run demo`, `fuzz`, `bench` and `rehearse` need. */
 const PROGRAMS: Record<string, Tool[]> = {
   demo: CORE,
   fuzz: [...CORE, boltMaker],
   bench: [...CORE, ...STORES, () => kubernetes('kube-apiserver')],
+  rehearsal: [...TIERS.e2e.tools, buildkit, dockerRegistry],
 };
 
 export const isTier = (name: string): name is keyof typeof TIERS => Object.hasOwn(TIERS, name);

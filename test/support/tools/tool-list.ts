@@ -161,6 +161,25 @@ export const DOCKER_COMPOSE: Tool = {
   takes: '2 minutes',
 };
 
+/** The builder behind `docker buildx`. */
+export const BUILDKIT: Tool = {
+  name: 'buildkitd',
+  version: '0.35',
+  versionArgs: ['--version'],
+  package: 'github.com/moby/buildkit/cmd/buildkitd',
+  stamps: ['github.com/moby/buildkit/version.Version'],
+  takes: '3 minutes',
+};
+
+export const DOCKER_REGISTRY: Tool = {
+  name: 'docker-registry',
+  version: '2.8',
+  orLater: true,
+  versionArgs: ['--version'],
+  package: '',
+  debian: 'docker-registry',
+};
+
 /** Prometheus, its own checker, and its Pushgateway: Debian's, since they are no modules that Go could build. */
 export const PROMETHEUS: Tool = {
   name: 'prometheus',

@@ -9,8 +9,10 @@ import { plainEnv, PREPARE_TIMEOUT_MS, runProgram } from '../process/run-program
 import {
   ACTIONLINT,
   AZURITE,
+  BUILDKIT,
   defineAge,
   DOCKER_COMPOSE,
+  DOCKER_REGISTRY,
   ETCD_3_3,
   type EtcdVersion,
   defineEtcdctl,
@@ -110,6 +112,10 @@ export function age(name: 'age' | 'age-keygen' = 'age'): Promise<string> {
 export function dockerCompose(): Promise<string> {
   return findTool(DOCKER_COMPOSE);
 }
+
+export const buildkit = (): Promise<string> => findTool(BUILDKIT);
+
+export const dockerRegistry = (): Promise<string> => findTool(DOCKER_REGISTRY);
 
 export function prometheus(): Promise<string> {
   return findTool(PROMETHEUS);
