@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.4.0
+appVersion: 0.4.0
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,44 +20,54 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: "**Restore:** `restore` diagnoses the cluster, restores a backup, snapshot file or surviving member, joins the other nodes, and can be undone. `BACKUP_FILES` backs up the PKI. The node script runs commands without an API server."
+      description: If etcd loses its data, you are alerted, and the last good backup is kept until you release it.
     - kind: added
-      description: "**Guard:** `guard` starts a run when the database is nearly full."
+      description: You can restore k3s and RKE2 with `restore`. For k0s, kOps and StatefulSets, it prints the steps.
     - kind: added
-      description: "**Backups:** hourly backups (`backup`), Google Cloud Storage, Azure Blob Storage, a second copy, held backups, `copy`, `release` and `delete`."
+      description: You can look up every error and warning with `help CODE`, and route the alerts on failed runs by that code.
     - kind: added
-      description: "**Operation:** `kubectl etcd-upkeep`, `check` and `helm test`, `fleet`, chat notifications, a one-line `summary`, and `LOG_FORMAT=text`."
+      description: You can test chat notifications with `check --notify`, and send them to Feishu, Lark, DingTalk and WeCom.
     - kind: added
-      description: "**Settings:** a duration for `COMPACTION_RETENTION`, `LOCK_WAIT`, `DEFRAG_MOVE_LEADER=auto` and `QUOTA_PREFER_REPORTED`."
+      description: You are warned of a forgotten `restore --accept`, and of a drill that ends without a result.
     - kind: added
-      description: "**Commands:** etcdctl's connection flags, shell completion, `help variables`, `list -o wide`, and snapshot files for `verify`, `usage` and `diff`."
+      description: "`kubectl etcd-upkeep drill` tests a restore on demand."
     - kind: added
-      description: "**Installation:** presets for Kubespray, kOps and k0s, systemd units, and third-party notices in the image."
+      description: "`diff` shows what a restore discarded."
+    - kind: added
+      description: "`MARK_STDERR` tells standard error from standard output in a pod's log."
     - kind: changed
-      description: In a terminal, a run prints one line per step. `LOG_LEVEL=debug` adds the log.
+      description: Runs transfer leadership less often, because a transfer can make writes fail.
     - kind: changed
-      description: "`OBJECT_PREFIX` needs no leading slash, and applies to existing backups."
+      description: "A full etcd accepts writes sooner: a run pauses at most 2 seconds between members, and waits for k3s servers that restart."
     - kind: changed
-      description: "`forecast` and `history -o json` have `runs`, which replaces the deprecated `nights`."
+      description: Google's and Microsoft's own libraries request the tokens for their clouds. `fleet` takes about twice as long on S3.
     - kind: changed
-      description: "`latest` is the newest backup in either store. Rescue backups do not count toward retention."
-    - kind: changed
-      description: At NOSPACE, only one run works at a time, and it shortens the retention window until there is enough space.
-    - kind: changed
-      description: By default, the chart starts runs, guard checks and drills in different minutes.
+      description: A release is published under the repository's owner. Verifying its signature needs cosign 3.
     - kind: fixed
-      description: "`restore` could report success on the old data, let old members take over, stop a healthy cluster, keep NOSPACE, or misread a node's settings."
+      description: "`restore --from-member` refused former learners of etcd 3.5.1 to 3.5.19, omitted `BACKUP_FILES`, and could make `--join` hang."
     - kind: fixed
-      description: A run could defragment after losing the lock, report work that it had not done, connect to another etcd with the same IDs, or never exit.
+      description: "`restore` accepted a backup of the Events etcd, or one that was too new for a systemd unit."
     - kind: fixed
-      description: Steady writes, a paused machine, a recreated member or an unused password could fail a run. `--wal-dir` skipped the free space check.
+      description: The guard deleted expendable objects even if that could not end NOSPACE, and did not report its compaction.
     - kind: fixed
-      description: Interrupted runs could leave files in S3. The second store inherited the first store's CAs and STS, and large copies between clouds failed.
+      description: A short S3 outage could fail a backup, and `fleet` could report an unread cluster as `missing`.
     - kind: fixed
-      description: A dead node blocked later guard checks. The Talos preset could evict other pods.
+      description: Notifications were lost after status 429, and without a warning if a chat service refused them with status 200.
+    - kind: fixed
+      description: A second backup in the same second could fail, and a waiting run could lose a warning.
+    - kind: fixed
+      description: The default drill failed on backups of etcd 3.7.
+    - kind: fixed
+      description: The chart could not render the static pod with a bucket, a Secret and no TLS.
+    - kind: fixed
+      description: "`/var/restore/env` was misread with `export`, spaces, quotes, comments or `NAME: VALUE`."
+    - kind: fixed
+      description: The image did not build from a checkout on Windows.
+    - kind: fixed
+      description: The flag defaults of a kuberc affected the kubectl plugin, `place.sh` and `recover.sh`.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.3.0
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.4.0
       platforms:
         - linux/amd64
         - linux/arm64
