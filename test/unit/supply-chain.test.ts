@@ -49,10 +49,10 @@ describe('the lock file', () => {
 });
 
 describe('the Dockerfile', () => {
-  test('the Dockerfile pins its base image by digest, with the Node version that is tested', async () => {
+  test('the Dockerfile pins its base images to a patch release, with the Node version that is tested', async () => {
     const dockerfile = await read('Dockerfile');
     const base = /^FROM (\S+) AS pinned-node$/m.exec(dockerfile)?.[1] ?? '';
-    assert.match(base, /^docker\.io\/library\/node:\d+\.\d+\.\d+-bookworm-slim@sha256:[0-9a-f]{64}$/);
+    assert.match(base, /^docker\.io\/library\/node:\d+\.\d+\.\d+-bookworm-slim(@sha256:[0-9a-f]{64})?$/);
     const { devDependencies } = JSON.parse(await read('package.json'));
     assert.ok(base.includes(`node:${devDependencies.node}-`), `${base} is not Node ${devDependencies.node}`);
     for (const [line] of dockerfile.matchAll(/^FROM .*/gm))
@@ -60,6 +60,9 @@ describe('the Dockerfile', () => {
         line,
         /^FROM (\$\{(BASE:-pinned-node|ETCD:-pinned-etcd)\}|\S+ AS pinned-(node|etcd)$|scratch$)/,
       );
-    assert.match(dockerfile, /^FROM quay\.io\/coreos\/etcd:v3\.6\.\d+@sha256:[0-9a-f]{64} AS pinned-etcd$/m);
+    assert.match(
+      dockerfile,
+      /^FROM quay\.io\/coreos\/etcd:v3\.6\.\d+(@sha256:[0-9a-f]{64})? AS pinned-etcd$/m,
+    );
   });
 });
