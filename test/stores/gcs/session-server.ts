@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { crc32c } from '@node-rs/crc32';
 import { startHttpServer } from '../fixtures.ts';
+import { resetSocket } from '../../support/util/reset-socket.ts';
 
 /** What the service does with a part; `Content-Range` and the headers are as they came. */
 export type PartHandler = (part: { count: number; isLast: boolean }) => PartFault | undefined;
@@ -111,9 +112,9 @@ export async function startSessionServer(): Promise<SessionServer> {
     session.content = Buffer.concat([session.content, body.subarray(0, fault?.kept)]);
     if (session.content.length === Number(total)) {
       const resource = complete(id, session);
-      return void (fault?.answer === 'is lost' ? incoming.socket.resetAndDestroy() : json(200, resource));
+      return void (fault?.answer === 'is lost' ? resetSocket(incoming.socket) : json(200, resource));
     }
-    if (fault?.answer === 'is lost') incoming.socket.resetAndDestroy();
+    if (fault?.answer === 'is lost') resetSocket(incoming.socket);
     else state();
   }
 

@@ -15,6 +15,7 @@ import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '../util/free-port.ts';
+import { resetSocket } from '../util/reset-socket.ts';
 
 /** The differences between the HTTP APIs of stores. */
 export interface Dialect<Request> {
@@ -90,7 +91,7 @@ export async function startFaultProxy<Request>(
   const server = createServer((incoming, outgoing) => {
     incoming.on('error', () => undefined); // the client went away; the pipeline below ends by it
     const { socket } = incoming; // a closed request no longer has its socket
-    forward(incoming, outgoing).catch(() => socket.resetAndDestroy());
+    forward(incoming, outgoing).catch(() => resetSocket(socket));
   });
   server.on('connection', (socket) => {
     sockets.add(socket);
@@ -102,7 +103,7 @@ export async function startFaultProxy<Request>(
     requests.push(described);
     const fault = await rule?.(described);
     if (fault?.kind === 'hang') return;
-    if (fault?.kind === 'reset') return void incoming.socket.resetAndDestroy();
+    if (fault?.kind === 'reset') return resetSocket(incoming.socket);
     if (fault?.kind === 'answer') {
       const { code, message = 'as the test wants it', status } = fault;
       return respond(incoming, outgoing, fault, dialect.error(code, message, status));
@@ -118,7 +119,7 @@ export async function startFaultProxy<Request>(
     const [response] = await Promise.all([waitForResponse(upstream), pipeline(body, upstream)]);
     if (fault?.kind === 'lose-answer') {
       response.resume();
-      return void incoming.socket.resetAndDestroy();
+      return resetSocket(incoming.socket);
     }
     if (fault?.kind === 'change') return change(response, outgoing, fault);
     const others = fault?.kind === 'cut' ? fault.headers : undefined;

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '../util/free-port.ts';
+import { resetSocket } from '../util/reset-socket.ts';
 
 /** A TCP proxy with faults that can be switched while it runs. TLS passes through it untouched. */
 export interface TcpProxy extends AsyncDisposable {
@@ -61,7 +62,7 @@ export async function startTcpProxy(targetUrl: string): Promise<TcpProxy> {
       [upstream, client],
     ] as const) {
       sockets.add(socket);
-      socket.on('error', () => other.resetAndDestroy()); // the other side learns of it, which is all a proxy can do
+      socket.on('error', () => resetSocket(other)); // the other side learns of it, which is all a proxy can do
       socket.on('close', () => {
         sockets.delete(socket);
         other.destroy();
@@ -126,7 +127,7 @@ export async function startTcpProxy(targetUrl: string): Promise<TcpProxy> {
   }
 
   function dropConnections(): void {
-    for (const socket of sockets) socket.resetAndDestroy();
+    for (const socket of sockets) resetSocket(socket);
   }
 
   async function listen(): Promise<void> {

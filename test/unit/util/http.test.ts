@@ -16,6 +16,7 @@ import { startHttpProxy } from '../../support/proxies/http-proxy.ts';
 import type { KeyPair } from '../../support/tls/pki.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { resetSocket } from '../../support/util/reset-socket.ts';
 
 const folder = await scratchFolder('http');
 const files = await createCaFiles(folder.path);
@@ -121,7 +122,7 @@ test('a connection that the server closes when it is used again is replaced', as
     socket.on('error', () => undefined);
     socket.on('data', () => {
       requests += 1;
-      if (requests > 1) socket.resetAndDestroy();
+      if (requests > 1) resetSocket(socket);
       else socket.write('HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}');
     });
   });
