@@ -164,7 +164,7 @@ export const DOCKER_COMPOSE: Tool = {
 /** The builder behind `docker buildx`. */
 export const BUILDKIT: Tool = {
   name: 'buildkitd',
-  version: '0.35',
+  version: '0.33',
   versionArgs: ['--version'],
   package: 'github.com/moby/buildkit/cmd/buildkitd',
   stamps: ['github.com/moby/buildkit/version.Version'],
