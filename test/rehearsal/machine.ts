@@ -67,7 +67,7 @@ export async function installTools(root: string, shared: string): Promise<void> 
     echo 'ssl_verify: ${BUNDLE}' >conda/.condarc
     for name in conda cosign docker helm; do ln -s ../conda/bin/$name bin/; done
     mkdir -p /usr/local/lib/docker/cli-plugins
-    ln -s "$(find ${TOOLS}/conda -type f -name docker-buildx | head -1)" /usr/local/lib/docker/cli-plugins/`;
+    ln -s ${TOOLS}/conda/bin/docker-buildx /usr/local/lib/docker/cli-plugins/`;
   const [file, ...args] = enter(root, { [SHARED]: shared }, ['sh', '-ec', script]);
   await runProgram(file, args, { env: MACHINE_ENV, timeoutMs: PREPARE_TIMEOUT_MS });
 }
