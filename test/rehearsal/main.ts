@@ -119,7 +119,7 @@ async function pushBaseImages(): Promise<void> {
   await copyFile(join(template, MACHINE_ENV.NODE_EXTRA_CA_CERTS), join(context, 'ca.pem'));
   await writeFile(
     join(context, 'Dockerfile'),
-    `FROM ${BASE}\nCOPY ca.pem /\nENV NODE_EXTRA_CA_CERTS=/ca.pem PATH=/usr/local/bin:/usr/bin\n`,
+    `FROM ${BASE}\nCOPY ca.pem /\nENV NODE_EXTRA_CA_CERTS=/ca.pem\n`,
   );
   await runEngine('buildah', [
     'bud',
