@@ -22,7 +22,7 @@ annotations:
     - kind: added
       description: If etcd loses its data, you are alerted, and the last good backup is kept until you release it.
     - kind: added
-      description: You can restore k3s and RKE2 with `restore`. For k0s, kOps and StatefulSets, it prints the steps.
+      description: You can restore k3s and RKE2 (untested) with `restore`. For k0s, kOps and StatefulSets, it prints the steps.
     - kind: added
       description: You can look up every error and warning with `help CODE`, and route the alerts on failed runs by that code.
     - kind: added
