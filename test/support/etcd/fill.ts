@@ -59,9 +59,16 @@ export async function fillRevisions(
   { prefix = '/registry/leases/', keys = 1000 }: { prefix?: string; keys?: number } = {},
 ): Promise<void> {
   using connection = await connectToLeader(cluster);
-  await runInParallel(revisions, PUTS_IN_FLIGHT, (number) =>
-    connection.call('/etcdserverpb.KV/Put', encodePut(formatKey(prefix, number % keys), String(number))),
-  );
+  const put = (number: number): Promise<void> =>
+    connection
+      .call('/etcdserverpb.KV/Put', encodePut(formatKey(prefix, number % keys), String(number)))
+      .catch(async (error: Error) => {
+        // etcd refuses writes while it is 5,000 entries behind, for example after gigabytes on a slow disk.
+        if (!error.message.includes('too many requests')) throw error;
+        await sleep(COMMIT_INTERVAL_MS);
+        return put(number);
+      });
+  await runInParallel(revisions, PUTS_IN_FLIGHT, put);
 }
 
 /** Deletes every key below the prefix, in one revision. */
