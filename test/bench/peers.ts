@@ -86,10 +86,10 @@ export async function runBaselineScript(bench: Bench, cluster: Cluster): Promise
   const [status] = await cluster.status();
   const revision = String(Math.max(1, (status?.revision ?? 0) - 100));
   spent.push(
-    await runTimedCommand(ctl, ['compact', '--physical', revision, '--command-timeout=60s'], cluster.env),
+    await runTimedCommand(ctl, ['compact', '--physical', revision, '--command-timeout=10m'], cluster.env),
   );
   for (const member of cluster.members) {
-    const defrag = ['defrag', '--endpoints', member.clientUrl, '--command-timeout=60s'];
+    const defrag = ['defrag', '--endpoints', member.clientUrl, '--command-timeout=10m'];
     spent.push(await runTimedCommand(ctl, defrag, getTlsEnv(cluster)));
   }
   return sumTimings(spent);
