@@ -25,9 +25,12 @@ const prefix = '/registry/aquasecurity.github.io/clustervulnerabilityreports/';
 await fill(cluster, { prefix, keys: 2, valueBytes: 1000 });
 await runJob(env);
 
-/** Removes the lines of progress, which a terminal has overwritten. */
+/** Removes what the terminal has erased: a line up to its last "erase in line". */
 const dropProgress = (shown: string): string =>
-  shown.replaceAll('\u001B[K', '').replaceAll(/^(\S+ +running .*?)(?=[a-z]+ +(done|skipped) |$)/gm, '');
+  shown
+    .split('\n')
+    .map((line) => line.split('\u001B[K').at(-1))
+    .join('\n');
 
 /** Fails if a line is wider than the terminal, unless it has a path or a key, which must not be wrapped. */
 async function show(args: string[], more = {}): Promise<string> {
