@@ -69,8 +69,7 @@ async function measure(
   env: Record<string, string>,
 ): Promise<Tally> {
   await using stack = new AsyncDisposableStack();
-  const extraArgs = [...ETCD_DEFAULTS, ...(bench.mlock ? ['--memory-mlock'] : [])];
-  const etcd = stack.use(await startCluster({ ...buildClusterOptions(bench.folder, 3), extraArgs }));
+  const etcd = stack.use(await startCluster(buildClusterOptions(bench, 3, ETCD_DEFAULTS)));
   // Outside of /registry/, because the API servers could not decode these values.
   const objects = parseSize(size) / OBJECT_BYTES;
   const values = { valueBytes: OBJECT_BYTES, compressible: true };

@@ -17,7 +17,7 @@ export interface Bench {
   large: string;
   /** The sizes of the databases behind the API servers. */
   apiSizes: string[];
-  /** Locks those databases in memory, for a VM that evicts its page cache. */
+  /** Locks etcd's databases in memory, for a VM that evicts its page cache. */
   mlock: boolean;
   /** The database content for the memory and hourly benchmarks. */
   filling: DataKind;

@@ -10,9 +10,10 @@ const LIVE_OBJECTS = 2_000;
 /** More than any benchmark fills. */
 export const QUOTA_BYTES = 16 * 2 ** 30;
 
-export const buildClusterOptions = (dataDir: string, size: number) => ({
+export const buildClusterOptions = ({ folder, mlock }: Bench, size: number, args: string[] = []) => ({
   size,
-  dataDir,
+  dataDir: folder,
+  extraArgs: mlock ? [...args, '--memory-mlock'] : args,
   tls: true,
   quotaBytes: QUOTA_BYTES,
   unsafeNoFsync: false,
@@ -20,11 +21,11 @@ export const buildClusterOptions = (dataDir: string, size: number) => ({
 
 /** Starts TLS members whose databases have about that size, most of it history. An object corpus has a fixed size. */
 export async function startDatabase(
-  { folder, size: usualSize }: Bench,
+  bench: Bench,
   data: DataKind,
-  { size = usualSize, members = 1 } = {},
+  { size = bench.size, members = 1 } = {},
 ): Promise<Cluster> {
-  const options = buildClusterOptions(folder, members);
+  const options = buildClusterOptions(bench, members);
   const cluster = isScalable(data)
     ? await filled(await startCluster(options), data, size)
     : await startCluster({ ...options, snapshot: await getCorpusFile(data, printProgress) });
