@@ -20,7 +20,7 @@ const PACKAGES =
 const CONDA_PACKAGES = ['conda', 'cosign', 'docker-buildx', 'docker-cli', 'kubernetes-helm'];
 
 /** The way to the package registries, if it leads through a proxy. */
-const NETWORK_ENV = { ...getProxyEnv(), NODE_EXTRA_CA_CERTS: BUNDLE };
+const NETWORK_ENV = { ...getProxyEnv(), NODE_EXTRA_CA_CERTS: BUNDLE, CONDA_SSL_VERIFY: BUNDLE };
 
 export const MACHINE_ENV = {
   ...NETWORK_ENV,

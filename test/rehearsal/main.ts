@@ -41,8 +41,9 @@ const shell = async (script: string, ...args: string[]): Promise<string> =>
   (
     await runProgram('sh', ['-ec', script, 'sh', ...args], { cwd: REPOSITORY, timeoutMs: PREPARE_TIMEOUT_MS })
   ).trim();
-const { version } = JSON.parse(await shell('git show HEAD:package.json'));
 const github = { actor: 'acme', token: 'none', run_id: '1', sha: await shell('git rev-parse HEAD') };
+const readCommitted = (path: string): Promise<string> => shell('git show "$1"', `${github.sha}:${path}`);
+const { version } = JSON.parse(await readCommitted('package.json'));
 const RUNNER_ENV = {
   ...MACHINE_ENV,
   CI: 'true',
@@ -105,6 +106,7 @@ async function onNewMachine<T>(work: (runStep: RunStep) => Promise<T>): Promise<
 
 const runner: Runner = {
   contexts: { github, runner: { os: 'Linux', arch: 'X64' } },
+  readFile: readCommitted,
   async runJob(name, work) {
     if (!new RegExp(values.skip).test(name)) return measure(name, () => onNewMachine(work));
     summary.push(`${'left out'.padEnd(14)}  ${name}`);
@@ -128,7 +130,7 @@ async function pushBaseImages(): Promise<void> {
     '--tag=localhost/rehearsal-node',
     context,
   ]);
-  const dockerfile = await shell('git show HEAD:Dockerfile');
+  const dockerfile = await readCommitted('Dockerfile');
   for (const [stage, image] of Object.entries({ node: 'localhost/rehearsal-node', etcd: ETCDUTL })) {
     const [, name] = new RegExp(`^FROM [^/]+/(\\S+) AS pinned-${stage}$`, 'm').exec(dockerfile) ?? [];
     await runEngine(

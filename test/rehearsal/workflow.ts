@@ -1,8 +1,5 @@
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
 import { parse } from 'yaml';
-import { REPOSITORY } from '../support/util/repository.ts';
 
 // Runs the jobs of a GitHub workflow one after another. It knows only the syntax that our workflows use.
 
@@ -35,6 +32,7 @@ export type RunStep = (step: Step) => Promise<Strings>;
 export interface Runner {
   /** The contexts `github` and `runner`. */
   contexts: object;
+  readFile(path: string): Promise<string>;
   /** Provides a machine for `work`. `name` is WORKFLOW/JOB, and /VALUE in a matrix. */
   runJob(name: string, work: (runStep: RunStep) => Promise<Strings>): Promise<Result>;
 }
@@ -74,7 +72,7 @@ function listMatrix({ strategy }: Job): Record<string, unknown>[] {
 
 /** The jobs must be in the order of their `needs`. */
 export async function runWorkflow(name: string, runner: Runner): Promise<Result> {
-  const text = await readFile(join(REPOSITORY, `.github/workflows/${name}.yaml`), 'utf8');
+  const text = await runner.readFile(`.github/workflows/${name}.yaml`);
   const workflow: { env?: Strings; jobs: Record<string, Job> } = parse(text);
   const results: Record<string, Result> = {};
   for (const [id, job] of Object.entries(workflow.jobs)) {
