@@ -108,7 +108,7 @@ const isRun = ({ kind }: CheckResult): boolean => kind === 'run' || kind === 'ru
  * Delays the next run after one that failed or had to be repeated at once. Checks continue meanwhile. At NOSPACE it applies only
  * after a run without a backup: etcd has the record of all others.
  */
-class Backoff {
+export class Backoff {
   private uselessRuns = 0;
   private until = 0;
   private hasJustRun = false;
@@ -124,6 +124,8 @@ class Backoff {
 
   record(outcome: CheckResult, maxPauseMs: number): void {
     if (this.isActive && !isRun(outcome)) return;
+    // The member has exited since the probe, as a full k3s does twice a minute. The run has cost nothing.
+    if (outcome.kind === 'run-at-nospace' && outcome.exitCode === EXIT.unreachable) return;
     const isUseless = isRun(outcome) && (outcome.exitCode !== EXIT.ok || this.hasJustRun);
     this.uselessRuns = isUseless ? this.uselessRuns + 1 : 0;
     this.hasJustRun = isRun(outcome);

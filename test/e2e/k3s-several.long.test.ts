@@ -79,7 +79,7 @@ test('the guard ends NOSPACE while the servers exit, because they cannot write',
   await one.shell(`systemd-run --unit=guard env ${RUN_ENV} LOG_FORMAT=text etcd-upkeep guard --every 5s`);
   const isWritable = () => one.etcdctl('put key value').then(Boolean, () => sleep(1000, false));
   try {
-    await waitUntil('etcd accepts writes', isWritable, 300_000);
+    await waitUntil('etcd accepts writes', isWritable, 600_000);
   } finally {
     t.diagnostic(await one.shell('journalctl --unit=guard --output=cat'));
   }

@@ -5,6 +5,7 @@ import { findUsualCause } from '../../src/guard/top-resource.ts';
 import type { Environment } from '../../src/config/environment.ts';
 import type { ClusterStatus, Quota } from '../../src/etcd/types.ts';
 import { estimateFreed, decideRescue, decideOnProbe, type PastBackup } from '../../src/guard/decide.ts';
+import { Backoff } from '../../src/guard/loop.ts';
 import { findFullestMember } from '../../src/run/plan/quota.ts';
 import { findProblems } from '../../src/run/plan/health.ts';
 import { formatBackupName } from '../../src/backup/catalog.ts';
@@ -169,4 +170,13 @@ test('a backup that is dated in the future is neither the newest one nor the las
   const found = await readLastRescue(config, CLUSTER.id, new Date(now - HOUR), signal);
   assert.equal(found.newest?.name, nameAt(now - 2 * HOUR));
   assert.equal(found.lastRescue, undefined);
+});
+
+test('at NOSPACE, a failed backup delays the next run, but a member that has just exited does not', () => {
+  const delays = [4, 3].map((exitCode) => {
+    const backoff = new Backoff();
+    backoff.record({ kind: 'run-at-nospace', exitCode }, HOUR);
+    return backoff.blocksNoSpace;
+  });
+  assert.deepEqual(delays, [true, false]);
 });
