@@ -48,6 +48,10 @@ annotations:
     - kind: fixed
       description: "`restore` accepted a backup of the Events etcd, or one that was too new for a systemd unit."
     - kind: fixed
+      description: After a restore, runs and the guard waited for the lock that the backup contained.
+    - kind: fixed
+      description: The guard paused for minutes at NOSPACE if etcd restarted just as a run began.
+    - kind: fixed
       description: The guard deleted expendable objects even if that could not end NOSPACE, and did not report its compaction.
     - kind: fixed
       description: A short S3 outage could fail a backup, and `fleet` could report an unread cluster as `missing`.

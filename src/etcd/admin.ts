@@ -164,6 +164,14 @@ export class AdminClient implements Disposable {
     await this.change(({ kv }, options) => kv.deleteRange({ key: Buffer.from(key) }, options));
   }
 
+  /** Deletes a key, unless it was created after the revision. */
+  async deleteIfCreatedBy(name: string, revision: number): Promise<void> {
+    const key = Buffer.from(name);
+    const compare = { key, target: 'Create', result: 'Less', create_revision: revision + 1 } as const;
+    const request = { compare: [compare], success: [{ request_delete_range: { key } }], failure: [] };
+    await this.change(({ kv }, options) => kv.txn(request, options));
+  }
+
   private change<T>(request: (client: Etcd3, options: CallOptions) => Promise<T>): Promise<T> {
     return this.connection.change(CONFIRMED, request);
   }

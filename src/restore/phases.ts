@@ -1,6 +1,6 @@
 import type { CommandContext } from '../cli/output.ts';
 import { Failure } from '../errors.ts';
-import { markAccepted, markPaused, tryRecordLineage } from './cluster/records.ts';
+import { markAccepted, markPaused, tryDeleteRestoredLock, tryRecordLineage } from './cluster/records.ts';
 import { addMember, promoteMember } from './cluster/join.ts';
 import { announceRestore, findWritableClusters, waitForOldCluster } from './cluster/old-cluster.ts';
 import { waitForPeers } from './cluster/peers.ts';
@@ -99,6 +99,7 @@ async function runPhase(
       note(`starting ${k3s?.program ?? 'etcd'}`);
       await (journal.method === 'join' ? startLearner(target, journal) : startFirstMember(target, journal));
       await verifyMember(target, journal);
+      if (firstNode?.revision) await tryDeleteRestoredLock(target, firstNode.revision);
       if (firstNode?.origin) await tryRecordLineage(target, firstNode.origin);
       if (target.pods.has('kube-apiserver')) note('starting the API server');
       return startApiServer(target);

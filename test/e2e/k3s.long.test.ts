@@ -15,10 +15,9 @@ const server = stack.use(await installK3s(network, 1, { flags: ['--cluster-init'
 const key = await createAgeKey(server.folder, 'key');
 const store = `BACKUP_STORE=${server.folder}/backups`;
 const restore = `${store} BACKUP_AGE_IDENTITY_FILE=${key.file} etcd-upkeep restore`;
-/** A restore brings back the lock of its backup, and a full k3s exits before one with the default TTL expires. */
 const backUp = () =>
   server.shell(
-    `${RUN_ENV} ${store} LOCK_TTL=5s BACKUP_AGE_RECIPIENTS=${key.recipient} BACKUP_FILES=${SERVER}/token etcd-upkeep backup || [ $? = 5 ]`,
+    `${RUN_ENV} ${store} BACKUP_AGE_RECIPIENTS=${key.recipient} BACKUP_FILES=${SERVER}/token etcd-upkeep backup || [ $? = 5 ]`,
   );
 const listData = async (): Promise<string[]> =>
   (await server.shell(`cd ${SERVER}/db; ls -d member-* etcd* restore/*`))

@@ -9,6 +9,7 @@ import {
   type RestoreOrigin,
   toPausedKey,
 } from '../../etcd/restore-keys.ts';
+import { LOCK_KEY } from '../../util/etcd-keys.ts';
 import { DATA } from '../data/swap.ts';
 import { readWal } from '../data/wal.ts';
 import type { Target } from '../target.ts';
@@ -64,6 +65,13 @@ export async function tryRecordLineage(target: Target, origin: RestoreOrigin): P
       `the key ${LINEAGE_KEY} could not be written, so runs will neither prune nor copy backups with an earlier cluster ID`,
     );
 }
+
+/**
+ * A backup contains the lock of the run that took it. Its lease starts anew with every election, so it could keep the
+ * guard out for minutes while a full k3s restarts.
+ */
+export const tryDeleteRestoredLock = (target: Target, revision: number): Promise<boolean> =>
+  tryWrite(target, target.member.clientUrls, (client) => client.deleteIfCreatedBy(LOCK_KEY, revision));
 
 /** The old member may hang, and must not delay the restore. */
 const READ_TIMEOUT_MS = 2000;

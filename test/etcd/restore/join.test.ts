@@ -96,6 +96,7 @@ test('a healthy cluster goes back with three commands, although the joins start 
   await restoring.answer(CONFIRM_PROMPT, 'yes');
   await restoring.expect(/cp-3 \(http.*etcd-upkeep restore --join 127/);
   await restoring.expectExit(0);
+  assert.equal(await first.etcdctl('get', 'etcd-upkeep/lock'), ''); // of the restored backup's own run
   await early.expectExit(0);
   await using late = await confirmOn(third);
   await late.expectExit(0);
@@ -114,7 +115,6 @@ test('a healthy cluster goes back with three commands, although the joins start 
 
 test('the restored cluster continues the old backups without a warning, and diff compares across the restore', async () => {
   const node = cluster.node(0);
-  await node.etcdctl('del', 'etcd-upkeep/lock'); // of the restored backup's own run
   const { report } = await runJob({
     ...env,
     BACKUP_KEEP_LAST: '1',
