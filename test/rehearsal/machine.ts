@@ -20,7 +20,7 @@ const PACKAGES =
 const CONDA_PACKAGES = ['conda', 'cosign', 'docker-buildx', 'docker-cli', 'kubernetes-helm'];
 
 /** The way to the package registries, if it leads through a proxy. */
-const NETWORK_ENV = { ...getProxyEnv(), NODE_EXTRA_CA_CERTS: BUNDLE, CONDA_SSL_VERIFY: BUNDLE };
+const NETWORK_ENV = { ...getProxyEnv(), NODE_EXTRA_CA_CERTS: BUNDLE, REQUESTS_CA_BUNDLE: BUNDLE };
 
 export const MACHINE_ENV = {
   ...NETWORK_ENV,
@@ -62,14 +62,13 @@ export async function installTools(root: string, shared: string): Promise<void> 
   // In the machine, because conda's programs contain their own path.
   const script = `cd ${TOOLS}
     ./micromamba create --yes --quiet --root-prefix /tmp/mamba --prefix ${TOOLS}/conda --override-channels \\
-      --channel conda-forge --ssl-verify ${BUNDLE} ${CONDA_PACKAGES.join(' ')}
+      --channel conda-forge ${CONDA_PACKAGES.join(' ')}
     rm -r micromamba /tmp/mamba
-    echo 'ssl_verify: ${BUNDLE}' >conda/.condarc
     for name in conda cosign docker helm; do ln -s ../conda/bin/$name bin/; done
     mkdir -p /usr/local/lib/docker/cli-plugins
     ln -s ${TOOLS}/conda/bin/docker-buildx /usr/local/lib/docker/cli-plugins/`;
   const [file, ...args] = enter(root, { [SHARED]: shared }, ['sh', '-ec', script]);
-  await runProgram(file, args, { env: MACHINE_ENV, timeoutMs: PREPARE_TIMEOUT_MS });
+  await runProgram(file, args, { env: { ...MACHINE_ENV, HOME: '/root' }, timeoutMs: PREPARE_TIMEOUT_MS });
 }
 
 /** Not chroot: the tests enter mount namespaces, which would lead them out of it. The shell stays, as process 1. */
