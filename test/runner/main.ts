@@ -86,10 +86,10 @@ async function bundleJob(): Promise<string> {
   return join(REPOSITORY, '.cache/bundle/lib/main.js');
 }
 
-/** Returns the environment of the tier's files. A file that runs without its tier builds its own tools. */
+/** Returns the environment of the tier's files. A file that runs without its tier builds its own tools, if it has a network. */
 async function prepareTier(name: string, tier: Tier): Promise<NodeJS.ProcessEnv> {
   const env = { ...process.env };
-  if (positionals.includes(name) && tier.tools.length > 0) {
+  if ((positionals.includes(name) || name === 'e2e') && tier.tools.length > 0) {
     // Niced, because other tiers are already running.
     await runCommand('nice', '-n', '10', process.execPath, 'test/runner/tools.ts', name);
   }
