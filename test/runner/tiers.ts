@@ -6,6 +6,7 @@ import {
   azurite,
   boltMaker,
   buildkit,
+  crictl,
   dockerCompose,
   dockerRegistry,
   etcdBinary,
@@ -63,7 +64,7 @@ const API: Tool[] = [
 ];
 const OLDER_API: Tool = () => kubernetes('kube-apiserver', '1.32.3');
 const CONTROLLERS: Tool[] = [() => kubernetes('kube-controller-manager'), () => kubernetes('kube-scheduler')];
-const NODE: Tool[] = [...CONTROLLERS, () => kubernetes('kubelet'), () => dockerCompose()];
+const NODE: Tool[] = [...CONTROLLERS, () => kubernetes('kubelet'), crictl, () => dockerCompose()];
 
 /** The tiers are prepared one after another in this order, while the files of the earlier ones run. */
 export const TIERS = {

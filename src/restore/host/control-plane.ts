@@ -68,7 +68,7 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
     if (now > STOP_TIMEOUT_MS)
       throw stepError(
         `${running.join(', ')} did not stop within ${STOP_TIMEOUT_MS / 60_000} minutes, so the data was not changed. ` +
-          `${pods.size > 0 ? 'Restart kubelet (systemctl restart kubelet)' : 'Stop it'}, and run the same command again`,
+          `${pods.size > 0 ? 'Install crictl or restart kubelet (systemctl restart kubelet)' : 'Stop it'}, and run the same command again`,
       );
   }
 }
@@ -93,7 +93,10 @@ export async function listRunningComponents(
   return running;
 }
 
-/** A kubelet that was restarted without an API server does not stop containers whose manifests are gone. */
+/**
+ * kubelet does not stop containers whose manifests are gone if it was restarted without an API server. If the API server
+ * runs without etcd, each attempt to delete a mirror pod blocks kubelet for 34 s, and it tries again at once.
+ */
 async function stopLeftovers({ node, pods, signal, note }: Target): Promise<void> {
   const listed = await node.run(['crictl', 'ps', '--output=json'], signal);
   const all = await listStaticPods(node);

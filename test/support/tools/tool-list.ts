@@ -161,6 +161,14 @@ export const DOCKER_COMPOSE: Tool = {
   takes: '2 minutes',
 };
 
+export const CRICTL: Tool = {
+  name: 'crictl',
+  version: '1.36.0',
+  versionArgs: ['--version'],
+  package: 'sigs.k8s.io/cri-tools/cmd/crictl',
+  stamps: ['sigs.k8s.io/cri-tools/pkg/version.Version'],
+};
+
 /** The builder behind `docker buildx`. */
 export const BUILDKIT: Tool = {
   name: 'buildkitd',

@@ -10,6 +10,7 @@ import {
   ACTIONLINT,
   AZURITE,
   BUILDKIT,
+  CRICTL,
   defineAge,
   DOCKER_COMPOSE,
   DOCKER_REGISTRY,
@@ -112,6 +113,8 @@ export function age(name: 'age' | 'age-keygen' = 'age'): Promise<string> {
 export function dockerCompose(): Promise<string> {
   return findTool(DOCKER_COMPOSE);
 }
+
+export const crictl = (): Promise<string> => findTool(CRICTL);
 
 export const buildkit = (): Promise<string> => findTool(BUILDKIT);
 
