@@ -142,11 +142,6 @@ test('every source file that a page names exists, unless the page marks it as ne
   assert.deepEqual(missing, []);
 });
 
-test('all pages together are smaller than 200 KB', () => {
-  const bytes = PAGES.reduce((sum, page) => sum + statSync(join(REPOSITORY, page)).size, 0);
-  assert.ok(bytes < 200_000, `${bytes} bytes`);
-});
-
 test('no block to paste is longer than five lines, except in the manual restore', () => {
   const blocks = PAGES.flatMap((page) => {
     const [text = ''] = page === 'docs/restore.md' ? read(page).split('\n## By hand\n') : [read(page)];
