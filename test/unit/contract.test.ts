@@ -54,7 +54,7 @@ test('a fact that is missing fails the contract, and a new one does not', () => 
   assertStillOffered(['list'], ['list', 'list --output wide']);
 });
 
-for (const commit of ['5b24b2d', '3c8ba5e2'])
+for (const commit of ['5b24b2d', '3c8ba5e2', '58fc3b3c'])
   describe(`what ${commit} stored still opens`, () => {
     const release = locateRelease(commit);
 
@@ -82,3 +82,19 @@ for (const commit of ['5b24b2d', '3c8ba5e2'])
       );
     });
   });
+
+type Listed = { name: string; held?: string; beforeSuspectedLoss?: true; keptBy: string[] };
+const pickHold = ({ name, held, beforeSuspectedLoss, keptBy }: Listed) => [
+  name,
+  held,
+  beforeSuspectedLoss,
+  keptBy.includes('ignored'),
+];
+
+test('the loss holds, releases and lineage of 58fc3b3c keep their meaning', async () => {
+  const release = locateRelease('58fc3b3c');
+  const stored: Listed[] = JSON.parse(await readFile(join(release, 'losses.json'), 'utf8'));
+  const { backups } = await runJson(['list'], { BACKUP_STORE: `file://${release}/losses` });
+  assert.equal(stored.filter(({ held }) => held).length, 2);
+  assert.deepEqual(backups.map(pickHold), stored.map(pickHold));
+});

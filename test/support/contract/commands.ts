@@ -14,7 +14,7 @@ import { scratchFolder } from '../util/scratch-folder.ts';
 import { startTcpProxy } from '../proxies/tcp-proxy.ts';
 import { etcdutl } from '../tools/tools.ts';
 import { MIB } from '../util/units.ts';
-import { waitUntil } from '../util/wait.ts';
+import { waitForNextSecond, waitUntil } from '../util/wait.ts';
 import { listCommands, listFields } from './contract.ts';
 import { Observer } from './observer.ts';
 
@@ -31,7 +31,7 @@ interface Testbed {
 
 /**
  * Runs the commands of a version against a real etcd, and returns facts about their results.
- * @param directory gets `store/`, `journal.json` and `ticket.txt`
+ * @param directory gets `store/`, `losses/`, `journal.json` and `ticket.txt`
  */
 export async function observeCommands(script: string, directory: string): Promise<string[]> {
   const observer = new Observer(script);
@@ -58,6 +58,7 @@ export async function observeCommands(script: string, directory: string): Promis
     observeHolds,
     observeFilesAndFleet,
     observeRestore,
+    observeLosses,
     observeFailures,
     observeFullCluster,
   ];
@@ -159,6 +160,41 @@ async function observeRestore({ observer, directory, commands }: Testbed): Promi
   await observer.addFile('journal', join(node.data, 'restore/journal.json'));
   await copyFile(join(node.data, 'restore/journal.json'), join(directory, 'journal.json'));
   await writeFile(join(directory, 'ticket.txt'), ticket);
+}
+
+/** Three mass deletions, and a restore. The first loss is released, and the second one follows an operator's hold. */
+async function observeLosses({ observer, directory, env: shared }: Testbed): Promise<void> {
+  await using node = await startFakeNode();
+  await using bin = await scratchFolder('bin');
+  await symlink(await etcdutl(), join(bin.path, 'etcdutl'));
+  const env = {
+    ...shared,
+    ETCDCTL_ENDPOINTS: node.clientUrl,
+    BACKUP_STORE: `file://${directory}/losses`,
+    PATH: `${bin.path}:${process.env.PATH}`,
+  };
+  const run = async (name: string, extra = {}): Promise<string> => {
+    await waitForNextSecond();
+    return Object((await observer.run(name, ['run'], { ...env, ...extra })).report?.backup).name;
+  };
+  const success = Array.from({ length: 120 }, (_, index) => ({
+    request_put: { key: btoa(`/registry/configmaps/shop/${index}`), value: btoa('x') },
+  }));
+  const good: string[] = [];
+  for (const extra of [{}, { BACKUP_HOLD: 'for the audit' }, {}]) {
+    await callGateway(node.clientUrl, {}, 'kv/txn', { body: { success } });
+    good.push(await run('run before a loss', extra));
+    await node.etcdctl('del', '--prefix', '/registry/');
+    await run('run after a loss');
+  }
+  await observer.run('release of a loss hold', ['release', String(good[0])], env);
+  const restore = ['restore', String(good[2]), '--root', node.root, '--yes', '--replace-healthy'];
+  await observer.run('restore after a loss', restore, env);
+  const last = await run('run after a restore');
+  for (const command of ['list', 'fleet'])
+    await observer.run(`${command} after a loss`, [command, ...AS_JSON], env);
+  await observer.addFile('loss hold', join(directory, `losses/prod/${good[2]}.held.json`));
+  await observer.addFile('manifest after a restore', join(directory, `losses/prod/${last}.json`));
 }
 
 async function observeFailures({ observer, cluster, directory, env }: Testbed): Promise<void> {

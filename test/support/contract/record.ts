@@ -52,13 +52,8 @@ async function recordCommands(): Promise<string[]> {
   await using directory = await scratchFolder('contract');
   const facts = await observeCommands(script, directory.path);
   if (existsSync(join(directory.path, 'journal.json')) && !existsSync(join(target, 'store'))) {
-    await cp(join(directory.path, 'store'), join(target, 'store'), { recursive: true });
-    const { stdout } = await runJob(
-      { BACKUP_STORE: `file://${target}/store` },
-      { script, args: ['list', '-o', 'json'] },
-    );
-    const { backups } = JSON.parse(stdout, (key, value) => (key === 'ageSeconds' ? undefined : value));
-    await writeFile(join(target, 'list.json'), JSON.stringify(backups, undefined, 2));
+    await keepStore(directory.path, 'store', 'list.json');
+    await keepStore(directory.path, 'losses', 'losses.json');
     const journal = await readFile(join(directory.path, 'journal.json'), 'utf8');
     await writeFile(join(target, 'journal.json'), stripScratchPaths(journal));
     const ticket = Buffer.from(await readFile(join(directory.path, 'ticket.txt'), 'utf8'), 'base64url');
@@ -68,6 +63,17 @@ async function recordCommands(): Promise<string[]> {
     );
   }
   return facts;
+}
+
+/** Keeps a store, and what the release's `list` says about it. */
+async function keepStore(directory: string, name: string, listing: string): Promise<void> {
+  await cp(join(directory, name), join(target, name), { recursive: true });
+  const { stdout } = await runJob(
+    { BACKUP_STORE: `file://${target}/${name}` },
+    { script, args: ['list', '-o', 'json'] },
+  );
+  const { backups } = JSON.parse(stdout, (key, value) => (key === 'ageSeconds' ? undefined : value));
+  await writeFile(join(target, listing), JSON.stringify(backups, undefined, 2));
 }
 
 function stripScratchPaths(json: string): string {
