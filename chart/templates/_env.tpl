@@ -40,6 +40,9 @@ less. The chart's defaults are those of the program.
 {{- if not (or (has .Values.activeDeadlineSeconds (list nil "")) $isBackup) }}
 {{- $_ := set $variables "ACTIVE_DEADLINE_SECONDS" .Derived.deadlines.run }}
 {{- end }}
+{{- if eq (include "etcd-upkeep.storeVolumeKind" .) "hostPath" }}
+{{- $_ := set $variables "NODE_BACKUP_DIR" .Values.backup.hostPath }}
+{{- end }}
 {{- if .Values.etcd.dataDir }}
 {{- $_ := set $variables "ETCD_DATA_DIR" "/etcd-data" }}
 {{- end }}

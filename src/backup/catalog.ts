@@ -1,7 +1,5 @@
 import type { Compression } from '../config/config.ts';
 import type { Store } from '../storage/store.ts';
-import type { Lineage } from '../etcd/restore-keys.ts';
-import { DAY_MS } from '../util/async.ts';
 
 /** What a backup's file name says. */
 export interface BackupName {
@@ -17,6 +15,7 @@ const NAME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-(0|[1-9]\d*)\.db(\.zst|\.
 const MANIFEST_SUFFIX = '.json';
 const RELEASE_SUFFIX = '.released.json';
 const HOLD_SUFFIX = '.held.json';
+const DISMISSAL_SUFFIX = '.dismissed.json';
 const ARCHIVE_SUFFIX = '.files.tar.age';
 
 /** Formats `<YYYYMMDDTHHMMSSZ>-<revision>.db[.zst][.age]`, with the time in UTC. */
@@ -38,8 +37,8 @@ export function parseBackupName(name: string): BackupName | undefined {
   const time = `${year}-${month}-${day}T${hour}:${minute}:${second}.000Z`;
   const at = new Date(time);
   const revision = Number(revisionText);
-  // `Date` takes 30 February for 2 March.
-  if (at.toJSON() !== time || !Number.isSafeInteger(revision)) return undefined;
+  // `Date` takes 30 February for 2 March, and 24:00 for the next day.
+  if (at.getUTCDate() !== Number(day) || !Number.isSafeInteger(revision)) return undefined;
   const compression = suffix === undefined ? 'none' : suffix === '.zst' ? 'zstd' : 'gzip';
   return { at, revision, compression, encrypted: age !== undefined };
 }
@@ -47,11 +46,14 @@ export function parseBackupName(name: string): BackupName | undefined {
 /** The name of a backup's manifest. */
 export const toManifestName = (name: string): string => `${name}${MANIFEST_SUFFIX}`;
 
-/** The name of the file that releases a held backup. Its existence is enough: nothing reads it. */
+/** The name of the file that ends all holds of a backup. */
 export const toReleaseName = (name: string): string => `${name}${RELEASE_SUFFIX}`;
 
-/** The name of the file that holds the last backup from before a suspected loss. Its existence is enough, too. */
+/** The name of the file that holds the last backup from before a suspected loss. Its existence is enough. */
 export const toHoldName = (name: string): string => `${name}${HOLD_SUFFIX}`;
+
+/** The name of the file that ends a backup's loss hold, but not its BACKUP_HOLD. */
+export const toDismissalName = (name: string): string => `${name}${DISMISSAL_SUFFIX}`;
 
 /** The name of the archive with a backup's BACKUP_FILES. */
 export const toArchiveName = (name: string): string => `${name}${ARCHIVE_SUFFIX}`;
@@ -61,7 +63,7 @@ export const parseManifestName = (name: string): string | undefined => stripSuff
 
 /** The name of the backup that a hold or a release belongs to. */
 const parseMarkerName = (name: string): string | undefined =>
-  stripSuffix(RELEASE_SUFFIX, name) ?? stripSuffix(HOLD_SUFFIX, name);
+  stripSuffix(RELEASE_SUFFIX, name) ?? stripSuffix(HOLD_SUFFIX, name) ?? stripSuffix(DISMISSAL_SUFFIX, name);
 
 function stripSuffix(suffix: string, name: string): string | undefined {
   if (!name.endsWith(suffix)) return undefined;
@@ -88,6 +90,8 @@ export interface CatalogEntry extends BackupName {
   isBeforeLoss?: true | undefined;
   /** Whether retention may delete the backup even if it was held. */
   isReleased: boolean;
+  /** Whether `release --loss-only` ended the loss hold. */
+  isDismissed?: true | undefined;
   /** Whether the storage class of the data file can make it unreadable. */
   mayBeArchived?: true;
 }
@@ -109,6 +113,7 @@ export async function readListing(store: Store): Promise<CatalogEntry[]> {
     else if (file === toManifestName(name)) known.hasManifest = true;
     else if (file === toArchiveName(name)) known.hasArchive = true;
     else if (file === toHoldName(name)) known.isBeforeLoss = true;
+    else if (file === toDismissalName(name)) known.isDismissed = true;
     else known.isReleased = true;
     found.set(name, known);
   }
@@ -124,7 +129,8 @@ const isListed = (name: string): boolean => isBackupFile(name) || parseMarkerNam
 export const isOrphan = ({ storedSize, hasManifest }: CatalogEntry): boolean =>
   storedSize === undefined && !hasManifest;
 
-function createEntry(name: string): CatalogEntry | undefined {
+/** The entry of a backup of which no file is known. Undefined if this is not a backup's name. */
+export function createEntry(name: string): CatalogEntry | undefined {
   const parsed = parseBackupName(name);
   return parsed && { ...parsed, name, storedSize: undefined, hasManifest: false, isReleased: false };
 }
@@ -143,6 +149,13 @@ export function explainIncomplete({ storedSize, hasManifest }: CatalogEntry): st
 /** Whether both files of a backup are there. */
 export const isComplete = (entry: CatalogEntry): boolean => explainIncomplete(entry) === undefined;
 
+/** Whether the files in the store hold this backup because of a suspected loss. */
+export const hasLossHold = ({ isBeforeLoss, isReleased, isDismissed }: CatalogEntry): boolean =>
+  isBeforeLoss === true && !isReleased && !isDismissed;
+
+export const listLossHolds = (entries: readonly CatalogEntry[]): CatalogEntry[] =>
+  entries.filter((entry) => hasLossHold(entry) && isComplete(entry));
+
 /**
  * The files of a backup in the order of their removal: the data first. If the removal is interrupted, the manifest is left. It
  * is small and shows whose backup it was, so that a later run can finish. A data file without its manifest could never be
@@ -154,6 +167,7 @@ export function listBackupFiles({
   hasManifest,
   hasArchive,
   isBeforeLoss,
+  isDismissed,
   isReleased,
 }: CatalogEntry): string[] {
   return [
@@ -161,38 +175,7 @@ export function listBackupFiles({
     ...(hasManifest ? [toManifestName(name)] : []),
     ...(hasArchive ? [toArchiveName(name)] : []),
     ...(isBeforeLoss ? [toHoldName(name)] : []),
+    ...(isDismissed ? [toDismissalName(name)] : []),
     ...(isReleased ? [toReleaseName(name)] : []),
   ];
-}
-
-// A restored cluster continues the backups of the clusters that it replaced.
-
-type Dated = Pick<CatalogEntry, 'at'>;
-
-export const isBeforeRestore = ({ at }: Dated, { restoredAt }: Lineage): boolean =>
-  at.getTime() < Date.parse(restoredAt);
-
-/** Whether a predecessor took this backup before the restore. */
-export const isInherited = (entry: Dated, clusterId: string, lineage: Lineage | undefined): boolean =>
-  lineage !== undefined && lineage.predecessors.includes(clusterId) && isBeforeRestore(entry, lineage);
-
-/** Whether a predecessor took this backup after the restore. It then still exists, and needs its own backups. */
-export const disprovesLineage = (entry: Dated, clusterId: string, lineage: Lineage | undefined): boolean =>
-  lineage !== undefined && lineage.predecessors.includes(clusterId) && !isBeforeRestore(entry, lineage);
-
-const KEEP_MS = 7 * DAY_MS;
-
-/**
- * Lists the backups that stay for a week after a restore, whatever the rules say: the restored one, and the last one from
- * before the restore, which has what the restore discarded.
- * @returns their names
- */
-export function listKeptForRestore(
-  entries: readonly CatalogEntry[],
-  lineage: Lineage | undefined,
-  now: Date,
-): string[] {
-  if (lineage === undefined || now.getTime() - Date.parse(lineage.restoredAt) > KEEP_MS) return [];
-  const earlier = entries.filter((entry) => isComplete(entry) && isBeforeRestore(entry, lineage));
-  return [lineage.backup, earlier.toSorted(compareNewestFirst)[0]?.name].filter((name) => name !== undefined);
 }

@@ -8,20 +8,19 @@ import type { Code } from '../codes.ts';
 import { formatBytes } from '../util/format.ts';
 import {
   type CatalogEntry,
+  hasLossHold,
   isBackupFile,
   isComplete,
-  isOrphan,
   readCatalog,
-  readListing,
   toArchiveName,
+  toDismissalName,
   toManifestName,
   toReleaseName,
 } from './catalog.ts';
 import { type Digest, createDigest, createChecksum, requireSame } from './digest.ts';
-import { holdBeforeLoss, listLossHolds } from './loss.ts';
+import { writeHoldFile, writeMarker } from './loss/holds.ts';
 import { formatSummary, type Manifest } from './manifest.ts';
 import { drain } from './verify.ts';
-import { removeBackups } from './prune.ts';
 import { writeChunks } from './write.ts';
 import { type Repository, validateBackup } from './validate.ts';
 
@@ -80,8 +79,7 @@ export async function copyBackup(
   }
   const warning = await copyArchive(stores, manifest, existing);
   // Before the manifest, so that the copy is never a backup without its hold.
-  if (entry.isBeforeLoss && !entry.isReleased)
-    await holdBeforeLoss(to, { ...entry, isBeforeLoss: undefined });
+  if (hasLossHold(entry)) await writeHoldFile(to, name);
   await writeOnce(to, toManifestName(name), text, formatSummary(manifest));
   await copyRelease(stores, entry);
   return warning;
@@ -118,35 +116,24 @@ export async function copyArchive(
   return undefined;
 }
 
-/**
- * Sends the loss holds and the releases of the first store to the second one. A release file outlives its backup until then,
- * and is removed here.
- * @param copies the catalog of the second store. Its entries are updated
- */
-export async function copyHolds(stores: Stores, copies: readonly CatalogEntry[]): Promise<void> {
-  const originals = await readListing(stores.from).catch(throwUnreadable);
-  const held = new Set(listLossHolds(originals).map(({ name }) => name));
-  for (const copy of copies)
-    if (held.has(copy.name) && copy.hasManifest) await holdBeforeLoss(stores.to, copy);
-  const releases = originals.filter(({ isReleased }) => isReleased);
-  for (const release of releases) {
-    const copy = copies.find(({ name }) => name === release.name);
-    if (!copy?.hasManifest || copy.isReleased) continue;
-    await copyRelease(stores, release);
-    copy.isReleased = true;
+/** Ends the holds of a copy whose original was released. @param existing what the target store has of this backup */
+export async function copyRelease(
+  { from, to }: Stores,
+  original: CatalogEntry,
+  existing?: CatalogEntry,
+): Promise<void> {
+  const { name, isReleased, isDismissed } = original;
+  const files = [
+    ...(isReleased && !existing?.isReleased ? [toReleaseName(name)] : []),
+    ...(isDismissed && !existing?.isDismissed ? [toDismissalName(name)] : []),
+  ];
+  for (const file of files) {
+    const text = await from.readText(file).catch((error: unknown) =>
+      // A release also counts without its content, so an archived one need not be read.
+      isStoreError(error, 'archived') ? `${JSON.stringify({ format: 1, name })}\n` : throwUnreadable(error),
+    );
+    if (text !== undefined) await writeMarker(to, file, text);
   }
-  // If the first store is read-only, they stay. They have a few bytes each.
-  await removeBackups(stores.from, releases.filter(isOrphan));
-}
-
-/** Ends the hold of a copy whose original was released. */
-async function copyRelease({ from, to }: Stores, { name, isReleased }: CatalogEntry): Promise<void> {
-  if (!isReleased) return;
-  const text = await from.readText(toReleaseName(name)).catch((error: unknown) =>
-    // Only the existence of a release counts, so an archived one need not be read.
-    isStoreError(error, 'archived') ? `${JSON.stringify({ format: 1, name })}\n` : throwUnreadable(error),
-  );
-  if (text !== undefined) await writeOnce(to, toReleaseName(name), text);
 }
 
 async function copyData(
@@ -194,7 +181,7 @@ async function* readSourceFile(
 }
 
 /** Throws a store's failure as an `UnreadableSource`, and a signal's reason unchanged. */
-function throwUnreadable(error: unknown): never {
+export function throwUnreadable(error: unknown): never {
   if (!isFailure(error, 'backup') || error instanceof UnreadableSource) throw error;
   throw new UnreadableSource(error.message, { cause: error });
 }

@@ -15,6 +15,7 @@ import {
   string,
   TIME,
 } from '../util/schema.ts';
+import { COMPARISON } from './loss/formats.ts';
 
 export const MAX_STRING_LENGTH = 1024;
 /** More recipients than fit into an environment variable. */
@@ -113,10 +114,12 @@ const FIELDS = object({
   files: optional(FILE_ARCHIVE),
   /** The number of keys that existed at `revision`. */
   keys: COUNT,
-  /** How many of them have no lease; missing if that is unknown. The next run compares it, see loss.ts. */
+  /** How many of them have no lease; missing if that is unknown. The next run compares it, see loss/compare.ts. */
   keysWithoutLease: optional(COUNT),
   /** How many of them the rescue could go on to delete because of GUARD_EXPENDABLE; missing if none. */
   expendableKeys: optional(COUNT),
+  /** The backup that this one was compared with, and the suspected losses so far. Missing in backups of earlier versions. */
+  comparison: optional(z.unknown()),
   /** Set if the comparison with the previous backup failed. The next run then compares with that one. */
   uncompared: FLAG,
   /** Set by the command `backup` from a suspected loss on, so that the next run does not compact. */
@@ -148,10 +151,11 @@ const FIELDS = object({
 export type Manifest = z.infer<typeof MANIFEST>;
 export const MANIFEST = z.pipe(
   FIELDS,
-  // An invalid lineage is dropped. Any other invalid field makes the manifest unusable.
-  z.transform(({ format, name, cluster, lineage: unchecked, ...rest }) => {
+  // An invalid lineage or comparison is dropped. Any other invalid field makes the manifest unusable.
+  z.transform(({ format, name, cluster, lineage: unchecked, comparison: stored, ...rest }) => {
     const lineage = parseLineage(unchecked, cluster.id);
-    return { format, name, cluster, ...(lineage && { lineage }), ...rest };
+    const comparison = stored === undefined ? undefined : COMPARISON.safeParse(stored).data;
+    return { format, name, cluster, ...(lineage && { lineage }), ...rest, ...(comparison && { comparison }) };
   }),
 );
 
@@ -219,6 +223,7 @@ export function formatSummary(manifest: Manifest): string | undefined {
     node: _node,
     files: _files,
     lineage: _lineage,
+    comparison: _comparison,
     ...rest
   } = manifest;
   const { member, encryption, hold, problems } = rest;

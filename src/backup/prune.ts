@@ -4,24 +4,16 @@ import type { Store } from '../storage/store.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import {
   type CatalogEntry,
-  disprovesLineage,
   explainIncomplete,
-  isBeforeRestore,
   isComplete,
   isOrphan,
   listBackupFiles,
-  listKeptForRestore,
   readListing,
 } from './catalog.ts';
+import { type BackupKind, classifyBackup, decideRetention } from './keep.ts';
+import { disprovesLineage, isBeforeRestore } from './lineage.ts';
 import { validateManifest, getHoldReason, type OwnRepository, type ValidatedBackup } from './validate.ts';
-import {
-  keepsAll,
-  selectKept,
-  type Retention,
-  selectForRemoval,
-  selectRemnants,
-  selectRescues,
-} from './retention.ts';
+import { keepsAll, selectKept, type Retention, selectForRemoval, selectRemnants } from './retention.ts';
 
 /** Limits the requests of one run to a store, however many files it has. */
 export interface Limits {
@@ -96,36 +88,36 @@ export async function findOutdatedInListing(
     validate,
     retention,
     limits,
-    ours: new Set(),
-    held: new Map(),
-    rescues: new Set(),
-    foreign: new Map(),
-    archived: new Set(),
+    findings: new Map(),
     isLineageInDoubt: false,
   };
+
+  // Read the manifests that the decision depends on.
+  const complete = catalog.filter(isComplete);
   await checkLineage(search, catalog);
-  const backups = await findCountable(search, catalog.filter(isComplete));
-  const selection = selectForRemoval(backups, retention);
-  const { found, left } = await findRemovable(search, selection.remove);
+  const countable = await findCountable(search, complete);
+  const { remove: candidates, future } = selectForRemoval(countable, retention);
+  const { found, left } = await findRemovable(search, candidates);
   const remnants = takeFromRandomStart(catalog.filter(isRemnant), limits.removals);
-  const cleared = await filterOurs(search, selectRemnants(backups, remnants, retention));
-  const held = [...search.held].filter(([entry]) => isComplete(entry));
-  const scheduled = backups.filter((entry) => !isLeftOut(search, entry));
-  const expired = new Set(selectRescues([...search.rescues], scheduled, retention));
-  const rescues = [...search.rescues].filter((entry) => !expired.has(entry));
-  // A guard can have other rules than the schedule, for example a static pod that was not updated.
-  const [byRules, spared] = retention.isRescue ? [[], found.length] : [[...found, ...cleared], 0];
-  const outdated = [...byRules, ...[...expired].slice(0, limits.removals)];
-  const usable = catalog.filter((entry) => !search.foreign.has(entry));
-  const forRestore = listKeptForRestore(usable, repository.lineage, retention.now);
-  const remove = outdated.filter(({ name }) => !forRestore.includes(name));
-  const exempt = spared + held.length + rescues.length + outdated.length - remove.length;
+  const oldRemnants = await filterScheduled(search, selectRemnants(countable, remnants, retention));
+
+  // A backup whose manifest was not read is never removed.
+  const getKind = (entry: CatalogEntry): BackupKind => search.findings.get(entry)?.kind ?? 'scheduled';
+  const decision = decideRetention(complete, getKind, retention, repository.lineage);
+  const stays = (entry: CatalogEntry): boolean => decision.get(entry)?.length !== 0;
+  const { hold: held = [], rescue: rescues = [] } = Object.groupBy(complete, getKind);
+  const remove = [
+    ...found.filter((entry) => !stays(entry)),
+    ...(retention.isRescue ? [] : oldRemnants),
+    ...rescues.filter((entry) => !stays(entry)).slice(0, limits.removals),
+  ];
+
   return {
     remove,
-    kept: backups.length - selection.remove.length + exempt,
-    rescues,
-    held: held.map(([{ name }, reason]) => ({ name, reason })),
-    future: selection.future.map(({ name }) => name),
+    kept: complete.filter((entry) => stays(entry) && getKind(entry) !== 'ignored').length,
+    rescues: rescues.filter(stays),
+    held: held.map((entry) => ({ name: entry.name, reason: search.findings.get(entry)?.reason ?? '' })),
+    future: future.map(({ name }) => name),
     ignored: listIgnored(catalog, search),
     left,
     stale: listing.filter(isOrphan).slice(0, limits.removals),
@@ -133,7 +125,7 @@ export async function findOutdatedInListing(
   };
 }
 
-/** Reads the manifests since the restore first: they decide whether the predecessors' backups are `ours`. */
+/** Reads the manifests since the restore first: they decide whether the predecessors' backups count as this cluster's. */
 async function checkLineage(search: Search, catalog: readonly CatalogEntry[]): Promise<void> {
   const { repository, retention, limits } = search;
   const { lineage } = repository;
@@ -149,53 +141,52 @@ async function checkLineage(search: Search, catalog: readonly CatalogEntry[]): P
       search.isLineageInDoubt = true;
     return validated;
   };
-  await filterOurs({ ...search, validate }, since.slice(0, limits.foreign));
+  await filterScheduled({ ...search, validate }, since.slice(0, limits.foreign));
 }
 
 const isRemnant = ({ storedSize }: CatalogEntry): boolean => storedSize === undefined;
 
-/** Each backup whose manifest was read is in one of the four collections. */
+/** What a backup's manifest has shown. */
+interface Finding {
+  kind: BackupKind;
+  /** Why the backup is held or ignored. */
+  reason?: string | undefined;
+  isArchived?: boolean;
+}
+
 interface Search extends Pick<Contents, 'validate'> {
   repository: OwnRepository;
   retention: Retention;
   limits: Limits;
-  /** Intact backups of this cluster that the rules apply to. */
-  ours: Set<CatalogEntry>;
-  /** Complete backups of runs that `guard` started, and that are not held. */
-  rescues: Set<CatalogEntry>;
-  /** Held backups, with the reason. */
-  held: Map<CatalogEntry, string>;
-  /** Files that are not complete backups of this cluster, with the reason. */
-  foreign: Map<CatalogEntry, string>;
-  /** Entries with an archived manifest. They are also in `foreign`. */
-  archived: Set<CatalogEntry>;
+  findings: Map<CatalogEntry, Finding>;
   isLineageInDoubt: boolean;
 }
 
-/** Whether the manifest of a backup has shown that no rule counts it. */
-const isLeftOut = ({ held, rescues, foreign }: Search, entry: CatalogEntry): boolean =>
-  held.has(entry) || rescues.has(entry) || foreign.has(entry);
-
 /**
- * Reads manifests until each backup that a rule counts is known to be one of `ours`.
+ * Reads manifests until each backup that a rule counts is known to be a scheduled backup of this cluster.
  * @returns all backups except those known to be held, foreign or rescue backups
  */
 async function findCountable(
   search: Search,
   complete: readonly CatalogEntry[],
 ): Promise<readonly CatalogEntry[]> {
-  const { retention, limits, ours, rescues, held, foreign } = search;
+  const { retention, limits, findings } = search;
+  const isLeftOut = (entry: CatalogEntry): boolean =>
+    (findings.get(entry)?.kind ?? 'scheduled') !== 'scheduled';
+
   // The run's own backup was read back a moment ago.
   const own = complete.find(({ name }) => name === retention.own);
-  if (own !== undefined && retention.hold !== undefined) held.set(own, retention.hold);
-  else if (own !== undefined) (retention.isRescue ? rescues : ours).add(own);
+  if (own !== undefined && retention.hold !== undefined)
+    findings.set(own, { kind: 'hold', reason: retention.hold });
+  else if (own !== undefined) findings.set(own, { kind: retention.isRescue ? 'rescue' : 'scheduled' });
+
+  // Another backup gets the place of one that is left out.
   for (;;) {
-    // Another backup gets the place of one that is left out.
-    const counted = selectKept(complete, retention, (entry) => isLeftOut(search, entry));
-    const unknown = [...counted].filter((entry) => !ours.has(entry));
-    if (unknown.length === 0) return complete.filter((entry) => !isLeftOut(search, entry));
-    await filterOurs(search, withNeighbours(unknown, complete, held.size + rescues.size));
-    if (foreign.size > limits.foreign) throw tooManyForeignError(search);
+    const { hold = [], rescue = [], ignored = [] } = Object.groupBy(findings, ([, { kind }]) => kind);
+    if (ignored.length > limits.foreign) throw tooManyForeignError(search, ignored[0]);
+    const unread = [...selectKept(complete, retention, isLeftOut)].filter((entry) => !findings.has(entry));
+    if (unread.length === 0) return complete.filter((entry) => !isLeftOut(entry));
+    await filterScheduled(search, withNeighbours(unread, complete, hold.length + rescue.length));
   }
 }
 
@@ -216,34 +207,32 @@ function withNeighbours(
   return [...new Set(near)];
 }
 
-/** Reads the manifests that were not read yet. @returns the backups among them that are `ours` */
-async function filterOurs(
-  { repository, validate, ours, rescues, held, foreign, archived, isLineageInDoubt }: Search,
-  entries: readonly CatalogEntry[],
-): Promise<CatalogEntry[]> {
-  const unread = entries.filter((entry) =>
-    [ours, rescues, held, foreign].every((known) => !known.has(entry)),
-  );
+/** Reads the manifests that were not read yet. @returns this cluster's scheduled backups among the entries */
+async function filterScheduled(search: Search, entries: readonly CatalogEntry[]): Promise<CatalogEntry[]> {
+  const { validate, findings } = search;
+  const unread = entries.filter((entry) => !findings.has(entry));
   await mapConcurrently(unread, DEFAULT_CONCURRENCY, async (entry) => {
-    const validated = await validate(entry);
-    if (!validated.ok) {
-      foreign.set(entry, validated.problem);
-      if (validated.fault === 'archived') archived.add(entry);
-      return;
-    }
-    const { id } = validated.manifest.cluster;
-    if (isLineageInDoubt && id !== repository.clusterId) {
-      foreign.set(
-        entry,
-        `it is a backup of the cluster ID ${id}, which may have taken backups since the restore`,
-      );
-      return;
-    }
-    const hold = getHoldReason(validated.manifest, entry);
-    if (hold !== undefined) held.set(entry, hold);
-    else (validated.manifest.rescue && isComplete(entry) ? rescues : ours).add(entry);
+    findings.set(entry, toFinding(search, await validate(entry)));
   });
-  return entries.filter((entry) => ours.has(entry));
+  return entries.filter((entry) => findings.get(entry)?.kind === 'scheduled');
+}
+
+function toFinding({ repository, retention, isLineageInDoubt }: Search, validated: ValidatedBackup): Finding {
+  if (!validated.ok)
+    return { kind: 'ignored', reason: validated.problem, isArchived: validated.fault === 'archived' };
+
+  const { entry, manifest } = validated;
+  const { id } = manifest.cluster;
+  if (isLineageInDoubt && id !== repository.clusterId)
+    return {
+      kind: 'ignored',
+      reason: `it is a backup of the cluster ID ${id}, which may have taken backups since the restore`,
+    };
+
+  return {
+    kind: classifyBackup(entry, manifest, retention),
+    reason: getHoldReason(manifest, entry, retention.losses?.held),
+  };
 }
 
 /** How many manifests are read for each backup that one run may remove: the others may be held or foreign. */
@@ -260,7 +249,7 @@ async function findRemovable(
   let read = 0;
   while (found.length < removals && read < candidates.length) {
     const next = candidates.slice(read, read + removals - found.length);
-    found.push(...(await filterOurs(search, next)));
+    found.push(...(await filterScheduled(search, next)));
     read += next.length;
   }
   return { found, left: outdated.length - read };
@@ -273,34 +262,31 @@ function takeFromRandomStart<T>(all: readonly T[], count: number): T[] {
   return [...all.slice(start), ...all.slice(0, start)].slice(0, count);
 }
 
-function listIgnored(
-  catalog: readonly CatalogEntry[],
-  { foreign, held, archived }: Search,
-): Outdated['ignored'] {
+function listIgnored(catalog: readonly CatalogEntry[], { findings }: Search): Outdated['ignored'] {
   const ignored = catalog.flatMap((entry) => {
-    const reason = foreign.get(entry) ?? explainIncomplete(entry);
+    const finding = findings.get(entry);
+    const reason = finding?.kind === 'ignored' ? finding.reason : explainIncomplete(entry);
     if (reason === undefined) return [];
     const [name = entry.name] = listBackupFiles(entry);
-    const hold = held.get(entry);
     return [
       {
         name,
-        reason: hold === undefined ? reason : `${reason} (held: ${hold})`,
-        ...(archived.has(entry) && { isArchived: true as const }),
+        reason: finding?.kind === 'hold' ? `${reason} (held: ${finding.reason})` : reason,
+        ...(finding?.isArchived && { isArchived: true as const }),
       },
     ];
   });
   return ignored.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function tooManyForeignError({ repository, limits, foreign }: Search): Failure {
+function tooManyForeignError({ repository, limits }: Search, example?: [CatalogEntry, Finding]): Failure {
   const { store, cluster, clusterId } = repository;
-  const [[entry, reason] = []] = foreign;
+  const [entry, finding] = example ?? [];
   return new Failure(
     'backup',
     'store-file-unexpected',
     `nothing was deleted in ${store.location}: more than ${limits.foreign} backups there do not belong to ${cluster} ` +
-      `(${clusterId}), for example ${entry?.name}: ${reason}. Move them away, or give this cluster its own CLUSTER_NAME`,
+      `(${clusterId}), for example ${entry?.name}: ${finding?.reason}. Move them away, or give this cluster its own CLUSTER_NAME`,
   );
 }
 
@@ -313,7 +299,7 @@ interface Pruned {
 
 /**
  * Removes backups, a few at a time. If one cannot be removed, the others still are.
- * @param options.keepReleases leaves the release files until `copyHolds` has sent them to the second store. Otherwise the
+ * @param options.keepReleases leaves the release files until `copyReleases` has sent them to the second store. Otherwise the
  *   copy would stay held forever
  */
 export async function removeBackups(
@@ -323,7 +309,9 @@ export async function removeBackups(
 ): Promise<Pruned> {
   const pruned: Pruned = { removed: [], failures: [] };
   await mapConcurrently(backups, DEFAULT_CONCURRENCY, async (entry) => {
-    const files = listBackupFiles(keepReleases ? { ...entry, isReleased: false } : entry);
+    const files = listBackupFiles(
+      keepReleases ? { ...entry, isReleased: false, isDismissed: undefined } : entry,
+    );
     try {
       // In order, and only up to a failure: a data file must never be left without its manifest.
       for (const file of files) await store.remove(file);

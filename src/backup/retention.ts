@@ -1,16 +1,9 @@
 import type { KeepPolicy } from '../config/config.ts';
 import { DAY_MS, HOUR_MS } from '../util/async.ts';
-import {
-  type CatalogEntry,
-  compareNewestFirst,
-  disprovesLineage,
-  isComplete,
-  isInherited,
-  listKeptForRestore,
-} from './catalog.ts';
-import { getHoldReason, type ValidatedBackup } from './validate.ts';
+import { type CatalogEntry, compareNewestFirst } from './catalog.ts';
+import type { StoreDecision } from './loss/decide.ts';
 
-// Which backups the rules keep. Nothing here reads the store.
+// The retention rules. `decideRetention` combines them with holds, losses and restores.
 
 /** The rules, and the run that applies them. */
 export interface Retention {
@@ -26,6 +19,8 @@ export interface Retention {
   isRescue?: boolean;
   /** Whether the cluster was at NOSPACE when this run began. Then no rescue backup expires. */
   isFull?: boolean;
+  /** What suspected losses keep in this store. */
+  losses?: StoreDecision | undefined;
 }
 
 interface Selection {
@@ -142,7 +137,7 @@ export const formatRules = (keep: KeepPolicy): string =>
 export const keepsAll = ({ keep }: Pick<Retention, 'keep'>): boolean =>
   RULES.every(({ name }) => keep[name] === 0);
 
-const isFuture = ({ at, name }: CatalogEntry, { now, own }: Retention): boolean =>
+export const isFuture = ({ at, name }: CatalogEntry, { now, own }: Retention): boolean =>
   at.getTime() > now.getTime() && name !== own;
 
 function selectByRule(
@@ -222,44 +217,4 @@ export function findSolePeriod(
   if (!isAlone('daily')) return undefined;
   if (!isAlone('weekly')) return 'day';
   return isAlone('monthly') ? 'month' : 'week';
-}
-
-/**
- * Lists what keeps each backup now: its rules, or why no rule counts it. It assumes that the cluster is the one of the newest
- * backup.
- * @param entries newest first
- * @param validated the first of the entries, as far as their manifests were read
- * @returns a list for each entry, which is empty if nothing keeps it; undefined if that depends on an unread manifest
- */
-export function explainRetention(
-  entries: readonly CatalogEntry[],
-  validated: readonly ValidatedBackup[],
-  keep: KeepPolicy,
-  now: number,
-): (string[] | undefined)[] {
-  const good = validated.filter((one) => one.ok);
-  const { cluster, lineage } = good[0]?.manifest ?? {};
-  const isInDoubt = good.some(({ entry, manifest }) => disprovesLineage(entry, manifest.cluster.id, lineage));
-  const isOwn = (entry: CatalogEntry, id: string): boolean =>
-    id === cluster?.id || (!isInDoubt && isInherited(entry, id, lineage));
-  const exemptions = entries.map((entry, index) => {
-    const one = validated[index];
-    if (!isComplete(entry) || (one && (!one.ok || !isOwn(entry, one.manifest.cluster.id)))) return 'ignored';
-    if (one && getHoldReason(one.manifest, entry) !== undefined) return 'hold';
-    if (entry.at.getTime() > now) return 'future';
-    return one?.manifest.rescue ? 'rescue' : undefined;
-  });
-  const counted = entries.filter((_, index) => exemptions[index] === undefined);
-  const rescues = entries.filter((_, index) => exemptions[index] === 'rescue');
-  const expired = new Set(selectRescues(rescues, counted, { keep, now: new Date(now), own: '' }));
-  const rules = mapKeepingRules(counted, keep);
-  const usable = entries.filter((_, index) => exemptions[index] !== 'ignored');
-  const forRestore = listKeptForRestore(usable, lineage, new Date(now));
-  return entries.map((entry, index) => {
-    const exemption = exemptions[index];
-    const otherwise = forRestore.includes(entry.name) ? ['restore'] : [];
-    if (exemption !== undefined) return expired.has(entry) ? otherwise : [exemption];
-    if (keepsAll({ keep })) return ['all'];
-    return rules.get(entry) ?? (index < validated.length ? otherwise : undefined);
-  });
 }

@@ -3,7 +3,8 @@ import type { Lineage } from '../etcd/restore-keys.ts';
 import { isStoreError, type Store } from '../storage/store.ts';
 import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
 import type { Parsed } from '../util/schema.ts';
-import { type CatalogEntry, explainIncomplete, isInherited, toManifestName } from './catalog.ts';
+import { type CatalogEntry, explainIncomplete, hasLossHold, toManifestName } from './catalog.ts';
+import { isInherited } from './lineage.ts';
 import { type Manifest, parseManifest, parseSummary } from './manifest.ts';
 
 // Reads and validates manifests for everything that counts, lists, fetches or deletes backups. A backup needs a valid
@@ -72,14 +73,22 @@ export async function validateManifest(
     : { entry, ok: false, ...disagreement, manifest: read.value };
 }
 
-/** Why retention keeps a backup whatever its age. Undefined if it is not held, or was released. */
+export const LOSS_HOLD_REASON = 'last backup before a suspected data loss';
+
+/**
+ * Why retention keeps a backup whatever its age. Undefined if it is not held, or was released.
+ * @param lossHolds the backups that `decideLosses` holds. The store may not have the files of those holds yet
+ */
 export function getHoldReason(
-  { hold }: Manifest,
-  { isBeforeLoss, isReleased }: CatalogEntry,
+  { hold }: Pick<Manifest, 'hold'>,
+  entry: CatalogEntry,
+  lossHolds: readonly string[] = [],
 ): string | undefined {
-  if (isReleased) return undefined;
-  if (!isBeforeLoss) return hold;
-  return `${hold === undefined ? '' : `${hold}; `}last backup before a suspected data loss`;
+  const reasons = [
+    ...(hold !== undefined && !entry.isReleased ? [hold] : []),
+    ...(hasLossHold(entry) || lossHolds.includes(entry.name) ? [LOSS_HOLD_REASON] : []),
+  ];
+  return reasons.length > 0 ? reasons.join('; ') : undefined;
 }
 
 async function loadManifest(
@@ -255,7 +264,7 @@ export const isAhead = ({ at }: CatalogEntry, now: number): boolean =>
 /** The reason for skipping a backup that is dated in the future. */
 export const AHEAD = 'it is dated in the future: a clock or its name is wrong';
 
-/** Groups successive backups with the same cluster ID, newest first. Inherited backups count for the newest one's ID. */
+/** Groups successive backups with the same cluster ID, newest first. Inherited backups count for the ID that inherited them. */
 export function groupIntoSeries(
   good: readonly {
     entry: Pick<CatalogEntry, 'name' | 'at'>;
@@ -263,10 +272,13 @@ export function groupIntoSeries(
   }[],
 ): BackupSeries[] {
   const series: BackupSeries[] = [];
-  const lineage = good[0]?.manifest.lineage;
+  // The newest backup may lack the lineage: a restored etcd that starts empty gets its first ID again.
+  const lineages = new Map<string, Lineage>();
   for (const { entry, manifest } of good) {
-    const { id: own } = manifest.cluster;
-    const id = lineage && isInherited(entry, own, lineage) ? lineage.clusterId : own;
+    const { cluster, lineage } = manifest;
+    const id =
+      [...lineages.values()].find((newer) => isInherited(entry, cluster.id, newer))?.clusterId ?? cluster.id;
+    if (lineage) lineages.set(lineage.restoredAt, { ...lineage, clusterId: id });
     if (series.at(-1)?.clusterId !== id) series.push({ clusterId: id, newest: entry.name });
   }
   return series;

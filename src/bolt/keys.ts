@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
-import { LOCK_KEY, RESTORE_PREFIX } from '../util/etcd-keys.ts';
+import { LOCK_KEY, NODES_PREFIX, RESTORE_PREFIX } from '../util/etcd-keys.ts';
 import type { Entry, EntryVisitor } from './leaves.ts';
 
 /** The position of a user's key in a buffer. */
@@ -10,15 +10,18 @@ export const hasKeyPrefix = ({ bytes, keyAt, keyLength }: KeyBytes, prefix: Buff
   keyLength >= prefix.length && prefix.compare(bytes, keyAt, keyAt + prefix.length) === 0;
 
 const LOCK = Buffer.from(LOCK_KEY);
+const NODES = Buffer.from(NODES_PREFIX);
 const RESTORE = Buffer.from(RESTORE_PREFIX);
 
 /**
  * Whether a key is left out of all counts: the run's own lock and the keys below it, which are in a backup only because
- * it was in progress, the keys of a restore, and the empty key that `etcdutl snapshot restore --bump-revision` writes.
+ * it was in progress, the nodes' records, the keys of a restore, and the empty key that
+ * `etcdutl snapshot restore --bump-revision` writes.
  */
 export const isIgnoredKey = (key: KeyBytes): boolean =>
   key.keyLength === 0 ||
-  (key.bytes[key.keyAt] === LOCK[0] && (hasKeyPrefix(key, LOCK) || hasKeyPrefix(key, RESTORE)));
+  (key.bytes[key.keyAt] === LOCK[0] &&
+    (hasKeyPrefix(key, LOCK) || hasKeyPrefix(key, NODES) || hasKeyPrefix(key, RESTORE)));
 
 export type MemoryBudget = ReturnType<typeof createMemoryBudget>;
 

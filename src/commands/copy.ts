@@ -2,18 +2,20 @@ import { type CatalogEntry, isComplete, readCatalog } from '../backup/catalog.ts
 import {
   copyBackup,
   copyEach,
-  copyHolds,
   type CopyResult,
   prepareTarget,
   removeFinishedLeftovers,
   requireDistinctStores,
   UnreadableSource,
 } from '../backup/copy.ts';
+import { copyHolds } from '../backup/copy-holds.ts';
+import { explainLoss, toLossHold } from '../backup/loss/advice.ts';
 import { defineCommand, MAX_BACKUP_NAMES, OUTPUT } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import type { CommandContext } from '../cli/output.ts';
-import { loadStoreSettings } from '../config/settings.ts';
-import { EXIT, Failure, toWarningFields } from '../errors.ts';
+import { isInKubernetes, loadLossSettings, loadStoreSettings } from '../config/settings.ts';
+import { EXIT, Failure, toWarningFields, withCode } from '../errors.ts';
+import { readRecords } from '../repository/losses.ts';
 import { type ListedRepository, openRepository, requireCopyStore } from '../repository/open.ts';
 import { pickBackup } from '../repository/pick.ts';
 import { openStore } from '../storage/open.ts';
@@ -111,15 +113,29 @@ function describeMissing(copies: ReadonlySet<string>, { entries, store }: Listed
     : `${missing} of ${entries.length} in ${store.location} are missing: to copy them, repeat the command without names`;
 }
 
-/** Copies the backups, and then the holds and releases of all. */
+/** Copies the holds and releases of all backups, and then the given backups. */
 async function* copyAll(
   from: ListedRepository,
   to: Store,
   entries: readonly CatalogEntry[],
-  { note, stderrIsTTY }: CommandContext,
+  context: CommandContext,
 ): AsyncGenerator<CopyResult, void> {
   const stores = { from: from.store, to };
-  const copies = await readCatalog(to);
+  const { env, note, stderrIsTTY } = context;
+  const records = await readRecords(from.cluster, context);
+  const { decision, copies } = await copyHolds(
+    from,
+    { ...from, store: to },
+    { ...loadLossSettings(env), records },
+  );
+  for (const alarm of decision.alarms.filter(({ reason }) => reason !== undefined))
+    context.warn(
+      withCode(
+        'data-loss-suspected',
+        explainLoss(toLossHold(alarm), { isInKubernetes: isInKubernetes(env) }),
+      ),
+    );
+
   const byName = new Map(copies.map((copy) => [copy.name, copy]));
   if (from.entries.every(({ name }) => byName.has(name))) await requireDistinctStores(stores);
   yield* copyEach({ from, to, copies }, entries, (original) => {
@@ -130,6 +146,5 @@ async function* copyAll(
     );
     return copyBackup(stores, original, byName.get(name), stderrIsTTY ? printProgress : undefined);
   });
-  await copyHolds(stores, await readCatalog(to));
   await removeFinishedLeftovers(to);
 }

@@ -8,6 +8,7 @@ import { type Columns, type CommandContext, formatOrDash, formatTable } from '..
 import { confirm } from '../cli/prompt.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';
+import { readRecordedLosses } from '../repository/losses.ts';
 import { type ListedRepository, openRepository } from '../repository/open.ts';
 import { findNamed, type NamedBackup } from '../repository/pick.ts';
 import { DAY_MS } from '../util/async.ts';
@@ -40,13 +41,17 @@ export async function deleteBackups(
 ): Promise<number> {
   const { env, print, note } = context;
   const repository = await openRepository(loadStoreSettings(env), context);
-  const backups = await findNamed(repository, names, note);
+  const { first, losses } = await readRecordedLosses(repository, context);
+  const backups = await findNamed(repository, names, note, first.held);
   await checkDeletable(backups, repository, note);
   if (!yes) await confirmDeletion(backups, repository, context);
+
+  // The next run passes a release on to the second store, and to the other nodes.
+  const isShared = Boolean(env.BACKUP_COPY_STORE) || losses.some(({ node }) => node !== undefined);
   const { removed, failures } = await removeBackups(
     repository.store,
     backups.map(({ entry }) => entry),
-    { keepReleases: !repository.isCopy && Boolean(env.BACKUP_COPY_STORE) },
+    { keepReleases: !repository.isCopy && isShared },
   );
   for (const name of removed) print(`${name} deleted\n`);
   for (const { name, error } of failures) note(`${name} was not deleted: ${error.message}`);

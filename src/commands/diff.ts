@@ -1,5 +1,5 @@
 import { explainRestart, toClusterState } from '../backup/forecast.ts';
-import { isRestored } from '../backup/loss.ts';
+import { isRestored } from '../backup/loss/compare.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import { type Change, createComparison, type Difference, TooManyKeys } from '../bolt/diff.ts';
 import { hasKeyPrefix, isIgnoredKey } from '../bolt/keys.ts';
@@ -71,7 +71,9 @@ async function diffBackups(
   const isKnownRestore = from !== undefined && to !== undefined && hasRestoreBetween(from, to);
   const refusal = from && to && !isKnownRestore ? findIncomparableError(from, to) : undefined;
   // A run suggests this command for the backup that it holds, also if the cluster was wiped.
-  const mayBeWiped = older.backup?.isBeforeLoss === true && older.name < newer.name;
+  const mayBeWiped =
+    (older.backup?.isBeforeLoss || to?.comparison?.losses.some(({ backup }) => backup === older.name)) &&
+    older.name < newer.name;
   if (refusal !== undefined && !mayBeWiped) throw refusal;
   const recorded = (newer.backup ?? older.backup)?.manifest.usage?.objectPrefix;
   const objectPrefix = prefix.isSet ? prefix.objectPrefix : (recorded ?? prefix.objectPrefix);

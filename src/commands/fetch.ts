@@ -11,7 +11,7 @@ import { notifyOfDrill } from '../drill/sinks.ts';
 import type { Receipt } from '../drill/scratch.ts';
 import { EXIT, Failure, formatError } from '../errors.ts';
 import { openRepository } from '../repository/open.ts';
-import { pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
+import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
 import { type BackupReadContext, verifyBackup } from '../repository/contents.ts';
 import { createPendingFile } from '../storage/file/pending.ts';
 import { runFileOperation } from '../storage/file/system.ts';
@@ -66,7 +66,8 @@ async function fetchBackup(
   const settings = loadRecoverySettings(env);
   for (const path of [file, receiptFile]) if (path !== undefined) await checkTarget(path);
   const first = await openRepository(settings, context);
-  const { repository, manifest } = await pickManifest(first, which, note, NOTHING_WRITTEN);
+  const { repository, entry, manifest } = await pickManifest(first, which, note, NOTHING_WRITTEN);
+  if (which !== 'latest') await noteLoss({ repository, entry }, [repository], note);
   for (const problem of manifest.problems)
     note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
   await checkFreeSpace(file, manifest.raw.size + TRAILER_BYTES + MARGIN_BYTES);

@@ -1,6 +1,7 @@
-import { type CatalogEntry, explainIncomplete } from '../backup/catalog.ts';
-import { explainRetention, formatRules } from '../backup/retention.ts';
-import { explainLoss, listLossHolds } from '../backup/loss.ts';
+import { type CatalogEntry, explainIncomplete, hasLossHold } from '../backup/catalog.ts';
+import { explainRetention } from '../backup/keep.ts';
+import { explainLoss, toLossHold } from '../backup/loss/advice.ts';
+import { formatRules } from '../backup/retention.ts';
 import {
   AHEAD,
   findNewestSeries,
@@ -15,9 +16,10 @@ import { STORE_HELP } from '../cli/help.ts';
 import { type Columns, type CommandContext, formatOrDash, formatTable } from '../cli/output.ts';
 import { type KeepPolicy, readKeep } from '../config/config.ts';
 import { createEnvironmentReader } from '../config/environment.ts';
-import { loadStoreSettings } from '../config/settings.ts';
+import { isInKubernetes, loadStoreSettings } from '../config/settings.ts';
 import { readForCopy } from '../config/stores/copy-environment.ts';
 import { EXIT, formatDiagnostic, withCode } from '../errors.ts';
+import { readRecordedLosses } from '../repository/losses.ts';
 import { findRepository } from '../repository/open.ts';
 import { explainSeveralClusters } from '../repository/pick.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
@@ -31,9 +33,9 @@ export const command = defineCommand({
   help: `Only the newest 400 backups are checked. -o json shows more details.
 -o wide adds the columns REVISION, RAW, CLUSTER ID, ENCRYPTED and KEPT BY: the
 rules that keep the backup, based on this command's BACKUP_KEEP_* variables.
-Other values are hold, rescue, restore, future, ignored, and all (no rule). With
-none, the next run deletes the backup. Its new backup can displace more: a dry
-run lists them all.
+Other values are hold, rescue, restore, loss (it may be the last good backup),
+future, ignored, and all (no rule). With none, the next run deletes the backup.
+Its new backup can displace more: a dry run lists them all.
 ${STORE_HELP}`,
   options: { output: { ...OUTPUT, choices: ['table', 'wide', 'json'] }, store: STORE },
   exitCodes: {
@@ -70,17 +72,26 @@ async function listBackups(
   );
   const archived = await findArchived(store, entries, validated);
   const keep = wide || json ? readRules(context, repository.isCopy) : undefined;
-  const keptBy = keep && explainRetention(entries, validated, keep, now);
+  const { alarms, first: losses } = await readRecordedLosses(repository, context);
+  const keptBy = keep && explainRetention(entries, validated, { keep, now: new Date(now), losses });
   const backups = entries.map((entry, index) =>
-    describeBackup(entry, validated[index], now, archived.has(entry), keptBy?.[index]),
+    describeBackup(
+      entry,
+      validated[index],
+      { now, lossHolds: losses.held },
+      archived.has(entry),
+      keptBy?.[index],
+    ),
   );
   const [advice] = archived.values();
   if (advice !== undefined) note(`${archived.size} of ${backups.length} backups are archived. ${advice}`);
   const series = groupIntoSeries(validated.flatMap((one) => (one.ok ? one : [])));
   const newest = findNewestSeries(series);
   if (newest.length < series.length) note(explainSeveralClusters(newest, store.location));
-  for (const { name } of listLossHolds(entries))
-    warn(withCode('data-loss-suspected', explainLoss({ backup: name, isCopy: repository.isCopy })));
+  for (const alarm of alarms) {
+    const hold = { ...toLossHold(alarm), isCopy: repository.isCopy && alarm.place === 'first' };
+    warn(withCode('data-loss-suspected', explainLoss(hold, { isInKubernetes: isInKubernetes(env) })));
+  }
   if (json) {
     print({ store: store.location, cluster, backups });
     return EXIT.ok;
@@ -171,13 +182,13 @@ const HELD_COLUMNS: Columns<ListedBackup> = {
 function describeBackup(
   entry: CatalogEntry,
   validated: ValidatedBackup | undefined,
-  now: number,
+  { now, lossHolds }: { now: number; lossHolds: readonly string[] },
   isArchived: boolean,
   keptBy: readonly string[] | undefined,
 ) {
   const { name, at, revision, storedSize, compression, encrypted } = entry;
   const incomplete = validated?.ok === false ? validated.problem : explainIncomplete(entry);
-  const held = validated?.manifest && getHoldReason(validated.manifest, entry);
+  const held = validated?.manifest && getHoldReason(validated.manifest, entry, lossHolds);
   const problem = incomplete ?? (isAhead(entry, now) ? AHEAD : undefined);
   return {
     name,
@@ -196,7 +207,7 @@ function describeBackup(
     /** Why retention keeps the backup until it is released. */
     ...(held !== undefined && { held }),
     /** Set if the backup is held because data may have been lost after it. */
-    ...(entry.isBeforeLoss && !entry.isReleased && { beforeSuspectedLoss: true }),
+    ...((hasLossHold(entry) || lossHolds.includes(name)) && { beforeSuspectedLoss: true }),
     /** What keeps the backup. Empty if a run deletes it; missing if that is unknown. */
     ...(keptBy && { keptBy }),
     /** Set if `guard` started the backup's run. */

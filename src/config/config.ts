@@ -6,7 +6,7 @@ import {
   type EnvironmentReader,
 } from './environment.ts';
 import { readEtcd } from './etcd.ts';
-import { readCopyStore, readRecipients, readStore } from './settings.ts';
+import { isInKubernetes, readCopyStore, readRecipients, readStore, readStoreNode } from './settings.ts';
 import { readRunSinks } from './sinks.ts';
 import { readForCopy } from './stores/copy-environment.ts';
 import { SCHEMES } from './stores/store.ts';
@@ -75,6 +75,7 @@ function readAll(env: EnvironmentReader, reporting: ReportingConfig) {
     etcdDataDir: read('ETCD_DATA_DIR'),
     dryRun: read('DRY_RUN'),
     nodeName: read('NODE_NAME'),
+    isInKubernetes: isInKubernetes(env.environment),
     /** Undefined: nothing ends the run from outside. */
     deadlineSeconds: read('ACTIVE_DEADLINE_SECONDS'),
     lock: { ttlMs: read('LOCK_TTL'), waitMs: read('LOCK_WAIT') },
@@ -130,6 +131,8 @@ function readBackup(env: EnvironmentReader) {
     enabled,
     skipConfirmed,
     store,
+    node: readStoreNode(env, store),
+    hostPath: read('NODE_BACKUP_DIR'),
     /** Undefined: there is no second store. Its rules and its timeout are those of the first one, unless it has its own. */
     copy: second && {
       ...second,

@@ -1,7 +1,7 @@
 import { type Diagnostic, withCode } from '../errors.ts';
 import { findRecipientProblem } from './age.ts';
-import { createLoader, type EnvironmentReader } from './environment.ts';
-import { readEtcdAccess } from './etcd.ts';
+import { createLoader, type Environment, type EnvironmentReader } from './environment.ts';
+import { readEtcd, readEtcdAccess } from './etcd.ts';
 import { findAzureCloud, readAzureAccess, withOwnAuthority } from './stores/azure-access.ts';
 import { type CopyVariables, isForCopy, readForCopy } from './stores/copy-environment.ts';
 import { readGcsAccess } from './stores/gcs-access.ts';
@@ -31,6 +31,26 @@ const readStoreSettings = (env: EnvironmentReader) => ({
 });
 
 export const loadStoreSettings = createLoader(readStoreSettings);
+
+/** The settings of the check for a loss of data, for commands other than a run. */
+export const loadLossSettings = createLoader((env) => ({
+  threshold: env.read('BACKUP_LOSS_THRESHOLD'),
+  node: readStoreNode(env, readStore(env)),
+}));
+
+/** A name that is safe in a command that an operator pastes. */
+export const PLAIN_NAME = /^\w[\w.-]{0,252}$/;
+
+/** Reads the name of this node if the store may be on its disk, so that other nodes cannot see the backups. */
+export function readStoreNode({ read }: EnvironmentReader, store: StoreConfig): string | undefined {
+  const node = read('NODE_NAME') ?? '';
+  return store.kind === 'file' && PLAIN_NAME.test(node) ? node : undefined;
+}
+
+export const isInKubernetes = (environment: Environment): boolean =>
+  Boolean(environment['KUBERNETES_SERVICE_HOST']);
+
+export const loadEtcd = createLoader(readEtcd);
 
 const loadCopyStore = createLoader((env) => {
   const copy = readCopyStore(env, readStore(env));

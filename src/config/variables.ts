@@ -102,8 +102,10 @@ export const OWN_VARIABLES = {
   ALARM_DISARM: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** The number of seconds after which Kubernetes terminates the run. */
   ACTIVE_DEADLINE_SECONDS: { parse: parseNaturalNumber, secrecy: 'public' },
-  /** The Kubernetes node that the job runs on. It is recorded in the manifest. */
+  /** The node that the job runs on. If the store is a directory, the nodes tell each other about their newest backups through etcd. */
   NODE_NAME: { parse: parseString, secrecy: 'public' },
+  /** The directory of the node that is mounted as the store. It is only used in messages. */
+  NODE_BACKUP_DIR: { parse: parseString, secrecy: 'public' },
 
   /** Take a backup before the cluster is changed. */
   BACKUP_ENABLED: { parse: parseBoolean, default: 'true', secrecy: 'public' },

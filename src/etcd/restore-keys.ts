@@ -1,6 +1,6 @@
 import { type Diagnostic, withCode } from '../errors.ts';
 import { RESTORE_PREFIX } from '../util/etcd-keys.ts';
-import { getList, getString, tryParseJson } from '../util/json.ts';
+import { getAt, getList, getString, tryParseJson } from '../util/json.ts';
 
 // The keys that a restore leaves in etcd. They are also in later backups, so each names the cluster or member that it is for.
 
@@ -21,10 +21,12 @@ export interface Lineage {
   restoredAt: string;
   /** The name of the restored backup; missing if the data came from a file or a member. */
   backup?: string;
+  /** Describes that backup for a run that cannot read it: its cluster name, its node, and its keys without a lease. */
+  source?: { cluster: string; node?: string; keys: number };
 }
 
 /** What a restore replaces, and with which backup. */
-export type RestoreOrigin = Pick<Lineage, 'predecessors' | 'backup'>;
+export type RestoreOrigin = Pick<Lineage, 'predecessors' | 'backup' | 'source'>;
 
 export const MAX_PREDECESSORS = 20;
 const MAX_NAME_LENGTH = 100;
@@ -37,7 +39,27 @@ export function parseLineage(value: unknown, ...clusterIds: readonly string[]): 
   if (!clusterIds.includes(clusterId) || Number.isNaN(at.getTime())) return undefined;
   const predecessors = getList(value, 'predecessors').filter(isId).slice(0, MAX_PREDECESSORS);
   const backup = getString(value, 'backup').slice(0, MAX_NAME_LENGTH);
-  return { clusterId, predecessors, restoredAt: at.toISOString(), ...(backup !== '' && { backup }) };
+  const source = parseSource(getAt(value, 'source'));
+  return {
+    clusterId,
+    predecessors,
+    restoredAt: at.toISOString(),
+    ...(backup !== '' && { backup }),
+    ...(source && { source }),
+  };
+}
+
+const MAX_HOST_LENGTH = 253;
+
+function parseSource(value: unknown): Lineage['source'] {
+  const keys = getAt(value, 'keys');
+  if (typeof keys !== 'number' || !Number.isSafeInteger(keys) || keys < 0) return undefined;
+  const node = getString(value, 'node').slice(0, MAX_HOST_LENGTH);
+  return {
+    cluster: getString(value, 'cluster').slice(0, MAX_HOST_LENGTH),
+    ...(node !== '' && { node }),
+    keys,
+  };
 }
 
 /** Like `parseLineage`, for the value of `LINEAGE_KEY`. */

@@ -1,4 +1,4 @@
-import { type CatalogEntry, isComplete, readCatalog } from '../backup/catalog.ts';
+import { type CatalogEntry, isComplete, listLossHolds, readCatalog } from '../backup/catalog.ts';
 import {
   computeForecast,
   explainRestart,
@@ -13,7 +13,6 @@ import {
   type SkippedManifest,
   toPastRun,
 } from '../backup/forecast.ts';
-import { listLossHolds } from '../backup/loss.ts';
 import {
   AHEAD,
   findNewestSeries,

@@ -1,4 +1,4 @@
-import { explainLoss } from '../backup/loss.ts';
+import { explainLoss } from '../backup/loss/advice.ts';
 import type { Code } from '../codes.ts';
 import { EXIT, Failure, toDiagnostic, toWarningFields, withCode } from '../errors.ts';
 import { HOUR_MS } from '../util/async.ts';

@@ -1,4 +1,4 @@
-import { type CatalogEntry, isBackupFile, isComplete, readCatalog } from '../backup/catalog.ts';
+import { type CatalogEntry, isBackupFile, isComplete, isOrphan, readListing } from '../backup/catalog.ts';
 import type { Repository } from '../backup/validate.ts';
 import type { CopyStore, StoreSettings } from '../config/settings.ts';
 import { Failure, isFailure } from '../errors.ts';
@@ -10,6 +10,8 @@ import type { CommandContext } from '../cli/output.ts';
 export interface ListedRepository extends Repository {
   /** The backups, newest first. There is at least one. */
   entries: readonly CatalogEntry[];
+  /** `entries`, with the holds and releases whose backups are not there. */
+  listing: readonly CatalogEntry[];
   /** True if this is the repository in the second store. */
   isCopy?: boolean;
   /** Lists the same cluster in the second store; missing if there is none. */
@@ -159,8 +161,10 @@ async function findInStore(
     return { kind: 'nothing', why };
   }
   const store = await openStore(config, cluster, caller.signal);
-  const entries = await readCatalog(store);
-  if (entries.length > 0) return { kind: 'repository', repository: { store, cluster, clusterId, entries } };
+  const listing = await readListing(store);
+  const entries = listing.filter((entry) => !isOrphan(entry));
+  if (entries.length > 0)
+    return { kind: 'repository', repository: { store, cluster, clusterId, entries, listing } };
   const { names } = await findClusters(config, caller);
   const elsewhere =
     names.length === 0 ? 'nor of any other cluster' : `but there are backups of ${names.join(', ')}`;

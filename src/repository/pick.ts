@@ -2,10 +2,10 @@ import {
   type CatalogEntry,
   compareNewestFirst,
   explainIncomplete,
+  listLossHolds,
   parseBackupName,
 } from '../backup/catalog.ts';
 import { MissingKey } from '../backup/codec.ts';
-import { listLossesBefore } from '../backup/loss.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import {
   type BackupSeries,
@@ -13,6 +13,7 @@ import {
   getHoldReason,
   readManifest,
   type SkippedBackup,
+  validateBackup,
   validateManifest,
 } from '../backup/validate.ts';
 import {
@@ -73,7 +74,7 @@ export async function locateBackup(
   const { findCopy } = first;
   if (findCopy === undefined) {
     const entry = await pickBackup(first, which, note);
-    if (which === 'latest') noteLoss(entry, [first], note);
+    if (which === 'latest') await noteLoss({ repository: first, entry }, [first], note);
     return { repository: first, entry };
   }
   const own = await pickBackup(first, which, note).catch((error: unknown) => {
@@ -89,7 +90,7 @@ export async function locateBackup(
   if (which === 'latest') {
     const source = `the ${copy ? 'second' : 'first'} store, ${found.repository.store.location}`;
     note(`latest is ${found.entry.name}, from ${source}`);
-    noteLoss(found.entry, second ? [first, second] : [first], note);
+    await noteLoss(found, second ? [first, second] : [first], note);
   }
   return found;
 }
@@ -166,6 +167,8 @@ export interface NamedBackup {
   entry: CatalogEntry;
   /** Why the backup is held. */
   hold: string | undefined;
+  /** The BACKUP_HOLD among those reasons. */
+  ownHold?: string | undefined;
   /** Why this is not a complete backup of the cluster. */
   problem: string | undefined;
   /** True if the backup may be held, or may be another cluster's. It must then be left alone. */
@@ -174,12 +177,14 @@ export interface NamedBackup {
 
 /**
  * Finds backups by their names or `latest`, each once, and reads whether they are held.
+ * @param lossHolds the backups that `decideLosses` holds
  * @throws Failure, like `pickBackup`
  */
 export async function findNamed(
   repository: ListedRepository,
   names: readonly string[],
   note: Note,
+  lossHolds: readonly string[],
 ): Promise<NamedBackup[]> {
   const entries = new Set<CatalogEntry>();
   try {
@@ -194,7 +199,8 @@ export async function findNamed(
     const validated = await validateManifest(repository, entry);
     return {
       entry,
-      hold: validated.manifest && getHoldReason(validated.manifest, entry),
+      hold: validated.manifest && getHoldReason(validated.manifest, entry, lossHolds),
+      ownHold: entry.isReleased ? undefined : validated.manifest?.hold,
       problem: validated.ok ? incomplete : validated.problem,
       isUnknown: validated.manifest === undefined || (!validated.ok && validated.fault === 'other-id'),
     };
@@ -227,12 +233,27 @@ async function pickLatest(repository: ListedRepository, note: Note): Promise<Cat
   }
 }
 
-/** Warns if the backup is from after a suspected loss of data that one of the stores knows of. */
-export function noteLoss(entry: CatalogEntry, repositories: readonly ListedRepository[], note: Note): void {
+/** Warns if the backup is from after a suspected loss of data that one of the stores, or its own manifest, knows of. */
+export async function noteLoss(
+  { repository, entry }: LocatedBackup,
+  repositories: readonly ListedRepository[],
+  note: Note,
+): Promise<void> {
   const held = new Map<string, string>();
   for (const { entries, isCopy } of repositories)
-    for (const { name } of listLossesBefore(entry, entries))
+    for (const { name } of listLossHolds(entries).filter(
+      (one) => one.name !== entry.name && compareNewestFirst(entry, one) < 0,
+    ))
       if (!held.has(name)) held.set(name, isCopy ? `${name} (--store copy)` : name);
+
+  // The stores know better whether their own backups were released since.
+  const { manifest } = await validateBackup(repository, entry);
+  const isVisible = (backup: string): boolean =>
+    repositories.some(({ entries }) => entries.some(({ name }) => name === backup));
+  for (const { backup, node, state } of manifest?.comparison?.losses ?? [])
+    if (state === 'open' && node !== undefined && !isVisible(backup))
+      held.set(backup, `${backup} (on the node ${node})`);
+
   const message = `${entry.name} is from after a suspected data loss. Held from before: ${[...held.values()].join(', ')}`;
   if (held.size > 0) note(formatWarning(withCode('data-loss-suspected', message)));
 }

@@ -8,6 +8,7 @@ import { findNodeStore } from '../repository/node-directory.ts';
 import { DAY_MS } from '../util/async.ts';
 import { formatAge } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
+import { describeNodeStore } from './backups.ts';
 import { parseHost } from './cluster/peers.ts';
 import { checkVersion } from './cluster/join.ts';
 import { listReplaced } from './cluster/records.ts';
@@ -111,7 +112,8 @@ async function planBackup(
   context.print(
     describeBackupPlan(plan, target, diagnosis, now) +
       (files?.text ?? '') +
-      (which === 'latest' ? describeOldBackup(target, snapshot, now) : ''),
+      (which === 'latest' ? describeOldBackup(target, snapshot, now) : '') +
+      (which === 'latest' || given.before ? describeNodeStore(target.node.root, context) : ''),
   );
   if (!given.yes) await confirm(context, target);
   await unpackFiles(target.node.root, files?.files ?? plan.files);
@@ -144,14 +146,14 @@ async function planBackup(
 async function findOrigin(
   target: Target,
   { own }: Diagnosis,
-  { snapshot: { name, backup }, backupMembers }: RestorePlan,
+  { snapshot: { name, backup, source }, backupMembers }: RestorePlan,
   { anotherCluster }: RestoreArguments,
 ): Promise<RestoreOrigin> {
-  const source = backup?.clusterId && findSelf(target.member, backupMembers) ? [backup.clusterId] : [];
+  const restored = backup?.clusterId && findSelf(target.member, backupMembers) ? [backup.clusterId] : [];
   const predecessors = anotherCluster
     ? []
-    : [...(await listReplaced(target, own.data?.clusterId)), ...source];
-  return { predecessors, ...(backup && { backup: name }) };
+    : [...(await listReplaced(target, own.data?.clusterId)), ...restored];
+  return { predecessors, ...(backup && { backup: name }), ...(source && { source }) };
 }
 
 async function planRecovery(
@@ -237,7 +239,7 @@ function describeOldBackup({ node }: Target, { backup }: Snapshot, now: Date): s
   const store = findNodeStore(node.root);
   if (!(age > 2 * DAY_MS) || !backup?.location.startsWith(node.toLocalPath(store))) return '';
   return (
-    `The newest backup in ${store} on this node is ${formatAge(age / 1000)} old. Newer ones may be on another ` +
-    'control-plane node, or in a bucket (BACKUP_STORE).\n\n'
+    `The newest backup in ${store} on this node is ${formatAge(age / 1000)} old. Newer ones may be in a ` +
+    'bucket (BACKUP_STORE).\n\n'
   );
 }

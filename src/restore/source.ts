@@ -1,20 +1,20 @@
 import { rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type CatalogEntry, compareNewestFirst, isComplete, parseBackupName } from '../backup/catalog.ts';
+import { isComplete, parseBackupName } from '../backup/catalog.ts';
 import { MissingKey, type Sink } from '../backup/codec.ts';
 import type { ArchivedFile } from '../backup/files.ts';
-import { listLossHolds, type LossFacts } from '../backup/loss.ts';
+import { countLastingKeys, toFacts } from '../backup/loss/compare.ts';
 import { inspectSnapshotFile, readSnapshotFile } from '../backup/snapshot-file.ts';
-import { validateInOrder } from '../backup/validate.ts';
 import { drain, TRAILER_BYTES } from '../backup/verify.ts';
 import { writeChunks } from '../backup/write.ts';
 import type { CommandContext } from '../cli/output.ts';
 import type { Environment } from '../config/environment.ts';
 import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../config/settings.ts';
 import { Failure, formatDiagnostic, getErrorCode, isFailure } from '../errors.ts';
+import type { Lineage } from '../etcd/restore-keys.ts';
 import { AGE_KEY, findNodeStore, NODE_STORE } from '../repository/node-directory.ts';
-import { type ListedRepository, openRepository, searchStores, withStoreTimeout } from '../repository/open.ts';
+import { type ListedRepository, openRepository, withStoreTimeout } from '../repository/open.ts';
 import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
 import { verifyBackup } from '../repository/contents.ts';
@@ -22,6 +22,7 @@ import { resolveFile, unknownSourceError } from '../repository/source.ts';
 import { StoreError } from '../storage/store.ts';
 import { formatTime, formatWhen } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
+import { listRestorableBackups } from './backups.ts';
 import { checkFree, exists, writeNewFile } from '../util/fs.ts';
 import type { Node } from './host/paths.ts';
 
@@ -35,6 +36,8 @@ export interface Snapshot {
   isLocal: boolean;
   /** Details from the manifest. Undefined for a file without one. */
   backup?: { cluster: string; clusterId?: string; takenAt: string; etcdVersion: string; location: string };
+  /** What the next run compares the restored cluster with. Undefined for a file without a manifest. */
+  source?: NonNullable<Lineage['source']>;
   /**
    * Provides a verified file in the format of `etcdctl snapshot save`. It never changes the source.
    * @returns `target`, or the path of the source if `isLocal` is set
@@ -64,8 +67,8 @@ async function openBackup(which: string, env: Environment, context: CommandConte
   const first = await openRepository(settings, context);
   const source = (await findOnlyCopy(first, which, note)) ?? first;
   const { repository, entry, manifest } = await pickManifest(source, which, note, NOTHING_CHANGED);
-  if (which !== 'latest') noteLoss(entry, [repository], note);
-  const { name, cluster, startedAt, etcdVersion, raw, problems } = manifest;
+  if (which !== 'latest') await noteLoss({ repository, entry }, [repository], note);
+  const { name, cluster, node, startedAt, etcdVersion, raw, problems } = manifest;
   for (const problem of problems) note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
   const bytes = raw.size + TRAILER_BYTES;
   const write = async (append: (chunk: Uint8Array) => Promise<void>): Promise<void> => {
@@ -81,6 +84,11 @@ async function openBackup(which: string, env: Environment, context: CommandConte
       takenAt: startedAt,
       etcdVersion,
       location: repository.store.location,
+    },
+    source: {
+      cluster: cluster.name,
+      ...(node !== undefined && { node }),
+      keys: countLastingKeys(toFacts(manifest)),
     },
     readFiles: async () =>
       (await import('../backup/files.ts')).readArchive(repository.store, manifest, settings.identities),
@@ -117,58 +125,6 @@ async function findOnlyCopy(
     note(`the second store cannot be used: ${error.message}`);
     return undefined;
   }
-}
-
-export interface RestorableBackup {
-  name: string;
-  takenAt: string;
-  revision: number;
-  clusterId: string;
-  store: 'first' | 'copy' | 'both';
-  /** The size of the unpacked snapshot. */
-  bytes: number;
-  /** Whether a store holds it because data may have been lost after it. */
-  isBeforeLoss: boolean;
-  facts: LossFacts;
-}
-
-/**
- * Lists the backups of both stores, newest first. It reads one manifest per backup, and no data file.
- * @throws Failure if no store can be read
- */
-export async function listRestorableBackups(context: CommandContext): Promise<RestorableBackup[]> {
-  const found = new Map<string, { entry: CatalogEntry; backup: Omit<RestorableBackup, 'isBeforeLoss'> }>();
-  const held = new Set<string>();
-  for (const { which, backups } of await searchStores(loadStoreSettings(context.env), context)) {
-    if (backups === undefined) continue;
-    const complete = backups.entries.filter(isComplete);
-    for (const { name } of complete) {
-      const known = found.get(name);
-      if (known !== undefined) known.backup.store = 'both';
-    }
-    for (const { name } of listLossHolds(complete)) held.add(name);
-    const unread = complete.filter(({ name }) => !found.has(name));
-    try {
-      await withStoreTimeout(async (timeout) => {
-        for await (const one of validateInOrder(
-          { ...backups, store: backups.store.withSignal(timeout) },
-          unread,
-        )) {
-          if (!one.ok) continue;
-          const { name, startedAt: takenAt, revision, cluster, raw } = one.manifest;
-          const { usage: _usage, ...facts } = one.manifest; // too large to keep for thousands of backups
-          const backup = { name, takenAt, revision, clusterId: cluster.id, store: which, facts };
-          found.set(name, { entry: one.entry, backup: { ...backup, bytes: raw.size + TRAILER_BYTES } });
-        }
-      });
-    } catch (error) {
-      if (!isFailure(error, 'backup')) throw error;
-      context.note(`not all backups in ${backups.store.location} are listed: ${error.message}`);
-    }
-  }
-  return [...found.values()]
-    .toSorted((a, b) => compareNewestFirst(a.entry, b.entry))
-    .map(({ backup }) => ({ ...backup, isBeforeLoss: held.has(backup.name) }));
 }
 
 /**

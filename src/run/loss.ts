@@ -1,180 +1,158 @@
-import { type CatalogEntry, readCatalog } from '../backup/catalog.ts';
-import {
-  describeLoss,
-  findPrevious,
-  holdBeforeLoss,
-  limitLossHolds,
-  listLossHolds,
-  type LossFacts,
-  type PreviousBackup,
-} from '../backup/loss.ts';
+import { toLossHold } from '../backup/loss/advice.ts';
+import { toFacts } from '../backup/loss/compare.ts';
+import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
+import type { BackupFacts, Loss } from '../backup/loss/formats.ts';
+import { writeHolds } from '../backup/loss/holds.ts';
+import { writeNodeRecord } from '../backup/loss/records.ts';
 import type { Manifest } from '../backup/manifest.ts';
-import type { Repository } from '../backup/validate.ts';
-import type { Config } from '../config/config.ts';
-import { Failure, formatError, isFailure } from '../errors.ts';
-import { lacksLockInHistory } from '../etcd/lock/lock.ts';
-import type { Store } from '../storage/store.ts';
+import { isFailure } from '../errors.ts';
 import type { Connection } from '../etcd/client/connection.ts';
 import { estimateKeysWithoutLease } from '../etcd/cluster/leases.ts';
-import { toEtcdError } from '../etcd/errors.ts';
-import { openStore } from '../storage/open.ts';
-import { withAbort, withTimeout } from '../util/async.ts';
+import { EtcdError, toEtcdError } from '../etcd/errors.ts';
+import type { Store } from '../storage/store.ts';
+import { withAbort } from '../util/async.ts';
 import type { Run } from './context.ts';
+import type { BackupGuarantee } from './gate.ts';
+import {
+  gatherKnowledge,
+  type LossContext,
+  openSecondStore,
+  tryInSecondStore,
+  withLimit,
+} from './knowledge.ts';
 import type { RunRecorder } from './recorder.ts';
-import type { SuspectedLoss } from './state.ts';
 
-// Applies src/backup/loss.ts to the two stores of a run. The backup, the copy and the dry run use it.
+// The loss check of a run: gather what is known, decide once, and write the holds.
 
-export interface Comparison {
-  /** The store's catalog without the new backup. */
-  entries: CatalogEntry[];
-  previous: PreviousBackup | undefined;
-  /** What suggests a loss since the previous backup. */
-  reason: string | undefined;
-}
+type Counts = Pick<Manifest, 'keysWithoutLease' | 'expendableKeys'>;
 
 /**
- * Compares the cluster with the previous backup in the first store, and records whether the history must stay. Writes nothing.
- * @throws Failure `backup`
+ * Checks a verified backup for a loss of data, and holds the last good backup. Call it before the new backup is published: from
+ * then on it is the baseline, and a run that dies in between would hide the loss. A failure is a warning, because the backup
+ * matters more.
+ * @returns the manifest with what the next check needs, and the decision unless the check failed
  */
-export async function compareInFirstStore(
-  repository: Repository,
-  current: LossFacts,
-  { client, cluster, config, recorder }: Pick<Run, 'client' | 'cluster' | 'config' | 'recorder'>,
-): Promise<Comparison> {
-  const { lossThreshold } = config.backup;
-  const entries = await readCatalog(repository.store);
-  const previous = lossThreshold > 0 ? await findPrevious(repository, entries, current, true) : undefined;
-  if (previous === undefined || isDismissed(previous.entry)) return { entries, previous, reason: undefined };
-  // A wiped cluster keeps its ID, and may have passed the old revision again.
-  const { lock, keepsHistory } = previous.manifest;
-  const isOtherHistory = lock && cluster.leaderId !== undefined && (await lacksLockInHistory(client, lock));
-  const reason = describeLoss(previous.manifest, current, lossThreshold, isOtherHistory);
-  if (reason || (keepsHistory && listLossHolds(entries).length > 0)) recorder.record({ keepsHistory: true });
-  return { entries, previous, reason };
-}
-
-/**
- * Compares a backup with the previous one in the second store. That can be newer than the first store's: it may be from another
- * node's disk, or the first store may have been lost too. Writes nothing.
- * @param originals the catalog of the first store
- * @throws Failure `backup`
- */
-export async function compareInSecondStore(
-  repository: Repository,
-  own: Manifest,
-  originals: readonly CatalogEntry[],
-  { backup: { lossThreshold } }: Config,
-): Promise<Comparison> {
-  const entries = await readCatalog(repository.store);
-  const others = entries.filter(({ name }) => name !== own.name);
-  const previous = lossThreshold > 0 ? await findPrevious(repository, others, own) : undefined;
-  if (previous === undefined || isDismissed(previous.entry)) return { entries, previous, reason: undefined };
-  // The first store has compared the backups in between. They can be rescues, which show what the guard was allowed to delete.
-  const since = originals.filter((entry) => entry.name !== own.name && entry.at >= previous.entry.at);
-  const isCleared =
-    !own.uncompared &&
-    since.length > 1 &&
-    since.some(({ name }) => name === previous.entry.name) &&
-    listLossHolds(since).length === 0;
-  return {
-    entries,
-    previous,
-    reason: isCleared ? undefined : describeLoss(previous.manifest, own, lossThreshold),
-  };
-}
-
-/** Whether an operator has already released the backup from before this loss. */
-const isDismissed = ({ isBeforeLoss, isReleased }: CatalogEntry): boolean =>
-  isReleased && isBeforeLoss === true;
-
-/** Holds the previous backup if a loss is suspected, and then settles the store's loss holds. @throws Failure `backup` */
-export async function holdIfLost(
-  repository: Repository,
-  compared: Comparison,
-  recorder: RunRecorder,
-  isCopy = false,
-): Promise<void> {
-  const { previous, reason } = compared;
-  if (previous && reason)
-    await holdBeforeLoss(repository.store, previous.entry, reason).catch((error: unknown) => {
-      if (!isFailure(error, 'backup')) throw error;
-      const problem = `${previous.entry.name} could not be held, although ${reason} after it: ${error.message}`;
-      throw new Failure('backup', error.errorCode, problem, { cause: error });
-    });
-  await settleLossHolds(repository, compared, recorder, isCopy);
-}
-
-/** Ends the surplus loss holds of a store, and records the others. */
-export async function settleLossHolds(
-  repository: Repository,
-  compared: Comparison,
-  recorder: RunRecorder,
-  isCopy: boolean,
-): Promise<void> {
-  const { store } = repository;
-  for (const name of await limitLossHolds(repository, compared.entries))
-    recorder.warnFirst(
-      'data-loss-suspected',
-      `${name} is no longer held in ${store.location}, because there are too many suspected losses. If you need it, fetch it ` +
-        'now. If the cluster shrinks regularly, raise BACKUP_LOSS_THRESHOLD',
-    );
-  recorder.recordLosses(listLosses(store, compared, isCopy), isCopy);
-}
-
-/** Lists a store's loss holds for the report. */
-export const listLosses = (
-  { location }: Store,
-  { entries, previous, reason }: Comparison,
-  isCopy = false,
-): SuspectedLoss[] =>
-  listLossHolds(entries).map(({ name }) => ({
-    backup: name,
-    store: location,
-    isCopy,
-    ...(name === previous?.entry.name && reason !== undefined && { reason }),
-  }));
-
-type Findings = Pick<Manifest, 'keysWithoutLease' | 'expendableKeys' | 'uncompared' | 'keepsHistory'>;
-
-/**
- * Compares a verified backup with the previous one, and holds that one if a loss of data is suspected. Call it before the new
- * backup is published: from then on it is the previous one, and a run that dies in between would hide the loss.
- * A failure is a warning, because the backup matters more.
- * @returns what the manifest must record for the next comparison
- */
-export async function compareWithPrevious(
+export async function checkForLoss(
   run: Run & { connection: Connection },
-  manifest: Manifest,
-): Promise<Findings> {
-  const { clusterName, config, recorder, signal, store } = run;
-  const counts = await countKeys(run, manifest);
-  const own = { ...manifest, ...counts };
+  unchecked: Manifest,
+): Promise<{ manifest: Manifest; losses?: LossDecision }> {
+  const { config, recorder, signal } = run;
+  const manifest = { ...unchecked, ...(await completeCounts(run, unchecked)) };
   try {
-    const compared = await withLimit(config.backup.timeoutMs / 4, signal, async (limit) => {
-      const repository = { store: store.withSignal(limit), cluster: clusterName };
-      const found = await compareInFirstStore(repository, own, run);
-      await holdIfLost(repository, found, recorder);
-      return found;
-    });
-    if (!recorder.state.keepsHistory) await compareWithOtherNodes(run, own, compared);
+    const losses = await withLimit(config.backup.timeoutMs / 4, signal, (limit) =>
+      decideAndHold({ ...run, signal: limit }, toFacts(manifest)),
+    );
+    return { manifest: { ...manifest, ...toManifestFields(losses, config.isBackupOnly) }, losses };
   } catch (error) {
     signal.throwIfAborted();
-    if (!isFailure(error, 'backup')) throw error;
+    if (!isFailure(error, 'backup') && !(error instanceof EtcdError)) throw error;
     recorder.warnAndLog(
       'loss-check-failed',
       `the check for a loss of data failed: ${error.message}. The next run repeats it`,
     );
-    return { ...counts, uncompared: true };
+    return { manifest: { ...manifest, uncompared: true } };
   }
-  return { ...counts, ...(config.isBackupOnly && recorder.state.keepsHistory && { keepsHistory: true }) };
+}
+
+/** Decides, and records the result for the report. It writes nothing, so a dry run uses it too. */
+export async function assessLosses(run: LossContext & Pick<Run, 'recorder'>, current: BackupFacts) {
+  const { clusterName, config, recorder, store } = run;
+  const second = await openSecondStore(run);
+  const knowledge = await gatherKnowledge(run, current, second);
+  const decision = decideLosses(knowledge);
+
+  const { store: first } = config.backup;
+  const hasNeighbors = knowledge.neighbors?.length || decision.alarms.some(({ directory }) => directory);
+  const among =
+    hasNeighbors && first.kind === 'file' ? { root: first.directory, cluster: clusterName } : undefined;
+  recorder.record({ invocation: { isInKubernetes: config.isInKubernetes, among } });
+  reportLosses(recorder, decision, store, second);
+  return { knowledge, decision, second };
+}
+
+async function decideAndHold(run: Run, current: BackupFacts): Promise<LossDecision> {
+  const { recorder, signal, store } = run;
+  const { knowledge, decision, second } = await assessLosses(run, current);
+  const { first, copy } = knowledge;
+
+  warnOfEndedHolds(
+    recorder,
+    store,
+    await writeHolds(store.withSignal(signal), first.listing, decision, 'first'),
+  );
+  if (second && copy)
+    await tryInSecondStore(run, second, async (limited) =>
+      warnOfEndedHolds(recorder, second, await writeHolds(limited, copy.listing, decision, 'copy')),
+    );
+  return decision;
+}
+
+/** The command `backup` never compacts, so it leaves the waiting to the next run. */
+function toManifestFields(
+  { baseline, losses, compactionWaits }: LossDecision,
+  isBackupOnly: boolean,
+): Pick<Manifest, 'comparison' | 'keepsHistory'> {
+  const passedOn = losses.map(
+    (loss): Loss => (isBackupOnly || loss.state !== 'open' ? loss : { ...loss, hasWaited: true }),
+  );
+  return {
+    comparison: { ...(baseline !== undefined && { baseline }), losses: passedOn },
+    ...(isBackupOnly && compactionWaits && { keepsHistory: true }),
+  };
+}
+
+export function reportLosses(
+  recorder: RunRecorder,
+  { alarms }: LossDecision,
+  first: Store,
+  second = first,
+): void {
+  recorder.recordLosses(
+    alarms.map((alarm) => ({
+      ...toLossHold(alarm),
+      store: (alarm.place === 'copy' ? second : first).location,
+    })),
+  );
+}
+
+export function warnOfEndedHolds(recorder: RunRecorder, { location }: Store, names: readonly string[]): void {
+  for (const name of names)
+    recorder.warnFirst(
+      'data-loss-suspected',
+      `${name} is no longer held in ${location}, because there are too many suspected losses. If you need it, fetch it ` +
+        'now. If the cluster shrinks regularly, raise BACKUP_LOSS_THRESHOLD',
+    );
+}
+
+/**
+ * Tells the other nodes about a backup on this node's disk. If etcd takes no write, this node's next run makes up for it.
+ * @returns false if etcd refused the record
+ */
+export async function announceBackup(
+  { client, cluster, config, log, signal }: Run,
+  guarantee: BackupGuarantee | undefined,
+): Promise<boolean> {
+  if (guarantee?.kind !== 'verified') return true;
+  const { manifest } = guarantee;
+  const { node, lossThreshold } = config.backup;
+  const { comparison } = manifest;
+  const acceptsWrites = cluster.leaderId !== undefined && client.unsupported === undefined;
+  if (node === undefined || lossThreshold === 0 || comparison === undefined || !acceptsWrites) return true;
+  try {
+    await withAbort(writeNodeRecord(client, toFacts(manifest), comparison.losses), signal);
+    return true;
+  } catch (error) {
+    signal.throwIfAborted();
+    log.info({ reason: toEtcdError(error).message }, 'backup not announced to the other nodes');
+    return false;
+  }
 }
 
 /** Counts what the snapshot did not show. */
-async function countKeys(
+async function completeCounts(
   { cluster, config, connection, isRescue, log, signal }: Run & { connection: Connection },
   manifest: Manifest,
-): Promise<Findings> {
+): Promise<Counts> {
   // Events have leases, so they are not among the keys that are compared.
   const expendable = isRescue ? config.guard.expendable.filter((resource) => resource !== 'events') : [];
   const expendableKeys = (manifest.usage?.resources ?? [])
@@ -191,37 +169,3 @@ async function countKeys(
     return {};
   }
 }
-
-/** The run holds the lock meanwhile. If this fails, the copy repeats the comparison. */
-const SECOND_STORE_TIMEOUT_MS = 5_000;
-
-/** With backups on node disks, only the second store has the newest one. The compaction must know of a loss since then. */
-async function compareWithOtherNodes(run: Run, own: Manifest, { entries }: Comparison): Promise<void> {
-  const { clusterName, config, isRescue, log, recorder, signal } = run;
-  const { copy, store: first } = config.backup;
-  if (copy === undefined || first.kind !== 'file' || isRescue) return;
-  try {
-    await withLimit(Math.min(SECOND_STORE_TIMEOUT_MS, copy.timeoutMs), signal, async (limit) => {
-      const repository = { store: await openStore(copy.config, clusterName, limit), cluster: clusterName };
-      const found = await compareInSecondStore(repository, own, entries, config);
-      if (found.reason) recorder.record({ keepsHistory: true });
-      await holdIfLost(repository, found, recorder, true);
-    });
-  } catch (error) {
-    signal.throwIfAborted();
-    if (!(error instanceof Failure)) throw error;
-    log.debug({ reason: formatError(error) }, 'second store not compared yet');
-  }
-}
-
-const withLimit = <T>(
-  ms: number,
-  signal: AbortSignal,
-  work: (limit: AbortSignal) => Promise<T>,
-): Promise<T> =>
-  withTimeout(
-    ms,
-    () => new Failure('backup', 'backup-timeout', `it took longer than ${ms / 1000} s`),
-    work,
-    signal,
-  );

@@ -1,6 +1,5 @@
 import { constants } from 'node:fs';
 import { dirname } from 'node:path';
-import { adviseOnLoss } from '../backup/loss.ts';
 import { type Code, explainCode } from '../codes.ts';
 import { EXIT } from '../errors.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
@@ -17,11 +16,12 @@ const AT_NOSPACE = 'Start a run, which frees space and disarms NOSPACE.';
 export function toNotification(report: Report, command: string, clusterStatus?: ClusterStatus): Notification {
   const { cluster, summary, exitCode, copy, suspectedLosses = [] } = report;
   // Runs repeat a loss until its backup is released. Hourly backups would do that too often.
-  const loss = suspectedLosses.find(({ reason }) => reason !== undefined || command !== 'backup');
+  const index = suspectedLosses.findIndex(({ reason }) => reason !== undefined || command !== 'backup');
+  const loss = report.warnings[index]; // the first warnings are those about the losses
   // The backup succeeds, but it may be the only job that sees the outage before the next run.
   const isFull =
     command === 'backup' && clusterStatus !== undefined && filterAlarms(clusterStatus, 'NOSPACE').length > 0;
-  const nextSteps = [findNextStep(report) ?? (isFull ? AT_NOSPACE : undefined), loss && adviseOnLoss(loss)];
+  const nextSteps = [findNextStep(report) ?? (isFull ? AT_NOSPACE : undefined), loss && splitAdvice(loss)[1]];
   return {
     command,
     cluster,

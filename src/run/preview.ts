@@ -5,7 +5,7 @@ import {
   isComplete,
   readListing,
 } from '../backup/catalog.ts';
-import { listLossHolds } from '../backup/loss.ts';
+import type { LossDecision } from '../backup/loss/decide.ts';
 import { findOutdatedInListing, type Outdated } from '../backup/prune.ts';
 import { type OwnRepository, validateManifest } from '../backup/validate.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
@@ -20,7 +20,8 @@ import { type Store, StoreError } from '../storage/store.ts';
 import { withTimeout } from '../util/async.ts';
 import { pluralize } from '../util/format.ts';
 import type { Run, RunContext } from './context.ts';
-import { compareInFirstStore, listLosses } from './loss.ts';
+import { withLimit } from './knowledge.ts';
+import { assessLosses } from './loss.ts';
 import { decidePrune } from './plan/backup.ts';
 import { isQuotaAtRisk, KEEPS_HISTORY } from './plan/compact.ts';
 import { type Decision, proceed, skip } from './plan/decision.ts';
@@ -38,44 +39,52 @@ export async function previewRun(config: Config, context: RunContext, inspected:
   // Each member keeps its own reason, even if the step is skipped.
   for (const { member, code, reason } of listMemberDecisions(plan))
     recorder.recordMember(member.id, { defragmented: false, code, reason });
-  const prune = config.backup.enabled ? await previewPrune(config, context, inspected) : steps.prune;
+
+  // Both wait for the stores at the same time.
+  const lost = config.backup.enabled ? previewLosses(config, context, inspected) : undefined;
+  const [losses, prune = steps.prune] = await Promise.all([
+    lost,
+    lost && previewPrune(config, context, cluster, lost),
+  ]);
   const waits =
-    steps.compact.do && recorder.state.keepsHistory && !context.isRescue && !isQuotaAtRisk(cluster, config);
+    steps.compact.do && losses?.compactionWaits && !context.isRescue && !isQuotaAtRisk(cluster, config);
   const compact = waits ? skip('data-loss-suspected', KEEPS_HISTORY) : steps.compact;
   recorder.recordDryRun({ ...plan, steps: { ...steps, prune, compact } }, lock);
 }
 
 type Inspected = Pick<Run, 'client' | 'cluster'>;
 
-/** Records the losses that a run would report. @returns the name of the backup that it would hold */
-async function previewLoss(
-  store: Store,
-  { client, cluster, config, recorder }: Inspected & Pick<Run, 'config' | 'recorder'>,
-): Promise<string | undefined> {
-  const leader = cluster.members.find(({ id }) => id === cluster.leaderId);
-  const connection = leader && client.connections.get(leader.id);
+/** Records the losses that a run would report. @returns undefined if the check fails */
+async function previewLosses(
+  config: Config,
+  context: RunContext,
+  inspected: Inspected,
+): Promise<LossDecision | undefined> {
+  const { client, cluster } = inspected;
+  const connection = client.connections.get(cluster.leaderId ?? '');
   if (connection === undefined) return undefined;
+  const { clusterName = cluster.id, backup } = config;
   try {
     const { raftAppliedIndex } = await readStatus(connection);
     const counted = await countKeys(connection, MAX_STORE_WAIT_MS);
-    const keysWithoutLease = await estimateKeysWithoutLease(connection, counted, config.objectPrefix);
-    const name = config.clusterName ?? cluster.id;
-    const startedAt = new Date().toISOString();
+    const at = new Date();
     const current = {
       ...counted,
-      keysWithoutLease,
+      name: formatBackupName({ at, revision: counted.revision, compression: backup.compression }),
+      keysWithoutLease: await estimateKeysWithoutLease(connection, counted, config.objectPrefix),
       raftAppliedIndex,
-      startedAt,
-      cluster: { name, id: cluster.id },
+      startedAt: at.toISOString(),
+      cluster: { name: clusterName, id: cluster.id },
       ...(cluster.lineage && { lineage: cluster.lineage }),
     };
-    const compared = await withStoreLimit(config.backup.timeoutMs, store, (limited) =>
-      compareInFirstStore({ store: limited, cluster: name }, current, { client, cluster, config, recorder }),
+
+    const store = await openStore(backup.store, clusterName, context.signal);
+    const { decision } = await withLimit(
+      Math.min(backup.timeoutMs, MAX_STORE_WAIT_MS) / 2,
+      context.signal,
+      (signal) => assessLosses({ ...context, client, cluster, config, clusterName, store, signal }, current),
     );
-    const lost = compared.reason === undefined ? undefined : compared.previous?.entry;
-    if (lost) Object.assign(lost, { isBeforeLoss: true, isReleased: false });
-    recorder.recordLosses(listLosses(store, compared), false);
-    return lost?.name;
+    return decision;
   } catch (error) {
     // The preview of the retention reports a store that fails.
     if (error instanceof EtcdError || isFailure(error, 'backup')) return undefined;
@@ -89,11 +98,11 @@ const MAX_NAMED = 50;
 async function previewPrune(
   config: Config,
   { log, recorder, signal, isRescue }: RunContext,
-  { client, cluster }: Inspected,
+  cluster: ClusterStatus,
+  lost: Promise<LossDecision | undefined>,
 ): Promise<Decision> {
   const { backup, clusterName = cluster.id } = config;
   const first = await openStore(backup.store, clusterName, signal);
-  const lost = previewLoss(first, { client, cluster, config, recorder });
 
   async function preview(store: Store, { keep, timeoutMs }: Rules, source?: Store): Promise<Decision> {
     const planned = decidePrune(cluster, { ...config, backup: { ...backup, keep } });
@@ -124,7 +133,6 @@ async function previewPrune(
   const [own, ofCopy] = await Promise.all([
     preview(first, backup),
     copy && openStore(copy.config, clusterName, signal).then((store) => preview(store, copy, first)),
-    lost,
   ]);
   return ofCopy ? { ...own, reason: `${own.reason}. Second store: ${ofCopy.reason}` } : own;
 }
@@ -160,8 +168,8 @@ interface PlannedRun {
   cluster: ClusterStatus;
   keep: KeepPolicy;
   isRescue?: boolean;
-  /** The name of the backup that the run would hold because of a suspected loss. */
-  lost?: Promise<string | undefined>;
+  /** The result of the check for a loss of data. */
+  lost?: Promise<LossDecision | undefined>;
 }
 
 /**
@@ -192,17 +200,20 @@ export async function previewRetention(
   const stored = await readListing(store);
   // If the first store fails, the caller reports that separately.
   const originals = source ? await listOrNothing(source, config.backup.timeoutMs / 2) : [];
-  const released = new Set(originals.filter(({ isReleased }) => isReleased).map(({ name }) => name));
+  const losses = (await lost)?.[source ? 'copy' : 'first'];
+
+  // The store as it would be after the run has updated its holds, and copied what is missing.
+  const byName = new Map(originals.map((entry) => [entry.name, entry]));
+  const updated = stored.map((entry) => ({
+    ...entry,
+    isBeforeLoss: losses?.surplus.includes(entry.name) ? undefined : entry.isBeforeLoss,
+    isReleased: entry.isReleased || byName.get(entry.name)?.isReleased === true,
+    isDismissed: entry.isDismissed ?? byName.get(entry.name)?.isDismissed,
+  }));
   const storedNames = new Set(stored.map(({ name }) => name));
   const missing = new Set(originals.filter((entry) => isComplete(entry) && !storedNames.has(entry.name)));
-  const listing: CatalogEntry[] = [
-    ...stored.map((entry) => (released.has(entry.name) ? { ...entry, isReleased: true } : entry)),
-    ...missing,
-  ].filter(({ name }) => name !== own.name);
-  const held = new Set([await lost, ...listLossHolds(originals).map(({ name }) => name)]);
-  for (const entry of listing)
-    if (held.has(entry.name) && !entry.isBeforeLoss)
-      Object.assign(entry, { isBeforeLoss: true, isReleased: false });
+  const listing = [...updated, ...missing].filter(({ name }) => name !== own.name);
+
   const outdated = await findOutdatedInListing(
     {
       listing: [own, ...listing].toSorted(compareNewestFirst),
@@ -210,7 +221,7 @@ export async function previewRetention(
         validateManifest(toRepository(source && missing.has(entry) ? source : store), entry),
     },
     toRepository(store),
-    { keep, now, own: own.name, hold, isRescue, isFull: filterAlarms(cluster, 'NOSPACE').length > 0 },
+    { keep, now, own: own.name, hold, losses, isRescue, isFull: filterAlarms(cluster, 'NOSPACE').length > 0 },
   );
   const missingNames = new Set([...missing].map(({ name }) => name));
   const isStored = ({ name }: { name: string }): boolean => !missingNames.has(name);

@@ -56,17 +56,16 @@ export class RunRecorder {
     this.#view?.showProgress(text);
   }
 
-  /** Records the loss holds of one store. Those of the second store replace its earlier ones, and add only other backups. */
-  recordLosses(losses: readonly SuspectedLoss[], isCopy: boolean): void {
-    const known = this.#state.suspectedLosses ?? [];
-    const ofFirst = isCopy ? known.filter((loss) => !loss.isCopy) : [];
-    const added = losses.filter(({ backup }) => !ofFirst.some((loss) => loss.backup === backup));
-    this.#update({
-      suspectedLosses: [...ofFirst, ...added].toSorted((a, b) => (a.backup < b.backup ? 1 : -1)),
+  /** Replaces the suspected losses. One that this run has already found keeps its reason. */
+  recordLosses(losses: readonly SuspectedLoss[]): void {
+    const known = new Map(this.#state.suspectedLosses?.map(({ backup, reason }) => [backup, reason]));
+    const suspectedLosses = losses.map((loss) => {
+      const reason = known.get(loss.backup);
+      return reason === undefined ? loss : { ...loss, reason };
     });
-    for (const { backup: backupName, store, reason } of added)
-      if (!known.some(({ backup }) => backup === backupName))
-        this.#log?.warn({ backupName, store, reason }, 'data loss suspected');
+    this.#update({ suspectedLosses });
+    for (const { backup: backupName, store, reason } of losses)
+      if (!known.has(backupName)) this.#log?.warn({ backupName, store, reason }, 'data loss suspected');
   }
 
   recordMember(id: string, outcome: MemberOutcome): void {

@@ -1,4 +1,4 @@
-import { explainLoss, formatDiffCommand, summarizeLoss } from '../backup/loss.ts';
+import { explainLoss, formatDiffCommand, summarizeLoss } from '../backup/loss/advice.ts';
 import { OTHER, OTHER_KEYS, type Usage } from '../bolt/usage/usage.ts';
 import type { Code } from '../codes.ts';
 import {
@@ -43,7 +43,7 @@ function collectFacts(state: RunState, finishedAt: Date) {
   const members = (state.clusterStatus?.members ?? []).map((member) => buildMemberReport(member, state));
   const warnings = [
     ...(state.suspectedLosses ?? []).map((loss) =>
-      withCode('data-loss-suspected', explainLoss(loss, state.dryRun)),
+      withCode('data-loss-suspected', explainLoss(loss, state.invocation, state.dryRun)),
     ),
     ...state.warnings,
     ...members.flatMap(({ warning }) => (warning === undefined ? [] : withCode('member-slow', warning))),
@@ -212,7 +212,7 @@ const MAX_DETAIL = 160;
  */
 function summarizeRun(
   report: Facts,
-  { dryRun, backupOfOtherRun, plannedSteps = [], conditionalSteps = [] }: RunState,
+  { dryRun, backupOfOtherRun, invocation, plannedSteps = [], conditionalSteps = [] }: RunState,
 ): string {
   const { outcome, copy, warnings, suspectedLosses: losses = [] } = report;
   const cause = findCause(report, dryRun);
@@ -239,7 +239,7 @@ function summarizeRun(
       ? ''
       : `, ${reason === undefined ? 'but' : 'and'} the copy failed: ${toClause(copyFailure, MAX_DETAIL)}`;
   const [loss, ...older] = losses;
-  const diff = loss && !(dryRun && loss.reason) ? ` (see ${formatDiffCommand(loss)})` : '';
+  const diff = loss && !(dryRun && loss.reason) ? ` (see ${formatDiffCommand(loss, invocation)})` : '';
   const earlier = older.length === 0 ? '' : `, and after ${pluralize(older.length, 'older held backup')}`;
   const lossClause = loss ? `; ${summarizeLoss(loss, dryRun)}${diff}${earlier}` : '';
   // The first warnings are those about the losses. The one about a failed copy has a clause too.

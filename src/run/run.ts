@@ -3,6 +3,7 @@ import type { ClusterStatus } from '../etcd/types.ts';
 import { openStore } from '../storage/open.ts';
 import type { Run, RunContext } from './context.ts';
 import { openGate } from './gate.ts';
+import { announceBackup } from './loss.ts';
 import { decideCompactionNow } from './plan/compact.ts';
 import { createPlan } from './plan/plan.ts';
 import { previewRun } from './preview.ts';
@@ -51,12 +52,13 @@ async function runSteps(config: Config, context: RunContext): Promise<void> {
     const store = await openStore(config.backup.store, clusterName, context.signal);
     const run: Run = { ...context, config, client, clusterName, cluster, plan, lock, store };
 
-    const { guarantee } = await recorder.runStep('backup', () => backUp(run));
-    await recorder.tryPlanned('prune', plan.steps.prune, () => prune(run, guarantee));
+    const { guarantee, losses } = await recorder.runStep('backup', () => backUp(run));
+    const isAnnounced = await announceBackup(run, guarantee);
+    await recorder.tryPlanned('prune', plan.steps.prune, () => prune(run, guarantee, losses));
     await recorder.runUnreported('statistics', () => collectStatistics(run));
     if (config.isBackupOnly || guarantee === undefined) return recorder.recordUnchanged(plan);
     await recorder.runPlanned('compact', decideCompactionNow(plan.steps.compact, config), () =>
-      compact(run, openGate('compact', run, guarantee)),
+      compact(run, openGate('compact', run, guarantee), losses),
     );
     await recorder.runUnreported('delete-expendable', () =>
       deleteExpendable(run, openGate('delete-expendable', run, guarantee), compactEveryMember),
@@ -67,6 +69,7 @@ async function runSteps(config: Config, context: RunContext): Promise<void> {
     await recorder.runPlanned('disarm', await decideDisarmNow(run), () =>
       disarm(run, openGate('disarm', run, guarantee)),
     );
+    if (!isAnnounced) await announceBackup(run, guarantee); // NOSPACE may be disarmed now.
   } finally {
     await recordFinalSizes(client, context);
     await lock.release();

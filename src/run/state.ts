@@ -1,4 +1,5 @@
 import type { Forecast } from '../backup/forecast.ts';
+import type { Invocation, LossHold } from '../backup/loss/advice.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import type { Usage } from '../bolt/usage/usage.ts';
 import type { Code } from '../codes.ts';
@@ -47,8 +48,8 @@ export interface StepResults {
   backups?: number;
   objects?: ObjectsReport | undefined;
   forecast?: Forecast;
-  /** True if no run has compacted since a suspected loss, so the history may still have the deleted keys. */
-  keepsHistory?: true;
+  /** How to write the commands in the advice on a suspected loss. */
+  invocation?: Invocation;
   compaction?: CompactionReport;
   /** The objects that were deleted because live data filled the quota. */
   deleted?: readonly DeletedObjects[];
@@ -81,6 +82,11 @@ export interface StepReport {
 export interface BackupReport {
   name: string;
   store: string;
+  /** The node on whose disk the backup is, and its path there. */
+  node?: string;
+  hostPath?: string;
+  /** The backup that the check for a loss of data compared it with. */
+  comparedWith?: string | undefined;
   /** The member that served the snapshot. */
   member: Manifest['member'];
   revision: number;
@@ -94,13 +100,9 @@ export interface BackupReport {
 }
 
 /** A backup that is held until it is released, because data may have been lost after it. */
-export interface SuspectedLoss {
-  backup: string;
+export interface SuspectedLoss extends LossHold {
   store: string;
-  /** True if only the second store holds the backup. */
   isCopy: boolean;
-  /** What this run found; missing if an earlier run did. */
-  reason?: string;
 }
 
 export interface ObjectsReport {

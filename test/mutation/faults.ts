@@ -75,7 +75,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'prune-skips-manifest-check',
     file: 'src/backup/prune.ts',
-    find: '(await filterOurs(search, next))',
+    find: '(await filterScheduled(search, next))',
     replace: 'next',
     tests: ['test/unit/backup/holds.test.ts', 'test/unit/backup/prune.test.ts'],
   },
@@ -97,7 +97,7 @@ export const FAULTS: readonly Fault[] = [
   // Holds and loss detection
   {
     name: 'loss-ignores-lower-revision',
-    file: 'src/backup/loss.ts',
+    file: 'src/backup/loss/compare.ts',
     find: 'current.revision < previous.revision',
     replace: 'false',
     tests: ['test/unit/backup/loss.test.ts'],
@@ -112,7 +112,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'compaction-ignores-suspected-loss',
     file: 'src/run/steps/compact.ts',
-    find: 'recorder.state.keepsHistory',
+    find: 'losses?.compactionWaits',
     replace: 'false',
     tests: ['test/core/data-loss.test.ts'],
   },

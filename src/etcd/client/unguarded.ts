@@ -1,5 +1,5 @@
 import { DowngradeAction, type Etcd3 } from 'etcd3';
-import { LOCK_KEY } from '../../util/etcd-keys.ts';
+import { LOCK_KEY, NODES_PREFIX } from '../../util/etcd-keys.ts';
 import type { CallOptions } from './transport.ts';
 
 /** A role that belongs to etcd-upkeep. */
@@ -7,7 +7,7 @@ export type OwnRole = `etcd-upkeep/${string}`;
 
 export type UnguardedCalls = ReturnType<typeof bindUnguardedCalls>;
 
-/** Returns the only calls that need no permit: reads, and those for the lock's own key, lease and roles. */
+/** Returns the only calls that need no permit: reads, those for the nodes' records, and those for the lock's key, lease and roles. */
 export function bindUnguardedCalls({ kv, cluster, watchClient, maintenance, leaseClient, auth }: Etcd3) {
   const key = Buffer.from(LOCK_KEY);
   return {
@@ -18,6 +18,11 @@ export function bindUnguardedCalls({ kv, cluster, watchClient, maintenance, leas
       maintenance.alarm({ action: 'Get', memberID: '0', alarm: 'None' }, options),
     validateDowngrade: (version: string, options: CallOptions) =>
       maintenance.downgrade({ action: DowngradeAction.Validate, version }, options),
+
+    putNodeRecord: (name: string, value: Buffer, options: CallOptions) =>
+      kv.put({ key: Buffer.from(NODES_PREFIX + name), value }, options),
+    deleteNodeRecord: (name: string, options: CallOptions) =>
+      kv.deleteRange({ key: Buffer.from(NODES_PREFIX + name) }, options),
 
     putLockKey: (value: Buffer, lease: string, options: CallOptions) =>
       kv.put({ key, value, lease }, options),

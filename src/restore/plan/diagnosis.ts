@@ -1,8 +1,7 @@
-import { describeLoss } from '../../backup/loss.ts';
 import { formatWhen } from '../../util/format.ts';
 import type { DataResult, MemberData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
-import type { RestorableBackup } from '../source.ts';
+import type { RestorableBackup } from '../backups.ts';
 import { refusalError } from './errors.ts';
 import { formatMembers, hasQuorum, type Peer, type PeerSurvey, type RunningCluster } from './members.ts';
 import { formatJoinCommand } from './phases.ts';
@@ -112,19 +111,8 @@ export const mayHaveLostData = ({ isHealthy, healthyCluster, own }: Diagnosis): 
 /** Runs go on backing up an empty cluster, so a backup from before the loss counts alone. */
 export function isBehindBackups({ own: { data } }: Diagnosis, backups: readonly RestorableBackup[]): boolean {
   if (data === undefined || backups.length === 0) return false;
-  const kept = findBackupBeforeLoss(backups);
+  const kept = backups.find(({ isBeforeLoss, isProposed }) => isBeforeLoss && isProposed);
   return (kept ? [kept] : backups).every(({ revision }) => revision > estimateRevision(data));
-}
-
-/** A held backup is proposed if the newest one still has less than half of its keys, whatever threshold the run had. */
-const LOST_FRACTION = 0.5;
-
-/** Finds the backup from before a suspected loss from which the cluster has not recovered, for example by a restore. */
-export function findBackupBeforeLoss(backups: readonly RestorableBackup[]): RestorableBackup | undefined {
-  const [newest] = backups;
-  return backups.find(
-    ({ isBeforeLoss, facts }) => isBeforeLoss && newest && describeLoss(facts, newest.facts, LOST_FRACTION),
-  );
 }
 
 export const describeLosses = (backups: readonly RestorableBackup[], now: Date): string =>

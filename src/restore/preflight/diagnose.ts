@@ -17,7 +17,6 @@ import {
   describeLosses,
   describeOwnData,
   type Diagnosis,
-  findBackupBeforeLoss,
   findBestRevision,
   findOwnCluster,
   findReasonToRejoin,
@@ -37,7 +36,7 @@ import {
   type Peer,
   type RunningCluster,
 } from '../plan/members.ts';
-import { listRestorableBackups, type RestorableBackup } from '../source.ts';
+import { describeNodeStore, listRestorableBackups, type RestorableBackup } from '../backups.ts';
 import type { Target } from '../target.ts';
 import { checkRequirements } from './checks.ts';
 
@@ -197,7 +196,7 @@ async function pickFromList(
     context,
   );
   const listed = backups.filter(({ isBeforeLoss }, index) => index < MAX_LISTED || isBeforeLoss);
-  const proposed = listed.findIndex((backup) => backup === findBackupBeforeLoss(backups)) + 1 || 1;
+  const proposed = listed.findIndex(({ isProposed }) => isProposed) + 1;
   const columns = {
     '#': (backup: RestorableBackup) => String(listed.indexOf(backup) + 1),
     BACKUP: ({ name }: RestorableBackup) => name,
@@ -210,11 +209,11 @@ async function pickFromList(
   };
   const more = backups.length - listed.length;
   context.print(
-    `\n${formatTable(columns, listed)}${more > 0 ? `and ${more} older ones: use --before TIME\n` : ''}\n${describeLosses(backups, new Date())}`,
+    `\n${formatTable(columns, listed)}${more > 0 ? `and ${more} older ones: use --before TIME\n` : ''}\n${describeLosses(backups, new Date())}${describeNodeStore(target.node.root, context)}`,
   );
   for (;;) {
     const answer = await promptUser(
-      `Choose the newest backup from before the failure. Type its number or name [${proposed}]:`,
+      `Choose the newest backup from before the failure. Type its number or name${proposed > 0 ? ` [${proposed}]` : ''}:`,
       context,
       target,
     );

@@ -1,6 +1,8 @@
+import { join } from 'node:path';
 import { isBackupFile } from '../../backup/catalog.ts';
+import type { LossDecision } from '../../backup/loss/decide.ts';
 import { truncateUsage } from '../../backup/manifest.ts';
-import { type VerifiedBackup, WrongSnapshot } from '../../backup/verify.ts';
+import { WrongSnapshot } from '../../backup/verify.ts';
 import { type Diagnostic, Failure, formatError, isBug, toDiagnostic, withCode } from '../../errors.ts';
 import { accessDeniedError, EtcdError } from '../../etcd/errors.ts';
 import { formatMember, type Member } from '../../etcd/types.ts';
@@ -11,26 +13,35 @@ import type { Run } from '../context.ts';
 import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
 import type { BackupSource } from '../plan/backup.ts';
 import type { StepResult } from '../plan/steps.ts';
-import { type BackupTimes, takeBackup } from './backup/take.ts';
+import { type TakenBackup, takeBackup } from './backup/take.ts';
+
+type BackupResult = StepResult & {
+  guarantee: BackupGuarantee | undefined;
+  /** Undefined if there is no backup, or if the check for a loss of data failed. */
+  losses?: LossDecision | undefined;
+};
 
 /**
  * Makes a backup and verifies it; or none if backups are off. Then only a confirmation gives a guarantee.
  * @throws Failure `backup`, and deletes what it stored; `unreachable` if no member can serve a snapshot; `configuration`
  *   if etcd refuses the permission
  */
-export async function backUp(run: Run): Promise<StepResult & { guarantee: BackupGuarantee | undefined }> {
+export async function backUp(run: Run): Promise<BackupResult> {
   const { config, plan, recorder, store } = run;
   const { reason } = plan.steps.backup;
   if (!config.backup.enabled)
     return { status: 'skipped', code: 'step-disabled', reason, guarantee: findConfirmedSkip(config) };
   const [best] = plan.sources;
   if (best === undefined) throw new Failure('unreachable', 'etcd-unreachable', reason);
-  const { source, backup, times } = await backUpWithTimeout(run, best);
+  const { source, backup, times, losses } = await backUpWithTimeout(run, best);
   const { name, member, revision, raw, stored, usage } = backup.manifest;
+  const place = locateOnNode(run, name);
   recorder.record({
     backup: {
       name,
       store: store.location,
+      ...place,
+      comparedWith: losses?.baseline,
       member,
       revision,
       rawBytes: raw.size,
@@ -40,18 +51,35 @@ export async function backUp(run: Run): Promise<StepResult & { guarantee: Backup
     },
     usage: usage && truncateUsage(usage),
   });
+
+  const from = formatMember(source.member);
+  const what = place
+    ? `${place.hostPath} on the node ${place.node}, read from the member ${from}`
+    : `${name} of ${from}`;
+  const isFirst = losses !== undefined && losses.baseline === undefined && config.backup.lossThreshold > 0;
+  const notes = isFirst ? ['not checked for data loss, because no earlier backup is known'] : [];
   return {
     status: 'done',
-    reason: [`${name} of ${formatMember(source.member)}, verified`, ...source.doubts].join('; '),
+    reason: [`${what}, verified`, ...source.doubts, ...notes].join('; '),
     guarantee: backup,
+    losses,
   };
 }
 
-interface SourcedBackup {
-  source: BackupSource;
-  backup: VerifiedBackup;
-  times: BackupTimes;
+/** Where a backup is on this node. In a pod, only NODE_BACKUP_DIR shows that the store is a directory of the node. */
+function locateOnNode(
+  { config, clusterName }: Run,
+  name: string,
+): { node: string; hostPath: string } | undefined {
+  const { node, hostPath, store } = config.backup;
+  const directory =
+    hostPath ?? (store.kind === 'file' && !config.isInKubernetes ? store.directory : undefined);
+  return node === undefined || directory === undefined
+    ? undefined
+    : { node, hostPath: join(directory, clusterName, name) };
 }
+
+type SourcedBackup = TakenBackup & { source: BackupSource };
 
 /** Backs up from the best member or, if that one fails, from the next best, all within BACKUP_TIMEOUT. */
 async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedBackup> {

@@ -1,3 +1,4 @@
+import type { LossDecision } from '../../backup/loss/decide.ts';
 import type { Code } from '../../codes.ts';
 import { Failure, listMessages } from '../../errors.ts';
 import { readCompactRevision } from '../../etcd/client/maintenance.ts';
@@ -32,11 +33,11 @@ import type { StepResult } from '../plan/steps.ts';
  * is room.
  * @throws Failure `step`; `refused` if the lock belongs to another run, or the cluster has changed
  */
-export async function compact(run: Run, gate: Gate): Promise<StepResult> {
+export async function compact(run: Run, gate: Gate, losses: LossDecision | undefined): Promise<StepResult> {
   const { cluster, config, plan, recorder } = run;
   // The database may have filled up, or an operator may have made room, since the plan was made.
   const current = await gate.waitUntilSafe();
-  if (recorder.state.keepsHistory && !run.isRescue && !isQuotaAtRisk(current, config))
+  if (losses?.compactionWaits && !run.isRescue && !isQuotaAtRisk(current, config))
     return skip('data-loss-suspected', KEEPS_HISTORY);
   const planned = computeWindow(current, config);
   for (const warning of listCompactionWarnings(current, config))

@@ -2,32 +2,31 @@ import {
   type CatalogEntry,
   compareNewestFirst,
   isComplete,
-  listKeptForRestore,
   readCatalog,
   toManifestName,
 } from '../../backup/catalog.ts';
 import {
   copyBackup,
   copyEach,
-  copyHolds,
   prepareTarget,
   removeFinishedLeftovers,
   requireDistinctStores,
   type Stores,
   UnreadableSource,
 } from '../../backup/copy.ts';
-import { findSurplusHolds } from '../../backup/loss.ts';
+import { copyHolds } from '../../backup/copy-holds.ts';
+import { type BackupKind, classifyBackup, decideRetention } from '../../backup/keep.ts';
 import type { Manifest } from '../../backup/manifest.ts';
 import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
-import { type Retention, selectForRemoval, selectRescues } from '../../backup/retention.ts';
-import { getHoldReason, type OwnRepository, validateBackup, validateInOrder } from '../../backup/validate.ts';
+import type { Retention } from '../../backup/retention.ts';
+import { type OwnRepository, validateBackup, validateInOrder } from '../../backup/validate.ts';
 import type { Config, CopyConfig } from '../../config/config.ts';
 import { type Diagnostic, isBug, toDiagnostic, withCode } from '../../errors.ts';
 import { openStore } from '../../storage/open.ts';
 import { RetainedError } from '../../storage/store.ts';
 import { createProgressReporter } from '../../util/format.ts';
 import type { Run, RunContext } from '../context.ts';
-import { compareInSecondStore, holdIfLost, settleLossHolds } from '../loss.ts';
+import { reportLosses, warnOfEndedHolds } from '../loss.ts';
 import { decidePrune } from '../plan/backup.ts';
 import { filterAlarms } from '../plan/health.ts';
 import type { CopyReport } from '../state.ts';
@@ -105,48 +104,60 @@ function explainFailure(error: unknown, { copy, isLate }: { copy: CopyConfig; is
 }
 
 async function copyAll(task: Task, progress: Progress): Promise<void> {
-  const { from, to, own, copy } = task;
+  const { from, to, own, copy, config, recorder } = task;
   const stores: Stores = { from: from.store, to: to.store };
   await prepareTarget(to.store, copy.config.kind === 'file');
   const originals = (await readCatalog(from.store)).filter(isComplete);
-  const entry = originals.find(({ name }) => name === own);
-  if (entry === undefined) throw new UnreadableSource(`${own} is no longer in ${from.store.location}`);
-  const original = await validateBackup(from, entry);
-  if (!original.ok) throw new UnreadableSource(`${own} was not copied: ${original.problem}`);
-  const { manifest } = original;
-  // Before the copy, which would become the previous backup.
-  const compared = await compareInSecondStore(to, manifest, originals, task.config);
-  const { entries: copies } = compared;
-  await holdIfLost(to, compared, task.recorder, true);
+  const original = await findOwnBackup(task, originals);
+
+  const { decision, ended, copies } = await copyHolds(from, to, {
+    threshold: config.backup.lossThreshold,
+    node: config.backup.node,
+  });
+  warnOfEndedHolds(recorder, to.store, ended);
+  reportLosses(recorder, decision, from.store, to.store);
+
   // Either another process has copied it, or both stores are the same place. Then both retention rules would delete backups.
   if (copies.some(({ name }) => name === own)) await requireDistinctStores(stores);
   await copyOne(task, original, copies);
   progress.copied = 1;
 
-  await copyHolds(stores, copies);
-  await settleLossHolds(to, compared, task.recorder, true);
   const isFull = filterAlarms(task.cluster, 'NOSPACE').length > 0;
-  const retention = { keep: copy.keep, now: new Date(), own, hold: manifest.hold, isFull };
+  const retention = {
+    keep: copy.keep,
+    now: new Date(),
+    own,
+    hold: original.manifest.hold,
+    isFull,
+    losses: decision.copy,
+  };
   const outdated = await deleteOutdated(task, retention);
   progress.backups = outdated.kept;
+
   const wanted = await findMissing(task, { originals, copies }, outdated, retention);
   progress.missing = wanted.length;
   const results = copyEach({ from, to: to.store, copies }, wanted, (one) => copyOne(task, one, copies));
   for await (const result of results) {
-    if (result.status === 'failed') task.recorder.warnAndLog(result.code, result.message);
+    if (result.status === 'failed') recorder.warnAndLog(result.code, result.message);
     else {
       progress.copied += 1;
       progress.missing -= 1;
       progress.backups += 1;
     }
   }
+
   // The backups that were missing may have replaced some that other nodes have copied.
-  if (progress.copied > 1) {
-    await settleLossHolds(to, { ...compared, entries: await readCatalog(to.store) }, task.recorder, true);
-    progress.backups = (await deleteOutdated(task, retention)).kept;
-  }
+  if (progress.copied > 1) progress.backups = (await deleteOutdated(task, retention)).kept;
   await removeFinishedLeftovers(to.store);
   warnOfDamage(task, outdated, wanted);
+}
+
+async function findOwnBackup({ from, own }: Task, originals: readonly CatalogEntry[]) {
+  const entry = originals.find(({ name }) => name === own);
+  if (entry === undefined) throw new UnreadableSource(`${own} is no longer in ${from.store.location}`);
+  const original = await validateBackup(from, entry);
+  if (!original.ok) throw new UnreadableSource(`${own} was not copied: ${original.problem}`);
+  return original;
 }
 
 /** Warns of a copy that is incomplete, for example truncated, unless this run has just repaired it. */
@@ -208,39 +219,27 @@ async function findMissing(
   retention: Retention,
 ): Promise<CatalogEntry[]> {
   const { own } = retention;
-  const there = copies.filter((entry) => isComplete(entry) && entry.name !== own);
-  const known = new Set([own, ...there.map(({ name }) => name)]);
-  const candidates = originals.filter(({ name }) => !known.has(name)).slice(0, MAX_VALIDATED);
-  // Only the entries are kept: a thousand manifests take tens of MiB.
-  const missing: Record<'held' | 'rescue' | 'scheduled', CatalogEntry[]> = {
-    held: [],
-    rescue: [],
-    scheduled: [],
-  };
+  const present = [
+    ...originals.filter(({ name }) => name === own),
+    ...copies.filter((entry) => isComplete(entry) && entry.name !== own),
+  ];
+  const kinds = new Map<string, BackupKind>(present.map(({ name }) => [name, 'scheduled']));
+  const candidates = originals.filter(({ name }) => !kinds.has(name)).slice(0, MAX_VALIDATED);
+  for (const { name } of [...outdated.ignored, ...outdated.remove]) kinds.set(name, 'ignored');
+  for (const { name } of outdated.held) kinds.set(name, 'hold');
+  for (const { name } of outdated.rescues) kinds.set(name, 'rescue');
+
+  // Incomplete backups and those of other clusters were logged when the first store was pruned.
+  const missing: CatalogEntry[] = [];
   const source = outdated.isLineageInDoubt ? { ...from, lineage: undefined } : from;
   for await (const validated of validateInOrder(source, candidates)) {
-    // Incomplete backups and those of other clusters were logged when the first store was pruned.
     if (!validated.ok) continue;
-    const { entry, manifest } = validated;
-    if (getHoldReason(manifest, entry) !== undefined) missing.held.push(entry);
-    else missing[manifest.rescue ? 'rescue' : 'scheduled'].push(entry);
+    missing.push(validated.entry);
+    kinds.set(validated.entry.name, classifyBackup(validated.entry, validated.manifest, retention));
   }
-  // Held and rescue backups do not count towards the retention rules.
-  const { held, rescues, ignored, remove } = outdated;
-  const leftOut = new Set([...held, ...rescues, ...ignored, ...remove].map(({ name }) => name));
-  const counted = [...originals.filter(({ name }) => name === own), ...there].filter(
-    ({ name }) => !leftOut.has(name),
-  );
-  const scheduled = [...counted, ...missing.scheduled];
-  const unwanted = new Set([
-    ...selectForRemoval(scheduled, retention).remove,
-    // Each node's disk has its own loss holds.
-    ...(await findSurplusHolds([...there, ...missing.held], (entry) => (there.includes(entry) ? to : from))),
-    ...selectRescues([...rescues, ...missing.rescue], scheduled, retention),
-  ]);
-  const all = Object.values(missing).flat();
-  const forRestore = listKeptForRestore([...there, ...all], to.lineage, retention.now);
-  return all
-    .filter((entry) => !unwanted.has(entry) || forRestore.includes(entry.name))
-    .toSorted(compareNewestFirst);
+
+  // A backup is wanted if it would stay in the second store.
+  const all = [...present, ...missing].toSorted(compareNewestFirst);
+  const decision = decideRetention(all, ({ name }) => kinds.get(name) ?? 'ignored', retention, to.lineage);
+  return missing.filter((entry) => decision.get(entry)?.length);
 }

@@ -1,4 +1,5 @@
 import { listBackupFiles } from '../../backup/catalog.ts';
+import type { LossDecision } from '../../backup/loss/decide.ts';
 import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
 import type { VerifiedBackup } from '../../backup/verify.ts';
 import { Failure, isFailure } from '../../errors.ts';
@@ -16,7 +17,11 @@ import type { RunRecorder } from '../recorder.ts';
  * Deletes the backups that no rule keeps, now that this run's own backup is verified. One run deletes a few hundred.
  * @throws Failure `step` if a backup could not be deleted, or not in time
  */
-export async function prune(run: Run, guarantee: BackupGuarantee | undefined): Promise<StepResult> {
+export async function prune(
+  run: Run,
+  guarantee: BackupGuarantee | undefined,
+  losses: LossDecision | undefined,
+): Promise<StepResult> {
   if (guarantee?.kind !== 'verified')
     return skip('step-disabled', 'this run made no backup, so none is deleted');
   // BACKUP_TIMEOUT covers the backup and this step.
@@ -24,7 +29,7 @@ export async function prune(run: Run, guarantee: BackupGuarantee | undefined): P
   const leftMs = Math.max(0, run.config.backup.timeoutMs - backupMs);
   const timeout = AbortSignal.timeout(leftMs);
   try {
-    return await deleteOutdated({ ...run, store: run.store.withSignal(timeout) }, guarantee);
+    return await deleteOutdated({ ...run, store: run.store.withSignal(timeout) }, guarantee, losses);
   } catch (error) {
     run.signal.throwIfAborted();
     if (timeout.aborted)
@@ -43,6 +48,7 @@ export async function prune(run: Run, guarantee: BackupGuarantee | undefined): P
 async function deleteOutdated(
   { store, client, cluster, clusterName, config, isRescue, recorder, log }: Run,
   own: VerifiedBackup,
+  losses: LossDecision | undefined,
 ): Promise<StepResult> {
   const repository = { store, cluster: clusterName, clusterId: client.id, lineage: cluster.lineage };
   const { manifest } = own;
@@ -53,6 +59,7 @@ async function deleteOutdated(
     own: manifest.name,
     hold: manifest.hold,
     isRescue,
+    losses: losses?.first,
     isFull: filterAlarms(cluster, 'NOSPACE').length > 0,
   });
   logUntouched(outdated, log);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readCatalog } from '../../../src/backup/catalog.ts';
-import { explainRetention } from '../../../src/backup/retention.ts';
-import { describeLoss } from '../../../src/backup/loss.ts';
+import { explainRetention } from '../../../src/backup/keep.ts';
+import { describeLoss } from '../../../src/backup/loss/compare.ts';
 import { findOutdated } from '../../../src/backup/prune.ts';
 import { findLatest, validateBackup } from '../../../src/backup/validate.ts';
 import {
@@ -55,7 +55,7 @@ async function assertPruned({ store }: CountingStore, now: Date, removed: number
   assert.deepEqual(listNames(outdated.ignored), ignored.map(hoursAgo));
   assert.equal(outdated.kept, entries.length - removed.length - ignored.length);
   const validated = await Promise.all(entries.map((entry) => validateBackup(repository, entry)));
-  const rules = explainRetention(entries, validated, keep, now.getTime());
+  const rules = explainRetention(entries, validated, { keep, now });
   assert.deepEqual(entries.filter((_, index) => rules[index]?.length === 0).toReversed(), outdated.remove);
 }
 

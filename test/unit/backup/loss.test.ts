@@ -1,12 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readCatalog } from '../../../src/backup/catalog.ts';
-import { describeLoss, findPrevious } from '../../../src/backup/loss.ts';
+import { describeLoss, toFacts } from '../../../src/backup/loss/compare.ts';
 import type { Manifest } from '../../../src/backup/manifest.ts';
-import { StoreError } from '../../../src/storage/store.ts';
-import { CLUSTER, putBackup, buildManifest } from '../../support/backups/sample-manifest.ts';
-import { openFileStore } from '../../support/stores/file-store.ts';
-import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { CLUSTER, buildManifest } from '../../support/backups/sample-manifest.ts';
 
 const BEFORE = buildManifest({ keys: 5000, keysWithoutLease: 600, revision: 9000, raftAppliedIndex: 9500 });
 const LATER = { revision: 9100, raftAppliedIndex: 9700 };
@@ -86,24 +82,7 @@ const CASES: [
 
 for (const [name, isLoss, before, after, threshold = 0.5] of CASES)
   test(`${isLoss ? 'a' : 'no'} loss is suspected if ${name}`, () =>
-    assert.equal(describeLoss(before, { ...BEFORE, ...LATER, ...after }, threshold) !== undefined, isLoss));
-
-test('the previous backup is the newest earlier one of the same ID that was compared itself', async (t) => {
-  await using folder = await scratchFolder('store');
-  const store = openFileStore({ directory: folder.path, cluster: CLUSTER.name });
-  await store.prepare();
-  const find = async () =>
-    (await findPrevious({ store, cluster: CLUSTER.name }, await readCatalog(store), BEFORE, true))?.entry
-      .name;
-  await putBackup(store, '20260309T000000Z-9.db.zst');
-  assert.equal(await find(), undefined);
-  await putBackup(store, '20260304T000000Z-4.db.zst', OTHER_ID);
-  assert.equal(await find(), '20260304T000000Z-4.db.zst');
-  await putBackup(store, '20260303T000000Z-3.db.zst', { uncompared: true });
-  await putBackup(store, '20260302T000000Z-2.db.zst');
-  assert.equal(await find(), '20260302T000000Z-2.db.zst');
-
-  const error = new StoreError('unreachable', 'no response', 'Try again');
-  t.mock.method(store, 'readText', () => Promise.reject(error));
-  await assert.rejects(find(), error);
-});
+    assert.equal(
+      describeLoss(toFacts(before), toFacts({ ...BEFORE, ...LATER, ...after }), threshold) !== undefined,
+      isLoss,
+    ));

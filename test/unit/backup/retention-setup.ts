@@ -8,7 +8,7 @@ import { deleteBackups } from '../../../src/commands/delete.ts';
 import { releaseBackups } from '../../../src/commands/release.ts';
 import { loadConfig } from '../../../src/config/config.ts';
 import { RunRecorder } from '../../../src/run/recorder.ts';
-import { compareWithPrevious } from '../../../src/run/loss.ts';
+import { checkForLoss } from '../../../src/run/loss.ts';
 import { copyToSecondStore } from '../../../src/run/steps/copy.ts';
 import { prune } from '../../../src/run/steps/prune.ts';
 import { deriveNameFields, CLUSTER, buildManifest } from '../../support/backups/sample-manifest.ts';
@@ -68,7 +68,7 @@ export class RetentionFixture {
   async run(node: string, kind: Pick<Manifest, 'hold' | 'rescue'> = {}): Promise<string> {
     this.revision += 1;
     const name = formatBackupName({ at: new Date(), revision: this.revision, compression: 'zstd' });
-    const manifest = buildManifest({
+    const unchecked = buildManifest({
       ...deriveNameFields(name),
       stored: STORED,
       keysWithoutLease: this.keys,
@@ -83,10 +83,10 @@ export class RetentionFixture {
     const context = { log, recorder, signal: neverAbort(), isRescue: kind.rescue === true };
     const store = openFileStore({ directory: join(this.root, node), cluster: CLUSTER.name });
     const run = { ...context, config, cluster, store, client: CLUSTER, clusterName: CLUSTER.name };
-    Object.assign(manifest, await compareWithPrevious(partial(run), manifest));
+    const { manifest, losses } = await checkForLoss(partial(run), unchecked);
     writeFileSync(join(directory, name), DATA);
     writeFileSync(join(directory, toManifestName(name)), formatManifest(manifest));
-    await prune(partial(run), partial({ kind: 'verified', manifest }));
+    await prune(partial(run), partial({ kind: 'verified', manifest }), losses);
     recorder.record(partial({ backup: { name }, cluster: CLUSTER, clusterStatus: cluster }));
     await copyToSecondStore(config, partial(context));
     this.lastRun = recorder.state;
@@ -107,6 +107,7 @@ export class RetentionFixture {
       signal: neverAbort(),
       print: ignore,
       note: ignore,
+      warn: ignore,
       version: '0.0.0',
     });
   }

@@ -12,7 +12,7 @@ import { REPLAY_CLUSTER_ID, type RunningCluster } from '../../../src/restore/pla
 import { selectWritableClusters } from '../../../src/restore/plan/phases.ts';
 import * as undo from '../../../src/restore/plan/phases.ts';
 import * as verify from '../../../src/restore/plan/phases.ts';
-import type { RestorableBackup } from '../../../src/restore/source.ts';
+import type { RestorableBackup } from '../../../src/restore/backups.ts';
 import type { Ticket } from '../../../src/restore/ticket.ts';
 import {
   ALL,
@@ -116,7 +116,10 @@ testTable(isDataLost, {
   'no backup': [[ALONE], false],
   'below all backups': [[ALONE, backupAt(101)], true],
   'at the revision of one': [[ALONE, backupAt(200), backupAt(100)], false],
-  'below the one from before the loss': [[ALONE, backupAt(100), backupAt(200, { isBeforeLoss: true })], true],
+  'below the one from before the loss': [
+    [ALONE, backupAt(100), backupAt(200, { isBeforeLoss: true, isProposed: true })],
+    true,
+  ],
   'one of several members': [[HEALTHY, backupAt(101)], false],
 });
 

@@ -10,7 +10,7 @@ import {
   writableClusterError,
 } from '../../../src/restore/plan/phases.ts';
 import * as text from '../../../src/restore/plan/text.ts';
-import type { RestorableBackup } from '../../../src/restore/source.ts';
+import type { RestorableBackup } from '../../../src/restore/backups.ts';
 import {
   ALL,
   fake,

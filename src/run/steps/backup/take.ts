@@ -1,5 +1,6 @@
 import { formatBackupName, toArchiveName } from '../../../backup/catalog.ts';
 import { createEncoding, storeFiles, writeManifest, writeVerified } from '../../../backup/publish.ts';
+import type { LossDecision } from '../../../backup/loss/decide.ts';
 import type { Manifest } from '../../../backup/manifest.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../../backup/verify.ts';
 import { checkAnnouncedSize, checkSpace } from '../../../backup/write.ts';
@@ -22,7 +23,7 @@ import { createProgressReporter } from '../../../util/format.ts';
 import { withAbort, createMonotonicClock } from '../../../util/async.ts';
 import type { Run } from '../../context.ts';
 import { createContentsChecker } from './check.ts';
-import { compareWithPrevious } from '../../loss.ts';
+import { checkForLoss } from '../../loss.ts';
 import { checkReserve, findReserve, withReserve } from './reserve.ts';
 
 /** The run, and the member that this backup is from. Its `signal` is also aborted by BACKUP_TIMEOUT. */
@@ -31,16 +32,18 @@ interface BackupTask extends Run {
   connection: Connection;
 }
 
-export interface BackupTimes {
-  streamSeconds: number;
-  readBackSeconds: number;
+export interface TakenBackup {
+  backup: VerifiedBackup;
+  times: { streamSeconds: number; readBackSeconds: number };
+  /** Undefined if the check for a loss of data failed. */
+  losses: LossDecision | undefined;
 }
 
 /**
  * Streams the snapshot of one member into the store and reads it back. Only then is the file published, and last of all
  * its manifest. A failure leaves no file behind.
  */
-export async function takeBackup(task: BackupTask): Promise<{ backup: VerifiedBackup; times: BackupTimes }> {
+export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
   const { client, cluster, config, connection, member, store, log, signal } = task;
   const origin = await withAbort(readOrigin(task), signal);
   const { compression, recipients } = config.backup;
@@ -81,8 +84,8 @@ export async function takeBackup(task: BackupTask): Promise<{ backup: VerifiedBa
       },
     });
     const verified = performance.now();
-    const manifest = createManifest(task, name, origin, { ...digests, ...contents.checkKeys() });
-    Object.assign(manifest, await compareWithPrevious(task, manifest));
+    const unchecked = createManifest(task, name, origin, { ...digests, ...contents.checkKeys() });
+    const { manifest, losses } = await checkForLoss(task, unchecked);
     signal.throwIfAborted();
     await pending.publish();
     // After the data file: retention deletes an archive that has none.
@@ -98,6 +101,7 @@ export async function takeBackup(task: BackupTask): Promise<{ backup: VerifiedBa
     await writeManifest(store, manifest);
     return {
       backup: { kind: 'verified', proof, manifest },
+      losses,
       times: {
         streamSeconds: (streamed - began) / 1000,
         readBackSeconds: (verified - streamed) / 1000,

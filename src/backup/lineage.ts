@@ -1,0 +1,35 @@
+import type { Lineage } from '../etcd/restore-keys.ts';
+import { DAY_MS } from '../util/async.ts';
+import { type CatalogEntry, compareNewestFirst, isComplete } from './catalog.ts';
+
+// A restored cluster continues the backups of the clusters that it replaced.
+
+type Dated = Pick<CatalogEntry, 'at'>;
+
+export const isBeforeRestore = ({ at }: Dated, { restoredAt }: Lineage): boolean =>
+  at.getTime() < Date.parse(restoredAt);
+
+/** Whether a predecessor took this backup before the restore. */
+export const isInherited = (entry: Dated, clusterId: string, lineage: Lineage | undefined): boolean =>
+  lineage !== undefined && lineage.predecessors.includes(clusterId) && isBeforeRestore(entry, lineage);
+
+/** Whether a predecessor took this backup after the restore. It then still exists, and needs its own backups. */
+export const disprovesLineage = (entry: Dated, clusterId: string, lineage: Lineage | undefined): boolean =>
+  lineage !== undefined && lineage.predecessors.includes(clusterId) && !isBeforeRestore(entry, lineage);
+
+const KEEP_MS = 7 * DAY_MS;
+
+/**
+ * Lists the backups that stay for a week after a restore, whatever the rules say: the restored one, and the last one from
+ * before the restore, which has what the restore discarded.
+ * @returns their names
+ */
+export function listKeptForRestore(
+  entries: readonly CatalogEntry[],
+  lineage: Lineage | undefined,
+  now: Date,
+): string[] {
+  if (lineage === undefined || now.getTime() - Date.parse(lineage.restoredAt) > KEEP_MS) return [];
+  const earlier = entries.filter((entry) => isComplete(entry) && isBeforeRestore(entry, lineage));
+  return [lineage.backup, earlier.toSorted(compareNewestFirst)[0]?.name].filter((name) => name !== undefined);
+}

@@ -1,0 +1,93 @@
+import type { Alarm } from './decide.ts';
+
+// What an operator reads about a suspected loss.
+
+/** A suspected loss, as the report and the messages show it. */
+export interface LossHold {
+  backup: string;
+  /** True if commands find it only with `--store copy`. */
+  isCopy?: boolean | undefined;
+  /** What suggests the loss; missing if an earlier run found it. */
+  reason?: string;
+  /** The node on whose disk the backup is. */
+  node?: string;
+  /** The backup's directory in the store, if it is not the one of this cluster ID. */
+  directory?: string;
+  /** Set if the backup is in neither store of this process. */
+  isElsewhere?: true;
+  /** Set if the backup is no longer on its node. */
+  isGone?: true;
+  /** Set if another node may have a newer backup from before the loss. */
+  isUncertain?: true;
+}
+
+export const toLossHold = ({ backup, place, reason, node, directory, isUncertain }: Alarm) => ({
+  backup,
+  isCopy: place === 'copy',
+  ...(reason !== undefined && { reason }),
+  ...(node !== undefined && { node }),
+  ...(directory !== undefined && { directory }),
+  ...(place === 'elsewhere' && { isElsewhere: true as const }),
+  ...(place === 'gone' && { isGone: true as const }),
+  ...(isUncertain && { isUncertain }),
+});
+
+/** How the operator runs commands on this store. */
+export interface Invocation {
+  /** True in a pod. Commands then go through the kubectl plugin. */
+  isInKubernetes?: boolean;
+  /** Set if the store has directories of several cluster IDs, so that commands need `--cluster`. */
+  among?: { root: string; cluster: string } | undefined;
+}
+
+const formatProgram = ({ isInKubernetes }: Invocation): string =>
+  isInKubernetes ? 'kubectl etcd-upkeep' : 'etcd-upkeep';
+
+const formatFlags = ({ isCopy, node }: LossHold, { among }: Invocation, isRelease = false): string =>
+  `${isCopy && !(isRelease && node) ? ' --store copy' : ''}${among ? ` --cluster ${among.cluster}` : ''}`;
+
+/** The command that shows what is gone. `diff` needs both backups on one node. */
+export function formatDiffCommand(hold: LossHold, invocation: Invocation = {}): string {
+  const { backup, node, directory, isElsewhere, isGone } = hold;
+  const { isInKubernetes, among } = invocation;
+  const program = formatProgram(invocation);
+  if (isGone) return `${program} list${formatFlags(hold, invocation)}`;
+
+  const older = directory && among ? `${among.root}/${directory}/${backup}` : backup;
+  const diff = `${program} diff ${older} latest${formatFlags(hold, invocation)}`;
+  if (!isElsewhere || node === undefined) return diff;
+  return isInKubernetes
+    ? `${program} run --node ${node} && ${diff}`
+    : `on ${node}, ${program} backup && ${diff}`;
+}
+
+const RECOVERY_PAGE = 'https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/recover-one-object.md';
+
+export function adviseOnLoss(hold: LossHold, invocation: Invocation = {}): string {
+  const { backup, directory = invocation.among?.cluster, isCopy, isGone, isUncertain } = hold;
+  const program = formatProgram(invocation);
+  const list = `${program} list${formatFlags({ backup }, invocation)}${invocation.isInKubernetes ? '' : ' on each node'}`;
+  const start = `bash recover.sh start ${backup}${directory ? ` --cluster ${directory}` : ''}`;
+  const canBrowse = invocation.isInKubernetes && !isGone && !(isCopy && hold.node === undefined);
+  return [
+    ...(isUncertain || isGone ? [`Find the newest backup from before the loss: ${list}`] : []),
+    ...(isGone ? [] : [`See what is gone: ${formatDiffCommand(hold, invocation)}`]),
+    canBrowse
+      ? `Restore the backup, or recover objects (${RECOVERY_PAGE}): ${start}`
+      : 'Recover or restore what you need',
+    `Then end the alarm: ${program} release ${backup} --loss-only${formatFlags(hold, invocation, true)}`,
+  ].join('. ');
+}
+
+export function summarizeLoss(hold: LossHold, isDryRun = false): string {
+  const { backup, isCopy, reason, node, directory, isGone, isUncertain } = hold;
+  const places = [...(node ? [` on the node ${node}`] : []), ...(isCopy ? [' in the second store'] : [])];
+  const held = `${isDryRun && reason ? 'would be' : 'is'} held${places.join(' and')}${directory ? ` in the directory ${directory}` : ''}`;
+  const doubt = isUncertain ? ', but another node may have a newer backup from before the loss' : '';
+  const state = isGone ? `is no longer on the node ${node}` : `${held}${doubt}`;
+  return `data loss is suspected${reason ? `: ${reason}` : ''} after ${backup}, which ${state}`;
+}
+
+/** The problem, and then the next steps. */
+export const explainLoss = (hold: LossHold, invocation: Invocation = {}, isDryRun = false): string =>
+  `${summarizeLoss(hold, isDryRun)}. ${isDryRun && hold.reason ? 'Take a backup first. ' : ''}${adviseOnLoss(hold, invocation)}`;

@@ -1,0 +1,124 @@
+import { PLAIN_NAME } from '../../config/settings.ts';
+import { DAY_MS } from '../../util/async.ts';
+import type { Manifest } from '../manifest.ts';
+import type { BackupFacts } from './formats.ts';
+
+// Compares two backups.
+
+/** Extracts what is compared. The rest of a manifest is too large to keep for many backups. */
+export function toFacts(manifest: Manifest): BackupFacts {
+  const { name, cluster, startedAt, revision, raftAppliedIndex, keys } = manifest;
+  const { node, lineage, keysWithoutLease, usage, expendableKeys, lock, comparison, uncompared } = manifest;
+  return {
+    name,
+    cluster,
+    startedAt,
+    revision,
+    raftAppliedIndex,
+    keys,
+    ...(node !== undefined && PLAIN_NAME.test(node) && { node }),
+    ...(lineage && { lineage }),
+    ...(keysWithoutLease !== undefined && { keysWithoutLease }),
+    ...(usage && { events: usage.resources.find(({ resource }) => resource === 'events')?.keys ?? 0 }),
+    ...(expendableKeys !== undefined && { expendableKeys }),
+    ...(lock && { lock }),
+    ...(comparison?.baseline !== undefined && { baseline: comparison.baseline }),
+    ...(uncompared && { uncompared }),
+  };
+}
+
+/** Whether `backup` is of a cluster that replaced the one with this ID by a restore. */
+export const isSuccessorOf = (backup: BackupFacts, id: string): boolean =>
+  backup.lineage?.predecessors.includes(id) ?? false;
+
+/** Whether two backups are of one cluster, which may have been restored in between. A clone is another cluster. */
+export const areRelated = (a: BackupFacts, b: BackupFacts): boolean =>
+  a.cluster.id === b.cluster.id || isSuccessorOf(a, b.cluster.id) || isSuccessorOf(b, a.cluster.id);
+
+type KeyCounts = Pick<BackupFacts, 'keys' | 'keysWithoutLease' | 'events' | 'expendableKeys'>;
+
+/** Counts the keys that are expected in the next backup: those that have no lease, and that the guard may not delete. */
+export const countLastingKeys = ({
+  keys,
+  keysWithoutLease,
+  events = 0,
+  expendableKeys = 0,
+}: KeyCounts): number => Math.max(0, (keysWithoutLease ?? keys - events) - expendableKeys);
+
+/** In a smaller database, deleting half of the keys is routine. */
+const MIN_KEYS = 100;
+
+/**
+ * Describes a fall in the number of keys that suggests a loss; undefined if there is none.
+ * @param threshold the fraction of the keys that may be gone
+ */
+export function describeMissingKeys(
+  previous: KeyCounts,
+  current: KeyCounts,
+  threshold: number,
+): string | undefined {
+  const before = countLastingKeys(previous);
+  // Both are counted in the same way. Backups of earlier versions can leave out only their Events.
+  const after =
+    previous.keysWithoutLease === undefined
+      ? current.keys - (previous.events === undefined ? 0 : (current.events ?? 0))
+      : (current.keysWithoutLease ?? current.keys);
+  const isLoss = before >= MIN_KEYS && before - after > threshold * before;
+  return isLoss ? `the number of keys fell from ${before} to ${after}` : undefined;
+}
+
+/**
+ * Describes why `current` lacks the history of `previous`, as after a start with an empty data directory.
+ * @param isOtherHistory whether etcd has shown that, although the revision has not fallen
+ */
+export function describeMissingHistory(
+  previous: BackupFacts,
+  current: BackupFacts,
+  isOtherHistory = false,
+): string | undefined {
+  // Another ID can also be a cluster that shares the name, or a clone, whose revision a restore has raised.
+  const isSameId = previous.cluster.id === current.cluster.id;
+  const isSameCluster = areRelated(previous, current);
+  if (countLastingKeys(previous) < (isSameCluster ? 1 : MIN_KEYS) || (!isSameCluster && previous.lineage))
+    return undefined;
+  if (current.revision < previous.revision)
+    return `the revision fell from ${previous.revision} to ${current.revision}`;
+  return isSameId && isOtherHistory
+    ? `the history up to revision ${previous.revision} was replaced`
+    : undefined;
+}
+
+/** Describes what suggests a loss of data between two backups; undefined if nothing does, or if a restore explains it. */
+export function describeLoss(
+  previous: BackupFacts,
+  current: BackupFacts,
+  threshold: number,
+  isOtherHistory = false,
+): string | undefined {
+  if (threshold === 0 || isRestored(previous, current)) return undefined;
+  return (
+    describeMissingHistory(previous, current, isOtherHistory) ??
+    describeMissingKeys(previous, current, threshold)
+  );
+}
+
+type Position = Pick<BackupFacts, 'lineage' | 'startedAt' | 'revision' | 'raftAppliedIndex'>;
+
+/** A backup reads the raft index a moment before the revision. */
+const MAX_WRITES_BETWEEN_READS = 1000;
+
+/**
+ * Whether `restore` ran between two backups. If it could not record that, the revision shows it: a restore raises it to the
+ * clock's milliseconds (see `chooseRevision`). Writes cannot imitate that, because each one also needs a raft entry.
+ */
+export function isRestored(previous: Position, current: Position): boolean {
+  const { lineage } = current;
+  // A backup that has the same record is from after the restore, whatever the clocks say.
+  const isNewRecord = lineage !== undefined && lineage.restoredAt !== previous.lineage?.restoredAt;
+  if (isNewRecord && Date.parse(lineage.restoredAt) > Date.parse(previous.startedAt)) return true;
+  const rise = current.revision - previous.revision;
+  const entries = Math.max(0, current.raftAppliedIndex - previous.raftAppliedIndex);
+  return (
+    current.revision > Date.parse(previous.startedAt) - DAY_MS && rise > entries + MAX_WRITES_BETWEEN_READS
+  );
+}

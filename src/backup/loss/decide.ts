@@ -1,0 +1,218 @@
+import { DAY_MS } from '../../util/async.ts';
+import { type CatalogEntry, hasLossHold, isComplete, listLossHolds } from '../catalog.ts';
+import { countLastingKeys } from './compare.ts';
+import { checkLastBackups, compareWithBaseline, type Finding } from './detect.ts';
+import { type Loss, MAX_LOSSES } from './formats.ts';
+import {
+  compareNames,
+  EMPTY_STORE,
+  findEntry,
+  hasBackup,
+  type Knowledge,
+  type StoreKnowledge,
+} from './knowledge.ts';
+
+// After a loss of data, retention would replace every good backup with a bad one. This is the one decision that prevents that.
+// It reads nothing and writes nothing. docs/architecture.md explains the design.
+
+export interface LossDecision {
+  /** The backup that the cluster was compared with. */
+  baseline: string | undefined;
+  /** The losses that no operator has released, the most recent first. */
+  alarms: Alarm[];
+  /** True if no run has postponed its compaction for one of them yet. The history may still have the deleted keys. */
+  compactionWaits: boolean;
+  first: StoreDecision;
+  copy: StoreDecision;
+  /** What the next decision needs to know. */
+  losses: Loss[];
+}
+
+export interface Alarm extends Loss {
+  /** Where the backup is. `gone`: it should be in the first store, but is not. */
+  place: 'first' | 'copy' | 'elsewhere' | 'gone';
+  /** What suggests the loss; missing if an earlier run found it. */
+  reason?: string;
+}
+
+/** What the losses mean for one store. All are names of backups. */
+export interface StoreDecision {
+  /** The store holds these. */
+  held: string[];
+  /** The store has too many holds, so these end. */
+  surplus: string[];
+  /** The store lacks these, and they can be lost with their node. So it keeps its own last backup before each. */
+  elsewhere: string[];
+  /** These stay because a loss after them is possible. */
+  possible: string[];
+}
+
+/** How long a backup stays because of a possible loss. Any node that runs in this time passes on what it has found. */
+export const POSSIBLE_LOSS_MS = 90 * DAY_MS;
+
+export function decideLosses(knowledge: Knowledge): LossDecision {
+  const recorded = listRecorded(knowledge);
+  const { baseline, findings } = findNew(knowledge, recorded);
+  const all = mergeLosses([...recorded, ...findings.map(({ loss }) => loss)]).map((loss) =>
+    applyReleases(knowledge, loss),
+  );
+
+  const surplus = findSurplus(knowledge, all);
+  const losses = all.map(
+    (loss): Loss => (surplus.includes(loss.backup) ? { ...loss, state: 'ended' } : loss),
+  );
+  const alarms = losses.flatMap((loss) => toAlarm(knowledge, loss, findings) ?? []);
+
+  const decideFor = (store: StoreKnowledge): StoreDecision => ({
+    held: alarms
+      .filter((loss) => hasBackup(store, loss.backup) && !isReleased(knowledge, store, loss))
+      .map(getName),
+    surplus: surplus.filter((name) => findEntry(store, name)?.isBeforeLoss),
+    elsewhere: alarms.filter(({ backup, directory }) => !hasBackup(store, backup) && !directory).map(getName),
+    possible: losses.filter(({ state }) => state === 'possible').map(getName),
+  });
+  return {
+    baseline,
+    alarms,
+    compactionWaits: alarms.some((loss) => mayBeInHistory(knowledge, loss)),
+    first: decideFor(knowledge.first),
+    copy: decideFor(knowledge.copy ?? EMPTY_STORE),
+    losses: limitLosses(losses),
+  };
+}
+
+const getName = ({ backup }: Loss): string => backup;
+
+/** A restore discards the history. */
+const mayBeInHistory = ({ current }: Knowledge, { hasWaited, noticedAt }: Loss): boolean =>
+  !hasWaited && !(Date.parse(current?.lineage?.restoredAt ?? '') > Date.parse(noticedAt));
+
+/** Lists the losses in the manifests and in etcd, and those that only a hold in a store shows. */
+function listRecorded(knowledge: Knowledge): Loss[] {
+  const { first, copy = EMPTY_STORE, records = [], now } = knowledge;
+  const passedOn = [first, copy, ...records]
+    .flatMap(({ losses }) => losses)
+    .filter(
+      ({ state, noticedAt }) =>
+        state !== 'possible' || now.getTime() - Date.parse(noticedAt) < POSSIBLE_LOSS_MS,
+    );
+  const held = [...first.listing, ...copy.listing].filter((entry) => entry.isBeforeLoss && isComplete(entry));
+  return mergeLosses([...passedOn, ...held.map((entry) => toLoss(entry))]).map((loss) =>
+    applyReleases(knowledge, loss),
+  );
+}
+
+/** Describes a loss of which only the hold is known. Its time is earlier than that of any release or recorded loss. */
+export const toLoss = ({ name, at }: CatalogEntry, hasWaited = true): Loss => ({
+  backup: name,
+  noticedAt: new Date(at.getTime() + (hasWaited ? 0 : 1)).toISOString(),
+  state: 'open',
+  ...(hasWaited && { hasWaited }),
+});
+
+function findNew(
+  knowledge: Knowledge,
+  recorded: readonly Loss[],
+): { baseline: string | undefined; findings: Finding[] } {
+  const { current, threshold } = knowledge;
+  if (threshold === 0) return { baseline: undefined, findings: [] };
+
+  const { baseline, finding } = current ? compareWithBaseline(knowledge, current) : {};
+  const compared =
+    current && baseline ? { ...knowledge, current: { ...current, baseline: baseline.name } } : knowledge;
+  const others = checkLastBackups(compared, finding ? [...recorded, finding.loss] : recorded);
+  return { baseline: baseline?.name, findings: finding ? [finding, ...others] : others };
+}
+
+/**
+ * Merges what several sources say into one loss per backup, the most recent first. The order of the sources does not matter.
+ * A backup can precede a second loss, for example after it was restored. That loss replaces the first one.
+ */
+export function mergeLosses(losses: readonly Loss[]): Loss[] {
+  const byBackup = new Map<string, Loss>();
+  for (const loss of losses) {
+    const other = byBackup.get(loss.backup);
+    if (other === undefined || supersedes(loss, other)) byBackup.set(loss.backup, loss);
+  }
+  return [...byBackup.values()].toSorted(
+    (a, b) => Date.parse(b.noticedAt) - Date.parse(a.noticedAt) || compareNames(b.backup, a.backup),
+  );
+}
+
+function supersedes(loss: Loss, other: Loss): boolean {
+  if (loss.state === 'possible' || other.state === 'possible') return loss.state !== 'possible';
+  if (loss.noticedAt !== other.noticedAt) return Date.parse(loss.noticedAt) > Date.parse(other.noticedAt);
+  return loss.state === 'ended' || (other.state === 'open' && loss.hasWaited === true);
+}
+
+/** A release in any store ends a loss, but a hold in the first store ends only by a release there. */
+function applyReleases(knowledge: Knowledge, loss: Loss): Loss {
+  const { first, copy = EMPTY_STORE } = knowledge;
+  const entry = findEntry(first, loss.backup);
+  if (entry && hasLossHold(entry) && isComplete(entry)) return { ...loss, state: 'open' };
+  const isEnded = [first, copy].some((store) => isReleased(knowledge, store, loss));
+  return isEnded ? { ...loss, state: 'ended' } : loss;
+}
+
+/** A release does not apply to a later loss. */
+function isReleased({ current }: Knowledge, store: StoreKnowledge, { backup, noticedAt }: Loss): boolean {
+  const entry = findEntry(store, backup);
+  if (!(entry?.isReleased || entry?.isDismissed) || noticedAt === current?.startedAt) return false;
+  return (store.releasedUpTo.get(backup) ?? Infinity) >= Date.parse(noticedAt);
+}
+
+/** How many of the most recent loss holds are kept. */
+const NEWEST_HOLDS = 2;
+
+/**
+ * Finds the holds that end, so that a cluster that shrinks regularly does not fill the stores. The oldest and the most recent
+ * ones stay. So does the one with the most keys: an etcd that keeps starting empty must not displace it.
+ */
+function findSurplus({ first, copy = EMPTY_STORE }: Knowledge, losses: readonly Loss[]): string[] {
+  const heldCopies = listLossHolds(copy.listing).map(({ name }) => name);
+  const holds = losses
+    .filter(({ state, backup }) => state === 'open' || heldCopies.includes(backup))
+    .filter(({ backup }) => hasBackup(first, backup) || hasBackup(copy, backup));
+  const open = holds.filter(({ state }) => state === 'open').map(getName);
+
+  // A backup whose manifest could not be read may be the largest one.
+  const sizes = new Map([...copy.backups, ...first.backups].map((one) => [one.name, countLastingKeys(one)]));
+  const mostKeys = Math.max(...open.map((name) => sizes.get(name) ?? 0));
+  const stays = [
+    ...open.slice(0, NEWEST_HOLDS),
+    open.at(-1),
+    open.findLast((name) => sizes.get(name) === mostKeys),
+  ];
+  return holds
+    .slice(NEWEST_HOLDS, -1)
+    .map(getName)
+    .filter((name) => sizes.has(name) && !stays.includes(name));
+}
+
+function toAlarm(knowledge: Knowledge, loss: Loss, findings: readonly Finding[]): Alarm | undefined {
+  const place = loss.state === 'open' ? locate(knowledge, loss) : undefined;
+  const reason = findings.find((finding) => finding.loss.backup === loss.backup)?.reason;
+  return place && { ...loss, place, ...(reason !== undefined && { reason }) };
+}
+
+/** Undefined if the backup was removed from the only stores that could have it. That ends the alarm. */
+function locate({ first, copy, isCopyUnknown, node }: Knowledge, loss: Loss): Alarm['place'] | undefined {
+  if (hasBackup(first, loss.backup)) return 'first';
+  if (hasBackup(copy, loss.backup)) return 'copy';
+  if (loss.directory !== undefined || (loss.node !== undefined && loss.node !== node)) return 'elsewhere';
+  if (isCopyUnknown) return 'copy';
+  return loss.node === undefined ? undefined : 'gone';
+}
+
+/** How many possible and how many ended losses are passed on. The ended ones keep a stale node from raising an alarm again. */
+const MAX_CLOSED = MAX_LOSSES / 3;
+
+/** Bounds the list. Of too many open losses it keeps the oldest and the most recent ones, as a store does. */
+export function limitLosses(losses: readonly Loss[]): Loss[] {
+  const { open = [], possible = [], ended = [] } = Object.groupBy(losses, ({ state }) => state);
+  const closed = [...possible.slice(0, MAX_CLOSED), ...ended.slice(0, MAX_CLOSED)];
+  return [
+    ...open.toSpliced(MAX_LOSSES - closed.length - 1, open.length + closed.length - MAX_LOSSES),
+    ...closed,
+  ];
+}

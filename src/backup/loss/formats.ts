@@ -1,0 +1,82 @@
+import * as z from 'zod/mini';
+import { PLAIN_NAME } from '../../config/settings.ts';
+import { parseLineage } from '../../etcd/restore-keys.ts';
+import { integer, list, object, oneOf, parseDocument, string, TIME } from '../../util/schema.ts';
+import { parseBackupName } from '../catalog.ts';
+
+// What the loss check stores: the field `comparison` of a manifest, and a node's record in etcd.
+
+const optional = z.exactOptional;
+const COUNT = integer(0);
+const FLAG = optional(z.literal(true));
+const BACKUP = string(100).check(z.refine((name) => parseBackupName(name) !== undefined));
+const NAME = z.string().check(z.regex(PLAIN_NAME));
+
+export const MAX_LOSSES = 24;
+
+/** A suspected loss of data. Each backup passes these on to the next one, so that they reach every node. */
+export type Loss = z.infer<typeof LOSS>;
+const LOSS = object({
+  /** The last known backup from before the loss. */
+  backup: BACKUP,
+  /** The node on whose disk that backup is. */
+  node: optional(NAME),
+  /** The backup's directory, if it is another one. Without CLUSTER_NAME, each cluster ID has its own. */
+  directory: optional(NAME),
+  /** When the first backup that showed the loss was taken. */
+  noticedAt: TIME,
+  /** `possible`: the backups that could show a loss are out of reach. There is no alarm, but the backup stays for a while. */
+  state: oneOf('possible', 'open', 'ended'),
+  /** Set if a newer backup from before the loss may be out of reach. */
+  isUncertain: FLAG,
+  /** Set once a run has had the chance to postpone its compaction for this loss. */
+  hasWaited: FLAG,
+});
+
+/** The fields of a manifest that are compared. */
+export type BackupFacts = z.infer<typeof FACTS>;
+const FACTS = z.pipe(
+  object({
+    name: BACKUP,
+    cluster: object({ name: string(255), id: string(16) }),
+    node: optional(NAME),
+    lineage: optional(z.unknown()),
+    startedAt: TIME,
+    revision: COUNT,
+    raftAppliedIndex: COUNT,
+    keys: COUNT,
+    keysWithoutLease: optional(COUNT),
+    /** The number of Events; missing if the objects were not counted. */
+    events: optional(COUNT),
+    expendableKeys: optional(COUNT),
+    lock: optional(object({ id: string(100), revision: COUNT })),
+    /** The backup that this one was compared with. */
+    baseline: optional(BACKUP),
+    uncompared: FLAG,
+  }),
+  z.transform(({ lineage: unchecked, ...facts }) => {
+    const lineage = parseLineage(unchecked, facts.cluster.id);
+    return { ...facts, ...(lineage && { lineage }) };
+  }),
+);
+
+export type Comparison = z.infer<typeof COMPARISON>;
+export const COMPARISON = object({
+  baseline: optional(BACKUP),
+  losses: list(LOSS, MAX_LOSSES),
+});
+
+/** What a node with backups on its disk tells the other nodes. */
+export type NodeRecord = z.infer<typeof NODE_RECORD>;
+const NODE_RECORD = object({
+  format: oneOf(1),
+  newest: FACTS,
+  /** The first backup of any node since etcd was restored or started empty. A node that missed that event compares with it. */
+  first: FACTS,
+  losses: list(LOSS, MAX_LOSSES),
+});
+
+export function parseNodeRecord(text: string): NodeRecord | undefined {
+  const parsed = parseDocument(NODE_RECORD, text);
+  return parsed.ok ? parsed.value : undefined;
+}

@@ -1,0 +1,147 @@
+import { join, relative } from 'node:path';
+import { isComplete } from '../backup/catalog.ts';
+import { summarizeLoss, toLossHold } from '../backup/loss/advice.ts';
+import { toFacts } from '../backup/loss/compare.ts';
+import { type Alarm, decideLosses } from '../backup/loss/decide.ts';
+import type { BackupFacts } from '../backup/loss/formats.ts';
+import { readBothStores, readStoreKnowledge, type Wanted } from '../backup/loss/gather.ts';
+import { compareNames, EMPTY_STORE, type StoreKnowledge } from '../backup/loss/knowledge.ts';
+import { validateInOrder } from '../backup/validate.ts';
+import { TRAILER_BYTES } from '../backup/verify.ts';
+import type { CommandContext } from '../cli/output.ts';
+import { loadStoreSettings } from '../config/settings.ts';
+import { formatWarning, isFailure, withCode } from '../errors.ts';
+import {
+  type ListedRepository,
+  type SearchedStore,
+  searchStores,
+  withStoreTimeout,
+} from '../repository/open.ts';
+import { LOST_FRACTION, proposeBackup } from './plan/proposal.ts';
+
+// The backups that a restore can offer.
+
+export interface RestorableBackup extends ListedBackup {
+  /** Whether data may have been lost after it. */
+  isBeforeLoss: boolean;
+  /** Whether it is the default. No backup is, if the last good one is not in these stores. */
+  isProposed: boolean;
+}
+
+interface ListedBackup {
+  name: string;
+  takenAt: string;
+  revision: number;
+  clusterId: string;
+  store: 'first' | 'copy' | 'both';
+  /** The size of the unpacked snapshot. */
+  bytes: number;
+  facts: BackupFacts;
+}
+
+/**
+ * Lists the backups of both stores, newest first. It reads their manifests, and no data file.
+ * @throws Failure if no store can be read
+ */
+export async function listRestorableBackups(context: CommandContext): Promise<RestorableBackup[]> {
+  const stores = await searchStores(loadStoreSettings(context.env), context);
+  const backups = await readBackups(stores, context);
+  const alarms = await findAlarms(stores);
+
+  for (const alarm of alarms.filter(({ place, isUncertain }) => place === 'elsewhere' || isUncertain)) {
+    const where = alarm.directory
+      ? `Restore it with --cluster ${alarm.directory}`
+      : 'Run the restore on the node that has the backup';
+    context.note(
+      formatWarning(withCode('data-loss-suspected', `${summarizeLoss(toLossHold(alarm))}. ${where}`)),
+    );
+  }
+
+  const proposed = proposeBackup(
+    backups.map(({ facts }) => facts),
+    alarms,
+  );
+  return backups.map((backup) => ({
+    ...backup,
+    isBeforeLoss: alarms.some((alarm) => alarm.backup === backup.name),
+    isProposed: backup.name === proposed,
+  }));
+}
+
+async function readBackups(
+  stores: readonly SearchedStore[],
+  { note }: CommandContext,
+): Promise<ListedBackup[]> {
+  const found = new Map<string, ListedBackup>();
+  for (const { which, backups } of stores) {
+    if (backups === undefined) continue;
+    const complete = backups.entries.filter(isComplete);
+    const unread = complete.filter(({ name }) => !found.has(name));
+    for (const known of complete.flatMap(({ name }) => found.get(name) ?? [])) known.store = 'both';
+
+    try {
+      await withStoreTimeout(async (timeout) => {
+        for await (const one of validateInOrder(
+          { ...backups, store: backups.store.withSignal(timeout) },
+          unread,
+        )) {
+          if (!one.ok) continue;
+          const { name, startedAt: takenAt, revision, cluster, raw } = one.manifest;
+          const bytes = raw.size + TRAILER_BYTES;
+          found.set(name, {
+            name,
+            takenAt,
+            revision,
+            clusterId: cluster.id,
+            store: which,
+            bytes,
+            facts: toFacts(one.manifest),
+          });
+        }
+      });
+    } catch (error) {
+      if (!isFailure(error, 'backup')) throw error;
+      note(`not all backups in ${backups.store.location} are listed: ${error.message}`);
+    }
+  }
+  return [...found.values()].toSorted((a, b) => compareNames(b.name, a.name));
+}
+
+/** Also finds a loss that no run has seen, because one of the stores was down. */
+async function findAlarms(stores: readonly SearchedStore[]): Promise<Alarm[]> {
+  const read = (which: SearchedStore['which']) => (wanted: Wanted) =>
+    tryReadKnowledge(stores.find((store) => store.which === which)?.backups, wanted);
+  const known = await readBothStores(read('first'), read('copy'));
+  return decideLosses({ ...known, threshold: LOST_FRACTION, now: new Date() }).alarms;
+}
+
+/** If the store fails now, its listing still shows its holds. */
+async function tryReadKnowledge(
+  repository: ListedRepository | undefined,
+  wanted: Wanted,
+): Promise<StoreKnowledge> {
+  if (repository === undefined) return EMPTY_STORE;
+  const { store, cluster, listing } = repository;
+  try {
+    return await withStoreTimeout((timeout) =>
+      readStoreKnowledge({ store: store.withSignal(timeout), cluster }, { ...wanted, listing }),
+    );
+  } catch (error) {
+    if (!isFailure(error, 'backup')) throw error;
+    return { ...EMPTY_STORE, listing };
+  }
+}
+
+/** Says that the backups on other nodes' disks are out of sight. Empty if the store is a bucket. */
+export function describeNodeStore(root: string, { env, storeChoice }: CommandContext): string {
+  const { store } = loadStoreSettings(env);
+  if (store.kind !== 'file' || storeChoice === 'copy') return '';
+  const directory = store.directory.startsWith(root)
+    ? join('/', relative(root, store.directory))
+    : store.directory;
+  const second = env.BACKUP_COPY_STORE ? ', and those in the second store,' : '';
+  return (
+    `Only the backups in ${directory} on this node${second} are visible. If other nodes keep backups on their ` +
+    'own disks, they may have newer ones: run etcd-upkeep list there.\n\n'
+  );
+}

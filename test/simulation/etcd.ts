@@ -1,0 +1,82 @@
+import { registerHooks } from 'node:module';
+import type { Lineage } from '../../src/etcd/restore-keys.ts';
+import { LOCK_KEY, NODES_PREFIX } from '../../src/util/etcd-keys.ts';
+import { fuse } from './disks.ts';
+
+/** What matters here of an etcd cluster. A backup contains a copy of it. */
+export interface Etcd {
+  id: string;
+  revision: number;
+  raftIndex: number;
+  /** The number of user keys. */
+  keys: number;
+  lineage?: Lineage;
+  /** The keys below etcd-upkeep/nodes/. */
+  records: Map<string, Buffer>;
+  /** The lease of the lock by revision. */
+  locks: Map<number, number>;
+}
+
+/** An etcd that starts without data always gets this ID. */
+export const createEtcd = (keys: number): Etcd => ({
+  id: 'a0',
+  revision: keys + 1,
+  raftIndex: keys + 1,
+  keys,
+  records: new Map(),
+  locks: new Map(),
+});
+
+export const copyEtcd = (etcd: Etcd): Etcd => ({
+  ...etcd,
+  records: new Map(etcd.records),
+  locks: new Map(etcd.locks),
+});
+
+export function write(etcd: Etcd, revisions: number): void {
+  etcd.revision += revisions;
+  etcd.raftIndex += revisions;
+}
+
+/** A client with the requests that the loss check sends. */
+export function connect(etcd: Etcd) {
+  const rpc = {
+    range({ key, revision }: { key: Buffer; revision?: string }) {
+      const lease = etcd.locks.get(Number(revision));
+      const lock =
+        lease === undefined ? [] : [{ value: '', lease: String(lease), create_revision: revision }];
+      const records = [...etcd.records].map(([name, value]) => ({ key: NODES_PREFIX + name, value }));
+      const kvs = String(key) === LOCK_KEY ? lock : records;
+      return { header: { revision: String(etcd.revision) }, count: String(kvs.length), kvs };
+    },
+    putNodeRecord(name: string, value: Buffer) {
+      fuse.burn();
+      etcd.records.set(name, value);
+    },
+    deleteNodeRecord: (name: string) => etcd.records.delete(name),
+  };
+  const connection = { rpc, call: send, callRepeatable: send };
+  return {
+    id: etcd.id,
+    members: [{ id: '1' }],
+    connections: new Map([['1', connection]]),
+    [Symbol.dispose]() {},
+  };
+}
+
+const send = async (request: () => unknown) => request();
+
+/** The cluster that commands reach. */
+export const reachable = { etcd: createEtcd(0) };
+
+export const discover = async () => connect(reachable.etcd);
+
+registerHooks({
+  resolve: (specifier, context, next) =>
+    next(
+      specifier.endsWith('/discover.ts') && context.parentURL?.includes('/repository/')
+        ? import.meta.url
+        : specifier,
+      context,
+    ),
+});

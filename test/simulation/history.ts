@@ -1,0 +1,90 @@
+import { createRandom, type Random } from '../support/util/random.ts';
+import { DAY_MS, HOUR_MS } from '../support/util/units.ts';
+import { NODES, World } from './world.ts';
+
+const EVENTS = 40;
+const PAUSES = [60_000, HOUR_MS, HOUR_MS, DAY_MS, DAY_MS, DAY_MS, 3 * DAY_MS, 10 * DAY_MS];
+const RULES = [{ BACKUP_KEEP_LAST: '1' }, {}, { BACKUP_KEEP_DAILY: '3', BACKUP_KEEP_WEEKLY: '2' }];
+
+/** Simulates about three months of operation. The judge of the returned world has the result. */
+export async function simulate(seed: number, events = EVENTS): Promise<World> {
+  const random = createRandom(seed);
+  const world = new World({
+    hasNodeDisks: random.next() < 0.7,
+    hasCopy: random.next() < 0.5,
+    rules: random.pick(RULES),
+  });
+  const choices = listEvents(world, random).flatMap(([weight, event]) =>
+    Array.from({ length: weight }, () => event),
+  );
+
+  // A scheduler may prefer one node for months.
+  const stickiness = random.pick([0, 0.7, 0.95]);
+  let node = random.pick(NODES);
+  for (let count = 0; count < events; count += 1) {
+    if (random.next() >= stickiness) node = random.pick(NODES);
+    world.wait(random.pick(PAUSES));
+    await random.pick(choices)(node);
+  }
+
+  await settle(world);
+  return world;
+}
+
+type Event = [weight: number, happen: (node: string) => unknown];
+
+/** Each history leaves out some kinds of events, so that the others meet often. Some have no loss at all. */
+function listEvents(world: World, random: Random): Event[] {
+  const { hasCopy } = world.layout;
+
+  async function restore(): Promise<void> {
+    const { names, proposed } = await world.offerBackups(random.pick(NODES));
+    if (names.length > 0) world.restore(random.next() < 0.7 && proposed ? proposed : random.pick(names));
+  }
+
+  async function releaseHold(): Promise<void> {
+    const held = [...world.judge.backups.values()].filter(({ isHeld }) => isHeld);
+    if (held.length > 0) await world.releaseHold(random.pick(held));
+  }
+
+  async function failFirstStore(node: string): Promise<void> {
+    world.setState(node, random.pick(['down', 'read-only']));
+    await world.run(node);
+    world.setState(node, 'up');
+  }
+
+  const optional: Event[] = [
+    [4, (node) => world.run(node, 'backup')],
+    [1, (node) => world.run(node, 'guard')],
+    [2, (node) => world.run(node, 'run', { hold: 'audit' })],
+    [2, (node) => world.run(node, 'run', { killedAt: 1 + random.below(8) })],
+    [8, () => world.shrink()],
+    [3, () => world.deleteMost()],
+    [1, () => world.wipe()],
+    [2, restore],
+    [1, () => world.undo()],
+    [2, () => world.runClone()],
+    [1, (node) => world.loseDisk(node)],
+    [1, failFirstStore],
+    [1, releaseHold],
+    [hasCopy ? 3 : 0, () => world.setState('copy', random.pick(['up', 'up', 'down', 'read-only']))],
+    [hasCopy ? 2 : 0, () => world.copy(random.pick(NODES))],
+  ];
+  return [
+    [12, (node) => world.run(node)],
+    [3, () => world.grow(1 + random.next())],
+    [2, () => world.offerBackups(random.pick(NODES))],
+    [3, () => world.alarms.length > 0 && world.followAdvice(random.pick(world.alarms))],
+    ...optional.filter(() => random.next() < 0.6),
+  ];
+}
+
+/** Every node runs, and the operator follows each piece of advice. Then nothing may be left of the losses. */
+async function settle(world: World): Promise<void> {
+  world.setState('copy', 'up');
+  for (const node of NODES) {
+    await world.run(node);
+    for (const alarm of world.alarms) await world.followAdvice(alarm);
+  }
+  for (const node of NODES) if ((await world.run(node)).alarms.length > 0) world.judge.report('end');
+}

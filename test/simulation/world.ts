@@ -1,0 +1,207 @@
+import { mock } from 'node:test';
+import { DAY_MS } from '../support/util/units.ts';
+import { type Disk, disks, fuse, getDisk } from './disks.ts';
+import { copyEtcd, createEtcd, type Etcd, write } from './etcd.ts';
+import { Judge, type TakenBackup } from './judge.ts';
+import * as product from './product.ts';
+
+export const NODES = ['cp-1', 'cp-2', 'cp-3'];
+
+export interface Layout {
+  /** Otherwise all nodes share the first store. */
+  hasNodeDisks: boolean;
+  hasCopy: boolean;
+  rules?: product.Env;
+}
+
+mock.timers.enable({ apis: ['Date'] });
+
+/** A cluster, its stores and its operator. Each method is one event, and tells the judge what really happened. */
+export class World {
+  readonly judge: Judge;
+  readonly layout: Layout;
+  /** The events so far, for a person who looks into a violation. */
+  readonly trace: string[] = [];
+  etcd = createEtcd(1000);
+  /** The alarms of the last finished run, which the operator sees. */
+  alarms: (product.RunResult['alarms'][number] & { seenOn: string })[] = [];
+  #beforeRestore: { etcd: Etcd; position: Judge['position'] } | undefined;
+  #clone: Etcd | undefined;
+  #restores = 0;
+
+  constructor(layout: Layout) {
+    disks.clear();
+    mock.timers.setTime(Date.parse('2026-01-01T02:17:00Z'));
+    this.layout = layout;
+    this.judge = new Judge(this);
+    write(this.etcd, 50_000);
+  }
+
+  /** @param store a node, or `copy` */
+  disk = (store: string): Disk => getDisk(`${this.#directory(store)}/prod`);
+
+  has = (store: string, name: string): boolean =>
+    this.disk(store).files.has(name) && this.disk(store).files.has(`${name}.json`);
+
+  wait(ms: number): void {
+    mock.timers.tick(ms);
+    write(this.etcd, Math.ceil((ms / DAY_MS) * 500));
+  }
+
+  async run(
+    node: string,
+    kind: product.RunKind = 'run',
+    { hold, killedAt = Infinity }: { hold?: string; killedAt?: number } = {},
+  ) {
+    this.wait(60_000);
+    const content = copyEtcd(this.etcd);
+    this.judge.beforeRun();
+    fuse.writesLeft = killedAt;
+    const result = await product.run(this.etcd, this.#env(node), kind, hold);
+    fuse.writesLeft = Infinity;
+
+    const { name, isStored, isFinished, alarms, waits } = result;
+    const named = alarms.map(({ backup, isUncertain }) => `${backup}${isUncertain ? '?' : ''}`);
+    const notes = [hold && 'held', !isFinished && 'not finished', waits && 'waits', ...named].filter(Boolean);
+    this.#note(
+      `${kind} on ${node}: ${isStored ? name : 'nothing stored'}, ${content.keys} keys [${notes.join(', ')}]`,
+    );
+    if (isFinished) this.alarms = alarms.map((alarm) => ({ ...alarm, seenOn: node }));
+    this.judge.onRun({ name, node, content, isHeld: hold !== undefined }, kind, result);
+    return result;
+  }
+
+  grow(factor: number): void {
+    this.#setKeys('grow', Math.min(100_000, this.etcd.keys * factor + 200));
+  }
+
+  /** Never by so much since the last backup that it is a loss. */
+  shrink(): void {
+    const floor = Math.min(this.etcd.keys, (this.judge.position.last?.content.keys ?? 0) * 0.75);
+    this.#setKeys('shrink', Math.max(floor, this.etcd.keys * 0.75));
+  }
+
+  deleteMost(): void {
+    this.#setKeys('mass deletion', this.etcd.keys * 0.1);
+    this.judge.onLoss('deletion');
+  }
+
+  wipe(): void {
+    this.etcd = createEtcd(30);
+    this.#beforeRestore = undefined;
+    this.#note('wipe');
+    this.judge.onLoss('wipe');
+  }
+
+  loseDisk(node: string): void {
+    this.disk(node).files.clear();
+    this.#note(`the disk of ${node} is lost`);
+    this.judge.onLostDisk(node);
+  }
+
+  setState(store: string, state: Disk['state']): void {
+    this.disk(store).state = state;
+    this.#note(`${store} is ${state}`);
+  }
+
+  async offerBackups(node: string) {
+    const offer = await product.offerBackups(this.etcd, this.#env(node));
+    this.#note(`restore on ${node} proposes ${offer.proposed}`);
+    this.judge.onOffer(node, offer);
+    return offer;
+  }
+
+  restore(name: string): void {
+    const backup = this.judge.backups.get(name);
+    if (backup === undefined) return; // of the clone
+    this.#beforeRestore = { etcd: this.etcd, position: this.judge.position };
+    const ids = [this.etcd, backup.content].flatMap(({ id, lineage }) => [
+      id,
+      ...(lineage?.predecessors ?? []),
+    ]);
+    this.etcd = this.#buildFrom(backup, [...new Set(ids)]);
+    this.#note(`restore ${name} as ${this.etcd.id}`);
+    this.judge.onRestore(backup);
+  }
+
+  undo(): void {
+    if (this.#beforeRestore === undefined) return;
+    this.etcd = this.#beforeRestore.etcd;
+    this.#note(`undo, back to ${this.etcd.id}`);
+    this.judge.onUndo(this.#beforeRestore.position);
+    this.#beforeRestore = undefined;
+  }
+
+  /** A cluster on other machines starts from the last backup, and keeps the name and the shared stores. It loses nothing. */
+  async runClone(): Promise<void> {
+    const { last } = this.judge.position;
+    this.#clone ??= last && this.#buildFrom(last, []);
+    if (this.#clone === undefined) return;
+    this.wait(60_000);
+    const { name } = await product.run(this.#clone, this.#env('clone'), 'run');
+    this.#note(`run of the clone: ${name}`);
+    this.judge.checkStores();
+  }
+
+  async copy(node: string): Promise<void> {
+    await product.copy(this.etcd, this.#env(node));
+    this.#note(`copy on ${node}`);
+    this.judge.checkStores();
+  }
+
+  /** Runs the command that an alarm advises. As with the kubectl plugin, it runs on the node that has the backup. */
+  async followAdvice({ backup, isCopy, node, seenOn }: World['alarms'][number]): Promise<void> {
+    this.wait(60_000);
+    const on = NODES.find((one) => this.has(one, backup)) ?? seenOn;
+    const flags = { isLossOnly: true, isCopy: isCopy && node === undefined };
+    const isDone = await product.release(this.etcd, this.#env(on), backup, flags);
+    this.#note(`release ${backup} as advised, on ${on}${isDone ? '' : ': failed'}`);
+    this.alarms = this.alarms.filter((alarm) => alarm.backup !== backup);
+    if (isDone) this.judge.onRelease(backup, 'loss');
+  }
+
+  async releaseHold({ name, node }: TakenBackup): Promise<void> {
+    this.wait(60_000);
+    const isDone = await product.release(this.etcd, this.#env(node), name, { isCopy: !this.has(node, name) });
+    this.#note(`release ${name}${isDone ? '' : ': failed'}`);
+    if (isDone) this.judge.onRelease(name, 'all');
+  }
+
+  #buildFrom({ name, node, content }: TakenBackup, predecessors: string[]): Etcd {
+    this.wait(60_000);
+    this.#restores += 1;
+    const id = `b${this.#restores}`;
+    const source = { cluster: 'prod', node, keys: content.keys };
+    const lineage = {
+      clusterId: id,
+      predecessors,
+      restoredAt: new Date().toISOString(),
+      backup: name,
+      source,
+    };
+    return { ...copyEtcd(content), id, lineage, revision: Date.now(), raftIndex: 1 };
+  }
+
+  #setKeys(event: string, keys: number): void {
+    write(this.etcd, Math.abs(this.etcd.keys - Math.ceil(keys)));
+    this.etcd.keys = Math.ceil(keys);
+    this.#note(`${event} to ${this.etcd.keys} keys`);
+  }
+
+  #note(event: string): void {
+    this.trace.push(event);
+  }
+
+  #directory = (store: string): string =>
+    `/simulated/${store === 'copy' || this.layout.hasNodeDisks ? store : 'shared'}`;
+
+  #env = (node: string): product.Env => ({
+    BACKUP_KEEP_LAST: '2',
+    ...this.layout.rules,
+    ETCDCTL_ENDPOINTS: 'http://127.0.0.1:1',
+    CLUSTER_NAME: 'prod',
+    BACKUP_STORE: this.#directory(node),
+    ...(this.layout.hasNodeDisks && { NODE_NAME: node }),
+    ...(this.layout.hasCopy && { BACKUP_COPY_STORE: this.#directory('copy') }),
+  });
+}

@@ -1,0 +1,175 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SEED } from '../../runner/seed.ts';
+import { simulate } from '../../simulation/history.ts';
+import { type Layout, World } from '../../simulation/world.ts';
+import { DAY_MS } from '../../support/util/units.ts';
+
+// `npm run test:simulation` runs many more histories. test/etcd/last-good-backup.test.ts has the named ones on a real etcd.
+
+const HISTORIES = 60;
+
+const assertNoViolation = ({ judge, trace }: World, title = ''): void =>
+  assert.deepEqual([...judge.violations], [], [title, ...trace].join('\n'));
+
+test('random histories violate no rule', async () => {
+  let losses = 0;
+  for (let seed = SEED; seed < SEED + HISTORIES; seed += 1) {
+    const world = await simulate(seed);
+    assertNoViolation(world, `seed ${seed}`);
+    losses += world.judge.lossCount;
+  }
+  assert.ok(losses > HISTORIES / 3, `only ${losses} losses`);
+});
+
+const NODE_DISKS = { hasNodeDisks: true, hasCopy: false };
+const ONE_STORE = { hasNodeDisks: false, hasCopy: false };
+const TWO_STORES = { hasNodeDisks: false, hasCopy: true };
+
+async function runForDays(world: World, node: string, days: number): Promise<void> {
+  for (let day = 0; day < days; day += 1) {
+    world.wait(DAY_MS);
+    await world.run(node);
+  }
+}
+
+async function followAdvice(world: World): Promise<void> {
+  for (const alarm of world.alarms) await world.followAdvice(alarm);
+}
+
+/** The judge checks each event, and no documented limit may excuse anything. */
+function testHistory(title: string, layout: Layout, happen: (world: World) => Promise<void>): void {
+  test(title, async () => {
+    const world = new World(layout);
+    await happen(world);
+    assertNoViolation(world);
+    assert.deepEqual([...world.judge.limits], []);
+  });
+}
+
+testHistory('the last good backup is on another node', NODE_DISKS, async (world) => {
+  await world.run('cp-2');
+  await world.run('cp-3');
+  world.deleteMost();
+  await world.run('cp-1');
+  await world.run('cp-2');
+  world.grow(8);
+  await runForDays(world, 'cp-3', 3);
+});
+
+testHistory('a restored etcd starts empty, with its first ID', ONE_STORE, async (world) => {
+  world.restore((await world.run('cp-1', 'run', { hold: 'audit' })).name);
+  await runForDays(world, 'cp-1', 14);
+  world.wipe();
+  await world.run('cp-1');
+  await world.offerBackups('cp-1');
+});
+
+testHistory(
+  'the objects are deleted again between a restore and the next backup',
+  NODE_DISKS,
+  async (world) => {
+    const { name } = await world.run('cp-1');
+    world.deleteMost();
+    await world.run('cp-1');
+    world.restore(name);
+    await followAdvice(world);
+    world.deleteMost();
+    await world.run('cp-2');
+    await runForDays(world, 'cp-1', 9);
+    await world.offerBackups('cp-1');
+  },
+);
+
+testHistory(
+  'etcd and the first store are lost, and the operator repeats a failed copy',
+  TWO_STORES,
+  async (world) => {
+    await world.run('cp-1');
+    world.wipe();
+    world.loseDisk('cp-1');
+    world.setState('copy', 'down');
+    await world.run('cp-1');
+    world.setState('copy', 'up');
+    await world.offerBackups('cp-1');
+    await world.copy('cp-1');
+    await runForDays(world, 'cp-1', 3);
+  },
+);
+
+testHistory('a planned deletion follows a backup that is held for an audit', TWO_STORES, async (world) => {
+  await world.run('cp-1', 'run', { hold: 'audit' });
+  world.deleteMost();
+  await world.run('cp-1');
+  await followAdvice(world);
+  await runForDays(world, 'cp-1', 3);
+});
+
+testHistory('a loss is released while the second store is read-only', TWO_STORES, async (world) => {
+  await world.run('cp-1');
+  world.setState('copy', 'read-only');
+  world.deleteMost();
+  await world.run('cp-1');
+  await followAdvice(world);
+  await runForDays(world, 'cp-1', 5);
+});
+
+testHistory(
+  'the cluster shrinks gradually while a node has no run for 90 days',
+  NODE_DISKS,
+  async (world) => {
+    await world.run('cp-3');
+    for (let step = 0; step < 9; step += 1) {
+      world.shrink();
+      await runForDays(world, 'cp-1', 10);
+    }
+    await world.run('cp-3');
+    await world.run('cp-1');
+  },
+);
+
+testHistory(
+  'the record of a replaced node expires, and its alarm can be released',
+  NODE_DISKS,
+  async (world) => {
+    const older = await world.run('cp-1');
+    await world.run('cp-3');
+    world.loseDisk('cp-3');
+    world.deleteMost();
+    await runForDays(world, 'cp-1', 32);
+    assert.deepEqual([[...world.etcd.records.keys()], world.alarms.length], [['prod/cp-1'], 1]);
+    assert.ok(world.has('cp-1', older.name), 'the best remaining backup stays');
+
+    await followAdvice(world);
+    assert.deepEqual((await world.run('cp-2')).alarms, []);
+    await world.run('cp-1');
+    assert.equal(world.disk('cp-1').files.size, 4);
+  },
+);
+
+testHistory('a backup that stays for a possible loss goes after 90 days', NODE_DISKS, async (world) => {
+  const restored = await world.run('cp-1');
+  const { name } = await world.run('cp-3');
+  world.restore(restored.name);
+  await runForDays(world, 'cp-3', 89);
+  assert.ok(world.has('cp-3', name));
+  await runForDays(world, 'cp-3', 3);
+  assert.ok(!world.has('cp-3', name));
+});
+
+test('a cluster that keeps losing data has at most four holds in each store, and a small record', async () => {
+  const world = new World({ hasNodeDisks: true, hasCopy: true });
+  const { name: oldest } = await world.run('cp-1');
+  for (let round = 0; round < 40; round += 1) {
+    world.deleteMost();
+    await world.run(`cp-${1 + (round % 3)}`);
+    world.grow(5);
+    await world.run(`cp-${1 + (round % 2)}`);
+  }
+  for (const store of ['cp-1', 'cp-2', 'copy']) {
+    const holds = [...world.disk(store).files.keys()].filter((file) => file.endsWith('.held.json'));
+    assert.ok(holds.length <= 4, `${store}: ${holds.join()}`);
+  }
+  assert.ok(world.has('cp-1', oldest) && world.has('copy', oldest));
+  for (const record of world.etcd.records.values()) assert.ok(record.length < 8192);
+});
