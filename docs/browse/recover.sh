@@ -2,14 +2,7 @@
 # Starts a read-only API server on a backup, and copies objects from it into the cluster of your current kubectl context.
 # https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/recover-one-object.md
 
-# Settings. Do not change them between "start" and "stop".
-NODE=''              # the node that has the backup; empty for a bucket or a PVC
-KEY=''               # for encrypted backups: the absolute path of the age key file
-RELEASE=etcd-upkeep  # the Helm release: see helm list --all-namespaces
-UPKEEP=kube-system   # the namespace of the release
-PORT=16443           # a free port on this machine
-
-USAGE='Usage: bash recover.sh COMMAND
+USAGE='Usage: bash recover.sh [OPTIONS] COMMAND
 
   start [BACKUP]               start an API server on a backup (default: latest)
   connect                      use the API server of compose.yaml instead
@@ -24,7 +17,25 @@ USAGE='Usage: bash recover.sh COMMAND
   owned NAMESPACE              list Secrets and ConfigMaps that have an owner
   stop                         remove the API server, its key and ~/recover
 
-OBJECT is as for kubectl get: "configmap one two", or "configmaps -l app=web".'
+OBJECT is as for kubectl get: "configmap one two", or "configmaps -l app=web".
+
+Options can also follow start, connect and stop. Each has a variable.
+  --node NODE         RECOVER_NODE       the node whose disk has the backup. By
+                                         default, the kubectl plugin finds it
+  --identity FILE     RECOVER_IDENTITY   the age key of an encrypted backup
+  --cluster NAME      RECOVER_CLUSTER    the directory, if the store has several
+  --release NAME      RECOVER_RELEASE    the Helm release (default: etcd-upkeep)
+  -n, --namespace NS  RECOVER_NAMESPACE  its namespace (default: kube-system)
+  --port PORT         RECOVER_PORT       a free local port (default: 16443)'
+
+NODE=${RECOVER_NODE-}
+KEY=${RECOVER_IDENTITY-}
+CLUSTER=${RECOVER_CLUSTER-}
+RELEASE=${RECOVER_RELEASE:-etcd-upkeep}
+UPKEEP=${RECOVER_NAMESPACE:-kube-system}
+PORT=${RECOVER_PORT:-16443}
+# How many seconds Kubernetes may report a reason why the pod cannot start.
+OBSTACLE_TIMEOUT=30
 
 set -euo pipefail
 # The name is unique to the user, so that several people can browse at the same time.
@@ -54,7 +65,10 @@ compare() {
   diff --ignore-matching-lines last-applied-configuration backup.json live.json && echo "no difference"
 }
 
+# The file "started" says what start has created, so that stop needs no options.
 stop_server() {
+  local UPKEEP=$UPKEEP KEY=$KEY
+  [ ! -e started ] || read -r UPKEEP KEY <started
   upkeep delete job "$JOB" --cascade=foreground --ignore-not-found
   [ -z "$KEY" ] || upkeep delete secret "$JOB" --ignore-not-found
   [ ! -e port-forward.pid ] || pkill -F port-forward.pid kubectl || true
@@ -96,25 +110,78 @@ explain_failure() {
   esac
 }
 
+# Prints why Kubernetes does not create, schedule or start the pod, for example because of a LimitRange.
+explain_obstacle() {
+  local pod
+  pod=$(upkeep get pods --selector "job-name=$JOB" --output jsonpath='{.items[*].metadata.uid}')
+  if [ -z "$pod" ]; then
+    echo "the Job has no pod. $(print_last_event "$(upkeep get job "$JOB" --output jsonpath='{.metadata.uid}')")"
+    return
+  fi
+  upkeep get pods --selector "job-name=$JOB" --output jsonpath='{.items[*].status.conditions[?(@.type=="PodScheduled")].message}{..state.waiting.message}'
+  print_last_event "$pod" | grep -E '^(FailedMount|FailedCreatePodSandBox|NetworkNotReady):' || true
+}
+
+# Usage: print_last_event UID
+print_last_event() {
+  upkeep get events --field-selector "involvedObject.uid=$1" --sort-by=.metadata.resourceVersion \
+    --output jsonpath='{range .items[-1:]}{.reason}: {.message}{end}' 2>/dev/null
+}
+
+wait_for_server() {
+  local obstacle last_progress=$SECONDS
+  until upkeep logs "job/$JOB" --container browse 2>/dev/null | grep "is ready"; do
+    if upkeep wait --for=condition=Failed --timeout=1s "job/$JOB" &>/dev/null; then
+      explain_failure
+      exit 1
+    fi
+    obstacle=$(explain_obstacle)
+    [ -n "$obstacle" ] || last_progress=$SECONDS
+    if [ $((SECONDS - last_progress)) -ge "$OBSTACLE_TIMEOUT" ]; then
+      echo "the pod does not start: $obstacle"
+      echo "Fix the cause, and start again. The values drill.resources and drill.kubernetes.resources set the size of the pod."
+      stop_server
+      exit 1
+    fi
+  done
+}
+
+# Sets NODE to the node whose disk has the backup. It stays empty if there is only one. Usage: find_node BACKUP
+find_node() {
+  if ! command -v kubectl-etcd_upkeep >/dev/null; then
+    echo "warning: the pod sees only the backups of the node that it lands on. Install the kubectl plugin, or add --node NODE"
+    return
+  fi
+  kubectl etcd-upkeep list --namespace "$UPKEEP" --release "$RELEASE" ${CLUSTER:+--cluster "$CLUSTER"} --output json \
+    >backups.json 2>list.log || cat list.log
+  grep 'is not ready' list.log || true
+  NODE=$(awk -F '"' -v wanted="$1" '
+    $2 == "node" { node = $4; usable = 1 }
+    $2 == "name" { name = $4 }
+    $2 == "problem" { usable = 0 }
+    /^    }/ && (name == wanted || (wanted == "latest" && usable)) { print node; exit }' backups.json)
+  [ -z "$NODE" ] || echo "$1 is on the node $NODE"
+}
+
 # Usage: start_server BACKUP
 start_server() {
   stop_server
+  echo "$UPKEEP $KEY" >started
   # A release with browse.enabled already has the CronJob, but that one does not mount KEY.
   if [ -n "$KEY" ] || ! upkeep get cronjobs --output jsonpath='{.items[0]}' \
     --selector "app.kubernetes.io/component=browse,app.kubernetes.io/instance=$RELEASE" >browse.yaml 2>/dev/null; then
     [ -z "$KEY" ] || upkeep create secret generic "$JOB" --from-file=identity.txt="$KEY"
     render_cronjob >browse.yaml
   fi
+  if [ -z "$NODE" ] && [ -n "$(kubectl create --dry-run=client --filename browse.yaml --output jsonpath='{..volumes[?(@.name=="backups")].hostPath}')" ]; then
+    find_node "$1"
+  fi
   kubectl create --dry-run=client --filename browse.yaml --output jsonpath='{"{"}"apiVersion": "batch/v1", "kind": "Job",
     "metadata": {.spec.jobTemplate.metadata}, "spec": {.spec.jobTemplate.spec}{"}"}' |
-    kubectl set env --local --filename - --output json BACKUP="$1" |
+    kubectl set env --local --filename - --output json BACKUP="$1" ${CLUSTER:+CLUSTER_NAME="$CLUSTER"} |
     patch_json "{\"metadata\": {\"name\": \"$JOB\"}, \"spec\": {\"template\": {\"spec\": {\"nodeName\": \"$NODE\"}}}}" |
     upkeep create --filename -
-  until upkeep logs "job/$JOB" --container browse 2>/dev/null | grep "is ready"; do
-    upkeep wait --for=condition=Failed --timeout=1s "job/$JOB" &>/dev/null || continue
-    explain_failure
-    exit 1
-  done
+  wait_for_server
   upkeep exec "job/$JOB" --container browse -- etcd-upkeep kubeconfig --port "$PORT" >~/recover/kubeconfig
   # Not through a function, so that $! is the PID of kubectl itself.
   kubectl --namespace "$UPKEEP" port-forward "job/$JOB" "$PORT:6443" >port-forward.log 2>&1 &
@@ -124,6 +191,11 @@ start_server() {
     sleep 1
   done
   backup get namespaces
+  if upkeep logs "job/$JOB" --container fetch | grep -F '[data-loss-suspected]'; then
+    echo "This backup may lack what you are looking for. To use the held one: bash recover.sh start NAME"
+  fi
+  echo "To recover a deleted namespace: bash recover.sh namespace NAMESPACE"
+  echo "When you have finished: bash recover.sh stop"
 }
 
 # Usage: recover_crd NAME
@@ -141,19 +213,18 @@ recover_namespace() {
   # Workloads need these to start. The manual explains why the others are skipped.
   local first='configmaps secrets serviceaccounts'
   local skipped='pods|jobs.batch|events|events.events.k8s.io|leases.coordination.k8s.io|endpoints|persistentvolumeclaims'
-  local failed='' resource selector names
+  local failed='' resource selector
   for resource in $first $(backup api-resources --namespaced --verbs list,create --output name |
     grep -vxE "$skipped|${first// /|}"); do
     selector=''
     [ "$resource" != secrets ] || selector='type!=kubernetes.io/service-account-token'
-    names=$(backup --namespace "$1" get "$resource" --field-selector "$selector" --output go-template='
-      {{- range .items}}{{if and (not .metadata.ownerReferences) (ne .metadata.name "kube-root-ca.crt")}}
-        {{- .metadata.name}} {{end}}{{end}}') || failed+=" $resource"
-    [ -n "$names" ] || continue
+    # One list, with one object per line. Requests for single objects would be throttled.
+    backup --namespace "$1" get "$resource" --field-selector "$selector" --output \
+      jsonpath='{range .items[*]}{.metadata.ownerReferences[*].uid}/{.metadata.name}{"\t"}{@}{"\n"}{end}' |
+      awk -F '\t' '$1 ~ "^/" && $1 != "/kube-root-ca.crt" { print $2 }' >objects.json || failed+=" $resource"
+    [ -s objects.json ] || continue
     echo "--- $resource"
-    # shellcheck disable=SC2086 # Each name is a separate argument.
-    export_objects --namespace "$1" "$resource" $names |
-      kubectl apply --server-side --force-conflicts --filename - || failed+=" $resource"
+    strip_fields <objects.json | kubectl apply --server-side --force-conflicts --filename - || failed+=" $resource"
   done
   [ -z "$failed" ] || { echo "some objects were not recovered:$failed"; exit 1; }
 }
@@ -166,17 +237,49 @@ compare_names() {
   diff backup.txt live.txt || [ $? = 1 ]
 }
 
-command=${1-}
-shift || true
+refuse() {
+  echo "$1" >&2
+  exit 2
+}
+
+# After the other commands, options belong to kubectl.
+command='' arguments=()
+while [ $# -gt 0 ]; do
+  case $command in '' | start | connect | stop) ;; *) break ;; esac
+  case $1 in --*=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;; esac
+  case $1 in
+    -h | --help) echo "$USAGE" && exit ;;
+    --node) NODE=${2-} ;;
+    --identity) KEY=${2-} ;;
+    --cluster) CLUSTER=${2-} ;;
+    --release) RELEASE=${2-} ;;
+    -n | --namespace) UPKEEP=${2-} ;;
+    --port) PORT=${2-} ;;
+    -*) refuse "unknown option $1. See: bash recover.sh --help" ;;
+    *)
+      if [ -z "$command" ]; then command=$1; else arguments+=("$1"); fi
+      shift
+      continue
+      ;;
+  esac
+  [ -n "${2-}" ] || refuse "$1 requires a value"
+  shift 2
+done
+set -- ${arguments[@]+"${arguments[@]}"} "$@"
+[ "$command" != start ] || [ -z "$KEY" ] || [ -r "$KEY" ] || refuse "--identity is not a readable file. Pass the path of the age key file"
+case $KEY in '' | /*) ;; *) KEY=$PWD/$KEY ;; esac
+
 case $command:$# in
   start:[01] | connect:0 | stop:0 | service:2 | crd:1 | namespace:1 | diff-names:1 | owned:1) ;;
-  show:* | diff:* | create:* | replace:*) [ $# -ge 2 ] || { echo "$USAGE" >&2; exit 2; } ;;
-  *) echo "$USAGE" >&2; exit 2 ;;
+  show:* | diff:* | create:* | replace:*) [ $# -ge 2 ] || refuse "$USAGE" ;;
+  *) refuse "$USAGE" ;;
 esac
 
 trap '[ $? = 0 ] && echo "--- done" || echo "--- FAILED"' EXIT
-# Otherwise the trap above could see the status 0 after Ctrl+C.
+# Otherwise the trap above could see the status 0 after a signal.
+trap 'exit 129' HUP
 trap 'exit 130' INT
+trap 'exit 143' TERM
 # The working files contain the API server's token, and can contain Secrets.
 umask 077
 mkdir -p ~/recover

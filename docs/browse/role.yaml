@@ -17,5 +17,5 @@ metadata:
 rules:
   - { apiGroups: [batch], resources: [cronjobs], verbs: [get, list] }
   - { apiGroups: [batch], resources: [jobs], verbs: [get, list, watch, create, delete] }
-  - { apiGroups: [""], resources: [pods, pods/log], verbs: [get, list, watch] }
+  - { apiGroups: [""], resources: [pods, pods/log, events], verbs: [get, list, watch] }
   - { apiGroups: [""], resources: [pods/exec, pods/portforward], verbs: [get, create] } # kubectl uses either verb

@@ -59,16 +59,35 @@ test('a failed start prints only the message of the container that failed', asyn
   );
 });
 
+test('a start that a LimitRange refuses fails with the reason, also if it is terminated', async () => {
+  const limits = [{ type: 'Container', max: { memory: '20Mi' } }];
+  await apply(node, {
+    apiVersion: 'v1',
+    kind: 'LimitRange',
+    metadata: { name: 'small', namespace: NAMESPACE },
+    spec: { limits },
+  });
+  try {
+    const terminated = runbook.follow(machine, START, {
+      edit: (block) => `cd\ntimeout --foreground 8 ${block}`,
+    });
+    await assert.rejects(terminated, /--- FAILED/);
+    await assert.rejects(follow(START), /FailedCreate.*memory[^]*--- FAILED/);
+    assert.deepEqual(await listBrowseJobs(), []);
+  } finally {
+    await node.kubectl('-n', NAMESPACE, 'delete', 'limitrange', 'small');
+  }
+});
+
 test('the temporary API server serves the objects of the backup, and a second attempt needs no cleanup', async () => {
   for (const attempt of ['first', 'second']) assert.match(await follow(START), /^shop +Active/m, attempt);
 });
 
 test('another user can recover objects at the same time, and clean up first', async () => {
   const otherHome = stack.use(await scratchFolder('home')).path;
-  const env = { HOME: otherHome, KUBECONFIG: node.kubeconfig };
+  const env = { HOME: otherHome, KUBECONFIG: node.kubeconfig, RECOVER_PORT: String(await freePort()) };
   const other = await readRunbook(programs, { page: 'docs/recover-one-object.md', env });
-  const port = String(await freePort());
-  await saveScript(otherHome, port);
+  await saveScript(otherHome);
   assert.match(await followAs(other, START), /^shop +Active/m);
   assert.equal((await listBrowseJobs()).length, 2);
   await followAs(other, END);
@@ -169,12 +188,12 @@ const followAs = (user: Runbook, heading: string, object = EXAMPLE) =>
 
 const follow = (heading: string, object?: string) => followAs(runbook, heading, object);
 
-/** Saves the script that the page downloads, and sets its port. */
-async function saveScript(directory: string, port = '16443'): Promise<void> {
+/** Saves the script that the page downloads. */
+async function saveScript(directory: string): Promise<void> {
   const page = await readFile(join(REPOSITORY, 'docs/recover-one-object.md'), 'utf8');
   const [, path = ''] = /^curl \S+ https:\S+\/main\/(\S+)$/m.exec(page) ?? [];
   const script = await readFile(join(REPOSITORY, path), 'utf8');
-  await writeFile(join(directory, basename(path)), script.replace(/^PORT=\d+/m, `PORT=${port}`));
+  await writeFile(join(directory, basename(path)), script);
 }
 
 /** The names of the Jobs that serve a backup. */

@@ -1,0 +1,147 @@
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFile, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { after, test } from 'node:test';
+import { startNetwork } from '../support/kubernetes/network.ts';
+import { guardProcess } from '../support/process/process-guard.ts';
+import { helm, kubernetes } from '../support/tools/tools.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { waitUntil } from '../support/util/wait.ts';
+import { connectTo, initNode, installKubeadm, joinNode } from './kubeadm-nodes.ts';
+import { install } from './release.ts';
+
+// The chart's default, backups on the disks of three kubeadm nodes: from a deleted namespace to its recovered objects, by pasting
+// what is printed. Each test continues with the state that the previous one has left.
+
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const network = stack.use(await startNetwork());
+const first = stack.use(await installKubeadm(network, 1));
+const others = [stack.use(await installKubeadm(network, 2)), stack.use(await installKubeadm(network, 3))];
+await initNode(first);
+for (const host of others) await joinNode(host, first);
+const plane = await connectTo([first, ...others]);
+await install(plane, { values: { guard: { enabled: true } } });
+
+const { path: home } = stack.use(await scratchFolder('home'));
+await symlink(await kubernetes('kubectl'), join(home, 'kubectl'));
+await symlink(await helm(), join(home, 'helm'));
+await copyFile(join(REPOSITORY, 'docs/browse/recover.sh'), join(home, 'recover.sh'));
+const env = { ...plane.env, HOME: home, PATH: `${home}:${join(REPOSITORY, 'bin')}:${process.env.PATH}` };
+
+/** Runs a line in the operator's shell. */
+async function paste(line: string, code = 0): Promise<string> {
+  const began = performance.now();
+  const child = spawn('bash', ['-c', `exec 2>&1; ${line}`], {
+    cwd: home,
+    env,
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  guardProcess(child);
+  const [output] = await Promise.all([text(child.stdout), once(child, 'exit')]);
+  console.log(`$ ${line}\n${output.slice(-3000)}[${Math.round((performance.now() - began) / 1000)} s]`);
+  assert.equal(child.exitCode, code, output);
+  return output;
+}
+
+/** Finds the printed command that begins with these words. */
+const findCommand = (output: string, words: string): string =>
+  new RegExp(`(${words}.*?)(\\. |\\)| \\[|$)`, 'm').exec(output)?.[1] ??
+  assert.fail(`no ${words} in ${output}`);
+
+const kube = (...args: string[]) => plane.kubectl('--namespace=kube-system', ...args);
+const setSchedule = (schedule: string) =>
+  kube('patch', 'cronjob/etcd-upkeep', `--patch=${JSON.stringify({ spec: { schedule } })}`);
+const findJob = async () =>
+  (await kube('get', 'jobs', '--output=name')).match(/\S+\/etcd-upkeep-\d+$/gm)?.at(-1);
+
+/** Lets the CronJob start one run, which the scheduler can place only on this node. */
+async function runScheduled(
+  node: string,
+): Promise<{ backup: { name: string; node: string }; warnings: string[] }> {
+  const before = await findJob();
+  await kube('cordon', `--selector=kubernetes.io/hostname!=${node}`);
+  await setSchedule('* * * * *');
+  await waitUntil('a scheduled Job', async () => (await findJob()) !== before, 120_000);
+  await setSchedule('0 0 29 2 *');
+  const job = String(await findJob());
+  await kube('wait', '--for=condition=Complete', '--timeout=170s', job);
+  await kube('uncordon', '--selector=kubernetes.io/hostname');
+  return JSON.parse(await kube('logs', '--tail=1', job));
+}
+
+const listShop = () =>
+  plane.kubectl(
+    'get',
+    'configmaps',
+    '--namespace=shop',
+    '--output=jsonpath={range .items[*]}{.metadata.name}={.data}{"\\n"}{end}',
+  );
+
+let good: string;
+let alarm: string;
+let shop: string;
+
+test('after a namespace is deleted, a run on a node without backups names the last good one and its node', async () => {
+  const items = Array.from({ length: 900 }, (_, index) => ({
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata: { name: `item-${index}` },
+    data: { text: `"${index}"\t<ü>\n` },
+  }));
+  await plane.kubectl('create', 'namespace', 'shop');
+  await plane.kubectlWithInput(
+    JSON.stringify({ apiVersion: 'v1', kind: 'List', items }),
+    'create',
+    '--namespace=shop',
+    '--filename=-',
+  );
+  await runScheduled('cp-2');
+  await plane.kubectl('create', 'configmap', 'late', '--namespace=shop');
+  good = (await runScheduled('cp-3')).backup.name;
+  shop = await listShop();
+  await plane.kubectl('delete', 'namespace', 'shop');
+
+  const { backup, warnings } = await runScheduled('cp-1');
+  assert.partialDeepStrictEqual(backup, { node: 'cp-1', comparedWith: good });
+  alarm = String(warnings[0]);
+  assertMentions(alarm, good, 'cp-3');
+});
+
+test('list shows the backups of all nodes, newest first', async () => {
+  assert.deepEqual((await paste('kubectl etcd-upkeep list')).match(/(?<=yes +)cp-\d$/gm), [
+    'cp-1',
+    'cp-3',
+    'cp-2',
+  ]);
+  assert.partialDeepStrictEqual(
+    JSON.parse(await paste('kubectl etcd-upkeep list -o json 2>/dev/null')).backups,
+    [{ node: 'cp-1' }, { node: 'cp-3', name: good, beforeSuspectedLoss: true }, { node: 'cp-2' }],
+  );
+  assert.equal((await paste('kubectl etcd-upkeep verify all')).match(/started on the node/g)?.length, 3);
+});
+
+test('recover.sh warns if it starts on a backup from after the loss', async () => {
+  assertMentions(await paste('bash recover.sh start'), 'cp-1', '[data-loss-suspected]', good);
+});
+
+test('diff across two nodes advises the same as the alarm, and that shows the deletion', async () => {
+  const advised = findCommand(alarm, 'kubectl etcd-upkeep run');
+  assertMentions(await paste(`kubectl etcd-upkeep diff ${good} latest`, 2), advised);
+  assert.match(await paste(advised), /configmaps +shop .*902/);
+});
+
+test('the printed commands recover every object, and end the alarm on all nodes', async () => {
+  const started = await paste(findCommand(alarm, 'bash recover.sh start'));
+  await paste(findCommand(started, 'bash recover.sh namespace').replace('NAMESPACE', 'shop'));
+  await paste(findCommand(started, 'bash recover.sh stop'));
+  assert.equal(await listShop(), shop);
+
+  await paste(findCommand(alarm, 'kubectl etcd-upkeep release'));
+  assert.deepEqual((await runScheduled('cp-2')).warnings, []);
+});
