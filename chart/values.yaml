@@ -317,6 +317,9 @@ defrag:
   moveLeader: auto
   # -- Include single-member clusters. Such a cluster is unavailable during defragmentation.
   singleMember: true
+  # -- Skip the defragmentation if a member would not respond for longer than this (for example `7s`), unless its file has reached
+  # `quotaUsage`. If empty, there is no limit.
+  maxPause: ""
   # -- Pause between members. The cluster must be healthy for this long.
   wait: 10s
   # -- Timeout per member. A slower member ends the run, which waits up to three times as long for its response.

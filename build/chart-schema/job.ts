@@ -166,6 +166,7 @@ const defrag = object({
     nullable(['boolean', 'string'], { pattern: re`^(\s*(?i:true|false|auto)\s*)?$` }),
   ),
   singleMember: is.flag,
+  maxPause: emptyOr(is.wait),
   wait: is.wait,
   timeout: is.timeout,
   allowKnownBadVersions: is.flag,

@@ -161,6 +161,7 @@ defrag:
   minReclaim: 32Mi
   moveLeader: auto
   singleMember: true
+  maxPause: ""
   wait: 10s
   timeout: 10m
   allowKnownBadVersions: false

@@ -106,6 +106,7 @@ less. The chart's defaults are those of the program.
   "DEFRAG_MIN_RECLAIM" .defrag.minReclaim
   "DEFRAG_MOVE_LEADER" .defrag.moveLeader
   "DEFRAG_SINGLE_MEMBER" .defrag.singleMember
+  "DEFRAG_MAX_PAUSE" .defrag.maxPause
   "DEFRAG_WAIT" .defrag.wait
   "DEFRAG_TIMEOUT" .defrag.timeout
   "DEFRAG_ALLOW_KNOWN_BAD_VERSIONS" .defrag.allowKnownBadVersions

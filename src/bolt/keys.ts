@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
-import { LOCK_KEY, NODES_PREFIX, RESTORE_PREFIX } from '../util/etcd-keys.ts';
+import { LOCK_KEY, NODES_PREFIX, PAUSES_KEY, RESTORE_PREFIX } from '../util/etcd-keys.ts';
 import type { Entry, EntryVisitor } from './leaves.ts';
 
 /** The position of a user's key in a buffer. */
@@ -9,19 +9,19 @@ type KeyBytes = Pick<Entry, 'bytes' | 'keyAt' | 'keyLength'>;
 export const hasKeyPrefix = ({ bytes, keyAt, keyLength }: KeyBytes, prefix: Buffer): boolean =>
   keyLength >= prefix.length && prefix.compare(bytes, keyAt, keyAt + prefix.length) === 0;
 
-const LOCK = Buffer.from(LOCK_KEY);
-const NODES = Buffer.from(NODES_PREFIX);
-const RESTORE = Buffer.from(RESTORE_PREFIX);
+const OWN_PREFIXES = [LOCK_KEY, NODES_PREFIX, PAUSES_KEY, RESTORE_PREFIX].map((prefix) =>
+  Buffer.from(prefix),
+);
+const OWN_FIRST_BYTE = LOCK_KEY.charCodeAt(0);
 
 /**
- * Whether a key is left out of all counts: the run's own lock and the keys below it, which are in a backup only because
- * it was in progress, the nodes' records, the keys of a restore, and the empty key that
+ * Whether a key is left out of all counts: the keys of etcd-upkeep itself, and the empty key that
  * `etcdutl snapshot restore --bump-revision` writes.
  */
 export const isIgnoredKey = (key: KeyBytes): boolean =>
-  key.keyLength === 0 ||
-  (key.bytes[key.keyAt] === LOCK[0] &&
-    (hasKeyPrefix(key, LOCK) || hasKeyPrefix(key, NODES) || hasKeyPrefix(key, RESTORE)));
+  key.keyLength === 0 || (key.bytes[key.keyAt] === OWN_FIRST_BYTE && isOwnKey(key));
+
+const isOwnKey = (key: KeyBytes): boolean => OWN_PREFIXES.some((prefix) => hasKeyPrefix(key, prefix));
 
 export type MemoryBudget = ReturnType<typeof createMemoryBudget>;
 

@@ -51,7 +51,7 @@ export interface EntryVisitor {
 }
 
 /** Several times what etcd accepts in one request by default. The largest leaf has four values of that size. */
-const MAX_LEAF_BYTES = 64 * 2 ** 20;
+export const MAX_LEAF_BYTES = 64 * 2 ** 20;
 
 /** Estimates the memory of a structure and its `createLeafReader`: a number for each page, and one for each leaf. */
 export const estimateLeafReaderBytes = ({ meta, leaves }: Pick<Structure, 'meta' | 'leaves'>): number =>
@@ -214,7 +214,7 @@ interface LeafPosition {
  * Returns a function that visits the revisions of a leaf that is completely in `bytes`, or returns false if it is not a
  * leaf. `slice` is a view of the same bytes.
  */
-function createLeafParser(
+export function createLeafParser(
   visitor: EntryVisitor,
   littleEndian: boolean,
 ): (rank: number, bytes: Buffer, slice: FileSlice, position: LeafPosition) => boolean {

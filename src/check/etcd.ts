@@ -11,6 +11,8 @@ import { accessDeniedError, toEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../etcd/types.ts';
 import { computeDiskReserve } from '../run/plan/defragment.ts';
 import { filterAlarms } from '../run/plan/health.ts';
+import { describeComparison } from '../run/plan/health.ts';
+import { describePause } from '../run/plan/pause.ts';
 import { createPlan } from '../run/plan/plan.ts';
 import { predictRun } from '../run/plan/predict.ts';
 import { findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
@@ -33,7 +35,7 @@ export async function checkEtcd(config: Config, signal: AbortSignal): Promise<Et
   const found = await attempt(discover(config.etcd, signal));
   if (found instanceof Failure) return { findings: [failedWith('etcd', found)] };
   using client = found;
-  const cluster = await attempt(readCluster(config, client, signal));
+  const cluster = await attempt(readCluster(config, client, signal, { isReadOnly: true }));
   const members = cluster instanceof Failure ? await readMembers(client, signal) : cluster.members;
   const perMember = await Promise.all(
     members
@@ -108,9 +110,14 @@ function checkPlan(cluster: ClusterStatus, config: Config): Finding[] {
   if (plan.problems.length === 0) {
     const { id, members, revision } = cluster;
     findings.unshift(
-      passed('cluster', `${id}: ${pluralize(members.length, 'member')}, revision ${revision}`),
+      passed(
+        'cluster',
+        `${id}: ${pluralize(members.length, 'member')}, revision ${revision}; ${describeComparison(cluster)}`,
+      ),
     );
   }
+  const pause = plan.steps.defragment.do ? describePause(cluster) : undefined;
+  if (pause !== undefined) findings.push(passed('pause', pause));
   for (const [step, outcome] of Object.entries(predictRun(cluster, plan, config).steps)) {
     if (outcome.do || outcome.status !== 'refused') continue;
     if (step === 'backup') findings.push(failed(step, outcome.code, outcome.reason, EXIT.unreachable));

@@ -13,7 +13,8 @@ import { EXIT, listCodes, listMessages, toWarningFields } from '../errors.ts';
 import { discover } from '../etcd/cluster/discover.ts';
 import { inspect } from '../etcd/cluster/inspect.ts';
 import type { ClusterStatus, Member, Quota } from '../etcd/types.ts';
-import { formatMemberById } from '../run/plan/health.ts';
+import { describeComparison, formatMemberById, summarizeComparison } from '../run/plan/health.ts';
+import { describePause, estimatePauseSeconds } from '../run/plan/pause.ts';
 import { createPlan, listMemberDecisions, type Plan } from '../run/plan/plan.ts';
 import { type Outcome, predictRun } from '../run/plan/predict.ts';
 import { getQuota } from '../run/plan/quota.ts';
@@ -40,7 +41,7 @@ the compaction frees.`,
     const cluster = await inspectCluster(config, signal);
     const report = buildStatusReport(cluster, createPlan(cluster, config), config);
     for (const warning of config.warnings) warn(warning);
-    print(json ? report : formatReport(report, width));
+    print(json ? report : formatReport(report, cluster, width));
     return isHealthy(report) ? EXIT.ok : EXIT.partial;
   },
 });
@@ -48,7 +49,7 @@ the compaction frees.`,
 async function inspectCluster(config: Config, signal: AbortSignal): Promise<ClusterStatus> {
   const { etcd, consistencyCheck, etcdDataDir: dataDir } = config;
   using client = await discover(etcd, signal);
-  const cluster = await inspect(client, { consistencyCheck, hashSingleMember: false, dataDir });
+  const cluster = await inspect(client, { consistencyCheck, isReadOnly: true, dataDir });
   return await addTimeline(cluster, client, config, signal);
 }
 
@@ -63,6 +64,7 @@ export function buildStatusReport(cluster: ClusterStatus, plan: Plan, config: Co
     ...(cluster.compactRevision !== undefined && { compactRevision: cluster.compactRevision }),
     /** The result of comparing the voting members' data. */
     consistency: cluster.hashes.kind,
+    compared: summarizeComparison(cluster),
     alarms: cluster.alarms.map(({ type, memberId }) => ({
       type,
       member: formatMemberById(cluster, memberId),
@@ -96,6 +98,8 @@ function describeMember(member: Member, cluster: ClusterStatus, plan: Plan, conf
       ...(quota.kind === 'known' && { quotaUsage: status.dbSize / quota.bytes }),
     }),
     quota,
+    /** How long a defragmentation would block the member, at its current size in use. */
+    expectedPauseSeconds: estimatePauseSeconds(member, cluster),
     defragment: decision?.defragment ?? false,
     reason: decision?.reason ?? '',
   };
@@ -128,7 +132,7 @@ export const isHealthy = ({ problems, alarms, steps }: StatusReport): boolean =>
 /** The outlook of a step that the plan does not decide on. */
 const IN_EVERY_RUN: Outlook = { would: 'do', reason: 'every run does this' };
 
-function formatReport(report: StatusReport, width?: number): string {
+function formatReport(report: StatusReport, status: ClusterStatus, width?: number): string {
   const { cluster, revision, compactRevision = 'unknown', consistency, steps } = report;
   const members = report.members.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
   const planned = new Map(Object.entries({ lock: report.lock, ...steps }));
@@ -150,18 +154,21 @@ function formatReport(report: StatusReport, width?: number): string {
   ];
   return [
     formatLine(`${cluster.name}: revision ${revision}, compacted to ${compactRevision}`) +
-      formatLine(CONSISTENCY_TEXTS[consistency]),
+      formatRows(
+        [CONSISTENCY_TEXTS[consistency], describeComparison(status), describePause(status)].flatMap((text) =>
+          text ? [[text]] : [],
+        ),
+        width,
+      ),
     formatTable(MEMBER_COLUMNS, members, width),
     formatRows([['STEP', 'PLAN', 'DETAILS'], ...stepRows], width),
     ...(remarks.length > 0 ? [formatRows(remarks, width)] : []),
   ].join('\n');
 }
 
-const CONSISTENCY_TEXTS: Record<StatusReport['consistency'], string> = {
+const CONSISTENCY_TEXTS: Partial<Record<StatusReport['consistency'], string>> = {
   agreed: 'the members that responded have the same data',
   mismatch: 'the members DO NOT have the same data',
-  'not-comparable': 'data not compared',
-  'not-checked': 'data not compared',
 };
 
 const MEMBER_COLUMNS: Columns<MemberCondition> = {

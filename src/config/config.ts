@@ -95,6 +95,8 @@ function readAll(env: EnvironmentReader, reporting: ReportingConfig) {
       minReclaimBytes: read('DEFRAG_MIN_RECLAIM'),
       moveLeader: read('DEFRAG_MOVE_LEADER'),
       singleMember: read('DEFRAG_SINGLE_MEMBER'),
+      /** 0: no limit. */
+      maxPauseMs: read('DEFRAG_MAX_PAUSE'),
       waitMs: read('DEFRAG_WAIT'),
       timeoutMs: read('DEFRAG_TIMEOUT'),
       allowKnownBadVersions: read('DEFRAG_ALLOW_KNOWN_BAD_VERSIONS'),

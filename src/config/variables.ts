@@ -174,6 +174,8 @@ export const OWN_VARIABLES = {
   DEFRAG_MOVE_LEADER: { parse: parseBooleanOrAuto, default: 'auto', secrecy: 'public' },
   /** Also defragment a single-member cluster. */
   DEFRAG_SINGLE_MEMBER: { parse: parseBoolean, default: 'true', secrecy: 'public' },
+  /** Leave the members alone if one of them would not respond for longer than this, unless the quota is at risk. 0s is no limit. */
+  DEFRAG_MAX_PAUSE: { parse: createDurationParser('0s', '24h'), default: '0s', secrecy: 'public' },
   /** How long the cluster must be healthy before the next member is defragmented. */
   DEFRAG_WAIT: { parse: createDurationParser('0s', '24h'), default: '10s', secrecy: 'public' },
   /** How long the defragmentation of one member should take at most. */

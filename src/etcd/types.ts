@@ -78,7 +78,12 @@ export interface HashKV {
 }
 
 export type HashAgreement =
-  | { kind: 'agreed'; byMember: Readonly<Record<string, HashKV>> }
+  | {
+      kind: 'agreed';
+      /** Missing for HashKV. With `snapshots`, the hashes are the digests of src/bolt/digest.ts. */
+      method?: 'snapshots' | 'compaction';
+      byMember: Readonly<Record<string, HashKV>>;
+    }
   | {
       kind: 'mismatch';
       byMember: Readonly<Record<string, HashKV>>;
@@ -86,7 +91,8 @@ export type HashAgreement =
       message: string;
     }
   | { kind: 'not-comparable'; message: string }
-  | { kind: 'not-checked'; message: string };
+  /** `isDeferred`: another run holds the lock, so a run compares the members when it has the lock itself. */
+  | { kind: 'not-checked'; message: string; isDeferred?: true };
 
 /**
  * The key `compact_rev_key`, in which kube-apiserver notes what it compacted. If it cannot be read it is `unknown`, not
@@ -142,6 +148,18 @@ export interface Timeline {
   problem?: string;
 }
 
+/** How long a member did not respond during an earlier defragmentation. */
+export interface Pause {
+  memberId: string;
+  at: string;
+  ms: number;
+  /** The member's data in use at that time. */
+  bytes: number;
+}
+
+/** With less data in use, HashKV and a defragmentation take a fraction of a second, even without the page cache. */
+export const SMALL_DATABASE_BYTES = 32 * 2 ** 20;
+
 export interface ClusterStatus {
   id: string;
   members: readonly Member[];
@@ -159,6 +177,8 @@ export interface ClusterStatus {
   /** The last restore; undefined if none is recorded, or its key could not be read. */
   lineage?: Lineage | undefined;
   hashes: HashAgreement;
+  /** The recent defragmentations, newest first. */
+  pauses?: readonly Pause[];
   /** The disk of the one member whose data is in ETCD_DATA_DIR. */
   disk?: MemberDisk | undefined;
   /** ETCD_DATA_DIR is set, but the free space there could not be read. */

@@ -33,7 +33,6 @@ export async function assessRescue(
   using client = await discover(config.etcd, signal);
   const cluster = await inspect(client, {
     consistencyCheck: false,
-    hashSingleMember: false,
     dataDir: undefined,
   });
   const fullest = findFullestMember(cluster, config) ?? seen;

@@ -16,6 +16,8 @@ import type { ObjectCounts } from '../etcd/client/keys.ts';
 import { type ClusterStatus, getVoters, type Member } from '../etcd/types.ts';
 import { blankParentheses, escapeControls, formatBytes, pluralize, shortenText } from '../util/format.ts';
 import type { Redactor } from '../util/redact.ts';
+import { summarizeComparison } from './plan/health.ts';
+import { estimatePauseSeconds } from './plan/pause.ts';
 import { mapSteps, REPORTED_STEPS, STEP_NAMES, type StepName } from './plan/steps.ts';
 import type { RunState, StepReport } from './state.ts';
 
@@ -66,6 +68,8 @@ function collectFacts(state: RunState, finishedAt: Date) {
     ...toWarningFields(warnings),
     configuration: state.configuration,
     steps: buildStepReports(state),
+    /** How the members' data was compared. */
+    compared: state.clusterStatus && summarizeComparison(state.clusterStatus),
     backup: state.backup,
     backupOfOtherRun: state.backupOfOtherRun,
     /** Newest first. Like a failed `copy`, they change neither outcome nor exit code. */
@@ -74,7 +78,7 @@ function collectFacts(state: RunState, finishedAt: Date) {
     deleted: state.deleted,
     members,
     leaderTransfer: state.leaderTransfer,
-    reclaimedBytes: members.reduce((sum, member) => sum + getReclaimedBytes(member), 0),
+    reclaimedBytes: members.reduce((sum, member) => sum + getReclaimedBytes(member, state), 0),
     backups: state.backups,
     copy: state.copy,
     usage: state.usage && truncateReportedUsage(state.usage),
@@ -138,8 +142,9 @@ const truncateReportedUsage = (usage: Usage): Usage => ({
   mostRevised: usage.mostRevised.slice(0, NAMED_KEYS),
 });
 
-function getReclaimedBytes({ before, after }: MemberReport): number {
-  return Math.max(0, (before?.dbSize ?? 0) - (after?.dbSize ?? before?.dbSize ?? 0));
+function getReclaimedBytes({ id, before, after }: MemberReport, { members }: RunState): number {
+  const size = members.get(id)?.dbSizeAfter ?? after?.dbSize;
+  return before === undefined || size === undefined ? 0 : Math.max(0, before.dbSize - size);
 }
 
 /** A member's database sizes in bytes. */
@@ -159,7 +164,8 @@ function buildMemberReport(member: Member, state: RunState) {
     id,
     version: status?.version,
     role: getRole(member, state.clusterStatus),
-    before: status && pickSizes(status),
+    /** For a defragmented member, `dbSize` is from directly before its defragmentation. */
+    before: status && pickSizes({ ...status, dbSize: outcome?.dbSizeBefore ?? status.dbSize }),
     after: after && pickSizes(after),
     defragmented: outcome?.defragmented ?? false,
     /** Why it was not defragmented, or not without a problem. */
@@ -167,6 +173,8 @@ function buildMemberReport(member: Member, state: RunState) {
     reason: outcome?.reason ?? member.problem?.message ?? 'not reached',
     /** Undefined if the member has no quota, or reports none. */
     quotaBytes: state.quotas.get(id),
+    expectedPauseSeconds:
+      outcome?.expectedPauseSeconds ?? estimatePauseSeconds(member, state.clusterStatus ?? {}),
     unavailableSeconds: outcome?.unavailableSeconds,
     warning: findLivenessWarning(name, outcome?.unavailableSeconds),
   };

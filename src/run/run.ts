@@ -46,8 +46,11 @@ async function runSteps(config: Config, context: RunContext): Promise<void> {
   const { lock, hasWaited } = await recorder.runStep('lock', () => lockCluster(client, config, context));
   if (lock === undefined) return; // The run that holds the lock has stored the backup.
   try {
-    // If this run waited for another one, that run may have changed the cluster.
-    const { plan, cluster } = hasWaited ? planRun(await readCluster(config, client, context.signal)) : first;
+    // If another run was in progress, it may have changed the cluster.
+    const isStale = hasWaited || 'isDeferred' in first.cluster.hashes;
+    const { plan, cluster } = isStale
+      ? planRun(await readCluster(config, client, context.signal, { hasLock: true }))
+      : first;
     const clusterName = config.clusterName ?? client.id;
     const store = await openStore(config.backup.store, clusterName, context.signal);
     const run: Run = { ...context, config, client, clusterName, cluster, plan, lock, store };

@@ -135,6 +135,10 @@ export interface MemberOutcome {
   reason: string;
   /** How long the member did not respond. */
   unavailableSeconds?: number | undefined;
+  expectedPauseSeconds?: number | undefined;
+  /** The size of its file directly before and after. The file also grows during a run. */
+  dbSizeBefore?: number | undefined;
+  dbSizeAfter?: number | undefined;
 }
 
 /** A leader transfer by this run. `from` and `to` are member names. */

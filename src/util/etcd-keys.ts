@@ -82,6 +82,8 @@ function toPrintableName(text: string): string {
 export const LOCK_KEY = 'etcd-upkeep/lock';
 /** The beginning of the keys that a restore writes. The usage of a database does not count them. */
 export const RESTORE_PREFIX = 'etcd-upkeep/restore';
+/** How long the recent defragmentations took. */
+export const PAUSES_KEY = 'etcd-upkeep/pauses';
 /** The records of the nodes that keep backups on their disks. */
 export const NODES_PREFIX = 'etcd-upkeep/nodes/';
 

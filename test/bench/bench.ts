@@ -19,6 +19,7 @@ import { bundleCommit } from './job.ts';
 import { benchRestore } from './restore.ts';
 import { type Row, formatTable } from './rows.ts';
 import { parseShaModes, useSha } from './sha.ts';
+import { benchPauses, benchStalls } from './stalls.ts';
 import { benchStart } from './start.ts';
 import { benchStructure } from './structure.ts';
 import { benchUploads } from './uploads.ts';
@@ -46,6 +47,8 @@ const COMPARISONS: Record<string, Comparison> = { ...GOALS, plain: benchPlain, s
 const OTHERS: Record<string, (bench: Bench) => Promise<Row[]>> = {
   'api-requests': benchApiRequests,
   'quiet-look': benchIdleCheck,
+  stalls: benchStalls,
+  pauses: benchPauses,
   memory: benchMemory,
   's3-memory': benchS3Memory,
   list: benchList,

@@ -15,11 +15,12 @@ const VALUE = 'x'.repeat(100);
 export async function timeWritesDuring<T>({ members, access }: Cluster, work: () => Promise<T>) {
   const connections = await Promise.all(members.map((member) => openConnection(member, access)));
   const writes: number[] = [];
+  const failures: unknown[] = [];
   const stopping = new AbortController();
 
   async function write(connection: Connection, index: number): Promise<void> {
     for (let key = index; !stopping.signal.aborted; key = (key + connections.length) % KEYS) {
-      writes.push(await put(connection, key));
+      writes.push(await put(connection, key, failures));
       await sleep(PAUSE_MS);
     }
   }
@@ -28,11 +29,11 @@ export async function timeWritesDuring<T>({ members, access }: Cluster, work: ()
   const result = await work().finally(() => stopping.abort());
   await Promise.all(writing);
   for (const connection of connections) connection[Symbol.dispose]();
-  return { result, writes };
+  return { result, writes, failed: failures.length };
 }
 
 /** Retries a failed write, as an API server's client does, because a leader change drops some writes. */
-async function put(connection: Connection, key: number): Promise<number> {
+async function put(connection: Connection, key: number, failures: unknown[]): Promise<number> {
   const began = performance.now();
   const request = [encodeField(1, `/registry/leases/bench/${key}`), encodeField(2, VALUE)];
   for (;;) {
@@ -41,6 +42,7 @@ async function put(connection: Connection, key: number): Promise<number> {
       return (performance.now() - began) / 1000;
     } catch (error) {
       if (performance.now() - began > TIMEOUT_MS) throw error;
+      failures.push(error);
       await sleep(PAUSE_MS);
     }
   }

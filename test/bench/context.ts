@@ -1,9 +1,10 @@
 import type { AgeKey } from '../support/backups/age.ts';
 import type { Corpus } from './corpus/content.ts';
 
-/** The kinds of database content: text like Kubernetes objects, incompressible bytes, or what an API server wrote. */
-export const DATA_KINDS = ['text', 'random', 'objects', 'encrypted'] as const satisfies (
+/** The kinds of database content: text like Kubernetes objects, many small live keys, incompressible bytes, or what an API server wrote. */
+export const DATA_KINDS = ['text', 'keys', 'random', 'objects', 'encrypted'] as const satisfies (
   | 'text'
+  | 'keys'
   | 'random'
   | Corpus
 )[];
@@ -11,7 +12,7 @@ export type DataKind = (typeof DATA_KINDS)[number];
 
 /** The settings of every benchmark. Sizes are Kubernetes quantities. */
 export interface Bench {
-  /** The size of a `text` or `random` database. The other kinds have a fixed size. */
+  /** The size of a `text`, `keys` or `random` database. The other kinds have a fixed size. */
   size: string;
   /** The size of the larger database, for the memory and recovery benchmarks. */
   large: string;

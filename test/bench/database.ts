@@ -38,10 +38,16 @@ export const formatDatabase = (data: DataKind, size: string): string =>
   isScalable(data) ? `${size} of ${data}` : data;
 
 /** Whether that kind of data can be generated in any size. */
-export const isScalable = (data: DataKind): data is 'text' | 'random' => data === 'text' || data === 'random';
+export const isScalable = (data: DataKind): data is 'text' | 'keys' | 'random' =>
+  data === 'text' || data === 'keys' || data === 'random';
 
-async function filled(cluster: Cluster, data: 'text' | 'random', size: string): Promise<Cluster> {
+async function filled(cluster: Cluster, data: DataKind, size: string): Promise<Cluster> {
   printProgress(`Filling ${cluster.members.length} member(s) with ${size} of ${data}`);
+  if (data === 'keys') {
+    // Two of these fill a page.
+    await fill(cluster, { keys: Math.round(parseSize(size) / 2048), valueBytes: 1500, compressible: true });
+    return cluster;
+  }
   const overwrites = Math.max(1, Math.round(parseSize(size) / (LIVE_OBJECTS * OBJECT_BYTES)) - 1);
   const values = { keys: LIVE_OBJECTS, valueBytes: OBJECT_BYTES, overwrites };
   await fill(cluster, { ...values, compressible: data === 'text' });

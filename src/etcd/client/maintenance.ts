@@ -75,7 +75,7 @@ export async function listAlarms(connection: Connection): Promise<Alarm[]> {
   return alarms.flatMap(({ memberID, alarm }) => toAlarm(toHexId(memberID), alarm));
 }
 
-const COMPACT_REV_KEY = Buffer.from('compact_rev_key');
+export const COMPACT_REV_KEY = Buffer.from('compact_rev_key');
 
 /** The revision that kube-apiserver compacted to, as it noted it in `compact_rev_key`. Read from this member alone. */
 export async function readCompactRevKey(connection: Connection): Promise<CompactRevKey> {

@@ -1,5 +1,5 @@
 import { DowngradeAction, type Etcd3 } from 'etcd3';
-import { LOCK_KEY, NODES_PREFIX } from '../../util/etcd-keys.ts';
+import { LOCK_KEY, NODES_PREFIX, PAUSES_KEY } from '../../util/etcd-keys.ts';
 import type { CallOptions } from './transport.ts';
 
 /** A role that belongs to etcd-upkeep. */
@@ -7,7 +7,7 @@ export type OwnRole = `etcd-upkeep/${string}`;
 
 export type UnguardedCalls = ReturnType<typeof bindUnguardedCalls>;
 
-/** Returns the only calls that need no permit: reads, those for the nodes' records, and those for the lock's key, lease and roles. */
+/** Returns the only calls that need no permit: reads, those for our own records, and those for the lock's key, lease and roles. */
 export function bindUnguardedCalls({ kv, cluster, watchClient, maintenance, leaseClient, auth }: Etcd3) {
   const key = Buffer.from(LOCK_KEY);
   return {
@@ -19,6 +19,8 @@ export function bindUnguardedCalls({ kv, cluster, watchClient, maintenance, leas
     validateDowngrade: (version: string, options: CallOptions) =>
       maintenance.downgrade({ action: DowngradeAction.Validate, version }, options),
 
+    putPauses: (value: Buffer, options: CallOptions) =>
+      kv.put({ key: Buffer.from(PAUSES_KEY), value }, options),
     putNodeRecord: (name: string, value: Buffer, options: CallOptions) =>
       kv.put({ key: Buffer.from(NODES_PREFIX + name), value }, options),
     deleteNodeRecord: (name: string, options: CallOptions) =>

@@ -1,8 +1,10 @@
 import { retry } from '../../util/async.ts';
+import { LOCK_KEY } from '../../util/etcd-keys.ts';
 import type { Connection } from '../client/connection.ts';
+import { readValue } from '../client/keys.ts';
 import { readHashKV } from '../client/maintenance.ts';
 import { readStatusOnce } from '../client/status.ts';
-import { accessDeniedError, EtcdError, type EtcdErrorCode, toEtcdError } from '../errors.ts';
+import { accessDeniedError, EtcdError, type EtcdErrorCode, ignoreEtcdError, toEtcdError } from '../errors.ts';
 import {
   type HashAgreement,
   type HashKV,
@@ -10,8 +12,11 @@ import {
   type Member,
   type Membership,
   getVoters,
+  SMALL_DATABASE_BYTES,
 } from '../types.ts';
-import type { ClusterClient } from './discover.ts';
+import { compareAtCompaction, compareSnapshots } from './agreement.ts';
+import { type ClusterClient, toIdentity } from './discover.ts';
+import { findLeader } from './members.ts';
 
 /** HashKV reads every key of a member, which takes about 0.2 s per GB, or 20 s if the file is not in the page cache. */
 const HASH_TIMEOUT_MS = 120_000;
@@ -22,29 +27,70 @@ const MAX_ATTEMPTS = 3;
  */
 const CURRENT_REVISION = 0;
 
-/** Whether to request the members' hashes. */
+/** Whether and how to compare the members. */
 export interface HashPolicy {
   consistencyCheck: boolean;
-  /** Also hash the only voting member, because the manifest needs its hash. */
-  hashSingleMember: boolean;
+  /** The manifest needs a member's own HashKV, even if it is the only one. */
+  needsHashKV?: boolean;
+  /** The command neither backs up nor changes anything, so a comparison of older data is enough. */
+  isReadOnly?: boolean;
+  /** This process has taken the lock. */
+  hasLock?: boolean;
 }
 
 /**
- * Compares the hashes of all voting members at one revision. The members are hashed one after another, the leader last, because a
- * member's writes wait meanwhile. A single member is not hashed by default: there is nothing to compare.
+ * Compares the data of all voting members at one revision. HashKV blocks a member's writes, for many seconds if the file is not in the
+ * page cache. So for a large database, it is only the last resort, after the snapshots have loaded the files.
  * @throws Failure `configuration` if etcd refuses the permission
  */
 export async function compareMemberHashes(
   client: ClusterClient,
   membership: Membership,
-  { consistencyCheck, hashSingleMember }: HashPolicy,
+  policy: HashPolicy,
 ): Promise<HashAgreement> {
-  if (!consistencyCheck) return { kind: 'not-checked', message: 'CONSISTENCY_CHECK is false' };
-  if (!hashSingleMember && getVoters(membership).length === 1)
+  if (!policy.consistencyCheck) return { kind: 'not-checked', message: 'CONSISTENCY_CHECK is false' };
+  if (!policy.needsHashKV && getVoters(membership).length === 1)
     return { kind: 'not-checked', message: 'there is only one voting member' };
+
   const voters = getVoters(membership)
     .filter((member) => member.status !== undefined)
     .toSorted((a, b) => Number(a.id === membership.leaderId) - Number(b.id === membership.leaderId));
+  const isLarge = voters.some(({ status }) => (status?.dbSizeInUse ?? 0) >= SMALL_DATABASE_BYTES);
+  const result = isLarge ? await compareWithoutBlocking(client, voters, policy) : undefined;
+  return result ?? compareByHashKV(client, voters);
+}
+
+/** @returns undefined if only HashKV can decide */
+async function compareWithoutBlocking(
+  client: ClusterClient,
+  members: readonly Member[],
+  { needsHashKV, isReadOnly, hasLock }: HashPolicy,
+): Promise<HashAgreement | undefined> {
+  const voters = members.flatMap((member) => {
+    const connection = client.connections.get(member.id);
+    return connection ? { identity: toIdentity(client, member), connection } : [];
+  });
+  const earlier = isReadOnly ? await compareAtCompaction(voters) : undefined;
+  if (earlier !== undefined) return earlier;
+
+  // A snapshot would prolong the pause of a member that the other run defragments. Without a leader, no lock expires.
+  const leader = voters.find(({ identity }) => identity.memberId === findLeader(members));
+  if (
+    !hasLock &&
+    leader &&
+    (await readValue(leader.connection, Buffer.from(LOCK_KEY)).catch(ignoreEtcdError))
+  )
+    return { kind: 'not-checked', message: 'another run is in progress', isDeferred: true };
+
+  let result = await compareSnapshots(voters, findLowestRevision(members));
+  if (needsHashKV) return undefined;
+  if (result.kind === 'compacted')
+    result = await compareSnapshots(voters, await readCommonRevision(client, members));
+  return result.kind === 'agreed' ? result : undefined;
+}
+
+/** Hashes the members one after another, the leader last. */
+async function compareByHashKV(client: ClusterClient, voters: readonly Member[]): Promise<HashAgreement> {
   let compacted: number | undefined;
   const attempt = async (count: number): Promise<Hashes> => {
     const revision = count === 1 ? findLowestRevision(voters) : await readCommonRevision(client, voters);

@@ -26,6 +26,7 @@ import { type HashPolicy, compareMemberHashes } from './consistency.ts';
 import type { ClusterClient } from './discover.ts';
 import { findDisk } from './disk.ts';
 import { findLeader, readMembers } from './members.ts';
+import { readPauses } from './pauses.ts';
 
 /**
  * Reads everything that the plan needs to know. Writes nothing.
@@ -45,10 +46,12 @@ export async function inspect(
   const downgrade = await readDowngrade(client, membership, NEW_CLUSTER_ATTEMPTS);
   const compaction = await readCompaction(client, membership, warnings);
   // A member that has just failed a read would only cause another timeout.
-  const lineage =
+  const source =
     compaction.compactRevKey.kind === 'unknown'
       ? undefined
-      : await readRestoreKeys(client, membership, warnings);
+      : client.connections.get(findSource(membership)?.id ?? '');
+  const lineage = source && (await readRestoreKeys(client, membership, warnings));
+  const pauses = source ? await readPauses(source) : [];
   const hashes = await compareMemberHashes(client, membership, policy);
   if (hashes.kind === 'not-comparable') warnings.push(withCode('analysis-skipped', hashes.message));
   const disk = dataDir === undefined ? undefined : await findDisk(dataDir, client, warnings);
@@ -62,6 +65,7 @@ export async function inspect(
     ...compaction,
     ...(lineage && { lineage }),
     hashes,
+    pauses,
     disk,
     isDiskUnknown: dataDir !== undefined && disk === undefined,
     warnings,

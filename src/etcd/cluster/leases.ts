@@ -76,9 +76,10 @@ export async function findRenewedLease(
   const firstLeft = new Map(watched.map(({ ID, secondsLeft }) => [ID, secondsLeft]));
   for await (const { attempt, elapsedMs } of poll({ pauseMs: POLL_MS, signal })) {
     if (attempt > 1) watched = await readAll(watched.map(({ ID }) => ID));
+    // A lease that has just expired reports 0 until it is revoked.
     const renewed = watched.find(
       ({ ID, secondsLeft }) =>
-        secondsLeft >= 0 &&
+        secondsLeft > 0 &&
         (secondsLeft > (firstLeft.get(ID) ?? 0) + 1 - elapsedMs / 1000 || elapsedMs > MAX_WATCH_MS),
     );
     if (renewed) return { id: toHexLeaseId(renewed.ID), ttlSeconds: renewed.ttlSeconds };

@@ -9,6 +9,7 @@ import {
 } from '../../etcd/types.ts';
 import { getMinorVersion, explainDefragRefusal, explainDefragRisk } from '../../etcd/versions.ts';
 import { formatMebibytes, formatPercent } from '../../util/format.ts';
+import { findExpectedExcess, ignoresMaxPause } from './pause.ts';
 import { isTooFullToDisarm, getQuota } from './quota.ts';
 import { type Decision, proceed, type Policy, refuse, refuseUnhealthy, skip } from './decision.ts';
 
@@ -110,6 +111,23 @@ export function decideMember(
     return refuse(cluster.isDiskUnknown ? 'etcd-disk-unknown' : 'etcd-disk-full', full);
   if (reached) return proceed(`${reached.text}, ${formatMebibytes(reclaimable)} can be reclaimed`);
   return skip('step-not-needed', `not needed: ${rules.flatMap(({ text }) => text ?? []).join('; ')}`);
+}
+
+/** Decides for all members. If one of those that are worth it would exceed DEFRAG_MAX_PAUSE, the others wait too. */
+export function decideMembers(
+  cluster: ClusterStatus,
+  policy: Policy,
+): { member: Member; decision: Decision }[] {
+  const decided = cluster.members.map((member) => ({
+    member,
+    decision: decideMember(member, cluster, policy),
+  }));
+  const wanted = decided.filter(({ decision }) => decision.do).map(({ member }) => member);
+  const excess = findExpectedExcess(cluster, wanted, policy);
+  return decided.map(({ member, decision }) => {
+    const waits = excess !== undefined && decision.do && !ignoresMaxPause(member, cluster, policy);
+    return { member, decision: waits ? skip(excess.code, excess.message) : decision };
+  });
 }
 
 /** Whether a rule asks for a defragmentation, and by which figure. */

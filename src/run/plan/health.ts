@@ -61,3 +61,24 @@ export function formatMemberById(cluster: Pick<ClusterStatus, 'members'>, member
   const member = cluster.members.find(({ id }) => id === memberId);
   return member ? formatMember(member) : `${memberId} (not in the member list)`;
 }
+
+/** How the members' data was compared, and up to which revision. Undefined if it was not. */
+export function summarizeComparison({ hashes }: Pick<ClusterStatus, 'hashes'>) {
+  if (!('byMember' in hashes)) return undefined;
+  const all = Object.values(hashes.byMember);
+  const method = (hashes.kind === 'agreed' && hashes.method) || ('hashkv' as const);
+  return { method, revision: all[0]?.revision, members: all.length };
+}
+
+const METHODS = {
+  hashkv: 'HashKV',
+  snapshots: 'their snapshots',
+  compaction: 'the hashes of an earlier compaction',
+};
+
+export function describeComparison({ hashes }: Pick<ClusterStatus, 'hashes'>): string {
+  if (!('byMember' in hashes))
+    return `data not compared${hashes.kind === 'not-checked' ? `: ${hashes.message}` : ''}`;
+  const { method = 'hashkv', revision } = summarizeComparison({ hashes }) ?? {};
+  return `compared up to revision ${revision} by ${METHODS[method]}`;
+}

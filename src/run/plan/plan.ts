@@ -8,7 +8,7 @@ import {
   computeTarget,
   computeWindow,
 } from './compact.ts';
-import { listDefragmentationWarnings, decideMember } from './defragment.ts';
+import { listDefragmentationWarnings, decideMembers } from './defragment.ts';
 import { filterAlarms, listHealthWarnings, findProblems } from './health.ts';
 import { listQuotaWarnings } from './quota.ts';
 import { type BackupSource, rankBackupSources } from './backup.ts';
@@ -57,7 +57,7 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
     sources: steps.backup.do ? rankBackupSources(cluster) : [],
     window: toReportedWindow(cluster, policy, window, start),
     compactTarget,
-    members: cluster.members.map((member) => ({ member, decision: decideMember(member, cluster, policy) })),
+    members: decideMembers(cluster, policy),
   };
 }
 

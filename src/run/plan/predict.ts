@@ -2,8 +2,9 @@ import { listMessages, withCode } from '../../errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
 import { hasRoom, mayShrinkWindow } from './compact.ts';
 import { type Decision, type Declined, type Policy, proceed, refuse, skip } from './decision.ts';
-import { decideMember, NO_THRESHOLD } from './defragment.ts';
+import { decideMembers, NO_THRESHOLD } from './defragment.ts';
 import { filterAlarms } from './health.ts';
+import { describePause } from './pause.ts';
 import type { Plan } from './plan.ts';
 import { getQuota, isTooFullToDisarm } from './quota.ts';
 import type { PlannedStep } from './steps.ts';
@@ -62,22 +63,30 @@ const toEmptied = (member: Member): Member =>
   member.status ? { ...member, status: { ...member.status, dbSizeInUse: 0 } } : member;
 
 function predictDefragmentation(cluster: ClusterStatus, policy: Policy, mayFree: boolean): Outcome {
-  const voters = getVoters(cluster).map((member) => ({
-    member,
-    now: decideMember(member, cluster, policy),
-    atBest: decideMember(mayFree ? toEmptied(member) : member, cluster, policy),
-  }));
+  const best = decideMembers(
+    mayFree ? { ...cluster, members: cluster.members.map(toEmptied) } : cluster,
+    policy,
+  );
+  const voters = decideMembers(cluster, policy)
+    .map(({ member, decision }, index) => ({
+      member,
+      now: decision,
+      atBest: best[index]?.decision ?? decision,
+    }))
+    .filter(({ member }) => !member.learner);
   const refusals = voters.flatMap(({ member, now, atBest }) =>
     isRefused(now) && isRefused(atBest) ? withCode(now.code, `${formatMember(member)}: ${now.reason}`) : [],
   );
   if (refusals[0]) return refuse(refusals[0].code, listMessages(refusals).join('; '));
   const certain = voters.filter(({ now }) => now.do).map(({ member }) => member);
   const possible = voters.filter(({ now, atBest }) => !now.do && atBest.do).map(({ member }) => member);
-  if (certain.length + possible.length === 0) return skip('step-not-needed', NO_THRESHOLD);
+  const tooLong = voters.find(({ now }) => now.code === 'defrag-pause-too-long')?.now;
+  if (certain.length + possible.length === 0) return tooLong ?? skip('step-not-needed', NO_THRESHOLD);
   const reason = [
     ...(certain.length > 0 ? [formatNames(certain)] : []),
     ...(possible.length > 0 ? [`${formatNames(possible)} only if the compaction frees enough space`] : []),
     ...describeImpact(cluster, certain, policy),
+    tooLong?.reason ?? describePause(cluster, [...certain, ...possible]),
   ].join('; ');
   return certain.length > 0 ? proceed(reason) : proceedIf(reason);
 }

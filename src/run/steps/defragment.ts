@@ -1,15 +1,13 @@
 import type { Code } from '../../codes.ts';
 import { type Diagnostic, Failure, listMessages, withCode } from '../../errors.ts';
 import type { Connection, Permit } from '../../etcd/client/connection.ts';
-import { moveLeader } from '../../etcd/cluster/changes.ts';
 import {
   awaitNoSnapshotStream,
   defragmentAndAwait,
   type DefragmentationResult,
 } from '../../etcd/cluster/defragmentation.ts';
 import { toIdentity } from '../../etcd/cluster/discover.ts';
-import { findRenewedLease } from '../../etcd/cluster/leases.ts';
-import { findLeader, readMembers, tryEachVoter } from '../../etcd/cluster/members.ts';
+import { writePauses } from '../../etcd/cluster/pauses.ts';
 import { EtcdError, mayHaveBeenDone, toEtcdError } from '../../etcd/errors.ts';
 import {
   type ClusterStatus,
@@ -17,14 +15,18 @@ import {
   getVoters,
   type Member,
   type MemberStatus,
+  type Pause,
+  SMALL_DATABASE_BYTES,
 } from '../../etcd/types.ts';
-import { formatMebibytes, formatSeconds } from '../../util/format.ts';
+import { formatMebibytes } from '../../util/format.ts';
 import type { Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
 import { refuse, skip } from '../plan/decision.ts';
-import { decideMember, isDefragmented, NO_THRESHOLD } from '../plan/defragment.ts';
+import { decideMember, decideMembers, isDefragmented, NO_THRESHOLD } from '../plan/defragment.ts';
+import { estimatePauseSeconds, findExcess, ignoresMaxPause } from '../plan/pause.ts';
 import type { StepResult } from '../plan/steps.ts';
 import type { MemberOutcome } from '../state.ts';
+import { findReasonToMove, moveLeadership } from './defragment/leader.ts';
 
 /** The run, and what belongs to this step alone. */
 interface Defragmentation extends Run {
@@ -41,14 +43,27 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
     if (run.lock.hasTakenOver) await gate.waitUntilSafe({ steadyMs, timeoutMs });
     // The sizes after the compaction decide.
     const cluster = await gate.waitUntilSafe();
-    const { picked, refused } = pickMembers(run, cluster);
-    const count = await defragmentAll({ ...run, gate }, picked);
-    const reason = `${count} of ${cluster.members.length} members defragmented`;
+    const { picked, refused, tooLong: expected } = pickMembers(run, cluster);
+    const { pauses, tooLong = expected } = await defragmentAll({ ...run, gate }, picked);
+    if (tooLong) run.recorder.warnAndLog(tooLong.code, tooLong.message);
+    await recordPauses(run, pauses);
+
+    const reason = `${pauses.length} of ${cluster.members.length} members defragmented`;
     if (refused[0]) return refuse(refused[0].code, `${listMessages(refused).join('; ')}; ${reason}`);
-    return count > 0 ? { status: 'done', reason } : skip('step-not-needed', NO_THRESHOLD);
+    if (pauses.length > 0) return { status: 'done', reason };
+    return tooLong ? skip(tooLong.code, tooLong.message) : skip('step-not-needed', NO_THRESHOLD);
   } catch (error) {
     return throwStopped(error);
   }
+}
+
+/** Keeps the pauses for later predictions. That of a small database says nothing, unless it was too long. */
+async function recordPauses({ client, cluster, config }: Run, pauses: readonly Pause[]): Promise<void> {
+  const useful = pauses.filter(
+    ({ bytes, ms }) => bytes >= SMALL_DATABASE_BYTES || ms > (config.defrag.maxPauseMs || Infinity),
+  );
+  const connection = client.connections.get(useful[0]?.memberId ?? '');
+  if (connection) await writePauses(connection, [...useful.toReversed(), ...(cluster.pauses ?? [])]);
 }
 
 /** Adds to a failure of this step that it stopped there. */
@@ -63,20 +78,24 @@ function throwStopped(error: unknown): never {
 function pickMembers({ config, recorder }: Run, cluster: ClusterStatus) {
   const picked: Member[] = [];
   const refused: Diagnostic[] = [];
-  for (const member of getVoters(cluster)) {
-    const decision = decideMember(member, cluster, config);
+  let tooLong: Diagnostic | undefined;
+  for (const { member, decision } of decideMembers(cluster, config)) {
+    if (member.learner) continue;
     recorder.recordMember(member.id, { defragmented: false, code: decision.code, reason: decision.reason });
     if (decision.do) picked.push(member);
+    else if (decision.code === 'defrag-pause-too-long') tooLong = withCode(decision.code, decision.reason);
     else if (decision.status === 'refused')
       refused.push(withCode(decision.code, `${formatMember(member)}: ${decision.reason}`));
   }
-  return { picked, refused };
+  return { picked, refused, tooLong };
 }
 
-/** @returns how many members were defragmented */
-async function defragmentAll(input: Defragmentation, picked: readonly Member[]): Promise<number> {
-  const { defrag } = input.config;
-  const times: number[] = [];
+/** @returns the pause of each defragmented member, and a warning if one was longer than DEFRAG_MAX_PAUSE */
+async function defragmentAll(input: Defragmentation, picked: readonly Member[]) {
+  const { config, recorder } = input;
+  const { defrag } = config;
+  const pauses: Pause[] = [];
+  let tooLong: Diagnostic | undefined;
   let waiting = picked;
   while (waiting.length > 0) {
     // Read each time: the leadership may have moved.
@@ -87,15 +106,29 @@ async function defragmentAll(input: Defragmentation, picked: readonly Member[]):
     try {
       const mayMove = defrag.moveLeader === 'auto' && next.id === leaderId && getVoters(cluster).length > 1;
       const forced = defrag.moveLeader === true ? 'DEFRAG_MOVE_LEADER is true' : undefined;
-      const reasonToMove = mayMove ? await findReasonToMove(input, next, times) : forced;
-      const ms = await defragmentWhenReady(input, next, waiting, reasonToMove);
-      if (ms !== undefined) times.push(ms);
+      const reasonToMove = mayMove
+        ? await findReasonToMove(
+            input,
+            next,
+            pauses.map(({ ms }) => ms),
+          )
+        : forced;
+      const pause = await defragmentWhenReady(input, next, waiting, reasonToMove);
+      if (pause !== undefined) pauses.push(pause);
+      tooLong ??= findExcess(`${formatMember(next)} paused for`, pause?.ms ?? 0, config);
     } catch (error) {
       throw withMember(next, error);
     }
     waiting = waiting.filter((member) => member !== next);
+
+    // The others have the same data, so they would take as long.
+    if (tooLong === undefined) continue;
+    const spared = waiting.filter((member) => !ignoresMaxPause(member, cluster, config));
+    for (const { id } of spared)
+      recorder.recordMember(id, { defragmented: false, code: tooLong.code, reason: tooLong.message });
+    waiting = waiting.filter((member) => !spared.includes(member));
   }
-  return times.length;
+  return { pauses, tooLong };
 }
 
 /** Adds to a failure of this step which member it was. */
@@ -110,14 +143,14 @@ function withMember(member: Member, error: unknown): unknown {
  * Defragments one member when no client streams a snapshot from it.
  * @param waiting the members that are still to be defragmented
  * @param reasonToMove why the member must give up its leadership first, if it leads
- * @returns how many milliseconds it took; undefined if it is no longer worth it: another client has defragmented it
+ * @returns undefined if it is no longer worth it: another client has defragmented it
  */
 async function defragmentWhenReady(
   input: Defragmentation,
   member: Member,
   waiting: readonly Member[],
   reasonToMove: string | undefined,
-): Promise<number | undefined> {
+): Promise<Pause | undefined> {
   const { client, config, gate, log, recorder, signal } = input;
   const connection = client.connections.get(member.id);
   if (connection === undefined)
@@ -144,13 +177,12 @@ async function defragmentWhenReady(
 const ENDED_MEANWHILE =
   'the run has ended, but the member is still defragmenting. It responds again when it is done';
 
-/** @returns how many milliseconds it took */
 async function defragmentNow(
   { client, config, gate, lock, log, recorder, signal }: Defragmentation,
   permit: Permit,
   connection: Connection,
   member: Member,
-): Promise<number> {
+): Promise<Pause> {
   const { timeoutMs, waitMs } = config.defrag;
   const { name, status: before } = member;
   await lock.avoid(member.id);
@@ -167,11 +199,22 @@ async function defragmentNow(
     });
     const seconds = toSeconds(result.ms);
     const { failure, ...outcome } = evaluateResult(result, before, timeoutMs);
-    recorder.recordMember(member.id, { ...outcome, unavailableSeconds: seconds });
+    recorder.recordMember(member.id, {
+      ...outcome,
+      unavailableSeconds: seconds,
+      expectedPauseSeconds: estimatePauseSeconds(member, permit.cluster),
+      dbSizeBefore: before?.dbSize,
+      dbSizeAfter: result.after instanceof EtcdError ? undefined : result.after?.dbSize,
+    });
     if (failure !== undefined) throw failure;
     log.info({ member: name, seconds, reason: outcome.reason }, 'member defragmented');
     await gate.waitUntilSafe({ steadyMs: waitMs, timeoutMs: timeoutMs });
-    return result.ms;
+    return {
+      memberId: member.id,
+      at: new Date().toISOString(),
+      ms: Math.round(result.ms),
+      bytes: before?.dbSizeInUse ?? 0,
+    };
   } finally {
     if (!signal.aborted) await lock.avoid(undefined);
   }
@@ -245,78 +288,4 @@ function explainUnchangedSize({ code, message }: EtcdError, after: MemberStatus)
   const file = `its file is no smaller than before (${formatMebibytes(after.dbSize)})`;
   if (code === 'other') return `its defragmentation failed: ${message}, and ${file}. ${SECOND_COPY}`;
   return `the result of its defragmentation is unknown: its response was lost (${message}), and ${file}. ${SECOND_COPY}`;
-}
-
-// While the leader is defragmented, the other members serve reads and writes, but no lease is renewed. A leader transfer avoids
-// that, but etcd drops the writes that are in progress, and resets the TTL of every lease.
-
-/** The speed of a defragmentation on a slow disk, for a leader whose followers were not defragmented. */
-const SLOW_BYTES_PER_MS = (25 * 2 ** 20) / 1000;
-/** Clients renew a lease three times per TTL. A longer pause costs a renewal, and twice that pause costs the lease. */
-const RENEWALS_PER_TTL = 3;
-/** etcd grants no shorter lease with its default election timeout. */
-const MIN_TTL_MS = 2_000;
-
-/**
- * Decides for DEFRAG_MOVE_LEADER=auto whether the leader's defragmentation would put a renewed lease at risk.
- * @param times how many milliseconds the other members took, which have the same data
- * @returns the reason for a transfer; undefined if the leader keeps its leadership
- */
-async function findReasonToMove(
-  { client, config, lock, recorder, signal }: Run,
-  leader: Member,
-  times: readonly number[],
-): Promise<string | undefined> {
-  const pauseMs =
-    times.length > 0 ? Math.max(...times) : (leader.status?.dbSizeInUse ?? 0) / SLOW_BYTES_PER_MS;
-  const safeTtlMs = RENEWALS_PER_TTL * pauseMs;
-  if (safeTtlMs <= MIN_TTL_MS) return undefined;
-  const pause = `no lease would be renewed for about ${formatSeconds(pauseMs / 1000)}`;
-  if (lock.hasLease && config.lock.ttlMs < safeTtlMs)
-    return `${pause}, and LOCK_TTL is ${config.lock.ttlMs / 1000} s`;
-  recorder.showProgress('checking for short leases that are renewed');
-  try {
-    const lease = await tryEachVoter(client, undefined, (connection) =>
-      findRenewedLease(connection, safeTtlMs / 1000, signal),
-    );
-    return lease && `${pause}, and a client renews the lease ${lease.id} with a TTL of ${lease.ttlSeconds} s`;
-  } catch (error) {
-    // A lost lease can cause a failover, which is worse than a few failed writes.
-    return `${pause}, and the leases could not be read: ${toEtcdError(error).message}`;
-  }
-}
-
-/** Moves the leadership to the healthy voting follower that has applied most, and does not wait to be defragmented. */
-async function moveLeadership(
-  { client, log, recorder, signal }: Run,
-  permit: Permit,
-  connection: Connection,
-  { leader, waiting, reason }: { leader: Member; waiting: readonly Member[]; reason: string },
-): Promise<void> {
-  const successor = getVoters(permit.cluster)
-    .filter(({ id, problem }) => problem === undefined && !waiting.some((member) => member.id === id))
-    .toSorted((a, b) => (b.status?.raftAppliedIndex ?? 0) - (a.status?.raftAppliedIndex ?? 0))[0];
-  if (successor === undefined) {
-    throw new Failure(
-      'refused',
-      'member-busy',
-      'the leader was not defragmented: there is no healthy follower to take over',
-    );
-  }
-  const error = await moveLeader(permit, connection, successor.id).then(() => undefined, toEtcdError);
-  // If the response was lost, the members report who leads. A move that timed out may still fail.
-  const lost = error !== undefined && error.code !== 'timeout' && mayHaveBeenDone(error.code);
-  if (error !== undefined && !(lost && findLeader(await readMembers(client, signal)) === successor.id)) {
-    const { message } = error;
-    throw new Failure(
-      'refused',
-      'member-busy',
-      `the leader was not defragmented: ${formatMember(successor)} did not take the leadership: ${message}`,
-      { cause: error },
-    );
-  }
-  log.info({ from: leader.name, to: successor.name, reason }, 'leadership moved');
-  const note =
-    'the leader transfer reset the TTL of every lease, so Events and other keys with a lease expire later';
-  recorder.record({ leaderTransfer: { from: leader.name, to: successor.name, reason, note } });
 }

@@ -1,8 +1,10 @@
 import type { Config } from '../../config/config.ts';
+import type { HashPolicy } from '../../etcd/cluster/consistency.ts';
 import { type ClusterClient, discover } from '../../etcd/cluster/discover.ts';
 import { inspect } from '../../etcd/cluster/inspect.ts';
 import { readMembers } from '../../etcd/cluster/members.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
+import { describeComparison } from '../plan/health.ts';
 import type { StepResult } from '../plan/steps.ts';
 import type { RunContext } from '../context.ts';
 import { addTimeline } from '../timeline.ts';
@@ -18,9 +20,9 @@ export async function inspectCluster(
   const client = await discover(config.etcd, signal);
   try {
     recorder.record({ cluster: { name: config.clusterName ?? client.id, id: client.id } });
-    const cluster = await readCluster(config, client, signal);
+    const cluster = await readCluster(config, client, signal, { isReadOnly: config.dryRun });
     const count = cluster.members.length;
-    const reason = `${count === 1 ? 'one member' : `${count} members`}, revision ${cluster.revision}`;
+    const reason = `${count === 1 ? 'one member' : `${count} members`}, revision ${cluster.revision}${count === 1 ? '' : `; ${describeComparison(cluster)}`}`;
     return { status: 'done', reason, client, cluster };
   } catch (error) {
     client.close();
@@ -33,11 +35,12 @@ export async function readCluster(
   config: Config,
   client: ClusterClient,
   signal: AbortSignal,
+  caller: Pick<HashPolicy, 'isReadOnly' | 'hasLock'>,
 ): Promise<ClusterStatus> {
   const { consistencyCheck, backup, etcdDataDir: dataDir } = config;
   // A drill compares hashes. A backup whose structure is not checked has no hash of its own, so its member reports one.
-  const hashSingleMember = backup.enabled && !backup.checkStructure;
-  const cluster = await inspect(client, { consistencyCheck, hashSingleMember, dataDir });
+  const needsHashKV = backup.enabled && !backup.checkStructure && !caller.isReadOnly;
+  const cluster = await inspect(client, { ...caller, consistencyCheck, needsHashKV, dataDir });
   return addTimeline(cluster, client, config, signal);
 }
 

@@ -172,7 +172,7 @@ test('a host that is named like a gRPC scheme is resolved like any other', async
 const LEARNER = { ...listed(2), isLearner: true };
 
 // A hash blocks writes, so it is requested only if it is compared.
-for (const [what, other, consistencyCheck, hashSingleMember, isRequested] of [
+for (const [what, other, consistencyCheck, needsHashKV, isRequested] of [
   ['two voting members', listed(2), true, false, true],
   ['one voting member', LEARNER, true, false, false],
   ['one voting member whose hash the caller needs', LEARNER, true, true, true],
@@ -183,7 +183,7 @@ for (const [what, other, consistencyCheck, hashSingleMember, isRequested] of [
     await using member = await startFakeMember({ members: [listed(1), other] });
     using client = await find(member.url);
     const cluster = { members: await readMembers(client), leaderId: '1' };
-    const { kind } = await compareMemberHashes(client, cluster, { consistencyCheck, hashSingleMember });
+    const { kind } = await compareMemberHashes(client, cluster, { consistencyCheck, needsHashKV });
     assert.equal(member.calls.includes('Maintenance/HashKV'), isRequested);
     if (!isRequested) assert.equal(kind, 'not-checked');
   });

@@ -7,6 +7,10 @@ export const FAIL_POINT_MESSAGE = 'as the test wants it';
 export const enableFailPoint = (member: Member, point: string): Promise<void> =>
   send(member, point, { method: 'PUT', body: `panic("${FAIL_POINT_MESSAGE}")` });
 
+/** Makes a member wait at a fail point. */
+export const delayAtFailPoint = (member: Member, point: string, ms: number): Promise<void> =>
+  send(member, point, { method: 'PUT', body: `sleep(${ms})` });
+
 /** Disables the fail point again. */
 export const disableFailPoint = (member: Member, point: string): Promise<void> =>
   send(member, point, { method: 'DELETE' });

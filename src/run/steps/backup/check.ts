@@ -1,7 +1,8 @@
 import type { Manifest } from '../../../backup/manifest.ts';
 import { STRUCTURE_NOT_CHECKED, createStructureVerifier, WrongSnapshot } from '../../../backup/verify.ts';
+import { createDigestVisitor, DIGEST_SLOT_BYTES } from '../../../bolt/digest.ts';
 import { type ComputedHash, HASH_KEY_BYTES, createHashKVReader } from '../../../bolt/hash.ts';
-import { createMemoryBudget, createKeyIds, withKeyIds } from '../../../bolt/keys.ts';
+import { createMemoryBudget, createKeyIds, type MemoryBudget, withKeyIds } from '../../../bolt/keys.ts';
 import { createLeafReader, estimateLeafReaderBytes } from '../../../bolt/leaves.ts';
 import { getCompactRevision, MAX_STRUCTURE_BYTES, type Structure } from '../../../bolt/structure.ts';
 import { createUsageCounter, getUsageRevision } from '../../../bolt/usage/counter.ts';
@@ -85,6 +86,7 @@ export function createKeysChecker(source: Source, { revision }: Origin, structur
   };
   // Both share the memory that the structure leaves. If usage needs too much, the hash may continue alone.
   const budget = createMemoryBudget(MAX_STRUCTURE_BYTES - estimateLeafReaderBytes(structure));
+  const digest = createDigestChecker(cluster, member, structure, budget);
   const keyIds = createKeyIds(budget, structure.keys, HASH_KEY_BYTES);
   const revisions = chooseHashRevisions(cluster, member, file, revision);
   const hash = revisions && createHashKVReader({ structure, ...revisions, keyIds, budget });
@@ -95,7 +97,13 @@ export function createKeysChecker(source: Source, { revision }: Origin, structur
     keyIds,
     budget,
   });
-  const leaves = createLeafReader(structure, withKeyIds(keyIds, hash ? [usage, hash] : [usage]));
+  const leaves = createLeafReader(
+    structure,
+    withKeyIds(
+      keyIds,
+      [usage, hash, digest?.visitor].filter((visitor) => visitor !== undefined),
+    ),
+  );
   return {
     onReadBack: (chunk: BorrowedChunk): void => leaves.take(viewBytes(chunk)),
     /** @throws WrongSnapshot if the keys are not those that the members have */
@@ -107,7 +115,12 @@ export function createKeysChecker(source: Source, { revision }: Origin, structur
       if (computed?.kind === 'not-computed' && computed.why === 'too-large')
         recorder.warn('analysis-skipped', NOT_COMPUTED);
       const hashKV = toManifestHash(computed);
-      const comparison = compareHashes(cluster, member, file, hashKV);
+      const comparison = compareHashes(
+        cluster,
+        member,
+        file,
+        digest ? digest.finish(coverage === 'all') : hashKV,
+      );
       if (comparison.kind === 'differs') throw new WrongSnapshot(comparison.message, OTHER_DATA_ADVICE);
       if (comparison.kind === 'not-comparable')
         log.info({ reason: comparison.message }, 'hash of the backup not compared');
@@ -121,6 +134,24 @@ export function createKeysChecker(source: Source, { revision }: Origin, structur
       };
     },
   };
+}
+
+/** If the members were compared by their snapshots, the backup is compared by the same digest instead of HashKV. */
+function createDigestChecker(
+  { hashes }: ClusterStatus,
+  { id }: Member,
+  structure: Structure,
+  budget: MemoryBudget,
+) {
+  const expected =
+    hashes.kind === 'agreed' && hashes.method === 'snapshots' ? hashes.byMember[id] : undefined;
+  if (expected === undefined) return undefined;
+  const slots = Math.max(1, structure.leaves.length);
+  budget.reserve(slots * DIGEST_SLOT_BYTES); // less than the page index that has just been freed
+  const visitor = createDigestVisitor(slots, expected.revision);
+  const finish = (isComplete: boolean): HashKV | undefined =>
+    isComplete ? { ...expected, hash: visitor.getDigest() } : undefined;
+  return { visitor, finish };
 }
 
 /** The result if a page of the database is too large to be read. */

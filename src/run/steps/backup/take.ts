@@ -212,4 +212,4 @@ function createManifest(
 
 /** The hash that the member reported, for a backup whose own hash was not computed. */
 const getReportedHash = ({ hashes }: ClusterStatus, { id }: Member): Manifest['hashKV'] =>
-  'byMember' in hashes ? hashes.byMember[id] : undefined;
+  'byMember' in hashes && !('method' in hashes) ? hashes.byMember[id] : undefined;
