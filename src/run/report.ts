@@ -1,4 +1,4 @@
-import { explainLoss, formatDiffCommand, summarizeLoss } from '../backup/loss/advice.ts';
+import { explainLoss, formatDiffCommand, listNextSteps, summarizeLoss } from '../backup/loss/advice.ts';
 import { OTHER, OTHER_KEYS, type Usage } from '../bolt/usage/usage.ts';
 import type { Code } from '../codes.ts';
 import {
@@ -73,7 +73,10 @@ function collectFacts(state: RunState, finishedAt: Date) {
     backup: state.backup,
     backupOfOtherRun: state.backupOfOtherRun,
     /** Newest first. Like a failed `copy`, they change neither outcome nor exit code. */
-    suspectedLosses: state.suspectedLosses,
+    suspectedLosses: state.suspectedLosses?.map((loss) => ({
+      ...loss,
+      nextSteps: listNextSteps(loss, state.invocation),
+    })),
     compaction: state.compaction,
     deleted: state.deleted,
     members,

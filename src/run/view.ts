@@ -13,7 +13,7 @@ import {
 } from '../util/format.ts';
 import type { Screen } from '../util/screen.ts';
 import { STEP_NAMES, STEP_STATUSES } from './plan/steps.ts';
-import type { MemberReport, Report, Sizes } from './report.ts';
+import { type MemberReport, type Report, type Sizes, splitAdvice } from './report.ts';
 import type { ObjectsReport, StepReport } from './state.ts';
 
 const NAME_WIDTH = Math.max(...STEP_NAMES.map(({ length }) => length));
@@ -118,7 +118,7 @@ export function formatReportTable(report: Report, width = Infinity): string {
   const paragraphs = [listDetails(report), listProblems(report), listResult(report)].map((lines) =>
     lines.flatMap((line) => wrapLines(escapeControls(line), width - 2).join('\n  ')),
   );
-  return [members.length === 0 ? [] : memberLines, ...paragraphs]
+  return [members.length === 0 ? [] : memberLines, ...paragraphs.toSpliced(-1, 0, listLossSteps(report))]
     .flatMap((lines) => (lines.length === 0 ? [] : ['', ...lines]))
     .join('\n');
 }
@@ -152,7 +152,8 @@ const formatSize = (sizes: Sizes | undefined, which: keyof Sizes): string =>
 function listDetails(report: Report): string[] {
   const { backup, copy, leaderTransfer, usage, objects, forecast } = report;
   const lines = [
-    backup && `backup ${backup.store}/${backup.name}`,
+    backup &&
+      `backup ${backup.node ? `${backup.node}:${backup.hostPath}` : `${backup.store}/${backup.name}`}`,
     copy?.status === 'done' ? `copy in ${copy.store}` : undefined,
     leaderTransfer && `${leaderTransfer.to} became the leader, because ${leaderTransfer.reason}`,
     leaderTransfer?.note,
@@ -168,12 +169,22 @@ function listDetails(report: Report): string[] {
 }
 
 function listProblems(report: Report): string[] {
+  // The first warnings are those about the losses. `listLossSteps` has their advice.
+  const losses = report.outcome === 'dry-run' ? 0 : (report.suspectedLosses?.length ?? 0);
+  const warnings = report.warnings.map((text, index) => (index < losses ? splitAdvice(text)[0] : text));
   return [
-    ...report.warnings.map((text, index) => formatWithCode(`warning: ${text}`, report.warningCodes[index])),
+    ...warnings.map((text, index) => formatWithCode(`warning: ${text}`, report.warningCodes[index])),
     ...report.problems.map((text, index) => formatWithCode(`problem: ${text}`, report.problemCodes[index])),
     ...listErrors(report).map((text) => formatWithCode(`error: ${text}`, report.errorCode)),
   ];
 }
+
+/** Each command has its own line, which is never wrapped, so that it can be pasted. */
+const listLossSteps = ({ outcome, suspectedLosses = [] }: Report): string[] =>
+  suspectedLosses
+    .flatMap(({ nextSteps }) => (outcome === 'dry-run' ? [] : nextSteps))
+    .flatMap(({ what, command }) => (command ? [`${what}:`, `  ${command}`] : `${what}.`))
+    .map((line) => escapeControls(line));
 
 /** Leaves out an error that the row of its step has shown. */
 function listErrors({ error, configuration = [], steps }: Report): string[] {

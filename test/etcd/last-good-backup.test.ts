@@ -204,7 +204,9 @@ describe('the last good backup', { concurrency: 3 }, () => {
     const copy = { BACKUP_COPY_STORE: join(testbed.path, 'second') };
     const { name } = await run({ ...copy, BACKUP_HOLD: 'audit' });
     await testbed.deleteObjects();
-    await testbed.follow(await run(copy), 'release', copy);
+    const { stdout } = await testbed.call(['run'], { ...copy, LOG_FORMAT: 'text' });
+    const [, line = ''] = /^ +etcd-upkeep (release .*)$/m.exec(stdout) ?? [];
+    await testbed.call(line.split(' '), copy);
     assert.deepEqual([(await run(copy)).lost, has('first', name), has('second', name)], [[], true, true]);
     await testbed.call(['release', name], copy);
     const last = await run(copy);

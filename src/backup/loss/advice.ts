@@ -56,28 +56,51 @@ export function formatDiffCommand(hold: LossHold, invocation: Invocation = {}): 
   const older = directory && among ? `${among.root}/${directory}/${backup}` : backup;
   const diff = `${program} diff ${older} latest${formatFlags(hold, invocation)}`;
   if (!isElsewhere || node === undefined) return diff;
-  return isInKubernetes
-    ? `${program} run --node ${node} && ${diff}`
-    : `on ${node}, ${program} backup && ${diff}`;
+  return isInKubernetes ? `${program} run --node ${node} && ${diff}` : `${program} backup && ${diff}`;
 }
 
 const RECOVERY_PAGE = 'https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/recover-one-object.md';
 
-export function adviseOnLoss(hold: LossHold, invocation: Invocation = {}): string {
-  const { backup, directory = invocation.among?.cluster, isCopy, isGone, isUncertain } = hold;
-  const program = formatProgram(invocation);
-  const list = `${program} list${formatFlags({ backup }, invocation)}${invocation.isInKubernetes ? '' : ' on each node'}`;
-  const start = `bash recover.sh start ${backup}${directory ? ` --cluster ${directory}` : ''}`;
-  const canBrowse = invocation.isInKubernetes && !isGone && !(isCopy && hold.node === undefined);
-  return [
-    ...(isUncertain || isGone ? [`Find the newest backup from before the loss: ${list}`] : []),
-    ...(isGone ? [] : [`See what is gone: ${formatDiffCommand(hold, invocation)}`]),
-    canBrowse
-      ? `Restore the backup, or recover objects (${RECOVERY_PAGE}): ${start}`
-      : 'Recover or restore what you need',
-    `Then end the alarm: ${program} release ${backup} --loss-only${formatFlags(hold, invocation, true)}`,
-  ].join('. ');
+export interface NextStep {
+  what: string;
+  command?: string;
 }
+
+export function listNextSteps(hold: LossHold, invocation: Invocation = {}): NextStep[] {
+  const { isInKubernetes, among } = invocation;
+  const { backup, node, directory = among?.cluster, isCopy, isElsewhere, isGone, isUncertain } = hold;
+  const program = formatProgram(invocation);
+  // Without the plugin, the operator has to go to the node.
+  const [onEach, there] = isInKubernetes
+    ? ['', '']
+    : [', on each node', isElsewhere && node ? `, on ${node}` : ''];
+
+  const find = {
+    what: `Find the newest backup from before the loss${onEach}`,
+    command: `${program} list${formatFlags({ backup }, invocation)}`,
+  };
+  const diff = { what: `See what is gone${there}`, command: formatDiffCommand(hold, invocation) };
+  const browse = {
+    what: `Restore the backup, or recover objects (${RECOVERY_PAGE})`,
+    command: `bash recover.sh start ${backup}${directory ? ` --cluster ${directory}` : ''}`,
+  };
+  const canBrowse = isInKubernetes && !isGone && !(isCopy && node === undefined);
+  return [
+    ...(isUncertain || isGone ? [find] : []),
+    ...(isGone ? [] : [diff]),
+    canBrowse ? browse : { what: 'Recover or restore what you need' },
+    // The flag comes first: a command that is cut off must not end the operator's own hold.
+    {
+      what: `Then end the alarm${there}`,
+      command: `${program} release --loss-only ${backup}${formatFlags(hold, invocation, true)}`,
+    },
+  ];
+}
+
+const adviseOnLoss = (hold: LossHold, invocation: Invocation): string =>
+  listNextSteps(hold, invocation)
+    .map(({ what, command }) => (command ? `${what}: ${command}` : what))
+    .join('. ');
 
 export function summarizeLoss(hold: LossHold, isDryRun = false): string {
   const { backup, isCopy, reason, node, directory, isGone, isUncertain } = hold;
