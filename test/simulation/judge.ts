@@ -20,6 +20,8 @@ export const LIMITS = {
   sharedName: 'a backup of a clone with the same name was taken for one of the cluster',
   untraced: 'etcd was wiped after a restore or an undo, before any backup',
   unaware: 'restore ran on a node that had no run since the loss',
+  gap: 'the backups that showed a gradual decline were lost with their disk',
+  outgrown: 'a wiped etcd had its old size again at the first backup, which another node or ID took',
   unreported: 'a run was killed before it told the other nodes about the last good backup',
   erased: 'etcd was wiped or restored again before the node with the backup learned of the loss',
 };
@@ -39,6 +41,8 @@ interface RealLoss {
   at: number;
   /** The nodes on which a run has named the backup. */
   namedOn: Set<string>;
+  /** Set for a wipe that the number of keys does not show. */
+  isOutgrown: boolean;
   isErased?: boolean;
   isSurplus?: boolean;
 }
@@ -64,7 +68,9 @@ export class Judge {
   #unrecovered: RealLoss | undefined;
   /** The backups after which something was really lost. */
   readonly #beforeEvent = new Set<string>();
+  readonly #beforeLostDisk = new Set<string>();
   readonly #alarms = new Set<string>();
+  #hadLastBackup = false;
   #waitsLeft = 0;
   #mustWait = false;
   #mayMistakeClone = false;
@@ -101,6 +107,8 @@ export class Judge {
     for (const [name, { good }] of this.#open) if (!this.#exists(good)) this.#open.delete(name);
     for (const backup of this.backups.values()) backup.isHeld &&= this.#exists(backup);
     for (const { namedOn } of this.#open.values()) namedOn.delete(node);
+    for (const name of this.backups.keys()) this.#beforeLostDisk.add(name);
+    this.#waitsLeft += 1;
     this.#mayMistakeClone = true;
     this.#mustWait = false;
   }
@@ -111,6 +119,11 @@ export class Judge {
     this.#mustWait = false;
     const backup = this.backups.get(name);
     if (backup && what === 'all') backup.isHeld = false;
+  }
+
+  beforeRun(): void {
+    const { last } = this.position;
+    this.#hadLastBackup = last !== undefined && this.#exists(last);
   }
 
   onRun(backup: TakenBackup, kind: RunKind, result: RunResult): void {
@@ -171,21 +184,18 @@ export class Judge {
     if (last === undefined || !(isWiped || hasLostKeys(last, backup))) return undefined;
 
     this.#unrecovered = undefined;
-    if (!this.#existed.has(last.name)) return undefined;
-    const loss = { good: last, at: Date.now(), namedOn: new Set<string>() };
+    if (!this.#hadLastBackup) return undefined;
+    const loss = {
+      good: last,
+      at: Date.now(),
+      namedOn: new Set<string>(),
+      isOutgrown: !hasLostKeys(last, backup),
+    };
     this.lossCount += 1;
     this.#open.set(last.name, loss);
     // After an undo, the last backup of the undone cluster is as good a choice.
     if (hasLostKeys(last, backup) && !isUndone) this.#unrecovered = loss;
     return loss;
-  }
-
-  /** The backup of `position`, if it existed before the current run. */
-  #existed = new Set<string>();
-
-  beforeRun(): void {
-    const { last } = this.position;
-    this.#existed = new Set(last && this.#exists(last) ? [last.name] : []);
   }
 
   #checkAlarms(node: string, found: RealLoss | undefined, { alarms, admitsNoBaseline }: RunResult): void {
@@ -196,6 +206,7 @@ export class Judge {
     }
     for (const { backup } of alarms.filter((alarm) => !this.#beforeEvent.has(alarm.backup)))
       if (this.#mayMistakeClone && !this.backups.has(backup)) this.limits.add('sharedName');
+      else if (this.#beforeLostDisk.has(backup)) this.limits.add('gap');
       else this.report('quiet', backup);
   }
 
@@ -209,13 +220,15 @@ export class Judge {
   }
 
   /** Reports a violation, unless a documented limit explains it. */
-  #judge(rule: Rule, { good, at, namedOn, isSurplus, isErased }: RealLoss): void {
+  #judge(rule: Rule, { good, at, namedOn, isSurplus, isErased, isOutgrown }: RealLoss): void {
     const isUnaware = this.#world.layout.hasNodeDisks && !namedOn.has(good.node);
     if (isSurplus) this.limits.add('tooManyHolds');
     else if (isUnaware && !good.isAnnounced && rule !== 'kept') this.limits.add('unreported');
     else if (isUnaware && isErased && (rule !== 'kept' || Date.now() - at >= 90 * DAY_MS))
       this.limits.add('erased');
-    else this.report(rule, good.name);
+    else if (isOutgrown && namedOn.size === 0 && (isUnaware || good.content.lineage))
+      this.limits.add('outgrown');
+    else if (rule === 'kept' || !this.limits.has('sharedName')) this.report(rule, good.name);
   }
 
   #noteEvent(): void {

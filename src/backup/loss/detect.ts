@@ -162,7 +162,7 @@ function checkGap(
   const waited = losses.length > 0 && ({ hasWaited: true } as const);
 
   // A run that could not see this backup has named an older one.
-  const around = losses.find((loss) => isBetterFor(last, loss, losses));
+  const around = losses.find((loss) => isBetterFor(last, loss, losses) && !wasKnownTo(knowledge, last, loss));
   if (around && areRelated(last, next) && !isRestored(last, next)) {
     const loss = {
       ...createLoss(knowledge, last, next, around.isUncertain),
@@ -207,6 +207,13 @@ function isBetterFor(
   if (last.uncompared || !isOlder(backup, last.name) || (state === 'ended' && !isUncertain)) return false;
   return !losses.some((other) => other.noticedAt === noticedAt && isOlder(last.name, other.backup));
 }
+
+/** Whether the run that took `last` knew of this loss. If that run was killed, another node finds the loss again, at a later time. */
+const wasKnownTo = ({ first, copy }: Knowledge, last: BackupFacts, loss: Loss): boolean =>
+  [...first.losses, ...(copy?.losses ?? [])].some(
+    ({ backup, state, noticedAt }) =>
+      state !== 'possible' && !isOlder(backup, loss.backup) && Date.parse(noticedAt) <= getStartTime(last),
+  );
 
 function describeGap({ threshold }: Knowledge, last: BackupFacts, next: BackupFacts): string | undefined {
   if (isRestored(last, next)) return undefined;
