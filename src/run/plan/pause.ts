@@ -59,14 +59,18 @@ export function describePause(
   const slowest = findSlowest(cluster, members);
   if (slowest === undefined) return undefined;
   const { member, ms } = slowest;
-  const basis = cluster.pauses?.length ? 'from earlier runs' : 'not measured yet';
+  // A compaction can free most of what is in use now. The last pause shows what usually remains.
+  const [last] = cluster.pauses ?? [];
+  const basis = last
+    ? `the last one took ${formatSeconds(last.ms / 1000)} with ${formatMebibytes(last.bytes)}`
+    : 'not measured yet';
   const failures = [
     ...(ms > REQUEST_TIMEOUT_MS ? ['requests through that member will time out'] : []),
     ...(ms > RENEW_DEADLINE_MS ? ['controllers that use it can lose their leader election and restart'] : []),
   ];
   return (
     `a defragmentation pauses a member for ${ms < 1000 ? 'less than 1 s' : `about ${formatSeconds(ms / 1000)}`} ` +
-    `(${formatMebibytes(member.status?.dbSizeInUse ?? 0)} in use, ${basis})${failures.length > 0 ? `: ${failures.join(', and ')}` : ''}`
+    `(${formatMebibytes(member.status?.dbSizeInUse ?? 0)} in use; ${basis})${failures.length > 0 ? `: ${failures.join(', and ')}` : ''}`
   );
 }
 
