@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util';
 import { CODES, isCode } from '../codes.ts';
 import type { Environment } from '../config/environment.ts';
-import { parseDuration } from '../config/parsers.ts';
+import { parseDuration } from '../config/quantities.ts';
 import { formatError, getErrorCode } from '../errors.ts';
 import { isMisspelling } from '../util/format.ts';
 import {

@@ -1,6 +1,6 @@
 import envVar from 'env-var';
 import { type Diagnostic, Failure, withCode } from '../errors.ts';
-import { keepName, type NameFormatter } from './parsers.ts';
+import { keepName, type NameFormatter } from './stores/parsers.ts';
 import { extractSecrets, formatValue } from './secrets.ts';
 import { formatLocation } from './stores/store.ts';
 import { getSecrecy, getVariable, OWN_VARIABLES, type ValueOf, type VariableName } from './variables.ts';

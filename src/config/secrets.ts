@@ -1,5 +1,5 @@
 import { quote } from '../util/format.ts';
-import { tryDecodeUri } from './parsers.ts';
+import { tryDecodeUri } from './stores/parsers.ts';
 
 /**
  * How much of a variable's value may be shown. The table in variables.ts sets it for each variable. The form of a value

@@ -1,7 +1,7 @@
 import { isIPv4 } from 'node:net';
 import type { Proxies, Proxy } from '../util/http.ts';
 import { createEnvironmentReader, type Environment, type EnvironmentReader } from './environment.ts';
-import { tryDecodeUri } from './parsers.ts';
+import { tryDecodeUri } from './stores/parsers.ts';
 import type { VariableName } from './variables.ts';
 
 /** Where a run reports its outcome. */

@@ -1,32 +1,31 @@
 import { readIdentities } from './age.ts';
 import { checkTokenFile, readCertificates, readPrivateKey, readProfiles } from './files.ts';
 import {
-  createDurationParser,
   createEnumParser,
-  type NameFormatter,
   parseAbsolutePaths,
-  parseAwsChecksumMode,
-  parseAwsRegion,
-  parseAwsRoleArn,
   parseBoolean,
   parseBooleanOrAuto,
   parseClusterId,
   parseClusterName,
-  parseEmulatorAddress,
-  parseHistoryRetention,
   parseHoldReason,
-  parseHostAndPort,
   parseHttpUrl,
   parseKeyPrefix,
   parseList,
   parseNaturalNumber,
-  parsePositiveSize,
   parseRatio,
   parseResourceNames,
-  parseSize,
   parseString,
   parseTextfilePath,
 } from './parsers.ts';
+import { createDurationParser, parseHistoryRetention, parsePositiveSize, parseSize } from './quantities.ts';
+import {
+  type NameFormatter,
+  parseAwsChecksumMode,
+  parseAwsRegion,
+  parseAwsRoleArn,
+  parseEmulatorAddress,
+  parseHostAndPort,
+} from './stores/parsers.ts';
 import type { Secrecy } from './secrets.ts';
 import {
   parseAccountKey,

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseSize } from '../../src/config/parsers.ts';
+import { parseSize } from '../../src/config/quantities.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill, fillRevisions } from '../support/etcd/fill.ts';
 import { startApiServer } from '../support/kubernetes/apiserver.ts';

@@ -1,4 +1,4 @@
-import { parseSize } from '../../src/config/parsers.ts';
+import { parseSize } from '../../src/config/quantities.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { type Bench, type DataKind, printProgress } from './context.ts';

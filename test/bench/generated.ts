@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { parseSize } from '../../src/config/parsers.ts';
+import { parseSize } from '../../src/config/quantities.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { type Bench, printProgress } from './context.ts';
 import type { Cost } from './job.ts';

@@ -4,7 +4,7 @@ import { appendFile, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeChunks } from '../../src/backup/write.ts';
 import { parseConnectionString } from '../../src/config/stores/azure-store.ts';
-import { parseSize } from '../../src/config/parsers.ts';
+import { parseSize } from '../../src/config/quantities.ts';
 import { parseStore } from '../../src/config/stores/store.ts';
 import { createAzureAuthorizer } from '../../src/storage/azure/credentials.ts';
 import { openStore } from '../../src/storage/open.ts';

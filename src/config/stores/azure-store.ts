@@ -1,6 +1,6 @@
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import type { Proxies } from '../../util/http.ts';
-import { type BucketConfig, keepName, parseBucketUrl } from '../parsers.ts';
+import { type BucketConfig, keepName, parseBucketUrl } from './parsers.ts';
 import { type CertificateFile, readCertificates, readSmallFile } from '../files.ts';
 
 /** A container in Azure Blob Storage or a part of one. How blobs are stored (tier, key, retention) is the container's own setting. */

@@ -1,6 +1,6 @@
 import { listMessages } from '../../errors.ts';
 import { createEnvironmentReader, type Environment, type EnvironmentReader } from '../environment.ts';
-import type { NameFormatter } from '../parsers.ts';
+import type { NameFormatter } from './parsers.ts';
 import { toCopyVariableName, type VariableName } from '../variables.ts';
 
 /** Variables that belong together: if one of them is set for the copy, none of the first store's counts for it. */

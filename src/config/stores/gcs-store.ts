@@ -1,6 +1,6 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import type { Proxies } from '../../util/http.ts';
-import { type BucketConfig, keepName, parseBucketUrl } from '../parsers.ts';
+import { type BucketConfig, keepName, parseBucketUrl } from './parsers.ts';
 import { tryParseJson } from '../../util/json.ts';
 import { readSmallFile } from '../files.ts';
 

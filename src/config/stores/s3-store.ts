@@ -1,11 +1,6 @@
 import type { Proxies } from '../../util/http.ts';
-import {
-  type BucketConfig,
-  findIgnoringCase,
-  keepName,
-  type NameFormatter,
-  parseBucketPrefix,
-} from '../parsers.ts';
+import { findIgnoringCase } from '../parsers.ts';
+import { type BucketConfig, keepName, type NameFormatter, parseBucketPrefix } from './parsers.ts';
 
 /** An S3 bucket or a part of one. The AWS SDK finds the credentials and the endpoint by itself. */
 export interface S3StoreConfig extends BucketConfig, S3ObjectSettings {

@@ -1,7 +1,7 @@
 import { join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { formatError } from '../../errors.ts';
-import { keepName } from '../parsers.ts';
+import { keepName } from './parsers.ts';
 import { parseAzureStore } from './azure-store.ts';
 import { parseGcsStore } from './gcs-store.ts';
 import { parseS3Store } from './s3-store.ts';

@@ -1,5 +1,5 @@
 import type { EnvironmentReader } from '../environment.ts';
-import type { NameFormatter } from '../parsers.ts';
+import type { NameFormatter } from './parsers.ts';
 import { toCopyVariableName } from '../variables.ts';
 
 /** Describes what to set instead of an unsupported variable. */

@@ -6,7 +6,7 @@ import {
 } from 'node:http2';
 import type { ConnectionOptions } from 'node:tls';
 import { isTls } from '../../config/etcd.ts';
-import { tryDecodeUri } from '../../config/parsers.ts';
+import { tryDecodeUri } from '../../config/stores/parsers.ts';
 import { formatError } from '../../errors.ts';
 import { withTimeout } from '../../util/async.ts';
 import { readBounded, TooManyBytes } from '../../util/bounded.ts';

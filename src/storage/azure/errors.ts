@@ -5,7 +5,7 @@ import type { StoreRequest } from '../object-store/service.ts';
 import type { ErrorExplainer } from '../rest/errors.ts';
 import type { HttpStatusError, RestResponse, ServerError } from '../rest/requests.ts';
 import { type AccessErrorPatterns, type Explanation, findAccessError } from '../store.ts';
-import { tryDecodeUri } from '../../config/parsers.ts';
+import { tryDecodeUri } from '../../config/stores/parsers.ts';
 
 // https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes
 

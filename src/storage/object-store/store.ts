@@ -1,4 +1,4 @@
-import type { BucketConfig } from '../../config/parsers.ts';
+import type { BucketConfig } from '../../config/stores/parsers.ts';
 import type { BorrowedChunk } from '../../util/streams.ts';
 import {
   type ArchiveState,
