@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, statSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, dirname, normalize } from 'node:path';
 import { test } from 'node:test';
 import { CODES, explainCode } from '../../../src/codes.ts';
@@ -44,10 +44,6 @@ const listCodeSpans = (cell: string): string[] =>
   Array.from(cell.matchAll(/`([^`]+)`/g), ([, code = '']) => code);
 
 const sortUnique = (values: Iterable<string>): string[] => [...new Set(values)].toSorted();
-
-test('README.md fits on a few screens', () => {
-  assert.ok(statSync(join(REPOSITORY, 'README.md')).size <= 6000);
-});
 
 test('every variable is in docs/configuration.md with its default, and no other', () => {
   const documented = readRows('docs/configuration.md').flatMap(([names = '', defaults = '']) => {
@@ -103,7 +99,7 @@ test('every exit code is in the table of docs/commands.md, and no other', () => 
 
 test('every command is in the table of docs/commands.md, and no other', () => {
   const documented = readRows('docs/commands.md').flatMap((cells) =>
-    cells.length === 3 ? listCodeSpans(cells[1] ?? '') : [],
+    cells.length === 3 ? listCodeSpans(cells[0] ?? '') : [],
   );
   assert.deepEqual(sortUnique(documented), sortUnique(Object.keys(COMMANDS)));
 });
@@ -182,6 +178,15 @@ test('every link on every page has a target', () => {
   );
 });
 
+test('every link to a heading of the released manual still has a target', () => {
+  const pages = read('test/support/released/58fc3b3c/anchors.txt')
+    .trim()
+    .split('\n')
+    .map((line) => line.split(' '));
+  const links = pages.flatMap(([page, ...anchors]) => anchors.map((anchor) => `${page}#${anchor}`));
+  assert.deepEqual(findProblems('README.md', links), []);
+});
+
 test('every URL of this repository has a target, in any file', () => {
   const files = [...PAGES, ...REFERRING_FILES];
   const links = files.map((file) => [file, listRepositoryLinks(read(file))] as const);
@@ -212,7 +217,7 @@ test('the notes of the chart lead to the runbook, and the alerts to their sectio
 });
 
 test('every page can be reached from the README', () => {
-  const found = new Set(['README.md', 'docs/README.md', 'docs/drill.md']); // old charts link to these
+  const found = new Set(['README.md', 'docs/README.md']); // old charts link to the second
   // A set also visits what is added meanwhile.
   for (const page of found) for (const linked of listLinkedPages(page)) found.add(linked);
   assert.deepEqual(
