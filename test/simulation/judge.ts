@@ -22,6 +22,7 @@ export const LIMITS = {
   unaware: 'restore ran on a node that had no run since the loss',
   gap: 'the backups that showed a gradual decline were lost with their disk',
   outgrown: 'a wiped etcd had its old size again at the first backup, which another node or ID took',
+  forgotten: 'a hold was lost with its disk before the second store accepted it',
   unreported: 'a run was killed before it told the other nodes about the last good backup',
   erased: 'etcd was wiped or restored again before the node with the backup learned of the loss',
 };
@@ -43,7 +44,10 @@ interface RealLoss {
   namedOn: Set<string>;
   /** Set for a wipe that the number of keys does not show. */
   isOutgrown: boolean;
+  /** False for an older backup, to which a restore or an undo had returned. */
+  wasLastOfNode: boolean;
   isErased?: boolean;
+  isForgotten?: boolean;
   isSurplus?: boolean;
 }
 
@@ -100,11 +104,16 @@ export class Judge {
   /** An undo discards what was written since the restore, so it may raise an alarm, but need not. */
   onUndo(position: Judge['position']): void {
     this.#noteEvent();
-    this.#replaceData({ ...position, isUndone: true });
+    // If it returns to a wiped etcd, the last backup of the undone cluster is better than the one from before the wipe.
+    const isSuperseded = position.isWiped && position.last !== [...this.backups.values()].at(-1);
+    this.#replaceData(isSuperseded ? {} : { ...position, isUndone: true });
   }
 
   onLostDisk(node: string): void {
     for (const [name, { good }] of this.#open) if (!this.#exists(good)) this.#open.delete(name);
+    for (const [name, loss] of this.#open)
+      loss.isForgotten ||=
+        !this.#world.has(loss.good.node, name) && !this.#world.disk('copy').files.has(`${name}.held.json`);
     for (const backup of this.backups.values()) backup.isHeld &&= this.#exists(backup);
     for (const { namedOn } of this.#open.values()) namedOn.delete(node);
     for (const name of this.backups.keys()) this.#beforeLostDisk.add(name);
@@ -189,6 +198,7 @@ export class Judge {
       good: last,
       at: Date.now(),
       namedOn: new Set<string>(),
+      wasLastOfNode: last === [...this.backups.values()].findLast(({ node }) => node === last.node),
       isOutgrown: !hasLostKeys(last, backup),
     };
     this.lossCount += 1;
@@ -220,11 +230,15 @@ export class Judge {
   }
 
   /** Reports a violation, unless a documented limit explains it. */
-  #judge(rule: Rule, { good, at, namedOn, isSurplus, isErased, isOutgrown }: RealLoss): void {
+  #judge(
+    rule: Rule,
+    { good, at, namedOn, isSurplus, isErased, isForgotten, isOutgrown, wasLastOfNode }: RealLoss,
+  ): void {
     const isUnaware = this.#world.layout.hasNodeDisks && !namedOn.has(good.node);
     if (isSurplus) this.limits.add('tooManyHolds');
+    else if (isForgotten) this.limits.add('forgotten');
     else if (isUnaware && !good.isAnnounced && rule !== 'kept') this.limits.add('unreported');
-    else if (isUnaware && isErased && (rule !== 'kept' || Date.now() - at >= 90 * DAY_MS))
+    else if (isUnaware && isErased && (rule !== 'kept' || !wasLastOfNode || Date.now() - at >= 90 * DAY_MS))
       this.limits.add('erased');
     else if (isOutgrown && namedOn.size === 0 && (isUnaware || good.content.lineage))
       this.limits.add('outgrown');

@@ -29,7 +29,7 @@ for (const [title, table] of Object.entries({
   for (const [name, text] of Object.entries(table)) {
     const found = seeds.get(name) ?? [];
     console.log(
-      `${String(found.length).padStart(6)}  ${text}${found.length > 0 ? ` (seeds ${found.slice(0, 3).join(', ')})` : ''}`,
+      `${String(found.length).padStart(6)}  ${text}${found.length > 0 ? ` (seeds ${found.slice(0, 10).join(', ')})` : ''}`,
     );
   }
 }

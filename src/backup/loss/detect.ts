@@ -172,8 +172,11 @@ function checkGap(
     return { loss, reason: `the loss that was first reported for ${around.backup} happened` };
   }
 
+  // Keys can disappear gradually, but a revision never falls.
   const reason = describeGap(knowledge, last, next);
-  if (reason !== undefined && isNextInLine(knowledge, last, next))
+  const isUnreportedWipe =
+    last.cluster.id === next.cluster.id && next.revision < last.revision && losses.length === 0;
+  if (reason !== undefined && (isUnreportedWipe || isNextInLine(knowledge, last, next)))
     return { loss: { ...createLoss(knowledge, last, next, node !== undefined), ...waited }, reason };
 
   if (!isLossPossible(knowledge, last, next, losses)) return undefined;
@@ -211,9 +214,14 @@ function isBetterFor(
 /** Whether the run that took `last` knew of this loss. If that run was killed, another node finds the loss again, at a later time. */
 const wasKnownTo = ({ first, copy }: Knowledge, last: BackupFacts, loss: Loss): boolean =>
   [...first.losses, ...(copy?.losses ?? [])].some(
-    ({ backup, state, noticedAt }) =>
-      state !== 'possible' && !isOlder(backup, loss.backup) && Date.parse(noticedAt) <= getStartTime(last),
+    ({ state, noticedAt }) =>
+      state !== 'possible' &&
+      isAfterBackup(noticedAt, loss.backup) &&
+      Date.parse(noticedAt) <= getStartTime(last),
   );
+
+/** A backup's name has its time to the second. */
+const isAfterBackup = (time: string, name: string): boolean => Date.parse(time) >= getNameTime(name) + 1000;
 
 function describeGap({ threshold }: Knowledge, last: BackupFacts, next: BackupFacts): string | undefined {
   if (isRestored(last, next)) return undefined;
