@@ -79,7 +79,13 @@ export const TIERS = {
     tools: [...CORE, ...STORES, ...API, ...NODE, ...DRILL, imageEtcdutl, () => etcdBinary('3.7')],
     maxParallel: 3,
     // Each starts three control planes. With six on two cores, the nodes do not become ready in time.
-    alone: ['kubeadm.long', 'node-disks.long', 'restore-several'].map((name) => `test/e2e/${name}.test.ts`),
+    alone: [
+      'kubeadm.long',
+      'kubeadm-node-disks.long',
+      'kubeadm-pause.long',
+      'k3s-pause.long',
+      'restore-several',
+    ].map((name) => `test/e2e/${name}.test.ts`),
     prepare: prepareEndToEnd,
     imports: ['./test/e2e/in-namespaces.ts'],
   },
