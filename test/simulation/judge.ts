@@ -23,7 +23,7 @@ export const LIMITS = {
   gap: 'the backups that showed a gradual decline were lost with their disk',
   outgrown: 'a wiped etcd had its old size again at the first backup, which another node or ID took',
   forgotten: 'a hold was lost with its disk before the second store accepted it',
-  unreported: 'a run was killed before it told the other nodes about the last good backup',
+  unreported: 'a run was killed before it told the other nodes about its backup',
   erased: 'etcd was wiped or restored again before the node with the backup learned of the loss',
 };
 export type Limit = keyof typeof LIMITS;
@@ -44,6 +44,8 @@ interface RealLoss {
   namedOn: Set<string>;
   /** Set for a wipe that the number of keys does not show. */
   isOutgrown: boolean;
+  /** Whether the runs before and after the loss both wrote their records. */
+  isAnnounced: boolean;
   /** False for an older backup, to which a restore or an undo had returned. */
   wasLastOfNode: boolean;
   isErased?: boolean;
@@ -199,6 +201,7 @@ export class Judge {
       at: Date.now(),
       namedOn: new Set<string>(),
       wasLastOfNode: last === [...this.backups.values()].findLast(({ node }) => node === last.node),
+      isAnnounced: Boolean(last.isAnnounced && backup.isAnnounced),
       isOutgrown: !hasLostKeys(last, backup),
     };
     this.lossCount += 1;
@@ -232,12 +235,12 @@ export class Judge {
   /** Reports a violation, unless a documented limit explains it. */
   #judge(
     rule: Rule,
-    { good, at, namedOn, isSurplus, isErased, isForgotten, isOutgrown, wasLastOfNode }: RealLoss,
+    { good, at, namedOn, isSurplus, isErased, isForgotten, isOutgrown, isAnnounced, wasLastOfNode }: RealLoss,
   ): void {
     const isUnaware = this.#world.layout.hasNodeDisks && !namedOn.has(good.node);
     if (isSurplus) this.limits.add('tooManyHolds');
     else if (isForgotten) this.limits.add('forgotten');
-    else if (isUnaware && !good.isAnnounced && rule !== 'kept') this.limits.add('unreported');
+    else if (isUnaware && !isAnnounced && rule !== 'kept') this.limits.add('unreported');
     else if (isUnaware && isErased && (rule !== 'kept' || !wasLastOfNode || Date.now() - at >= 90 * DAY_MS))
       this.limits.add('erased');
     else if (isOutgrown && namedOn.size === 0 && (isUnaware || good.content.lineage))

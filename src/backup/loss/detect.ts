@@ -162,7 +162,10 @@ function checkGap(
   const waited = losses.length > 0 && ({ hasWaited: true } as const);
 
   // A run that could not see this backup has named an older one.
-  const around = losses.find((loss) => isBetterFor(last, loss, losses) && !wasKnownTo(knowledge, last, loss));
+  const showsLoss = describeLoss(last, next, knowledge.threshold) !== undefined;
+  const around = losses.find(
+    (loss) => isBetterFor(last, loss, losses) && (showsLoss || !wasKnownTo(knowledge, last, loss)),
+  );
   if (around && areRelated(last, next) && !isRestored(last, next)) {
     const loss = {
       ...createLoss(knowledge, last, next, around.isUncertain),
