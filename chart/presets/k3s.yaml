@@ -12,6 +12,9 @@ etcd:
 # k3s takes its own snapshots at 00:00 and 12:00 in the node's time zone. Without metrics, a run cannot detect them, so avoid
 # those hours.
 schedule: "" # 01:00 to 04:59 UTC. Set a schedule if that is around noon or midnight on the nodes
+# The whole k3s server exits if its controllers cannot renew their leader election for 10 seconds.
+defrag:
+  maxPause: 7s
 drill:
   kubernetes:
     serviceClusterIPRange: 10.43.0.0/16 # --service-cidr
