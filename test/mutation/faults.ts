@@ -205,7 +205,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'restore-accepts-wrong-encryption-key',
-    file: 'src/restore/plan/backup.ts',
+    file: 'src/restore/plan/encryption-keys.ts',
     find: 'canDecrypt(secret, value) !== false',
     replace: 'true',
     tests: ['test/unit/restore/plan.test.ts'],

@@ -6,6 +6,7 @@ import type { MemberState } from '../../../src/etcd/admin.ts';
 import type { RestoreArguments } from '../../../src/restore/arguments.ts';
 import type { JoinJournal } from '../../../src/restore/journal.ts';
 import * as backup from '../../../src/restore/plan/backup.ts';
+import { refuseMissingKeys } from '../../../src/restore/plan/encryption-keys.ts';
 import * as diagnosis from '../../../src/restore/plan/diagnosis.ts';
 import * as join from '../../../src/restore/plan/join.ts';
 import { REPLAY_CLUSTER_ID, type RunningCluster } from '../../../src/restore/plan/members.ts';
@@ -209,7 +210,7 @@ function checkKeys(path: string | undefined, ...keys: [name: string, byte: numbe
     keys: keys.map(([name, byte]) => ({ name, secret: Buffer.alloc(32, byte).toString('base64') })),
   };
   const config = path === undefined ? '' : JSON.stringify({ resources: [{ providers: [{ aescbc }] }] });
-  backup.refuseMissingKeys(new Map([['aescbc:one', { path: '/registry/secrets/a/b', value }]]), path, config);
+  refuseMissingKeys(new Map([['aescbc:one', { path: '/registry/secrets/a/b', value }]]), path, config);
 }
 
 testTable(checkKeys, {
