@@ -5,7 +5,7 @@ import { formatError } from '../../errors.ts';
 import { exists, ignoreErrors, listDirectory, move } from '../../util/fs.ts';
 import { getAt, getList, getString } from '../../util/json.ts';
 import { misconfiguredError } from '../plan/errors.ts';
-import { type Command, parseFlags, UNKNOWN, unwrapCommand } from './member.ts';
+import { type Command, parseFlags, UNKNOWN, unwrapCommand } from './command-line.ts';
 import type { Node } from './paths.ts';
 import type { SocketAddress } from './processes.ts';
 

@@ -9,7 +9,8 @@ import {
   splitWords,
 } from '../../util/systemd-syntax.ts';
 import { misconfiguredError } from '../plan/errors.ts';
-import { type Launch, uncertainError, UNKNOWN } from './member.ts';
+import { UNKNOWN } from './command-line.ts';
+import { type Launch, uncertainError } from './member.ts';
 import type { Node } from './paths.ts';
 
 export interface Unit extends Launch {
