@@ -8,10 +8,11 @@ import { warnOfAlarms } from './data/member-data.ts';
 import { formatCompactTime } from './data/swap.ts';
 import { checkFree, exists, listDirectory, move } from '../util/fs.ts';
 import { type ControlPlane, findControlPlane, NoEtcdError } from './host/find-control-plane.ts';
+import { K3S_UNITS, type K3sProgram } from './host/k3s-server.ts';
 import type { Node } from './host/paths.ts';
 import { findLockHolder } from './host/processes.ts';
 import { restoreInto } from './into.ts';
-import { convertForReset, K3S_UNITS, type K3sProgram } from './k3s.ts';
+import { convertForReset } from './k3s.ts';
 import { layoutError } from './plan/errors.ts';
 import { findSnapshotOnNode, selectBackup, type Snapshot } from './source.ts';
 

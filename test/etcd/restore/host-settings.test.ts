@@ -8,7 +8,7 @@ import { findControlPlane } from '../../../src/restore/host/find-control-plane.t
 import { getApiServerUrl } from '../../../src/restore/host/health.ts';
 import type { LocalMember } from '../../../src/restore/host/member.ts';
 import { findOwner, listStaticPods } from '../../../src/restore/host/static-pods.ts';
-import { findK3sServer } from '../../../src/restore/k3s.ts';
+import { findK3sServer } from '../../../src/restore/host/k3s-server.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { createHost, formatPod, type HostFiles, writeHostFiles } from './host-files.ts';
