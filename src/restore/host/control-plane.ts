@@ -1,4 +1,4 @@
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { Failure } from '../../errors.ts';
 import { poll } from '../../util/async.ts';
 import { getAt, getList, getString, tryParseJson } from '../../util/json.ts';
@@ -9,6 +9,7 @@ import type { ControlPlane } from './find-control-plane.ts';
 import { checkApiServerHealth, checkEtcdHealth, type Health } from './health.ts';
 import type { Node } from './paths.ts';
 import { findLockHolder, isBoundTo, listListeners, type SocketAddress } from './processes.ts';
+import { removeRke2Pods } from './rke2-pods.ts';
 import {
   COMPONENTS,
   findOwner,
@@ -41,13 +42,8 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
     const pod = pods.get(component);
     if (pod !== undefined) await moveAside(node, pod.file);
   }
-  if (member.unit !== undefined) {
-    const result = await node.run(['systemctl', 'stop', member.unit], signal);
-    if (result?.code !== 0) note(`now stop etcd, in another terminal: systemctl stop ${member.unit}`);
-  }
-  // RKE2's unit leaves its static pods running.
-  if (target.k3s?.program === 'rke2')
-    await node.run([join(dirname(target.k3s.unit.args[0] ?? ''), 'rke2-killall.sh')], signal);
+  if (member.unit !== undefined) await stopUnit(target, member.unit);
+
   let quietSince: number | undefined;
   let remindAt = REMIND_MS;
   let leftoverAt = LEFTOVER_MS;
@@ -71,6 +67,16 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
           `${pods.size > 0 ? 'Install crictl or restart kubelet (systemctl restart kubelet)' : 'Stop it'}, and run the same command again`,
       );
   }
+}
+
+async function stopUnit(target: Target, unit: string): Promise<void> {
+  const { node, k3s, note, signal } = target;
+  const result = await node.run(['systemctl', 'stop', unit], signal);
+  if (k3s?.program === 'rke2') {
+    if (result?.code !== 0)
+      throw stepError(`systemctl stop ${unit} failed: ${result?.output.trim() ?? 'there is no systemctl'}`);
+    await removeRke2Pods(target, k3s);
+  } else if (result?.code !== 0) note(`now stop etcd, in another terminal: systemctl stop ${unit}`);
 }
 
 /** Describes each component of the control plane that is still running. */

@@ -25,6 +25,8 @@ export interface K3sServer {
   token: string | undefined;
   /** The port at which other servers join. */
   port: string;
+  /** The setting container-runtime-endpoint. Without it, the server runs its own containerd. */
+  runtime: string | undefined;
 }
 
 /** The components on this node that a restore stops. */

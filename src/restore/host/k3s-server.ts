@@ -34,6 +34,7 @@ export async function findK3sServer(node: Node, program: K3sProgram): Promise<Co
     directory: join(read('data-dir') ?? `/var/lib/rancher/${program}`, 'server'),
     token: tokenFile === undefined ? read('token') : (await readText(node, tokenFile))?.trim(),
     port: program === 'rke2' ? RKE2_PORT : (read('supervisor-port') ?? read('https-listen-port') ?? '6443'),
+    runtime: read('container-runtime-endpoint'),
   };
   const address = read('node-ip')?.split(',')[0] ?? (await detectIdentity(read('flannel-iface'))).address;
   const name = read('node-name') ?? (await detectIdentity()).name;

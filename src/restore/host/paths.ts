@@ -128,6 +128,7 @@ interface ProgramOptions {
   variables?: Record<string, string> | undefined;
 }
 
+export const SYSTEM_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 const MAX_OUTPUT_BYTES = 16 * 2 ** 20;
 
 /**
@@ -139,7 +140,7 @@ export function runProgram(
   [file, ...args]: readonly [string, ...string[]],
   { path, signal, variables }: ProgramOptions,
 ): Promise<ProgramResult | undefined> {
-  const env = { PATH: path ?? '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', ...variables };
+  const env = { PATH: path ?? SYSTEM_PATH, ...variables };
   return new Promise((resolve, reject) => {
     execFile(file, args, { env, signal, maxBuffer: MAX_OUTPUT_BYTES }, (error, stdout, stderr) => {
       const output = `${stdout}${stderr}`;

@@ -128,7 +128,6 @@ function describeConsequences(
         'Keep those machines away from clients until they have joined.',
     k3s !== undefined &&
       `${k3s.program} starts its controllers together with etcd. They act on the restored data at once, and kubelets stop pods that it does not list.`,
-    k3s?.program === 'rke2' && 'All pods on this server are stopped, with rke2-killall.sh. This is untested.',
     servesOtherNodes &&
       `The API servers of other nodes use this member, so their controllers would act on the restored data at once. First stop them on every other control-plane node:\n\n  ${STOP_CONTROLLERS}\n\n` +
         'restore --accept starts them again. On a node without etcd, move the files back yourself.',
