@@ -8,7 +8,13 @@ import { warnOfAlarms } from './data/member-data.ts';
 import { formatCompactTime } from './data/swap.ts';
 import { checkFree, exists, listDirectory, move } from '../util/fs.ts';
 import { type ControlPlane, findControlPlane, NoEtcdError } from './host/find-control-plane.ts';
-import { K3S_UNITS, type K3sProgram } from './host/k3s-server.ts';
+import {
+  findInstallation,
+  getDefaultDataDir,
+  type Installation,
+  K3S_UNITS,
+  type K3sProgram,
+} from './host/k3s-server.ts';
 import type { Node } from './host/paths.ts';
 import { findLockHolder } from './host/processes.ts';
 import { restoreInto } from './into.ts';
@@ -36,26 +42,40 @@ export async function findDistribution(node: Node): Promise<Distribution | undef
     if (error instanceof Failure) return error; // the restore reports it, unless a distribution is found
     throw error;
   });
-  for (const program of ['k3s', 'rke2'] as const) {
-    const directory = `/var/lib/rancher/${program}/server`;
-    // A new machine has only the unit. RKE2 installs it on agents too, but it is not enabled there.
-    const traces = [directory, `/etc/systemd/system/multi-user.target.wants/${K3S_UNITS[program]}.service`];
-    const found = await Promise.all(traces.map((path) => exists(node.toLocalPath(path))));
-    if (found.includes(true) && (await isInUse(node, program, own)))
-      return {
-        name: program,
-        k3s: program,
-        snapshots: `${directory}/db/snapshots`,
-        describe: describeReset(program, directory),
-      };
-  }
+  const installations = (
+    await Promise.all([findInstallation(node, 'k3s'), findInstallation(node, 'rke2')])
+  ).filter((one) => one !== undefined);
+  for (const one of installations)
+    if (one.role === 'server' && (await isInUse(node, one, own))) return toDistribution(one);
+
   // A node with its own etcd can also run the pods of another one.
-  return own instanceof NoEtcdError ? findOtherDistribution(node, own) : undefined;
+  if (!(own instanceof NoEtcdError)) return undefined;
+  const other = await findOtherDistribution(node, own);
+  if (other !== undefined || own.hasPods) return other;
+
+  const agent = installations.find(({ role }) => role === 'agent');
+  if (agent !== undefined)
+    throw new NoEtcdError(
+      `this node is an agent of ${agent.program}, and has no etcd. Run the command on a server`,
+      false,
+    );
+  return installations.map(toDistribution)[0];
 }
 
+const toDistribution = ({ program, dataDir, snapshots }: Installation): Distribution => ({
+  name: program,
+  k3s: program,
+  snapshots,
+  describe: describeReset(program, dataDir),
+});
+
 /** Whether the files of k3s or RKE2 are current, and not leftovers beside another etcd. */
-async function isInUse(node: Node, program: string, own: ControlPlane | Failure): Promise<boolean> {
-  const base = `/var/lib/rancher/${program}/`;
+async function isInUse(
+  node: Node,
+  installation: Installation,
+  own: ControlPlane | Failure,
+): Promise<boolean> {
+  const base = `${installation.dataDir}/`;
   const database = node.toLocalPath(join(base, 'server/db/etcd', DATABASE));
   const hasOwnPods = `${node.manifests}/`.startsWith(`${node.toLocalPath(base)}/`);
   if (hasOwnPods || (await findLockHolder(node, database)) !== undefined) return true;
@@ -69,7 +89,7 @@ async function isInUse(node: Node, program: string, own: ControlPlane | Failure)
 }
 
 /** The steps of docs.k3s.io/cli/etcd-snapshot and docs.rke2.io/backup_restore, with the flags of `runReset`. */
-const describeReset = (program: K3sProgram, directory: string) => (file: string) =>
+const describeReset = (program: K3sProgram, dataDir: string) => (file: string) =>
   `With systemd and outside a container, etcd-upkeep restore does the following itself. In a script, add --yes --start.
 
 On every server:
@@ -78,7 +98,7 @@ On every server:
 
 On this server, with the flags of its unit. On a new machine, add --token with the old token:
 
-  ${program} server --cluster-reset --cluster-reset-restore-path='${file}' --etcd-s3=false --server=
+  ${program} server --cluster-reset --cluster-reset-restore-path='${file}' --etcd-s3=false --server=${dataDir === getDefaultDataDir(program) ? '' : ` --data-dir='${dataDir}'`}
 
 It can exit with 0 after a failure. If its log says that the membership has been reset:
 
@@ -88,7 +108,7 @@ It can exit with 0 after a failure. If its log says that the membership has been
 Then on every other server, whose data it replaces. First set server to https://THIS-SERVER:${program === 'k3s' ? 6443 : 9345}, and token,
 in its unit or configuration. Otherwise it can start a second, empty cluster.
 
-  mv ${directory}/db/etcd ${directory}/db/etcd-before-restore-$(date +%s)
+  mv ${dataDir}/server/db/etcd ${dataDir}/server/db/etcd-before-restore-$(date +%s)
   systemctl start ${K3S_UNITS[program]}
 `;
 

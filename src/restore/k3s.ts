@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { mkdir, open, rm, writeFile } from 'node:fs/promises';
+import { mkdir, open, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { ArchivedFile } from '../backup/files.ts';
 import { TRAILER_BYTES } from '../backup/verify.ts';
@@ -16,7 +16,7 @@ import { findK3sServer } from './host/k3s-server.ts';
 import type { Node } from './host/paths.ts';
 import { readText, RESTORE_DROP_IN } from './host/systemd.ts';
 import type { RestoreJournal } from './journal.ts';
-import { refusalError, stepError } from './plan/errors.ts';
+import { refusalError, stepError, unmovableDataError } from './plan/errors.ts';
 import type { Snapshot } from './source.ts';
 import type { Target } from './target.ts';
 import { listVoters, type RunningCluster } from './plan/members.ts';
@@ -104,6 +104,15 @@ export async function convertForReset(path: string): Promise<void> {
   await file.sync();
 }
 
+/** A reset would replace a symlink with a directory on another disk, and cannot rename a mount point. @throws Failure */
+export async function refuseUnmovableData({ node, data, k3s }: Target): Promise<void> {
+  if (k3s === undefined) return;
+  const isLink = data !== join(node.toLocalPath(join(k3s.directory, 'db')), 'etcd');
+  // A bind mount can have the device number of its parent.
+  const mounts = (await readFile('/proc/self/mounts', 'utf8')).split('\n').map((line) => line.split(' ')[1]);
+  if (isLink || mounts.includes(data.replaceAll(' ', String.raw`\040`))) throw unmovableDataError(k3s);
+}
+
 /** Makes the snapshot from the data that etcdutl has built, because k3s does not raise the revision. */
 export async function prepareReset({ work }: Target): Promise<void> {
   await move(join(work, NEW, 'snap/db'), join(work, SNAPSHOT));
@@ -169,14 +178,28 @@ async function runReset(target: Target, server: K3sServer, snapshot?: string): P
     return { output: `it did not finish within ${TIMEOUT_MS / 60_000} minutes` };
   });
   await stopControlPlane(target, 0);
-  // k3s keeps what it has replaced, which was only the empty place, or the result of a failed attempt.
   for (const name of await listDirectory(home))
-    if (name.startsWith('etcd-old-') && !before.includes(name))
-      await rm(join(home, name), { recursive: true });
+    if (name.startsWith('etcd-old-') && !before.includes(name)) await removeReplaced(join(home, name), data);
   if (result === undefined) return `there is no program ${file}`;
   if (result.output.includes(SUCCESS)) return undefined;
   const lines = result.output.trim().split('\n');
   return lines.findLast((line) => /level=(?:fatal|error)/.test(line)) ?? lines.at(-1);
+}
+
+/** What k3s itself keeps in etcd's data directory. */
+export const K3S_DATA_FILES = [DATA, 'name', 'config', 'tombstone'];
+
+/**
+ * Removes the directory that a reset has renamed. Its `member` is only the empty place, or the result of a failed attempt.
+ * Other files, such as an operator's copy of the database, go back to where they were.
+ */
+async function removeReplaced(replaced: string, data: string): Promise<void> {
+  await mkdir(data, { recursive: true, mode: 0o700 });
+  for (const name of await listDirectory(replaced)) {
+    if (K3S_DATA_FILES.includes(name)) await rm(join(replaced, name), { recursive: true });
+    else await move(join(replaced, name), join(data, name));
+  }
+  await rmdir(replaced);
 }
 
 /** k3s takes the last value of a repeated flag, but refuses a flag in both its forms. */

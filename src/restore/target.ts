@@ -10,7 +10,7 @@ import { ignoreErrors } from '../util/fs.ts';
 import { assumeNewMachine, type ControlPlane, findControlPlane } from './host/find-control-plane.ts';
 import type { Node } from './host/paths.ts';
 import { type Journal, readJournal, WORK, writeJournal } from './journal.ts';
-import { layoutError } from './plan/errors.ts';
+import { layoutError, unmovableDataError } from './plan/errors.ts';
 
 /** The node being restored: its etcd member, data directory, journal and progress output. */
 export interface Target extends ControlPlane, RestoreLock {
@@ -43,6 +43,8 @@ export async function openTarget(
   const data = node.toLocalPath(controlPlane.member.dataDir);
   await mkdir(data, { recursive: true, mode: 0o700 });
   const home = controlPlane.k3s ? dirname(data) : data;
+  if (controlPlane.k3s && (await lstat(data)).dev !== (await lstat(home)).dev)
+    throw unmovableDataError(controlPlane.k3s);
   await checkOneDisk(node, data, home);
   const lock = await lockDataDirectory(home, node.toHostPath(home), caller.signal);
   let journal = await readJournal(home);

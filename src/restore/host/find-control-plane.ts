@@ -19,6 +19,8 @@ import { findUnit, type Unit } from './systemd.ts';
 export interface K3sServer {
   program: 'k3s' | 'rke2';
   unit: Unit;
+  /** Whether the unit starts at boot. */
+  isEnabled: boolean;
   /** The host path of the directory `server`. */
   directory: string;
   /** The token in its settings. Without one, the server uses the file `token` in `directory`. */

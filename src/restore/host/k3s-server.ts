@@ -1,14 +1,15 @@
-import { extname, join } from 'node:path';
+import { extname, join, resolve } from 'node:path';
 import { parse } from 'yaml';
+import { Failure } from '../../errors.ts';
 import { exists, listDirectory } from '../../util/fs.ts';
 import { getAt } from '../../util/json.ts';
 import { layoutError, misconfiguredError } from '../plan/errors.ts';
-import { parseFlags, UNKNOWN } from './command-line.ts';
+import { type Command, parseFlags, UNKNOWN } from './command-line.ts';
 import { type ControlPlane, detectIdentity, type K3sServer } from './find-control-plane.ts';
 import type { LocalMember } from './member.ts';
 import type { Node } from './paths.ts';
 import { toConnectHost } from './processes.ts';
-import { findUnit, readText, type Unit } from './systemd.ts';
+import { findUnit, readText } from './systemd.ts';
 
 // Reads the settings of a k3s server. RKE2 is built on k3s, and has the same settings and files under its own name.
 
@@ -18,22 +19,78 @@ export type K3sProgram = K3sServer['program'];
 const SHORT_FLAGS: Record<string, string> = { c: 'config', d: 'data-dir', i: 'node-ip', t: 'token' };
 const RKE2_PORT = '9345';
 
+export const getDefaultDataDir = (program: K3sProgram): string => `/var/lib/rancher/${program}`;
+
+const isUnitEnabled = (node: Node, name: string): Promise<boolean> =>
+  exists(node.toLocalPath(`/etc/systemd/system/multi-user.target.wants/${name}.service`));
+
+/** What a node has of k3s or RKE2. Paths are host paths. */
+export interface Installation {
+  program: K3sProgram;
+  /** `unused` has only the unit of a server, which is not enabled and has never run. */
+  role: 'server' | 'agent' | 'unused';
+  dataDir: string;
+  snapshots: string;
+}
+
+/** Unlike `findK3sServer`, this needs no systemd, and refuses nothing: the files may be leftovers beside another etcd. */
+export async function findInstallation(node: Node, program: K3sProgram): Promise<Installation | undefined> {
+  const unit = await findUnit(node, K3S_UNITS[program]).catch(ignoreFailure);
+  const settings = await readSettings(node, program, unit ?? { args: [], env: new Map() }).catch(
+    ignoreFailure,
+  );
+  const readPath = (name: string): string | undefined => {
+    const path = settings?.read(name);
+    return path?.includes(UNKNOWN) === false ? resolve('/', path) : undefined;
+  };
+  const dataDir = readPath('data-dir') ?? getDefaultDataDir(program);
+  const found = {
+    program,
+    dataDir,
+    snapshots: readPath('etcd-snapshot-dir') ?? join(dataDir, 'server/db/snapshots'),
+  };
+
+  const has = (name: string): Promise<boolean> => exists(node.toLocalPath(join(dataDir, name)));
+  if ((await has('server')) || (await isUnitEnabled(node, K3S_UNITS[program])))
+    return { ...found, role: 'server' };
+  // RKE2 installs the unit of a server on agents too.
+  if (await isUnitEnabled(node, `${program}-agent`)) return { ...found, role: 'agent' };
+  if (unit?.args[1] !== 'server') return undefined;
+  return { ...found, role: (await has('agent/kubelet.kubeconfig')) ? 'agent' : 'unused' };
+}
+
+function ignoreFailure(error: unknown): undefined {
+  if (error instanceof Failure) return undefined;
+  throw error;
+}
+
 /** @returns undefined if systemd does not run the server @throws Failure `configuration` if its settings are uncertain */
 export async function findK3sServer(node: Node, program: K3sProgram): Promise<ControlPlane | undefined> {
   const unit = await findUnit(node, K3S_UNITS[program]);
   if (unit?.args[1] !== 'server') return undefined;
   if (unit.args.some((arg) => arg.includes(UNKNOWN)))
     throw layoutError(`an argument in ${unit.source} is only known at run time. Nothing was changed`);
-  const read = await readSettings(node, program, unit);
+  const { read, etcdFlags } = await readSettings(node, program, unit);
   if (read('disable-etcd') === 'true' || read('datastore-endpoint') !== undefined)
     throw layoutError(`${program} on this node runs no etcd. Run the command on a node that does`);
+  const base = read('data-dir') ?? getDefaultDataDir(program);
+  if (!base.startsWith('/'))
+    throw layoutError(`the data-dir of ${program} is a relative path. Nothing was changed. Make it absolute`);
+  const moved = etcdFlags.find((flag) => /^-*(?:data|wal)-dir=/.test(flag));
+  if (moved !== undefined)
+    throw layoutError(
+      `${program} has the etcd-arg ${moved}, but its reset writes only to ${base}/server/db/etcd. Nothing was changed. ` +
+        "Move etcd's files there, and remove that setting",
+    );
+
   const tokenFile = read('token-file');
   const k3s = {
     program,
     unit,
-    directory: join(read('data-dir') ?? `/var/lib/rancher/${program}`, 'server'),
+    directory: join(base, 'server'),
     token: tokenFile === undefined ? read('token') : (await readText(node, tokenFile))?.trim(),
     port: program === 'rke2' ? RKE2_PORT : (read('supervisor-port') ?? read('https-listen-port') ?? '6443'),
+    isEnabled: await isUnitEnabled(node, K3S_UNITS[program]),
     runtime: read('container-runtime-endpoint'),
   };
   const address = read('node-ip')?.split(',')[0] ?? (await detectIdentity(read('flannel-iface'))).address;
@@ -42,7 +99,7 @@ export async function findK3sServer(node: Node, program: K3sProgram): Promise<Co
 }
 
 /** Flags override the configuration files, which override variables. Of a list, only the first entry is read. */
-async function readSettings(node: Node, program: K3sProgram, { args, env }: Unit) {
+async function readSettings(node: Node, program: K3sProgram, { args, env }: Command) {
   const flags = new Map<string, string>();
   for (const [given, value] of parseFlags(args).flags) {
     const name = SHORT_FLAGS[given] ?? given;
@@ -64,10 +121,16 @@ async function readSettings(node: Node, program: K3sProgram, { args, env }: Unit
       throw misconfiguredError(`${path} is not valid YAML. Correct it`); // the parser's message quotes the file
     }
   }
-  return (name: string): string | undefined => {
+
+  const read = (name: string): string | undefined => {
     const [inFile] = [files.map((file) => getAt(file, name)).findLast(Boolean)].flat();
     return (flags.get(name) ?? (typeof inFile === 'string' ? inFile : readVariable(name))) || undefined;
   };
+  const etcdFlags = [
+    ...parseFlags(args).flags.flatMap(([name, value]) => (name === 'etcd-arg' ? value : [])),
+    ...files.flatMap((file) => [getAt(file, 'etcd-arg'), getAt(file, 'etcd-arg+')].flat()),
+  ].filter((flag) => typeof flag === 'string');
+  return { read, etcdFlags };
 }
 
 /** The addresses and files are fixed in k3s' pkg/etcd/etcd.go. A new machine has no certificates before its reset. */

@@ -10,3 +10,10 @@ export const argumentError = defineError('configuration', 'argument-invalid');
 export const layoutError = defineError('configuration', 'restore-layout-unsupported');
 export const misconfiguredError = defineError('configuration', 'restore-node-misconfigured');
 export const stepError = defineError('step', 'restore-step-failed');
+
+export const unmovableDataError = ({ program, directory }: { program: string; directory: string }): Failure =>
+  layoutError(
+    `${directory}/db/etcd is a symlink or a mount point, but a reset of ${program} renames it. Nothing was changed. Stop ` +
+      `${program}, and make ${directory}/db the symlink or mount point instead, with the data in its directory etcd. Then ` +
+      'run the same command again',
+  );

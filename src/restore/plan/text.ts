@@ -200,6 +200,7 @@ export function listNextSteps(
     : 'Restart kubelet on every node, workers too: systemctl restart kubelet';
   return [
     member.isUnprovisioned && describeSetUp(member),
+    k3s?.isEnabled === false && `Start ${k3s.program} at every boot: systemctl enable ${member.unit}`,
     member.isUnprovisioned &&
       plan?.hasAlarms &&
       'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm',
