@@ -19,6 +19,7 @@ import {
   type RestoreJournal,
 } from './journal.ts';
 import { finishJoin, prepareReset, resetCluster } from './k3s.ts';
+import { outdateKeys, resetKeyTimes, saveKeys } from './k3s-keys.ts';
 import { refusalError } from './plan/errors.ts';
 import { describeWritableClusters, writableClusterError } from './plan/phases.ts';
 import type { Target } from './target.ts';
@@ -76,7 +77,8 @@ async function runPhase(
   switch (journal.phase) {
     case 'stop':
       note(describeStop(target));
-      return stopControlPlane(target);
+      await stopControlPlane(target);
+      return saveKeys(target, journal);
     case 'wait':
       return firstNode && waitForOldCluster(target, firstNode, options.waitMs);
     case 'copy':
@@ -93,6 +95,7 @@ async function runPhase(
     case 'swap':
       // systemd or a person may have started etcd since it was stopped.
       await stopControlPlane(target, ['build', 'stop'].includes(firstPhase) ? 0 : undefined);
+      if (firstNode === undefined) await outdateKeys(target, journal);
       return k3s && firstNode ? resetCluster(target, k3s, firstNode) : swapData(target, journal);
     case 'start':
       if (member.isUnprovisioned) return;
@@ -109,6 +112,7 @@ async function runPhase(
       return member.isUnprovisioned ? undefined : markAccepted(target);
     case 'clean':
       await finishJoin(target);
+      await resetKeyTimes(target, journal);
       return removeTempFiles(target.home);
     case 'undo':
     case 'restart':

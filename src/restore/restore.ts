@@ -19,6 +19,7 @@ import { findK3sServer } from './host/k3s-server.ts';
 import { openNode } from './host/paths.ts';
 import { restoreDirectory } from './into.ts';
 import type { Journal } from './journal.ts';
+import { locateOldKeys } from './k3s-keys.ts';
 import { runPhases } from './phases.ts';
 import { refuseForceNewCluster } from './plan/diagnosis.ts';
 import { refusalError, stepError } from './plan/errors.ts';
@@ -188,8 +189,13 @@ If it is not, run this on every restored node: etcd-upkeep restore --undo. Then 
   const kept = (await exists(join(home, oldData)))
     ? `The old data is in ${node.toHostPath(home)}/${oldData}. Remove it when the cluster works.\n`
     : '';
+  const keys = locateOldKeys(target, journal);
+  const keptKeys =
+    keys && (await exists(keys))
+      ? `The old keys are in ${node.toHostPath(keys)}. Remove them with the old data.\n`
+      : '';
   const steps = [...joinStep, ...afterwards].map((step) => `- ${step}\n`).join('');
-  return `${done}\n${kept}${steps && `\nYour next steps:\n${steps}`}`;
+  return `${done}\n${kept}${keptKeys}${steps && `\nYour next steps:\n${steps}`}`;
 }
 
 const describeCheck = ({ pods }: Target): string =>

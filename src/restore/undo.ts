@@ -19,6 +19,7 @@ import {
 import { exists, listDirectory } from '../util/fs.ts';
 import { type Journal, readJournal, removeTempFiles, removeWork } from './journal.ts';
 import { finishJoin } from './k3s.ts';
+import { putKeysBack } from './k3s-keys.ts';
 import { mergePeers, type RunningCluster } from './plan/members.ts';
 import { describeBlocker, isMemberRemoved, listPeers, needsOldData, noOldDataError } from './plan/phases.ts';
 import type { Target } from './target.ts';
@@ -143,6 +144,7 @@ async function putOldDataBack(target: Target, journal: Journal): Promise<Journal
   await stopControlPlane(target);
   await finishJoin(target);
   await swapBack(target, undoing);
+  await putKeysBack(target, undoing);
   return undoing;
 }
 
