@@ -110,19 +110,28 @@ async function explainRefusal(attempt: () => Promise<string | undefined>): Promi
   }
 }
 
+/** The running members' views of the cluster that this node joins. */
+const surveyJoined = async (target: Target, journal: JoinJournal): Promise<RunningCluster[]> =>
+  (await surveyPeers(target, listPeers(journal))).clusters.filter(({ id }) => id === journal.clusterId);
+
 /** Finds this node's member in the cluster that it joins, and the client URLs of that cluster. */
-async function findJoined(target: Target, journal: JoinJournal) {
-  for (const cluster of (await surveyPeers(target, listPeers(journal))).clusters) {
-    const self = findSelf(target.member, cluster.members);
-    if (cluster.id === journal.clusterId && self) return { ...self, urls: listClientUrls(cluster) };
+function findJoined({ member }: Target, views: readonly RunningCluster[]) {
+  for (const cluster of views) {
+    const self = findSelf(member, cluster.members);
+    if (self) return { ...self, urls: listClientUrls(cluster) };
   }
   return undefined;
 }
 
 /** Tries to promote this member. etcd refuses until the learner has caught up. */
 export async function promoteMember(target: Target, journal: JoinJournal): Promise<Health> {
-  const self = await findJoined(target, journal);
-  if (!self) return { isHealthy: false, detail: 'no running member of the cluster lists this member' };
+  const views = await surveyJoined(target, journal);
+  const self = findJoined(target, views);
+  if (!self) {
+    // k3s cannot add itself while the cluster is down, or has another learner.
+    const awaitsPeers = views.every(({ members }) => members.some(({ isLearner }) => isLearner));
+    return { isHealthy: false, detail: 'no running member of the cluster lists this member', awaitsPeers };
+  }
   try {
     if (self.isLearner) await withClient(target, self.urls, (client) => client.promoteMember(self.id));
     return { isHealthy: true, detail: '' };
@@ -133,7 +142,7 @@ export async function promoteMember(target: Target, journal: JoinJournal): Promi
 
 /** Removes the member that an unfinished join has added. A learner that stays would block every other join. */
 export async function leaveCluster(target: Target, journal: JoinJournal): Promise<void> {
-  const self = await findJoined(target, journal);
+  const self = findJoined(target, await surveyJoined(target, journal));
   if (self === undefined || (journal.phase === 'add' && !self.isLearner)) return;
   if (!(await tryWrite(target, self.urls, (client) => client.removeMember(self.id))))
     target.note(`the cluster still lists this member. To remove it: etcdctl member remove ${self.id}`);

@@ -18,6 +18,7 @@ import {
   moveBack,
   readBindAddress,
 } from './static-pods.ts';
+import { watchUnit } from './unit-exits.ts';
 
 // Stops and starts the control plane of this node. Every step can be repeated.
 
@@ -197,26 +198,32 @@ export async function startAll({ node, pods }: Target): Promise<void> {
 }
 
 async function waitFor(
-  { member, whileIdle, note, signal }: Target,
+  target: Target,
   what: string,
   advice: string,
   probe: () => Promise<Health>,
 ): Promise<void> {
-  const hasUnit = member.unit !== undefined && what !== 'kube-apiserver';
-  const log = hasUnit ? `journalctl -u ${member.unit}` : 'crictl ps --all, crictl logs ID';
+  const { member, whileIdle, note, signal } = target;
+  const unit = what === 'kube-apiserver' ? undefined : member.unit;
+  const log = unit === undefined ? 'crictl ps --all, crictl logs ID' : `journalctl -u ${unit}`;
+  const notReadyError = (problem: string): Failure =>
+    new Failure('unreachable', 'restore-not-ready', `${problem}. Check its log (${log}). ${advice}`);
+  const checkUnit = unit === undefined ? undefined : watchUnit(target, unit);
+
   let remindAt = REMIND_MS;
   for await (const { elapsedMs: now } of poll({ pauseMs: POLL_MS, signal, whileIdle })) {
-    const { isHealthy, detail } = await probe();
+    const { isHealthy, detail, awaitsPeers } = await probe();
     if (isHealthy) return;
+
+    const exit = await checkUnit?.(now, awaitsPeers);
+    if (exit !== undefined) throw notReadyError(exit);
     if (now >= remindAt) {
       note(`waiting for ${what}: ${detail}`);
       remindAt = now + REMIND_MS;
     }
     if (now > START_TIMEOUT_MS)
-      throw new Failure(
-        'unreachable',
-        'restore-not-ready',
-        `${what} did not become ready within ${START_TIMEOUT_MS / 60_000} minutes: ${detail}. Check its log (${log}). ${advice}`,
+      throw notReadyError(
+        `${what} did not become ready within ${START_TIMEOUT_MS / 60_000} minutes: ${detail}`,
       );
   }
 }

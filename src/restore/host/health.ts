@@ -14,6 +14,8 @@ const MAX_BYTES = 2 ** 16;
 export interface Health {
   isHealthy: boolean;
   detail: string;
+  /** Set if another node has to act before this one can become healthy. */
+  awaitsPeers?: boolean;
 }
 
 interface Tls {

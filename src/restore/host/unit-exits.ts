@@ -1,0 +1,65 @@
+import type { Target } from '../target.ts';
+
+/** A unit keeps exiting once it has exited this often, over this time. A joining k3s exits until the first server is ready. */
+const MAX_EXITS = 3;
+const PATIENCE_MS = 60_000;
+const CHECK_MS = 1000;
+const MAX_LINE_LENGTH = 1000;
+/** The fatal lines of logrus, zap, capnslog, klog and the Go runtime. */
+const FATAL = /level=(?:fatal|panic)|"level":"(?:fatal|panic)"| C \| |^F\d{4} |^panic: |^fatal error: /;
+const ERROR = /level=error|"level":"error"|^Error: /;
+
+/**
+ * Watches a unit that was just started, and prints why it exits.
+ * @returns a function to poll, which returns the reason once there is no point in waiting. Restarts do not count while the
+ *   unit `awaitsPeers`
+ */
+export function watchUnit(target: Target, unit: string) {
+  const since = Math.floor(Date.now() / 1000) - 1;
+  let checkAt = 0;
+  let restarts = Infinity;
+  let exitTimes: number[] = [];
+  let shown = '';
+  return async (elapsedMs: number, awaitsPeers = false): Promise<string | undefined> => {
+    if (awaitsPeers) exitTimes = [];
+    if (elapsedMs < checkAt) return undefined;
+    checkAt = elapsedMs + CHECK_MS;
+
+    const state = await readState(target, unit);
+    const hasRestarted = state.restarts > restarts;
+    restarts = state.restarts;
+    if (!hasRestarted && !state.hasFailed) return undefined;
+
+    const line = await readFatalLine(target, unit, since);
+    if (state.hasFailed) return `${unit} has failed: ${line}`;
+    exitTimes.push(elapsedMs);
+    if (exitTimes.length >= MAX_EXITS && elapsedMs - Math.min(...exitTimes) >= PATIENCE_MS)
+      return `${unit} keeps exiting: ${line}`;
+
+    const withoutTimes = line.replaceAll(/\d+/g, '');
+    if (withoutTimes !== shown) target.note(`${unit} has exited, and systemd starts it again: ${line}`);
+    shown = withoutTimes;
+    return undefined;
+  };
+}
+
+/** Without a working systemctl, the unit has neither failed nor restarted. */
+async function readState({ node, signal }: Target, unit: string) {
+  const result = await node.run(['systemctl', 'show', '--property=ActiveState,Job,NRestarts', unit], signal);
+  const text = result?.stdout ?? '';
+  return {
+    restarts: Number(/^NRestarts=(\d+)/m.exec(text)?.[1]),
+    // While the start is queued, the state is still that of an earlier run.
+    hasFailed: /^ActiveState=failed/m.test(text) && !/^Job=[1-9]/m.test(text),
+  };
+}
+
+async function readFatalLine({ node, signal }: Target, unit: string, since: number): Promise<string> {
+  const options = [`--since=@${since}`, '--lines=1000', '--output=cat'];
+  // Unlike --unit, this field leaves out what systemd says about the unit.
+  const result = await node.run(['journalctl', `_SYSTEMD_UNIT=${unit}.service`, ...options], signal);
+  const lines = (result?.stdout ?? '').trim().split('\n');
+  const line =
+    lines.findLast((one) => FATAL.test(one)) ?? lines.findLast((one) => ERROR.test(one)) ?? lines.at(-1);
+  return line?.replaceAll(/K10\w+::[^\s"]+/g, '[token]').slice(0, MAX_LINE_LENGTH) || 'it has logged nothing';
+}
