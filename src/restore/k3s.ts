@@ -17,6 +17,7 @@ import type { Node } from './host/paths.ts';
 import { readText, RESTORE_DROP_IN } from './host/systemd.ts';
 import type { RestoreJournal } from './journal.ts';
 import { refusalError, stepError, unmovableDataError } from './plan/errors.ts';
+import { K3S_DATA_FILES } from './plan/footprint.ts';
 import type { Snapshot } from './source.ts';
 import type { Target } from './target.ts';
 import { listVoters, type RunningCluster } from './plan/members.ts';
@@ -185,9 +186,6 @@ async function runReset(target: Target, server: K3sServer, snapshot?: string): P
   const lines = result.output.trim().split('\n');
   return lines.findLast((line) => /level=(?:fatal|error)/.test(line)) ?? lines.at(-1);
 }
-
-/** What k3s itself keeps in etcd's data directory. */
-export const K3S_DATA_FILES = [DATA, 'name', 'config', 'tombstone'];
 
 /**
  * Removes the directory that a reset has renamed. Its `member` is only the empty place, or the result of a failed attempt.

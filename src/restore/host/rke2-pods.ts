@@ -4,31 +4,19 @@ import { poll } from '../../util/async.ts';
 import { exists } from '../../util/fs.ts';
 import { getList, getString, tryParseJson } from '../../util/json.ts';
 import { stepError } from '../plan/errors.ts';
+import { locateAgent, RKE2_PODS } from '../plan/footprint.ts';
 import type { Target } from '../target.ts';
 import type { K3sServer } from './find-control-plane.ts';
 import { SYSTEM_PATH } from './paths.ts';
-import { COMPONENTS } from './static-pods.ts';
 
 // Stopping RKE2's unit ends kubelet and containerd, but no pod. This file ends the control plane as RKE2 itself does before
 // a reset: `RemoveDisabledPods` in its pkg/executor/staticpod/cleanup.go.
 // rke2-killall.sh is no alternative. It kills every workload, and older releases erase each mount that they cannot unmount.
 
-export const RKE2_PODS = [...COMPONENTS, 'cloud-controller-manager'];
 const SOCKET = '/run/k3s/containerd/containerd.sock';
 /** As a unit, the temporary containerd can be found and stopped even if the restore that started it was killed. */
 const UNIT = 'etcd-upkeep-containerd';
 const TIMEOUT_SECONDS = 120;
-
-/** The host paths of RKE2's agent. */
-export function locateAgent({ directory }: K3sServer) {
-  const base = dirname(directory);
-  return {
-    bin: join(base, 'bin'),
-    manifests: join(base, 'agent/pod-manifests'),
-    config: join(base, 'agent/etc/containerd/config.toml'),
-    root: join(base, 'agent/containerd'),
-  };
-}
 
 /** Removes the static pods of the control plane. RKE2's unit must be stopped. @throws Failure `step` */
 export async function removeRke2Pods(target: Target, server: K3sServer): Promise<void> {

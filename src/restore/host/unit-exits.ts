@@ -4,6 +4,8 @@ import type { Target } from '../target.ts';
 const MAX_EXITS = 3;
 const PATIENCE_MS = 60_000;
 const CHECK_MS = 1000;
+/** The unit was started at most this long before the wait began. Older lines of its log are of another run. */
+const START_MS = 10_000;
 const MAX_LINE_LENGTH = 1000;
 /** The fatal lines of logrus, zap, capnslog, klog and the Go runtime. */
 const FATAL = /level=(?:fatal|panic)|"level":"(?:fatal|panic)"| C \| |^F\d{4} |^panic: |^fatal error: /;
@@ -15,7 +17,6 @@ const ERROR = /level=error|"level":"error"|^Error: /;
  *   unit `awaitsPeers`
  */
 export function watchUnit(target: Target, unit: string) {
-  const since = Math.floor(Date.now() / 1000) - 1;
   let checkAt = 0;
   let restarts = Infinity;
   let exitTimes: number[] = [];
@@ -30,7 +31,7 @@ export function watchUnit(target: Target, unit: string) {
     restarts = state.restarts;
     if (!hasRestarted && !state.hasFailed) return undefined;
 
-    const line = await readFatalLine(target, unit, since);
+    const line = await readFatalLine(target, unit, elapsedMs);
     if (state.hasFailed) return `${unit} has failed: ${line}`;
     exitTimes.push(elapsedMs);
     if (exitTimes.length >= MAX_EXITS && elapsedMs - Math.min(...exitTimes) >= PATIENCE_MS)
@@ -54,8 +55,8 @@ async function readState({ node, signal }: Target, unit: string) {
   };
 }
 
-async function readFatalLine({ node, signal }: Target, unit: string, since: number): Promise<string> {
-  const options = [`--since=@${since}`, '--lines=1000', '--output=cat'];
+async function readFatalLine({ node, signal }: Target, unit: string, elapsedMs: number): Promise<string> {
+  const options = [`--since=-${Math.ceil((elapsedMs + START_MS) / 1000)}s`, '--lines=1000', '--output=cat'];
   // Unlike --unit, this field leaves out what systemd says about the unit.
   const result = await node.run(['journalctl', `_SYSTEMD_UNIT=${unit}.service`, ...options], signal);
   const lines = (result?.stdout ?? '').trim().split('\n');

@@ -1,11 +1,13 @@
 import { alignColumns, formatBytes, formatCount, formatDuration, formatWhen } from '../../util/format.ts';
 import type { MemberData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
+import type { Journal } from '../journal.ts';
 import type { ContentDifference } from '../preflight/compare.ts';
 import type { Snapshot } from '../source.ts';
 import type { Target } from '../target.ts';
 import { estimatePeakBytes, type RestorePlan } from './backup.ts';
 import { countPendingEntries, type Diagnosis } from './diagnosis.ts';
+import { listFootprint } from './footprint.ts';
 import { extractAddress, formatInitialCluster, formatMembers, type Peer, toPeer } from './members.ts';
 import { formatJoinCommand } from './phases.ts';
 
@@ -19,24 +21,27 @@ const BYTES_PER_SECOND = 150e6;
 const STOP_CONTROLLERS =
   'cd /etc/kubernetes && mkdir -p stopped-for-restore && mv manifests/kube-controller-manager.yaml manifests/kube-scheduler.yaml stopped-for-restore/';
 
+const RKE2_NOTICE =
+  'The static pods above are removed through the container runtime, and rke2 creates them again. Other pods keep running. ' +
+  'This is untested on a real RKE2.';
+
 /** The table at the top of every plan. */
 function formatRows(
   target: Target,
   { hasData }: Diagnosis,
+  method: Journal['method'],
   first: string[][],
   more: string[][] = [],
 ): string {
-  const { node, member, pods, home } = target;
-  const files = [...pods.values()].map(({ file }) => file).join(', ');
+  const { node, member, k3s, home } = target;
   const rows = [
     ...first,
     ['NODE', `${member.name}, ${describeEtcd(target)}`],
     ...more,
-    ...(files === '' ? [] : [['STOPS', `${files} in ${node.toHostPath(node.manifests)}`]]),
-    ...(member.unit === undefined ? [] : [['STOPS', `the systemd unit ${member.unit}`]]),
+    ...listFootprint(target, method),
     ['OLD DATA', hasData ? `kept, in ${node.toHostPath(home)}` : 'none'],
   ];
-  return `${alignColumns(rows).join('\n')}\n`;
+  return formatParagraphs(alignColumns(rows).join('\n'), k3s?.program === 'rke2' && RKE2_NOTICE);
 }
 
 /** Joins the paragraphs that apply. */
@@ -54,6 +59,7 @@ export function describeBackupPlan(
   const table = formatRows(
     target,
     diagnosis,
+    'backup',
     [
       ['BACKUP', snapshot.name],
       ...(snapshot.backup ? [['TAKEN', describeAge(snapshot.backup, now)]] : []),
@@ -89,7 +95,7 @@ export function describeRecoveryPlan(
   const pending = countPendingEntries(data);
   const source = `the data of this member: revision ${data.revision}${pending ? `, and WAL entries: ${pending}` : ''}`;
   return formatParagraphs(
-    formatRows(target, diagnosis, [
+    formatRows(target, diagnosis, 'from-member', [
       ['RECOVERS', source],
       ['WRITTEN', formatWhen(data.modifiedAt.toISOString(), now)],
     ]),
@@ -101,7 +107,7 @@ export function describeRecoveryPlan(
 
 export const describeJoinPlan = (target: Target, diagnosis: Diagnosis): string =>
   formatParagraphs(
-    formatRows(target, diagnosis, [
+    formatRows(target, diagnosis, 'join', [
       ['JOINS', `the restored or healthy cluster that it finds among ${formatMembers(diagnosis.peers)}`],
     ]),
     'This member starts without data as a learner, copies the data, and is promoted. It replaces any member with its address.',

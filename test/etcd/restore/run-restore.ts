@@ -1,8 +1,10 @@
+import { existsSync } from 'node:fs';
 import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { COMPILE_CACHE, getJobScript, runJob, startJob } from '../../support/process/run-job.ts';
 import { etcdutl } from '../../support/tools/tools.ts';
+import { watchNode } from './watch-node.ts';
 
 type Env = Record<string, string>;
 
@@ -17,12 +19,17 @@ export async function createPath(directory: string): Promise<string> {
 export const startRestore = async (directory: string, args: string[], env: Env) =>
   startJob({ ...env, PATH: await createPath(directory) }, { args: ['restore', ...args] });
 
-/** The restore of a node needs its own process, because it holds its lock until that exits. */
-export const runRestore = async (directory: string, args: string[], env: Env) =>
-  runJob(
-    { ...env, PATH: await createPath(directory) },
-    { args: ['restore', ...args], isCold: !args.includes('--into') },
-  );
+/** Runs `restore`. With --root, it also checks that the node has changed only as the plan says. */
+export async function runRestore(directory: string, args: string[], env: Env) {
+  const PATH = await createPath(directory);
+  const root = args.find((_, index) => args[index - 1] === '--root');
+  const isOnNode = !args.includes('--into');
+  await using watch = isOnNode && root && existsSync(root) ? await watchNode(root, args) : undefined;
+  // The restore of a node needs its own process, because it holds its lock until that exits.
+  const result = await runJob({ ...env, PATH }, { args: ['restore', ...args], isCold: isOnNode });
+  await watch?.check(result.stdout);
+  return result;
+}
 
 /** Starts a restore that kills itself after so many steps. Changes of members count only if it runs from the sources. */
 export async function startDyingRestore(

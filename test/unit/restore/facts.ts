@@ -57,7 +57,11 @@ export const fakeTarget = (member = SELF, pods: Target['pods'] = new Map()): Tar
   fake({
     member,
     pods,
-    node: fake<Target['node']>({ toHostPath: String, manifests: '/etc/kubernetes/manifests' }),
+    node: fake<Target['node']>({
+      toHostPath: String,
+      manifests: '/etc/kubernetes/manifests',
+      stopped: '/etc/kubernetes/stopped-for-restore',
+    }),
     home: '/var/lib/etcd',
     access: {},
     signal: new AbortController().signal,

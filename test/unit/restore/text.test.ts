@@ -47,7 +47,13 @@ const PLAN = fake<RestorePlan>({
 });
 const DAMAGED = { ...PLAN, hasAlarms: true, lostData: false, foreignTokens: [], notCompared: 'PROBLEM' };
 DAMAGED.compared = fake({ requiredWebhooks: [], isKubernetes: true });
-const K3S = { ...fakeTarget({ ...SELF, unit: 'k3s' }), k3s: fake<K3sServer>({ program: 'k3s' }) };
+const fakeServer = (program: K3sServer['program'], unit: string) => ({
+  ...fakeTarget({ ...SELF, unit }),
+  data: '/data/server/db/etcd',
+  home: '/data/server/db',
+  k3s: fake<K3sServer>({ program, directory: '/data/server' }),
+});
+const K3S = fakeServer('k3s', 'k3s');
 const NEEDS_TOKEN = { ...DAMAGED, files: [fake<ArchivedFile>({ path: '/server/token' })] };
 
 test('the plans', (t) => {
@@ -67,6 +73,7 @@ test('the plans', (t) => {
       NOW,
     ),
     join: text.describeJoinPlan(KUBEADM, fakeDiagnosis({ isHealthy: true })),
+    'join of RKE2': text.describeJoinPlan(fakeServer('rke2', 'rke2-server'), fakeDiagnosis()),
     'next steps': [
       text.listNextSteps(KUBEADM, fakeDiagnosis({ silent: [THREE] }), PLAN),
       text.listNextSteps(NEW_MACHINE, fakeDiagnosis(), DAMAGED),
