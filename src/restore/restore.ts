@@ -27,6 +27,7 @@ import { isSameMember, listOthers, type Peer, toPeer } from './plan/members.ts';
 import { formatJoinCommand, listPeers } from './plan/phases.ts';
 import { formatNames } from './plan/text.ts';
 import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
+import { reportProgress } from './progress.ts';
 import { adviseOnNode, selectBackup, useNodeStore } from './source.ts';
 import { openTarget, type Target } from './target.ts';
 import { decodeTicket, encodeTicket } from './ticket.ts';
@@ -36,7 +37,8 @@ import { undo } from './undo.ts';
 const START_WAIT_MS = 10_000;
 
 /** Restores a backup. @returns the exit code */
-export async function restore(given: RestoreArguments, context: CommandContext): Promise<number> {
+export async function restore(given: RestoreArguments, caller: CommandContext): Promise<number> {
+  using context = reportProgress(caller);
   try {
     await (given.into === undefined
       ? restoreNode(given, context)

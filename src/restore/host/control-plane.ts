@@ -29,7 +29,7 @@ const QUIET_MS = 2000;
 const LEFTOVER_MS = 45_000;
 const STOP_TIMEOUT_MS = 5 * 60_000;
 const START_TIMEOUT_MS = 5 * 60_000;
-const REMIND_MS = 15_000;
+const REMIND_MS = 10_000;
 
 export const describeStop = ({ member, pods }: Target): string =>
   member.isUnprovisioned

@@ -13,6 +13,7 @@ import { readSnapshotChunks } from '../../etcd/snapshot/chunks.ts';
 import { AGE_KEY } from '../../repository/node-directory.ts';
 import { checkFree, exists, ignoreErrors, readFreeBytes, readIfExists, writeNewFile } from '../../util/fs.ts';
 import type { RestoreArguments } from '../arguments.ts';
+import { tryWithClient } from '../cluster/client.ts';
 import { findEtcdutlProblem } from '../data/etcdutl.ts';
 import { readRemovedMembers, readStoredAlarms, readStoredMembers } from '../data/member-data.ts';
 import { readTls } from '../host/health.ts';
@@ -158,6 +159,12 @@ async function locateCurrentDatabase(target: Target): Promise<string | undefined
   const path = join(target.data, 'member/snap/db');
   if (!(await exists(path))) return undefined;
   if ((await findLockHolder(target.node, path)) === undefined) return path;
+  // After a start without a quorum, etcd accepts connections but does not respond. A snapshot would stall for a minute.
+  if (!(await tryWithClient(target, target.member.clientUrls, async () => true, DIAL_TIMEOUT_MS))) {
+    target.note(`etcd does not respond, so the backup is compared with ${target.node.toHostPath(path)}`);
+    return path;
+  }
+
   const copy = join(target.work, 'present.db');
   await rm(copy, { force: true });
   // A copy that fills the disk would stop the running etcd. The file itself is usually readable.
