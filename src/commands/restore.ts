@@ -67,10 +67,10 @@ export const command = defineCommand({
     '[NAME|latest|FILE | --before TIME] [--into DIR]\n--from-member | --join [HOST]\n--accept | --undo',
   help: `Run it as root on a control-plane node, for example through node-script. In a
 terminal and without arguments, it queries the other members and proposes the
-recovery that loses the least data. Restore one node, and run restore --join on
-the others, in any order. Check the data, then run restore --accept on every
-node. It shows a plan and prompts for confirmation. The old data is kept. To
-resume after an interruption, repeat the command.
+recovery that loses the least data. Restore one node, check the data, and run
+restore --accept. Run restore --join on the others: one that joins earlier also
+needs --accept. It shows a plan and prompts for confirmation. The old data is
+kept. To resume after an interruption, repeat the command.
 With --into, it restores into an empty directory on any machine.
 FILE is a snapshot or a copy of member/snap/db: plain, gzip, zip, zstd or age.
 ${STORE_HELP}

@@ -92,6 +92,8 @@ export interface JoinJournal extends BaseJournal {
   clusterId?: string;
   /** Set if that cluster had this member before. Its controllers are running, so there is nothing to accept. */
   isRejoin?: boolean;
+  /** Set if the controllers started without --accept, because another node had accepted the restore. */
+  isAcceptedByPeer?: boolean;
 }
 
 /** Holds the journal and unfinished files. It is next to etcd's data, so that every move is a rename. */

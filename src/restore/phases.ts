@@ -1,6 +1,12 @@
 import type { CommandContext } from '../cli/output.ts';
 import { Failure } from '../errors.ts';
-import { markAccepted, markPaused, tryDeleteRestoredLock, tryRecordLineage } from './cluster/records.ts';
+import {
+  hasPeerAccepted,
+  markAccepted,
+  markPaused,
+  tryDeleteRestoredLock,
+  tryRecordLineage,
+} from './cluster/records.ts';
 import { addMember, promoteMember } from './cluster/join.ts';
 import { announceRestore, findWritableClusters, waitForOldCluster } from './cluster/old-cluster.ts';
 import { waitForPeers } from './cluster/peers.ts';
@@ -49,21 +55,26 @@ export async function runPhases(target: Target, from: Journal, options: PhaseOpt
   let journal = from;
   for (;;) {
     const { phase } = journal;
-    const isPaused =
-      phase === 'done' || // The journal stays, for --undo.
-      (phase === 'wait' && !options.start) ||
-      (phase === 'look' &&
-        !options.accept &&
-        !target.member.isUnprovisioned &&
-        !target.k3s && // it starts its controllers together with etcd
-        !(journal.method === 'join' && journal.isRejoin));
-    if (isPaused && phase === 'look') await markPaused(target);
-    if (isPaused) return journal;
+    // After `done`, the journal stays for --undo.
+    if (phase === 'done' || (phase === 'wait' && !options.start)) return journal;
+    if (phase === 'look' && !options.accept && needsAcceptance(target, journal)) {
+      if (journal.method !== 'join' || !(await hasPeerAccepted(target))) {
+        await markPaused(target);
+        return journal;
+      }
+      target.note('another node has accepted this restore, so this one needs no --accept');
+      journal = { ...journal, isAcceptedByPeer: true };
+    }
+
     journal = (await runPhase(target, journal, options, from.phase)) ?? journal;
     target.signal.throwIfAborted();
     journal = await target.record({ ...journal, phase: order[order.indexOf(phase) + 1] ?? 'done' });
   }
 }
+
+/** k3s starts its controllers together with etcd, and those of a rejoined cluster are running already. */
+const needsAcceptance = ({ member, k3s }: Target, journal: Journal): boolean =>
+  !member.isUnprovisioned && !k3s && !(journal.method === 'join' && journal.isRejoin);
 
 /** @returns the journal, if the phase has changed it */
 async function runPhase(

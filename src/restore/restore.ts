@@ -72,6 +72,10 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
   const unfinished = await findUnfinished(target, given, context);
   if (unfinished === undefined && (given.accept || given.start) && !hasSource(given)) {
     await clearPaused(target); // the key may have outlived its restore
+    // A script that accepts on every node must not fail on one that has joined late.
+    const last = target.getJournal();
+    if (given.accept && last?.method === 'join' && last.phase === 'done' && last.isAcceptedByPeer)
+      return print(await describeResult(target, last));
     throw new Failure(
       'configuration',
       'restore-nothing-to-do',
@@ -177,8 +181,8 @@ async function describeResult(target: Target, journal: Journal): Promise<string>
       : [];
   if (journal.phase === 'look')
     return `${describeCheck(target)}
-${joinStep.map((step) => `${step}\n`).join('')}If the data is correct, run this on every ${target.pods.size > 0 ? 'control-plane node' : 'member'}: etcd-upkeep restore --accept
-If it is not, run this on every restored node: etcd-upkeep restore --undo. Then you can restore another backup.
+If the data is correct, run this here, and on each other node that asks for it: etcd-upkeep restore --accept
+${joinStep.map((step) => `${step}\nA node that joins after you have accepted needs no --accept.\n`).join('')}If the data is wrong, run this on every restored node: etcd-upkeep restore --undo. Then you can restore another backup.
 `;
   const { node, data, home, member } = target;
   const { backup, oldData, afterwards } = journal;

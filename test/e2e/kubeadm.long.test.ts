@@ -70,7 +70,7 @@ test('one broken member rejoins with one command', async () => {
   await assertThreeEqualMembers(plane);
 });
 
-test('after a quorum loss under load, no acknowledged write is lost', async () => {
+test('after a quorum loss under load, no acknowledged write is lost, and only the first node needs --accept', async () => {
   const acknowledged: string[] = [];
   const writer = (async () => {
     for (let index = 0; ; index += 1) {
@@ -81,7 +81,6 @@ test('after a quorum loss under load, no acknowledged write is lost', async () =
   await waitUntil('some writes', () => acknowledged.length > 10);
   await Promise.all([damageEtcd(getHost(plane, 1)), damageEtcd(getHost(plane, 2))]);
   await writer;
-  const joins = Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
   const known = await findNewestBackup(getHost(plane));
   assertMentions(await restoreOn(0), '--from-member');
   assert.notEqual(await findNewestBackup(getHost(plane)), known, "the member's data is stored as a backup");
@@ -90,8 +89,9 @@ test('after a quorum loss under load, no acknowledged write is lost', async () =
     acknowledged.filter((name) => !found.includes(name)),
     [],
   );
-  await joins;
-  await acceptEverywhere();
+  await first.shell('etcd-upkeep restore --accept');
+  await Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
+  for (const host of others) assert.equal(await host.shell('ls /etc/kubernetes/stopped-for-restore'), '');
   await assertControllersWork(plane, 'newer');
   await assertThreeEqualMembers(plane);
 });

@@ -46,6 +46,17 @@ export async function isAcceptedElsewhere(target: Target): Promise<boolean> {
   return own === undefined || (clusterId === own.clusterId && memberId !== own.memberId);
 }
 
+/** Like `isAcceptedElsewhere`, but false in any doubt, because the controllers start on this answer. */
+export async function hasPeerAccepted(target: Target): Promise<boolean> {
+  const isAccepted = await tryWithClient(target, target.member.clientUrls, async (client) => {
+    const own = await client.readState();
+    const [clusterId, memberId = ''] = (await client.get(ACCEPTED_KEY))?.split(' ') ?? [];
+    // A cluster of one keeps its IDs, so its backup can contain the acceptance of an earlier restore.
+    return clusterId === own.clusterId && (await client.get(toPausedKey(memberId))) === undefined;
+  });
+  return isAccepted ?? false;
+}
+
 /**
  * Records a restore in the restored cluster. It can be repeated. A failure is only noted, because the restore matters more.
  * @param origin.predecessors Runs will prune the backups of these clusters. Name only clusters that ran on this node: the

@@ -98,14 +98,16 @@ test('a healthy cluster goes back with three commands, although the joins start 
   await restoring.expectExit(0);
   assert.equal(await first.etcdctl('get', 'etcd-upkeep/lock'), ''); // of the restored backup's own run
   await early.expectExit(0);
+  for (const node of [first, second]) assert.deepEqual(node.running(), ['etcd', 'kube-apiserver']);
+  await restoreOn(first, '--accept');
+
+  // A node that joins now starts its controllers by itself.
   await using late = await confirmOn(third);
   await late.expectExit(0);
-  for (const node of cluster.nodes) assert.deepEqual(node.running(), ['etcd', 'kube-apiserver']);
-  await restoreOn(first, '--accept');
+  await third.untilRunning(...STATIC_PODS);
   for (const command of ['status', 'check', 'guard'])
-    assert.deepEqual(await listUnaccepted(command), ['cp-2', 'cp-3']);
-  await readKey(third); // waits until the member has applied the acceptance
-  await failOn(third, 2, 'not-confirmed', '--undo');
+    assert.deepEqual(await listUnaccepted(command), ['cp-2']);
+  await failOn(second, 2, 'not-confirmed', '--undo');
   for (const node of [second, third]) await restoreOn(node, '--accept');
   await assertOneCluster(cluster.nodes, 'then');
   const restored = await readStatus(third);
