@@ -75,7 +75,8 @@ export async function main(context: ProcessContext): Promise<number> {
       return EXIT.ok;
     }
     given.onLoaded();
-    const { command, env, storeChoice } = invocation;
+    const { command, env, storeChoice, warnings } = invocation;
+    for (const warning of warnings) output.warn(withCode('config-suspicious', warning));
     if (service && COMMAND_FLAGS[name]?.includes('store')) output.note(`settings from ${service.path}`);
     if (WITHOUT_DRY_RUN.has(name) && createEnvironmentReader(env).read('DRY_RUN'))
       output.note(

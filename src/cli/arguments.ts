@@ -20,7 +20,13 @@ import { type StoreChoice, UsageFailure } from './output.ts';
 /** What a command line requests: a help text, or a command with valid arguments. */
 type Invocation =
   | { help: string }
-  | { command: CommandDefinition; args: unknown; env: Environment; storeChoice: StoreChoice };
+  | {
+      command: CommandDefinition;
+      args: unknown;
+      env: Environment;
+      storeChoice: StoreChoice;
+      warnings: string[];
+    };
 
 /**
  * Finds the command in a command line, by default `run`. Options may precede it, as in etcdctl.
@@ -87,7 +93,8 @@ export async function parseInvocation(
     checkPositionals(name, command, positionals);
     checkConflicts(name, options, tokens);
     const line = createCommandLine(name, options, values, positionals);
-    return { command, ...applyFlags(name, command, args, env), args: command.parse?.(line) };
+    const warnings = listSuperfluous(options, tokens);
+    return { command, ...applyFlags(name, command, args, env), args: command.parse?.(line), warnings };
   } catch (error) {
     if (!(error instanceof ArgumentError)) throw error;
     throw new UsageFailure(
@@ -139,22 +146,37 @@ function checkPositionals(
     throw new ArgumentError(`${name} needs ${min === 1 ? 'an argument' : `${min} arguments`}`);
 }
 
-/** Refuses a command line of which a part would be ignored. @throws ArgumentError */
+/** Refuses a command line with which the command would do something else than was asked. @throws ArgumentError */
 function checkConflicts(name: string, options: Options, tokens: ReturnType<typeof scanArguments>): void {
   const given = tokens.filter((token) => token.kind === 'option');
   const argument = tokens.find((token) => token.kind === 'positional');
   for (const { name: option, value } of given) {
-    const { conflicts = [], ...rest } = options[option] ?? {};
+    const { conflicts = [], isUnique } = options[option] ?? {};
     const other = given.find((one) => conflicts.includes(one.name));
     if (other !== undefined)
       throw new ArgumentError(`${name}: specify --${option} or --${other.name}, not both`);
     if (argument !== undefined && conflicts.includes('ARGUMENT'))
       throw new ArgumentError(`${name}: specify ${JSON.stringify(argument.value)} or --${option}, not both`);
-    // As in etcdctl and kubectl, a later flag overrides that of an alias or a wrapper.
-    const isRepeatable = 'multiple' in rest || isFlag(option) || option === 'output';
-    if (!isRepeatable && given.some((one) => one.name === option && one.value !== value))
+    if (isUnique && given.some((one) => one.name === option && one.value !== value))
       throw new ArgumentError(`${name}: --${option} has two different values. Specify only one`);
   }
+}
+
+/** Describes the parts of a command line that have no effect. */
+function listSuperfluous(options: Options, tokens: ReturnType<typeof scanArguments>): string[] {
+  const given = tokens.filter((token) => token.kind === 'option');
+  const warnings = new Set<string>();
+  for (const { name, value } of given) {
+    const { ignores = [], ...rest } = options[name] ?? {};
+    for (const other of given)
+      if (ignores.includes(other.name)) warnings.add(`--${other.name} has no effect with --${name}`);
+
+    // As in etcdctl and kubectl, a later flag overrides that of an alias or a wrapper.
+    const isRepeatable = 'multiple' in rest || isFlag(name) || name === 'output';
+    if (!isRepeatable && given.some((one) => one.name === name && one.value !== value))
+      warnings.add(`--${name} has different values, and only the last one counts`);
+  }
+  return [...warnings];
 }
 
 /** Checks the options that have choices, and adds the functions that read the others. @throws ArgumentError */

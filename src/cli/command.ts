@@ -12,6 +12,10 @@ export interface Option {
   takesArgument?: true;
   /** The options that contradict this one. `ARGUMENT` stands for a positional argument. */
   conflicts?: readonly string[];
+  /** The options that are superfluous beside this one. They cause a warning. */
+  ignores?: readonly string[];
+  /** Set if the value selects what the command changes, so that two different values are refused. */
+  isUnique?: true;
   help: string;
 }
 

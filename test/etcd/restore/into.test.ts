@@ -61,6 +61,13 @@ test('the printed command starts etcd with the keys and leases, at a revision th
   assert.ok(revision > (await etcd.revision()) && Math.abs(revision - Date.now()) < 1e8, `${revision}`);
 });
 
+test('a superfluous --start causes only a warning', async () => {
+  const args = ['latest', '--into', join(out, 'started'), '--start'];
+  const { stderr } = assertCommandEnded(await runRestore(out, args, backedUp.env), 0);
+  assertMentions(stderr, '--start', 'config-suspicious');
+  assert.deepEqual(await readdir(join(out, 'started')), ['member']);
+});
+
 test('a backup is found by its path, and decrypted with the identity', async () => {
   await restore(join(backedUp.folder, name), 'stored', {});
   const key = await createAgeKey(out, 'key');

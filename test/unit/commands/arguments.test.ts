@@ -189,7 +189,7 @@ const REFUSED = [
   'fetch latest',
   'fetch latest a b',
   'fetch latest f --receipt ./f',
-  'fleet --max-age=1h --max-age=26h',
+  'restore --into=a --into=b',
   'diff latest',
   'diff latest a',
   'diff a b --top 0',

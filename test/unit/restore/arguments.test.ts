@@ -37,16 +37,31 @@ test('arguments that contradict each other are refused with exit code 2', async 
     'latest --undo',
     '--into out --undo',
     '--undo --accept',
-    '--undo --start',
     '--undo --ticket=t',
-    '--into=out --accept',
     '--into=out --ticket=t',
-    '--into=out --root=/host',
-    '--join --initial-cluster=a=http://a:2380',
+    '--into=out --initial-cluster=a=http://a:2380',
     '--into=a --into=b',
     '--before=2026-12-22 --before=2026-12-23',
   ])
     await assert.rejects(read(...line.split(' ')), { kind: 'configuration' }, line);
+});
+
+test('a superfluous flag causes one warning that names it', async () => {
+  for (const line of [
+    'restore latest --into=out --start',
+    'restore --into=out --accept',
+    'restore --into=out --root=/host',
+    'restore --undo --start',
+    ...['--undo', '--join', '--from-member', '--ticket=t'].map(
+      (flag) => `restore ${flag} --initial-cluster=a=http://a:2380`,
+    ),
+    'fleet --max-age=1h --max-age=26h',
+  ]) {
+    const [name = '', ...args] = line.split(' ');
+    const { warnings } = Object(await parseInvocation(COMMANDS, name, args));
+    assert.equal(warnings.length, 1, line);
+    assert.ok(warnings[0].startsWith(args.at(-1)?.split('=')[0]), line);
+  }
 });
 
 test('the command lines that a released version or its manual prints are accepted', async () => {
