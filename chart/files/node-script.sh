@@ -37,7 +37,10 @@ install_script() {
 }
 
 find_runtime() {
-  PATH=$PATH:/usr/local/bin:/opt/bin:/var/lib/rancher/rke2/bin
+  # RKE2 keeps ctr in its data-dir.
+  rke2=$(cat /etc/rancher/rke2/config.yaml /etc/rancher/rke2/config.yaml.d/*.y*ml 2>/dev/null | tr -d "\"'" |
+    sed -n 's|^ *data-dir: *\(/[^ ,]*\).*|\1|p' | tail -n 1)
+  PATH=$PATH:/usr/local/bin:/opt/bin:${rke2:-/var/lib/rancher/rke2}/bin
   if [ -z "${CONTAINERD_ADDRESS-}" ] && [ ! -d /run/crio ]; then
     for socket in /run/containerd/containerd.sock /run/k3s/containerd/containerd.sock; do
       [ ! -S $socket ] || export CONTAINERD_ADDRESS=$socket
@@ -80,7 +83,9 @@ collect_runs() {
   fi | sort -r | cut -d ' ' -f 2
 }
 
-# Prints the local images of etcd-upkeep, highest version first. Their label survives mirroring and retagging.
+sort_versions() { sort -t . -k 1,1nr -k 2,2nr -k 3,3nr; }
+
+# Prints the version and the name of each local image of etcd-upkeep, highest first. Their label survives mirroring and retagging.
 list_images() {
   title=org.opencontainers.image.title
   version=org.opencontainers.image.version
@@ -97,7 +102,7 @@ list_images() {
           ;;
       esac
     done
-  fi | sort -t . -k 1,1nr -k 2,2nr -k 3,3nr | cut -d ' ' -f 2
+  fi | sort_versions
 }
 
 pull_image() {
@@ -161,12 +166,13 @@ start_container() {
   else
     $runtime run --detach --null-io --net-host --with-ns pid:/proc/1/ns/pid "$@" "$image" $PREFIX$$ sh -c "$idle" &&
       $runtime tasks exec --exec-id check $PREFIX$$ sh -c "$SUPPORTED"
-  fi </dev/null >/dev/null 2>"$state/error" && return
+  fi </dev/null >"$state/package.json" 2>"$state/error" && return
   echo "  $image: $(tail -n 1 "$state/error")" >>"$state/errors"
   remove_container $$
   return 1
 }
-SUPPORTED='[ -e /app/chart/files/node-script.sh ] || { echo "this version is older than the node script" >&2; exit 1; }'
+SUPPORTED='[ -e /app/chart/files/node-script.sh ] || { echo "this version is older than the node script" >&2; exit 1; }
+cat /app/package.json'
 
 start_first_image() {
   for candidate; do start_container "$candidate" && return; done
@@ -181,12 +187,22 @@ find_and_start() {
     start_container "$configured" && return
   else
     start_first_image $(printf '%s\n' $images $configured | uniq) && return
-    start_first_image $(list_images) && return
+    start_first_image $(list_images | cut -d ' ' -f 2) && return
   fi
   [ -n "$configured" ] && pull_image "$configured" && start_container "$configured" && return
   say "this node has no usable image of etcd-upkeep."
   cat "$state/errors" >&2 2>/dev/null
   fail "Copy the image from another node (docs/node-script.md), or set ETCD_UPKEEP_IMAGE to an image to pull."
+}
+
+# After an upgrade, the last run on this node can be of the old version. The newer image is not started unasked, because
+# anyone who can create a pod can put an image on the node.
+warn_of_newer_image() {
+  used=$(read_field version "$state/package.json")
+  newest=$(list_images | sed 's/^v//' | grep -E '^[0-9]+\.[0-9]+\.[0-9]+ ' | sort_versions | head -n 1)
+  [ "$(printf '%s\n' "$used" "${newest%% *}" | sort_versions | head -n 1)" != "$used" ] || return 0
+  say "warning: this is version $used, but the node also has ${newest%% *}. If your release runs that version, use it here too:" \
+    "export ETCD_UPKEEP_IMAGE=${newest#* }"
 }
 
 # shellcheck disable=SC2317,SC2329 # Called by a trap.
@@ -255,6 +271,7 @@ main() {
   cat /proc/$$/environ >"$state/environ"
   pwd -P >"$state/cwd"
   find_and_start
+  [ -n "${ETCD_UPKEEP_IMAGE-}" ] || warn_of_newer_image
   echo "$image" >"$state/image"
   run_command "$@"
 }

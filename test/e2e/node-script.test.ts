@@ -168,6 +168,27 @@ until grep -qs '"msg"' /run/log; do sleep 0.2; done; command=$(cat /run/etcd-upk
   assert.equal(await listLeftovers(), '');
 });
 
+test('the node script warns of a newer image, and its advice selects that image', async () => {
+  const [older, newer] = ['0.0.9', '10.0.0'].map((version) => `localhost/etcd-upkeep:${version}`);
+  const tagAndList = (name = '') => run(`ctr -n k8s.io images tag ${IMAGE} ${name}; etcd-upkeep list`);
+  assert.doesNotMatch(await tagAndList(older), /ETCD_UPKEEP_IMAGE/);
+  const [advice] = /export ETCD_UPKEEP_IMAGE=.*/.exec(await tagAndList(newer)) ?? assert.fail();
+  const listed = await run(`${advice}; etcd-upkeep list`);
+  await run(`ctr -n k8s.io images rm ${older} ${newer}`);
+  assert.match(listed, new RegExp(`${newer}.*${RUN_TIME.source}`));
+  assert.doesNotMatch(listed, /ETCD_UPKEEP_IMAGE/);
+});
+
+test("the node script finds ctr in RKE2's data-dir", async () => {
+  await run(`mkdir -p /etc/rancher/rke2 /var/data/bin /run/without-ctr; ln -s /usr/bin/* /run/without-ctr
+    mv /run/without-ctr/ctr /var/data/bin; rm -f /run/without-ctr/podman
+    echo 'data-dir: "/var/data"' >/etc/rancher/rke2/config.yaml`);
+  assert.match(
+    await run('PATH=/run/without-ctr /usr/local/sbin/etcd-upkeep list; rm -r /etc/rancher'),
+    BACKUP,
+  );
+});
+
 test('the image can be piped to another node', async () => {
   const [line = ''] = /^ctr .* images export .*/m.exec(read('docs/node-script.md')) ?? [];
   await run(
