@@ -1,7 +1,8 @@
 import type { Network } from '../support/kubernetes/network.ts';
-import { bootHost, type SystemdHost } from '../support/kubernetes/systemd.ts';
+import { bootHost } from '../support/kubernetes/systemd.ts';
 import { etcdctl, k3s } from '../support/tools/tools.ts';
 import { waitUntil } from '../support/util/wait.ts';
+import { type WatchedHost, watchHost } from './watched-host.ts';
 
 export const SERVER = '/var/lib/rancher/k3s/server';
 const TLS = `${SERVER}/tls/etcd`;
@@ -35,7 +36,7 @@ ExecStart=/usr/local/bin/k3s \\
 ${flags.map((flag) => `\t'${flag}' \\\n`).join('')}
 `;
 
-export interface K3sHost extends SystemdHost {
+export interface K3sHost extends WatchedHost {
   /** The sorted names of the Secrets in the namespace `default`. k3s encrypts them. */
   listSecrets(): Promise<string[]>;
   etcdctl(args: string): Promise<string>;
@@ -48,6 +49,8 @@ interface Settings {
   config?: string;
   /** Lines of the unit's environment file. */
   env?: string;
+  /** The setting data-dir, below /var/data. `server/db` is then on its own disk. */
+  dataDir?: string;
 }
 
 /** Boots a machine with k3s and the settings of etcd-upkeep, and does not start k3s. */
@@ -56,16 +59,25 @@ export async function installK3s(
   number: number,
   settings: Settings = {},
 ): Promise<K3sHost> {
-  const { flags = [], config = '', env = '' } = settings;
+  const { flags = [], config = '', env = '', dataDir } = settings;
   const [program, client] = [await k3s(), await etcdctl()];
-  const host = await bootHost(network, 'server', number);
+  const host = await bootHost(network, 'server', number, ['/var/data']);
+  const server = dataDir ? `${dataDir}/server` : SERVER;
+  if (dataDir) await host.shell(`mkdir -p ${server}/db; mount -t tmpfs tmpfs ${server}/db`);
   await host.write('/etc/systemd/system/k3s.service', formatUnit(flags));
   await host.write('/etc/systemd/system/k3s.service.env', env);
-  await host.write('/etc/rancher/k3s/config.yaml', CONFIG + config);
-  const tls = `ETCDCTL_CACERT=${TLS}/server-ca.crt ETCDCTL_CERT=${TLS}/client.crt ETCDCTL_KEY=${TLS}/client.key`;
+  await host.write(
+    '/etc/rancher/k3s/config.yaml',
+    CONFIG + config + (dataDir ? `data-dir: ${dataDir}\n` : ''),
+  );
+  const tls =
+    `ETCDCTL_CACERT=${TLS}/server-ca.crt ETCDCTL_CERT=${TLS}/client.crt ETCDCTL_KEY=${TLS}/client.key`.replaceAll(
+      SERVER,
+      server,
+    );
   await host.shell(`cd /usr/local/bin; ln -s ${program} k3s; ln -s k3s kubectl; systemctl enable k3s`);
   return {
-    ...host,
+    ...(await watchHost(host)),
     listSecrets: async () =>
       (await host.shell('kubectl get secrets --output=name')).match(/(?<=\/).+/g) ?? [],
     etcdctl: (args) => host.shell(`${tls} ${client} --endpoints=https://127.0.0.1:2379 ${args}`),

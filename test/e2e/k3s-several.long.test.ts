@@ -34,12 +34,13 @@ async function assertOneCluster(secrets: string[]): Promise<void> {
 const hasRestarted = async (server: K3sHost): Promise<boolean> =>
   (await server.shell('systemctl show --value --property=NRestarts k3s')).trim() !== '0';
 
-async function confirmOn(server: K3sHost, ...args: string[]): Promise<string> {
-  await using terminal = server.type('restore', ...args);
-  if (args.includes('--replace-healthy')) await terminal.answer(BACKUP_PROMPT, '');
-  await terminal.answer(CONFIRM_PROMPT, 'yes');
-  return await terminal.expectExit(0);
-}
+const confirmOn = (server: K3sHost, ...args: string[]): Promise<string> =>
+  server.watch(async () => {
+    await using terminal = server.type('restore', ...args);
+    if (args.includes('--replace-healthy')) await terminal.answer(BACKUP_PROMPT, '');
+    await terminal.answer(CONFIRM_PROMPT, 'yes');
+    return await terminal.expectExit(0);
+  });
 
 test('a server that has joined is restored, and the others join it whatever their settings say', async () => {
   await createSecret(one, 'before');
@@ -66,7 +67,7 @@ test('after a power failure and the loss of two disks, the last server is recove
   );
   for (const server of [one, three]) await server.shell(`rm -r ${SERVER}/db/etcd`);
   // The second reset of a server gives its cluster the same ID as the first.
-  const joins = [one, three].map((server) => server.shell('etcd-upkeep restore --join 10.0.0.2 --yes'));
+  const joins = [one, three].map((server) => server.restore('etcd-upkeep restore --join 10.0.0.2 --yes'));
   await Promise.all([confirmOn(two), ...joins]);
   await assertOneCluster(['before', 'last']);
 });

@@ -31,7 +31,8 @@ test('one command restores a healthy server, keeps its old data, and raises the 
   await backUp();
   await createSecret(server, 'after');
   await assert.rejects(server.shell(`${restore} latest --yes --start`), /\[restore-cluster-healthy\]/);
-  await server.shell(`${restore} latest --replace-healthy --yes --start`);
+  await server.shell(`echo mine >${SERVER}/db/etcd/copy-of-an-operator`);
+  await server.restore(`${restore} latest --replace-healthy --yes --start`);
   assert.deepEqual(await server.listSecrets(), ['before']);
   assert.ok((await readRevision(server)) > 1e12);
   assert.deepEqual(await listData(), [
@@ -43,9 +44,11 @@ test('one command restores a healthy server, keeps its old data, and raises the 
 });
 
 test('--undo brings the old data back', async () => {
-  await using terminal = server.type('restore', '--undo');
-  await terminal.answer(CONFIRM_PROMPT, 'yes');
-  await terminal.expectExit(0);
+  await server.watch(async () => {
+    await using terminal = server.type('restore', '--undo');
+    await terminal.answer(CONFIRM_PROMPT, 'yes');
+    return await terminal.expectExit(0);
+  });
   assert.deepEqual(await server.listSecrets(), ['after', 'before']);
 });
 
@@ -56,11 +59,24 @@ test('a reset that fails is repeated, and one that keeps failing can be continue
   await backUp();
   await createSecret(server, 'lost');
   await server.shell(`mkdir ${copy}; mount -t tmpfs tmpfs ${copy}`);
-  await assert.rejects(server.shell(command), /temporary datastore client[^]*\[restore-step-failed\]/);
+  assert.match(await server.restore(command, 5), /temporary datastore client[^]*\[restore-step-failed\]/);
   await server.shell(`
     (until grep -qs 'temporary datastore client' /run/output; do sleep 0.1; done; umount ${copy}) &
     ${command} >/run/output 2>&1 || { cat /run/output >&2; exit 1; }
     grep -q 'temporary datastore client' /run/output`);
+  assert.deepEqual(await server.listSecrets(), ['after', 'before']);
+});
+
+test("a symlink as etcd's directory is refused while k3s runs, and the advice leads to a restore", async () => {
+  const command = `${restore} latest --replace-healthy --yes --start`;
+  const db = `${SERVER}/db`;
+  await server.shell(`systemctl stop k3s; mkdir /var/data/db; mv ${db}/etcd /var/data/db; ln -s /var/data/db/etcd ${db}
+    systemctl start k3s`);
+  assert.match(await server.restore(command, 2), /\[restore-layout-unsupported\]/);
+  await createSecret(server, 'still-running');
+
+  await server.shell(`systemctl stop k3s; mv ${db} ${db}.old; ln -s /var/data/db ${db}`);
+  await server.restore(command);
   assert.deepEqual(await server.listSecrets(), ['after', 'before']);
 });
 
@@ -80,8 +96,9 @@ test('a new machine gets the token from that backup, and a machine with another 
   await using other = await installK3s(network, 2);
   await other.write(`${SERVER}/token`, 'another');
   await assert.rejects(other.shell(`${restore} latest --yes --start`), /\[restore-keys-missing\]/);
-  await other.shell(`rm -r ${SERVER}; cp ${key.file} /var/restore/backup-key.txt`);
-  await other.shell(`${store} etcd-upkeep restore latest --yes --start`);
+  await other.shell(`systemctl disable k3s; rm -r ${SERVER}; cp ${key.file} /var/restore/backup-key.txt`);
+  const printed = await other.shell(`${store} etcd-upkeep restore latest --yes --start`);
+  await other.shell(`${/systemctl enable.*/.exec(printed)?.[0]}; systemctl is-enabled k3s`);
   assert.deepEqual(await other.listSecrets(), ['after', 'before']);
   await createSecret(other, 'written');
   assert.equal(await other.shell(`cat ${SERVER}/token`), await server.shell(`cat ${SERVER}/token`));

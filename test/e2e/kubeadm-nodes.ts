@@ -10,6 +10,7 @@ import { KUBERNETES_VERSION } from '../support/tools/tool-list.ts';
 import { kubernetes } from '../support/tools/tools.ts';
 import { prepareKubeadmImages } from './images.ts';
 import { IMAGES } from './restore-setup.ts';
+import { type WatchedHost, watchHost } from './watched-host.ts';
 
 /** Control-plane nodes that kubeadm itself sets up, under systemd. */
 
@@ -38,6 +39,17 @@ const API = 'apiVersion: kubeadm.k8s.io/v1beta4';
 const REGISTRATION = `nodeRegistration: {imagePullPolicy: Never, ignorePreflightErrors: [all]}
 timeouts: {kubernetesAPICall: 8m, controlPlaneComponentHealthCheck: 8m, etcdAPICall: 8m}`;
 
+export const KUBELET_CONFIG = `apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+cgroupDriver: cgroupfs
+failCgroupV1: false
+failSwapOn: false
+makeIPTablesUtilChains: false
+resolvConf: ""
+imageGCHighThresholdPercent: 100
+evictionHard: {memory.available: 100Mi, nodefs.available: 1%, imagefs.available: 1%}
+`;
+
 const INIT_CONFIG = `${API}
 kind: InitConfiguration
 ${REGISTRATION}
@@ -49,19 +61,10 @@ kubernetesVersion: v${KUBERNETES_VERSION}
 controlPlaneEndpoint: ${ENDPOINT}:6443
 etcd: {local: {imageTag: ${IMAGES.image.split(':')[1]}}}
 ---
-apiVersion: kubelet.config.k8s.io/v1beta1
-kind: KubeletConfiguration
-cgroupDriver: cgroupfs
-failCgroupV1: false
-failSwapOn: false
-makeIPTablesUtilChains: false
-resolvConf: ""
-imageGCHighThresholdPercent: 100
-evictionHard: {memory.available: 100Mi, nodefs.available: 1%, imagefs.available: 1%}
-`;
+${KUBELET_CONFIG}`;
 
 /** Boots the machine cp-NUMBER with containerd, the images, kubelet and kubeadm. */
-export async function installKubeadm(network: Network, number: number): Promise<SystemdHost> {
+export async function installKubeadm(network: Network, number: number): Promise<WatchedHost> {
   const { archives, kubeApiServer, pause } = readSandbox();
   const host = await bootHost(network, 'cp', number, ON_DISK);
   const config = await writeContainerdConfig(join(host.folder, 'containerd'), pause);
@@ -76,7 +79,7 @@ export async function installKubeadm(network: Network, number: number): Promise<
     await host.shell(`ctr -n k8s.io images import ${archive}`);
   for (const [alias, image] of Object.entries(IMAGES.tags))
     await host.shell(`ctr -n k8s.io images tag ${image} ${alias}`);
-  return host;
+  return watchHost(host, { volume: '/var/data/volume' });
 }
 
 export async function initNode(host: SystemdHost): Promise<void> {

@@ -41,10 +41,13 @@ await backUpAndChange(plane, {
 for (const host of plane.hosts) await installNodeScript(host);
 
 /** Types a command, and confirms its plan. */
-async function restoreOn(index: number, ...args: string[]): Promise<string> {
-  await using terminal = typeRestore(getHost(plane, index), ...args);
-  await terminal.answer(CONFIRM_PROMPT, 'yes');
-  return await terminal.expectExit(0);
+function restoreOn(index: number, ...args: string[]): Promise<string> {
+  const host = [first, ...others][index] ?? assert.fail();
+  return host.watch(async () => {
+    await using terminal = typeRestore(host, ...args);
+    await terminal.answer(CONFIRM_PROMPT, 'yes');
+    return await terminal.expectExit(0);
+  });
 }
 
 async function acceptEverywhere(): Promise<void> {
@@ -53,9 +56,9 @@ async function acceptEverywhere(): Promise<void> {
   );
 }
 
-test('three healthy nodes are restored with one command each, although the joins start first', async () => {
+test('three healthy nodes are restored with one command each, although the joins start first', async (t) => {
   const joins = Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
-  await restoreOn(0, 'latest', '--replace-healthy');
+  t.diagnostic(await restoreOn(0, 'latest', '--replace-healthy')); // the example in docs/restore.md
   assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
   await joins;
   await acceptEverywhere();

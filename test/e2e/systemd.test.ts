@@ -9,13 +9,14 @@ import { assertMentions } from '../support/util/mentions.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { installPackage } from './etcd-hosts.ts';
 import { BACKUP_PROMPT, CONFIRM_PROMPT } from './restore-setup.ts';
+import { watchHost } from './watched-host.ts';
 
 // Debian's etcd package and the packaged service under a real systemd, without Kubernetes. Each test continues with the
 // state that the previous one has left.
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
-const host = stack.use(await bootHost(stack.use(await startNetwork()), 'etcd', 1));
+const host = await watchHost(stack.use(await bootHost(stack.use(await startNetwork()), 'etcd', 1)));
 const client = await etcdctl();
 const readKey = async () => (await host.shell(`${client} get k --print-value-only`)).trim();
 await installPackage(host);
@@ -52,10 +53,12 @@ test('a backup of a newer etcd is refused in advance', async () => {
 
 test('the plan counts a changed key, and neither it nor the result speaks of Kubernetes', async () => {
   await host.shell(`${client} put k after`);
-  await using terminal = host.type('restore', '--replace-healthy');
-  await terminal.answer(BACKUP_PROMPT, '');
-  await terminal.answer(CONFIRM_PROMPT, 'yes');
-  const output = (await terminal.expectExit(0)) + (await host.shell('etcd-upkeep restore --accept 2>&1'));
+  const output = await host.watch(async () => {
+    await using terminal = host.type('restore', '--replace-healthy');
+    await terminal.answer(BACKUP_PROMPT, '');
+    await terminal.answer(CONFIRM_PROMPT, 'yes');
+    return (await terminal.expectExit(0)) + (await host.shell('etcd-upkeep restore --accept 2>&1'));
+  });
   assert.match(output, /\(keys\) +0 +0 +1\n/);
   assert.doesNotMatch(output, /kube|controller|API server/i);
   assert.equal(await readKey(), 'before');
@@ -63,6 +66,15 @@ test('the plan counts a changed key, and neither it nor the result speaks of Kub
 });
 
 test('--undo brings the old data back', async () => {
-  await host.shell('etcd-upkeep restore --undo --yes');
+  await host.restore('etcd-upkeep restore --undo --yes');
   assert.equal(await readKey(), 'after');
+});
+
+test('a unit that fails ends the wait with its last line, and the restore continues after the repair', async () => {
+  const restore = 'etcd-upkeep restore latest --replace-healthy --yes';
+  await host.shell('echo ETCD_HEARTBEAT_INTERVAL=9000 >>/etc/default/etcd');
+  assert.match(await host.restore(restore, 3), /--heartbeat-interval.*\[restore-not-ready\]/);
+  await host.shell('sed -i /^ETCD_HEARTBEAT/d /etc/default/etcd');
+  await host.restore(restore);
+  assert.equal(await readKey(), 'before');
 });

@@ -3,12 +3,15 @@ import { rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { describeStatefulSet, findDistribution } from '../../../src/restore/distributions.ts';
+import { findK3sServer } from '../../../src/restore/host/k3s-server.ts';
 import { read } from '../../support/docs/pages.ts';
 import { formatInitialCluster } from '../../support/etcd/cluster-layout.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
+import { mountTmpfs } from '../../support/stores/mount-tmpfs.ts';
 import { etcdutl } from '../../support/tools/tools.ts';
 import { createHost, formatPod, type HostFiles } from './host-files.ts';
+import { failOn } from './operator.ts';
 
 test('k0s and kOps get their own procedure, unless the node has another etcd', async () => {
   const program = { '/usr/local/bin/k0s': '' };
@@ -38,6 +41,59 @@ test('k0s and kOps get their own procedure, unless the node has another etcd', a
     await using node = await createHost(files);
     assert.equal((await findDistribution(node))?.name, name, Object.keys(files).join());
   }
+});
+
+const RKE2 = {
+  '/usr/local/lib/systemd/system/rke2-server.service': '[Service]\nExecStart=/usr/local/bin/rke2 server',
+};
+const RKE2_CONFIG = '/etc/rancher/rke2/config.yaml';
+
+test('a unit of RKE2 that is not enabled makes a new server, but not of an agent or beside another etcd', async () => {
+  await using fresh = await createHost(RKE2);
+  assert.equal((await findDistribution(fresh))?.name, 'rke2');
+
+  await using agent = await createHost({ ...RKE2, '/var/lib/rancher/rke2/agent/kubelet.kubeconfig': '' });
+  await assert.rejects(findDistribution(agent), { errorCode: 'restore-no-etcd' });
+
+  const etcd = formatPod('etcd', { command: ['etcd', '--data-dir=/data'] });
+  await using kubeadm = await createHost({
+    ...RKE2,
+    [RKE2_CONFIG]: '[',
+    '/etc/kubernetes/manifests/etcd.yaml': etcd,
+  });
+  assert.equal(await findDistribution(kubeadm), undefined);
+});
+
+test('the printed steps use the configured paths, also without systemd', async () => {
+  for (const [more, snapshots] of [
+    ['', '/data/server/db/snapshots'],
+    ['etcd-snapshot-dir: /snapshots', '/snapshots'],
+  ]) {
+    await using node = await createHost({
+      [RKE2_CONFIG]: `data-dir: /data/\n${more}`,
+      '/data/server/token': '',
+    });
+    const found = (await findDistribution(node)) ?? assert.fail();
+    assert.equal(found.snapshots, snapshots);
+    assert.doesNotMatch(found.describe('/f'), /\/var\/lib/);
+  }
+});
+
+test('paths that a reset would not use are refused', async () => {
+  for (const config of [
+    'data-dir: relative',
+    'etcd-arg: [log-level=info, wal-dir=/wal]',
+    'etcd-arg+: --data-dir=/etcd',
+  ]) {
+    await using node = await createHost({ ...RKE2, [RKE2_CONFIG]: config });
+    await assert.rejects(findK3sServer(node, 'rke2'), { errorCode: 'restore-layout-unsupported' }, config);
+  }
+});
+
+test("a mount point as etcd's directory is refused before the plan", async () => {
+  await using node = await createHost({ ...RKE2, [RKE2_CONFIG]: 'node-ip: 127.0.0.1\ndata-dir: /data' });
+  await using _disk = await mountTmpfs(node.toLocalPath('/data/server/db/etcd'), 'size=1m');
+  await failOn(node, 2, 'restore-layout-unsupported', 'latest', '--yes', '--start');
 });
 
 test('the steps for a StatefulSet end in one cluster with a higher revision, even if a volume is empty', async () => {

@@ -19,7 +19,8 @@ export async function watchNode(root: string, args: string[]) {
   const compare = await recordNode({
     root,
     directories: ['/'],
-    ignored: ['/etcd.log'],
+    // One test starts etcd on other data.
+    ignored: ['/etcd.log', '/var/lib/other'],
     listMounts: () => listMountPoints(process.pid, [root]),
     listBystanders: async () => (bystander.signalCode === null ? ['sleep'] : []),
   });

@@ -92,7 +92,7 @@ async function readNode(node: WatchedNode) {
         );
       else if (!stats.isDirectory()) return;
       // A running etcd changes its files all the time, so the directory's identity stands for them.
-      else if (/\/(?:etcd|db)\/member(?:-[^/]+)?$/.test(path))
+      else if (/\/(?:etcd|db|default)\/member(?:-[^/]+)?$/.test(path))
         files.set(path, `${MEMBER} ${stats.ino} ${stats.birthtimeMs}`);
       else for (const name of await listDirectory(local)) await visit(join(path, name));
     });
