@@ -35,6 +35,8 @@ interface Distribution {
 }
 
 const DATABASE = 'member/snap/db';
+/** A node with one of these is no new machine, whatever else is installed on it. */
+const KUBEADM_TRACES = ['/etc/kubernetes/kubelet.conf', '/var/lib/etcd/member'];
 
 /** Returns the distribution that manages etcd on this node. Undefined for kubeadm and systemd. */
 export async function findDistribution(node: Node): Promise<Distribution | undefined> {
@@ -52,6 +54,7 @@ export async function findDistribution(node: Node): Promise<Distribution | undef
   if (!(own instanceof NoEtcdError)) return undefined;
   const other = await findOtherDistribution(node, own);
   if (other !== undefined || own.hasPods) return other;
+  for (const path of KUBEADM_TRACES) if (await exists(node.toLocalPath(path))) return undefined;
 
   const agent = installations.find(({ role }) => role === 'agent');
   if (agent !== undefined)

@@ -62,6 +62,9 @@ test('a unit of RKE2 that is not enabled makes a new server, but not of an agent
     '/etc/kubernetes/manifests/etcd.yaml': etcd,
   });
   assert.equal(await findDistribution(kubeadm), undefined);
+
+  await using worker = await createHost({ ...RKE2, '/etc/kubernetes/kubelet.conf': '' });
+  assert.equal(await findDistribution(worker), undefined);
 });
 
 test('the printed steps use the configured paths, also without systemd', async () => {
