@@ -224,7 +224,13 @@ ExecStart=${server.unit.execStart} ${flags.map((flag) => JSON.stringify(flag)).j
   await mkdir(dirname(path), { recursive: true });
   await writeFile(path, text, { mode: 0o600, flush: true }); // the command can include the token
   await reloadUnits(target);
+  await removeTombstone(target);
   await mkdir(join(target.work, NEW), { recursive: true, mode: 0o700 });
+}
+
+/** k3s leaves this file when its member is removed. At the next start it would rename the data, even that of another member. */
+export async function removeTombstone({ k3s, data }: Target): Promise<void> {
+  if (k3s) await rm(join(data, 'tombstone'), { force: true });
 }
 
 /** Removes the drop-in, if there is one. A server that has data needs no --server. */

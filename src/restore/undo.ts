@@ -18,7 +18,7 @@ import {
 } from './host/control-plane.ts';
 import { exists, listDirectory } from '../util/fs.ts';
 import { type Journal, readJournal, removeTempFiles, removeWork } from './journal.ts';
-import { finishJoin } from './k3s.ts';
+import { finishJoin, removeTombstone } from './k3s.ts';
 import { putKeysBack } from './k3s-keys.ts';
 import { mergePeers, type RunningCluster } from './plan/members.ts';
 import { describeBlocker, isMemberRemoved, listPeers, needsOldData, noOldDataError } from './plan/phases.ts';
@@ -143,6 +143,7 @@ async function putOldDataBack(target: Target, journal: Journal): Promise<Journal
   note(describeStop(target));
   await stopControlPlane(target);
   await finishJoin(target);
+  await removeTombstone(target);
   await swapBack(target, undoing);
   await putKeysBack(target, undoing);
   return undoing;

@@ -11,7 +11,9 @@ const config = 'token: password\n';
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
 const network = stack.use(await startNetwork());
-const one = stack.use(await installK3s(network, 1, { dataDir, config, env: 'NODE_NAME=server-1', flags: ['--cluster-init'] }));
+const one = stack.use(
+  await installK3s(network, 1, { dataDir, config, env: 'NODE_NAME=server-1', flags: ['--cluster-init'] }),
+);
 const two = stack.use(
   await installK3s(network, 2, { dataDir, config, flags: ['--server=https://10.0.0.1:6443'] }),
 );
@@ -22,9 +24,14 @@ await createSecret(one, 'before');
 await one.etcdctl('snapshot save /var/restore/saved.db');
 const oldKeys = await readKeys(one);
 // k3s records a rotation on its Node, which only the agent would create.
-const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: one.name, annotations: { agent: 'none' } } };
+const node = {
+  apiVersion: 'v1',
+  kind: 'Node',
+  metadata: { name: one.name, labels: { agent: 'none' }, annotations: { agent: 'none' } },
+};
 await one.shell(`echo '${JSON.stringify(node)}' | kubectl create --filename=-
-  k3s secrets-encrypt prepare --force; k3s secrets-encrypt rotate --force; systemctl restart k3s`);
+  for stage in prepare rotate; do k3s secrets-encrypt $stage --force --data-dir=${dataDir}; done
+  systemctl restart k3s`);
 await two.shell('systemctl start k3s');
 await createSecret(two, 'after');
 const newKeys = await readKeys(two);
@@ -45,6 +52,21 @@ test('--undo puts the newer keys back', async () => {
   await Promise.all([one, two].map((server) => server.restore('etcd-upkeep restore --undo --yes')));
   for (const server of [one, two])
     assert.deepEqual([await server.listSecrets(), await readKeys(server)], [['after', 'before'], newKeys]);
+});
+
+test('an unfinished join is undone, although k3s has marked its member as removed', async () => {
+  const isStarting = `grep -qs '"phase": "start"' ${dataDir}/server/db/restore/journal.json`;
+  await Promise.all([
+    one.restore('etcd-upkeep restore /var/restore/saved.db --replace-healthy --yes --start'),
+    two.watch(() =>
+      two.shell(`etcd-upkeep restore --join --replace-healthy --yes &
+        until ${isStarting}; do kill -0 $!; sleep 0.1; done; kill -KILL $!`),
+    ),
+  ]);
+  // The undo removes the new member. Whether k3s then writes this file before it is stopped is a race.
+  await two.shell(`until systemctl start k3s; do sleep 1; done; touch ${dataDir}/server/db/etcd/tombstone`);
+  await Promise.all([one, two].map((server) => server.restore('etcd-upkeep restore --undo --yes')));
+  assert.deepEqual(await two.listSecrets(), ['after', 'before']);
 });
 
 test('a server that keeps exiting ends the wait with its fatal line, and joins after the repair', async () => {
