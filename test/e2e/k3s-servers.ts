@@ -77,7 +77,8 @@ export async function installK3s(
     );
   await host.shell(`cd /usr/local/bin; ln -s ${program} k3s; ln -s k3s kubectl; systemctl enable k3s`);
   return {
-    ...(await watchHost(host)),
+    // A running k3s updates this cache at any time.
+    ...(await watchHost(host, { ignored: [`${server}/tls/dynamic-cert.json`] })),
     listSecrets: async () =>
       (await host.shell('kubectl get secrets --output=name')).match(/(?<=\/).+/g) ?? [],
     etcdctl: (args) => host.shell(`${tls} ${client} --endpoints=https://127.0.0.1:2379 ${args}`),

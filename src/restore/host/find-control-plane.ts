@@ -23,6 +23,8 @@ export interface K3sServer {
   isEnabled: boolean;
   /** The host path of the directory `server`. */
   directory: string;
+  /** The host path of the administrator's kubeconfig, which the server writes. */
+  kubeconfig: string;
   /** The token in its settings. Without one, the server uses the file `token` in `directory`. */
   token: string | undefined;
   /** The port at which other servers join. */

@@ -16,7 +16,13 @@ import { findUnit, readText } from './systemd.ts';
 export const K3S_UNITS = { k3s: 'k3s', rke2: 'rke2-server' } as const;
 export type K3sProgram = K3sServer['program'];
 
-const SHORT_FLAGS: Record<string, string> = { c: 'config', d: 'data-dir', i: 'node-ip', t: 'token' };
+const SHORT_FLAGS: Record<string, string> = {
+  c: 'config',
+  d: 'data-dir',
+  i: 'node-ip',
+  o: 'write-kubeconfig',
+  t: 'token',
+};
 const RKE2_PORT = '9345';
 
 export const getDefaultDataDir = (program: K3sProgram): string => `/var/lib/rancher/${program}`;
@@ -90,6 +96,8 @@ export async function findK3sServer(node: Node, program: K3sProgram): Promise<Co
     directory: join(base, 'server'),
     token: tokenFile === undefined ? read('token') : (await readText(node, tokenFile))?.trim(),
     port: program === 'rke2' ? RKE2_PORT : (read('supervisor-port') ?? read('https-listen-port') ?? '6443'),
+    kubeconfig:
+      read('write-kubeconfig') ?? read('kubeconfig-output') ?? `/etc/rancher/${program}/${program}.yaml`,
     isEnabled: await isUnitEnabled(node, K3S_UNITS[program]),
     runtime: read('container-runtime-endpoint'),
   };

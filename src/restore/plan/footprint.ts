@@ -1,4 +1,4 @@
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { K3sServer } from '../host/find-control-plane.ts';
 import type { Journal } from '../journal.ts';
 import type { Target } from '../target.ts';
@@ -66,6 +66,9 @@ function listWritten({ node, member, pods, k3s, data, home }: Target, method: Jo
       ['cred', 'tls', 'token', 'keys-before-restore-*', ...(resets ? ['tls-*'] : [])],
       k3s.directory,
     ),
+    // The server renews these at each start, and in a reset.
+    formatFiles(['*.crt', '*.kubeconfig', 'etc'], join(dirname(k3s.directory), 'agent')),
+    formatFiles([basename(k3s.kubeconfig)], dirname(k3s.kubeconfig)),
     resets && k3s.program === 'rke2' && formatFiles(['force-restart'], dirname(k3s.directory)),
     !resets && formatFiles(['zz-etcd-upkeep-restore.conf'], `/etc/systemd/system/${member.unit}.service.d`),
     backup,

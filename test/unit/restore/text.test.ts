@@ -51,7 +51,7 @@ const fakeServer = (program: K3sServer['program'], unit: string) => ({
   ...fakeTarget({ ...SELF, unit }),
   data: '/data/server/db/etcd',
   home: '/data/server/db',
-  k3s: fake<K3sServer>({ program, directory: '/data/server' }),
+  k3s: fake<K3sServer>({ program, directory: '/data/server', kubeconfig: '/etc/admin.yaml' }),
 });
 const K3S = fakeServer('k3s', 'k3s');
 const NEEDS_TOKEN = { ...DAMAGED, files: [fake<ArchivedFile>({ path: '/server/token' })] };
