@@ -87,6 +87,7 @@ async function planBackup(
   const which = await selectBackup(given, context);
   const snapshot = await findSnapshotOnNode(target.node, which, context);
   await checkRequirements([snapshot.name], context);
+
   const files = target.member.isUnprovisioned
     ? await planFiles(target.node, target.member, snapshot, given.initialCluster)
     : undefined;
@@ -94,23 +95,12 @@ async function planBackup(
   const plan = await planRestore(target, snapshot, given, now);
   // The backup's own key will verify its tokens.
   if (files?.files.some(({ path }) => path.endsWith('/sa.pub'))) plan.foreignTokens = [];
-  // The backup can name members that this node has forgotten.
-  const all = mergePeers([toPeer(target.member)], plan.members, plan.backupMembers, first.peers);
-  const diagnosis =
-    all.length > first.peers.length + 1
-      ? { ...(await diagnose(target, all)), isHealthy: first.isHealthy }
-      : first;
+
+  const diagnosis = await diagnoseWithBackupMembers(target, first, plan);
   if (!given.replaceHealthy) refuseHealthy(diagnosis);
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
-  const [peer] = await readPeerRevisions(target, diagnosis.clusters, true);
-  const known = [
-    plan.revision,
-    plan.compared.currentRevision,
-    diagnosis.own.data?.revision,
-    peer?.revision,
-    target.getJournal()?.revision,
-  ];
-  const revision = chooseRevision(Math.max(...known.map((one) => one ?? 0)), now);
+  const revision = chooseRevision(await findHighestRevision(target, diagnosis, plan), now);
+
   context.print(
     describeBackupPlan(plan, target, diagnosis, now) +
       (files?.text ?? '') +
@@ -118,17 +108,10 @@ async function planBackup(
       (which === 'latest' || given.before ? describeNodeStore(target.node.root, context) : ''),
   );
   if (!given.yes) await confirm(context, target);
+
   await unpackFiles(target.node.root, files?.files ?? plan.files);
   const member = createMemberSettings(target, diagnosis, plan.knownIds, now);
-  const ticket: Ticket = {
-    format: 2,
-    backup: snapshot.name,
-    initialCluster: formatInitialCluster(plan.members),
-    token: member.token,
-    bumpRevision: revision,
-    // Released versions do not know the version of a unit, and refuse a ticket that has one.
-    etcd: toMinorVersion(target.member.unit === undefined ? target.member.version : undefined),
-  };
+  const ticket = createTicket(target, plan, member, revision);
   return {
     ...createJournal(diagnosis, snapshot.name, listNextSteps(target, diagnosis, plan)),
     method: 'backup',
@@ -143,6 +126,49 @@ async function planBackup(
     origin: await findOrigin(target, diagnosis, plan, given),
   };
 }
+
+/** The backup can name members that this node has forgotten. */
+async function diagnoseWithBackupMembers(
+  target: Target,
+  first: Diagnosis,
+  plan: RestorePlan,
+): Promise<Diagnosis> {
+  const all = mergePeers([toPeer(target.member)], plan.members, plan.backupMembers, first.peers);
+  if (all.length <= first.peers.length + 1) return first;
+  return { ...(await diagnose(target, all)), isHealthy: first.isHealthy };
+}
+
+/** The highest revision that a client may have seen. */
+async function findHighestRevision(
+  target: Target,
+  { clusters, own }: Diagnosis,
+  plan: RestorePlan,
+): Promise<number> {
+  const [peer] = await readPeerRevisions(target, clusters, true);
+  const known = [
+    plan.revision,
+    plan.compared.currentRevision,
+    own.data?.revision,
+    peer?.revision,
+    target.getJournal()?.revision,
+  ];
+  return Math.max(...known.map((revision) => revision ?? 0));
+}
+
+const createTicket = (
+  { member }: Target,
+  plan: RestorePlan,
+  { token }: MemberSettings,
+  revision: number,
+): Ticket => ({
+  format: 2,
+  backup: plan.snapshot.name,
+  initialCluster: formatInitialCluster(plan.members),
+  token,
+  bumpRevision: revision,
+  // Released versions do not know the version of a unit, and refuse a ticket that has one.
+  etcd: toMinorVersion(member.unit === undefined ? member.version : undefined),
+});
 
 /** The backup's cluster is a predecessor only if this node was its member. Otherwise the restore may create a clone. */
 async function findOrigin(
