@@ -156,7 +156,7 @@ export const volumeSize = define(
     ),
   ),
 );
-const quantities = define('quantities', nullable('object', { additionalProperties: quantity }));
+export const quantities = define('quantities', nullable('object', { additionalProperties: quantity }));
 export const resources = define(
   'resources',
   'As in a container',

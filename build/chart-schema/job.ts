@@ -186,6 +186,8 @@ const guard = object({
   successfulJobsHistoryLimit: is.int32,
   failedJobsHistoryLimit: is.int32,
   ttlSecondsAfterFinished: is.int32,
+  requests: is.quantities,
+  priorityClassName: is.objectName,
   staticPod: object({ enabled: is.flag, every: is.timeout }),
 });
 

@@ -7,6 +7,7 @@ import {
   type Container,
   getCronJob,
   getEnv,
+  getPod,
   isCronJob,
   type Manifest,
   render,
@@ -18,7 +19,7 @@ import { renderEach } from './batch-render.ts';
 const findGuard = (manifests: Manifest[]) => getCronJob(manifests, 'guard').spec;
 const getNames = (manifests: Manifest[]) => manifests.filter(isCronJob).map(({ metadata }) => metadata.name);
 
-test("the guard exists by default, and its Jobs differ from a run's only in the command", async () => {
+test("the guard exists by default, and its Jobs differ from a run's only in the command, the requests and the priority", async () => {
   const manifests = await render();
   const { jobTemplate, ...guard } = findGuard(manifests);
   const run = getCronJob(manifests).spec;
@@ -36,8 +37,11 @@ test("the guard exists by default, and its Jobs differ from a run's only in the 
   const { template, ...job } = jobTemplate.spec;
   const { template: ofRun, ...jobOfRun } = run.jobTemplate.spec;
   assert.deepEqual(job, { ...jobOfRun, ttlSecondsAfterFinished: 1800 });
-  const container = { ...ofRun.spec.containers[0], args: ['guard'], env: template.spec.containers[0].env };
-  assert.deepEqual(template.spec, { ...ofRun.spec, containers: [container] });
+  const resources = { requests: { cpu: '5m', memory: '8Mi' }, limits: { memory: '384Mi' } };
+  const [{ env }] = template.spec.containers;
+  const container = { ...ofRun.spec.containers[0], args: ['guard'], env, resources };
+  const { priorityClassName: _, ...podOfRun } = ofRun.spec;
+  assert.deepEqual(template.spec, { ...podOfRun, containers: [container] });
   const component = { 'app.kubernetes.io/component': 'guard' };
   assert.deepEqual(template.metadata.labels, { ...ofRun.metadata.labels, ...component });
 });
@@ -91,4 +95,25 @@ test('runs and the guard transfer leadership as defrag.moveLeader says, by defau
     ['false', 'false', 'false'],
     ['auto', undefined, undefined],
   ]);
+});
+
+test("a check inherits no system priority and has its own requests, but the static pod has a run's", async () => {
+  const resources = { requests: { 'ephemeral-storage': '1Mi' } };
+  const own = { priorityClassName: 'system-node-critical', requests: { cpu: '50m' } };
+  const rendered = await renderEach([
+    { guard: { staticPod: { enabled: true } } },
+    { priorityClassName: 'backups', resources },
+    { guard: own },
+  ]);
+  const { data } = Object(rendered[0]?.find(({ kind }) => kind === 'ConfigMap'));
+  const pods = [parse(data['pod.yaml']).spec, ...rendered.map((manifests) => getPod(manifests, 'guard'))];
+  assert.deepEqual(
+    pods.map(({ priorityClassName, containers }) => [priorityClassName, containers[0].resources.requests]),
+    [
+      ['system-cluster-critical', { cpu: '100m', memory: '192Mi' }],
+      [undefined, { cpu: '5m', memory: '8Mi' }],
+      ['backups', { cpu: '5m', memory: '8Mi', ...resources.requests }],
+      ['system-node-critical', { cpu: '50m', memory: '8Mi' }],
+    ],
+  );
 });

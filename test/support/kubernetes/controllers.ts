@@ -5,7 +5,7 @@ import { buildControllerManagerFlags } from './flags.ts';
 import { startComponent } from '../process/component.ts';
 
 /** Starts kube-controller-manager and kube-scheduler without waiting for them. Tests wait for their effects. */
-export async function startControllers(api: ApiServer): Promise<AsyncDisposable> {
+export async function startControllers(api: ApiServer, managerArgs: string[] = []): Promise<AsyncDisposable> {
   await using stack = new AsyncDisposableStack();
   const createFlags = async (name: string) => [
     `--kubeconfig=${await api.kubeconfigFor({ name, user: `system:${name}` })}`,
@@ -18,7 +18,7 @@ export async function startControllers(api: ApiServer): Promise<AsyncDisposable>
   stack.use(
     startComponent(
       manager,
-      [await kubernetes(manager), ...(await createFlags(manager)), ...more],
+      [await kubernetes(manager), ...(await createFlags(manager)), ...more, ...managerArgs],
       api.folder,
     ),
   );
