@@ -218,7 +218,7 @@ backup:
   checkStructure: true
   # -- Suspect a loss of data if more than this fraction of the keys is gone. The previous backup is then held. 0 turns the check off.
   lossThreshold: 0.5
-  # -- age public keys for encryption. Format: `age1...`.
+  # -- age public keys for encryption. Either all are post-quantum (`age1pq1...`), or all are classic (`age1...`).
   ageRecipients: []
   # -- Node paths to store with each backup. Requires `ageRecipients`. On kubeadm, list `/etc/kubernetes/pki` and the directory of
   # the encryption configuration.

@@ -143,7 +143,10 @@ const backup = object({
   checkStructure: is.flag,
   lossThreshold: is.ratio,
   timeout: is.timeout,
-  ageRecipients: list(describe('An age public key (X25519)', matchString('^age1[a-z0-9]{58}$'))),
+  ageRecipients: list(
+    // Go's regular expressions repeat at most 1,000 times.
+    describe('An age public key', matchString('^age1([a-z0-9]{58}|pq1[a-z0-9]{976}[a-z0-9]{976})$')),
+  ),
   files: list(
     describe('An absolute path on the node, without a comma', matchString('^(/[.]?[^/,.][^/,]*)+/?$')),
     { maxItems: 100, uniqueItems: true },

@@ -2,6 +2,10 @@
 {{- define "etcd-upkeep.derive" }}
 {{- $values := .Values }}
 {{- include "etcd-upkeep.checkUnique" (dict "items" $values.extraEnv "field" "name" "message" "extraEnv has %s twice, which Kubernetes rejects when Helm 4, Flux or Argo CD applies it. Remove one entry.") }}
+{{- $recipients := join "," $values.backup.ageRecipients }}
+{{- if not (has (regexFindAll "age1pq1" $recipients -1 | len) (list 0 (len $values.backup.ageRecipients))) }}
+{{- fail "\n\nbackup.ageRecipients mixes post-quantum keys (age1pq1...) with classic ones, which would cancel their protection. Use keys of one type: age-keygen -pq creates a post-quantum key, and age-keygen -pq=false a classic one." }}
+{{- end }}
 {{- /* extraEnv by name. `$(NAME)` stands for a value from a Secret, which the chart cannot read. */}}
 {{- $extraEnv := dict }}
 {{- range $values.extraEnv }}

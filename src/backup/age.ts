@@ -7,7 +7,8 @@ import {
   randomBytes,
   type webcrypto,
 } from 'node:crypto';
-import { Decrypter, Encrypter, identityToRecipient } from 'age-encryption';
+import { Decrypter, Encrypter, generateHybridIdentity, identityToRecipient } from 'age-encryption';
+import { isPostQuantum } from '../config/age.ts';
 import { Failure, formatError } from '../errors.ts';
 import {
   viewBytes,
@@ -21,7 +22,7 @@ import { type Layer, MissingKey, withHead } from './codec.ts';
 // Encryption with age (https://age-encryption.org/v1). Import this file lazily: age's libraries are slow to load. The
 // library writes and reads the header, which has the file key once for each recipient. This file handles the payload.
 
-/** Enough for thousands of recipients of about 100 bytes each. The search for the header's end stops here. */
+/** Enough for hundreds of recipients of up to 1,600 bytes each. The search for the header's end stops here. */
 const MAX_HEADER_BYTES = 2 ** 20;
 /** The last line of a header: its authentication code in base64. */
 const HEADER_END = /\n--- [A-Za-z0-9+/]{43}\n/;
@@ -31,17 +32,14 @@ type Identity = string | webcrypto.CryptoKey;
 
 /**
  * Creates the keys of one backup: the file key, for all recipients, and a temporary identity with which only this process
- * can read the backup back. That identity is a key object that cannot be exported, so it never reaches a log or a stack
- * trace.
+ * can read the backup back.
  * @throws Failure `configuration` if a recipient cannot be used
  */
 export async function createEncryption(
   recipients: readonly string[],
 ): Promise<{ encrypt: Layer; decrypt: Layer }> {
-  const extractable = false;
-  const pair = await crypto.subtle.generateKey('X25519', extractable, ['deriveBits']);
-  if (!('privateKey' in pair)) throw new Error('a key pair was requested');
-  const { header, fileKey } = await createHeader([...recipients, await identityToRecipient(pair.privateKey)]);
+  const identity = await createTemporaryIdentity(recipients);
+  const { header, fileKey } = await createHeader([...recipients, await identityToRecipient(identity)]);
 
   async function* encrypt(plain: Chunks): AsyncGenerator<BorrowedChunk, void> {
     // A new nonce makes a new payload key, so that no two streams are encrypted with the same one.
@@ -52,10 +50,22 @@ export async function createEncryption(
 
   return {
     encrypt,
-    decrypt: createDecryption([pair.privateKey], () =>
+    decrypt: createDecryption([identity], () =>
       cannotDecryptError('the key of this run does not decrypt it, so its header was damaged'),
     ),
   };
+}
+
+/**
+ * A file is only as strong as its weakest recipient, so the identity has the type of the operator's keys. A classic one is a key
+ * object that cannot be exported. The library has post-quantum ones only as strings, which the redactor recognizes.
+ */
+async function createTemporaryIdentity(recipients: readonly string[]): Promise<Identity> {
+  if (recipients.some(isPostQuantum)) return generateHybridIdentity();
+  const extractable = false;
+  const pair = await crypto.subtle.generateKey('X25519', extractable, ['deriveBits']);
+  if (!('privateKey' in pair)) throw new Error('a key pair was requested');
+  return pair.privateKey;
 }
 
 /**

@@ -2,6 +2,7 @@ import type { Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { constants, createZstdCompress, createZstdDecompress } from 'node:zlib';
 import type { Compression } from '../config/config.ts';
+import { formatRecipient } from '../config/age.ts';
 import { Failure, getErrorCode } from '../errors.ts';
 import { type Chunks, type BorrowedChunk, toBorrowedChunk, viewBytes } from '../util/streams.ts';
 import { iterateUntilAborted } from '../util/async.ts';
@@ -162,7 +163,7 @@ export class MissingKey extends Failure {
     super(
       'configuration',
       'backup-key-missing',
-      `it is encrypted (for ${recipients.join(', ')})${why}: set BACKUP_AGE_IDENTITY_FILE to a file with an identity that decrypts it`,
+      `it is encrypted (for ${recipients.map(formatRecipient).join(', ')})${why}: set BACKUP_AGE_IDENTITY_FILE to a file with an identity that decrypts it`,
     );
   }
 }

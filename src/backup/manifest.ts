@@ -20,6 +20,8 @@ import { COMPARISON } from './loss/formats.ts';
 export const MAX_STRING_LENGTH = 1024;
 /** More recipients than fit into an environment variable. */
 const MAX_RECIPIENTS = 4096;
+/** A post-quantum recipient has 1,959 characters. */
+const MAX_RECIPIENT_LENGTH = 2048;
 /** The maximum size in JSON of a resource, a namespace or a key: enough for 1,024 ASCII characters. */
 const MAX_NAME_BYTES = 1200;
 /** More problems than a cluster can have. */
@@ -109,7 +111,7 @@ const FIELDS = object({
    * The operator's public keys for which the file is encrypted; empty if it is not encrypted. The run's temporary key is
    * not listed, because it no longer exists.
    */
-  encryption: object({ recipients: list(STRING, MAX_RECIPIENTS) }),
+  encryption: object({ recipients: list(string(MAX_RECIPIENT_LENGTH), MAX_RECIPIENTS) }),
   /** Missing if no files are stored with the backup. */
   files: optional(FILE_ARCHIVE),
   /** The number of keys that existed at `revision`. */

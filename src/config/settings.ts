@@ -1,5 +1,5 @@
 import { type Diagnostic, withCode } from '../errors.ts';
-import { findRecipientProblem } from './age.ts';
+import { findRecipientProblem, isPostQuantum } from './age.ts';
 import { createLoader, type Environment, type EnvironmentReader } from './environment.ts';
 import { readEtcd, readEtcdAccess } from './etcd.ts';
 import { findAzureCloud, readAzureAccess, withOwnAuthority } from './stores/azure-access.ts';
@@ -105,6 +105,15 @@ export function readRecipients({ read, report }: EnvironmentReader): string[] {
     if (problem !== undefined)
       report('BACKUP_AGE_RECIPIENTS', `has an item, number ${index + 1}, that ${problem}`);
   }
+
+  // age refuses this, too.
+  const valid = recipients.filter((recipient) => findRecipientProblem(recipient) === undefined);
+  if (valid.some(isPostQuantum) && !valid.every(isPostQuantum))
+    report(
+      'BACKUP_AGE_RECIPIENTS',
+      'mixes post-quantum keys (age1pq1...) with classic ones, which would cancel their protection; use keys of one type ' +
+        '(age-keygen -pq creates a post-quantum key, and age-keygen -pq=false a classic one)',
+    );
   return [...new Set(recipients)];
 }
 

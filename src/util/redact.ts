@@ -12,7 +12,7 @@ const REDACTED = '***';
 
 /** Strings that are always secret: signed tokens, age identities, private keys and AWS access key IDs. */
 const ALWAYS_SECRET =
-  /\beyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*|AGE-SECRET-KEY-1[A-Z0-9]{8,}|-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*(?:-----END [A-Z ]*PRIVATE KEY-----)?|\b(?:AKIA|ASIA|AROA|AIDA)[A-Z0-9]{12,}\b/gi;
+  /\beyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*|AGE-SECRET-KEY-(?:PQ-)?1[A-Z0-9]{8,}|-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*(?:-----END [A-Z ]*PRIVATE KEY-----)?|\b(?:AKIA|ASIA|AROA|AIDA)[A-Z0-9]{12,}\b/gi;
 
 /**
  * Creates the functions that redact these secrets, even if they are encoded, truncated or split over lines.

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { after, test } from 'node:test';
-import { decryptWithAge, createAgeKey } from '../support/backups/age.ts';
+import { createRedactor } from '../../src/util/redact.ts';
+import { decryptWithAge, createAgeKey, readAgeIdentity } from '../support/backups/age.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { readKeys } from '../support/etcd/read-keys.ts';
@@ -18,16 +19,17 @@ const MARK = 'nobody-should-read-this';
 const cluster = await startCluster();
 after(() => cluster[Symbol.asyncDispose]());
 await fill(cluster, { prefix: `/registry/secrets/${MARK}/`, keys: KEYS, valueBytes: 4096, overwrites: 2 });
-const key = await createAgeKey(cluster.folder, 'operator');
-const other = await createAgeKey(cluster.folder, 'colleague');
-const stranger = await createAgeKey(cluster.folder, 'stranger');
-const recipients = [key.recipient, other.recipient];
 
-for (const [compression, suffix] of [
-  ['zstd', '.db.zst.age'],
-  ['none', '.db.age'],
+for (const [compression, suffix, flag, stanza] of [
+  ['zstd', '.db.zst.age', '-pq', 'mlkem768x25519'],
+  ['none', '.db.age', '-pq=false', 'X25519'],
 ] as const) {
-  test(`only the operator's identities decrypt a backup, and the key that verified it leaves no trace (${compression})`, async () => {
+  test(`only the operator's identities decrypt a backup, and the key that verified it leaves no trace (${compression}, ${stanza})`, async () => {
+    await using keys = await scratchFolder('keys');
+    const key = await createAgeKey(keys.path, 'operator', flag);
+    const other = await createAgeKey(keys.path, 'colleague', flag);
+    const stranger = await createAgeKey(keys.path, 'stranger', flag);
+    const recipients = [key.recipient, other.recipient];
     await using home = await scratchFolder('home');
     const env = {
       BACKUP_AGE_RECIPIENTS: recipients.join(),
@@ -53,11 +55,30 @@ for (const [compression, suffix] of [
 
     assert.deepEqual(await readdir(home.path), [], 'no file but the backup');
     const header = stored.toString('latin1').split('\n--- ', 1).join();
-    assert.equal(header.match(/^-> X25519 /gm)?.length, 3, "two of the operator's, and the run's own");
+    assert.deepEqual(
+      header.match(/(?<=^-> )\S+/gm),
+      [stanza, stanza, stanza],
+      "two of the operator's, and the run's own",
+    );
     const output = [result.stdout, result.terminationMessage, JSON.stringify(manifest)].join('\n');
     assert.doesNotMatch(output, /AGE-SECRET-KEY/i);
-    assert.deepEqual(new Set(output.match(/age1[a-z0-9]{58}/g)), new Set(recipients));
+    assert.deepEqual(new Set(output.match(/age1[a-z0-9]{58,}/g)), new Set(recipients));
+    const identity = await readAgeIdentity(key);
+    assert.equal(createRedactor([]).text(identity), '***');
   });
 }
+
+test('keys of both types are refused together, and each age-keygen command in the error makes a key that fits', async () => {
+  const modern = await createAgeKey(cluster.folder, 'modern', '-pq');
+  const classic = await createAgeKey(cluster.folder, 'classic', '-pq=false');
+  const run = (...keys: { recipient: string }[]) =>
+    runInNewStore({ ...cluster.env, BACKUP_AGE_RECIPIENTS: keys.map(({ recipient }) => recipient).join() });
+  const { configuration } = assertRunEnded(await run(modern, classic), 2, 'failed', 'config-invalid');
+  const flags = configuration?.[0]?.message.match(/(?<=age-keygen )\S+/g) ?? [];
+  for (const [at, kept] of [modern, classic].entries()) {
+    const added = await createAgeKey(cluster.folder, `added-${at}`, flags[at] ?? assert.fail('no advice'));
+    assertRunEnded(await run(kept, added), 0, 'nothing-needed');
+  }
+});
 
 const sha256 = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex');

@@ -173,7 +173,11 @@ test('the age key must open the newest backup, or match a recipient if there is 
 
   assert.equal((await runJob(encrypted)).code, 0);
   assert.match(await assertCheck(withKey(key.file), 0), /^ok age key: .*\d+T.*\.age\b/m);
-  assertMentions(await assertCheck(withKey(other.file), 2, wrongKey), '.db.zst.age', key.recipient);
+  assertMentions(
+    await assertCheck(withKey(other.file), 2, wrongKey),
+    '.db.zst.age',
+    key.recipient.slice(0, 32),
+  );
   const rotated = { ...withKey(key.file), BACKUP_AGE_RECIPIENTS: other.recipient };
   await assertCheck(rotated, 0, 'warning age key: backup-key-missing');
 

@@ -142,7 +142,10 @@ test('a store that is mounted read-only is enough for list, verify and fetch, an
 test('a missing or wrong age identity is reported, and nothing is written', async (t) => {
   const folder = await newFolder();
   for (const given of [env, withKey((await createAgeKey(out.path, 'other')).file)]) {
-    assertMentions((await runJson(['verify', encrypted], given, 2)).backups[0].problem, key.recipient);
+    assertMentions(
+      (await runJson(['verify', encrypted], given, 2)).backups[0].problem,
+      key.recipient.slice(0, 32),
+    );
     t.assert.snapshot(
       await refuse(['fetch', encrypted, join(folder, 'x.db')], given, 2, 'backup-key-missing'),
     );

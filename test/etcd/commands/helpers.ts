@@ -18,7 +18,7 @@ export const mask = (text: string): string =>
     .replaceAll(/(?<![\w/])\/(?!\/)\S*?\/etcd-upkeep-[a-z-]+-[\da-zA-Z]{6}\b|(?<=file:\/\/)\S+/g, 'TMP')
     .replaceAll(/\d{8}T\d{6}Z-\d+/g, 'BACKUP')
     .replaceAll(/\d{4}-\d\d-\d\d[ T][\d:.]*\dZ?/g, 'DATE')
-    .replaceAll(/\bage1\w+/g, 'RECIPIENT')
+    .replaceAll(/\bage1\w+(\.{3})?/g, 'RECIPIENT')
     .replaceAll(/\b[\da-f]{11,16}\b/g, 'ID')
     .replaceAll(/\b[\d.]+ (B|[KMGTP]iB)\b/g, 'SIZE')
     .replaceAll(/\b[\d.]+ ?(ms|s|m|min|h|d)( ?\d+ ?s)?\b/g, 'TIME')

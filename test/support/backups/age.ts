@@ -11,16 +11,17 @@ export interface AgeKey {
   recipient: string;
 }
 
-export async function createAgeKey(folder: string, name: string): Promise<AgeKey> {
+/** Without flags, the key has age's default type, which is post-quantum. */
+export async function createAgeKey(folder: string, name: string, ...flags: string[]): Promise<AgeKey> {
   const file = join(folder, name);
   const keygen = await age('age-keygen');
-  await runProgram(keygen, ['-o', file]);
+  await runProgram(keygen, [...flags, '-o', file]);
   return { file, recipient: (await runProgram(keygen, ['-y', file])).trim() };
 }
 
-/** The secret key itself, `AGE-SECRET-KEY-1...`. */
+/** The secret key itself, `AGE-SECRET-KEY-...`. */
 export async function readAgeIdentity({ file }: AgeKey): Promise<string> {
-  const [identity] = /^AGE-SECRET-KEY-1.*$/m.exec(await readFile(file, 'utf8')) ?? [];
+  const [identity] = /^AGE-SECRET-KEY-.*$/m.exec(await readFile(file, 'utf8')) ?? [];
   if (identity === undefined) throw new Error(`${file} holds no identity`);
   return identity;
 }

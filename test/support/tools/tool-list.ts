@@ -209,7 +209,7 @@ export const PUSHGATEWAY: Tool = {
 
 export function defineAge(name: 'age' | 'age-keygen'): Tool {
   const stamps = ['main.Version'];
-  return { name, version: '1.3', versionArgs: ['--version'], package: `filippo.io/age/cmd/${name}`, stamps };
+  return { name, version: '1.4', versionArgs: ['--version'], package: `filippo.io/age/cmd/${name}`, stamps };
 }
 
 export type KubernetesProgram =

@@ -28,9 +28,10 @@ const SIZES = [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 2 * CHUNK - 1, 2 * CHUNK, 2 * 
 
 const scratch = await scratchFolder('age');
 after(() => scratch[Symbol.asyncDispose]());
-const key = await createAgeKey(scratch.path, 'key');
-const second = await createAgeKey(scratch.path, 'second');
-const stranger = await createAgeKey(scratch.path, 'stranger');
+// Classic keys have a short header. ../../encryption.test.ts and the tests of the commands use post-quantum ones.
+const key = await createAgeKey(scratch.path, 'key', '-pq=false');
+const second = await createAgeKey(scratch.path, 'second', '-pq=false');
+const stranger = await createAgeKey(scratch.path, 'stranger', '-pq=false');
 const DAMAGED = { kind: 'backup', errorCode: 'backup-damaged' };
 
 const through = (layer: Layer, ...chunks: Buffer[]): Promise<Buffer> => collect(layer(toStream(...chunks)));
