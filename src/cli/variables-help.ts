@@ -9,7 +9,7 @@ import {
 import { formatError } from '../errors.ts';
 import { isForCopy } from '../config/stores/copy-environment.ts';
 import { REFUSED_VARIABLES } from '../config/near-misses.ts';
-import { isAlmostEqual, isMisspelling, splitName } from '../util/format.ts';
+import { isAlmostEqual, isMisspelling, splitName } from '../util/spelling.ts';
 import { FLAGS } from './flags.ts';
 import { formatParagraph } from './output.ts';
 import type { Options } from './command.ts';

@@ -1,4 +1,4 @@
-import { isAlmostEqual, isMisspelling, splitName } from '../util/format.ts';
+import { isAlmostEqual, isMisspelling, splitName } from '../util/spelling.ts';
 import { getVariable, isKnown, toCopyVariableName, type VariableName } from './variables.ts';
 import type { EnvironmentReader } from './environment.ts';
 import { isForCopy } from './stores/copy-environment.ts';
