@@ -1,7 +1,7 @@
 import { GetObjectCommand, paginateListObjectsV2 } from '@aws-sdk/client-s3';
 import { parseConnectionString } from '../../src/config/stores/azure-store.ts';
 import { createAzureAuthorizer } from '../../src/storage/azure/credentials.ts';
-import { findXmlElements, findXmlText } from '../../src/storage/azure/errors.ts';
+import { findXmlElements, findXmlText } from '../../src/storage/azure/xml.ts';
 import { createAgents } from '../../src/util/http.ts';
 import { CONTAINER, buildConnectionString, startAzure } from '../support/stores/azure-server.ts';
 import type { CloudServer } from '../support/stores/etcd-and-cloud.ts';

@@ -11,7 +11,8 @@ import {
   requestTokenWithLibrary,
   type TokenServer,
 } from '../rest/tokens.ts';
-import { explainAzureTokenError, findXmlText, TRANSIENT_ENTRA_CODES } from './errors.ts';
+import { explainAzureTokenError, TRANSIENT_ENTRA_CODES } from './errors.ts';
+import { findXmlText } from './xml.ts';
 
 /** The API version. Emulators do not support the newest ones. */
 const VERSION = '2021-12-02';

@@ -42,10 +42,9 @@ import {
   AZURE_ERROR_CODES,
   AZURE_REHYDRATE_ADVICE,
   createAzureExplainer,
-  findXmlElements,
-  findXmlText,
   parseAzureError,
 } from './errors.ts';
+import { findXmlElements, findXmlText } from './xml.ts';
 
 type AzureDirectory = BucketDirectory<AzureClient>;
 type AzureBlob = BucketObject<AzureClient>;

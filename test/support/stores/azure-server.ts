@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { parseConnectionString } from '../../../src/config/stores/azure-store.ts';
 import { createAzureAuthorizer } from '../../../src/storage/azure/credentials.ts';
-import { findXmlElements, findXmlText } from '../../../src/storage/azure/errors.ts';
+import { findXmlElements, findXmlText } from '../../../src/storage/azure/xml.ts';
 import type { RestRequest } from '../../../src/storage/rest/requests.ts';
 import { createAgents } from '../../../src/util/http.ts';
 import { neverAbort } from './file-store.ts';
