@@ -9,7 +9,8 @@ import { requireCopyStore } from '../repository/open.ts';
 import { openStoreRoot } from '../storage/open.ts';
 import { ConfigurationError, createEnvironmentReader, type Environment } from '../config/environment.ts';
 import { readSinks, type SinksConfig } from '../config/sinks.ts';
-import { sendHeartbeat, SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
+import { sendHeartbeat } from '../sinks/heartbeat.ts';
+import { SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
 import { notify } from '../sinks/notify.ts';
 
 /** An option that may be repeated. Otherwise the last `--expect` would silently replace the others. */

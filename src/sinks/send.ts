@@ -1,8 +1,8 @@
 import type { IncomingMessage } from 'node:http';
-import { type Diagnostic, EXIT, formatError, getErrorCode, withCode } from '../errors.ts';
+import { type Diagnostic, formatError, getErrorCode, withCode } from '../errors.ts';
 import { pause } from '../util/async.ts';
 import { readHead } from '../util/bounded.ts';
-import { formatServerText, stringifyJson } from '../util/format.ts';
+import { formatServerText } from '../util/format.ts';
 import {
   adviseOnServiceName,
   createAgents,
@@ -13,7 +13,6 @@ import {
 } from '../util/http.ts';
 import { getAt, getString, tryParseJson } from '../util/json.ts';
 import packageJson from '../../package.json' with { type: 'json' };
-import type { Usage } from '../bolt/usage/usage.ts';
 
 interface Message {
   url: URL;
@@ -190,63 +189,4 @@ function toAuthorizationHeader({ username, password }: URL): Record<string, stri
   if (username === '' && password === '') return {};
   const text = `${decodeURIComponent(username)}:${decodeURIComponent(password)}`;
   return { authorization: `Basic ${Buffer.from(text).toString('base64')}` };
-}
-
-/** The fields of a report that matter here. A monitor gets all others unchanged. */
-interface Report {
-  exitCode: number;
-  usage?: Usage | undefined;
-}
-
-/** A monitor that learns of a failure from the parameters of its URL. It reads no body. */
-interface Service {
-  readonly isAt: (url: URL) => boolean;
-  readonly failure: (exitCode: number) => Readonly<Record<string, string>>;
-}
-
-const SERVICES: readonly Service[] = [
-  {
-    // Uptime Kuma, `/api/push/TOKEN?status=up&msg=OK&ping=`. Version 1 takes nothing but GET.
-    isAt: ({ pathname }) => /\/api\/push\/[^/]+\/?$/.test(pathname),
-    failure: (exitCode) => ({ status: 'down', msg: describeExit(exitCode) }),
-  },
-  {
-    // Cronitor, `/p/API-KEY/MONITOR?state=complete`
-    isAt: ({ hostname }) => hostname === 'cronitor.link',
-    failure: (exitCode) => ({ state: 'fail', message: describeExit(exitCode) }),
-  },
-  {
-    // Dead Man's Snitch, `/TOKEN`
-    isAt: ({ hostname }) => hostname === 'nosnch.in',
-    failure: (exitCode) => ({ s: String(exitCode), m: describeExit(exitCode) }),
-  },
-];
-
-const describeExit = (exitCode: number): string => `etcd-upkeep exited with ${exitCode}`;
-
-/**
- * Reports a run to a heartbeat monitor: with a request to its URL after exit code 0, and otherwise as the service expects a
- * failure. Services that are not in the list get the report, and `/fail` at the end of the path, as healthchecks.io has it.
- * After exit code 6 nothing is sent, because the run that holds the lock will report.
- */
-export async function sendHeartbeat(url: URL, report: Report, options: PostOptions): Promise<void> {
-  const { exitCode } = report;
-  if (exitCode === EXIT.locked) return;
-  const service = SERVICES.find(({ isAt }) => isAt(url));
-  const target = new URL(url);
-  if (service !== undefined) {
-    const parameters = exitCode === EXIT.ok ? {} : service.failure(exitCode);
-    for (const [name, value] of Object.entries(parameters)) target.searchParams.set(name, value);
-    return post({ url: target, method: 'GET' }, options);
-  }
-  if (exitCode !== EXIT.ok) target.pathname = `${url.pathname.replace(/\/+$/, '')}/fail`;
-  const body = stringifyJson(stripObjectNames(report));
-  await post({ url: target, body, contentType: 'application/json' }, options);
-}
-
-/** Removes the names of objects and namespaces, which a monitor outside of the cluster must not get. */
-function stripObjectNames({ usage, ...rest }: Report): object {
-  if (usage === undefined) return rest;
-  const { total, resources } = usage;
-  return { ...rest, usage: { total, resources } };
 }
