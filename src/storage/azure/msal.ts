@@ -12,7 +12,9 @@ export async function runMsal(
   send: SendTokenRequest,
 ): Promise<unknown> {
   const tenant = encodeURIComponent(identity.tenantId);
-  const url = new URL(`${identity.authority}/${tenant}/oauth2/v2.0/token`);
+  // AD FS, as on Azure Stack Hub, has no version in its path.
+  const path = tenant.toLowerCase() === 'adfs' ? 'oauth2/token' : 'oauth2/v2.0/token';
+  const url = new URL(`${identity.authority}/${tenant}/${path}`);
   const networkClient: INetworkModule = {
     sendGetRequestAsync: () => Promise.reject(new Error('the library may only request a token')),
     async sendPostRequestAsync(_, { headers = {}, body = '' } = {}) {

@@ -180,3 +180,15 @@ test('refused Azure credentials are reported as such, and the container gets no 
   await assertExplained(t, store.list(), 'access');
   assert.deepEqual(sent(), []);
 });
+
+test('the tenant adfs gets its token from the path of AD FS', async () => {
+  await open({
+    kind: 'secret',
+    clientId: 'client',
+    tenantId: 'adfs',
+    authority: mock.url,
+    secret: 'secret',
+  }).list();
+  assert.equal(mock.requests[0]?.path, '/adfs/oauth2/token');
+  assert.deepEqual(sent(), ['Bearer eyJ.token']);
+});
