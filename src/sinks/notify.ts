@@ -111,6 +111,8 @@ function toPlainText(text: string, maxLength: number): string {
     // People copy the names of backups into commands. None of these suffixes is a top-level domain.
     .replaceAll(/\dZ-\d+\[\.\]db(?:\[\.\]zst)?(?:\[\.\]age)?(?![\p{L}\p{N}-])/gu, (name) =>
       name.replaceAll('[.]', '.'),
-    );
+    )
+    // Before a parenthesis, the brackets from above would be the text of a Markdown link.
+    .replaceAll('](', '] (');
   return shortenText(plain, maxLength);
 }

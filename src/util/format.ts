@@ -84,18 +84,33 @@ export const escapeControls = (text: string): string => text.replaceAll(UNPRINTA
 export const escapeControlsKeepLines = (text: string): string =>
   text.replaceAll(UNPRINTABLE, (character) => (character === '\n' ? character : formatCodePoint(character)));
 
-/** Cuts a text after a sentence, or else after a word, and marks the cut. At least half of `maxLength` remains. */
+/**
+ * Cuts a text after a sentence, or else after a word, and marks the cut. At least half of `maxLength` remains. The cut is outside
+ * of parentheses if possible. Otherwise it closes them.
+ */
 export function shortenText(text: string, maxLength: number): string {
   if (text.length <= maxLength) return text;
   const head = text.slice(0, maxLength + 1);
-  const end = [head.lastIndexOf('. '), head.lastIndexOf(' ')].find((at) => at >= maxLength / 2) ?? maxLength;
-  return `${head.slice(0, end).toWellFormed()}...`;
+  const outside = blankParentheses(`${head}${')'.repeat(MAX_CLOSED)}`).slice(0, head.length);
+  const candidates = [outside, head].flatMap((one) => [one.lastIndexOf('. '), one.lastIndexOf(' ')]);
+  const kept = head.slice(0, candidates.find((at) => at >= maxLength / 2) ?? maxLength).toWellFormed();
+  const open = blankParentheses(kept).split('(').length - 1;
+  return `${kept}...${')'.repeat(Math.min(open, MAX_CLOSED))}`;
 }
+
+/** Deeper than our messages nest. A server's text must not make the result much longer than its limit. */
+const MAX_CLOSED = 3;
 
 /** Removes all pairs of parentheses with their content, but keeps the positions of the other characters. */
 export function blankParentheses(text: string): string {
-  const blanked = text.replaceAll(/\([^()]*\)/g, (group) => '-'.repeat(group.length));
-  return blanked === text ? text : blankParentheses(blanked);
+  const characters = text.split('');
+  const opened: number[] = [];
+  for (const [at, character] of characters.entries()) {
+    if (character === '(') opened.push(at);
+    const start = character === ')' ? opened.pop() : undefined;
+    if (start !== undefined) characters.fill('-', start, at + 1);
+  }
+  return characters.join('');
 }
 
 /** Puts a server's message into one short line that cannot end the parentheses around it. Redact it first. */

@@ -12,6 +12,7 @@ import { createRunState } from '../../../src/run/state.ts';
 import { type Notification, notify } from '../../../src/sinks/notify.ts';
 import { formatErrorDetails, sanitizeDetail } from '../../../src/storage/object-store/errors.ts';
 import { StoreError } from '../../../src/storage/store.ts';
+import { shortenText } from '../../../src/util/format.ts';
 import { createRedactor } from '../../../src/util/redact.ts';
 import { formatError, listCodes, listMessages } from '../../../src/errors.ts';
 import { writeTextfile } from '../../../src/sinks/prometheus.ts';
@@ -90,6 +91,25 @@ test('text from a cluster mentions nobody, and forms no link', async () => {
   assert.doesNotMatch(text, /[@＠<>&~#`|．。]|_x_|:\/\/|\]\(|\.\p{L}|\d+\.\d+\.\d+\.\d|mailto:|hunter2/u);
   assert.ok(text.includes('https[:]//evil[.]example/x'), text);
   assert.equal(text.split('\n').length, 3);
+});
+
+test('our own escapes form no Markdown link with the text that follows them', async () => {
+  await using hook = await startWebhook();
+  for (const summary of ['tel:(//example%2Ecom/help)', 'sms:[//example%2Ecom]', 'mailto:（a）', 'xmpp:@a']) {
+    await send(hook.env, { summary });
+    assert.doesNotMatch(hook.take()[0]?.text ?? assert.fail('nothing was sent'), /\][([]/);
+  }
+});
+
+test('a shortened text never ends in an open parenthesis', () => {
+  const member =
+    'member b (2f) is unreachable: member a responds there (it advertises a loopback address, as on k0s. Add another (if any) to the endpoints)';
+  const text = [member, member, member].join('; ');
+  for (let length = 1; length < text.length; length += 1) {
+    const short = shortenText(text, length);
+    assert.equal(short.split('(').length, short.split(')').length, short);
+    if (length > member.length) assert.ok(short.endsWith('...'), short);
+  }
 });
 
 test('the warning about a refusal, a redirect or a dead server has no part of the URL', async (t) => {
