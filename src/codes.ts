@@ -33,7 +33,7 @@ export const CODE_GROUPS = {
     'store-damages-data': ['A file reads back differently from what was written.', "Check the store's disk, server and proxies."],
     'store-file-unexpected': ['A file in the store is incomplete, foreign, dated in the future, or has changed.', 'Check its origin and the clocks, then move it away. If root owns it, set `podSecurityContext.fsGroupChangePolicy: Always` once.'],
     'store-failed': ['The store failed or refused a request.', 'Follow the message, and test with `check`.'],
-    'backup-timeout': ['The backup, the pruning or the copy took too long.', 'Raise `BACKUP_TIMEOUT` or `BACKUP_COPY_TIMEOUT`.'],
+    'backup-timeout': ['The backup, the pruning or the copy took too long.', 'Test with `check` that the store responds. If it does, raise `BACKUP_TIMEOUT` or `BACKUP_COPY_TIMEOUT`.'],
     'snapshot-damaged': ['The snapshot broke off, or arrived damaged.', "Retry. If it repeats, check the member's disk and the network."],
     'database-damaged': ["The member's database is damaged, or differs from the other members'.", 'Do not restart the member. See [Damaged database](backups.md#damaged-database).'],
   },

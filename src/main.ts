@@ -1,5 +1,6 @@
 import { enableCompileCache } from 'node:module';
 import { hostname } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { format } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
@@ -113,5 +114,18 @@ const exitCode = await main({
 await Promise.all(
   [process.stdout, process.stderr].map((stream) => new Promise((done) => stream.write('', done))),
 );
+
+// `process.exit` waits for Node's worker threads, and one can be stuck in a file system that does not respond. Replacing the
+// process ends them, and unlike a signal it keeps the exit code.
+const isInFileCall = (): boolean =>
+  process.getActiveResourcesInfo().some((type) => /^FSReq|CloseReq$/.test(type));
+for (let attempt = 0; attempt < 100 && isInFileCall(); attempt += 1) await sleep(10);
+if (isInFileCall())
+  process.execve?.(
+    process.execPath,
+    [process.execPath, '--disable-sigusr1', '--eval', `process.exit(${exitCode})`],
+    {},
+  );
+
 // An abandoned request may keep the event loop busy, and the job would not end by itself.
 process.exit(exitCode);

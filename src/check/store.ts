@@ -62,7 +62,8 @@ export async function checkStore(target: StoreTarget): Promise<Finding[]> {
   const findings = [describeListing(target, store, entries)];
   const risk = await findKubesprayRisk(target.store, target.config.etcd.tls?.cert);
   if (risk !== undefined) findings.push(warned(`${label} location`, risk.code, risk.message));
-  const place = await findProbePlace(target, store, name);
+  const place = await attempt(withStoreLimit(timeoutMs, store, () => findProbePlace(target, store, name)));
+  if (place instanceof Failure) return [...findings, toFinding(target, 'write', place)];
   const probeStore = await openStore(place.config, place.directory, NO_SIGNAL);
   try {
     const probe = { ...target, name, place, probeStore, canList: !(entries instanceof Failure) };

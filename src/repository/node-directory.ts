@@ -4,6 +4,8 @@ import { readdir, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { StoreConfig } from '../config/stores/store.ts';
 import { type Diagnostic, withCode } from '../errors.ts';
+import { runBlocking } from '../storage/file/blocking.ts';
+import { withAbort } from '../util/async.ts';
 
 /** The default directory for backups on a node. */
 export const NODE_STORE = '/var/backups/etcd-upkeep';
@@ -26,6 +28,8 @@ export async function toNodePath(directory: string): Promise<string> {
   return name === undefined || name === basename(directory) ? directory : join(dirname(NODE_STORE), name);
 }
 
+/** The run itself reports a store that does not respond. */
+const LIST_TIMEOUT_MS = 5000;
 const KUBESPRAY_BACKUP = /^etcd-\d{4}-\d\d-\d\d_\d\d:\d\d:\d\d$/;
 const KUBESPRAY_SUBJECT = /^CN=etcd-(node|admin|member)-.+$/;
 
@@ -41,8 +45,10 @@ export async function findKubesprayRisk(
   const path = await toNodePath(store.directory);
   if (!basename(path).startsWith('etcd-')) return undefined;
   const parent = dirname(path);
+  const listing = runBlocking(() => readdir(parent));
+  const neighbours = await withAbort(listing, AbortSignal.timeout(LIST_TIMEOUT_MS)).catch(() => []);
   const isKubespray =
-    (await readdir(parent).catch(() => [])).some((name) => KUBESPRAY_BACKUP.test(name)) ||
+    neighbours.some((name) => KUBESPRAY_BACKUP.test(name)) ||
     (parent === dirname(NODE_STORE) &&
       certificate !== undefined &&
       KUBESPRAY_SUBJECT.test(new X509Certificate(certificate).subject));

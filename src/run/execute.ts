@@ -9,7 +9,7 @@ import { sendHeartbeat } from '../sinks/heartbeat.ts';
 import { SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
 import { sendMetrics } from '../sinks/metrics.ts';
 import { notify } from '../sinks/notify.ts';
-import { createMonotonicClock } from '../util/async.ts';
+import { createMonotonicClock, withAbort } from '../util/async.ts';
 import type { RunContext } from './context.ts';
 import { BACKUP_METRICS, RUN_METRICS } from './metrics.ts';
 import { toNotification, writeTerminationMessage } from './notification.ts';
@@ -81,7 +81,9 @@ export async function runAndReport(
   // The report is the one line that every level but silent shows.
   if (!isBrief) log[log.isLevelEnabled(level) ? level : logLevel](report, 'report');
   view?.showReport(report);
-  await writeTerminationMessage(report, terminationLog);
+  const written = writeTerminationMessage(report, terminationLog);
+  // The report's log line has all of it.
+  await withAbort(written, AbortSignal.timeout(SINK_TIMEOUT_MS)).catch(() => undefined);
   return report;
 }
 

@@ -1,5 +1,6 @@
 import { Gauge, Registry } from 'prom-client';
 import { getErrorCode } from '../errors.ts';
+import { withAbort } from '../util/async.ts';
 import { readRegular, TooManyBytes } from '../util/bounded.ts';
 import { escapeControls } from '../util/format.ts';
 import { replaceFile } from '../util/fs.ts';
@@ -80,7 +81,8 @@ export async function writeTextfile(
   const old = parseFamilies(await readOld(path, signal));
   const kept = old.filter(([name]) => !names.has(name) && !isObsolete(name));
   // node_exporter ignores the temporary file, whose name does not end in .prom.
-  await replaceFile(path, [...kept.map(([, text]) => text), fresh.trim(), ''].join('\n'), MODE);
+  const content = [...kept.map(([, text]) => text), fresh.trim(), ''].join('\n');
+  await withAbort(replaceFile(path, content, MODE), signal);
 }
 
 async function readOld(path: string, signal: AbortSignal): Promise<string> {

@@ -76,7 +76,7 @@ export interface ArchiveState {
  * A file that is being written. It becomes visible under its name with `publish` (in S3 with `flush`, because an object
  * can only be read back under its final name). Nothing is ever overwritten. After a failure the caller calls `discard`.
  *
- * The signal of its store aborts every call except `discard`.
+ * The signal of its store aborts every call except `discard`, which has its own time limit.
  */
 export interface PendingFile {
   /** Resolves when the caller may reuse the bytes. */

@@ -27,7 +27,7 @@ export async function* iterateUntilAborted<T>(
     const closed = items.return?.();
     // A source that hangs cannot be closed either, and its later errors are about a stream that has already failed.
     if (signal.aborted) closed?.catch(() => undefined);
-    else await closed;
+    else if (closed) await withAbort(closed, signal);
   }
 }
 

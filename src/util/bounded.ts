@@ -1,6 +1,6 @@
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
-import { iterateUntilAborted } from './async.ts';
+import { iterateUntilAborted, withAbort } from './async.ts';
 
 // Reads with a size limit: a server, a sink or a file that a variable names may never end. For a timeout, pass
 // `AbortSignal.timeout`.
@@ -89,9 +89,13 @@ function describeFileType(stats: Stats): string {
 }
 
 /** Reads all of a regular file. @throws like `openRegular` and `readBounded` */
-export async function readRegular(path: string, maxBytes: number, signal: AbortSignal): Promise<Buffer> {
-  await using handle = await openRegular(path, constants.O_RDONLY);
-  return await readBounded(handle.createReadStream({ autoClose: false }), maxBytes, signal);
+export function readRegular(path: string, maxBytes: number, signal: AbortSignal): Promise<Buffer> {
+  const read = async (): Promise<Buffer> => {
+    await using handle = await openRegular(path, constants.O_RDONLY);
+    return await readBounded(handle.createReadStream({ autoClose: false }), maxBytes, signal);
+  };
+  // On a network share, opening and closing can block, too.
+  return withAbort(read(), signal);
 }
 
 /** Reads the last bytes of a regular file, `maxBytes` at most. @throws like `openRegular` */

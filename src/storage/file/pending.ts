@@ -7,16 +7,20 @@ import { NotRegular, openRegular } from '../../util/bounded.ts';
 import { ignoreErrors, syncDirectory } from '../../util/fs.ts';
 import { type BorrowedChunk, type Chunks, createBufferRing, toBorrowedChunk } from '../../util/streams.ts';
 import { nameTakenError, type PendingFile, StoreError } from '../store.ts';
-import { runFileOperation, setMode, toFileError } from './system.ts';
+import { runBlocking, waitForCleanup } from './blocking.ts';
+import { runFileOperation, setMode } from './system.ts';
 
-/** Creates a temporary file in the directory, to be published there as `name`. The signal aborts every call except `discard`. */
+/** Creates a temporary file in the directory, to be published there as `name`. The signal aborts every call, and `discard` a little later. */
 export const createPendingFile = (
   directory: string,
   name: string,
   signal: AbortSignal,
 ): Promise<PendingFile> =>
-  create(
-    { directory, final: join(directory, name), temporary: join(directory, createTemporaryName(name)) },
+  waitForCleanup(
+    create(
+      { directory, final: join(directory, name), temporary: join(directory, createTemporaryName(name)) },
+      signal,
+    ),
     signal,
   );
 
@@ -26,7 +30,7 @@ export const createPendingFile = (
  */
 export function createProbeFile(directory: string, signal: AbortSignal): Promise<PendingFile> {
   const path = (): string => join(directory, createTemporaryName(PROBE_FILE_NAME));
-  return create({ directory, final: path(), temporary: path() }, signal);
+  return waitForCleanup(create({ directory, final: path(), temporary: path() }, signal), signal);
 }
 
 async function create(paths: Paths, signal: AbortSignal): Promise<PendingFile> {
@@ -105,11 +109,15 @@ class TemporaryFile implements PendingFile {
     await this.#run('sync the directory', directory, () => syncDirectory(directory));
   }
 
-  async discard(): Promise<void> {
+  discard(): Promise<void> {
+    return waitForCleanup(this.#remove(), this.#signal);
+  }
+
+  async #remove(): Promise<void> {
     const { final, temporary } = this.#paths;
     await Promise.allSettled([this.#latest]); // it could publish the file again
     await Promise.allSettled(this.#readers.map((reader) => reader.return(undefined))); // closes their files
-    await Promise.allSettled([this.#handle.close()]); // it does not matter any more whether the bytes were stored
+    await Promise.allSettled([runBlocking(() => this.#handle.close())]); // it does not matter any more whether the bytes were stored
     await waitForAll([
       runFileOperation('remove', temporary, () => removeIfExists(temporary)),
       this.#published && runFileOperation('remove', final, () => removeIfExists(final)),
@@ -198,17 +206,19 @@ const CHUNK_BYTES = 2 ** 20;
 
 /** Reads a file. It is opened with the first read, and closed at the end, after an error, or by `return`. */
 export async function* readFileChunks(path: string): AsyncGenerator<BorrowedChunk, void> {
+  const handle = await runFileOperation('read', path, () => openStored(path));
   try {
-    await using handle = await openStored(path);
     const getNextBuffer = createBufferRing(CHUNK_BYTES);
     for (;;) {
       const buffer = getNextBuffer();
-      const { bytesRead } = await handle.read(buffer, 0, CHUNK_BYTES, null);
+      const { bytesRead } = await runFileOperation('read', path, () =>
+        handle.read(buffer, 0, CHUNK_BYTES, null),
+      );
       if (bytesRead === 0) return;
       yield toBorrowedChunk(buffer.subarray(0, bytesRead));
     }
-  } catch (error) {
-    throw toFileError('read', path, error);
+  } finally {
+    await runFileOperation('read', path, () => handle.close());
   }
 }
 

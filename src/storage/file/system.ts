@@ -3,6 +3,7 @@ import { chmod, type FileHandle, lstat, mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { getSystemCode, ignoreErrors, syncDirectory } from '../../util/fs.ts';
 import { type Explanation, StoreError } from '../store.ts';
+import { runBlocking } from './blocking.ts';
 
 // Explains the errors of the operating system, and creates the store's directories.
 
@@ -51,7 +52,7 @@ const UNKNOWN: Explanation = ['other', 'the operating system refused it', 'Look 
 /** Runs `work`, and throws a `StoreError` if the operating system refuses it. `action` is a verb: "could not ...". */
 export async function runFileOperation<T>(action: string, path: string, work: () => Promise<T>): Promise<T> {
   try {
-    return await work();
+    return await runBlocking(work);
   } catch (error) {
     throw toFileError(action, path, error);
   }

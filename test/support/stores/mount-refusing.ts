@@ -29,6 +29,10 @@ export const mountRefusing = (folder: string, path: string, refusals: Refusals):
 export const mountRecorded = (folder: string, path: string, states: string): Promise<AsyncDisposable> =>
   mount(folder, path, [`states=${states}`]);
 
+/** Mounts a directory once more at `path`, as a share that stops responding when so many bytes have been written. */
+export const mountHanging = (folder: string, path: string, afterBytes: number): Promise<AsyncDisposable> =>
+  mount(folder, path, [`hang=${afterBytes}`]);
+
 /** The directories that `mountRecorded` made, in order. */
 export const listRecordedStates = async (states: string): Promise<string[]> =>
   (await readdir(states))

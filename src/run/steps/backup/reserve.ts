@@ -3,6 +3,7 @@ import type { Config } from '../../../config/config.ts';
 import { Failure } from '../../../errors.ts';
 import { type ClusterStatus, formatMember } from '../../../etcd/types.ts';
 import { computeDiskReserve } from '../../plan/defragment.ts';
+import { runBlocking } from '../../../storage/file/blocking.ts';
 import type { PendingFile, Store } from '../../../storage/store.ts';
 import { formatMebibytes } from '../../../util/format.ts';
 
@@ -19,7 +20,7 @@ export async function findReserve(
   store: Config['backup']['store'],
 ): Promise<Reserve | undefined> {
   if (disk === undefined || store.kind !== 'file') return undefined;
-  const directory = await stat(store.directory).catch(() => undefined); // the store itself reports what is wrong with it
+  const directory = await runBlocking(() => stat(store.directory)).catch(() => undefined); // the store itself reports what is wrong with it
   if (directory?.dev !== disk.device) return undefined;
   const member = members.find(({ id }) => id === disk.memberId);
   // A member that is unknown or does not respond holds as much as the others.

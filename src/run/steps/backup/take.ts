@@ -59,7 +59,7 @@ export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
   try {
     await checkAnnouncement(task, snapshot);
     await checkSpace(store, announcedBytes);
-    const reserve = await findReserve(cluster, config.backup.store);
+    const reserve = await withAbort(findReserve(cluster, config.backup.store), signal);
     // The compressed size is not known yet; each write checks the reserve again.
     const minBytes = compression === 'none' ? announcedBytes : 0;
     if (reserve !== undefined) await checkReserve(store, reserve, minBytes);

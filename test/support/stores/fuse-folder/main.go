@@ -7,6 +7,10 @@
 //	fuse-folder FOLDER MOUNT states=STATES
 //
 // Refuses nothing, and writes into the folder STATES what a power failure could leave, after each call (see power.go).
+//
+//	fuse-folder FOLDER MOUNT hang=BYTES
+//
+// Stops responding when that many bytes have been written (see hang.go).
 package main
 
 import (
@@ -82,6 +86,7 @@ func main() {
 
 func serve(folder, mount string, refusals []string) error {
 	var recorder *disk
+	hangAfter := -1
 	for _, refusal := range refusals {
 		call, number, _ := strings.Cut(refusal, "=")
 		if call == "states" {
@@ -91,11 +96,15 @@ func serve(folder, mount string, refusals []string) error {
 			}
 			continue
 		}
-		errno, err := strconv.Atoi(number)
+		value, err := strconv.Atoi(number)
 		if err != nil {
 			return err
 		}
-		refused[call] = syscall.Errno(errno)
+		if call == "hang" {
+			hangAfter = value
+			continue
+		}
+		refused[call] = syscall.Errno(value)
 	}
 	var stat syscall.Stat_t
 	if err := syscall.Stat(folder, &stat); err != nil {
@@ -109,10 +118,23 @@ func serve(folder, mount string, refusals []string) error {
 		return &node{fs.LoopbackNode{RootData: data}}
 	}
 	root.RootNode = root.NewNode(root, nil, "", &stat)
-	_, err := fs.Mount(mount, root.RootNode, &fs.Options{
+	options := &fs.Options{
 		MountOptions: fuse.MountOptions{AllowOther: true, DirectMountStrict: true, FsName: "etcd-upkeep-test"},
-	})
+	}
+	system := fs.NewNodeFS(root.RootNode, options)
+	if hangAfter >= 0 {
+		// Otherwise the kernel would write to the folder by itself.
+		options.DisabledCapabilities = fuse.CAP_PASSTHROUGH
+		wrapper := &hanging{RawFileSystem: system}
+		wrapper.left.Store(int64(hangAfter))
+		system = wrapper
+	}
+	server, err := fuse.NewServer(system, mount, &options.MountOptions)
 	if err != nil {
+		return err
+	}
+	go server.Serve()
+	if err := server.WaitMount(); err != nil {
 		return err
 	}
 	fmt.Println("mounted")
