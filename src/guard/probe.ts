@@ -48,7 +48,7 @@ const CONCURRENCY = 8;
  * Reads each member's status, and the keys of the lock and of a restore. With etcd 3.6.6 and later that is one request to each
  * member and three more; earlier versions report their quota only in their metrics.
  *
- * It uses no gRPC library, and compares no member lists: a run that follows inspects the cluster itself.
+ * Unless it fails, it uses no gRPC library. It compares no member lists: a run that follows inspects the cluster itself.
  *
  * @param quotaBytes QUOTA_BYTES: if it is set, no member's quota is read
  * @throws Failure `unreachable` if no endpoint responds, `configuration` if etcd refuses access or is kine, `refused` if etcd
@@ -148,7 +148,29 @@ async function probeFirstEndpoint(
     }
   }
   if (kine !== undefined) throw kineError(kine);
-  throw noEndpointError(failed);
+  throw await explainNoResponse(failed, settings, signal);
+}
+
+/**
+ * etcd rejects a client certificate after the TLS handshake. A probe writes at once, so it can see only the broken connection
+ * and miss the reason. A run's client finds it.
+ */
+async function explainNoResponse(
+  failed: readonly EndpointError[],
+  settings: EtcdSettings,
+  signal: AbortSignal,
+): Promise<unknown> {
+  const failure = noEndpointError(failed);
+  const isSilent = failed.every(({ error }) => error.code === 'timeout');
+  if (failure.errorCode !== 'etcd-unreachable' || isSilent) return failure;
+
+  const { discover } = await import('../etcd/cluster/discover.ts');
+  try {
+    (await discover(settings, signal)).close();
+    return failure;
+  } catch (error) {
+    return error;
+  }
 }
 
 /** If etcd refuses the read, it lists none. */

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { type Authority, createAuthority } from '../support/tls/pki.ts';
+import { assertCommandRefused } from '../support/process/run-command.ts';
 import { assertRunEnded } from '../support/run/assertions.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import { startEchoServer } from '../support/run/canaries.ts';
@@ -25,13 +26,14 @@ async function withClient(issuer: Authority, options: Parameters<Authority['clie
   return { ...cluster.env, ETCDCTL_CERT: cert, ETCDCTL_KEY: key };
 }
 
-/** Asserts that the run exits with 3 and this code, without an OpenSSL dump. */
+/** Asserts that a run and the guard exit with 3 and this code, without an OpenSSL dump. */
 async function assertUnreachable(env: Record<string, string>, code: Code, name: string): Promise<void> {
   const result = await runInNewStore(env);
   const { error = '' } = assertRunEnded(result, 3, 'failed', code);
   assertMentions(error, name);
   assert.doesNotMatch(error, /\n|routines|openssl|--use-system-ca|20\d\d-/);
   assert.deepEqual(await listFiles(result.store), []);
+  await assertCommandRefused(['guard'], env, 3, code, name);
 }
 
 const REJECTED = {
