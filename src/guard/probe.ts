@@ -3,7 +3,7 @@ import { LOCK_KEY } from '../util/etcd-keys.ts';
 import { mapConcurrently } from '../util/async.ts';
 import type { EtcdSettings } from '../etcd/client/connection.ts';
 import { ASSUMED_QUOTA, listMemberAlarms, type MemberTarget, readQuota } from '../etcd/client/status.ts';
-import { classifyAddresses } from '../etcd/cluster/addresses.ts';
+import { classifyAddresses, findIpv6Fallback } from '../etcd/cluster/addresses.ts';
 import {
   accessDeniedError,
   AUTH_DISABLED_WARNING,
@@ -127,7 +127,8 @@ async function probeFirstEndpoint(
 ) {
   const failed: EndpointError[] = [];
   let kine: string | undefined;
-  for (const endpoint of settings.endpoints) {
+  const fallbacks = settings.endpoints.flatMap((one) => findIpv6Fallback(one, settings.endpoints) ?? []);
+  for (const endpoint of [...settings.endpoints, ...fallbacks]) {
     try {
       return await withSession({ endpoint, settings, signal }, async (session) => {
         const [first, list, lock, restoreKeys] = await Promise.all([
@@ -144,7 +145,7 @@ async function probeFirstEndpoint(
       const reason = await detectKine({ endpoint, settings, signal }, toEtcdError(error));
       if (reason.code === 'kine') kine ??= endpoint;
       if (reason.code === 'access') throw accessDeniedError(endpoint, reason);
-      failed.push({ endpoint, error: reason });
+      if (!fallbacks.includes(endpoint)) failed.push({ endpoint, error: reason });
     }
   }
   if (kine !== undefined) throw kineError(kine);

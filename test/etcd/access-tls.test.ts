@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
+import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { type Authority, createAuthority } from '../support/tls/pki.ts';
-import { assertCommandRefused } from '../support/process/run-command.ts';
+import { assertCommandEnded, assertCommandRefused } from '../support/process/run-command.ts';
 import { assertRunEnded } from '../support/run/assertions.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import { startEchoServer } from '../support/run/canaries.ts';
@@ -75,4 +76,22 @@ test("Node's warning about an IP address as TLS server name does not reach the l
   const result = await runInNewStore(cluster.env, { isCold: true });
   assertRunEnded(result, 0, 'nothing-needed');
   assert.doesNotMatch(result.stdout, /DEP0123|ServerName/);
+});
+
+const hasIpv6 = Object.values(networkInterfaces())
+  .flat()
+  .some((one) => one?.address === '::1');
+
+test('an endpoint on 127.0.0.1 also finds an etcd that listens on ::1', { skip: !hasIpv6 }, async () => {
+  await using ipv6 = await startCluster({ tls: true, host: '[::1]' });
+  const env = { ...ipv6.env, ETCDCTL_ENDPOINTS: ipv6.endpoints.replace('[::1]', '127.0.0.1') };
+  assert.deepEqual(
+    assertRunEnded(await runInNewStore(env), 0, 'nothing-needed').warningCodes.filter(
+      (code) => code === 'etcd-endpoint-unusable',
+    ),
+    [],
+  );
+  for (const command of ['guard', 'check', 'status'])
+    assertCommandEnded(await runInNewStore(env, { args: [command] }), 0);
+  await assertUnreachable({ ...env, ETCDCTL_CACERT: stranger.ca }, 'etcd-ca-untrusted', '[::1]');
 });

@@ -43,3 +43,12 @@ export function classifyAddresses(
 
 /** Hides an address with an @, because it may contain a password. */
 const formatAddress = (text: string): string => (text.includes('@') ? 'a URL that contains @' : quote(text));
+
+/**
+ * The endpoint to try if one on 127.0.0.1 is unreachable: in an IPv6 cluster, kubeadm's etcd listens on ::1 instead. Only with
+ * TLS, where the certificate shows that it is the same etcd.
+ */
+export function findIpv6Fallback(endpoint: string, given: readonly string[]): string | undefined {
+  const fallback = endpoint.replace(/^https:\/\/127\.0\.0\.1:/, 'https://[::1]:');
+  return fallback === endpoint || given.includes(fallback) ? undefined : fallback;
+}

@@ -14,6 +14,7 @@ import {
 import { GrpcSession } from '../grpc/session.ts';
 import { detectKine, kineError } from '../kine.ts';
 import type { ListedMember, Member, MemberStatus } from '../types.ts';
+import { findIpv6Fallback } from './addresses.ts';
 
 /** The member that responded at an endpoint. */
 export interface Responder {
@@ -28,6 +29,10 @@ export type Responders = ReadonlyMap<string, Responder | EtcdError>;
 
 export const isResponder = (responder: Responder | EtcdError): responder is Responder =>
   !(responder instanceof EtcdError);
+
+/** Whether the connection failed without a sign of a server, such as a TLS error. */
+const isAbsent = (responder: Responder | EtcdError): boolean =>
+  !isResponder(responder) && responder.code === 'unreachable' && responder.errorCode === 'member-unreachable';
 
 /** How many endpoints are dialed in parallel. */
 export const MAX_PARALLEL_DIALS = 16;
@@ -53,8 +58,16 @@ export class Dialer {
   /** Dials all endpoints of ETCDCTL_ENDPOINTS. */
   async dialConfigured(): Promise<Responders> {
     const { endpoints } = this.settings;
-    const dial = async (endpoint: string) => [endpoint, await this.dial(endpoint)] as const;
-    return new Map(await mapConcurrently(endpoints, MAX_PARALLEL_DIALS, dial));
+    return new Map(await mapConcurrently(endpoints, MAX_PARALLEL_DIALS, (one) => this.dialWithFallback(one)));
+  }
+
+  private async dialWithFallback(endpoint: string): Promise<[string, Responder | EtcdError]> {
+    const first = await this.dial(endpoint);
+    const fallback = findIpv6Fallback(endpoint, this.settings.endpoints);
+    if (fallback === undefined || !isAbsent(first)) return [endpoint, first];
+
+    const second = await this.dial(fallback);
+    return isAbsent(second) ? [endpoint, first] : [fallback, second];
   }
 
   /** Dials an endpoint that a member advertises. */

@@ -56,7 +56,10 @@ export async function prepareLayout(folder: string, options: ClusterOptions): Pr
 
 async function createPki(folder: string, host?: string): Promise<ClusterPki> {
   const authority = await createAuthority(folder);
-  const server = await authority.server({ name: 'server', hosts: [...LOOPBACK, ...(host ? [host] : [])] });
+  const server = await authority.server({
+    name: 'server',
+    hosts: [...LOOPBACK, ...(host ? [host.replaceAll(/[[\]]/g, '')] : [])],
+  });
   const client = await authority.client({ name: 'client' });
   return { folder, authority, ca: authority.ca, server, client };
 }
