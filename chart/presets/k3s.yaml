@@ -32,6 +32,10 @@ tolerations:
     operator: Exists
   - key: node-role.kubernetes.io/etcd
     operator: Exists
+# With SELinux enforcing, a confined pod can neither read the certificates nor write to backup.hostPath. Then set:
+# podSecurityContext:
+#   seLinuxOptions:
+#     type: spc_t
 # A restore on a new machine needs the server's token. Keep a copy, or set backup.ageRecipients and this:
 # backup:
 #   files: [/var/lib/rancher/k3s/server/token]

@@ -33,6 +33,10 @@ tolerations:
 # securityContext.capabilities.add: [DAC_OVERRIDE], or put the three files into a Secret (etcd.tls.existingSecret).
 # etcd is a static pod with kubeadm's liveness probe. If a defragmentation takes a minute or more, set
 #   control-plane-probe-configuration: etcd-liveness-failure-threshold=60
+# With SELinux enforcing, a confined pod can neither read the certificates nor write to backup.hostPath. Then set:
+# podSecurityContext:
+#   seLinuxOptions:
+#     type: spc_t
 # A restore on a new machine needs the server's token. Keep a copy, or set backup.ageRecipients and this:
 # backup:
 #   files: [/var/lib/rancher/rke2/server/token]

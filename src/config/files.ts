@@ -2,6 +2,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { closeSync, constants, fstatSync, openSync, readSync, type Stats, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { formatError, getErrorCode } from '../errors.ts';
+import { ADVISE_SELINUX, compareMode } from '../util/access.ts';
 import { decodeText } from '../util/format.ts';
 import { isKeyMaterial } from './secrets.ts';
 
@@ -62,9 +63,9 @@ function explainFileError(path: string, error: unknown): string {
   if (stats !== undefined) return `cannot be read: permission denied, the file ${explainDenial(stats, READ)}`;
   const denied = 'cannot be reached: permission denied on a directory in its path';
   const parent = findVisibleParent(resolve(path));
-  // Behind a symbolic link, the directory that denies the access is another one.
+  // Behind a symbolic link, the directory that denies the access is another one. SELinux can hide the file itself.
   if (parent === undefined || canEnter(parent.path))
-    return `${denied}, behind a symbolic link; use the path of its target`;
+    return `cannot be reached: permission denied; if it is a symbolic link, use the path of its target, or with SELinux ${ADVISE_SELINUX}`;
   return `${denied}: ${parent.path} ${explainDenial(parent.stats, ENTER)}`;
 }
 
@@ -81,24 +82,22 @@ const canEnter = (directory: string): boolean => tryStat(`${directory}/.`) !== u
 const READ = 0o4;
 const ENTER = 0o1;
 
-/** Names the mode and the owner of a file or directory, and what gives this process the `needed` permission bit. */
-function explainDenial({ mode, uid, gid }: Stats, needed: number): string {
-  // oxlint-disable-next-line no-restricted-globals -- nothing else has the IDs that the kernel has just checked
-  const [user, groups] = [process.geteuid?.(), process.getgroups?.()];
-  const octal = (mode & 0o7777).toString(8).padStart(4, '0');
-  const facts = `has mode ${octal} and belongs to uid ${uid}, gid ${gid}, and this process runs as uid ${user}`;
-  const allows = (shift: number): boolean => ((mode >> shift) & needed) !== 0;
-  const groupShift = groups?.includes(gid) ? 3 : 0;
-  if (allows(user === uid ? 6 : groupShift))
-    return `${facts}; the mode allows the access, so check ACLs, AppArmor and SELinux (in the chart: podSecurityContext.seLinuxOptions)`;
-  const asOwner = `run as uid ${uid} (in the chart: podSecurityContext.runAsUser)`;
-  if (!allows(6)) return `${facts}; let its owner read it (chmod u+rX), and ${asOwner}`;
-  if (allows(3) && user !== uid)
-    return `${facts}; add the group ${gid} (in the chart: podSecurityContext.supplementalGroups), or ${asOwner}`;
-  if (user !== 0) return `${facts}; ${asOwner}, or use a copy (in the chart: a Secret)`;
+/**
+ * Names the mode and the owner of a file or directory, and what gives this process the `needed` permission bit. No advice changes
+ * the user, who could then not write to the store.
+ */
+function explainDenial(stats: Stats, needed: number): string {
+  const { user, facts, allowsUser, allowsOwner, allowsGroup } = compareMode(stats, needed);
+  if (allowsUser)
+    return `${facts}; the mode allows the access, so check ACLs and AppArmor, or with SELinux ${ADVISE_SELINUX}`;
+  if (user === stats.uid && !allowsOwner) return `${facts}; let its owner read it (chmod u+rX)`;
+  if (allowsGroup)
+    return `${facts}; add the group ${stats.gid} (in the chart: podSecurityContext.supplementalGroups={${stats.gid}})`;
+  if (user !== 0)
+    return `${facts}; use a copy that this user can read (in the chart: a Secret, such as etcd.tls.existingSecret)`;
   return (
     `${facts}; root needs a capability to read the files of other users: add DAC_OVERRIDE (in the chart: ` +
-    `securityContext.capabilities.add), use a copy (in the chart: a Secret), or ${asOwner}`
+    'securityContext.capabilities.add={DAC_OVERRIDE})'
   );
 }
 

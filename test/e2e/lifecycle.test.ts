@@ -61,7 +61,7 @@ describe('after a mistake, kubectl describe shows enough to fix it', () => {
     ],
     'a TLS key that the pod cannot read': [
       { podSecurityContext: NON_ROOT },
-      /ETCDCTL_KEY.*podSecurityContext\.runAsUser/,
+      /ETCDCTL_KEY.*etcd\.tls\.existingSecret/,
       [2],
     ],
     'a host directory that the pod cannot write to': [

@@ -3,6 +3,7 @@ import { chmod, type FileHandle, lstat, mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { getSystemCode, ignoreErrors, syncDirectory } from '../../util/fs.ts';
 import { type Explanation, StoreError } from '../store.ts';
+import { adviseOnDenial } from './access.ts';
 import { runBlocking } from './blocking.ts';
 
 // Explains the errors of the operating system, and creates the store's directories.
@@ -19,12 +20,12 @@ const EXPLANATIONS: Record<string, Explanation> = {
   EACCES: [
     'access',
     'permission denied',
-    "Give the job's user read and write permission: check owner, mode and SELinux label. In the chart: podSecurityContext.fsGroup or runAsUser",
+    "Give the job's user read and write permission: check owner, mode and SELinux label",
   ],
   EPERM: [
     'access',
     'the operation is not permitted',
-    "Give the job's user read and write permission: check owner, mode and file attributes. In the chart: podSecurityContext.fsGroup or runAsUser",
+    "Give the job's user read and write permission: check owner, mode and file attributes",
   ],
   EROFS: ['read-only', 'the file system is read-only', 'Mount the volume of the store read-write'],
   ENOSPC: [
@@ -54,18 +55,25 @@ export async function runFileOperation<T>(action: string, path: string, work: ()
   try {
     return await runBlocking(work);
   } catch (error) {
-    throw toFileError(action, path, error);
+    const isDenied = getSystemCode(error) === 'EACCES';
+    const advice = isDenied ? await runBlocking(() => adviseOnDenial(path, action === 'read')) : undefined;
+    throw toFileError(action, path, error, advice);
   }
 }
 
 /** Turns an error of the operating system into a `StoreError`. Returns any other error unchanged. */
-export function toFileError(action: string, path: string, error: unknown): unknown {
+export function toFileError(action: string, path: string, error: unknown, ownAdvice?: string): unknown {
   const system = getSystemCode(error);
   if (!(error instanceof Error) || system === undefined) return error;
   const [code, why, advice] = EXPLANATIONS[system] ?? UNKNOWN;
   // Every other action needs only the directory.
   const fault = code === 'not-found' && action !== 'read' ? 'no-store' : code;
-  return new StoreError(fault, `could not ${action} ${path}: ${why} (${error.message})`, advice, error);
+  return new StoreError(
+    fault,
+    `could not ${action} ${path}: ${why} (${error.message})`,
+    ownAdvice ?? advice,
+    error,
+  );
 }
 
 /**

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { toFileError } from '../../../src/storage/file/system.ts';
 import { collect, isStoreError, NAME, openFileStore } from '../../support/stores/file-store.ts';
+import { mountRefusing, WITH_FUSE } from '../../support/stores/mount-refusing.ts';
 import { mountTmpfs, runAsNonRoot } from '../../support/stores/mount-tmpfs.ts';
 import { createPreparedStore, createStore } from '../../support/stores/scratch-store.ts';
 import { assertExplained } from '../errors.ts';
@@ -129,6 +130,16 @@ test("another user's directory that the job's group may write is used unchanged"
     await pending.publish();
   });
   assert.deepEqual(await readdir(place.folder), [NAME]);
+});
+
+test('a denial that the mode does not explain names the value for SELinux', WITH_FUSE, async () => {
+  await using place = await createStore();
+  await using mounted = await createStore();
+  await using _mount = await mountRefusing(place.directory, mounted.directory, {
+    link: 'EACCES',
+    rename: 'EACCES',
+  });
+  await assert.rejects(mounted.store.prepare(), isStoreError('access', 'seLinuxOptions.type=spc_t'));
 });
 
 const SYSTEM_ERRORS = {

@@ -265,7 +265,7 @@ describe('invalid TLS files', () => {
       assert.deepEqual(listVariables(env), ['ETCDCTL_CACERT', 'ETCDCTL_KEY']);
       const [ofDirectory, ofFile] = listProblems(env);
       assertMentions(ofDirectory?.message, `${locked} `, '0000', `uid ${process.getuid?.()}`);
-      assertMentions(ofFile?.message, key, '0000', `uid ${process.getuid?.()}`, 'runAsUser');
+      assertMentions(ofFile?.message, key, '0000', `uid ${process.getuid?.()}`);
     });
     chmodSync(locked, 0o700);
   });
