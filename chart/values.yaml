@@ -85,7 +85,7 @@ objectCounts: true
 objectPrefix: /registry/
 
 etcd:
-  # -- Client URLs of the members. With several control-plane nodes, list them all.
+  # -- Client URLs of the members. With several control-plane nodes, add them all, and keep 127.0.0.1.
   endpoints:
     - https://127.0.0.1:2379
   # -- Also use advertised URLs
@@ -710,8 +710,8 @@ hostAliases: []
 extraPodSpec: {}
 # -- Node selector
 nodeSelector: {}
-# -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless you set this value and
-# also select nodes.
+# -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours has
+# that key, or no key.
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
 # With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`.

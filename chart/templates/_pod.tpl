@@ -93,10 +93,10 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- $term := dict "weight" 100 "podAffinityTerm" (dict "labelSelector" $selector "topologyKey" "kubernetes.io/hostname") }}
 {{- $_ := set $affinity "podAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $term)) }}
 {{- end }}
-{{- /* If the chart chooses the nodes, other tolerations must not keep the pod away from them. */}}
+{{- /* Tolerations of other taints must not keep the pod away from the control plane. */}}
 {{- $tolerated := false }}
 {{- range $tolerations }}{{ $tolerated = or $tolerated (has (default "" .key) (list "" $controlPlane)) }}{{ end }}
-{{- if and .toleratesControlPlane (or (not $tolerations) (and $pinned (not $tolerated))) }}
+{{- if and .toleratesControlPlane (not $tolerated) }}
 {{- $own := dict "key" $controlPlane "operator" "Exists" "effect" "NoSchedule" }}
 {{- $tolerations = append $tolerations $own }}
 {{- end -}}

@@ -16,10 +16,9 @@ image:
 
 etcd:
   endpoints:
-    - https://127.0.0.1:2379 # keep this line
-    - https://10.0.0.1:2379 # one line for each member
-    - https://10.0.0.2:2379
-    - https://10.0.0.3:2379
+    - https://127.0.0.1:2379 # keep this line: it still works after the nodes are replaced
+    # With several control-plane nodes, add one line for each member. A run then also works if etcd on its own node is down.
+    # - https://10.0.0.1:2379
   # etcd's data directory on the nodes. A run checks its free space before it defragments.
   dataDir: /var/lib/etcd
 

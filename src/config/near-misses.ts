@@ -152,7 +152,9 @@ export function checkUnknownVariables({ environment, names, report, warn }: Envi
           `is unknown, and the run would ignore it. Did you mean ${intended}? Set that, or unset this one`,
         );
     } else if (/^(BACKUP|COMPACTION|DEFRAG|METRICS|HEARTBEAT|OBJECT)_/.test(variable)) {
-      warn(`${variable} is unknown and has no effect; check its spelling`);
+      warn(
+        `${variable} is unknown and has no effect; check its spelling, or whether it needs a newer version`,
+      );
     }
   }
 }

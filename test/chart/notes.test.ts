@@ -3,11 +3,12 @@ import { test } from 'node:test';
 import packageJson from '../../package.json' with { type: 'json' };
 import { loadConfig } from '../../src/config/config.ts';
 import { CHART, getEnv, parseManifests, renderText, runHelm } from '../support/kubernetes/chart.ts';
+import { readAdvisedFlag } from '../support/kubernetes/notes.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 
 /** The notes that `helm install` and `helm upgrade` print, and the objects. */
-async function install(values: object) {
-  const printed = await runHelm(['install', 'etcd-upkeep', CHART, '--dry-run=client'], { values });
+async function install(values: object, ...flags: string[]) {
+  const printed = await runHelm(['install', 'etcd-upkeep', CHART, '--dry-run=client', ...flags], { values });
   const [, manifests = '', notes = ''] = printed.split(/^(?:MANIFEST|NOTES):$/m);
   return { manifests, notes: notes.replaceAll(packageJson.version, 'VERSION').trim() };
 }
@@ -49,6 +50,9 @@ const CASES: [values: object, ...warnings: string[]][] = [
     'backup.schedule',
   ],
   [{ backup: { schedule: '@every 1h' } }, '@every'],
+  [{ image: { tag: '0.1.0' } }, 'image.tag'],
+  [{ image: { tag: 'latest' } }],
+  [{ etcd: { endpoints: ['https://10.0.0.1:2379'] } }, '127.0.0.1'],
 ];
 
 const listMissing = (from: string, to: string, sign: string) =>
@@ -72,6 +76,35 @@ test('the notes have exactly the warnings that apply to the values', async (t) =
     );
   }
   t.assert.snapshot(differences.join('\n\n'));
+});
+
+/** Values that cause a piece of advice, a part of it, and the flags that follow it if it does not print them. */
+const ADVICE: [values: object, part: string, ...flags: string[]][] = [
+  [{}, 'choose one node'],
+  [{}, 'etcd.endpoints'],
+  [{}, 'etcd.dataDir'],
+  [{ image: { tag: '0.1.0' } }, 'image.tag'],
+  [{ etcd: { endpoints: ['https://10.0.0.1:2379'] } }, 'etcd.endpoints'],
+  [{ backup: { schedule: '@hourly', keepLast: 14 } }, 'keepDaily'],
+  [{ clusterName: 'c' }, 'backup.copy.store', '--set=backup.copy.store=s3://bucket'],
+  [{ prometheusRule }, 'EtcdUpkeepNotSeen', '--set=metrics.textfile.enabled=true'],
+  [{ activeDeadlineSeconds: 60 }, 'activeDeadlineSeconds', '--set=activeDeadlineSeconds=null'],
+  [{ guard, schedule: '30 2 * * *' }, 'guard.schedule', '--set=guard.schedule='],
+  [{ backup: { schedule: '@every 1h' } }, 'no fixed minute', '--set=backup.schedule=7 * * * *'],
+  [
+    { browse: { enabled: true }, drill: { kubernetes } },
+    'startupTimeout',
+    '--set=drill.activeDeadlineSeconds=7200',
+  ],
+];
+
+test('advice that is followed disappears from the notes, and causes no warning', async () => {
+  for (const [values, part, ...own] of ADVICE) {
+    const before = (await install(values)).notes.replaceAll('VERSION', packageJson.version);
+    assertMentions(before, part);
+    const { notes } = await install(values, ...(own.length > 0 ? own : await readAdvisedFlag(before, part)));
+    assert.ok(!notes.includes(part) && !notes.includes('WARNING'), `${part}:\n${notes}`);
+  }
 });
 
 test('a deadline that can interrupt a run is accepted', async () => {

@@ -114,9 +114,9 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
     { tolerations: OWN_TAINT },
     { ...ANYWHERE, ...ON_CONTROL_PLANE, tolerations: [...OWN_TAINT, ...TOLERATED] },
   ],
-  'but is alone where the values choose the nodes': [
+  'nor from a node that the values choose': [
     { tolerations: OWN_TAINT, nodeSelector: PINNED },
-    { nodeSelector: { ...LINUX, ...PINNED }, tolerations: OWN_TAINT },
+    { nodeSelector: { ...LINUX, ...PINNED }, tolerations: [...OWN_TAINT, ...TOLERATED] },
   ],
   'what is empty or null is not given': [
     { nodeSelector: { disk: null }, affinity: {}, tolerations: [] },
