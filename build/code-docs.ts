@@ -1,10 +1,11 @@
-/** Writes the table of `src/codes.ts` into docs/troubleshooting.md. `npm run docs` runs it. */
+/** Writes the table of `src/codes.ts` into docs/troubleshooting.md and the kubectl plugin. `npm run docs` runs it. */
 
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { CODE_GROUPS } from '../src/codes.ts';
+import { CODE_GROUPS, CODES, explainCode } from '../src/codes.ts';
 
 export const TROUBLESHOOTING = join(import.meta.dirname, '../docs/troubleshooting.md');
+const PLUGIN = join(import.meta.dirname, '../bin/kubectl-etcd_upkeep');
 
 /** The page has the remedies of failed backups and urgent problems. `help CODE` prints the others. */
 const WITHOUT_REMEDY = new Set(['deferrable', 'warning', 'skipped', 'command', 'restore']);
@@ -24,4 +25,16 @@ export const insertCodes = (page: string): string =>
     page,
   );
 
-if (import.meta.main) await writeFile(TROUBLESHOOTING, insertCodes(await readFile(TROUBLESHOOTING, 'utf8')));
+/** Replaces the here-document `CODES`. */
+function insertPluginCodes(script: string): string {
+  const rows = CODES.map((code) => {
+    const { cause, remedy, pages } = explainCode(code);
+    return `${code}|${cause}|${remedy}|${pages.join(' ')}\n`;
+  });
+  return script.replace(/(?<=<<'CODES'\n)[^]*?(?=^CODES$)/m, () => rows.join(''));
+}
+
+if (import.meta.main) {
+  await writeFile(TROUBLESHOOTING, insertCodes(await readFile(TROUBLESHOOTING, 'utf8')));
+  await writeFile(PLUGIN, insertPluginCodes(await readFile(PLUGIN, 'utf8')));
+}

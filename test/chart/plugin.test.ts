@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
 import packageJson from '../../package.json' with { type: 'json' };
+import { CODES, explainCode } from '../../src/codes.ts';
 import { COMPILE_CACHE, getJobScript } from '../support/process/run-job.ts';
 import { runProgram, plainEnv } from '../support/process/run-program.ts';
 import { installMissing } from '../support/tools/debian.ts';
@@ -72,6 +73,19 @@ test('the kubectl plugin refuses invalid arguments before it calls kubectl', (t)
     return `$ ${args.join(' ')}\n${stderr}`;
   });
   t.assert.snapshot(messages.join(''));
+});
+
+test('kubectl etcd-upkeep help explains every code without a cluster (npm run docs updates them)', () => {
+  for (const code of CODES) {
+    const { cause, remedy, pages } = explainCode(code);
+    const { status, stdout } = callPlugin('/nowhere', ['help', '-n', 'ops', code]);
+    assert.equal(status, 0);
+    assertMentions(stdout, cause, remedy, ...pages);
+  }
+  assertMentions(callPlugin('/nowhere', ['help', 'codes']).stdout, ...CODES);
+  assertMentions(callPlugin('/nowhere', ['help', 'store-ful']).stderr, 'store-ful');
+  for (const args of [['help'], ['help', 'run']])
+    assert.equal(callPlugin('/nowhere', args).stdout, callPlugin('/nowhere', ['--help']).stdout);
 });
 
 /** Prints what the plugin's templates produce for one release with three runs. */

@@ -19,11 +19,15 @@ export async function readLockLease(cluster: Cluster): Promise<string | undefine
 }
 
 /** Grants a lease and returns its hexadecimal ID. */
-export const grantLease = async (cluster: Cluster, seconds: number): Promise<string> =>
+export const grantLease = async (cluster: Pick<Cluster, 'etcdctl'>, seconds: number): Promise<string> =>
   String((await cluster.etcdctl('lease', 'grant', String(seconds))).split(' ')[1]);
 
 /** Writes the lock as a run would, but never renews its lease. Returns the ID of the lease. */
-export async function putLock(cluster: Cluster, holder: string, seconds: number): Promise<string> {
+export async function putLock(
+  cluster: Pick<Cluster, 'etcdctl'>,
+  holder: string,
+  seconds: number,
+): Promise<string> {
   const lease = await grantLease(cluster, seconds);
   await cluster.etcdctl('put', LOCK_KEY, holder, `--lease=${lease}`);
   return lease;
