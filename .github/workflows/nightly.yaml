@@ -28,6 +28,8 @@ jobs:
             command: npm run test:random -- --runs 100
           - name: fuzzer
             command: npm run fuzz -- --count 200000
+          - name: guide-with-newest-tools
+            command: versions=$(node test/runner/newest-tools.ts) && TEST_TOOL_VERSIONS=$versions npm run test:file -- test/e2e/guide.long.test.ts
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     permissions:

@@ -4,7 +4,8 @@ import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Node } from '../support/kubernetes/node.ts';
 import { guardProcess } from '../support/process/process-guard.ts';
-import { kubernetes } from '../support/tools/tools.ts';
+import { runProgram } from '../support/process/run-program.ts';
+import { age, helm, kubernetes } from '../support/tools/tools.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { waitUntil } from '../support/util/wait.ts';
 import { getObject } from './api.ts';
@@ -52,6 +53,16 @@ export async function installPlugin(node: Node, shell?: string[]) {
 }
 
 export type Plugin = Awaited<ReturnType<typeof installPlugin>>;
+
+/** Returns a function that runs commands as an operator types them, in a directory with the chart and the manual. */
+export async function openShell(node: Node, cwd: string): Promise<(script: string) => Promise<string>> {
+  const { env } = await installPlugin(node);
+  const tools = { helm: await helm(), age: await age(), 'age-keygen': await age('age-keygen') };
+  const links = { ...tools, chart: join(REPOSITORY, 'chart'), docs: join(REPOSITORY, 'docs') };
+  for (const [name, target] of Object.entries(links)) await symlink(target, join(cwd, name));
+  const options = { cwd, env: { ...env, PATH: `${cwd}:${env.PATH}` }, timeoutMs: 300_000 };
+  return (script) => runProgram('bash', ['-eo', 'pipefail', '-c', script], options);
+}
 
 /** What helper Jobs must not change: the Jobs of the namespace, and the time of the CronJob's last success. */
 export async function readHistory(node: Node) {

@@ -40,6 +40,9 @@ export type { EtcdVersion, HelmVersion, KubernetesProgram, KubernetesVersion } f
 
 export const CACHE = join(REPOSITORY, '.cache/tools');
 
+/** Replaces pinned versions, for example `{"age-1.4": "1.5.0"}`. */
+const OTHER_VERSIONS: Record<string, string> = JSON.parse(process.env['TEST_TOOL_VERSIONS'] ?? '{}');
+
 const found = new Map<string, Promise<string>>();
 
 /** The path of the etcd server of that version. */
@@ -165,7 +168,8 @@ async function buildFromSource(name: string, folder: string): Promise<string> {
  * Finds a tool at `ETCD_3_6_BIN` (`HELM_4_3_BIN`, ...), then on the PATH in the required version, then in the cache.
  * Otherwise builds it into the cache. Throws if the variable names another version.
  */
-function findTool(wanted: Tool): Promise<string> {
+function findTool(pinned: Tool): Promise<string> {
+  const wanted = { ...pinned, version: OTHER_VERSIONS[`${pinned.name}-${pinned.version}`] ?? pinned.version };
   const key = `${wanted.name}-${wanted.version}`;
   const known = found.get(key) ?? find(wanted, key);
   found.set(key, known);
