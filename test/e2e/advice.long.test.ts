@@ -1,0 +1,171 @@
+import assert from 'node:assert/strict';
+import { chmod, chown } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, afterEach, test } from 'node:test';
+import { parse } from 'yaml';
+import { read } from '../support/docs/pages.ts';
+import { startNode } from '../support/kubernetes/node.ts';
+import { apply } from '../support/kubernetes/pods.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { poll } from './api.ts';
+import { buildEtcdSecret } from './objects.ts';
+import { openShell } from './plugin.ts';
+import {
+  completeJob,
+  createJob,
+  install,
+  NAMESPACE,
+  readJobLog,
+  RELEASE,
+  runHelmOn,
+  runJob,
+  waitForDescription,
+  waitForJob,
+} from './release.ts';
+
+/** Does what Helm's notes, the errors and the manual advise on the chart's values, and expects the next run to succeed. */
+
+const node = await startNode();
+after(() => node[Symbol.asyncDispose]());
+const type = await openShell(node, await node.makeFolder('checkout'));
+let notes = '';
+let jobs = 0;
+
+afterEach(async () => {
+  await runHelmOn(node, 'uninstall', RELEASE, '--ignore-not-found', '--wait');
+  await node.kubectl('-n', NAMESPACE, 'delete', 'jobs,resourcequotas,limitranges', '--all', '--wait');
+});
+
+async function begin(values: object = {}): Promise<void> {
+  notes = await install(node, { values: { suspend: true, backoffLimit: 0, ...values } });
+}
+
+const find = (pattern: RegExp, text: string): string =>
+  pattern.exec(text)?.[0] ?? assert.fail(`no ${pattern} in ${text}`);
+
+/** Upgrades with the command in the notes. */
+async function change(flags: string): Promise<void> {
+  notes = await type(`${find(/helm .* upgrade .*/, notes).replace('CHART', './chart')} ${flags}`);
+}
+
+const succeed = (cronJob = RELEASE) => completeJob(node, `job-${jobs++}`, cronJob);
+
+/** Returns the error of a run that must fail with this code. */
+async function fail(code: string): Promise<string> {
+  const { report, text } = await readJobLog(node, await runJob(node, `job-${jobs++}`));
+  assert.equal(report.errorCode, code, text);
+  return report.configuration?.[0]?.message ?? report.error ?? '';
+}
+
+const findValue = (error: string): string => `--set '${find(/(?<=in the chart: )[^ )]+/, error)}'`;
+
+const waitForRuns = (text: string) =>
+  poll(`runs shows ${text}`, async () => (await type('kubectl etcd-upkeep runs')).includes(text));
+
+test('every --set in the notes works, also with other tolerations and after the nodes were replaced', async () => {
+  await begin({ tolerations: [{ key: 'dedicated', operator: 'Exists' }], guard: { enabled: true } });
+  const flags = notes.match(/--set\S* \S+=.*/g) ?? [];
+  assert.equal(flags.length, 3, notes);
+  for (const flag of flags) {
+    // Nothing listens on these addresses.
+    const filled = flag.replaceAll(/IP(\d)/g, '127.0.1.$1').replace('NODE', node.name);
+    await change(filled.replace('/var/lib/etcd', node.etcd.member(0).dataDir));
+    await succeed();
+  }
+  await succeed(`${RELEASE}-guard`);
+  assert.doesNotMatch(notes, /--set\S* \S+=|WARNING/);
+});
+
+test('every command in the notes works', async () => {
+  await begin({
+    suspend: false,
+    schedule: '0 0 31 2 *',
+    runOnInstall: true,
+    drill: { enabled: true, schedule: '1 0 31 2 *' },
+  });
+  const commands = notes.replaceAll('\\\n', '').match(/^ {2}(until|kubectl|helm \S+ \S+ test) .*/gm) ?? [];
+  assert.equal(commands.length, 10, notes);
+  for (const command of commands) await type(command);
+  for (const job of [`${RELEASE}-by-hand`, `${RELEASE}-drill-by-hand`])
+    assert.equal((await waitForJob(node, job)).type, 'Complete');
+});
+
+test("a store of another user: the error's first advice and its alternative both work", async () => {
+  const share = await node.makeFolder('share');
+  await chown(share, 1000, 1000);
+  await begin({ backup: { hostPath: share } });
+  const error = await fail('store-access-denied');
+  await change(`--set '${find(/securityContext\.capabilities\S+/, error)}' --set clusterName=other`);
+  await succeed();
+
+  await runHelmOn(node, 'rollback', RELEASE, '1');
+  await type(`${find(/chmod -R \S+/, error)} ${share}`);
+  await change(findValue(error));
+  await succeed();
+});
+
+test("a pod that runs as the store's owner gets the key from a Secret, and another user gets the store", async () => {
+  const share = await node.makeFolder('own-share');
+  await chown(share, 1000, 1000);
+  await begin({ backup: { hostPath: share }, podSecurityContext: { runAsUser: 1000 } });
+  assertMentions(await fail('config-invalid'), 'etcd.tls.existingSecret');
+  await apply(node, await buildEtcdSecret(NAMESPACE, 'copy', node.etcd));
+  await change('--set etcd.tls.existingSecret=copy');
+  await succeed();
+
+  await change('--set podSecurityContext.runAsUser=2000');
+  await type(`${find(/chown -R \d+/, await fail('store-access-denied'))} ${share}`);
+  await succeed();
+});
+
+for (const mode of [0o600, 0o640]) {
+  test(`a key of another user with mode ${mode.toString(8)}`, async (t) => {
+    const key = join(node.etcdPki, 'healthcheck-client.key');
+    t.after(() => Promise.all([chown(key, 0, 0), chmod(key, 0o600)]));
+    await chown(key, 999, 999);
+    await chmod(key, mode);
+    await begin();
+    await change(findValue(await fail('config-invalid')));
+    await succeed();
+  });
+}
+
+test("runs shows a cordoned node, and the manual's toleration works", async (t) => {
+  t.after(() => node.kubectl('uncordon', node.name));
+  await node.kubectl('cordon', node.name);
+  await begin();
+  await createJob(node, 'cordoned');
+  await waitForRuns('Unschedulable');
+  await waitForDescription(node, 'cordoned', /were unschedulable/);
+  const { tolerations } = parse(find(/^tolerations:[^`]+/m, read('docs/install.md')));
+  await change(`--set-json 'tolerations=${JSON.stringify(tolerations)}'`);
+  await succeed();
+});
+
+test("runs shows why a quota blocks a Job, and the manual's values satisfy a quota and a LimitRange", async () => {
+  const metadata = { name: 'strict', namespace: NAMESPACE };
+  await apply(node, {
+    apiVersion: 'v1',
+    kind: 'ResourceQuota',
+    metadata,
+    spec: { hard: { 'limits.cpu': '4' } },
+  });
+  await type(`kubectl -n ${NAMESPACE} wait --for=jsonpath={.status.used} resourcequota/strict`);
+  await begin({ guard: { enabled: true } });
+  await createJob(node, 'blocked');
+  await waitForRuns('must specify limits.cpu');
+  await change('--set resources.limits.cpu=1');
+  await succeed();
+
+  const limits = [{ type: 'Container', min: { cpu: '50m' } }];
+  await apply(node, { apiVersion: 'v1', kind: 'LimitRange', metadata, spec: { limits } });
+  await createJob(node, 'small', `${RELEASE}-guard`);
+  await poll('a refused check', async () =>
+    (await node.kubectl('-n', NAMESPACE, 'describe', 'job/small')).includes(
+      'minimum cpu usage per Container',
+    ),
+  );
+  await change('--set guard.requests.cpu=50m');
+  assertMentions(await type(find(/^kubectl .* delete jobs .*/m, read('docs/install.md'))), 'small');
+  await succeed(`${RELEASE}-guard`);
+});
