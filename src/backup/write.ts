@@ -1,5 +1,5 @@
 import { Failure } from '../errors.ts';
-import type { PendingFile, Store } from '../storage/store.ts';
+import { FREE_UP_SPACE, type PendingFile, type Store } from '../storage/store.ts';
 import { limitBytes } from '../util/bounded.ts';
 import { viewBytes, type Chunks, type BorrowedChunk, tapChunks } from '../util/streams.ts';
 import { formatBytes } from '../util/format.ts';
@@ -10,15 +10,17 @@ import { createSnapshotVerifier, TRAILER_BYTES, type WrittenDigests, WrongSnapsh
 /** More than the announced size has to be free: for the manifest, the file system itself, and growth meanwhile. */
 const HEADROOM = 1.15;
 
+export const computeNeededSpace = (snapshotBytes: number): number => Math.ceil(snapshotBytes * HEADROOM);
+
 /** Checks the free space of the store. @throws Failure `backup` if the snapshot does not fit */
 export async function checkSpace(store: Store, announcedBytes: number): Promise<void> {
   const free = await store.readFreeBytes();
-  const needed = Math.ceil(announcedBytes * HEADROOM);
+  const needed = computeNeededSpace(announcedBytes);
   if (free === undefined || free >= needed) return;
   throw new Failure(
     'backup',
     'store-full',
-    `not enough space in ${store.location}: ${formatBytes(free)} free, ${formatBytes(needed)} needed (the snapshot and 15 %). Free up space there, or keep fewer backups (BACKUP_KEEP_*)`,
+    `not enough space in ${store.location}: ${formatBytes(free)} free, ${formatBytes(needed)} needed (the snapshot and 15 %). ${FREE_UP_SPACE}`,
   );
 }
 

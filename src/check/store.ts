@@ -11,6 +11,7 @@ import type { ClusterStatus } from '../etcd/types.ts';
 import { findKubesprayRisk } from '../repository/node-directory.ts';
 import { rankBackupSources } from '../run/plan/backup.ts';
 import { previewRetention, withStoreLimit } from '../run/preview.ts';
+import { canMakeRoom, findSpaceWarning, ignoreStoreFailure } from '../run/space.ts';
 import { checkReserve, findReserve } from '../run/steps/backup/reserve.ts';
 import { openStore } from '../storage/open.ts';
 import { isStoreError, RetainedError, type Store } from '../storage/store.ts';
@@ -231,9 +232,16 @@ async function checkFreeSpace(probe: Probe): Promise<Finding[]> {
     if (free === undefined) return [];
     if (cluster === undefined || bytes === undefined)
       return [skipped(row, `${formatBytes(free)} free; the size of the database is unknown`)];
-    await checkSpace(store, bytes);
-    const reserve = await findReserve(cluster, place.config);
-    if (reserve) await checkReserve(store, reserve, config.backup.compression === 'none' ? bytes : 0);
+
+    const first = label === 'store' ? { store, config, cluster } : undefined;
+    if (!(first && (await canMakeRoom(first).catch(ignoreStoreFailure)))) {
+      await checkSpace(store, bytes);
+      const reserve = await findReserve(cluster, place.config);
+      if (reserve) await checkReserve(store, reserve, config.backup.compression === 'none' ? bytes : 0);
+    }
+
+    const warning = first && (await findSpaceWarning(first).catch(ignoreStoreFailure));
+    if (warning) return [warned(row, warning.code, warning.message)];
     return [passed(row, `${formatBytes(free)} free for a database of ${formatBytes(bytes)}`)];
   });
   if (!(result instanceof Failure)) return result;

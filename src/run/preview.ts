@@ -55,7 +55,7 @@ export async function previewRun(config: Config, context: RunContext, inspected:
 type Inspected = Pick<Run, 'client' | 'cluster'>;
 
 /** Records the losses that a run would report. @returns undefined if the check fails */
-async function previewLosses(
+export async function previewLosses(
   config: Config,
   context: RunContext,
   inspected: Inspected,

@@ -7,6 +7,7 @@ import { announceBackup } from './loss.ts';
 import { decideCompactionNow } from './plan/compact.ts';
 import { createPlan } from './plan/plan.ts';
 import { previewRun } from './preview.ts';
+import { warnOfSmallStore } from './space.ts';
 import { backUp } from './steps/backup.ts';
 import { compact, compactEveryMember } from './steps/compact.ts';
 import { defragment } from './steps/defragment.ts';
@@ -34,7 +35,12 @@ async function runSteps(config: Config, context: RunContext): Promise<void> {
   const { recorder } = context;
   const inspected = await recorder.runStep('inspect', () => inspectCluster(config, context));
   using client = inspected.client;
-  if (config.dryRun) return await previewRun(config, context, inspected);
+  const clusterName = config.clusterName ?? client.id;
+  if (config.dryRun) {
+    await previewRun(config, context, inspected);
+    const store = await openStore(config.backup.store, clusterName, context.signal);
+    return await warnOfSmallStore({ store, config, cluster: inspected.cluster, recorder });
+  }
 
   const planRun = (cluster: ClusterStatus): Pick<Run, 'cluster' | 'plan'> => {
     const plan = createPlan(cluster, config);
@@ -51,13 +57,13 @@ async function runSteps(config: Config, context: RunContext): Promise<void> {
     const { plan, cluster } = isStale
       ? planRun(await readCluster(config, client, context.signal, { hasLock: true }))
       : first;
-    const clusterName = config.clusterName ?? client.id;
     const store = await openStore(config.backup.store, clusterName, context.signal);
     const run: Run = { ...context, config, client, clusterName, cluster, plan, lock, store };
 
     const { guarantee, losses } = await recorder.runStep('backup', () => backUp(run));
     const isAnnounced = await announceBackup(run, guarantee);
     await recorder.tryPlanned('prune', plan.steps.prune, () => prune(run, guarantee, losses));
+    await warnOfSmallStore({ ...run, losses });
     await recorder.runUnreported('statistics', () => collectStatistics(run));
     if (config.isBackupOnly || guarantee === undefined) return recorder.recordUnchanged(plan);
     await recorder.runPlanned('compact', decideCompactionNow(plan.steps.compact, config), () =>

@@ -136,6 +136,9 @@ const REPORTED_CODES: Record<StoreErrorCode, Code> = {
   other: 'store-failed',
 };
 
+export const FREE_UP_SPACE =
+  'Enlarge the volume, free up space on it, or delete old backups with etcd-upkeep delete';
+
 /** What an error of a system or a server means for a store. */
 export type Explanation = readonly [code: StoreErrorCode, why: string, advice: string];
 

@@ -7,12 +7,13 @@ import { type Diagnostic, Failure, formatError, isBug, toDiagnostic, withCode } 
 import { accessDeniedError, EtcdError } from '../../etcd/errors.ts';
 import { formatMember, type Member } from '../../etcd/types.ts';
 import { isStoreError } from '../../storage/store.ts';
-import { pause } from '../../util/async.ts';
+import { pause, withAbort } from '../../util/async.ts';
 import { toMegabytesPerSecond } from '../../util/format.ts';
 import type { Run } from '../context.ts';
 import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
 import type { BackupSource } from '../plan/backup.ts';
 import type { StepResult } from '../plan/steps.ts';
+import { ignoreStoreFailure, makeRoom } from '../space.ts';
 import { type TakenBackup, takeBackup } from './backup/take.ts';
 
 type BackupResult = StepResult & {
@@ -89,9 +90,11 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
   const limited = { ...run, store: run.store.withSignal(signal), signal };
   // Why the first attempt failed, if there is a second one.
   let firstFailure = '';
+  let shortage: string | undefined;
   try {
     // First of all: what dead runs left behind may be what fills the disk.
     await removeLeftovers(limited);
+    shortage = await withAbort(makeRoom(limited), signal).catch(ignoreStoreFailure);
     await limited.store.prepare();
     try {
       return await backUpFrom(limited, best);
@@ -106,9 +109,10 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
     run.signal.throwIfAborted();
     if (isBug(error)) throw error;
     if (!timeout.aborted && error instanceof Failure && error.kind !== 'backup') throw error;
-    const { code, message: why } = timeout.aborted
+    const { code, message } = timeout.aborted
       ? withCode('backup-timeout', `it took longer than BACKUP_TIMEOUT (${timeoutMs / 1000} s)`)
       : toDiagnostic(error, 'store-failed');
+    const why = code === 'store-full' ? (shortage ?? message) : message;
     throw new Failure(
       'backup',
       // What is missing here is the store's directory or the unfinished upload, not a backup.

@@ -1,0 +1,187 @@
+import { createHash } from 'node:crypto';
+import { countFitting, estimateKept } from '../backup/capacity.ts';
+import { type CatalogEntry, isComplete, readCatalog } from '../backup/catalog.ts';
+import type { LossDecision } from '../backup/loss/decide.ts';
+import type { Manifest } from '../backup/manifest.ts';
+import { findOutdated, removeBackups } from '../backup/prune.ts';
+import { getHoldReason, isAhead, type OwnRepository, validateInOrder } from '../backup/validate.ts';
+import { computeNeededSpace } from '../backup/write.ts';
+import { type Diagnostic, isFailure, withCode } from '../errors.ts';
+import { FREE_UP_SPACE, type Store } from '../storage/store.ts';
+import { formatBytes, pluralize } from '../util/format.ts';
+import { viewBytes } from '../util/streams.ts';
+import type { Run } from './context.ts';
+import { decidePrune, rankBackupSources } from './plan/backup.ts';
+import { previewLosses, withStoreLimit } from './preview.ts';
+import { findReserve } from './steps/backup/reserve.ts';
+
+// A first store that is too small for its retention rules: the warning before it is full, and the way out afterwards.
+
+interface Target extends Pick<Run, 'store' | 'config' | 'cluster'> {
+  /** A prediction can do without it, but a deletion cannot. */
+  losses?: LossDecision | undefined;
+}
+
+interface Space {
+  /** The free space, and what is needed to take a backup. */
+  free: number;
+  needed: number;
+  /** What has to stay free for etcd, if it uses the same disk. */
+  reserved: number;
+  /** The backups that the rules apply to, newest first. */
+  backups: Pick<Manifest, 'name' | 'stored' | 'problems' | 'uncompared'>[];
+  /** How many of them the store has room for. Infinite while their size is unknown. */
+  fitting: number;
+}
+
+/** If the rules keep everything, the warning comes this many backups before the store is full. */
+const NOTICE_BACKUPS = 7;
+
+const toRepository = ({ store, config, cluster }: Target): OwnRepository => ({
+  store,
+  cluster: config.clusterName ?? cluster.id,
+  clusterId: cluster.id,
+  lineage: cluster.lineage,
+});
+
+/** Undefined if the store has no limit, or has room for `more` backups of any compression. Then no manifest is read. */
+async function measureIfTight(target: Target, more: number): Promise<Space | undefined> {
+  const { store, config, cluster } = target;
+  const dbSize = rankBackupSources(cluster)[0]?.member.status?.dbSize;
+  const free = await store.readFreeBytes();
+  if (dbSize === undefined || free === undefined) return undefined;
+  const reserved = (await findReserve(cluster, config.backup.store))?.bytes ?? 0;
+  if (free >= reserved + more * computeNeededSpace(dbSize)) return undefined;
+
+  const backups = await listCounted(toRepository(target));
+  const sizes = backups.map(({ stored }) => stored.size);
+  const next = config.backup.compression === 'none' ? dbSize : sizes[0];
+  const needed = Math.max(computeNeededSpace(dbSize), reserved + (next ?? 0));
+  const fitting = next === undefined ? Infinity : countFitting(free - needed, sizes, next);
+  return { free, needed, reserved, backups, fitting };
+}
+
+async function listCounted(repository: OwnRepository): Promise<Space['backups']> {
+  const now = new Date().getTime();
+  const entries = (await readCatalog(repository.store)).filter(
+    (one) => isComplete(one) && !isAhead(one, now),
+  );
+  const counted: Space['backups'] = [];
+  for await (const one of validateInOrder(repository, entries)) {
+    if (!one.ok || one.manifest.rescue || getHoldReason(one.manifest, one.entry) !== undefined) continue;
+    const { name, stored, problems, uncompared } = one.manifest;
+    counted.push({ name, stored, problems, ...(uncompared && { uncompared }) });
+  }
+  return counted;
+}
+
+/** The backup that has to stand in for the run's own while old ones are deleted. Undefined if none may be deleted. */
+function findStandIn({ config, cluster }: Target, { backups: [newest] }: Space) {
+  // Whatever the rules are now: the advice can be to change them.
+  const backup = { ...config.backup, keep: { ...config.backup.keep, last: 1 } };
+  const isTrusted = newest?.problems.length === 0 && !newest.uncompared;
+  return isTrusted && decidePrune(cluster, { ...config, backup }).do ? newest : undefined;
+}
+
+/** What the previous run would have deleted with today's rules. Empty unless that makes enough room. */
+async function findSurplus(target: Target, space: Space): Promise<CatalogEntry[]> {
+  const own = findStandIn(target, space)?.name;
+  if (own === undefined) return [];
+
+  const { config, losses } = target;
+  const retention = { keep: config.backup.keep, now: new Date(), own, losses: losses?.first };
+  const { remove } = await findOutdated(toRepository(target), retention);
+  const older = new Set(space.backups.slice(1).map(({ name }) => name));
+  // The new backup has yet to be compared with the baseline.
+  const surplus = remove.filter(({ name }) => older.has(name) && name !== losses?.baseline);
+  const free = surplus.reduce((sum, { storedSize = 0 }) => sum + storedSize, space.free);
+  return free >= space.needed ? surplus : [];
+}
+
+const adviseOnRules = ({ fitting }: Space): string =>
+  `Enlarge the volume, or set BACKUP_KEEP_LAST=${fitting} and the other BACKUP_KEEP_* to 0 (in the chart: backup.keepLast and so on)`;
+
+function describeShortage(target: Target, space: Space): string {
+  const { free, needed, reserved, fitting } = space;
+  const { last, ...others } = target.config.backup.keep;
+  // Retention can keep more than its rules, for example after a restore.
+  const isFollowed = last > 0 && last <= fitting && Object.values(others).every((count) => count === 0);
+  const canKeepFewer = fitting > 0 && !isFollowed && findStandIn(target, space) !== undefined;
+  const forEtcd =
+    reserved > 0 ? ` (etcd uses this disk, too, and ${formatBytes(reserved)} are reserved for it)` : '';
+  return (
+    `not enough space in ${target.store.location} for the next backup: ${formatBytes(free)} free, ${formatBytes(needed)} needed${forEtcd}. ` +
+    (canKeepFewer ? adviseOnRules(space) : FREE_UP_SPACE)
+  );
+}
+
+/** For the functions below. A store that fails, or does not exist yet, is for the backup or the listing to report. */
+export function ignoreStoreFailure(error: unknown): undefined {
+  if (!isFailure(error, 'backup')) throw error;
+}
+
+/** Whether a run would delete enough old backups to take its own. */
+export async function canMakeRoom(target: Target): Promise<boolean> {
+  const space = await measureIfTight(target, 1);
+  return space !== undefined && space.free < space.needed && (await findSurplus(target, space)).length > 0;
+}
+
+/** Warns if the next backup does not fit, or if a later one will not because the rules keep too many. */
+export async function findSpaceWarning(target: Target): Promise<Diagnostic | undefined> {
+  const kept = estimateKept(target.config.backup.keep);
+  const space = await measureIfTight(target, (kept || NOTICE_BACKUPS) + 1);
+  if (space === undefined) return undefined;
+  if (space.free < space.needed && (await findSurplus(target, space)).length === 0)
+    return withCode('store-full', describeShortage(target, space));
+
+  if (space.fitting >= (kept || space.backups.length + NOTICE_BACKUPS)) return undefined;
+  return withCode(
+    'store-full',
+    `${target.store.location} will fill up, and runs will then fail: it can keep ${pluralize(space.fitting, 'backup')}, but the ` +
+      `rules keep ${kept === 0 ? 'all' : `about ${kept}`}. ${space.fitting > 0 ? adviseOnRules(space) : FREE_UP_SPACE}`,
+  );
+}
+
+/** Adds that warning to the report of a run or a dry run. */
+export async function warnOfSmallStore(run: Target & Pick<Run, 'recorder'>): Promise<void> {
+  const { enabled, timeoutMs } = run.config.backup;
+  if (!enabled) return;
+  const search = withStoreLimit(timeoutMs, run.store, (store) => findSpaceWarning({ ...run, store }));
+  const warning = await search.catch(ignoreStoreFailure);
+  if (warning !== undefined) run.recorder.warn(warning.code, warning.message);
+}
+
+/**
+ * Applies the retention rules before the backup if that does not fit otherwise. Without this, lower rules could not help a full
+ * store, because pruning follows a backup. The newest backup always stays, and is read first.
+ * @returns why the store is still too small, and what to do
+ */
+export async function makeRoom(run: Run): Promise<string | undefined> {
+  const { store, config, log } = run;
+  // A guard can have other rules than the schedule.
+  const space = run.isRescue ? undefined : await measureIfTight(run, 1);
+  if (space === undefined || space.free >= space.needed) return undefined;
+
+  const [newest] = space.backups;
+  if (newest === undefined) return undefined;
+  const losses = await previewLosses(config, run, run);
+  const surplus = losses === undefined ? [] : await findSurplus({ ...run, losses }, space);
+  if (surplus.length === 0) return describeShortage(run, space);
+  if (!(await isIntact(store, newest)))
+    return (
+      `${store.location} is full, and no backup is deleted because the newest one, ${newest.name}, is damaged. ` +
+      `Find the good ones with etcd-upkeep verify all. ${FREE_UP_SPACE}`
+    );
+
+  const keepReleases = config.backup.copy !== undefined;
+  const { removed, failures } = await removeBackups(store, surplus, { keepReleases });
+  for (const name of removed) log.info({ backupName: name }, 'old backup deleted');
+  return failures[0] && `${store.location} is full: ${failures[0].error.message}`;
+}
+
+/** Compares the stored bytes, which needs no key. The run that wrote them has verified their content. */
+async function isIntact(store: Store, { name, stored }: Pick<Manifest, 'name' | 'stored'>): Promise<boolean> {
+  const hash = createHash('sha256');
+  for await (const chunk of store.read(name)) hash.update(viewBytes(chunk));
+  return hash.digest('hex') === stored.sha256;
+}

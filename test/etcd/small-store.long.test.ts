@@ -1,0 +1,125 @@
+import assert from 'node:assert/strict';
+import { readFile, statfs, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { createAgeKey } from '../support/backups/age.ts';
+import { CLUSTER_NAME, listBackups } from '../support/backups/dated-store.ts';
+import { startCluster } from '../support/etcd/cluster.ts';
+import { fill } from '../support/etcd/fill.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { assertCommandEnded, runCommand } from '../support/process/run-command.ts';
+import { runJob } from '../support/process/run-job.ts';
+import { assertRunEnded } from '../support/run/assertions.ts';
+import { assertCheck } from '../support/run/check.ts';
+import { getReport } from '../support/run/report.ts';
+import { BACKUP_ONLY } from '../support/run/settings.ts';
+import { mountTmpfs } from '../support/stores/mount-tmpfs.ts';
+import { flipBit } from '../support/util/chunks.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
+
+/** A store that is full after four backups, although the default rules keep ten. */
+
+const cluster = await startCluster();
+after(() => cluster[Symbol.asyncDispose]());
+await fill(cluster, { keys: 40, valueBytes: 100_000 });
+const dbSize = await waitForStableSize(cluster);
+
+type Env = Record<string, string>;
+
+async function createSmallStore(settings: Env = {}) {
+  const stack = new AsyncDisposableStack();
+  const { path } = stack.use(await scratchFolder('store'));
+  stack.use(await mountTmpfs(path, `size=${Math.round(dbSize * 4.6)}`));
+  const env = { ...cluster.env, ...BACKUP_ONLY, CLUSTER_NAME, BACKUP_STORE: path, ...settings };
+  const succeed = async (more: Env = {}) =>
+    getReport(assertCommandEnded(await runJob({ ...env, ...more }), 0));
+  const fail = async (more: Env = {}) =>
+    assertRunEnded(await runJob({ ...env, ...more }), 4, 'failed', 'store-full').error;
+  async function takeBackups(count: number): Promise<void> {
+    for (let run = 0; run < count; run += 1) assert.deepEqual((await succeed()).warningCodes, ['store-full']);
+  }
+  return Object.assign(stack, { path, env, succeed, fail, takeBackups });
+}
+
+/** Backups of the same second are ordered by their revision. */
+const listInOrder = async (store: Scratch): Promise<string[]> =>
+  (await listBackups(store)).toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+
+const readAdvice = (message = ''): Env => ({
+  BACKUP_KEEP_LAST: /BACKUP_KEEP_LAST=(\d+)/.exec(message)?.[1] ?? assert.fail(message),
+  ...Object.fromEntries(['HOURLY', 'DAILY', 'WEEKLY', 'MONTHLY'].map((rule) => [`BACKUP_KEEP_${rule}`, '0'])),
+});
+
+test('the first run, a dry run and check warn, and with their advice the store never fills', async () => {
+  await using store = await createSmallStore();
+  const advice = readAdvice((await store.succeed()).warnings[0]);
+  assert.deepEqual(readAdvice((await store.succeed({ DRY_RUN: 'true' })).warnings[0]), advice);
+  assert.deepEqual(readAdvice(await assertCheck(store.env, 0, 'warning store space: store-full')), advice);
+  for (let run = 0; run < 5; run += 1) assert.deepEqual((await store.succeed(advice)).warnings, []);
+});
+
+test("the error's advice frees a full store of encrypted backups, and keeps the held and the newest one", async () => {
+  const { recipient } = await createAgeKey(cluster.folder, 'key');
+  await using store = await createSmallStore({ BACKUP_AGE_RECIPIENTS: recipient });
+  await store.succeed({ BACKUP_HOLD: 'upgrade' });
+  await store.takeBackups(3);
+  const before = await listInOrder(store);
+  const advice = readAdvice(await store.fail());
+  await assertCheck(store.env, 4, 'failed store space: store-full');
+
+  await assertCheck({ ...store.env, ...advice }, 0);
+  await store.succeed({ ...advice, DRY_RUN: 'true' });
+  assert.deepEqual(await listInOrder(store), before);
+  const { backup, warnings } = await store.succeed(advice);
+  assert.deepEqual([await listInOrder(store), warnings], [[before[0], before[3], backup?.name], []]);
+});
+
+test('the advice also works if not a byte is free', async () => {
+  await using store = await createSmallStore();
+  await store.takeBackups(4);
+  const { bavail, bsize } = await statfs(store.path);
+  await writeFile(join(store.path, 'filler'), Buffer.alloc(bavail * bsize));
+  await store.succeed(readAdvice(await store.fail()));
+});
+
+test('nothing is deleted if the newest backup is damaged, and delete is the way out', async () => {
+  await using store = await createSmallStore();
+  await store.takeBackups(4);
+  const before = await listInOrder(store);
+  const newest = join(store.path, CLUSTER_NAME, before[3] ?? '');
+  await writeFile(newest, flipBit(await readFile(newest), 100_000));
+  assertMentions(await store.fail({ BACKUP_KEEP_LAST: '1' }), 'etcd-upkeep delete');
+  assert.deepEqual(await listInOrder(store), before);
+
+  assertCommandEnded(await runCommand(['delete', before[0] ?? '', '--yes'], store.env), 0);
+  await store.succeed();
+});
+
+test('the last backup before a loss that another node found stays, although no rule keeps it', async () => {
+  await using shrinking = await startCluster();
+  await fill(shrinking, { keys: 40, valueBytes: 100_000 });
+  await fill(shrinking, { prefix: '/registry/pods/', keys: 200, valueBytes: 10 });
+  await using store = await createSmallStore({ ...shrinking.env, NODE_NAME: 'a' });
+  await using other = await scratchFolder('other');
+  const onOtherNode = { NODE_NAME: 'b', BACKUP_STORE: other.path };
+  await store.takeBackups(2);
+  await store.succeed(onOtherNode);
+  await shrinking.etcdctl('del', '--prefix', '/registry/pods/');
+  for (const node of [onOtherNode, {}, {}]) await store.succeed(node);
+  const before = await listInOrder(store);
+  await store.fail();
+
+  const { backup } = await store.succeed({ BACKUP_KEEP_LAST: '1' });
+  assert.deepEqual(await listInOrder(store), [before[1], backup?.name]);
+});
+
+test('nothing is deleted if that would not make enough room', async () => {
+  await using store = await createSmallStore();
+  await store.takeBackups(2);
+  const before = await listInOrder(store);
+  await fill(cluster, { prefix: '/registry/secrets/', keys: 120, valueBytes: 100_000 });
+  await waitForStableSize(cluster);
+  assert.doesNotMatch((await store.fail({ BACKUP_KEEP_LAST: '1' })) ?? '', /BACKUP_KEEP/);
+  assert.deepEqual(await listInOrder(store), before);
+});
