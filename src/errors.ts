@@ -129,3 +129,8 @@ export function formatError(error: unknown): string {
   if (cause === '' || error.message.includes(cause)) return error.message;
   return `${error.message}: ${cause}`;
 }
+
+/** For `catch`, where a store that fails is harmless or reported elsewhere. Any other error is thrown again. */
+export function ignoreStoreFailure(error: unknown): undefined {
+  if (!isFailure(error, 'backup')) throw error;
+}

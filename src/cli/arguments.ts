@@ -3,7 +3,7 @@ import { CODES, isCode } from '../codes.ts';
 import type { Environment } from '../config/environment.ts';
 import { parseDuration } from '../config/quantities.ts';
 import { formatError, getErrorCode } from '../errors.ts';
-import { isMisspelling } from '../util/format.ts';
+import { isMisspelling } from '../util/spelling.ts';
 import {
   ArgumentError,
   type CommandDefinition,
@@ -122,10 +122,7 @@ async function parseOptions(table: CommandTable, name: string, given: readonly s
       .find((token) => !Object.hasOwn(options, token.name));
     // Node's second sentence is about arguments that begin with a dash. No command has any.
     if (unknown === undefined) throw new ArgumentError(`${name}: ${formatError(error).split(/\.\s/)[0]}`);
-    const [{ suggestForOption }, commands] = await Promise.all([
-      import('./variables-help.ts'),
-      loadCommands(table),
-    ]);
+    const [{ suggestForOption }, commands] = await Promise.all([import('./suggest.ts'), loadCommands(table)]);
     if ([...commands].some(([other, command]) => Object.hasOwn(getOptions(other, command), unknown.name)))
       throw new ArgumentError(`${name} has no option --${unknown.name}`);
     const suggestion = suggestForOption(unknown.name, options);

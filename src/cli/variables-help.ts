@@ -48,5 +48,3 @@ function describeChoices(name: VariableName): string {
     return choices === undefined ? '' : `Values: ${choices}.`;
   }
 }
-
-export { suggestForOption } from './suggest.ts';

@@ -3,7 +3,7 @@ import type { BackupFacts } from '../backup/loss/formats.ts';
 import { readStoreKnowledge, type Wanted } from '../backup/loss/gather.ts';
 import { type Knowledge, listKnownBackups, type StoreKnowledge } from '../backup/loss/knowledge.ts';
 import { readNodeRecords, selectRecords } from '../backup/loss/records.ts';
-import { Failure, formatError, isFailure } from '../errors.ts';
+import { Failure, formatError, ignoreStoreFailure } from '../errors.ts';
 import { lacksLockInHistory } from '../etcd/lock/lock.ts';
 import { openStore, openStoreRoot } from '../storage/open.ts';
 import type { Store } from '../storage/store.ts';
@@ -121,11 +121,6 @@ async function readNeighbors({ config, clusterName, signal }: LossContext): Prom
     found.push(...(known?.backups.slice(0, 1) ?? []));
   }
   return found.toSorted((a, b) => Date.parse(b.startedAt) - Date.parse(a.startedAt));
-}
-
-/** Another cluster's directory may be unreadable, and must not fail this one's check. */
-function ignoreStoreFailure(error: unknown): undefined {
-  if (!isFailure(error, 'backup')) throw error;
 }
 
 export const withLimit = <T>(

@@ -6,7 +6,7 @@ import type { Manifest } from '../backup/manifest.ts';
 import { findOutdated, removeBackups } from '../backup/prune.ts';
 import { getHoldReason, isAhead, type OwnRepository, validateInOrder } from '../backup/validate.ts';
 import { computeNeededSpace } from '../backup/write.ts';
-import { type Diagnostic, isFailure, withCode } from '../errors.ts';
+import { type Diagnostic, ignoreStoreFailure, withCode } from '../errors.ts';
 import { FREE_UP_SPACE, type Store } from '../storage/store.ts';
 import { formatBytes, pluralize } from '../util/format.ts';
 import { viewBytes } from '../util/streams.ts';
@@ -113,11 +113,6 @@ function describeShortage(target: Target, space: Space): string {
     `not enough space in ${target.store.location} for the next backup: ${formatBytes(free)} free, ${formatBytes(needed)} needed${forEtcd}. ` +
     (canKeepFewer ? adviseOnRules(space) : FREE_UP_SPACE)
   );
-}
-
-/** For the functions below. A store that fails, or does not exist yet, is for the backup or the listing to report. */
-export function ignoreStoreFailure(error: unknown): undefined {
-  if (!isFailure(error, 'backup')) throw error;
 }
 
 /** Whether a run would delete enough old backups to take its own. */

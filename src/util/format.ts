@@ -241,5 +241,3 @@ function detectEncoding([first, second]: Uint8Array): string {
   if (first !== 0 && second === 0) return 'utf-16le';
   return first === 0 && second !== 0 && second !== undefined ? 'utf-16be' : 'utf-8';
 }
-
-export { isMisspelling } from './spelling.ts';

@@ -3,7 +3,15 @@ import { isBackupFile } from '../../backup/catalog.ts';
 import type { LossDecision } from '../../backup/loss/decide.ts';
 import { truncateUsage } from '../../backup/manifest.ts';
 import { WrongSnapshot } from '../../backup/verify.ts';
-import { type Diagnostic, Failure, formatError, isBug, toDiagnostic, withCode } from '../../errors.ts';
+import {
+  type Diagnostic,
+  Failure,
+  formatError,
+  ignoreStoreFailure,
+  isBug,
+  toDiagnostic,
+  withCode,
+} from '../../errors.ts';
 import { accessDeniedError, EtcdError } from '../../etcd/errors.ts';
 import { formatMember, type Member } from '../../etcd/types.ts';
 import { isStoreError } from '../../storage/store.ts';
@@ -13,7 +21,7 @@ import type { Run } from '../context.ts';
 import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
 import type { BackupSource } from '../plan/backup.ts';
 import type { StepResult } from '../plan/steps.ts';
-import { ignoreStoreFailure, makeRoom } from '../space.ts';
+import { makeRoom } from '../space.ts';
 import { type TakenBackup, takeBackup } from './backup/take.ts';
 
 type BackupResult = StepResult & {
