@@ -1,29 +1,40 @@
-/** Writes the table of `src/codes.ts` into docs/troubleshooting.md and the kubectl plugin. `npm run docs` runs it. */
+/** Writes the table of `src/codes.ts` into docs/codes.md and the kubectl plugin. `npm run docs` runs it. */
 
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CODE_GROUPS, CODES, explainCode } from '../src/codes.ts';
 
-export const TROUBLESHOOTING = join(import.meta.dirname, '../docs/troubleshooting.md');
+const PAGE = join(import.meta.dirname, '../docs/codes.md');
 const PLUGIN = join(import.meta.dirname, '../bin/kubectl-etcd_upkeep');
 
-/** The page has the remedies of failed backups and urgent problems. `help CODE` prints the others. */
-const WITHOUT_REMEDY = new Set(['deferrable', 'warning', 'skipped', 'command', 'restore']);
+const TITLES: Record<keyof typeof CODE_GROUPS, string> = {
+  connection: 'Configuration and connection',
+  backup: 'Failed backups',
+  urgent: 'Urgent problems',
+  deferrable: 'Problems that can wait',
+  warning: 'Warnings',
+  skipped: 'Skipped steps',
+  command: 'Commands',
+  restore: 'Restores',
+};
 
-function formatGroup(name: string, rows: Record<string, readonly [string, string]>): string {
-  const codes = Object.keys(rows).map((code) => `\`${code}\``);
-  if (WITHOUT_REMEDY.has(name)) return `${codes.join(', ')}.`;
-  const lines = Object.values(rows).map(([, remedy], index) => `| ${codes[index]} | ${remedy} |`);
-  return ['| Code | Fix |', '|---|---|', ...lines].join('\n').replaceAll('(troubleshooting.md#', '(#');
+const INTRODUCTION = `<!-- npm run docs generates this page from src/codes.ts. -->
+# Error codes
+
+Every error, problem and warning has a code, in brackets after its message. The message has the details of your case, so read it first.
+\`kubectl etcd-upkeep help CODE\` prints a row of this page. [Troubleshooting](troubleshooting.md) has the longer procedures.
+`;
+
+export function formatCodesPage(): string {
+  const titles = new Map(Object.entries(TITLES));
+  const sections = Object.entries(CODE_GROUPS).map(([name, rows]) => {
+    const lines = Object.entries<readonly string[]>(rows).map(
+      ([code, row]) => `| \`${code}\` | ${row.join(' | ')} |\n`,
+    );
+    return `## ${titles.get(name)}\n\n| Code | Cause | Fix |\n|---|---|---|\n${lines.join('')}`;
+  });
+  return [INTRODUCTION, ...sections].join('\n');
 }
-
-/** Replaces the paragraph after each `<!-- GROUP -->`. */
-export const insertCodes = (page: string): string =>
-  Object.entries(CODE_GROUPS).reduce(
-    (text, [name, rows]) =>
-      text.replace(new RegExp(`(?<=<!-- ${name} -->\n)(?:.+\n)*`), () => `${formatGroup(name, rows)}\n`),
-    page,
-  );
 
 /** Replaces the here-document `CODES`. */
 function insertPluginCodes(script: string): string {
@@ -35,6 +46,6 @@ function insertPluginCodes(script: string): string {
 }
 
 if (import.meta.main) {
-  await writeFile(TROUBLESHOOTING, insertCodes(await readFile(TROUBLESHOOTING, 'utf8')));
+  await writeFile(PAGE, formatCodesPage());
   await writeFile(PLUGIN, insertPluginCodes(await readFile(PLUGIN, 'utf8')));
 }

@@ -1,5 +1,5 @@
 // The codes of all failures, problems, warnings, and steps that were not done. There is one code per remedy. A released code
-// keeps its name and its meaning. `help CODE` prints a row, and `npm run docs` writes the table into docs/troubleshooting.md.
+// keeps its name and its meaning. `help CODE` prints a row, and `npm run docs` writes the table into docs/codes.md.
 
 /** Both are Markdown, with links relative to docs/. */
 type Row = readonly [cause: string, remedy: string];
@@ -65,7 +65,7 @@ export const CODE_GROUPS = {
     'lock-stuck': ['The key of the lock has no lease, so it never expires.', 'If no run is in progress, delete the key `etcd-upkeep/lock`.'],
   },
   warning: {
-    'data-loss-suspected': ['Most keys are gone, or the history went backwards.', 'See [Suspected data loss](backups.md#suspected-data-loss).'],
+    'data-loss-suspected': ['Most keys are gone, or the history went backwards.', 'See [Suspected data loss](data-loss.md).'],
     'restore-not-accepted': ["A restored node's controllers are stopped until the restore is accepted.", 'Run `restore --accept` there.'],
     'loss-check-failed': ['The backup could not be compared with the previous one. No backup is deleted meanwhile.', 'If it repeats, test the store with `check`.'],
     'copy-failed': ['A backup was not copied to the second store, or an old copy was not deleted.', 'Test the second store with `check`. The next run retries.'],
@@ -108,7 +108,7 @@ export const CODE_GROUPS = {
     'backup-protected': ['The backup is held, is the newest one, or is locked by the store.', 'Release it, take a newer one, or wait until the lock ends.'],
     'backup-too-large': ['The backup has too many keys for this command.', 'Restore it into a scratch etcd, and inspect it there.'],
     'backups-incomparable': ['The two backups do not share a history.', 'Compare two backups of one cluster. If another tool restored it, use two from the same side of that restore.'],
-    'drill-mismatch': ['The restored etcd or its API server does not serve what the backup holds.', 'See [Drill failures](backups.md#drill-failures).'],
+    'drill-mismatch': ['The restored etcd or its API server does not serve what the backup holds.', 'See [Drill failures](drill.md#drill-failures).'],
     'drill-not-ready': ['The temporary etcd or API server did not start, or stopped.', 'Read its log, and use an image of the same or a newer version.'],
   },
   restore: {

@@ -7,7 +7,7 @@ import { COMMANDS } from '../../../src/cli.ts';
 import { loadConfig } from '../../../src/config/config.ts';
 import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { type EndSignal, toExitCode, Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
-import { insertCodes } from '../../../build/code-docs.ts';
+import { formatCodesPage } from '../../../build/code-docs.ts';
 import packageJson from '../../../package.json' with { type: 'json' };
 import {
   EXAMPLES,
@@ -115,11 +115,10 @@ test('every image of ours that a page or example names has the version of this s
   );
 });
 
-test('docs/troubleshooting.md has every code as npm run docs writes it, and does not grow', () => {
-  const page = read('docs/troubleshooting.md');
-  assert.equal(page, insertCodes(page));
+test('docs/codes.md has every code as npm run docs writes it', () => {
+  const page = read('docs/codes.md');
+  assert.equal(page, formatCodesPage());
   assertMentions(page, ...CODES.map((code) => `\`${code}\``));
-  assert.ok(Buffer.byteLength(page) <= 14_178, `${Buffer.byteLength(page)} bytes`);
 });
 
 test('every link in the remedy of a code has a target', () => {
