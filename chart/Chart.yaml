@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.4.0
-appVersion: 0.4.0
+version: 0.5.0
+appVersion: 0.5.0
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,58 +20,48 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: If etcd loses its data, you are alerted, and the last good backup is kept until you release it.
+      description: With backups on node disks, every run names the last good backup and its node. The plugin lists all nodes, and runs a command where its backup is.
     - kind: added
-      description: You can restore k3s and RKE2 (untested) with `restore`. For k0s, kOps and StatefulSets, it prints the steps.
+      description: "`release --loss-only` ends an alarm, and keeps your own hold."
     - kind: added
-      description: You can look up every error and warning with `help CODE`, and route the alerts on failed runs by that code.
+      description: "`recover.sh` takes options, finds the node, warns of a backup from after a loss, and says why its pod does not start."
     - kind: added
-      description: You can test chat notifications with `check --notify`, and send them to Feishu, Lark, DingTalk and WeCom.
+      description: "`status`, `check` and a dry run predict the pause of a defragmentation, and `defrag.maxPause` limits it."
     - kind: added
-      description: You are warned of a forgotten `restore --accept`, and of a drill that ends without a result.
+      description: Runs warn before a store becomes too small, and lower retention rules now free a full one.
     - kind: added
-      description: "`kubectl etcd-upkeep drill` tests a restore on demand."
+      description: Post-quantum age keys, IPv6 clusters with the default values, and recipes for kind and minikube.
     - kind: added
-      description: "`diff` shows what a restore discarded."
+      description: The plan of a restore lists everything that it stops and writes. A node that joins an accepted restore needs no `--accept`.
     - kind: added
-      description: "`MARK_STDERR` tells standard error from standard output in a pod's log."
-    - kind: changed
-      description: Runs transfer leadership less often, because a transfer can make writes fail.
-    - kind: changed
-      description: "A full etcd accepts writes sooner: a run pauses at most 2 seconds between members, and waits for k3s servers that restart."
-    - kind: changed
-      description: Google's and Microsoft's own libraries request the tokens for their clouds. `fleet` takes about twice as long on S3.
-    - kind: changed
-      description: A release is published under the repository's owner. Verifying its signature needs cosign 3.
+      description: The plugin explains error codes, and Jobs without a pod. The node script warns if the node has a newer image.
+    - kind: added
+      description: The manual has a page of terms, sample output, and every error code.
     - kind: fixed
-      description: "`restore --from-member` refused former learners of etcd 3.5.1 to 3.5.19, omitted `BACKUP_FILES`, and could make `--join` hang."
+      description: The last good backup could be deleted, or the wrong one proposed, with node disks, after a restore, or after a manual `copy`.
     - kind: fixed
-      description: "`restore` accepted a backup of the Events etcd, or one that was too new for a systemd unit."
+      description: A read-only second store stopped compaction for good after a loss, and a rarely used node raised false alarms.
     - kind: fixed
-      description: After a restore, runs and the guard waited for the lock that the backup contained.
+      description: "`status`, `check` and backups made writes fail if etcd's file was not in the page cache."
     - kind: fixed
-      description: The guard paused for minutes at NOSPACE if etcd restarted just as a run began.
+      description: A restore on RKE2 stopped all workloads, and could erase etcd's disk and pod volumes.
     - kind: fixed
-      description: The guard deleted expendable objects even if that could not end NOSPACE, and did not report its compaction.
+      description: k3s and RKE2 now restore with `data-dir`, with a unit that is not enabled, and after a key rotation.
     - kind: fixed
-      description: A short S3 outage could fail a backup, and `fleet` could report an unread cluster as `missing`.
+      description: A restore shows why a unit exits, and prints a line at least every 15 seconds. A superfluous flag, as in `restore --into DIR --start`, is a warning again.
     - kind: fixed
-      description: Notifications were lost after status 429, and without a warning if a chat service refused them with status 200.
+      description: Guard pods that could not start piled up, and evicted applications.
     - kind: fixed
-      description: A second backup in the same second could fail, and a waiting run could lose a warning.
+      description: A store that hung kept the run and its lock alive beyond `backup.timeout`.
     - kind: fixed
-      description: The default drill failed on backups of etcd 3.7.
+      description: Following Helm's notes could stop all runs. The control-plane toleration now stays if you set `tolerations` and select nodes.
     - kind: fixed
-      description: The chart could not render the static pod with a bucket, a Secret and no TLS.
+      description: An expired lease caused a needless leader transfer, and a member that grew during a run was reported with too little reclaimed space.
     - kind: fixed
-      description: "`/var/restore/env` was misread with `export`, spaces, quotes, comments or `NAME: VALUE`."
-    - kind: fixed
-      description: The image did not build from a checkout on Windows.
-    - kind: fixed
-      description: The flag defaults of a kuberc affected the kubectl plugin, `place.sh` and `recover.sh`.
+      description: Chat messages could contain unintended links, the guard misreported an expired certificate, and the Azure tenant `adfs` did not work.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.4.0
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.0
       platforms:
         - linux/amd64
         - linux/arm64
