@@ -5,7 +5,7 @@ import type { Config } from '../config/config.ts';
 import { Failure, formatError } from '../errors.ts';
 import { discover } from '../etcd/cluster/discover.ts';
 import { inspect } from '../etcd/cluster/inspect.ts';
-import { formatMember } from '../etcd/types.ts';
+import { type ClusterStatus, formatMember } from '../etcd/types.ts';
 import { type Log, logWarning } from '../log.ts';
 import { computeWindow } from '../run/plan/compact.ts';
 import { findProblems } from '../run/plan/health.ts';
@@ -66,8 +66,9 @@ export async function assessRescue(
     fullest,
     estimate,
     sinceRescueMs: lastRescue && now.getTime() - lastRescue.getTime(),
-    // The release of that run's lock is one revision.
-    isUnchanged: cluster.revision - 1 === newest?.rescueRevision,
+    isUnchanged:
+      newest !== undefined &&
+      cluster.revision - countOwnWrites(cluster, config, newest) === newest.rescueRevision,
   });
   if (decision.kind !== 'warn') return decision;
   const filling = await findTopResource({ connection, objectPrefix, counts }, fullest, newest, now);
@@ -80,6 +81,12 @@ export async function assessRescue(
   for (const warning of await sendWarning(figures, config.clusterName ?? client.id, config.sinks, signal))
     logWarning(log, warning);
   return decision;
+}
+
+/** Counts what a run writes after its backup: the release of its lock, its node's record, and its pauses. */
+function countOwnWrites({ pauses = [] }: ClusterStatus, { backup }: Config, { at }: PastBackup): number {
+  const hasRecord = backup.node !== undefined && backup.lossThreshold > 0;
+  return 1 + Number(hasRecord) + Number(pauses.some((pause) => new Date(pause.at) > at));
 }
 
 interface LastRescue {

@@ -48,7 +48,7 @@ export interface StoreDecision {
 }
 
 /** How long a backup stays because of a possible loss. Any node that runs in this time passes on what it has found. */
-export const POSSIBLE_LOSS_MS = 90 * DAY_MS;
+const POSSIBLE_LOSS_MS = 90 * DAY_MS;
 
 export function decideLosses(knowledge: Knowledge): LossDecision {
   const recorded = listRecorded(knowledge);
