@@ -72,7 +72,7 @@ async function listBackups(
   );
   const archived = await findArchived(store, entries, validated);
   const keep = wide || json ? readRules(context, repository.isCopy) : undefined;
-  const { alarms, first: losses } = await readRecordedLosses(repository, context);
+  const { alarms, first: losses } = await readRecordedLosses(repository, context, validated);
   const keptBy = keep && explainRetention(entries, validated, { keep, now: new Date(now), losses });
   const backups = entries.map((entry, index) =>
     describeBackup(

@@ -1,6 +1,7 @@
 import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
 import type { Loss, NodeRecord } from '../backup/loss/formats.ts';
 import { readStoreKnowledge } from '../backup/loss/gather.ts';
+import type { ValidatedBackup } from '../backup/validate.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadEtcd, loadLossSettings } from '../config/settings.ts';
 import { Failure, formatError, isBug } from '../errors.ts';
@@ -17,10 +18,12 @@ type Caller = Pick<CommandContext, 'env' | 'note' | 'signal'>;
 export async function readRecordedLosses(
   repository: ListedRepository,
   caller: Caller,
+  alreadyRead: readonly ValidatedBackup[] = [],
 ): Promise<LossDecision> {
   const records = await readRecords(repository.cluster, caller);
   const first = await readStoreKnowledge(repository, {
     listing: repository.listing,
+    alreadyRead,
     losses: records.flatMap(({ losses }) => losses),
   });
   const node = repository.isCopy ? undefined : findNode(caller);

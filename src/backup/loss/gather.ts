@@ -8,7 +8,7 @@ import {
   toDismissalName,
   toReleaseName,
 } from '../catalog.ts';
-import { type Repository, validateBackup } from '../validate.ts';
+import { type Repository, type ValidatedBackup, validateBackup } from '../validate.ts';
 import { areRelated, toFacts } from './compare.ts';
 import { toLoss } from './decide.ts';
 import type { BackupFacts, Loss } from './formats.ts';
@@ -30,6 +30,8 @@ export interface Wanted {
   after?: readonly BackupFacts[] | undefined;
   /** Whether to fail if the store does not deliver the newest manifest. If the next run fails too, it skips that backup. */
   isStrict?: boolean;
+  /** Backups that the caller has validated. Their manifests are not read again. */
+  alreadyRead?: readonly ValidatedBackup[];
 }
 
 /** @throws Failure `backup` */
@@ -37,7 +39,7 @@ export async function readStoreKnowledge(
   { store, cluster }: Repository,
   wanted: Wanted = {},
 ): Promise<StoreKnowledge> {
-  const { after = [], isStrict = false } = wanted;
+  const { after = [], alreadyRead, isStrict = false } = wanted;
   let { reference } = wanted;
   const listing = wanted.listing ?? (await readListing(store));
   const now = new Date();
@@ -46,7 +48,9 @@ export async function readStoreKnowledge(
   const losses: Loss[] = [];
 
   async function read(entry: CatalogEntry): Promise<BackupFacts | undefined> {
-    const validated = await validateBackup({ store, cluster }, entry);
+    const validated =
+      alreadyRead?.find((one) => one.entry.name === entry.name) ??
+      (await validateBackup({ store, cluster }, entry));
     if (!validated.ok) {
       if (validated.storeError && isStrict && backups.size === 0) throw validated.storeError;
       return undefined;
