@@ -106,7 +106,9 @@ test('a machine that takes the old name and address gets the old certificate', a
   await storeFiles(pki);
   const root = await createMachine();
   const args = ['--initial-cluster', 'cp-9=https://192.0.2.99:2380'];
-  t.assert.snapshot((await restore(root, 2, ...args)).replace(/^[^]*?\n\n/, ''));
+  t.assert.snapshot(
+    (await restore(root, 2, ...args)).replace(/^[^]*?\n\n/, '').replace(/\S+etcd-upkeep-store-\w+/, 'STORE'),
+  );
   const printed = await restore(root, 0, '--yes', ...args);
   assertMentions(printed, '--node-name=cp-9 --apiserver-advertise-address=192.0.2.99');
   assert.ok(existsSync(join(root, PKI, 'etcd/peer.key')));

@@ -148,7 +148,9 @@ test('no block to paste is longer than five lines, except in the manual restore'
   });
   assert.ok(blocks.length > 40);
   assert.deepEqual(
-    blocks.filter(({ language, code }) => language !== 'text' && code.split('\n').length > 5),
+    blocks.filter(
+      ({ language, code }) => language !== 'text' && language !== 'mermaid' && code.split('\n').length > 5,
+    ),
     [],
   );
 });
