@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { Failure, isFailure, toDiagnostic } from '../errors.ts';
 import { isStoreError, type Store, StoreError } from '../storage/store.ts';
 import { limitBytes } from '../util/bounded.ts';
-import { type Chunks, type BorrowedChunk, tapChunks } from '../util/streams.ts';
+import { type BorrowedChunk, tapChunks } from '../util/streams.ts';
 import { DAY_MS } from '../util/async.ts';
 import type { Code } from '../codes.ts';
 import { formatBytes } from '../util/format.ts';
@@ -17,10 +17,10 @@ import {
   toManifestName,
   toReleaseName,
 } from './catalog.ts';
-import { type Digest, createDigest, createChecksum, requireSame } from './digest.ts';
+import { createChecksum, requireSame } from './digest.ts';
+import { computeDigest, isIntact } from './intact.ts';
 import { writeHoldFile, writeMarker } from './loss/holds.ts';
 import { formatSummary, type Manifest } from './manifest.ts';
-import { drain } from './verify.ts';
 import { writeChunks } from './write.ts';
 import { type Repository, validateBackup } from './validate.ts';
 
@@ -202,27 +202,6 @@ const damagedCopyError =
       'store-damages-data',
       `${name} reads back differently from ${location} (${difference}). Check for a failing disk or share`,
     );
-
-/** Whether a stored file has the SHA-256 in the manifest. */
-async function isIntact(store: Store, { name, stored }: Pick<Manifest, 'name' | 'stored'>): Promise<boolean> {
-  const tooLong = new Failure('backup', 'store-damages-data', 'too long');
-  try {
-    const found = await computeDigest(
-      limitBytes(store.read(name), stored.size, () => tooLong),
-      stored.size,
-    );
-    return found.sha256 === stored.sha256;
-  } catch (error) {
-    if (error === tooLong) return false;
-    throw error;
-  }
-}
-
-async function computeDigest(chunks: Chunks, bytes: number): Promise<Digest> {
-  await using digest = await createDigest(bytes);
-  await drain(digest.tap(chunks));
-  return await digest.end();
-}
 
 /** Writes a file that a concurrent copy may already have written. */
 async function writeOnce(store: Store, name: string, text: string, summary?: string): Promise<void> {

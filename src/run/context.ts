@@ -1,3 +1,4 @@
+import type { OwnRepository } from '../backup/validate.ts';
 import type { Config } from '../config/config.ts';
 import type { ClusterClient } from '../etcd/cluster/discover.ts';
 import type { Lock } from '../etcd/lock/lock.ts';
@@ -37,3 +38,15 @@ export interface Run extends RunContext {
   lock: Lock;
   store: Store;
 }
+
+/** The backups of the run's cluster in a store. */
+export const toRepository = ({
+  store,
+  config,
+  cluster,
+}: Pick<Run, 'store' | 'config' | 'cluster'>): OwnRepository => ({
+  store,
+  cluster: config.clusterName ?? cluster.id,
+  clusterId: cluster.id,
+  lineage: cluster.lineage,
+});

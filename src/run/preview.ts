@@ -7,7 +7,7 @@ import {
 } from '../backup/catalog.ts';
 import type { LossDecision } from '../backup/loss/decide.ts';
 import { findOutdatedInListing, type Outdated } from '../backup/prune.ts';
-import { type OwnRepository, validateManifest } from '../backup/validate.ts';
+import { validateManifest } from '../backup/validate.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
 import { isFailure } from '../errors.ts';
 import { countKeys } from '../etcd/client/keys.ts';
@@ -19,7 +19,7 @@ import { openStore } from '../storage/open.ts';
 import { type Store, StoreError } from '../storage/store.ts';
 import { withTimeout } from '../util/async.ts';
 import { pluralize } from '../util/format.ts';
-import type { Run, RunContext } from './context.ts';
+import { type Run, type RunContext, toRepository } from './context.ts';
 import { withLimit } from './knowledge.ts';
 import { assessLosses } from './loss.ts';
 import { decidePrune } from './plan/backup.ts';
@@ -191,12 +191,7 @@ export async function previewRetention(
     hasManifest: true,
     isReleased: false,
   };
-  const toRepository = (of: Store): OwnRepository => ({
-    store: of,
-    cluster: config.clusterName ?? cluster.id,
-    clusterId: cluster.id,
-    lineage: cluster.lineage,
-  });
+  const repository = toRepository({ store, config, cluster });
   const stored = await readListing(store);
   // If the first store fails, the caller reports that separately.
   const originals = source ? await listOrNothing(source, config.backup.timeoutMs / 2) : [];
@@ -218,9 +213,9 @@ export async function previewRetention(
     {
       listing: [own, ...listing].toSorted(compareNewestFirst),
       validate: (entry) =>
-        validateManifest(toRepository(source && missing.has(entry) ? source : store), entry),
+        validateManifest(source && missing.has(entry) ? { ...repository, store: source } : repository, entry),
     },
-    toRepository(store),
+    repository,
     { keep, now, own: own.name, hold, losses, isRescue, isFull: filterAlarms(cluster, 'NOSPACE').length > 0 },
   );
   const missingNames = new Set([...missing].map(({ name }) => name));

@@ -1,16 +1,15 @@
-import { createHash } from 'node:crypto';
 import { countFitting, estimateKept } from '../backup/capacity.ts';
 import { type CatalogEntry, isComplete, readCatalog } from '../backup/catalog.ts';
+import { isIntact } from '../backup/intact.ts';
 import type { LossDecision } from '../backup/loss/decide.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import { findOutdated, removeBackups } from '../backup/prune.ts';
 import { getHoldReason, isAhead, type OwnRepository, validateInOrder } from '../backup/validate.ts';
 import { computeNeededSpace } from '../backup/write.ts';
 import { type Diagnostic, ignoreStoreFailure, withCode } from '../errors.ts';
-import { FREE_UP_SPACE, type Store } from '../storage/store.ts';
+import { FREE_UP_SPACE } from '../storage/store.ts';
 import { formatBytes, pluralize } from '../util/format.ts';
-import { viewBytes } from '../util/streams.ts';
-import type { Run } from './context.ts';
+import { type Run, toRepository } from './context.ts';
 import { decidePrune, rankBackupSources } from './plan/backup.ts';
 import { previewLosses, withStoreLimit } from './preview.ts';
 import { findReserve } from './steps/backup/reserve.ts';
@@ -36,13 +35,6 @@ interface Space {
 
 /** If the rules keep everything, the warning comes this many backups before the store is full. */
 const NOTICE_BACKUPS = 7;
-
-const toRepository = ({ store, config, cluster }: Target): OwnRepository => ({
-  store,
-  cluster: config.clusterName ?? cluster.id,
-  clusterId: cluster.id,
-  lineage: cluster.lineage,
-});
 
 /** Undefined if the store has no limit, or has room for `more` backups of any compression. Then no manifest is read. */
 async function measureIfTight(target: Target, more: number): Promise<Space | undefined> {
@@ -75,8 +67,8 @@ async function listCounted(repository: OwnRepository): Promise<Space['backups']>
   return counted;
 }
 
-/** The backup that has to stand in for the run's own while old ones are deleted. Undefined if none may be deleted. */
-function findStandIn({ config, cluster }: Target, { backups: [newest] }: Space) {
+/** The backup that retention treats as the run's own while old ones are deleted. Undefined if none may be deleted. */
+function findNewestTrusted({ config, cluster }: Target, { backups: [newest] }: Space) {
   // Whatever the rules are now: the advice can be to change them.
   const backup = { ...config.backup, keep: { ...config.backup.keep, last: 1 } };
   const isTrusted = newest?.problems.length === 0 && !newest.uncompared;
@@ -85,7 +77,7 @@ function findStandIn({ config, cluster }: Target, { backups: [newest] }: Space) 
 
 /** What the previous run would have deleted with today's rules. Empty unless that makes enough room. */
 async function findSurplus(target: Target, space: Space): Promise<CatalogEntry[]> {
-  const own = findStandIn(target, space)?.name;
+  const own = findNewestTrusted(target, space)?.name;
   if (own === undefined) return [];
 
   const { config, losses } = target;
@@ -106,7 +98,7 @@ function describeShortage(target: Target, space: Space): string {
   const { last, ...others } = target.config.backup.keep;
   // Retention can keep more than its rules, for example after a restore.
   const isFollowed = last > 0 && last <= fitting && Object.values(others).every((count) => count === 0);
-  const canKeepFewer = fitting > 0 && !isFollowed && findStandIn(target, space) !== undefined;
+  const canKeepFewer = fitting > 0 && !isFollowed && findNewestTrusted(target, space) !== undefined;
   const forEtcd =
     reserved > 0 ? ` (etcd uses this disk, too, and ${formatBytes(reserved)} are reserved for it)` : '';
   return (
@@ -172,11 +164,4 @@ export async function makeRoom(run: Run): Promise<string | undefined> {
   const { removed, failures } = await removeBackups(store, surplus, { keepReleases });
   for (const name of removed) log.info({ backupName: name }, 'old backup deleted');
   return failures[0] && `${store.location} is full: ${failures[0].error.message}`;
-}
-
-/** Compares the stored bytes, which needs no key. The run that wrote them has verified their content. */
-async function isIntact(store: Store, { name, stored }: Pick<Manifest, 'name' | 'stored'>): Promise<boolean> {
-  const hash = createHash('sha256');
-  for await (const chunk of store.read(name)) hash.update(viewBytes(chunk));
-  return hash.digest('hex') === stored.sha256;
 }

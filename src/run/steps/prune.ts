@@ -6,7 +6,7 @@ import { Failure, isFailure } from '../../errors.ts';
 import type { Log } from '../../log.ts';
 import { RetainedError, type Store } from '../../storage/store.ts';
 import { formatTime, pluralize } from '../../util/format.ts';
-import type { Run } from '../context.ts';
+import { type Run, toRepository } from '../context.ts';
 import type { BackupGuarantee } from '../gate.ts';
 import { skip } from '../plan/decision.ts';
 import { filterAlarms } from '../plan/health.ts';
@@ -46,11 +46,11 @@ export async function prune(
 }
 
 async function deleteOutdated(
-  { store, client, cluster, clusterName, config, isRescue, recorder, log }: Run,
+  { store, cluster, config, isRescue, recorder, log }: Run,
   own: VerifiedBackup,
   losses: LossDecision | undefined,
 ): Promise<StepResult> {
-  const repository = { store, cluster: clusterName, clusterId: client.id, lineage: cluster.lineage };
+  const repository = toRepository({ store, config, cluster });
   const { manifest } = own;
   const { keep, copy } = config.backup;
   const outdated = await findOutdated(repository, {
