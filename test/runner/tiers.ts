@@ -80,10 +80,11 @@ export const TIERS = {
     maxParallel: 3,
     // Each starts three control planes. With six on two cores, the nodes do not become ready in time.
     alone: [
-      'kubeadm.long',
+      'k3s-pause.long',
+      'k3s-several.long',
       'kubeadm-node-disks.long',
       'kubeadm-pause.long',
-      'k3s-pause.long',
+      'kubeadm.long',
       'restore-several',
     ].map((name) => `test/e2e/${name}.test.ts`),
     prepare: prepareEndToEnd,
