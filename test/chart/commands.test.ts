@@ -15,6 +15,8 @@ import { type Server, startServer } from './server.ts';
 const PAGES = Object.entries({ 'docs/install.md': 2, 'chart/README.md': 1 });
 /** The files that the reader has. Their content is not read. */
 const FILES = ['ca.crt', 'tls.crt', 'tls.key', 'backup-key.txt'];
+/** These installations replace the first one, and need a node. test/e2e/guide.long.test.ts runs them. */
+const LOCAL_CLUSTERS = /^## Try it on kind or minikube\n[^]*?(?=^## )/m;
 const EXAMPLE_VALUES = 'docs/examples/values.yaml';
 /** A well-formed age public key, for the placeholder in the example values. */
 const RECIPIENT = `age1${'q'.repeat(58)}`;
@@ -57,10 +59,15 @@ for (const [index, [page, releases]] of PAGES.entries()) {
       await using shell = await createShell(server, version);
       const values = await readFile(join(REPOSITORY, EXAMPLE_VALUES), 'utf8');
       await shell.writeFile(EXAMPLE_VALUES, values.replace('age1...', RECIPIENT));
-      for (const block of extractCommands(await readFile(join(REPOSITORY, page), 'utf8')))
-        await shell.run(block);
-      const listed = await server.helm(version, 'default', 'list', '--all-namespaces', '--short');
-      assert.equal(listed, 'etcd-upkeep\n'.repeat(releases));
+      const text = (await readFile(join(REPOSITORY, page), 'utf8')).replace(LOCAL_CLUSTERS, '');
+      const list = () => server.helm(version, 'default', 'list', '--all-namespaces', '--short');
+      const [install = '', uninstall] = text.split('\n## Uninstall\n');
+      for (const block of extractCommands(install)) await shell.run(block);
+      assert.equal(await list(), 'etcd-upkeep\n'.repeat(releases));
+
+      if (uninstall === undefined) return;
+      for (const block of extractCommands(uninstall)) await shell.run(block);
+      assert.equal(await list(), 'etcd-upkeep\n'.repeat(releases - 1));
     });
   });
 }

@@ -108,7 +108,8 @@ describe('the environment', () => {
     const rendered = await renderEnv({ values: NO_TLS });
     // If something else can start runs too, a run waits for its turn.
     const env = { ETCDCTL_ENDPOINTS: 'http://127.0.0.1:2379', LOCK_WAIT: '30m' };
-    const expected = loadConfig(env);
+    // Only the chart knows which directory of the node it mounts.
+    const expected = loadConfig({ ...env, NODE_BACKUP_DIR: '/var/backups/etcd-upkeep' });
     assert.deepEqual(loadConfig(rendered), expected);
   });
 
@@ -214,7 +215,13 @@ describe('the environment', () => {
     }
     // etcd stores these variables for each Job of the guard.
     const names = Object.keys(getEnv(await render(), 'guard'));
-    assert.deepEqual(names, ['ETCDCTL_CACERT', 'ETCDCTL_CERT', 'ETCDCTL_KEY', 'GUARD_MIN_PAUSE']);
+    assert.deepEqual(names, [
+      'ETCDCTL_CACERT',
+      'ETCDCTL_CERT',
+      'ETCDCTL_KEY',
+      'GUARD_MIN_PAUSE',
+      'NODE_BACKUP_DIR',
+    ]);
   });
 
   test("the drill's fetch container gets the store's variables", async () => {
