@@ -32,7 +32,7 @@ const RESTORE = 'etcd-upkeep restore /var/restore/saved.db --replace-healthy --y
 const UNDO = 'etcd-upkeep restore --undo --yes';
 const GET = 'get key --print-value-only';
 
-test('a server whose disk is busy is restored, and its API server starts anew', async () => {
+test('a server whose disk is busy is restored, and its API server restarts', async () => {
   await one.shell('systemd-run --working-directory=/var/lib/rancher/rke2/server/db sleep infinity');
   const before = await one.listContainers('kube-apiserver');
   await one.restore(RESTORE);
