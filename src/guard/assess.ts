@@ -3,15 +3,18 @@ import type { Manifest } from '../backup/manifest.ts';
 import { isAhead, validateInOrder } from '../backup/validate.ts';
 import type { Config } from '../config/config.ts';
 import { Failure, formatError } from '../errors.ts';
+import type { Connection } from '../etcd/client/connection.ts';
+import { getPrefixEnd, readLocalRange } from '../etcd/client/keys.ts';
 import { discover } from '../etcd/cluster/discover.ts';
 import { inspect } from '../etcd/cluster/inspect.ts';
-import { type ClusterStatus, formatMember } from '../etcd/types.ts';
+import { formatMember } from '../etcd/types.ts';
 import { type Log, logWarning } from '../log.ts';
 import { computeWindow } from '../run/plan/compact.ts';
 import { findProblems } from '../run/plan/health.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember } from '../run/plan/quota.ts';
 import { addTimeline } from '../run/timeline.ts';
 import { openStore } from '../storage/open.ts';
+import { OWN_PREFIX } from '../util/etcd-keys.ts';
 import { decideRescue, estimateFreed, type PastBackup, type RescueDecision } from './decide.ts';
 import { sendWarning } from './metrics.ts';
 import { countAllKeys, describeTopResource, findTopResource } from './top-resource.ts';
@@ -66,9 +69,7 @@ export async function assessRescue(
     fullest,
     estimate,
     sinceRescueMs: lastRescue && now.getTime() - lastRescue.getTime(),
-    isUnchanged:
-      newest !== undefined &&
-      cluster.revision - countOwnWrites(cluster, config, newest) === newest.rescueRevision,
+    isUnchanged: await hasOnlyOwnWrites(connection, newest?.rescueRevision),
   });
   if (decision.kind !== 'warn') return decision;
   const filling = await findTopResource({ connection, objectPrefix, counts }, fullest, newest, now);
@@ -83,10 +84,18 @@ export async function assessRescue(
   return decision;
 }
 
-/** Counts what a run writes after its backup: the release of its lock, its node's record, and its pauses. */
-function countOwnWrites({ pauses = [] }: ClusterStatus, { backup }: Config, { at }: PastBackup): number {
-  const hasRecord = backup.node !== undefined && backup.lossThreshold > 0;
-  return 1 + Number(hasRecord) + Number(pauses.some((pause) => new Date(pause.at) > at));
+/** Whether only the run that took its backup at this revision has written since. It updates each of our keys at most once. */
+async function hasOnlyOwnWrites(connection: Connection, since: number | undefined): Promise<boolean> {
+  if (since === undefined) return false;
+  const key = Buffer.from(OWN_PREFIX);
+  const { kvs, revision } = await readLocalRange(connection, {
+    key,
+    range_end: getPrefixEnd(key),
+    keys_only: true,
+  });
+  const updates = kvs.filter(({ mod_revision }) => Number(mod_revision) > since).length;
+  const lockRelease = 1;
+  return revision - since === updates + lockRelease;
 }
 
 interface LastRescue {

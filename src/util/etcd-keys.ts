@@ -78,6 +78,8 @@ function toPrintableName(text: string): string {
   return RENAMED.get(name) ?? (plain === '' ? '(no name)' : plain);
 }
 
+/** The beginning of all our own keys. */
+export const OWN_PREFIX = 'etcd-upkeep/';
 /** The key of the lock that lets one run at a time work on a cluster. The usage of a database does not count it. */
 export const LOCK_KEY = 'etcd-upkeep/lock';
 /** The beginning of the keys that a restore writes. The usage of a database does not count them. */

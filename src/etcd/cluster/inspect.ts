@@ -1,6 +1,7 @@
 import { type Diagnostic, withCode } from '../../errors.ts';
+import { OWN_PREFIX } from '../../util/etcd-keys.ts';
 import type { Connection } from '../client/connection.ts';
-import { FIRST_KEY, readLocalRange } from '../client/keys.ts';
+import { FIRST_KEY, getPrefixEnd, readLocalRange } from '../client/keys.ts';
 import {
   listAlarms,
   readCompactRevision,
@@ -149,10 +150,10 @@ const NO_KEYS_WARNING = withCode(
     'flannel), no snapshot contains it: migrate to v3, or use ETCDCTL_API=2 etcdctl backup',
 );
 
-/** All keys except our own, such as the lock. `0` is the character after the slash. */
+/** All keys except our own, such as the lock. */
 const USER_RANGES = [
-  { key: FIRST_KEY, range_end: Buffer.from('etcd-upkeep/') },
-  { key: Buffer.from('etcd-upkeep0'), range_end: FIRST_KEY },
+  { key: FIRST_KEY, range_end: Buffer.from(OWN_PREFIX) },
+  { key: getPrefixEnd(Buffer.from(OWN_PREFIX)), range_end: FIRST_KEY },
 ];
 
 /** Whether the member is known to have no keys except our own. */

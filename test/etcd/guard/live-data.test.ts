@@ -41,3 +41,24 @@ test('live data that nearly fills the quota is reported in a warning and in metr
   assert.doesNotMatch(metrics, /last_success/);
   assert.deepEqual(await listFiles(store), files);
 });
+
+test("a rescue's own records in etcd start no second one, but a client's write does", async () => {
+  await using proxied = await startProxiedCluster({ size: 3 });
+  const env = proxied.env({
+    NODE_NAME: 'cp-1',
+    QUOTA_BYTES: String(10 * (await waitForStableSize(proxied.cluster))),
+    GUARD_QUOTA_USAGE: '0.01',
+    GUARD_MIN_PAUSE: '0s',
+    DEFRAG_MIN_RECLAIM: '0',
+    DEFRAG_MAX_PAUSE: '1ms', // so that the pauses are recorded, too
+  });
+  const startsRun = async () =>
+    (await runJob(env, { args: ['guard'] })).lines.some(hasMessage('starting a run'));
+
+  assert.equal(await startsRun(), true);
+  const own = await proxied.cluster.etcdctl('get', '--prefix', 'etcd-upkeep/', '--keys-only');
+  assertMentions(own, 'etcd-upkeep/nodes/', 'etcd-upkeep/pauses');
+  assert.equal(await startsRun(), false);
+  await proxied.cluster.etcdctl('put', '/registry/a', 'b');
+  assert.equal(await startsRun(), true);
+});
