@@ -6,6 +6,8 @@ import { createDigestReader } from '../../src/bolt/digest.ts';
 import { changeStoredValue } from '../support/etcd/change-stored-value.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { countCalls, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertCommandEnded, runCommand, runJson } from '../support/process/run-command.ts';
 import { grantLease, LOCK_KEY } from '../support/run/lock.ts';
 import { getReport } from '../support/run/report.ts';
@@ -111,4 +113,17 @@ test('one changed byte on one member is found, and that member is not backed up'
   );
   assert.notEqual(backup?.member.id, damaged.id);
   assert.ok((await countWalks()) > 0);
+});
+
+test('if a snapshot is interrupted, only a command that backs up sends HashKV', async () => {
+  await using proxied = await startProxiedCluster({ size: 3 });
+  await fill(proxied.cluster, { keys: 50, valueBytes: 700_000, compressible: true });
+  await waitForStableSize(proxied.cluster);
+  const leader = await proxied.cluster.leader();
+  proxied.proxy(leader.id).before('Maintenance/Snapshot', () => 'cut');
+
+  assert.equal((await runJson(['status'], proxied.env())).consistency, 'not-comparable');
+  assert.equal(countCalls(proxied, 'Maintenance/HashKV'), 0);
+  const result = assertCommandEnded(await runCommand(['backup'], proxied.env()), 0);
+  assert.equal(getReport(result).compared?.method, 'hashkv');
 });

@@ -14,8 +14,10 @@ import type { HashAgreement, HashKV, Identity } from '../types.ts';
 export interface Voter {
   identity: Identity;
   connection: Connection;
+  dbSize: number;
 }
 
+type Digest = StreamedDigest | { kind: 'interrupted' };
 type Agreed = Extract<HashAgreement, { kind: 'agreed' }>;
 
 const areEqual = (byMember: Readonly<Record<string, HashKV>>): boolean =>
@@ -51,15 +53,15 @@ export async function compareAtCompaction(voters: readonly Voter[]): Promise<Agr
 /**
  * Streams a snapshot of each member in turn, and compares their digests. etcd reads its file sequentially for that, which also loads
  * it into the page cache. So every member is read, whatever the others have shown.
- * @returns `compacted` if a compaction has interfered
+ * @returns `compacted` if a compaction has interfered; `interrupted` if a stream did not end, so its file may not be in the cache
  * @throws Failure `configuration` if etcd refuses the permission
  */
 export async function compareSnapshots(
   voters: readonly Voter[],
   revision: number,
-): Promise<Agreed | { kind: 'compacted' | 'unknown' }> {
+): Promise<Agreed | { kind: 'compacted' | 'interrupted' | 'unknown' }> {
   const byMember: Record<string, HashKV> = {};
-  const kinds = new Set<StreamedDigest['kind']>();
+  const kinds = new Set<Digest['kind']>();
   for (const voter of voters) {
     const digest = await readDigest(voter, revision);
     collectGarbage(); // otherwise the page indexes of several members are in memory at once
@@ -71,6 +73,7 @@ export async function compareSnapshots(
         compactRevision: digest.compactRevision,
       };
   }
+  if (kinds.has('interrupted')) return { kind: 'interrupted' };
   if (kinds.has('unknown')) return { kind: 'unknown' };
 
   // A compaction during the last stream counts too: the backup could not be compared with these digests.
@@ -83,11 +86,12 @@ export async function compareSnapshots(
   return areEqual(byMember) ? { kind: 'agreed', method: 'snapshots', byMember } : { kind: 'unknown' };
 }
 
-/** Enough for 2 GiB at 35 MB/s. */
-const STREAM_TIMEOUT_MS = 60_000;
+/** The backup waits for the comparison, so a stream may take only a minute, or as long as it needs at 10 MiB/s. */
+const computeStreamTimeoutMs = (dbSize: number): number =>
+  Math.max(60, Math.ceil(dbSize / (10 * 2 ** 20))) * 1000;
 
-async function readDigest({ identity, connection }: Voter, revision: number): Promise<StreamedDigest> {
-  const timeout = AbortSignal.timeout(STREAM_TIMEOUT_MS);
+async function readDigest({ identity, connection, dbSize }: Voter, revision: number): Promise<Digest> {
+  const timeout = AbortSignal.timeout(computeStreamTimeoutMs(dbSize));
   const reader = createDigestReader(revision);
   try {
     const snapshot = await openSnapshot(connection, identity, AbortSignal.any([connection.signal, timeout]));
@@ -99,8 +103,9 @@ async function readDigest({ identity, connection }: Voter, revision: number): Pr
     return reader.end();
   } catch (error) {
     connection.signal.throwIfAborted();
-    const reason = timeout.aborted || error instanceof NotADatabase ? undefined : toEtcdError(error);
+    if (error instanceof NotADatabase) return { kind: 'unknown' };
+    const reason = timeout.aborted ? undefined : toEtcdError(error);
     if (reason?.code === 'access') throw accessDeniedError(connection.endpoint, reason);
-    return { kind: 'unknown' };
+    return { kind: 'interrupted' };
   }
 }

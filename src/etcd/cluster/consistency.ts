@@ -68,7 +68,8 @@ async function compareWithoutBlocking(
 ): Promise<HashAgreement | undefined> {
   const voters = members.flatMap((member) => {
     const connection = client.connections.get(member.id);
-    return connection ? { identity: toIdentity(client, member), connection } : [];
+    const dbSize = member.status?.dbSize ?? 0;
+    return connection ? { identity: toIdentity(client, member), connection, dbSize } : [];
   });
   const earlier = isReadOnly ? await compareAtCompaction(voters) : undefined;
   if (earlier !== undefined) return earlier;
@@ -86,8 +87,17 @@ async function compareWithoutBlocking(
   if (needsHashKV) return undefined;
   if (result.kind === 'compacted')
     result = await compareSnapshots(voters, await readCommonRevision(client, members));
+  if (result.kind === 'interrupted' && isReadOnly) return NOT_STREAMED;
   return result.kind === 'agreed' ? result : undefined;
 }
+
+/** People run `status` when a cluster is struggling. A run needs the comparison, so it accepts the cost of HashKV. */
+const NOT_STREAMED: HashAgreement = {
+  kind: 'not-comparable',
+  message:
+    "the members' data was not compared: a snapshot was interrupted or too slow, and HashKV could block writes. Check the network and " +
+    "the members' disks",
+};
 
 /** Hashes the members one after another, the leader last. */
 async function compareByHashKV(client: ClusterClient, voters: readonly Member[]): Promise<HashAgreement> {
