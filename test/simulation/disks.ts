@@ -7,7 +7,12 @@ import { toBorrowedChunk } from '../../src/util/streams.ts';
 export interface Disk {
   files: Map<string, string>;
   state: 'up' | 'down' | 'read-only';
+  /** The bytes that its snapshots may take. By default, there is no limit. */
+  capacity?: number | undefined;
 }
+
+export const sumSnapshotBytes = ({ files }: Disk): number =>
+  [...files].reduce((sum, [name, { length }]) => sum + (name.endsWith('.json') ? 0 : length), 0);
 
 /** By the location of a store. */
 export const disks = new Map<string, Disk>();
@@ -45,7 +50,10 @@ const methods: Omit<Store, 'location'> & ThisType<Store> = {
   async prepare() {
     open(this, 'write');
   },
-  readFreeBytes: async () => undefined,
+  async readFreeBytes() {
+    const disk = getDisk(this.location);
+    return disk.capacity === undefined ? undefined : disk.capacity - sumSnapshotBytes(disk);
+  },
   removeLeftovers: async () => [],
   async list(isWanted = () => true) {
     return [...open(this, 'read')].flatMap(([name, { length }]) =>

@@ -1,4 +1,5 @@
 import { registerHooks } from 'node:module';
+import { encodeMessage, Message } from '../../src/etcd/grpc/message.ts';
 import type { Lineage } from '../../src/etcd/restore-keys.ts';
 import { LOCK_KEY, NODES_PREFIX } from '../../src/util/etcd-keys.ts';
 import { fuse } from './disks.ts';
@@ -40,22 +41,27 @@ export function write(etcd: Etcd, revisions: number): void {
 
 /** A client with the requests that the loss check sends. */
 export function connect(etcd: Etcd) {
+  const getHeader = () => ({ revision: String(etcd.revision) });
   const rpc = {
-    range({ key, revision }: { key: Buffer; revision?: string }) {
+    range({ key, revision, count_only }: { key: Buffer; revision?: string; count_only?: boolean }) {
+      if (count_only) return { header: getHeader(), count: String(etcd.keys), kvs: [] };
       const lease = etcd.locks.get(Number(revision));
       const lock =
         lease === undefined ? [] : [{ value: '', lease: String(lease), create_revision: revision }];
       const records = [...etcd.records].map(([name, value]) => ({ key: NODES_PREFIX + name, value }));
-      const kvs = String(key) === LOCK_KEY ? lock : records;
-      return { header: { revision: String(etcd.revision) }, count: String(kvs.length), kvs };
+      const kvs = { [LOCK_KEY]: lock, [NODES_PREFIX]: records }[String(key)] ?? [];
+      return { header: getHeader(), count: String(kvs.length), kvs };
     },
+    listLeases: () => ({ header: getHeader(), leases: [] }),
     putNodeRecord(name: string, value: Buffer) {
       fuse.burn();
       etcd.records.set(name, value);
     },
     deleteNodeRecord: (name: string) => etcd.records.delete(name),
   };
-  const connection = { rpc, call: send, callRepeatable: send };
+  const fullStatus = async () =>
+    new Message(encodeMessage({ 1: encodeMessage({ 1: 1, 2: 1, 3: etcd.revision }), 7: etcd.raftIndex }));
+  const connection = { rpc, fullStatus, call: send, callRepeatable: send };
   return {
     id: etcd.id,
     members: [{ id: '1' }],

@@ -66,6 +66,7 @@ function listEvents(world: World, random: Random): Event[] {
     [2, () => world.runClone()],
     [1, (node) => world.loseDisk(node)],
     [1, failFirstStore],
+    [2, (node) => world.runOnFullStore(node)],
     [1, releaseHold],
     [hasCopy ? 3 : 0, () => world.setState('copy', random.pick(['up', 'up', 'down', 'read-only']))],
     [hasCopy ? 2 : 0, () => world.copy(random.pick(NODES))],

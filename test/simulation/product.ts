@@ -1,13 +1,15 @@
 import { createHash } from 'node:crypto';
 import { formatBackupName } from '../../src/backup/catalog.ts';
 import { writeManifest } from '../../src/backup/publish.ts';
+import { checkSpace } from '../../src/backup/write.ts';
 import { copyBackups } from '../../src/commands/copy.ts';
 import { releaseBackups } from '../../src/commands/release.ts';
 import { type Config, loadConfig } from '../../src/config/config.ts';
-import { Failure } from '../../src/errors.ts';
+import { Failure, ignoreStoreFailure } from '../../src/errors.ts';
 import { listRestorableBackups } from '../../src/restore/backups.ts';
 import { announceBackup, checkForLoss } from '../../src/run/loss.ts';
 import { RunRecorder } from '../../src/run/recorder.ts';
+import { makeRoom } from '../../src/run/space.ts';
 import { copyToSecondStore } from '../../src/run/steps/copy.ts';
 import { prune } from '../../src/run/steps/prune.ts';
 import { openStore } from '../../src/storage/open.ts';
@@ -22,6 +24,8 @@ export type RunKind = 'run' | 'backup' | 'guard';
 
 const DATA = 'bytes';
 const STORED = { size: DATA.length, sha256: createHash('sha256').update(DATA).digest('hex') };
+/** With its headroom, a snapshot of this size needs as much space as a stored one takes. */
+const DB_SIZE = DATA.length - 1;
 const ignore = (): void => undefined;
 const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
@@ -46,7 +50,7 @@ export type RunResult = Awaited<ReturnType<typeof run>>;
 
 let lease = 0;
 
-/** The steps of src/run/run.ts and src/run/steps/backup/take.ts that concern stored backups, in their order. */
+/** The steps of a run that concern stored backups, in their order. */
 export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
   const isRescue = kind === 'guard';
   // The chart does not tell the guard about the second store.
@@ -56,7 +60,14 @@ export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
   };
   const { signal } = new AbortController();
   const recorder = new RunRecorder('0.0.0', new Date(), undefined);
-  const cluster = { alarms: [], leaderId: '1', hashes: { kind: 'agreed' }, lineage: etcd.lineage };
+  const cluster = {
+    id: etcd.id,
+    members: [{ id: '1', status: { dbSize: DB_SIZE } }],
+    alarms: [],
+    leaderId: '1',
+    hashes: { kind: 'agreed' },
+    lineage: etcd.lineage,
+  };
   const store = await openStore(config.backup.store, 'prod', signal);
   const task = {
     log,
@@ -89,7 +100,9 @@ export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
 
   const result = { name, isStored: false, isAnnounced: false, waits: false, admitsNoBaseline: false };
   try {
+    await makeRoom(partial(task)).catch(ignoreStoreFailure);
     await store.prepare();
+    await checkSpace(store, DB_SIZE);
     const { manifest, losses } = await checkForLoss(partial(task), unchecked);
     await store.writeText(name, DATA);
     await writeManifest(store, manifest);

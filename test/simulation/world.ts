@@ -1,6 +1,6 @@
 import { mock } from 'node:test';
 import { DAY_MS } from '../support/util/units.ts';
-import { type Disk, disks, fuse, getDisk } from './disks.ts';
+import { type Disk, disks, fuse, getDisk, sumSnapshotBytes } from './disks.ts';
 import { copyEtcd, createEtcd, type Etcd, write } from './etcd.ts';
 import { Judge, type TakenBackup } from './judge.ts';
 import * as product from './product.ts';
@@ -51,13 +51,13 @@ export class World {
   async run(
     node: string,
     kind: product.RunKind = 'run',
-    { hold, killedAt = Infinity }: { hold?: string; killedAt?: number } = {},
+    { hold, killedAt = Infinity, rules }: { hold?: string; killedAt?: number; rules?: product.Env } = {},
   ) {
     this.wait(60_000);
     const content = copyEtcd(this.etcd);
     this.judge.beforeRun();
     fuse.writesLeft = killedAt;
-    const result = await product.run(this.etcd, this.#env(node), kind, hold);
+    const result = await product.run(this.etcd, { ...this.#env(node), ...rules }, kind, hold);
     fuse.writesLeft = Infinity;
 
     const { name, isStored, isFinished, alarms, waits } = result;
@@ -68,6 +68,17 @@ export class World {
     );
     if (isFinished) this.alarms = alarms.map((alarm) => ({ ...alarm, seenOn: node }));
     this.judge.onRun({ name, node, content, isHeld: hold !== undefined }, kind, result);
+    return result;
+  }
+
+  /** The first store is full, and the operator lowers the rules as advised. The run then deletes before its backup. */
+  async runOnFullStore(node: string) {
+    const disk = this.disk(node);
+    disk.capacity = sumSnapshotBytes(disk);
+    this.#note(`${node} is full`);
+    const rules = { BACKUP_KEEP_LAST: '1', BACKUP_KEEP_DAILY: '0', BACKUP_KEEP_WEEKLY: '0' };
+    const result = await this.run(node, 'run', { rules });
+    disk.capacity = undefined;
     return result;
   }
 

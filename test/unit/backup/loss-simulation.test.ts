@@ -147,6 +147,20 @@ testHistory(
   },
 );
 
+testHistory(
+  'a full store makes room, but not by deleting the last good backup',
+  NODE_DISKS,
+  async (world) => {
+    const outdated = await world.run('cp-1');
+    const good = await world.run('cp-1');
+    world.deleteMost();
+    await world.run('cp-2');
+    assert.ok((await world.runOnFullStore('cp-1')).isStored);
+    assert.ok(!(await world.runOnFullStore('cp-1')).isStored);
+    assert.deepEqual([world.has('cp-1', outdated.name), world.has('cp-1', good.name)], [false, true]);
+  },
+);
+
 testHistory('a backup that stays for a possible loss goes after 90 days', NODE_DISKS, async (world) => {
   const restored = await world.run('cp-1');
   const { name } = await world.run('cp-3');
