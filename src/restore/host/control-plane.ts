@@ -73,11 +73,13 @@ export async function stopControlPlane(target: Target, quietMs = QUIET_MS): Prom
 async function stopUnit(target: Target, unit: string): Promise<void> {
   const { node, k3s, note, signal } = target;
   const result = await node.run(['systemctl', 'stop', unit], signal);
-  if (k3s?.program === 'rke2') {
-    if (result?.code !== 0)
+  if (result?.code !== 0) {
+    // A stopped etcd does not show that k3s has stopped: k3s may be between two starts, and writes its keys before etcd runs.
+    if (k3s)
       throw stepError(`systemctl stop ${unit} failed: ${result?.output.trim() ?? 'there is no systemctl'}`);
-    await removeRke2Pods(target, k3s);
-  } else if (result?.code !== 0) note(`now stop etcd, in another terminal: systemctl stop ${unit}`);
+    note(`now stop etcd, in another terminal: systemctl stop ${unit}`);
+  }
+  if (k3s?.program === 'rke2') await removeRke2Pods(target, k3s);
 }
 
 /** Describes each component of the control plane that is still running. */

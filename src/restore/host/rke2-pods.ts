@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { poll } from '../../util/async.ts';
 import { exists } from '../../util/fs.ts';
-import { getList, getString, tryParseJson } from '../../util/json.ts';
+import { getAt, getString, tryParseJson } from '../../util/json.ts';
 import { stepError } from '../plan/errors.ts';
 import { locateAgent, RKE2_PODS } from '../plan/footprint.ts';
 import type { Target } from '../target.ts';
@@ -69,12 +69,20 @@ async function removePods(target: Target, server: K3sServer): Promise<string | u
   const listed = await runCrictl(target, server, 'pods', '--output=json');
   if (listed.code !== 0) return getLastLine(listed.output);
 
-  const ids = getList(tryParseJson(listed.stdout), 'items')
-    .filter(isControlPlanePod)
-    .map((pod) => getString(pod, 'id'));
+  const pods = getAt(tryParseJson(listed.stdout), 'items');
+  if (!Array.isArray(pods) || !pods.every(isPod))
+    throw stepError(
+      `the control plane of rke2 may still be running: ${locateCrictl(server)} pods --output=json printed no list of ` +
+        "pods. Replace that program with the crictl of RKE2's release",
+    );
+
+  const ids = pods.filter(isControlPlanePod).map((pod) => getString(pod, 'id'));
   if (ids.length === 0) return undefined;
   return getLastLine((await runCrictl(target, server, '--timeout=30s', 'rmp', '--force', ...ids)).output);
 }
+
+const isPod = (pod: unknown): boolean =>
+  getString(pod, 'id') !== '' && getAt(pod, 'metadata', 'namespace') !== undefined;
 
 /** A workload can have the same label, but only a static pod comes from a file. */
 const isControlPlanePod = (pod: unknown): boolean =>
@@ -82,8 +90,10 @@ const isControlPlanePod = (pod: unknown): boolean =>
   getString(pod, 'annotations', 'kubernetes.io/config.source') === 'file' &&
   RKE2_PODS.includes(getString(pod, 'labels', 'component'));
 
+const locateCrictl = (server: K3sServer): string => join(locateAgent(server).bin, 'crictl');
+
 async function runCrictl({ node, signal }: Target, server: K3sServer, ...args: string[]) {
-  const program = join(locateAgent(server).bin, 'crictl');
+  const program = locateCrictl(server);
   const endpoint = (server.runtime ?? SOCKET).replace(/^\//, 'unix:///');
   const result = await node.run([program, `--runtime-endpoint=${endpoint}`, ...args], signal);
   if (result !== undefined) return result;
