@@ -17,7 +17,7 @@ import { DATA, nameOldData } from './data/swap.ts';
 import { measureRecovery, unrecoverableError } from './from-member.ts';
 import { checkFree } from '../util/fs.ts';
 import { type Journal, removeTempFiles, removeWork } from './journal.ts';
-import { refuseUnmovableData } from './k3s.ts';
+import { refuseLinkedData } from './k3s.ts';
 import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
 import { type Diagnosis, refuseForceNewCluster, refuseHealthy, refuseNewerPeer } from './plan/diagnosis.ts';
 import { decideJoin, expiredTicketError, findTicketDoubt } from './plan/join.ts';
@@ -59,7 +59,7 @@ export async function beginRestore(
   const diagnosis = { ...found, isHealthy: found.isHealthy && !lostData };
   if (chosen.join || ticket) return target.record(await planJoin(target, diagnosis, chosen, context, ticket));
   if (!given.replaceHealthy) refuseHealthy(diagnosis);
-  await refuseUnmovableData(target);
+  refuseLinkedData(target);
   if (chosen.fromMember) await checkRequirements([], context);
   await removeTempFiles(target.home);
   await mkdir(target.work, { recursive: true, mode: 0o700 });

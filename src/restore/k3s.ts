@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { mkdir, open, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
+import { mkdir, open, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { ArchivedFile } from '../backup/files.ts';
 import { TRAILER_BYTES } from '../backup/verify.ts';
@@ -105,13 +105,10 @@ export async function convertForReset(path: string): Promise<void> {
   await file.sync();
 }
 
-/** A reset would replace a symlink with a directory on another disk, and cannot rename a mount point. @throws Failure */
-export async function refuseUnmovableData({ node, data, k3s }: Target): Promise<void> {
-  if (k3s === undefined) return;
-  const isLink = data !== join(node.toLocalPath(join(k3s.directory, 'db')), 'etcd');
-  // A bind mount can have the device number of its parent.
-  const mounts = (await readFile('/proc/self/mounts', 'utf8')).split('\n').map((line) => line.split(' ')[1]);
-  if (isLink || mounts.includes(data.replaceAll(' ', String.raw`\040`))) throw unmovableDataError(k3s);
+/** A reset would replace a symlink with a directory on another disk. A join follows the link. @throws Failure */
+export function refuseLinkedData({ node, data, k3s }: Target): void {
+  if (k3s && data !== join(node.toLocalPath(join(k3s.directory, 'db')), 'etcd'))
+    throw unmovableDataError(k3s);
 }
 
 /** Makes the snapshot from the data that etcdutl has built, because k3s does not raise the revision. */

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { lstat, mkdir } from 'node:fs/promises';
+import { lstat, mkdir, readFile } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { Failure } from '../errors.ts';
@@ -43,9 +43,8 @@ export async function openTarget(
   const data = node.toLocalPath(controlPlane.member.dataDir);
   await mkdir(data, { recursive: true, mode: 0o700 });
   const home = controlPlane.k3s ? dirname(data) : data;
-  if (controlPlane.k3s && (await lstat(data)).dev !== (await lstat(home)).dev)
-    throw unmovableDataError(controlPlane.k3s);
-  await checkOneDisk(node, data, home);
+  if (controlPlane.k3s && (await isMountPoint(data))) throw unmovableDataError(controlPlane.k3s);
+  await checkOneDisk(node, data);
   const lock = await lockDataDirectory(home, node.toHostPath(home), caller.signal);
   let journal = await readJournal(home);
   return {
@@ -65,12 +64,19 @@ export async function openTarget(
   };
 }
 
-/** A rename can swap the data only if `member` is on the same file system as `home`. */
-async function checkOneDisk(node: Node, data: string, home: string): Promise<void> {
+/** A rename cannot cross a mount point, even that of a bind mount with the device number of its parent. */
+async function isMountPoint(path: string): Promise<boolean> {
+  if ((await lstat(path)).dev !== (await lstat(dirname(path))).dev) return true;
+  const mounts = (await readFile('/proc/self/mounts', 'utf8')).split('\n').map((line) => line.split(' ')[1]);
+  return mounts.includes(path.replaceAll(' ', String.raw`\040`));
+}
+
+/** A rename can swap the data only if `member` is an ordinary directory. */
+async function checkOneDisk(node: Node, data: string): Promise<void> {
   const member = join(data, 'member');
   const found = await ignoreErrors(['ENOENT'], () => lstat(member));
   if (found === undefined) return;
-  if (found.isDirectory() && found.dev === (await lstat(home)).dev) return;
+  if (found.isDirectory() && !(await isMountPoint(member))) return;
   throw layoutError(
     `${node.toHostPath(member)} is a symlink or a mount point, so it cannot be swapped by renaming. Restore into a directory ` +
       'on that disk with --into DIR, and move its files manually',

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { rm, symlink } from 'node:fs/promises';
+import { mkdir, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { describeStatefulSet, findDistribution } from '../../../src/restore/distributions.ts';
@@ -97,6 +97,18 @@ test("a mount point as etcd's directory is refused before the plan", async () =>
   await using node = await createHost({ ...RKE2, [RKE2_CONFIG]: 'node-ip: 127.0.0.1\ndata-dir: /data' });
   await using _disk = await mountTmpfs(node.toLocalPath('/data/server/db/etcd'), 'size=1m');
   await failOn(node, 2, 'restore-layout-unsupported', 'latest', '--yes', '--start');
+});
+
+test("a bind mount as etcd's directory is refused for a join too", async () => {
+  await using node = await createHost({ ...RKE2, [RKE2_CONFIG]: 'node-ip: 127.0.0.1\ndata-dir: /data' });
+  const data = node.toLocalPath('/data/server/db/etcd');
+  await mkdir(data, { recursive: true });
+  await runProgram('mount', ['--bind', data, data]);
+  try {
+    await failOn(node, 2, 'restore-layout-unsupported', '--join', '127.0.0.2', '--yes');
+  } finally {
+    await runProgram('umount', [data]);
+  }
 });
 
 test('the steps for a StatefulSet end in one cluster with a higher revision, even if a volume is empty', async () => {
