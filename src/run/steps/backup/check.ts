@@ -57,7 +57,8 @@ export function createContentsChecker(source: Source, origin: Origin) {
 }
 
 const REPLACE_MEMBER =
-  'Do not restart it. Check that the other members can be backed up, then remove it from the cluster and add it again, empty';
+  'Do not restart it. If the other members can be backed up, remove it from the cluster and add it again, empty. If there ' +
+  'are none, restore the newest backup that passes etcd-upkeep verify all';
 
 const damagedDatabaseError = (member: Member, damage: string): WrongSnapshot =>
   new WrongSnapshot(
