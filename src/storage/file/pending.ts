@@ -117,7 +117,8 @@ class TemporaryFile implements PendingFile {
     const { final, temporary } = this.#paths;
     await Promise.allSettled([this.#latest]); // it could publish the file again
     await Promise.allSettled(this.#readers.map((reader) => reader.return(undefined))); // closes their files
-    await Promise.allSettled([runBlocking(() => this.#handle.close())]); // it does not matter any more whether the bytes were stored
+    // It does not matter any more whether the bytes were stored.
+    await Promise.allSettled([runBlocking(() => this.#handle.close(), temporary)]);
     await waitForAll([
       runFileOperation('remove', temporary, () => removeIfExists(temporary)),
       this.#published && runFileOperation('remove', final, () => removeIfExists(final)),

@@ -49,10 +49,12 @@ const UNKNOWN: Explanation = ['other', 'the operating system refused it', 'Look 
 /** Runs `work`, and throws a `StoreError` if the operating system refuses it. `action` is a verb: "could not ...". */
 export async function runFileOperation<T>(action: string, path: string, work: () => Promise<T>): Promise<T> {
   try {
-    return await runBlocking(work);
+    return await runBlocking(work, path);
   } catch (error) {
     const isDenied = getSystemCode(error) === 'EACCES';
-    const advice = isDenied ? await runBlocking(() => adviseOnDenial(path, action === 'read')) : undefined;
+    const advice = isDenied
+      ? await runBlocking(() => adviseOnDenial(path, action === 'read'), path)
+      : undefined;
     throw toFileError(action, path, error, advice);
   }
 }
