@@ -115,7 +115,7 @@ async function readOwnManifests(
 
 const describeOtherCluster = (id: string, newest: string, { location }: Store): string =>
   `ignored backups of another cluster in ${location} (ID ${id}, for example ${newest}). If that cluster still exists, give ` +
-  'each cluster its own CLUSTER_NAME. If this one was recreated, move those backups elsewhere';
+  'each cluster its own CLUSTER_NAME. In any case, move those backups elsewhere';
 
 /** How many resources the report and the metrics name. */
 const NAMED_RESOURCES = 50;
