@@ -178,7 +178,11 @@ export class RetainedError extends StoreError {
 }
 
 export const nameTakenError = (location: string): StoreError =>
-  new StoreError('taken', `could not publish ${location}: the name is taken`, 'Nothing is ever overwritten');
+  new StoreError(
+    'taken',
+    `could not publish ${location}: the name is taken`,
+    'Check which program writes there. Nothing is ever overwritten',
+  );
 
 export const isStoreError = (error: unknown, code: StoreErrorCode): boolean =>
   error instanceof StoreError && error.code === code;

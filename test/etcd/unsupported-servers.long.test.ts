@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { test } from 'node:test';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import { type Server, startEtcd33, startKine, WITH_ETCD_3_3 } from '../support/etcd/unsupported-servers.ts';
@@ -24,6 +26,20 @@ test('every command names kine, also with a password, and writes nothing', async
     }
   assert.equal(await readRevision(kine), revision);
   assert.deepEqual(await listFiles(store.path), []);
+});
+
+test("the remedy for kine works: SQLite's own backup has the keys", async () => {
+  await using folder = await scratchFolder('kine');
+  const [live, saved] = [join(folder.path, 'state.db'), join(folder.path, 'saved.db')];
+  await using kine = await startKine(`--endpoint=sqlite://${live}`);
+  await kine.etcdctl('put', '/registry/a', 'value');
+  const env = { ETCDCTL_ENDPOINTS: kine.url, BACKUP_STORE: folder.path };
+  assertMentions(assertRunEnded(await runJob(env), 2, 'failed', 'etcd-is-kine').error, 'SQLite');
+
+  using database = new DatabaseSync(live, { readOnly: true });
+  database.prepare('VACUUM INTO ?').run(saved);
+  await using restored = await startKine(`--endpoint=sqlite://${saved}`);
+  assert.equal((await restored.etcdctl('get', '/registry/a', '--print-value-only')).trim(), 'value');
 });
 
 test(

@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict';
-import { rename, writeFile } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CreateBucketCommand } from '@aws-sdk/client-s3';
+import { formatBackupName } from '../../../src/backup/catalog.ts';
 import { type CODE_GROUPS, explainCode, isCode } from '../../../src/codes.ts';
+import type { Report } from '../../../src/run/report.ts';
+import { startFakeCluster } from '../../etcd/restore/fake-node.ts';
+import { backUp, buildNodeEnv, FORCE, KEY, readKey, restoreOn } from '../../etcd/restore/operator.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
-import { assertCommandEnded } from '../../support/process/run-command.ts';
+import { assertCommandEnded, getPrintedCode, runCommand } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { flipBitAfter } from '../../support/proxies/flip-bit.ts';
@@ -30,12 +34,18 @@ type Env = Record<string, string>;
 interface Steps {
   /** Expects a run to fail with the code, and its error or remedy to name what the test then changes. */
   fail: (env: Env, advice: string) => Promise<void>;
-  succeed: (env: Env) => Promise<void>;
+  /** Expects a run to take a backup and exit with 0. @returns its report */
+  succeed: (env: Env) => Promise<Report>;
   store: string;
 }
 
 type Groups = typeof CODE_GROUPS;
-type RunCode = keyof Groups['connection'] | keyof Groups['backup'];
+/** The last two usually end a run with 5, but they can also prevent the backup. */
+type RunCode =
+  | keyof Groups['connection']
+  | keyof Groups['backup']
+  | 'member-unreachable'
+  | 'cluster-no-leader';
 
 const cluster = share(await startCluster({ tls: true }));
 const { env } = cluster;
@@ -64,7 +74,23 @@ const refuseSnapshots =
     await succeed(proxied.cluster.env);
   };
 
-/** A new code does not compile without a row. A string says why its remedy is not followed here. */
+/** Moves files out of the cluster's directory. */
+async function moveAway(store: string, isMoved: (name: string) => boolean): Promise<void> {
+  await mkdir(join(store, '.moved'));
+  for (const name of (await readdir(join(store, 'prod'))).filter(isMoved))
+    await rename(join(store, 'prod', name), join(store, '.moved', name));
+}
+
+/** Overwrites the first byte of the KeyValue of `KEY` in the file of a running member, as a failing disk could. */
+async function damageKeyValue(database: string): Promise<void> {
+  const bytes = await readFile(database);
+  await using file = await open(database, 'r+');
+  // The field's tag and its length precede the key.
+  for (let at = bytes.indexOf(KEY); at >= 0; at = bytes.indexOf(KEY, at + 1))
+    await file.write(Buffer.alloc(1), 0, 1, at - 2);
+}
+
+/** A new code does not compile without a row. A string names the test that follows its remedy instead. */
 const REMEDIES: Record<RunCode, string | ((steps: Steps) => Promise<void>)> = {
   async 'config-invalid'({ fail, succeed }) {
     await fail({ ...bucket, CLUSTER_NAME: '' }, 'CLUSTER_NAME');
@@ -111,9 +137,43 @@ const REMEDIES: Record<RunCode, string | ((steps: Steps) => Promise<void>)> = {
     await succeed(user);
   },
   'etcd-token-rejected': refuseSnapshots('16', 'etcdserver: invalid auth token'),
-  'etcd-is-kine': 'the remedy is another program',
+  'etcd-is-kine': 'test/etcd/unsupported-servers.long.test.ts',
   'etcd-request-failed': refuseSnapshots('13', 'internal error'),
-  'cluster-ambiguous': 'a run only warns',
+  // It ends only the commands that read the store. A run warns.
+  async 'cluster-ambiguous'({ succeed, store }) {
+    await using other = await startCluster();
+    const shared = { BACKUP_STORE: store, CLUSTER_NAME: 'prod', BACKUP_LOSS_THRESHOLD: '0' };
+    const own = { ...env, ...shared };
+    for (const { etcdctl } of [cluster, other]) await etcdctl('put', KEY, 'value');
+    await succeed(own);
+    const foreign = (await succeed({ ...other.env, ...shared })).backup?.name ?? assert.fail();
+    const report = await succeed(own);
+    assertMentions(
+      report.warnings[report.warningCodes.indexOf('cluster-ambiguous')],
+      'CLUSTER_NAME',
+      foreign,
+    );
+    const refused = assertCommandEnded(await runCommand(['verify', 'latest'], shared), 2);
+    assert.equal(getPrintedCode(refused), 'cluster-ambiguous');
+    const CLUSTER_ID = report.clusterId ?? assert.fail();
+    assertMentions(refused.stderr, 'CLUSTER_ID', CLUSTER_ID);
+    assertCommandEnded(await runCommand(['verify', 'latest'], { ...shared, CLUSTER_ID }), 0);
+
+    assert.deepEqual((await succeed({ ...other.env, ...shared, CLUSTER_NAME: 'other' })).warnings, []);
+    await moveAway(store, (name) => name.startsWith(foreign));
+    assert.deepEqual((await succeed(own)).warnings, []);
+    assertCommandEnded(await runCommand(['verify', 'latest'], shared), 0);
+  },
+  'cluster-no-leader': 'test/etcd/emergency.test.ts',
+  async 'member-unreachable'({ fail, succeed }) {
+    await using proxied = await startProxiedCluster({ unsafeNoFsync: false });
+    const member = proxied.cluster.member(0);
+    let crashes = 1;
+    proxied.before('Maintenance/Snapshot', async () => void (crashes-- > 0 && (await member.kill())));
+    await fail({ ...proxied.cluster.env, LOCK_TTL: '5s' }, 'Recover');
+    await member.start();
+    await succeed(proxied.cluster.env);
+  },
 
   async 'store-credentials-missing'({ fail, succeed }) {
     await fail({ ...bucket, AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }, 'AWS_ACCESS_KEY_ID');
@@ -142,13 +202,27 @@ const REMEDIES: Record<RunCode, string | ((steps: Steps) => Promise<void>)> = {
     await rename(join(store, 'prod'), join(store, 'moved'));
     await succeed(env);
   },
-  'store-full': 'test/etcd/small-store.long.test.ts follows it',
+  'store-full': 'test/etcd/small-store.long.test.ts',
   async 'store-damages-data'({ fail, succeed }) {
     front.fail(injectAt('GetObject', { kind: 'flip', at: 100 }));
     await fail(bucket, 'proxies');
     await succeed({ ...bucket, ...s3.env(s3.url) });
   },
-  'store-file-unexpected': 'a run takes another name, and warns',
+  async 'store-file-unexpected'({ fail, succeed, store }) {
+    // Another program has taken every name that the backup can get in the next two minutes.
+    await mkdir(join(store, 'prod'));
+    const { revision } = await cluster.member(0).status();
+    const now = Date.now();
+    for (let second = 0; second < 120; second += 1)
+      for (const writes of [0, 1, 2, 3]) {
+        const at = new Date(now + second * 1000);
+        const name = formatBackupName({ at, revision: revision + writes, compression: 'zstd' });
+        await writeFile(join(store, 'prod', name), 'foreign');
+      }
+    await fail(env, 'move it away');
+    await moveAway(store, () => true);
+    await succeed(env);
+  },
   async 'store-failed'({ fail, succeed }) {
     front.fail(injectAt('PutObject', refuse(400, 'SomethingNew')));
     await fail(bucket, 'SomethingNew');
@@ -170,7 +244,22 @@ const REMEDIES: Record<RunCode, string | ((steps: Steps) => Promise<void>)> = {
     for (const proxy of noisy.proxies) await proxy.reset();
     await succeed(noisy.cluster.env);
   },
-  'database-damaged': 'the remedy is a restore, which test/etcd/restore covers',
+  // With several members, a run takes the backup from another one, and test/etcd/restore/join.test.ts replaces the member.
+  async 'database-damaged'({ fail, succeed }) {
+    await using nodes = await startFakeCluster(1);
+    const node = nodes.node(0);
+    const own = { ETCDCTL_ENDPOINTS: node.clientUrl, ...buildNodeEnv(node) };
+    await node.etcdctl('put', KEY, 'good');
+    const good = await backUp(node);
+    await damageKeyValue(join(node.data, 'member/snap/db'));
+    await fail(own, 'verify all');
+
+    assertCommandEnded(await runCommand(['verify', 'all'], own), 0);
+    await succeed({ ...own, BACKUP_CHECK_STRUCTURE: 'false' });
+    await restoreOn(node, good, ...FORCE);
+    assert.equal(await readKey(node), 'good');
+    await succeed(own);
+  },
 };
 
 for (const [code, follow] of Object.entries(REMEDIES)) {
@@ -187,7 +276,11 @@ for (const [code, follow] of Object.entries(REMEDIES)) {
         assert.deepEqual([errorCode, [2, 3, 4].includes(exitCode)], [code, true], summary);
         assertMentions(`${summary} ${error} ${explainCode(code).remedy}`, advice);
       },
-      succeed: async (own) => assert.ok(getReport(assertCommandEnded(await run(own), 0)).backup),
+      async succeed(own) {
+        const report = getReport(assertCommandEnded(await run(own), 0));
+        assert.ok(report.backup);
+        return report;
+      },
     });
   });
 }
