@@ -1,4 +1,3 @@
-import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { CommandContext } from '../cli/output.ts';
 import { canPrompt, confirm } from '../cli/prompt.ts';
@@ -16,7 +15,7 @@ import type { MemberSettings } from './data/etcdutl.ts';
 import { DATA, nameOldData } from './data/swap.ts';
 import { measureRecovery, unrecoverableError } from './from-member.ts';
 import { checkFree } from '../util/fs.ts';
-import { type Journal, removeTempFiles, removeWork } from './journal.ts';
+import { type Journal, prepareWork, removeTempFiles, removeWork } from './journal.ts';
 import { refuseLinkedData } from './k3s.ts';
 import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
 import { type Diagnosis, refuseForceNewCluster, refuseHealthy, refuseNewerPeer } from './plan/diagnosis.ts';
@@ -61,8 +60,7 @@ export async function beginRestore(
   if (!given.replaceHealthy) refuseHealthy(diagnosis);
   refuseLinkedData(target);
   if (chosen.fromMember) await checkRequirements([], context);
-  await removeTempFiles(target.home);
-  await mkdir(target.work, { recursive: true, mode: 0o700 });
+  await prepareWork(target.home);
   try {
     return await target.record(
       await (chosen.fromMember ? planRecovery : planBackup)(target, diagnosis, chosen, context),

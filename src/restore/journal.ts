@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mkdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as z from 'zod/mini';
 import { Failure } from '../errors.ts';
@@ -7,7 +7,7 @@ import type { RestoreOrigin } from '../etcd/restore-keys.ts';
 import { tryParseJson } from '../util/json.ts';
 import { exists, ignoreErrors, listDirectory, replaceFile, syncDirectory } from '../util/fs.ts';
 import { stringifyJson } from '../util/format.ts';
-import type { MemberSettings } from './data/etcdutl.ts';
+import { type MemberSettings, UNFINISHED } from './data/etcdutl.ts';
 import type { Peer } from './plan/members.ts';
 import { FORMAT, type Ticket } from './ticket.ts';
 
@@ -102,6 +102,8 @@ const FILE = 'journal.json';
 /** Reserves space for the journal, so that a restore can continue or be undone on a full disk. */
 const RESERVE = 'reserve';
 const RESERVE_BYTES = 2 ** 16;
+/** Shows that the files in `WORK` are a restore's, before its journal does. */
+const MARKER = 'in-use';
 const FULL = ['ENOSPC', 'EDQUOT'];
 
 /** @returns undefined if there is no journal @throws Failure `step` if it cannot be read */
@@ -137,6 +139,24 @@ export async function writeJournal(home: string, journal: Journal): Promise<void
   }
   if (!(await exists(join(work, RESERVE))))
     await ignoreErrors(FULL, () => write(RESERVE, randomBytes(RESERVE_BYTES).toString('base64')));
+}
+
+/** Creates an empty place for the temporary files of a new restore. */
+export async function prepareWork(home: string): Promise<void> {
+  await removeTempFiles(home);
+  await mkdir(join(home, WORK), { recursive: true, mode: 0o700 });
+  await writeFile(join(home, WORK, MARKER), '');
+}
+
+/** Lists the files in `WORK` that no restore has written, such as an operator's snapshot. A restore would delete them. */
+export async function listForeignFiles(home: string, journal: Journal | undefined): Promise<string[]> {
+  const names = await listDirectory(join(home, WORK));
+  if ((journal !== undefined && journal.phase !== 'done') || names.includes(MARKER)) return [];
+  // etcdutl can outlive a killed restore, and an interrupted `replaceFile` leaves a hidden file.
+  const prefixes = [UNFINISHED, `.${FILE}-`, `.${RESERVE}-`];
+  return names.filter(
+    (name) => ![FILE, RESERVE].includes(name) && !prefixes.some((one) => name.startsWith(one)),
+  );
 }
 
 /** Removes a restore's temporary files. The journal stays, for --undo. */

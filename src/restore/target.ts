@@ -9,8 +9,8 @@ import { poll, withAbort } from '../util/async.ts';
 import { ignoreErrors } from '../util/fs.ts';
 import { assumeNewMachine, type ControlPlane, findControlPlane } from './host/find-control-plane.ts';
 import type { Node } from './host/paths.ts';
-import { type Journal, readJournal, WORK, writeJournal } from './journal.ts';
-import { layoutError, unmovableDataError } from './plan/errors.ts';
+import { type Journal, listForeignFiles, readJournal, WORK, writeJournal } from './journal.ts';
+import { layoutError, misconfiguredError, unmovableDataError } from './plan/errors.ts';
 
 /** The node being restored: its etcd member, data directory, journal and progress output. */
 export interface Target extends ControlPlane, RestoreLock {
@@ -47,6 +47,7 @@ export async function openTarget(
   await checkOneDisk(node, data);
   const lock = await lockDataDirectory(home, node.toHostPath(home), caller.signal);
   let journal = await readJournal(home);
+  await refuseForeignFiles(node, home, journal);
   return {
     ...controlPlane,
     ...caller,
@@ -62,6 +63,15 @@ export async function openTarget(
       return next;
     },
   };
+}
+
+async function refuseForeignFiles(node: Node, home: string, journal: Journal | undefined): Promise<void> {
+  const [first, ...more] = await listForeignFiles(home, journal);
+  if (first === undefined) return;
+  throw misconfiguredError(
+    `a restore empties ${node.toHostPath(join(home, WORK))}, but that directory has other files: ${first}` +
+      `${more.length > 0 ? ` and ${more.length} more` : ''}. Nothing was changed. Move them away, for example to /var/restore`,
+  );
 }
 
 /** A rename cannot cross a mount point, even that of a bind mount with the device number of its parent. */

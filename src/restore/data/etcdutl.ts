@@ -8,7 +8,8 @@ import { runProgram } from '../host/paths.ts';
 import { estimateNewDataBytes, isAtLeast } from '../plan/backup.ts';
 import { stepError } from '../plan/errors.ts';
 
-const UNFINISHED = 'unfinished-';
+/** The prefix of the directories that etcdutl writes. */
+export const UNFINISHED = 'unfinished-';
 
 /** The member that the data is built for, and its cluster. */
 export interface MemberSettings {

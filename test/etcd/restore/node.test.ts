@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import { chmod, chown, readdir, rm, stat } from 'node:fs/promises';
+import { chmod, chown, copyFile, mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Code } from '../../../src/codes.ts';
+import { prepareWork } from '../../../src/restore/journal.ts';
 import { shiftClock } from '../../support/process/fake-clock.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { STATIC_PODS } from './fake-node.ts';
@@ -80,6 +81,21 @@ test('the plan counts what is removed, restored and reverted, and waits for a ye
   await terminal.answer(CONFIRM_PROMPT, 'no');
   assert.match(await terminal.expectExit(4), /configmaps +0 +1 +1[^]*pv-later[^]*\[not-confirmed\]/);
   assert.deepEqual(await readdir(node.data), ['member']);
+});
+
+test("an operator's files in the restore's directory are not deleted, but those of a killed restore are", async () => {
+  const work = join(node.data, 'restore');
+  const own = join(work, 'snapshot.db');
+  await mkdir(work);
+  await copyFile(file, own);
+  for (const source of [own, '--join', '--from-member'])
+    await failOn(node, 2, 'restore-node-misconfigured', source, ...FORCE);
+  assert.deepEqual(await readdir(work), ['snapshot.db']);
+  await rm(own);
+
+  await prepareWork(node.data);
+  await copyFile(file, own);
+  await assertRefused(2, 'not-confirmed', file, '--replace-healthy');
 });
 
 test("the plan has the age of an old backup, and the Kubespray preset's directory is preferred", async () => {
