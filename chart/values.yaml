@@ -346,13 +346,9 @@ guard:
   failedJobsHistoryLimit: 1
   # -- TTL of finished checks. An alert on a failed check resolves when its Job is deleted.
   ttlSecondsAfterFinished: 1800
-  # Checks overlap, so up to 34 of them pile up if their pods cannot start. Together they must not crowd out other pods.
-  # -- Resource requests of a check. Its limits are those of `resources`. Raise these if a LimitRange requires it.
-  requests:
-    cpu: 5m
-    memory: 8Mi
-  # -- Priority class of a check. Defaults to `priorityClassName`, unless that is a `system-` class.
-  priorityClassName: ""
+  # -- Resource requests of a check. They override `resources.requests`, whose default CPU and memory are 0 for a check, because
+  # checks that cannot start pile up. Set them if a LimitRange requires a minimum.
+  requests: {}
   staticPod:
     # -- Provide the guard as a static pod. The chart creates a ConfigMap with the manifest. A static pod can free space even if
     # etcd is full. See docs/operations.md.
@@ -710,14 +706,14 @@ hostAliases: []
 extraPodSpec: {}
 # -- Node selector
 nodeSelector: {}
-# -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours has
-# that key, or no key.
+# -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours
+# covers it.
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
 # With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`.
 affinity: {}
 # -- Pod priority class. With the default, a run can preempt other pods on a full node. If empty, no class is set. Drill and
-# browse pods never have one. See also `guard.priorityClassName`.
+# browse pods never have one.
 priorityClassName: system-cluster-critical
 # -- Pod security context. Pods run as root if they use files on the node, and otherwise as user 65532. OpenShift assigns its
 # own user.

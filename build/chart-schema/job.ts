@@ -190,7 +190,6 @@ const guard = object({
   failedJobsHistoryLimit: is.int32,
   ttlSecondsAfterFinished: is.int32,
   requests: is.quantities,
-  priorityClassName: is.objectName,
   staticPod: object({ enabled: is.flag, every: is.timeout }),
 });
 

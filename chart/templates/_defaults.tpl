@@ -174,10 +174,7 @@ guard:
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 1
   ttlSecondsAfterFinished: 1800
-  requests:
-    cpu: 5m
-    memory: 8Mi
-  priorityClassName: ""
+  requests: {}
   staticPod:
     enabled: false
     every: 30s

@@ -1,6 +1,6 @@
 {{/* The Job and the pod of everything that connects to the cluster's etcd, with the mounts of the certificates. */}}
 
-{{/* The Job of a run (component ""), of "backup" or of "guard". Arguments: those of runPod. */}}
+{{/* The Job of a run (component ""), of "backup" or of "guard". Arguments: root, component. */}}
 {{- define "etcd-upkeep.jobSpec" -}}
 {{- with .root -}}
 backoffLimit: {{ int64 .Values.backoffLimit }}
@@ -25,13 +25,9 @@ template:
 {{- end }}
 {{- end }}
 
-{{/*
-The pod of a run (component ""), of "backup", "guard" or "test".
-Arguments: root, component, and optionally scheduling, a map that replaces the values resources and priorityClassName.
-*/}}
+{{/* The pod of a run (component ""), of "backup", "guard" or "test". Arguments: root, component. */}}
 {{- define "etcd-upkeep.runPod" -}}
 {{- with .root }}
-{{- $scheduling := $.scheduling | default .Values }}
 {{- $entries := include "etcd-upkeep.runVolumes" . }}
 {{- if and (ne $.component "guard") .Derived.hasCopy }}
 {{- if hasPrefix "file:" .Values.backup.copy.store }}
@@ -49,7 +45,7 @@ dnsPolicy: ClusterFirstWithHostNet
 {{- end }}
 {{ include "etcd-upkeep.commonPodSpec" . }}
 {{ include "etcd-upkeep.placement" (dict "root" . "needsControlPlane" .Values.hostNetwork "toleratesControlPlane" .Values.hostNetwork) }}
-{{- with $scheduling.priorityClassName }}
+{{- with .Values.priorityClassName }}
 priorityClassName: {{ . | quote }}
 {{- end }}
 containers:
@@ -64,7 +60,7 @@ containers:
     securityContext:
       {{- toYaml .Values.securityContext | nindent 6 }}
     resources:
-      {{- toYaml $scheduling.resources | nindent 6 }}
+      {{- toYaml .Values.resources | nindent 6 }}
     # If the process dies without a report, Kubernetes shows the end of its log instead.
     terminationMessagePolicy: FallbackToLogsOnError
     {{- with $pod.mounts }}

@@ -95,7 +95,9 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- end }}
 {{- /* Tolerations of other taints must not keep the pod away from the control plane. */}}
 {{- $tolerated := false }}
-{{- range $tolerations }}{{ $tolerated = or $tolerated (has (default "" .key) (list "" $controlPlane)) }}{{ end }}
+{{- range $tolerations }}
+{{- if and (has (default "" .key) (list "" $controlPlane)) (has (default "" .effect) (list "" "NoSchedule")) }}{{ $tolerated = true }}{{ end }}
+{{- end }}
 {{- if and .toleratesControlPlane (not $tolerated) }}
 {{- $own := dict "key" $controlPlane "operator" "Exists" "effect" "NoSchedule" }}
 {{- $tolerations = append $tolerations $own }}

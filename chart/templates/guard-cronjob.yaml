@@ -1,12 +1,30 @@
 {{- include "etcd-upkeep.normalizeValues" . }}
 {{- if .Derived.hasGuard }}
-{{- /* Checks that cannot start pile up until their deadline. So they reserve almost nothing, and have no system priority to preempt with. */}}
-{{- $requests := include "etcd-upkeep.mergeMaps" (list (.Values.resources.requests | default dict) .Values.guard.requests) | fromYaml }}
-{{- $inherited := ternary "" .Values.priorityClassName (hasPrefix "system-" .Values.priorityClassName) }}
-{{- $scheduling := dict
-  "resources" (set (deepCopy .Values.resources) "requests" $requests)
-  "priorityClassName" (.Values.guard.priorityClassName | default $inherited)
-}}
+{{- $job := include "etcd-upkeep.jobSpec" (dict "root" . "component" "guard") | fromYaml }}
+{{- $_ := set $job "ttlSecondsAfterFinished" (int64 .Values.guard.ttlSecondsAfterFinished) }}
+{{- $pod := $job.template.spec }}
+{{- /*
+Checks that cannot start pile up until their deadline. They need the system priority, because kubelet evicts a rescue without it.
+So they must not need anything that they could preempt a pod for. Requests that the operator has chosen still apply.
+*/}}
+{{- $resources := (first $pod.containers).resources }}
+{{- $requests := $resources.requests | default dict }}
+{{- range $name, $default := .Derived.defaults.resources.requests }}
+{{- if eq (get $requests $name | toString) $default }}{{ $_ := set $requests $name "0" }}{{ end }}
+{{- end }}
+{{- $_ := include "etcd-upkeep.mergeMaps" (list $requests .Values.guard.requests) | fromYaml | set $resources "requests" }}
+{{- if .Values.hostNetwork }}
+{{- /*
+One check per node, or they would use up its pod slots. With the hash, a stuck check does not block one with corrected values.
+Without the host network, checks spread over all nodes, and an autoscaler would add a node for each one that waits.
+*/}}
+{{- $label := dict "etcd-upkeep/pod-spec-hash" (toJson $pod | sha256sum | trunc 16) }}
+{{- $_ := merge $job.template.metadata.labels $label }}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $label) }}
+{{- $terms := append (dig "affinity" "podAntiAffinity" $required list $pod) $term }}
+{{- $_ := mergeOverwrite $pod (dict "affinity" (dict "podAntiAffinity" (dict $required $terms))) }}
+{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -19,6 +37,5 @@ spec:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "guard" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}
     spec:
-      ttlSecondsAfterFinished: {{ int64 .Values.guard.ttlSecondsAfterFinished }}
-      {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "guard" "scheduling" $scheduling) | nindent 6 }}
+      {{- toYaml $job | nindent 6 }}
 {{- end }}

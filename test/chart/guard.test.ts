@@ -16,10 +16,13 @@ import { renderEach } from './batch-render.ts';
 
 /** The guard's CronJob, which checks often and becomes a run if necessary. */
 
+const HASH = 'etcd-upkeep/pod-spec-hash';
+const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution';
+
 const findGuard = (manifests: Manifest[]) => getCronJob(manifests, 'guard').spec;
 const getNames = (manifests: Manifest[]) => manifests.filter(isCronJob).map(({ metadata }) => metadata.name);
 
-test("the guard exists by default, and its Jobs differ from a run's only in the command, the requests and the priority", async () => {
+test("the guard exists by default, and its Jobs differ from a run's only in the command, the requests and the anti-affinity", async () => {
   const manifests = await render();
   const { jobTemplate, ...guard } = findGuard(manifests);
   const run = getCronJob(manifests).spec;
@@ -37,13 +40,17 @@ test("the guard exists by default, and its Jobs differ from a run's only in the 
   const { template, ...job } = jobTemplate.spec;
   const { template: ofRun, ...jobOfRun } = run.jobTemplate.spec;
   assert.deepEqual(job, { ...jobOfRun, ttlSecondsAfterFinished: 1800 });
-  const resources = { requests: { cpu: '5m', memory: '8Mi' }, limits: { memory: '384Mi' } };
+  const resources = { requests: { cpu: '0', memory: '0' }, limits: { memory: '384Mi' } };
   const [{ env }] = template.spec.containers;
   const container = { ...ofRun.spec.containers[0], args: ['guard'], env, resources };
-  const { priorityClassName: _, ...podOfRun } = ofRun.spec;
-  assert.deepEqual(template.spec, { ...podOfRun, containers: [container] });
+  const matchLabels = { [HASH]: template.metadata.labels[HASH] };
+  const podAntiAffinity = {
+    [REQUIRED]: [{ topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels } }],
+  };
+  const affinity = { ...Object(ofRun.spec.affinity), podAntiAffinity };
+  assert.deepEqual(template.spec, { ...ofRun.spec, affinity, containers: [container] });
   const component = { 'app.kubernetes.io/component': 'guard' };
-  assert.deepEqual(template.metadata.labels, { ...ofRun.metadata.labels, ...component });
+  assert.deepEqual(template.metadata.labels, { ...ofRun.metadata.labels, ...component, ...matchLabels });
 });
 
 test("every value reaches the guard's CronJob", async () => {
@@ -97,13 +104,12 @@ test('runs and the guard transfer leadership as defrag.moveLeader says, by defau
   ]);
 });
 
-test("a check inherits no system priority and has its own requests, but the static pod has a run's", async () => {
-  const resources = { requests: { 'ephemeral-storage': '1Mi' } };
-  const own = { priorityClassName: 'system-node-critical', requests: { cpu: '50m' } };
+test("a check requests only what the values choose, but the static pod has a run's requests", async () => {
+  const requests = { memory: '256Mi', 'ephemeral-storage': '1Mi' };
   const rendered = await renderEach([
     { guard: { staticPod: { enabled: true } } },
-    { priorityClassName: 'backups', resources },
-    { guard: own },
+    { priorityClassName: 'backups', resources: { requests: { cpu: '100m', ...requests } } },
+    { priorityClassName: '', guard: { requests: { cpu: '50m' } } },
   ]);
   const { data } = Object(rendered[0]?.find(({ kind }) => kind === 'ConfigMap'));
   const pods = [parse(data['pod.yaml']).spec, ...rendered.map((manifests) => getPod(manifests, 'guard'))];
@@ -111,9 +117,19 @@ test("a check inherits no system priority and has its own requests, but the stat
     pods.map(({ priorityClassName, containers }) => [priorityClassName, containers[0].resources.requests]),
     [
       ['system-cluster-critical', { cpu: '100m', memory: '192Mi' }],
-      [undefined, { cpu: '5m', memory: '8Mi' }],
-      ['backups', { cpu: '5m', memory: '8Mi', ...resources.requests }],
-      ['system-node-critical', { cpu: '50m', memory: '8Mi' }],
+      ['system-cluster-critical', { cpu: '0', memory: '0' }],
+      ['backups', { cpu: '0', ...requests }],
+      [undefined, { cpu: '50m', memory: '0' }],
     ],
   );
+});
+
+test("a check keeps the values' anti-affinity, and has none of its own without the host network", async () => {
+  const term = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'busy' } } };
+  const affinity = { podAntiAffinity: { [REQUIRED]: [term] } };
+  const rendered = await renderEach([{ affinity }, { affinity, hostNetwork: false }]);
+  const [onHost, elsewhere] = rendered.map(
+    (manifests) => Object(getPod(manifests, 'guard').affinity).podAntiAffinity[REQUIRED],
+  );
+  assert.deepEqual([onHost.length, onHost[0], elsewhere], [2, term, [term]]);
 });

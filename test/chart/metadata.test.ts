@@ -44,7 +44,10 @@ const KEEP = { 'helm.sh/resource-policy': 'keep' };
 const DELETE = { 'helm.sh/resource-policy': 'delete' };
 
 async function renderMetadata(values: object): Promise<Record<string, Metadata>> {
-  return indexMetadata(await render({ values: { ...ALL_KINDS, ...values } }));
+  const all = indexMetadata(await render({ values: { ...ALL_KINDS, ...values } }));
+  // guard.test.ts covers this label.
+  delete all[`CronJob/etcd-upkeep-guard${POD}`]?.labels?.['etcd-upkeep/pod-spec-hash'];
+  return all;
 }
 
 /** Sets the same labels and annotations in every value that takes some. */

@@ -67,6 +67,7 @@ const OWN_AFFINITY = {
 const OWN_TOLERATIONS = [{ operator: 'Exists' }];
 
 const OWN_TAINT = [{ key: 'dedicated', operator: 'Exists' }];
+const OTHER_EFFECT = [{ operator: 'Exists', effect: 'NoExecute' }];
 const APART = {
   podAntiAffinity: {
     requiredDuringSchedulingIgnoredDuringExecution: [
@@ -117,6 +118,10 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
   'nor from a node that the values choose': [
     { tolerations: OWN_TAINT, nodeSelector: PINNED },
     { nodeSelector: { ...LINUX, ...PINNED }, tolerations: [...OWN_TAINT, ...TOLERATED] },
+  ],
+  'nor does a toleration of every taint with another effect': [
+    { tolerations: OTHER_EFFECT },
+    { ...ANYWHERE, ...ON_CONTROL_PLANE, tolerations: [...OTHER_EFFECT, ...TOLERATED] },
   ],
   'what is empty or null is not given': [
     { nodeSelector: { disk: null }, affinity: {}, tolerations: [] },

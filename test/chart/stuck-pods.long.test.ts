@@ -17,30 +17,34 @@ interface Pod {
   metadata: { name: string; deletionTimestamp?: string };
   spec: {
     nodeName?: string;
+    priority: number;
     containers: [{ resources: { requests: { cpu: string; memory: string } } }];
   };
   status: { conditions?: object[] };
 }
 
-async function startKubernetes(values: object = {}) {
+async function startKubernetes(pods = 110) {
   await using stack = new AsyncDisposableStack();
   const etcd = stack.use(await startCluster());
   // Nothing taints the nodes for their missing kubelet.
   const extraArgs = ['--disable-admission-plugins=TaintNodesByCondition'];
   const api = stack.use(await startApiServer({ etcd, extraArgs }));
   stack.use(await startControllers(api, ['--controllers=*,-node-lifecycle-controller']));
-  const manifests = await render({ values });
+  const manifests = await render();
   await apply(api, ...manifests.filter(({ kind }) => kind === 'ServiceAccount'));
-  await addNode(api, 'cp-1');
+  await addNode(api, 'cp-1', pods);
   return Object.assign(stack.move(), { api, manifests });
 }
 
-const addNode = (api: ApiServer, name: string): Promise<void> =>
+const addNode = (api: ApiServer, name: string, pods = 110): Promise<void> =>
   apply(api, {
     apiVersion: 'v1',
     kind: 'Node',
-    metadata: { name, labels: { [CONTROL_PLANE]: '', 'kubernetes.io/os': 'linux' } },
-    status: { capacity: { cpu: '2', memory: '2Gi', pods: '110' } },
+    metadata: {
+      name,
+      labels: { [CONTROL_PLANE]: '', 'kubernetes.io/os': 'linux', 'kubernetes.io/hostname': name },
+    },
+    status: { capacity: { cpu: '2', memory: '2Gi', pods: String(pods) } },
   });
 
 const buildJob = ({ spec }: CronJob, name: string) => ({
@@ -90,13 +94,15 @@ const sum = (pods: Pod[], resource: 'cpu' | 'memory'): number =>
     0,
   );
 
+const listScheduled = (pods: Pod[]): Pod[] => pods.filter(({ spec }) => spec.nodeName);
+
 const formatRequests = (pods: Pod[]): string =>
-  `${pods.length} pods request ${sum(pods, 'cpu')}m and ${sum(pods, 'memory')}Mi`;
+  `${pods.length} pods request ${sum(pods, 'cpu')}m and ${sum(pods, 'memory')}Mi, and ${listScheduled(pods).length} have a node`;
 
 const listEvicted = async (api: ApiServer): Promise<string[]> =>
   (await listPods(api, '')).flatMap(({ metadata }) => (metadata.deletionTimestamp ? metadata.name : []));
 
-test('pods that never start reserve little, evict nothing, and leave room for a corrected run', async (t) => {
+test('pods that never start reserve little, evict nothing, and leave room for a corrected run and check', async (t) => {
   await using cluster = await startKubernetes();
   const { api, manifests } = cluster;
   await schedule(api, 'application', buildApplication('1550m'));
@@ -105,28 +111,43 @@ test('pods that never start reserve little, evict nothing, and leave room for a 
   t.diagnostic(formatRequests(stuck));
   assert.ok(sum(stuck, 'cpu') <= 400 && sum(stuck, 'memory') <= 512, formatRequests(stuck));
 
-  const [corrected] = await schedule(api, 'corrected', buildJob(getCronJob(manifests), 'corrected'));
-  assert.equal(corrected?.spec.nodeName, 'cp-1');
+  const fixed = await render({ values: { image: { repository: 'localhost/etcd-upkeep' } } });
+  const jobs = [
+    buildJob(getCronJob(fixed), 'fixed-run'),
+    buildJob(getCronJob(fixed, 'guard'), 'fixed-check'),
+  ];
+  assert.equal(listScheduled(await schedule(api, 'fixed', ...jobs)).length, 2);
   assert.deepEqual(await listEvicted(api), []);
 });
 
-test('checks that do not fit on a full node wait', async () => {
+test('on a node without free CPU and with one free pod slot, one check starts, and nothing preempts it', async () => {
+  await using cluster = await startKubernetes(2);
+  const { api, manifests } = cluster;
+  await schedule(api, 'application', buildApplication('2'));
+  const [check, ...others] = listScheduled(await pileUpChecks(api, getCronJob(manifests, 'guard')));
+  assert.deepEqual([others, await listEvicted(api)], [[], []]);
+  // kubelet evicts no pod with such a priority (IsCriticalPod in its pkg/kubelet/types).
+  assert.ok(check && check.spec.priority >= 2e9);
+
+  // The highest priority that an application can have. Two such pods need both slots.
+  const metadata = { name: 'highest' };
+  await apply(api, { apiVersion: 'scheduling.k8s.io/v1', kind: 'PriorityClass', metadata, value: 1e9 });
+  const { spec, ...pod } = buildApplication('0');
+  const important = ['important-1', 'important-2'].map((name) => ({
+    ...pod,
+    metadata: { name, namespace },
+    spec: { ...spec, priorityClassName: metadata.name },
+  }));
+  await schedule(api, 'important', ...important);
+  await waitUntil('an eviction', async () => (await listEvicted(api)).length > 0);
+  assert.deepEqual(await listEvicted(api), ['application']);
+});
+
+test("control: with a run's pod, the checks evict the application", async (t) => {
   await using cluster = await startKubernetes();
   const { api, manifests } = cluster;
-  await schedule(api, 'application', buildApplication('1990m'));
-  const checks = await pileUpChecks(api, getCronJob(manifests, 'guard'));
-  assert.equal(checks.filter(({ spec }) => spec.nodeName).length, 2);
-  assert.deepEqual(await listEvicted(api), []);
-});
-
-test("control: with a run's requests and priority, the checks evict the application", async (t) => {
-  const requests = { cpu: '100m', memory: '192Mi' };
-  await using cluster = await startKubernetes({
-    guard: { requests, priorityClassName: 'system-cluster-critical' },
-  });
-  const { api, manifests } = cluster;
   await schedule(api, 'application', buildApplication('1550m'));
-  t.diagnostic(formatRequests(await pileUpChecks(api, getCronJob(manifests, 'guard'))));
+  t.diagnostic(formatRequests(await pileUpChecks(api, getCronJob(manifests))));
   await waitUntil('an eviction', async () => (await listEvicted(api)).includes('application'));
 });
 
@@ -139,7 +160,8 @@ test('later checks leave an unfinished one alone, and move to another node if it
   const listOn = async (node: string) =>
     (await listPods(api, '')).filter(({ spec }) => spec.nodeName === node);
   await apply(api, guard);
-  await waitUntil('a second check', async () => (await listOn('cp-1')).length >= 2);
+  await waitUntil('a second check', async () => (await listPods(api, '')).length >= 2);
+  await waitUntil('a check on the node', async () => (await listOn('cp-1')).length === 1);
   assert.deepEqual(await listEvicted(api), []);
 
   await api.kubectl('taint', 'node', 'cp-1', 'node.kubernetes.io/unreachable:NoSchedule');
