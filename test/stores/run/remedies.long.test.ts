@@ -144,7 +144,7 @@ const REMEDIES: Record<RunCode, string | ((steps: Steps) => Promise<void>)> = {
     await using other = await startCluster();
     const shared = { BACKUP_STORE: store, CLUSTER_NAME: 'prod', BACKUP_LOSS_THRESHOLD: '0' };
     const own = { ...env, ...shared };
-    for (const { etcdctl } of [cluster, other]) await etcdctl('put', KEY, 'value');
+    for (const one of [cluster, other]) await one.etcdctl('put', KEY, 'value');
     await succeed(own);
     const foreign = (await succeed({ ...other.env, ...shared })).backup?.name ?? assert.fail();
     const report = await succeed(own);
