@@ -91,9 +91,9 @@ const SPELLINGS: Record<string, [given: object, documented: object]> = {
   ],
 };
 
-/** Everything except the variables of run and guard, whose spelling may differ. */
+/** Everything except the variables of run and guard, whose spelling may differ, and the hash that includes them. */
 function withoutVariables(manifests: Manifest[]): Manifest[] {
-  const copy = structuredClone(manifests);
+  const copy = JSON.parse(JSON.stringify(manifests).replaceAll(/(?<=pod-spec-hash":")\w+/g, ''));
   for (const component of [undefined, 'guard'] as const) getPod(copy, component).containers[0].env = [];
   return copy;
 }
