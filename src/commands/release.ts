@@ -71,9 +71,11 @@ export async function releaseBackups(
   }
 
   if (isLossOnly) await dismissCopies(repository, losses, context);
+  // Also those that had ended here before: another node may have missed that release.
+  const named = [...backups.map(({ entry }) => entry.name), ...remote.map(({ backup }) => backup)];
   await announceReleases(
     cluster,
-    recorded.filter(({ backup }) => losses.some((loss) => loss.backup === backup)),
+    recorded.filter(({ backup, state }) => state !== 'possible' && named.includes(backup)),
     context,
   );
   return EXIT.ok;

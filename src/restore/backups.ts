@@ -11,6 +11,7 @@ import { TRAILER_BYTES } from '../backup/verify.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { formatWarning, isFailure, withCode } from '../errors.ts';
+import { readRecords } from '../repository/losses.ts';
 import {
   type ListedRepository,
   type SearchedStore,
@@ -46,7 +47,7 @@ interface ListedBackup {
 export async function listRestorableBackups(context: CommandContext): Promise<RestorableBackup[]> {
   const stores = await searchStores(loadStoreSettings(context.env), context);
   const backups = await readBackups(stores, context);
-  const alarms = await findAlarms(stores);
+  const alarms = await findAlarms(stores, context);
 
   for (const alarm of alarms.filter(({ place, isUncertain }) => place === 'elsewhere' || isUncertain)) {
     const where = alarm.directory
@@ -107,12 +108,20 @@ async function readBackups(
   return [...found.values()].toSorted((a, b) => compareNames(b.name, a.name));
 }
 
-/** Also finds a loss that no run has seen, because one of the stores was down. */
-async function findAlarms(stores: readonly SearchedStore[]): Promise<Alarm[]> {
+/** Also finds a loss that no run has seen, because one of the stores was down. If etcd responds, it adds those of other nodes. */
+async function findAlarms(stores: readonly SearchedStore[], context: CommandContext): Promise<Alarm[]> {
+  const cluster =
+    stores.find(({ backups }) => backups)?.backups?.cluster ?? loadStoreSettings(context.env).clusterName;
+  const records = cluster === undefined ? [] : await readRecords(cluster, context);
+  const reported = records.flatMap(({ losses }) => losses);
+
   const read = (which: SearchedStore['which']) => (wanted: Wanted) =>
-    tryReadKnowledge(stores.find((store) => store.which === which)?.backups, wanted);
+    tryReadKnowledge(stores.find((store) => store.which === which)?.backups, {
+      ...wanted,
+      losses: [...reported, ...(wanted.losses ?? [])],
+    });
   const known = await readBothStores(read('first'), read('copy'));
-  return decideLosses({ ...known, threshold: LOST_FRACTION, now: new Date() }).alarms;
+  return decideLosses({ ...known, records, threshold: LOST_FRACTION, now: new Date() }).alarms;
 }
 
 /** If the store fails now, its listing still shows its holds. */

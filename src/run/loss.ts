@@ -54,9 +54,13 @@ export async function checkForLoss(
   }
 }
 
-/** Decides, and records the result for the report. It writes nothing, so a dry run uses it too. */
-export async function assessLosses(run: LossContext & Pick<Run, 'recorder'>, current: BackupFacts) {
-  const { clusterName, config, recorder, store } = run;
+/** Decides, and gives the result to the recorder if there is one. It writes nothing, so a dry run uses it too. */
+export async function assessLosses(
+  run: LossContext,
+  current: BackupFacts,
+  recorder: RunRecorder | undefined,
+) {
+  const { clusterName, config, store } = run;
   const second = await openSecondStore(run);
   const knowledge = await gatherKnowledge(run, current, second);
   const decision = decideLosses(knowledge);
@@ -65,14 +69,14 @@ export async function assessLosses(run: LossContext & Pick<Run, 'recorder'>, cur
   const hasNeighbors = knowledge.neighbors?.length || decision.alarms.some(({ directory }) => directory);
   const among =
     hasNeighbors && first.kind === 'file' ? { root: first.directory, cluster: clusterName } : undefined;
-  recorder.record({ invocation: { isInKubernetes: config.isInKubernetes, among } });
-  reportLosses(recorder, decision, store, second);
+  recorder?.record({ invocation: { isInKubernetes: config.isInKubernetes, among } });
+  if (recorder) reportLosses(recorder, decision, store, second);
   return { knowledge, decision, second };
 }
 
 async function decideAndHold(run: Run, current: BackupFacts): Promise<LossDecision> {
   const { recorder, signal, store } = run;
-  const { knowledge, decision, second } = await assessLosses(run, current);
+  const { knowledge, decision, second } = await assessLosses(run, current, recorder);
   const { first, copy } = knowledge;
 
   warnOfEndedHolds(

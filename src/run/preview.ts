@@ -28,6 +28,7 @@ import { type Decision, proceed, skip } from './plan/decision.ts';
 import { filterAlarms } from './plan/health.ts';
 import { createPlan, listMemberDecisions } from './plan/plan.ts';
 import { predictRun } from './plan/predict.ts';
+import type { RunRecorder } from './recorder.ts';
 
 /** The dry run: records what a run would do. It lists the stores, and writes nothing. */
 export async function previewRun(config: Config, context: RunContext, inspected: Inspected): Promise<void> {
@@ -41,7 +42,7 @@ export async function previewRun(config: Config, context: RunContext, inspected:
     recorder.recordMember(member.id, { defragmented: false, code, reason });
 
   // Both wait for the stores at the same time.
-  const lost = config.backup.enabled ? previewLosses(config, context, inspected) : undefined;
+  const lost = config.backup.enabled ? previewLosses(config, context, inspected, recorder) : undefined;
   const [losses, prune = steps.prune] = await Promise.all([
     lost,
     lost && previewPrune(config, context, cluster, lost),
@@ -54,11 +55,16 @@ export async function previewRun(config: Config, context: RunContext, inspected:
 
 type Inspected = Pick<Run, 'client' | 'cluster'>;
 
-/** Records the losses that a run would report. @returns undefined if the check fails */
+/**
+ * Finds the losses that a run would report, and holds nothing.
+ * @param recorder gets their alarms
+ * @returns undefined if the check fails
+ */
 export async function previewLosses(
   config: Config,
   context: RunContext,
   inspected: Inspected,
+  recorder?: RunRecorder,
 ): Promise<LossDecision | undefined> {
   const { client, cluster } = inspected;
   const connection = client.connections.get(cluster.leaderId ?? '');
@@ -82,7 +88,8 @@ export async function previewLosses(
     const { decision } = await withLimit(
       Math.min(backup.timeoutMs, MAX_STORE_WAIT_MS) / 2,
       context.signal,
-      (signal) => assessLosses({ ...context, client, cluster, config, clusterName, store, signal }, current),
+      (signal) =>
+        assessLosses({ ...context, client, cluster, config, clusterName, store, signal }, current, recorder),
     );
     return decision;
   } catch (error) {

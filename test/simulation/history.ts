@@ -37,8 +37,11 @@ type Event = [weight: number, happen: (node: string) => unknown];
 function listEvents(world: World, random: Random): Event[] {
   const { hasCopy } = world.layout;
 
+  let offers = 0;
+  const offerBackups = () => world.offerBackups(random.pick(NODES), (offers += 1) % 2 === 0);
+
   async function restore(): Promise<void> {
-    const { names, proposed } = await world.offerBackups(random.pick(NODES));
+    const { names, proposed } = await offerBackups();
     if (names.length > 0) world.restore(random.next() < 0.7 && proposed ? proposed : random.pick(names));
   }
 
@@ -74,7 +77,7 @@ function listEvents(world: World, random: Random): Event[] {
   return [
     [12, (node) => world.run(node)],
     [3, () => world.grow(1 + random.next())],
-    [2, () => world.offerBackups(random.pick(NODES))],
+    [2, offerBackups],
     [3, () => world.alarms.length > 0 && world.followAdvice(random.pick(world.alarms))],
     ...optional.filter(() => random.next() < 0.6),
   ];

@@ -19,10 +19,11 @@ export const LIMITS = {
   tooManyHolds: 'more than three losses were open',
   sharedName: 'a backup of a clone with the same name was taken for one of the cluster',
   untraced: 'etcd was wiped after a restore or an undo, before any backup',
-  unaware: 'restore ran on a node that had no run since the loss',
+  unaware: 'restore ran without etcd, on a node that had no run since the loss',
   gap: 'the backups that showed a gradual decline were lost with their disk',
   outgrown: 'a wiped etcd had its old size again at the first backup, which another node or ID took',
   forgotten: 'a hold was lost with its disk before the second store accepted it',
+  unseen: 'the second store was down until the backup that showed the loss was deleted',
   unreported: 'a run was killed before it told the other nodes about its backup',
   erased: 'etcd was wiped or restored again before the node with the backup learned of the loss',
 };
@@ -39,6 +40,7 @@ export interface TakenBackup {
 /** A loss that a backup has shown, by the manual's definition. */
 interface RealLoss {
   good: TakenBackup;
+  shownBy: TakenBackup;
   at: number;
   /** The nodes on which a run has named the backup. */
   namedOn: Set<string>;
@@ -50,6 +52,7 @@ interface RealLoss {
   wasLastOfNode: boolean;
   isErased?: boolean;
   isForgotten?: boolean;
+  isUnseen?: boolean;
   isSurplus?: boolean;
 }
 
@@ -156,24 +159,31 @@ export class Judge {
   onOffer(
     node: string,
     { names, proposed, notes }: { names: string[]; proposed: string | undefined; notes: string[] },
+    hasEtcd: boolean,
   ): void {
     const loss = this.#unrecovered;
     if (loss === undefined || !this.#open.has(loss.good.name) || this.#world.disk(node).state === 'down')
       return;
     const { name } = loss.good;
+    const mustKnow = loss.namedOn.has(node) || (hasEtcd && loss.isAnnounced && loss.namedOn.size > 0);
     const isNamed = names.includes(name)
       ? proposed === name
-      : !loss.namedOn.has(node) ||
-        notes.some((note) => note.includes(name) || note.includes('store cannot be used'));
+      : !mustKnow || notes.some((note) => note.includes(name) || note.includes('store cannot be used'));
     if (isNamed) return;
     const isNewest = names.every((other) => other <= name || !this.#world.has(node, other));
-    if (this.#world.layout.hasNodeDisks && !loss.namedOn.has(node) && (!isNewest || this.lossCount > 1))
+    const hasOtherLoss = this.lossCount > 1 || this.#alarms.size > 1;
+    if (this.#world.layout.hasNodeDisks && !mustKnow && (!isNewest || hasOtherLoss))
       this.limits.add('unaware');
     else if ([names[0], proposed].some((one) => one && !this.backups.has(one))) this.limits.add('sharedName');
     else this.#judge('restore', loss);
   }
 
   checkStores(): void {
+    for (const [name, loss] of this.#open) {
+      const isOutOfReach =
+        this.#world.disk('copy').state === 'down' && !this.#world.has(loss.good.node, name);
+      loss.isUnseen ||= isOutOfReach && loss.namedOn.size === 0 && !this.#exists(loss.shownBy);
+    }
     for (const [name, loss] of this.#open)
       if (!this.#exists(loss.good)) {
         this.#judge('kept', loss);
@@ -198,6 +208,7 @@ export class Judge {
     if (!this.#hadLastBackup) return undefined;
     const loss = {
       good: last,
+      shownBy: backup,
       at: Date.now(),
       namedOn: new Set<string>(),
       wasLastOfNode: last === [...this.backups.values()].findLast(({ node }) => node === last.node),
@@ -233,13 +244,13 @@ export class Judge {
   }
 
   /** Reports a violation, unless a documented limit explains it. */
-  #judge(
-    rule: Rule,
-    { good, at, namedOn, isSurplus, isErased, isForgotten, isOutgrown, isAnnounced, wasLastOfNode }: RealLoss,
-  ): void {
+  #judge(rule: Rule, loss: RealLoss): void {
+    const { good, at, namedOn, isSurplus, isErased, isForgotten, isOutgrown, isAnnounced, wasLastOfNode } =
+      loss;
     const isUnaware = this.#world.layout.hasNodeDisks && !namedOn.has(good.node);
     if (isSurplus) this.limits.add('tooManyHolds');
     else if (isForgotten) this.limits.add('forgotten');
+    else if (loss.isUnseen && namedOn.size === 0) this.limits.add('unseen');
     else if (isUnaware && !isAnnounced && rule !== 'kept') this.limits.add('unreported');
     else if (isUnaware && isErased && (rule !== 'kept' || !wasLastOfNode || Date.now() - at >= 90 * DAY_MS))
       this.limits.add('erased');

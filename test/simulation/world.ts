@@ -1,4 +1,7 @@
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import { mock } from 'node:test';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { DAY_MS } from '../support/util/units.ts';
 import { type Disk, disks, fuse, getDisk, sumSnapshotBytes } from './disks.ts';
 import { copyEtcd, createEtcd, type Etcd, write } from './etcd.ts';
@@ -13,6 +16,10 @@ export interface Layout {
   hasCopy: boolean;
   rules?: product.Env;
 }
+
+/** The directories stay empty. They exist because a command that finds no backup lists the root of its store. */
+const { path: ROOT } = await scratchFolder('simulation');
+for (const store of [...NODES, 'clone', 'copy', 'shared']) await mkdir(join(ROOT, store));
 
 mock.timers.enable({ apis: ['Date'] });
 
@@ -115,10 +122,11 @@ export class World {
     this.#note(`${store} is ${state}`);
   }
 
-  async offerBackups(node: string) {
-    const offer = await product.offerBackups(this.etcd, this.#env(node));
-    this.#note(`restore on ${node} proposes ${offer.proposed}`);
-    this.judge.onOffer(node, offer);
+  async offerBackups(node: string, hasEtcd = false) {
+    const env = { ...this.#env(node), ...(!hasEtcd && { ETCDCTL_ENDPOINTS: '' }) };
+    const offer = await product.offerBackups(this.etcd, env);
+    this.#note(`restore on ${node}${hasEtcd ? '' : ' without etcd'} proposes ${offer.proposed}`);
+    this.judge.onOffer(node, offer, hasEtcd);
     return offer;
   }
 
@@ -204,7 +212,7 @@ export class World {
   }
 
   #directory = (store: string): string =>
-    `/simulated/${store === 'copy' || this.layout.hasNodeDisks ? store : 'shared'}`;
+    join(ROOT, store === 'copy' || this.layout.hasNodeDisks ? store : 'shared');
 
   #env = (node: string): product.Env => ({
     BACKUP_KEEP_LAST: '2',

@@ -15,7 +15,7 @@ export interface LossHold {
   directory?: string;
   /** Set if the backup is in neither store of this process. */
   isElsewhere?: true;
-  /** Set if the backup is no longer on its node. */
+  /** Set if the backup is no longer on its node, or in the store. */
   isGone?: true;
   /** Set if another node may have a newer backup from before the loss. */
   isUncertain?: true;
@@ -84,16 +84,18 @@ export function listNextSteps(hold: LossHold, invocation: Invocation = {}): Next
     what: `Restore the backup, or recover objects (${RECOVERY_PAGE})`,
     command: `bash recover.sh start ${backup}${directory ? ` --cluster ${directory}` : ''}`,
   };
+  // The flag comes first: a command that is cut off must not end the operator's own hold.
+  const release = {
+    what: `Then end the alarm${there}`,
+    command: `${program} release --loss-only ${backup}${formatFlags(hold, invocation, true)}`,
+  };
   const canBrowse = isInKubernetes && !isGone && !(isCopy && node === undefined);
   return [
     ...(isUncertain || isGone ? [find] : []),
     ...(isGone ? [] : [diff]),
     canBrowse ? browse : { what: 'Recover or restore what you need' },
-    // The flag comes first: a command that is cut off must not end the operator's own hold.
-    {
-      what: `Then end the alarm${there}`,
-      command: `${program} release --loss-only ${backup}${formatFlags(hold, invocation, true)}`,
-    },
+    // Nothing holds a backup that is gone from a shared store, so the next run has no alarm.
+    ...(isGone && node === undefined ? [] : [release]),
   ];
 }
 
@@ -107,7 +109,7 @@ export function summarizeLoss(hold: LossHold, isDryRun = false): string {
   const places = [...(node ? [` on the node ${node}`] : []), ...(isCopy ? [' in the second store'] : [])];
   const held = `${isDryRun && reason ? 'would be' : 'is'} held${places.join(' and')}${directory ? ` in the directory ${directory}` : ''}`;
   const doubt = isUncertain ? ', but another node may have a newer backup from before the loss' : '';
-  const state = isGone ? `is no longer on the node ${node}` : `${held}${doubt}`;
+  const state = isGone ? `is no longer ${node ? `on the node ${node}` : 'in the store'}` : `${held}${doubt}`;
   return `data loss is suspected${reason ? `: ${reason}` : ''} after ${backup}, which ${state}`;
 }
 

@@ -74,7 +74,7 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
   return {
     baseline,
     alarms,
-    compactionWaits: alarms.some((loss) => mayBeInHistory(knowledge, loss)),
+    compactionWaits: alarms.some((loss) => mayBeInHistory(knowledge, loss, losses)),
     first: decideFor(knowledge.first),
     copy: decideFor(knowledge.copy ?? EMPTY_STORE),
     losses: limitLosses(losses),
@@ -83,9 +83,12 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
 
 const getName = ({ backup }: Loss): string => backup;
 
-/** A restore discards the history. */
-const mayBeInHistory = ({ current }: Knowledge, { hasWaited, noticedAt }: Loss): boolean =>
-  !hasWaited && !(Date.parse(current?.lineage?.restoredAt ?? '') > Date.parse(noticedAt));
+/** A restore discards the history. A run that has waited for a later loss has also waited for this one. */
+function mayBeInHistory({ current }: Knowledge, loss: Loss, all: readonly Loss[]): boolean {
+  const isLater = (time = ''): boolean => Date.parse(time) > Date.parse(loss.noticedAt);
+  const hasWaited = loss.hasWaited || all.some((other) => other.hasWaited && isLater(other.noticedAt));
+  return !hasWaited && !isLater(current?.lineage?.restoredAt);
+}
 
 /** Lists the losses in the manifests and in etcd, and those that only a hold in a store shows. */
 function listRecorded(knowledge: Knowledge): Loss[] {
@@ -190,8 +193,10 @@ function findSurplus({ first, copy = EMPTY_STORE }: Knowledge, losses: readonly 
 }
 
 function toAlarm(knowledge: Knowledge, loss: Loss, findings: readonly Finding[]): Alarm | undefined {
-  const place = loss.state === 'open' ? locate(knowledge, loss) : undefined;
+  if (loss.state !== 'open') return undefined;
   const reason = findings.find((finding) => finding.loss.backup === loss.backup)?.reason;
+  // The run that finds a loss reports it, even if there is no backup to hold.
+  const place = locate(knowledge, loss) ?? (reason === undefined ? undefined : 'gone');
   return place && { ...loss, place, ...(reason !== undefined && { reason }) };
 }
 

@@ -56,7 +56,7 @@ export function compareWithBaseline(
   return { baseline, finding: { loss, reason } };
 }
 
-/** After this time, a store without the restored backup is more likely new than unused since the restore. */
+/** After this time, an empty store is more likely new than unused since the restore. */
 const RECENT_RESTORE_MS = 7 * DAY_MS;
 
 /** Finds the backup that the cluster was restored from, unless the cluster has been backed up since. */
@@ -71,7 +71,8 @@ function findRestoredBackup(
 
   // The backup is on another node or in another directory, so only the record of the restore describes it.
   const isRecent = getStartTime(current) - Date.parse(restoredAt) < RECENT_RESTORE_MS;
-  if (source === undefined || getNameTime(name) === 0 || !(isRecent || node !== undefined)) return undefined;
+  const isFirstSinceRestore = isRecent || node !== undefined || known.length > 0;
+  if (source === undefined || getNameTime(name) === 0 || !isFirstSinceRestore) return undefined;
   return {
     name,
     cluster: { ...current.cluster, name: source.cluster },
@@ -159,12 +160,15 @@ function checkGap(
   if (losses.some(({ backup }) => backup === last.name)) return undefined;
 
   // Another node may have found the same loss, and has then postponed its compaction.
-  const waited = losses.length > 0 && ({ hasWaited: true } as const);
+  const waited = losses.some(({ hasWaited }) => hasWaited) && ({ hasWaited: true } as const);
 
   // A run that could not see this backup has named an older one.
   const showsLoss = describeLoss(last, next, knowledge.threshold) !== undefined;
   const around = losses.find(
-    (loss) => isBetterFor(last, loss, losses) && (showsLoss || !wasKnownTo(knowledge, last, loss)),
+    (loss) =>
+      isBetterFor(last, loss, losses) &&
+      !wasRestoredBefore(knowledge, last, loss) &&
+      (showsLoss || !wasKnownTo(knowledge, last, loss)),
   );
   if (around && areRelated(last, next) && !isRestored(last, next)) {
     const loss = {
@@ -213,6 +217,14 @@ function isBetterFor(
   if (last.uncompared || !isOlder(backup, last.name) || (state === 'ended' && !isUncertain)) return false;
   return !losses.some((other) => other.noticedAt === noticedAt && isOlder(last.name, other.backup));
 }
+
+/** Whether a restore had replaced the data of `last` before this loss. */
+const wasRestoredBefore = (knowledge: Knowledge, last: BackupFacts, { noticedAt }: Loss): boolean =>
+  [knowledge.current, ...listKnownBackups(knowledge)].some((one) => {
+    const restoredAt = Date.parse(one?.lineage?.restoredAt ?? '');
+    const isBetween = getStartTime(last) < restoredAt && restoredAt < Date.parse(noticedAt);
+    return one !== undefined && isBetween && areRelated(last, one);
+  });
 
 /** Whether the run that took `last` knew of this loss. If that run was killed, another node finds the loss again, at a later time. */
 const wasKnownTo = ({ first, copy }: Knowledge, last: BackupFacts, loss: Loss): boolean =>

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SEED } from '../../runner/seed.ts';
 import { simulate } from '../../simulation/history.ts';
+import type { RunResult } from '../../simulation/product.ts';
 import { type Layout, World } from '../../simulation/world.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 import { DAY_MS } from '../../support/util/units.ts';
 
 // `npm run test:simulation` runs many more histories. test/etcd/last-good-backup.test.ts has the named ones on a real etcd.
@@ -36,6 +38,8 @@ async function runForDays(world: World, node: string, days: number): Promise<voi
 async function followAdvice(world: World): Promise<void> {
   for (const alarm of world.alarms) await world.followAdvice(alarm);
 }
+
+const listNames = ({ alarms }: RunResult): string[] => alarms.map(({ backup }) => backup);
 
 /** The judge checks each event, and no documented limit may excuse anything. */
 function testHistory(title: string, layout: Layout, happen: (world: World) => Promise<void>): void {
@@ -160,6 +164,97 @@ testHistory(
     assert.deepEqual([world.has('cp-1', outdated.name), world.has('cp-1', good.name)], [false, true]);
   },
 );
+
+testHistory('restore learns from etcd which node has the last good backup', NODE_DISKS, async (world) => {
+  await world.run('cp-2');
+  const { name } = await world.run('cp-3');
+  world.deleteMost();
+  await world.run('cp-1');
+  const { proposed, notes } = await world.offerBackups('cp-2', true);
+  assert.equal(proposed, undefined);
+  assertMentions(notes.join(), name, 'cp-3');
+});
+
+testHistory(
+  'after a wipe, restore prefers its own newer backup to the one in the alarm',
+  NODE_DISKS,
+  async (world) => {
+    await world.run('cp-2');
+    const { name } = await world.run('cp-3');
+    world.wipe();
+    await world.run('cp-2');
+    assert.equal((await world.offerBackups('cp-3', true)).proposed, name);
+  },
+);
+
+testHistory(
+  'a loss after a restore raises no alarm for a newer copy from before the restore',
+  { hasNodeDisks: true, hasCopy: true },
+  async (world) => {
+    const { name } = await world.run('cp-1');
+    await world.run('cp-1');
+    world.setState('copy', 'read-only');
+    await world.run('cp-3');
+    world.restore(name);
+    world.deleteMost();
+    assert.deepEqual(listNames(await world.run('cp-3')), [name]);
+  },
+);
+
+testHistory(
+  'the guard reports a loss although only the second store has the backup',
+  TWO_STORES,
+  async (world) => {
+    const { name } = await world.run('cp-1');
+    world.restore(name);
+    world.loseDisk('cp-1');
+    world.deleteMost();
+    assert.deepEqual(listNames(await world.run('cp-1', 'guard')), [name]);
+  },
+);
+
+testHistory(
+  'the first run is ten days after a restore from a second store that is down now',
+  TWO_STORES,
+  async (world) => {
+    const { name } = await world.run('cp-1');
+    world.loseDisk('cp-1');
+    await world.run('cp-1');
+    world.restore(name);
+    world.setState('copy', 'down');
+    world.wait(10 * DAY_MS);
+    world.deleteMost();
+    assert.deepEqual(listNames(await world.run('cp-1')), [name]);
+  },
+);
+
+testHistory('a second release ends an alarm that a node has brought back', NODE_DISKS, async (world) => {
+  const { name } = await world.run('cp-2');
+  world.deleteMost();
+  await world.run('cp-3');
+  await followAdvice(world);
+  world.restore(name);
+  assert.deepEqual(listNames(await world.run('cp-3')), [name]);
+  await followAdvice(world);
+  assert.deepEqual(listNames(await world.run('cp-1')), []);
+});
+
+testHistory('a run that fails on a full store does not claim to hold a backup', ONE_STORE, async (world) => {
+  await world.run('cp-1');
+  world.deleteMost();
+  const { isStored, alarms } = await world.runOnFullStore('cp-1');
+  assert.deepEqual([isStored, alarms], [false, []]);
+  assert.ok((await world.run('cp-1')).waits);
+});
+
+testHistory('one postponed compaction covers all earlier losses', NODE_DISKS, async (world) => {
+  await world.run('cp-1');
+  await world.run('cp-2');
+  world.deleteMost();
+  await world.run('cp-2', 'backup');
+  world.wipe();
+  assert.deepEqual([(await world.run('cp-1')).waits, (await world.run('cp-2')).waits], [true, false]);
+});
 
 testHistory('a backup that stays for a possible loss goes after 90 days', NODE_DISKS, async (world) => {
   const restored = await world.run('cp-1');
