@@ -20,6 +20,8 @@ export async function benchStalls(bench: Bench): Promise<Row[]> {
   const commands: Record<string, () => Promise<unknown>> = {
     etcdctl: async () => saveSnapshot(bench, cluster, (await cluster.followers())[0]),
     backup: () => runStoreCommand(store, ['backup'], env),
+    'backup without the comparison': () =>
+      runStoreCommand(store, ['backup'], { ...env, CONSISTENCY_CHECK: 'false' }),
     status: () => runStoreCommand(store, ['status'], env),
   };
 
