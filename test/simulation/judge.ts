@@ -23,7 +23,7 @@ export const LIMITS = {
   gap: 'the backups that showed a gradual decline were lost with their disk',
   outgrown: 'a wiped etcd had its old size again at the first backup, which another node or ID took',
   forgotten: 'a hold was lost with its disk before the second store accepted it',
-  unseen: 'the second store was down until the backup that showed the loss was deleted',
+  unseen: 'the second store was down after an undo, or until the backup that showed the loss was deleted',
   unreported: 'a run was killed before it told the other nodes about its backup',
   erased: 'etcd was wiped or restored again before the node with the backup learned of the loss',
 };
@@ -41,6 +41,7 @@ export interface TakenBackup {
 interface RealLoss {
   good: TakenBackup;
   shownBy: TakenBackup;
+  isAfterUndo: boolean;
   at: number;
   /** The nodes on which a run has named the backup. */
   namedOn: Set<string>;
@@ -151,6 +152,7 @@ export class Judge {
     if (new Set([...this.#alarms, ...this.#open.keys()]).size > 3)
       for (const loss of this.#open.values()) loss.isSurplus ||= loss !== found;
 
+    this.#markUnseen();
     if (result.isFinished) this.#checkAlarms(backup.node, found, result);
     if (result.isStored) this.#checkCompaction(kind, found, result);
     this.checkStores();
@@ -178,12 +180,16 @@ export class Judge {
     else this.#judge('restore', loss);
   }
 
-  checkStores(): void {
+  #markUnseen(): void {
     for (const [name, loss] of this.#open) {
       const isOutOfReach =
         this.#world.disk('copy').state === 'down' && !this.#world.has(loss.good.node, name);
-      loss.isUnseen ||= isOutOfReach && loss.namedOn.size === 0 && !this.#exists(loss.shownBy);
+      loss.isUnseen ||=
+        isOutOfReach && loss.namedOn.size === 0 && (loss.isAfterUndo || !this.#exists(loss.shownBy));
     }
+  }
+
+  checkStores(): void {
     for (const [name, loss] of this.#open)
       if (!this.#exists(loss.good)) {
         this.#judge('kept', loss);
@@ -209,6 +215,7 @@ export class Judge {
     const loss = {
       good: last,
       shownBy: backup,
+      isAfterUndo: Boolean(isUndone),
       at: Date.now(),
       namedOn: new Set<string>(),
       wasLastOfNode: last === [...this.backups.values()].findLast(({ node }) => node === last.node),
@@ -224,14 +231,14 @@ export class Judge {
 
   #checkAlarms(node: string, found: RealLoss | undefined, { alarms, admitsNoBaseline }: RunResult): void {
     const admitsDoubt = admitsNoBaseline || alarms.some(({ isUncertain }) => isUncertain);
-    for (const [name, loss] of this.#open) {
-      const mustKnow = this.#world.has(node, name) || (loss === found && !admitsDoubt);
-      if (mustKnow && !alarms.some(({ backup }) => backup === name)) this.#judge('alarm', loss);
-    }
     for (const { backup } of alarms.filter((alarm) => !this.#beforeEvent.has(alarm.backup)))
       if (this.#mayMistakeClone && !this.backups.has(backup)) this.limits.add('sharedName');
       else if (this.#beforeLostDisk.has(backup)) this.limits.add('gap');
       else this.report('quiet', backup);
+    for (const [name, loss] of this.#open) {
+      const mustKnow = this.#world.has(node, name) || (loss === found && !admitsDoubt);
+      if (mustKnow && !alarms.some(({ backup }) => backup === name)) this.#judge('alarm', loss);
+    }
   }
 
   #checkCompaction(kind: RunKind, found: RealLoss | undefined, { waits, isFinished }: RunResult): void {
@@ -248,11 +255,12 @@ export class Judge {
     const { good, at, namedOn, isSurplus, isErased, isForgotten, isOutgrown, isAnnounced, wasLastOfNode } =
       loss;
     const isUnaware = this.#world.layout.hasNodeDisks && !namedOn.has(good.node);
+    const isExpired = Date.now() - at >= 90 * DAY_MS;
     if (isSurplus) this.limits.add('tooManyHolds');
     else if (isForgotten) this.limits.add('forgotten');
     else if (loss.isUnseen && namedOn.size === 0) this.limits.add('unseen');
-    else if (isUnaware && !isAnnounced && rule !== 'kept') this.limits.add('unreported');
-    else if (isUnaware && isErased && (rule !== 'kept' || !wasLastOfNode || Date.now() - at >= 90 * DAY_MS))
+    else if (isUnaware && !isAnnounced && (rule !== 'kept' || isExpired)) this.limits.add('unreported');
+    else if (isUnaware && isErased && (rule !== 'kept' || !wasLastOfNode || isExpired))
       this.limits.add('erased');
     else if (isOutgrown && namedOn.size === 0 && (isUnaware || good.content.lineage))
       this.limits.add('outgrown');

@@ -186,26 +186,20 @@ function checkGap(
   if (reason !== undefined && (isUnreportedWipe || isNextInLine(knowledge, last, next)))
     return { loss: { ...createLoss(knowledge, last, next, node !== undefined), ...waited }, reason };
 
-  if (!isLossPossible(knowledge, last, next, losses)) return undefined;
+  if (!isLossPossible(knowledge, last, next)) return undefined;
   return {
     loss: { ...createLoss(knowledge, last, next), noticedAt: knowledge.now.toISOString(), state: 'possible' },
   };
 }
 
 /** Whether data may have been lost directly after `last`, although the backups that could show it are out of reach. */
-function isLossPossible(
-  { node, threshold }: Knowledge,
-  last: BackupFacts,
-  next: BackupFacts,
-  losses: readonly Loss[],
-): boolean {
+function isLossPossible({ node, threshold }: Knowledge, last: BackupFacts, next: BackupFacts): boolean {
   const lacksKeys = describeMissingKeys(last, next, threshold) !== undefined;
   // A restore or a wipe erases what other nodes have found. And without its backup, a restore cannot be checked.
   if (isRestored(last, next)) return node !== undefined || (lacksKeys && next.lineage?.backup === undefined);
-  if (describeMissingHistory(last, next) !== undefined) return true;
 
-  // The other nodes report a gradual decline or a later loss. A mere hint must not cost the only backup with these keys.
-  return lacksKeys && !losses.some(({ backup }) => isOlder(last.name, backup) && isOlder(backup, next.name));
+  // Other nodes may report a gradual decline or a later loss. A mere hint must not cost the only backup with these keys.
+  return lacksKeys || describeMissingHistory(last, next) !== undefined;
 }
 
 /** Whether `last` is newer than every backup that was named for a loss. @param losses were noticed after `last` */

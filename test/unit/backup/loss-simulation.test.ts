@@ -256,6 +256,21 @@ testHistory('one postponed compaction covers all earlier losses', NODE_DISKS, as
   assert.deepEqual([(await world.run('cp-1')).waits, (await world.run('cp-2')).waits], [true, false]);
 });
 
+test("another node's alarm does not cost the backup of a killed run", async () => {
+  const world = new World(NODE_DISKS);
+  await world.run('cp-3');
+  const { name, isStored, isAnnounced } = await world.run('cp-3', 'run', { killedAt: 3 });
+  assert.deepEqual([isStored, isAnnounced], [true, false]);
+  for (let round = 0; round < 2; round += 1) {
+    world.deleteMost();
+    await world.run('cp-2');
+  }
+  await followAdvice(world);
+  await runForDays(world, 'cp-3', 3);
+  assert.ok(world.has('cp-3', name));
+  assertNoViolation(world);
+});
+
 testHistory('a backup that stays for a possible loss goes after 90 days', NODE_DISKS, async (world) => {
   const restored = await world.run('cp-1');
   const { name } = await world.run('cp-3');
