@@ -104,7 +104,7 @@ export const CODE_GROUPS = {
     'backup-stale': ['The newest backup is older than `--max-age`.', 'Find out why the runs on that cluster fail or do not start.'],
     'backup-damaged': ['A backup or its manifest is incomplete, damaged or of another cluster.', 'Use `--store copy` or an older backup, and take a new one.'],
     'backup-archived': ['The backup is in an offline storage tier.', 'Rehydrate it with the command in the message.'],
-    'backup-key-missing': ['The backup is encrypted, and no identity decrypts it.', 'Set `BACKUP_AGE_IDENTITY_FILE` to the matching identity.'],
+    'backup-key-missing': ['The backup is encrypted, and no identity decrypts it.', 'Set `BACKUP_AGE_IDENTITY_FILE` to the matching key file. With the kubectl plugin or `recover.sh`, add `--identity FILE`.'],
     'backup-protected': ['The backup is held, is the newest one, or is locked by the store.', 'Release it, take a newer one, or wait until the lock ends.'],
     'backup-too-large': ['The backup has too many keys for this command.', 'Restore it into a scratch etcd, and inspect it there.'],
     'backups-incomparable': ['The two backups do not share a history.', 'Compare two backups of one cluster. If another tool restored it, use two from the same side of that restore.'],

@@ -106,6 +106,7 @@ explain_failure() {
   [ -n "$reason" ] || reason=$(upkeep get job "$JOB" --output jsonpath='{.status.conditions[-1:].message}')
   case $reason in
     *'[store-unreachable]'*) echo "$reason. Unlike a run on the host network, this pod needs the cluster's DNS: check that first." ;;
+    *'[backup-key-missing]'*) printf '%s\n' "$reason" "Start again with your age key: --identity FILE" ;;
     *) echo "$reason" ;;
   esac
 }
@@ -128,6 +129,24 @@ print_last_event() {
     --output jsonpath='{range .items[-1:]}{.reason}: {.message}{end}' 2>/dev/null
 }
 
+# Usage: advise_on_obstacle OBSTACLE BACKUP
+advise_on_obstacle() {
+  local node=''
+  # The pod does not tolerate control-plane nodes, and a cluster may have no others.
+  case $1 in *'untolerated taint'*)
+    node=$(kubectl get nodes --selector node-role.kubernetes.io/control-plane --output \
+      jsonpath='{range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}' |
+      awk '$2 == "True" && !found++ { print $1 }') || true
+    ;;
+  esac
+  if [ -n "$node" ]; then
+    echo "To run it on a control-plane node: bash recover.sh start $2 --node $node$OPTIONS"
+  else
+    echo "Fix the cause, and start again. The values drill.resources and drill.kubernetes.resources set the size of the pod."
+  fi
+}
+
+# Usage: wait_for_server BACKUP
 wait_for_server() {
   local obstacle last_progress=$SECONDS
   until upkeep logs "job/$JOB" --container browse 2>/dev/null | grep "is ready"; do
@@ -139,7 +158,7 @@ wait_for_server() {
     [ -n "$obstacle" ] || last_progress=$SECONDS
     if [ $((SECONDS - last_progress)) -ge "$OBSTACLE_TIMEOUT" ]; then
       echo "the pod does not start: $obstacle"
-      echo "Fix the cause, and start again. The values drill.resources and drill.kubernetes.resources set the size of the pod."
+      advise_on_obstacle "$obstacle" "$1"
       stop_server
       exit 1
     fi
@@ -181,7 +200,7 @@ start_server() {
     kubectl set env --local --filename - --output json BACKUP="$1" ${CLUSTER:+CLUSTER_NAME="$CLUSTER"} |
     patch_json "{\"metadata\": {\"name\": \"$JOB\"}, \"spec\": {\"template\": {\"spec\": {\"nodeName\": \"$NODE\"}}}}" |
     upkeep create --filename -
-  wait_for_server
+  wait_for_server "$1"
   upkeep exec "job/$JOB" --container browse -- etcd-upkeep kubeconfig --port "$PORT" >~/recover/kubeconfig
   # Not through a function, so that $! is the PID of kubectl itself.
   kubectl --namespace "$UPKEEP" port-forward "job/$JOB" "$PORT:6443" >port-forward.log 2>&1 &
@@ -243,7 +262,7 @@ refuse() {
 }
 
 # After the other commands, options belong to kubectl.
-command='' arguments=()
+command='' arguments=() OPTIONS=''
 while [ $# -gt 0 ]; do
   case $command in '' | start | connect | stop) ;; *) break ;; esac
   case $1 in --*=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;; esac
@@ -263,6 +282,7 @@ while [ $# -gt 0 ]; do
       ;;
   esac
   [ -n "${2-}" ] || refuse "$1 requires a value"
+  [ "$1" = --node ] || OPTIONS+=$(printf ' %q %q' "$1" "$2") # for the commands that it prints
   shift 2
 done
 set -- ${arguments[@]+"${arguments[@]}"} "$@"

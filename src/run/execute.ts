@@ -1,5 +1,7 @@
+import { formatProgram } from '../backup/loss/advice.ts';
 import type { CommandContext } from '../cli/output.ts';
 import type { Configuration } from '../config/config.ts';
+import { isInKubernetes } from '../config/settings.ts';
 import type { SinksConfig } from '../config/sinks.ts';
 import { type Diagnostic, EXIT } from '../errors.ts';
 import { createLog, type Logger, logWarning } from '../log.ts';
@@ -48,7 +50,8 @@ export async function runAndReport(
   const { clusterName, isBackupOnly, logLevel, sinks, terminationLog } = configuration.reporting;
   const startedAt = new Date();
   const clock = createMonotonicClock(startedAt);
-  const view = log.screen && new RunView(log.screen, redactor.text);
+  const program = formatProgram({ isInKubernetes: isInKubernetes(context.env) });
+  const view = log.screen && new RunView(log.screen, redactor.text, program);
   // As text, the view replaces the log, except for warnings that are not in the report.
   const isBrief = view !== undefined && !log.isLevelEnabled('debug');
   const recorder = new RunRecorder(version, startedAt, isBrief ? undefined : log, view);

@@ -250,7 +250,10 @@ function summarizeRun(
       ? ''
       : `, ${reason === undefined ? 'but' : 'and'} the copy failed: ${toClause(copyFailure, MAX_DETAIL)}`;
   const [loss, ...older] = losses;
-  const diff = loss && !(dryRun && loss.reason) ? ` (see ${formatDiffCommand(loss, invocation)})` : '';
+  const diff =
+    loss && !(dryRun && loss.reason) && !loss.isRestored
+      ? ` (see ${formatDiffCommand(loss, invocation)})`
+      : '';
   const earlier = older.length === 0 ? '' : `, and after ${pluralize(older.length, 'older held backup')}`;
   const lossClause = loss ? `; ${summarizeLoss(loss, dryRun)}${diff}${earlier}` : '';
   // The first warnings are those about the losses. The one about a failed copy has a clause too.

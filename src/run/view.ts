@@ -29,10 +29,13 @@ export class RunView {
   readonly #redact: (text: string) => string;
   /** The log of a pod has no width, but is usually read in a terminal. */
   readonly #width: number;
+  /** How the reader starts etcd-upkeep. */
+  readonly #program: string;
   #hasHeader = false;
   #progress = '';
 
-  constructor(screen: Screen, redact: (text: string) => string) {
+  constructor(screen: Screen, redact: (text: string) => string, program: string) {
+    this.#program = program;
     this.#screen = screen;
     this.#redact = redact;
     this.#width = screen.columns ?? 80;
@@ -69,7 +72,7 @@ export class RunView {
   }
 
   showReport(report: Report): void {
-    this.#screen.print(formatReportTable(report, this.#width));
+    this.#screen.print(formatReportTable(report, this.#width, this.#program));
   }
 
   /** Returns a log for the steps, whose `info` lines become the progress of the current step. */
@@ -111,11 +114,11 @@ function describeProgress(fields: unknown, message = String(fields)): string {
 }
 
 /** The report for people, without the steps: `RunView` has shown them. @param width of the terminal */
-export function formatReportTable(report: Report, width = Infinity): string {
+export function formatReportTable(report: Report, width = Infinity, program = 'etcd-upkeep'): string {
   const columns = Object.entries(MEMBER_COLUMNS).filter(([head]) => width >= WIDE || !ONLY_WIDE.has(head));
   const members = report.members.map((member) => columns.map(([, cell]) => cell(member, report)));
   const memberLines = alignColumns([columns.map(([head]) => head), ...members], width);
-  const paragraphs = [listDetails(report), listProblems(report), listResult(report)].map((lines) =>
+  const paragraphs = [listDetails(report), listProblems(report), listResult(report, program)].map((lines) =>
     lines.flatMap((line) => wrapLines(escapeControls(line), width - 2).join('\n  ')),
   );
   return [members.length === 0 ? [] : memberLines, ...paragraphs.toSpliced(-1, 0, listLossSteps(report))]
@@ -192,10 +195,10 @@ function listErrors({ error, configuration = [], steps }: Report): string[] {
   return error === undefined || Object.values(steps).some(({ reason }) => reason === error) ? [] : [error];
 }
 
-const listResult = ({ outcome, exitCode, errorCode, ...report }: Report): string[] => [
+const listResult = ({ outcome, exitCode, errorCode, ...report }: Report, program: string): string[] => [
   `${outcome} (exit code ${exitCode}) after ${formatSeconds(report.durationMs / 1000)}, ${formatMebibytes(report.reclaimedBytes)} reclaimed`,
   report.summary,
-  ...(errorCode === undefined ? [] : [`For the fix, run: etcd-upkeep help ${errorCode}`]),
+  ...(errorCode === undefined ? [] : [`For the fix, run: ${program} help ${errorCode}`]),
 ];
 
 const formatLargestResources = ({ byResource }: ObjectsReport): string =>

@@ -12,7 +12,7 @@ import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { PAUSE } from './images.ts';
 import { buildCrd, buildNamespace, buildSecret } from './objects.ts';
-import { completeJob, install, NAMESPACE } from './release.ts';
+import { completeJob, install, NAMESPACE, upgrade } from './release.ts';
 import { readRunbook, type Runbook } from './runbook.ts';
 
 /** Recovers deleted and changed objects with the commands of docs/recover-one-object.md. */
@@ -76,6 +76,23 @@ test('a start that a LimitRange refuses fails with the reason, also if it is ter
     assert.deepEqual(await listBrowseJobs(), []);
   } finally {
     await node.kubectl('-n', NAMESPACE, 'delete', 'limitrange', 'small');
+  }
+});
+
+test('on a cluster with only control-plane nodes, the advised command starts the server', async () => {
+  const taint = 'node-role.kubernetes.io/control-plane:NoSchedule';
+  // Backups on the node's disk would make the pod tolerate the taint.
+  const noTolerations = `--patch=[{"op":"remove","path":"/spec/jobTemplate/spec/template/spec/tolerations"}]`;
+  await upgrade(node, { values: { suspend: true, browse: { enabled: true } } });
+  await node.kubectl('-n', NAMESPACE, 'patch', 'cronjob/etcd-upkeep-browse', '--type=json', noTolerations);
+  await node.kubectl('taint', 'nodes', '--all', taint);
+  try {
+    const failure = await follow(START).then(assert.fail, String);
+    const advised = /bash recover\.sh start .*--node .*/.exec(failure)?.[0] ?? assert.fail(failure);
+    assert.match(await runbook.follow(machine, START, { edit: () => `cd\n${advised}` }), /^shop +Active/m);
+  } finally {
+    await node.kubectl('taint', 'nodes', '--all', `${taint}-`);
+    await upgrade(node, { values: { suspend: true } });
   }
 });
 

@@ -19,9 +19,11 @@ export interface LossHold {
   isGone?: true;
   /** Set if another node may have a newer backup from before the loss. */
   isUncertain?: true;
+  /** Set if the cluster has been restored from the backup since. */
+  isRestored?: true;
 }
 
-export const toLossHold = ({ backup, place, reason, node, directory, isUncertain }: Alarm) => ({
+export const toLossHold = ({ backup, place, reason, node, directory, isUncertain, isRestored }: Alarm) => ({
   backup,
   isCopy: place === 'copy',
   ...(reason !== undefined && { reason }),
@@ -30,6 +32,7 @@ export const toLossHold = ({ backup, place, reason, node, directory, isUncertain
   ...(place === 'elsewhere' && { isElsewhere: true as const }),
   ...(place === 'gone' && { isGone: true as const }),
   ...(isUncertain && { isUncertain }),
+  ...(isRestored && { isRestored }),
 });
 
 /** How the operator runs commands on this store. */
@@ -40,11 +43,15 @@ export interface Invocation {
   among?: { root: string; cluster: string } | undefined;
 }
 
-const formatProgram = ({ isInKubernetes }: Invocation): string =>
+export const formatProgram = ({ isInKubernetes }: Invocation): string =>
   isInKubernetes ? 'kubectl etcd-upkeep' : 'etcd-upkeep';
 
 const formatFlags = ({ isCopy, node }: LossHold, { among }: Invocation, isRelease = false): string =>
   `${isCopy && !(isRelease && node) ? ' --store copy' : ''}${among ? ` --cluster ${among.cluster}` : ''}`;
+
+/** The key file has this name in the installation guide. Outside of Kubernetes, a variable names it. */
+const formatIdentity = ({ backup }: LossHold, { isInKubernetes }: Invocation): string =>
+  isInKubernetes && backup.endsWith('.age') ? ' --identity backup-key.txt' : '';
 
 /** The command that shows what is gone. `diff` needs both backups on one node. */
 export function formatDiffCommand(hold: LossHold, invocation: Invocation = {}): string {
@@ -54,12 +61,12 @@ export function formatDiffCommand(hold: LossHold, invocation: Invocation = {}): 
   if (isGone) return `${program} list${formatFlags(hold, invocation)}`;
 
   const older = directory && among ? `${among.root}/${directory}/${backup}` : backup;
-  const diff = `${program} diff ${older} latest${formatFlags(hold, invocation)}`;
+  const diff = `${program} diff ${older} latest${formatFlags(hold, invocation)}${formatIdentity(hold, invocation)}`;
   if (!isElsewhere || node === undefined) return diff;
   return isInKubernetes ? `${program} run --node ${node} && ${diff}` : `${program} backup && ${diff}`;
 }
 
-const RECOVERY_PAGE = 'https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/recover-one-object.md';
+const SCRIPT = 'https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/main/docs/browse/recover.sh';
 
 export interface NextStep {
   what: string;
@@ -80,20 +87,26 @@ export function listNextSteps(hold: LossHold, invocation: Invocation = {}): Next
     command: `${program} list${formatFlags({ backup }, invocation)}`,
   };
   const diff = { what: `See what is gone${there}`, command: formatDiffCommand(hold, invocation) };
-  const browse = {
-    what: `Restore the backup, or recover objects (${RECOVERY_PAGE})`,
-    command: `bash recover.sh start ${backup}${directory ? ` --cluster ${directory}` : ''}`,
-  };
+  const browse = [
+    {
+      what: `To recover objects, get ${SCRIPT}, then`,
+      command: `bash recover.sh start ${backup}${directory ? ` --cluster ${directory}` : ''}${formatIdentity(hold, invocation)}`,
+    },
+    { what: 'Or restore the cluster (docs/restore.md)' },
+  ];
   // The flag comes first: a command that is cut off must not end the operator's own hold.
   const release = {
     what: `Then end the alarm${there}`,
     command: `${program} release --loss-only ${backup}${formatFlags(hold, invocation, true)}`,
   };
+  if (hold.isRestored)
+    return [{ ...release, what: `If the restored data is correct, end the alarm${there}` }];
+
   const canBrowse = isInKubernetes && !isGone && !(isCopy && node === undefined);
   return [
     ...(isUncertain || isGone ? [find] : []),
     ...(isGone ? [] : [diff]),
-    canBrowse ? browse : { what: 'Recover or restore what you need' },
+    ...(canBrowse ? browse : [{ what: 'Recover or restore what you need' }]),
     // Nothing holds a backup that is gone from a shared store, so the next run has no alarm.
     ...(isGone && node === undefined ? [] : [release]),
   ];
@@ -109,7 +122,10 @@ export function summarizeLoss(hold: LossHold, isDryRun = false): string {
   const places = [...(node ? [` on the node ${node}`] : []), ...(isCopy ? [' in the second store'] : [])];
   const held = `${isDryRun && reason ? 'would be' : 'is'} held${places.join(' and')}${directory ? ` in the directory ${directory}` : ''}`;
   const doubt = isUncertain ? ', but another node may have a newer backup from before the loss' : '';
-  const state = isGone ? `is no longer ${node ? `on the node ${node}` : 'in the store'}` : `${held}${doubt}`;
+  const restored = hold.isRestored ? ' and has been restored since' : '';
+  const state = isGone
+    ? `is no longer ${node ? `on the node ${node}` : 'in the store'}`
+    : `${held}${restored}${doubt}`;
   return `data loss is suspected${reason ? `: ${reason}` : ''} after ${backup}, which ${state}`;
 }
 

@@ -33,6 +33,8 @@ export interface Alarm extends Loss {
   place: 'first' | 'copy' | 'elsewhere' | 'gone';
   /** What suggests the loss; missing if an earlier run found it. */
   reason?: string;
+  /** Set if the cluster was restored from this backup after the loss. Then only the release is left to do. */
+  isRestored?: true;
 }
 
 /** What the losses mean for one store. All are names of backups. */
@@ -197,7 +199,11 @@ function toAlarm(knowledge: Knowledge, loss: Loss, findings: readonly Finding[])
   const reason = findings.find((finding) => finding.loss.backup === loss.backup)?.reason;
   // The run that finds a loss reports it, even if there is no backup to hold.
   const place = locate(knowledge, loss) ?? (reason === undefined ? undefined : 'gone');
-  return place && { ...loss, place, ...(reason !== undefined && { reason }) };
+  const { backup, restoredAt = '' } = (knowledge.current ?? knowledge.first.backups[0])?.lineage ?? {};
+  const isRestored = backup === loss.backup && Date.parse(restoredAt) > Date.parse(loss.noticedAt);
+  return (
+    place && { ...loss, place, ...(reason !== undefined && { reason }), ...(isRestored && { isRestored }) }
+  );
 }
 
 /** Undefined if the backup was removed from the only stores that could have it. That ends the alarm. */

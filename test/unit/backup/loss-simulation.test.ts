@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { listNextSteps } from '../../../src/backup/loss/advice.ts';
 import { SEED } from '../../runner/seed.ts';
 import { simulate } from '../../simulation/history.ts';
 import type { RunResult } from '../../simulation/product.ts';
@@ -270,6 +271,23 @@ test("another node's alarm does not cost the backup of a killed run", async () =
   assert.ok(world.has('cp-3', name));
   assertNoViolation(world);
 });
+
+testHistory(
+  'after the held backup is restored, the alarm advises only its release',
+  NODE_DISKS,
+  async (world) => {
+    const { name } = await world.run('cp-1');
+    world.deleteMost();
+    await world.run('cp-1');
+    const listCommands = async () =>
+      (await world.run('cp-1')).alarms.flatMap((alarm) => listNextSteps(alarm).map(({ command }) => command));
+    world.restore(name);
+    assert.deepEqual(await listCommands(), [`etcd-upkeep release --loss-only ${name}`]);
+    world.restore(name);
+    world.deleteMost();
+    assert.ok((await listCommands()).includes(`etcd-upkeep diff ${name} latest`));
+  },
+);
 
 testHistory('a backup that stays for a possible loss goes after 90 days', NODE_DISKS, async (world) => {
   const restored = await world.run('cp-1');

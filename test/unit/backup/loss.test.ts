@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { listNextSteps } from '../../../src/backup/loss/advice.ts';
 import { describeLoss, toFacts } from '../../../src/backup/loss/compare.ts';
 import type { Manifest } from '../../../src/backup/manifest.ts';
 import { CLUSTER, buildManifest } from '../../support/backups/sample-manifest.ts';
@@ -86,3 +87,12 @@ for (const [name, isLoss, before, after, threshold = 0.5] of CASES)
       describeLoss(toFacts(before), toFacts({ ...BEFORE, ...LATER, ...after }), threshold) !== undefined,
       isLoss,
     ));
+
+test("the alarm's commands that read an encrypted backup pass a key", () => {
+  const listReaders = (backup: string) =>
+    listNextSteps({ backup }, { isInKubernetes: true }).flatMap(
+      ({ command = '' }) => /(diff|start) .*--identity/.exec(command)?.[1] ?? [],
+    );
+  assert.deepEqual(listReaders(`${BEFORE.name}.age`), ['diff', 'start']);
+  assert.deepEqual(listReaders(BEFORE.name), []);
+});

@@ -289,7 +289,7 @@ test('a summary that is cut inside a secret shows no part of it', () => {
 function createView(isInteractive: boolean) {
   const output: string[] = [];
   const screen = new Screen((text) => output.push(text), isInteractive, 80);
-  const view = new RunView(screen, (text) => text.replaceAll('hunter22', '***'));
+  const view = new RunView(screen, (text) => text.replaceAll('hunter22', '***'), 'etcd-upkeep');
   return { view, log: view.wrapLog(pino({ level: 'silent' })), output };
 }
 
