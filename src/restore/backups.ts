@@ -5,7 +5,7 @@ import { toFacts } from '../backup/loss/compare.ts';
 import { type Alarm, decideLosses } from '../backup/loss/decide.ts';
 import type { BackupFacts } from '../backup/loss/formats.ts';
 import { readBothStores, readStoreKnowledge, type Wanted } from '../backup/loss/gather.ts';
-import { compareNames, EMPTY_STORE, type StoreKnowledge } from '../backup/loss/knowledge.ts';
+import { compareNames, EMPTY_STORE, isOlder, type StoreKnowledge } from '../backup/loss/knowledge.ts';
 import { validateInOrder } from '../backup/validate.ts';
 import { TRAILER_BYTES } from '../backup/verify.ts';
 import type { CommandContext } from '../cli/output.ts';
@@ -27,6 +27,10 @@ export interface RestorableBackup extends ListedBackup {
   isBeforeLoss: boolean;
   /** Whether it is the default. No backup is, if the last good one is not in these stores. */
   isProposed: boolean;
+  /** Names the last good backup, if the cluster has not recovered from a loss and this is another one. */
+  caveat?: string;
+  /** Set if it is newer than that backup. */
+  isAfterLoss?: boolean;
 }
 
 interface ListedBackup {
@@ -62,10 +66,16 @@ export async function listRestorableBackups(context: CommandContext): Promise<Re
     backups.map(({ facts }) => facts),
     alarms,
   );
+  const loss = alarms.find(({ backup }) => backup === proposed);
   return backups.map((backup) => ({
     ...backup,
     isBeforeLoss: alarms.some((alarm) => alarm.backup === backup.name),
     isProposed: backup.name === proposed,
+    ...(loss &&
+      loss.backup !== backup.name && {
+        caveat: `This is not the last good backup: ${summarizeLoss(toLossHold(loss))}.\n\n`,
+        isAfterLoss: isOlder(loss.backup, backup.name),
+      }),
   }));
 }
 

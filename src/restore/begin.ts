@@ -36,6 +36,7 @@ import {
   findReasonToLeave,
   findRecoverableData,
   readPeerRevisions,
+  type Remedy,
   waitForRestoreToBegin,
 } from './preflight/diagnose.ts';
 import { planFiles, unpackFiles } from './preflight/files.ts';
@@ -78,7 +79,7 @@ export const hasSource = ({ which, before, join: joins, fromMember, ticket }: Re
 async function planBackup(
   target: Target,
   first: Diagnosis,
-  given: RestoreArguments,
+  given: RestoreArguments & Pick<Remedy, 'caveat'>,
   context: CommandContext,
 ): Promise<Journal> {
   const now = new Date();
@@ -103,7 +104,8 @@ async function planBackup(
     describeBackupPlan(plan, target, diagnosis, now) +
       (files?.text ?? '') +
       (which === 'latest' ? describeOldBackup(target, snapshot, now) : '') +
-      (which === 'latest' || given.before ? describeNodeStore(target.node.root, context) : ''),
+      (which === 'latest' || given.before ? describeNodeStore(target.node.root, context) : '') +
+      (given.caveat ?? ''),
   );
   if (!given.yes) await confirm(context, target);
 

@@ -1,3 +1,4 @@
+import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import type { CommandContext } from '../cli/output.ts';
 import { canPrompt } from '../cli/prompt.ts';
@@ -17,6 +18,7 @@ import { DATA } from './data/swap.ts';
 import { findDistribution, handOver, needsNodeSteps } from './distributions.ts';
 import { findK3sServer } from './host/k3s-server.ts';
 import { openNode } from './host/paths.ts';
+import { readBindAddress } from './host/static-pods.ts';
 import { restoreDirectory } from './into.ts';
 import type { Journal } from './journal.ts';
 import { locateOldKeys } from './k3s-keys.ts';
@@ -166,8 +168,6 @@ async function isSameRestore(
   return [journal.asked, journal.backup].includes(await selectBackup(given, context));
 }
 
-const KUBECTL = 'kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes,pods --all-namespaces';
-
 /** Describes the state of a restore, and the next steps. */
 async function describeResult(target: Target, journal: Journal): Promise<string> {
   if (journal.phase === 'wait') return describePause(target, journal);
@@ -204,10 +204,20 @@ ${joinStep.map((step) => `${step}\nA node that joins after you have accepted nee
   return `${done}\n${kept}${keptKeys}${steps && `\nYour next steps:\n${steps}`}`;
 }
 
-const describeCheck = ({ pods }: Target): string =>
-  pods.has('kube-apiserver')
-    ? `etcd and the API server run on the restored data. The controllers of this node are still stopped. Check the data:\n\n  ${KUBECTL}\n\nIf that cannot connect, point the control-plane endpoint to this node.`
-    : 'etcd runs on the restored data, and its clients can use it. Check the data.\n';
+function describeCheck({ pods }: Target): string {
+  const server = pods.get('kube-apiserver');
+  if (server === undefined)
+    return 'etcd runs on the restored data, and its clients can use it. Check the data.\n';
+
+  // The control-plane endpoint can lead to a node that has not joined yet.
+  const host = server.getFlag('advertise-address');
+  const own =
+    host && ` --server https://${isIPv6(host) ? `[${host}]` : host}:${readBindAddress(server).port}`;
+  return (
+    'etcd and the API server run on the restored data. The controllers of this node are still stopped. Check the data:\n\n' +
+    `  kubectl --kubeconfig /etc/kubernetes/admin.conf${own ?? ''} get nodes,pods --all-namespaces\n`
+  );
+}
 
 /** The old members that have not joined yet. */
 async function listMissingPeers(target: Target, journal: Journal): Promise<Peer[]> {

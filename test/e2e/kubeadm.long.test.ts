@@ -58,7 +58,12 @@ async function acceptEverywhere(): Promise<void> {
 
 test('three healthy nodes are restored with one command each, although the joins start first', async (t) => {
   const joins = Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
-  t.diagnostic(await restoreOn(0, 'latest', '--replace-healthy')); // the example in docs/restore.md
+  const output = await restoreOn(0, 'latest', '--replace-healthy');
+  t.diagnostic(output); // the example in docs/restore.md
+  assertMentions(
+    await first.shell(/kubectl .*--server .*--all-namespaces/.exec(output)?.[0] ?? 'false'),
+    'cp-3',
+  );
   assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
   await joins;
   await acceptEverywhere();

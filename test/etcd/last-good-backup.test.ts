@@ -122,7 +122,18 @@ describe('the last good backup', { concurrency: 3 }, () => {
       reports.map(({ steps }) => steps.compact.code),
       ['data-loss-suspected', 'data-loss-suspected', undefined],
     );
-    assert.equal(await testbed.findProposed(on('cp-2')), undefined);
+    const offered = await listRestorableBackups(createContext({ ...testbed.env, ...on('cp-2') }));
+    assert.deepEqual(
+      offered.map(({ isProposed, isAfterLoss, caveat }) => [
+        isProposed,
+        isAfterLoss,
+        caveat?.includes(good.name),
+      ]),
+      [
+        [false, true, true],
+        [false, false, true],
+      ],
+    );
     assert.ok((await call(['verify', 'latest'], on('cp-2'))).stderr.includes(good.name));
     assert.partialDeepStrictEqual((await runJson(['list'], { ...testbed.env, ...on('cp-3') })).backups, [
       { beforeSuspectedLoss: true },

@@ -1,4 +1,4 @@
-import { alignColumns, formatBytes, formatCount, formatDuration, formatWhen } from '../../util/format.ts';
+import { alignColumns, formatBytes, formatCount, formatWhen } from '../../util/format.ts';
 import type { MemberData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { Journal } from '../journal.ts';
@@ -157,9 +157,7 @@ function describeEtcd({ member, k3s }: Target): string {
 
 /** The time for all copies of the data, and for the restart. */
 const estimateDuration = ({ pods, k3s }: Target, bytes: number): string =>
-  formatDuration(
-    RESTART_SECONDS[pods.size > 0 || k3s ? 'kubernetes' : 'etcd'] + (3 * bytes) / BYTES_PER_SECOND,
-  );
+  `${Math.round(RESTART_SECONDS[pods.size > 0 || k3s ? 'kubernetes' : 'etcd'] + (3 * bytes) / BYTES_PER_SECOND)} s`;
 
 const HEAD = ['RESOURCE', 'REMOVED', 'RESTORED', 'REVERTED'];
 

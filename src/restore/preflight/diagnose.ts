@@ -134,9 +134,11 @@ export async function waitForRestoreToBegin(target: Target, { own, peers }: Diag
 }
 
 /** The arguments that carry out a remedy. */
-interface Remedy extends Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>> {
+export interface Remedy extends Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>> {
   /** etcd on this node is healthy only because it has started a new, empty cluster. */
   lostData?: true;
+  /** Why the chosen backup may be the wrong one. The plan repeats it before its prompt. */
+  caveat?: string | undefined;
 }
 
 const MAX_LISTED = 20;
@@ -150,7 +152,7 @@ export async function chooseRemedy(
 ): Promise<Remedy> {
   const { print } = context;
   if (replaceHealthy && (diagnosis.isHealthy || findOwnCluster(diagnosis)))
-    return { which: await pickFromList(target, await listRestorableBackups(context), context) };
+    return pickFromList(target, await listRestorableBackups(context), context);
   const reason = (await findReasonToLeave(target, diagnosis)) ?? findReasonToRejoin(diagnosis);
   if (reason) {
     print(`Proposed: --join, because ${reason}.\n\n`);
@@ -166,7 +168,7 @@ export async function chooseRemedy(
     print(
       'etcd on this node is healthy, but its revision is lower than that of its backups: it has lost its data.\n',
     );
-    return { which: await pickFromList(target, missed, context), lostData: true };
+    return { ...(await pickFromList(target, missed, context)), lostData: true };
   }
   if (!replaceHealthy) refuseHealthy(diagnosis);
 
@@ -180,17 +182,20 @@ export async function chooseRemedy(
     return [];
   });
   const { method, text } = proposeRemedy(own, best, backups, new Date());
-  if (method === 'backup') return { which: await pickFromList(target, backups, context) };
+  if (method === 'backup') return pickFromList(target, backups, context);
   print(text);
   return method === 'join' ? { join: true } : { fromMember: true };
 }
+
+const formatLossNote = ({ isBeforeLoss, isAfterLoss }: RestorableBackup): string =>
+  isBeforeLoss ? 'before the loss' : isAfterLoss ? 'after the loss' : '';
 
 async function pickFromList(
   target: Target,
   backups: readonly RestorableBackup[],
   context: CommandContext,
-): Promise<string> {
-  if (backups.length === 0) return 'latest'; // The error for `latest` names the stores that were searched.
+): Promise<Remedy> {
+  if (backups.length === 0) return { which: 'latest' }; // The error for `latest` names the stores that were searched.
   await checkRequirements(
     backups.map(({ name }) => name),
     context,
@@ -203,9 +208,7 @@ async function pickFromList(
     TAKEN: ({ takenAt }: RestorableBackup) => formatWhen(takenAt),
     SIZE: ({ bytes }: RestorableBackup) => formatBytes(bytes),
     STORE: ({ store }: RestorableBackup) => store,
-    ...(listed.some(({ isBeforeLoss }) => isBeforeLoss) && {
-      NOTE: ({ isBeforeLoss }: RestorableBackup) => (isBeforeLoss ? 'before the loss' : ''),
-    }),
+    ...(listed.some(formatLossNote) && { NOTE: formatLossNote }),
   };
   const more = backups.length - listed.length;
   context.print(
@@ -220,7 +223,7 @@ async function pickFromList(
     if (answer === undefined || /^(no?|q)$/i.test(answer))
       throw new Failure('backup', 'not-confirmed', 'nothing was changed: no backup was chosen');
     const chosen = backups.find(({ name }) => name === answer) ?? listed[Number(answer || proposed) - 1];
-    if (chosen !== undefined) return chosen.name;
+    if (chosen !== undefined) return { which: chosen.name, caveat: chosen.caveat };
     context.note(`there is no backup ${JSON.stringify(answer)} in the list. Type no to stop`);
   }
 }
