@@ -31,6 +31,14 @@ backup:
     # endpoint: https://s3.example.com # for a server other than AWS
   ageRecipients:
     - age1... # the public key that age-keygen printed
+  # Stores the PKI with each backup, for the loss of all nodes. The age key then also opens the cluster's CA keys.
+  # files: [/etc/kubernetes/pki]
+  # Adds a backup every hour, without maintenance.
+  # schedule: "@hourly"
+
+# Provides place.sh, which installs the node script for restores (docs/node-script.md).
+# nodeScript:
+#   enabled: true
 
 # By default, the daily run starts between 01:00 and 05:00 UTC. To choose the time:
 # schedule: "30 22 * * *"
