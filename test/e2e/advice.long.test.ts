@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
-import { chmod, chown } from 'node:fs/promises';
+import { chmod, chown, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, afterEach, test } from 'node:test';
 import { parse } from 'yaml';
 import { read } from '../support/docs/pages.ts';
 import { startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
+import { kubernetes } from '../support/tools/tools.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { poll } from './api.ts';
 import { buildEtcdSecret } from './objects.ts';
@@ -25,7 +26,7 @@ import {
 
 /** Does what Helm's notes, the errors and the manual advise on the chart's values, and expects the next run to succeed. */
 
-const node = await startNode();
+const node = await startNode({ kubeApiServerImage: true });
 after(() => node[Symbol.asyncDispose]());
 const type = await openShell(node, await node.makeFolder('checkout'));
 let notes = '';
@@ -88,6 +89,21 @@ test('every command in the notes works', async () => {
   for (const command of commands) await type(command);
   for (const job of [`${RELEASE}-by-hand`, `${RELEASE}-drill-by-hand`])
     assert.equal((await waitForJob(node, job)).type, 'Complete');
+});
+
+test("the notes' commands to browse a backup and to install the node script work", async () => {
+  await begin({ browse: { enabled: true, ttl: '1s' }, nodeScript: { enabled: true } });
+  const { report } = await readJobLog(node, await runJob(node, 'browsed'));
+  const commands = notes.replaceAll('\\\n', '').match(/^ {2}(until|kubectl) .*-browse.*/gm) ?? [];
+  assert.equal(commands.length, 4, notes);
+  for (const command of commands) await type(command.replace('=NAME', `=${report.backup?.name}`));
+  for (const job of [`${RELEASE}-browse-by-hand`, `${RELEASE}-browse-other`])
+    assert.equal((await waitForJob(node, job)).type, 'Complete');
+
+  const tools = await node.makeFolder('tools');
+  await symlink(await kubernetes('kubectl'), join(tools, 'kubectl'));
+  const script = `cd ${tools}\n${find(/kubectl --kubeconfig .*\n.*/, notes)}\ntest -x /usr/local/sbin/etcd-upkeep`;
+  await node.inside('env', `PATH=${tools}:${process.env['PATH']}`, 'sh', '-ec', script);
 });
 
 test("a store of another user: the error's first advice and its alternative both work", async () => {
