@@ -80,6 +80,8 @@ export class Judge {
   readonly #beforeEvent = new Set<string>();
   readonly #beforeLostDisk = new Set<string>();
   readonly #alarms = new Set<string>();
+  /** Including the released ones. */
+  readonly #pastAlarms = new Set<string>();
   #hadLastBackup = false;
   #waitsLeft = 0;
   #mustWait = false;
@@ -147,6 +149,7 @@ export class Judge {
       : undefined;
     for (const { backup: name } of result.alarms) {
       this.#alarms.add(name);
+      this.#pastAlarms.add(name);
       if (result.isStored) this.#open.get(name)?.namedOn.add(backup.node);
     }
     if (new Set([...this.#alarms, ...this.#open.keys()]).size > 3)
@@ -173,7 +176,7 @@ export class Judge {
       : !mustKnow || notes.some((note) => note.includes(name) || note.includes('store cannot be used'));
     if (isNamed) return;
     const isNewest = names.every((other) => other <= name || !this.#world.has(node, other));
-    const hasOtherLoss = this.lossCount > 1 || this.#alarms.size > 1;
+    const hasOtherLoss = this.lossCount > 1 || this.#pastAlarms.size > 1;
     if (this.#world.layout.hasNodeDisks && !mustKnow && (!isNewest || hasOtherLoss))
       this.limits.add('unaware');
     else if ([names[0], proposed].some((one) => one && !this.backups.has(one))) this.limits.add('sharedName');
@@ -231,8 +234,9 @@ export class Judge {
 
   #checkAlarms(node: string, found: RealLoss | undefined, { alarms, admitsNoBaseline }: RunResult): void {
     const admitsDoubt = admitsNoBaseline || alarms.some(({ isUncertain }) => isUncertain);
-    for (const { backup } of alarms.filter((alarm) => !this.#beforeEvent.has(alarm.backup)))
+    for (const { backup, isUncertain } of alarms.filter((alarm) => !this.#beforeEvent.has(alarm.backup)))
       if (this.#mayMistakeClone && !this.backups.has(backup)) this.limits.add('sharedName');
+      else if (isUncertain && this.backups.get(backup)?.isAnnounced === false) this.limits.add('unreported');
       else if (this.#beforeLostDisk.has(backup)) this.limits.add('gap');
       else this.report('quiet', backup);
     for (const [name, loss] of this.#open) {
