@@ -20,7 +20,7 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: With backups on node disks, every run names the last good backup and its node. The plugin lists all nodes, and runs a command where its backup is.
+      description: With backups on node disks, every run and `restore` names the last good backup and its node. The plugin lists all nodes, and runs a command where its backup is.
     - kind: added
       description: "`release --loss-only` ends an alarm, and keeps your own hold."
     - kind: added
@@ -48,13 +48,17 @@ annotations:
     - kind: fixed
       description: k3s and RKE2 now restore with `data-dir`, with a unit that is not enabled, and after a key rotation.
     - kind: fixed
+      description: A restore deleted your files in a directory named `restore` beside etcd's data. It now asks you to move them. It also refuses a bind mount as etcd's data before it stops anything, and ends if k3s does not stop.
+    - kind: fixed
       description: A restore shows why a unit exits, and prints a line at least every 15 seconds. A superfluous flag, as in `restore --into DIR --start`, is a warning again.
     - kind: fixed
       description: Guard pods that could not start piled up, and evicted applications.
     - kind: fixed
-      description: A store that hung kept the run and its lock alive beyond `backup.timeout`.
+      description: A store that hung kept the run and its lock alive beyond `backup.timeout`. A second store that hung could block the first.
     - kind: fixed
       description: Following Helm's notes could stop all runs. The control-plane toleration now stays if you set `tolerations` and select nodes.
+    - kind: fixed
+      description: The advice for a damaged database told you to remove the only member.
     - kind: fixed
       description: An expired lease caused a needless leader transfer, and a member that grew during a run was reported with too little reclaimed space.
     - kind: fixed
