@@ -173,11 +173,14 @@ test('a run that cannot read the previous backup deletes nothing, and the next r
   const fixture = await startFixture(t, { BACKUP_KEEP_LAST: '1' });
   const good = await runNextDay(t, fixture);
   fixture.keys = 1;
+  // The check reads one manifest of the second store, and then one of the first.
   const readText = t.mock.method(FileStore.prototype, 'readText');
-  readText.mock.mockImplementationOnce(() =>
-    Promise.reject(new StoreError('unreachable', 'no response', 'Wait')),
+  readText.mock.mockImplementationOnce(
+    () => Promise.reject(new StoreError('unreachable', 'no response', 'Wait')),
+    1,
   );
   const empty = await runNextDay(t, fixture);
+  assert.deepEqual(listCodes(fixture.lastRun?.warnings ?? []), ['loss-check-failed']);
   assert.deepEqual(fixture.backups('a'), [good, empty]);
   await runNextDay(t, fixture);
   for (const store of ['a', 'copy']) assert.deepEqual(fixture.lossHolds(store), [good]);
