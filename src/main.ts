@@ -71,6 +71,8 @@ for (const method of ['debug', 'error', 'info', 'log', 'trace', 'warn'] as const
 
 async function readLine(): Promise<string | undefined> {
   const { createInterface } = await import('node:readline');
+  // The input can have ended at an earlier prompt. A new reader would wait for that end forever.
+  if (process.stdin.readableEnded) return undefined;
   const signal = AbortSignal.any([interruption.signal, hangup.signal]);
   for await (const line of createInterface({ input: process.stdin, signal })) return line;
   return undefined;

@@ -5,6 +5,7 @@ import { after, test } from 'node:test';
 import type { Code } from '../../../src/codes.ts';
 import { prepareWork } from '../../../src/restore/journal.ts';
 import { shiftClock } from '../../support/process/fake-clock.ts';
+import { runOnTerminal } from '../../support/process/on-terminal.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { STATIC_PODS } from './fake-node.ts';
 import {
@@ -24,6 +25,7 @@ import {
   startInteractiveRestore,
   startSavedNode,
 } from './operator.ts';
+import { createPath } from './run-restore.ts';
 
 /** One control-plane node. The tests build on each other. */
 
@@ -105,6 +107,13 @@ test("the plan has the age of an old backup, and the Kubespray preset's director
   const name = await backUp(node, { BACKUP_STORE: directory });
   assertMentions(await showPlan(), name, '--store /var/backups/etcd-upkeep');
   await rm(directory, { recursive: true });
+});
+
+test('an input that ends between two prompts confirms nothing', async () => {
+  const args = ['restore', '--replace-healthy', '--root', node.root];
+  const { code, shown } = await runOnTerminal(args, { PATH: await createPath(node.root) }, '1\nno\n');
+  assert.equal(code, 4, shown);
+  assertMentions(shown, '[not-confirmed]');
 });
 
 test('the new data has the owner and mode of the old, and controllers start only with --accept', async () => {
