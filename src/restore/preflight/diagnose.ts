@@ -216,7 +216,7 @@ async function pickFromList(
   );
   for (;;) {
     const answer = await promptUser(
-      `Choose the newest backup from before the failure. Type its number or name${proposed > 0 ? ` [${proposed}]` : ''}:`,
+      `Choose the newest backup from before the failure. Type its number or name, or no to stop${proposed > 0 ? ` [${proposed}]` : ''}:`,
       context,
       target,
     );
