@@ -88,11 +88,12 @@ for (const [name, isLoss, before, after, threshold = 0.5] of CASES)
       isLoss,
     ));
 
+const listReaders = (backup: string) =>
+  listNextSteps({ backup }, { isInKubernetes: true }).flatMap(
+    ({ command = '' }) => /(diff|start) .*--identity/.exec(command)?.[1] ?? [],
+  );
+
 test("the alarm's commands that read an encrypted backup pass a key", () => {
-  const listReaders = (backup: string) =>
-    listNextSteps({ backup }, { isInKubernetes: true }).flatMap(
-      ({ command = '' }) => /(diff|start) .*--identity/.exec(command)?.[1] ?? [],
-    );
   assert.deepEqual(listReaders(`${BEFORE.name}.age`), ['diff', 'start']);
   assert.deepEqual(listReaders(BEFORE.name), []);
 });
