@@ -58,6 +58,8 @@ annotations:
     - kind: fixed
       description: Following Helm's notes could stop all runs. The control-plane toleration now stays if you set `tolerations` and select nodes.
     - kind: fixed
+      description: A restore exited with 13 if its input ended between two prompts.
+    - kind: fixed
       description: The advice for a damaged database told you to remove the only member.
     - kind: fixed
       description: An expired lease caused a needless leader transfer, and a member that grew during a run was reported with too little reclaimed space.
