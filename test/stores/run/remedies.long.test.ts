@@ -23,6 +23,7 @@ import { startS3 } from '../../support/stores/s3-server.ts';
 import { createAuthority } from '../../support/tls/pki.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
+import { waitForNextSecond } from '../../support/util/wait.ts';
 import { injectAt, refuse } from '../faults.ts';
 import { share } from '../fixtures.ts';
 import { S3_STORE } from '../s3/setup.ts';
@@ -146,7 +147,10 @@ const REMEDIES: Record<RunCode, string | ((steps: Steps) => Promise<void>)> = {
     const own = { ...env, ...shared };
     for (const one of [cluster, other]) await one.etcdctl('put', KEY, 'value');
     await succeed(own);
+    // Backups of one second are ordered by their revision, and the clusters would then not take turns.
+    await waitForNextSecond();
     const foreign = (await succeed({ ...other.env, ...shared })).backup?.name ?? assert.fail();
+    await waitForNextSecond();
     const report = await succeed(own);
     assertMentions(
       report.warnings[report.warningCodes.indexOf('cluster-ambiguous')],
