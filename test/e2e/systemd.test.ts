@@ -70,11 +70,21 @@ test('--undo brings the old data back', async () => {
   assert.equal(await readKey(), 'after');
 });
 
+const SLOW_JOURNAL = `[Service]
+ExecStartPre=+systemd-run --quiet --no-block sh -c 'sleep 2; systemctl kill --signal=CONT systemd-journald'
+ExecStartPre=+systemctl kill --signal=STOP systemd-journald
+`;
+
 test('a unit that fails ends the wait with its last line, and the restore continues after the repair', async () => {
   const restore = 'etcd-upkeep restore latest --replace-healthy --yes';
   await host.shell('echo ETCD_HEARTBEAT_INTERVAL=9000 >>/etc/default/etcd');
+  // As on a busy machine, journald gets the line only after etcd has exited.
+  await host.write('/etc/systemd/system/etcd.service.d/slow-journal.conf', SLOW_JOURNAL);
+  await host.shell('systemctl daemon-reload');
   assert.match(await host.restore(restore, 3), /--heartbeat-interval.*\[restore-not-ready\]/);
-  await host.shell('sed -i /^ETCD_HEARTBEAT/d /etc/default/etcd');
+  await host.shell(
+    'sed -i /^ETCD_HEARTBEAT/d /etc/default/etcd; rm /etc/systemd/system/etcd.service.d/slow-journal.conf; systemctl daemon-reload',
+  );
   await host.restore(restore);
   assert.equal(await readKey(), 'before');
 });

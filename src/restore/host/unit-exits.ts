@@ -1,3 +1,4 @@
+import { poll } from '../../util/async.ts';
 import type { Target } from '../target.ts';
 
 /** A unit keeps exiting once it has exited this often, over this time. A joining k3s exits until the first server is ready. */
@@ -6,6 +7,8 @@ const PATIENCE_MS = 60_000;
 const CHECK_MS = 1000;
 /** The unit was started at most this long before the wait began. Older lines of its log are of another run. */
 const START_MS = 10_000;
+/** How long journald may need to store the lines of a process that has exited. */
+const JOURNAL_LAG_MS = 5000;
 const MAX_LINE_LENGTH = 1000;
 /** The fatal lines of logrus, zap, capnslog, klog and the Go runtime. */
 const FATAL = /level=(?:fatal|panic)|"level":"(?:fatal|panic)"| C \| |^F\d{4} |^panic: |^fatal error: /;
@@ -31,7 +34,7 @@ export function watchUnit(target: Target, unit: string) {
     restarts = state.restarts;
     if (!hasRestarted && !state.hasFailed) return undefined;
 
-    const line = await readFatalLine(target, unit, elapsedMs);
+    const line = await readFatalLine(target, unit, state, elapsedMs);
     if (state.hasFailed) return `${unit} has failed: ${line}`;
     exitTimes.push(elapsedMs);
     if (exitTimes.length >= MAX_EXITS && elapsedMs - Math.min(...exitTimes) >= PATIENCE_MS)
@@ -46,20 +49,38 @@ export function watchUnit(target: Target, unit: string) {
 
 /** Without a working systemctl, the unit has neither failed nor restarted. */
 async function readState({ node, signal }: Target, unit: string) {
-  const result = await node.run(['systemctl', 'show', '--property=ActiveState,Job,NRestarts', unit], signal);
+  const properties = '--property=ActiveState,Job,NRestarts,ExecMainPID';
+  const result = await node.run(['systemctl', 'show', properties, unit], signal);
   const text = result?.stdout ?? '';
   return {
     restarts: Number(/^NRestarts=(\d+)/m.exec(text)?.[1]),
+    pid: /^ExecMainPID=([1-9]\d*)/m.exec(text)?.[1],
     // While the start is queued, the state is still that of an earlier run.
     hasFailed: /^ActiveState=failed/m.test(text) && !/^Job=[1-9]/m.test(text),
   };
 }
 
-async function readFatalLine({ node, signal }: Target, unit: string, elapsedMs: number): Promise<string> {
-  const options = [`--since=-${Math.ceil((elapsedMs + START_MS) / 1000)}s`, '--lines=1000', '--output=cat'];
-  // Unlike --unit, this field leaves out what systemd says about the unit.
-  const result = await node.run(['journalctl', `_SYSTEMD_UNIT=${unit}.service`, ...options], signal);
-  const lines = (result?.stdout ?? '').trim().split('\n');
+async function readFatalLine(
+  { node, signal }: Target,
+  unit: string,
+  { pid, hasFailed }: Awaited<ReturnType<typeof readState>>,
+  elapsedMs: number,
+): Promise<string> {
+  const seconds = Math.ceil((elapsedMs + START_MS) / 1000);
+  const options = [`--since=-${seconds}s`, '--lines=1000', '--output=cat'];
+  const read = async (...matches: string[]): Promise<string> =>
+    (await node.run(['journalctl', ...matches, ...options], signal))?.stdout.trim() ?? '';
+
+  // journald can lag behind. If it reads a line after its process has exited, it records the PID but not the unit.
+  const ofProcess = pid === undefined ? [] : [`_PID=${pid}`];
+  if (hasFailed && pid !== undefined)
+    for await (const _ of poll({ timeoutMs: JOURNAL_LAG_MS, pauseMs: 250, signal }))
+      if ((await read(...ofProcess)) !== '') break;
+
+  // Unlike --unit, these fields leave out what systemd says about the unit.
+  const lines = (
+    await read(`_SYSTEMD_UNIT=${unit}.service`, ...ofProcess.flatMap((match) => ['+', match]))
+  ).split('\n');
   const line =
     lines.findLast((one) => FATAL.test(one)) ?? lines.findLast((one) => ERROR.test(one)) ?? lines.at(-1);
   return line?.replaceAll(/K10\w+::[^\s"]+/g, '[token]').slice(0, MAX_LINE_LENGTH) || 'it has logged nothing';
