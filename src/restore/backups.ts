@@ -73,7 +73,7 @@ export async function listRestorableBackups(context: CommandContext): Promise<Re
     isProposed: backup.name === proposed,
     ...(loss &&
       loss.backup !== backup.name && {
-        caveat: `This is not the last good backup: ${summarizeLoss(toLossHold(loss))}.\n\n`,
+        caveat: `You have chosen another backup, although ${summarizeLoss(toLossHold(loss))}.\n\n`,
         isAfterLoss: isOlder(loss.backup, backup.name),
       }),
   }));

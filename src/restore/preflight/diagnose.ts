@@ -206,7 +206,7 @@ async function pickFromList(
     '#': (backup: RestorableBackup) => String(listed.indexOf(backup) + 1),
     BACKUP: ({ name }: RestorableBackup) => name,
     TAKEN: ({ takenAt }: RestorableBackup) => formatWhen(takenAt),
-    SIZE: ({ bytes }: RestorableBackup) => formatBytes(bytes),
+    UNPACKED: ({ bytes }: RestorableBackup) => formatBytes(bytes),
     STORE: ({ store }: RestorableBackup) => store,
     ...(listed.some(formatLossNote) && { NOTE: formatLossNote }),
   };
@@ -214,12 +214,11 @@ async function pickFromList(
   context.print(
     `\n${formatTable(columns, listed)}${more > 0 ? `and ${more} older ones: use --before TIME\n` : ''}\n${describeLosses(backups, new Date())}${describeNodeStore(target.node.root, context)}`,
   );
+  const question = backups.every(({ caveat }) => caveat)
+    ? 'The last good backup is not in this list. Type no to stop, or a number or name to restore another one anyway:'
+    : `Choose the newest backup from before the failure. Type its number or name, or no to stop${proposed > 0 ? ` [${proposed}]` : ''}:`;
   for (;;) {
-    const answer = await promptUser(
-      `Choose the newest backup from before the failure. Type its number or name, or no to stop${proposed > 0 ? ` [${proposed}]` : ''}:`,
-      context,
-      target,
-    );
+    const answer = await promptUser(question, context, target);
     if (answer === undefined || /^(no?|q)$/i.test(answer))
       throw new Failure('backup', 'not-confirmed', 'nothing was changed: no backup was chosen');
     const chosen = backups.find(({ name }) => name === answer) ?? listed[Number(answer || proposed) - 1];
