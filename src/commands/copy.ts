@@ -9,13 +9,13 @@ import {
   UnreadableSource,
 } from '../backup/copy.ts';
 import { copyHolds } from '../backup/copy-holds.ts';
-import { explainLoss, toLossHold } from '../backup/loss/advice.ts';
+import { toLossHold } from '../backup/loss/advice.ts';
 import { defineCommand, MAX_BACKUP_NAMES, OUTPUT } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import type { CommandContext } from '../cli/output.ts';
-import { isInKubernetes, loadLossSettings, loadStoreSettings } from '../config/settings.ts';
-import { EXIT, Failure, toWarningFields, withCode } from '../errors.ts';
-import { readRecords } from '../repository/losses.ts';
+import { loadLossSettings, loadStoreSettings } from '../config/settings.ts';
+import { EXIT, Failure, toWarningFields } from '../errors.ts';
+import { readRecords, warnOfLoss } from '../repository/losses.ts';
 import { type ListedRepository, openRepository, requireCopyStore } from '../repository/open.ts';
 import { pickBackup } from '../repository/pick.ts';
 import { openStore } from '../storage/open.ts';
@@ -129,12 +129,7 @@ async function* copyAll(
     { ...loadLossSettings(env), records },
   );
   for (const alarm of decision.alarms.filter(({ reason }) => reason !== undefined))
-    context.warn(
-      withCode(
-        'data-loss-suspected',
-        explainLoss(toLossHold(alarm), { isInKubernetes: isInKubernetes(env) }),
-      ),
-    );
+    warnOfLoss(toLossHold(alarm), context);
 
   const byName = new Map(copies.map((copy) => [copy.name, copy]));
   if (from.entries.every(({ name }) => byName.has(name))) await requireDistinctStores(stores);

@@ -1,6 +1,6 @@
 import { type CatalogEntry, explainIncomplete, hasLossHold } from '../backup/catalog.ts';
 import { explainRetention } from '../backup/keep.ts';
-import { explainLoss, toLossHold } from '../backup/loss/advice.ts';
+import { toLossHold } from '../backup/loss/advice.ts';
 import { formatRules } from '../backup/retention.ts';
 import {
   AHEAD,
@@ -16,10 +16,10 @@ import { STORE_HELP } from '../cli/help.ts';
 import { type Columns, type CommandContext, formatOrDash, formatTable } from '../cli/output.ts';
 import { type KeepPolicy, readKeep } from '../config/config.ts';
 import { createEnvironmentReader } from '../config/environment.ts';
-import { isInKubernetes, loadStoreSettings } from '../config/settings.ts';
+import { loadStoreSettings } from '../config/settings.ts';
 import { readForCopy } from '../config/stores/copy-environment.ts';
 import { EXIT, formatDiagnostic, withCode } from '../errors.ts';
-import { readRecordedLosses } from '../repository/losses.ts';
+import { readRecordedLosses, warnOfLoss } from '../repository/losses.ts';
 import { findRepository } from '../repository/open.ts';
 import { explainSeveralClusters } from '../repository/pick.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
@@ -54,7 +54,7 @@ async function listBackups(
   { json, wide }: { json: boolean; wide: boolean },
   context: CommandContext,
 ): Promise<number> {
-  const { env, print, note, warn, signal, columns: width } = context;
+  const { env, print, note, signal, columns: width } = context;
   const settings = loadStoreSettings(env);
   const earlier = await findEarlierBackups(env, settings.store, signal);
   if (earlier !== undefined) note(formatDiagnostic(earlier));
@@ -88,10 +88,8 @@ async function listBackups(
   const series = groupIntoSeries(validated.flatMap((one) => (one.ok ? one : [])));
   const newest = findNewestSeries(series);
   if (newest.length < series.length) note(explainSeveralClusters(newest, store.location));
-  for (const alarm of alarms) {
-    const hold = { ...toLossHold(alarm), isCopy: repository.isCopy && alarm.place === 'first' };
-    warn(withCode('data-loss-suspected', explainLoss(hold, { isInKubernetes: isInKubernetes(env) })));
-  }
+  for (const alarm of alarms)
+    warnOfLoss({ ...toLossHold(alarm), isCopy: repository.isCopy && alarm.place === 'first' }, context);
   if (json) {
     print({ store: store.location, cluster, backups });
     return EXIT.ok;

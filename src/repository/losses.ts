@@ -1,10 +1,11 @@
+import { formatNextSteps, listNextSteps, type LossHold, summarizeLoss } from '../backup/loss/advice.ts';
 import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
 import type { Loss, NodeRecord } from '../backup/loss/formats.ts';
 import { readStoreKnowledge } from '../backup/loss/gather.ts';
 import type { ValidatedBackup } from '../backup/validate.ts';
 import type { CommandContext } from '../cli/output.ts';
-import { loadEtcd, loadLossSettings } from '../config/settings.ts';
-import { Failure, formatError, isBug } from '../errors.ts';
+import { isInKubernetes, loadEtcd, loadLossSettings } from '../config/settings.ts';
+import { Failure, formatError, isBug, withCode } from '../errors.ts';
 import type { ClusterClient } from '../etcd/cluster/discover.ts';
 import { withTimeout } from '../util/async.ts';
 import type { ListedRepository } from './open.ts';
@@ -40,6 +41,13 @@ export async function readRecords(cluster: string, caller: Caller): Promise<Node
     },
   );
   return records ?? [];
+}
+
+/** The kubectl plugin finds the lines that belong to the warning by their indentation. */
+export function warnOfLoss(hold: LossHold, { env, warn, note }: CommandContext): void {
+  warn(withCode('data-loss-suspected', summarizeLoss(hold)));
+  const steps = listNextSteps(hold, { isInKubernetes: isInKubernetes(env) });
+  for (const line of formatNextSteps(steps)) note(`  ${line}`);
 }
 
 /** Ends the alarm on the other nodes. */

@@ -1,3 +1,4 @@
+import { formatNextSteps } from '../backup/loss/advice.ts';
 import { getTotalBytes, listGroups, type Usage } from '../bolt/usage/usage.ts';
 import { formatWithCode } from '../cli/output.ts';
 import type { Log } from '../log.ts';
@@ -182,11 +183,10 @@ function listProblems(report: Report): string[] {
   ];
 }
 
-/** Each command has its own line, which is never wrapped, so that it can be pasted. */
+/** These lines are never wrapped, so that the commands can be pasted. */
 const listLossSteps = ({ outcome, suspectedLosses = [] }: Report): string[] =>
   suspectedLosses
-    .flatMap(({ nextSteps }) => (outcome === 'dry-run' ? [] : nextSteps))
-    .flatMap(({ what, command }) => (command ? [`${what}:`, `  ${command}`] : `${what}.`))
+    .flatMap(({ nextSteps }) => (outcome === 'dry-run' ? [] : formatNextSteps(nextSteps)))
     .map((line) => escapeControls(line));
 
 /** Leaves out an error that the row of its step has shown. */

@@ -112,6 +112,10 @@ export function listNextSteps(hold: LossHold, invocation: Invocation = {}): Next
   ];
 }
 
+/** Each command has its own line, so that it can be pasted. */
+export const formatNextSteps = (steps: readonly NextStep[]): string[] =>
+  steps.flatMap(({ what, command }) => (command ? [`${what}:`, `  ${command}`] : `${what}.`));
+
 const adviseOnLoss = (hold: LossHold, invocation: Invocation): string =>
   listNextSteps(hold, invocation)
     .map(({ what, command }) => (command ? `${what}: ${command}` : what))
@@ -126,7 +130,8 @@ export function summarizeLoss(hold: LossHold, isDryRun = false): string {
   const state = isGone
     ? `is no longer ${node ? `on the node ${node}` : 'in the store'}`
     : `${held}${restored}${doubt}`;
-  return `data loss is suspected${reason ? `: ${reason}` : ''} after ${backup}, which ${state}`;
+  const role = isUncertain ? '' : ' (the last good backup)';
+  return `data loss is suspected${reason ? `: ${reason}` : ''} after ${backup}${role}, which ${state}`;
 }
 
 /** The problem, and then the next steps. */
