@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { runProgram } from '../support/process/run-program.ts';
-import { helm, kubernetes } from '../support/tools/tools.ts';
+import { age, helm, kubernetes } from '../support/tools/tools.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
@@ -183,12 +183,25 @@ test('a repeated recovery resets changed objects; a Service whose IP is taken is
   assert.match(address, /^10\.96\.0\.(?!77$)\d+$/);
 });
 
+test('an encrypted backup opens with the advised option', async () => {
+  const key = await runProgram(await age('age-keygen'), []);
+  await writeFile(join(home, 'backup-key.txt'), key);
+  await upgrade(node, { values: { suspend: true, backup: { ageRecipients: key.match(/age1\w+/) } } });
+  await completeJob(node, 'encrypted');
+
+  const failure = await follow(START).then(assert.fail, String);
+  const [, option] = /\[backup-key-missing\][^]*(--\S+) FILE/.exec(failure) ?? assert.fail(failure);
+  const edit = (block: string) => `cd\n${block.trim()} ${option} backup-key.txt`;
+  assert.match(await runbook.follow(machine, START, { edit }), /\.age is ready[^]*^shop +Active/m);
+});
+
 test('the cleanup after an object recovery leaves nothing behind', async () => {
   await follow(END);
   assert.ok(!existsSync(join(home, 'recover')));
   assert.deepEqual(await listBrowseJobs(), []);
   const cronJobs = await node.kubectl('-n', NAMESPACE, 'get', 'cronjobs', '--output=name');
   assert.equal(cronJobs, 'cronjob.batch/etcd-upkeep\n');
+  assert.doesNotMatch(await node.kubectl('-n', NAMESPACE, 'get', 'secrets', '--output=name'), /read-backup/);
 });
 
 test('the tests have run every command of the object recovery page', () => {

@@ -142,7 +142,9 @@ describe('the last good backup', { concurrency: 3 }, () => {
     await testbed.fill();
     const later = await run(on('cp-3'));
     assert.match((await testbed.follow(later, 'diff', on('cp-3'))).stdout, /late/);
-    await testbed.follow(later, 'release', on('cp-3'));
+    const { stderr } = await call(['list'], on('cp-3'));
+    const [, release = ''] = /^ +etcd-upkeep (release .*)$/m.exec(stderr) ?? assert.fail(stderr);
+    await call(release.split(' '), on('cp-3'));
     for (const node of ['cp-1', 'cp-3']) assert.deepEqual((await run(on(node))).lost, []);
     assert.ok(!has('cp-3', good.name));
   });

@@ -83,6 +83,13 @@ test('LOG_FORMAT=text works without a terminal, and LOG_LEVEL=debug adds the log
   assert.doesNotMatch(brief.stdout + debug.stdout, /[^\P{Cc}\n]/u);
 });
 
+test('a failed run names the help command, in a pod that of the kubectl plugin', async () => {
+  const wrong = { ...env, LOG_FORMAT: 'text', LOCK_TTL: 'x' };
+  assertMentions((await runJob(wrong)).stdout, ': etcd-upkeep help config-invalid');
+  const inPod = await runJob({ ...wrong, KUBERNETES_SERVICE_HOST: '127.0.0.1' });
+  assertMentions(inPod.stdout, ': kubectl etcd-upkeep help config-invalid');
+});
+
 test('LOG_FORMAT=json prints only JSON in a terminal', async () => {
   const { shown } = await runOnTerminal(['run'], { ...env, LOG_FORMAT: 'json', DRY_RUN: 'true' }, '', 80);
   const lines = shown.trim().split('\n');
