@@ -182,7 +182,7 @@ const DENIALS: AccessErrorPatterns = [
 function explainAccessDenied({ permission, resource }: S3Request, error: Error): Explanation {
   const advice = [`Allow ${permission} on ${resource} for the credentials of this job`];
   if (isUnreadable(error))
-    advice.push('. A proxy or an ingress in front of the server can also be the cause');
+    advice.push('. A wrong key, or a proxy or an ingress in front of the server, can also be the cause');
   // Servers report a locked object as "access denied", too, unless the job may read the lock.
   if (permission === 's3:DeleteObject')
     advice.push(
