@@ -253,7 +253,7 @@ compare_names() {
   local query=(--namespace "$1" get 'deployments,services,configmaps,secrets,serviceaccounts' --output name)
   backup "${query[@]}" >backup.txt
   kubectl "${query[@]}" >live.txt
-  diff backup.txt live.txt || [ $? = 1 ]
+  diff backup.txt live.txt && echo "no difference" || [ $? = 1 ]
 }
 
 refuse() {
