@@ -17,7 +17,7 @@ export const CODE_GROUPS = {
     'etcd-ca-untrusted': ["No CA in `ETCDCTL_CACERT` signed etcd's certificate.", "Use etcd's own CA (kubeadm: `pki/etcd/ca.crt`)."],
     'etcd-server-cert-invalid': ["etcd's certificate is expired, not for servers, or for another name.", 'Use an endpoint that is in the certificate, or renew it.'],
     'etcd-client-cert-rejected': ['The client certificate is missing, expired, or from a CA that etcd does not trust.', "Use a valid client certificate from etcd's CA."],
-    'etcd-endpoint-unusable': ['An endpoint is a proxy, a learner, a member of another cluster, or has the wrong scheme or port.', "Check the scheme and the port, and use [the voting members' own URLs](configuration.md#a-proxy-in-front-of-etcd)."],
+    'etcd-endpoint-unusable': ['An endpoint is a proxy, a learner, a member of another cluster, or has the wrong scheme or port.', "Check the scheme and the port, and use [the voting members' own URLs](configuration.md#a-proxy-in-front-of-etcd). During a restore, [join the remaining nodes](restore.md#join-the-other-nodes) first."],
     'etcd-access-denied': ['etcd refuses the user, the password or a permission.', 'Check the password, and give the user the root role.'],
     'etcd-token-rejected': ['Users are changing, or a load balancer chose a lagging member.', "Retry with the members' own endpoints."],
     'etcd-is-kine': ['The server is kine, which keeps the data in an SQL database.', 'Back up the SQL database with its own tools.'],

@@ -141,7 +141,8 @@ function selectCluster(responders: readonly Responder[]): { id: string; responde
   throw new Failure(
     'configuration',
     'etcd-endpoint-unusable',
-    `ETCDCTL_ENDPOINTS has members of different clusters (${seen}): use the endpoints of one cluster`,
+    `ETCDCTL_ENDPOINTS has members of different clusters (${seen}). Use the endpoints of one cluster. During a ` +
+      'restore, keep them, and run etcd-upkeep restore --join on each node that has not joined yet',
   );
 }
 

@@ -221,6 +221,7 @@ export function listNextSteps(
     newNodes && `These nodes joined since, and register again when kubelet restarts: ${newNodes}`,
     oldNodes && `These nodes were removed since, and are listed again: ${oldNodes}`,
     'Take a backup.',
+    plan?.snapshot.name.endsWith('.age') && 'If you copied the age key to this node, remove that copy.',
   ].flatMap((step) => step || []);
 }
 

@@ -100,7 +100,8 @@ export async function checkRequirements(names: readonly string[], context: Comma
   const missing = problem ? [problem] : [];
   const needsKey = names.length > 0 && names.every((name) => parseBackupName(name)?.encrypted);
   if (needsKey && loadIdentities(env).length === 0) {
-    const message = `${names[0]} is encrypted, and there is no age key: save it as ${AGE_KEY}, or set BACKUP_AGE_IDENTITY_FILE`;
+    const subject = names.length > 1 ? 'every backup' : names[0];
+    const message = `${subject} is encrypted, and there is no age key: save it as ${AGE_KEY}, or set BACKUP_AGE_IDENTITY_FILE`;
     missing.push(new Failure('configuration', 'backup-key-missing', message));
   }
   const [first] = missing;

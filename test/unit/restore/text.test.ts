@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ArchivedFile } from '../../../src/backup/files.ts';
 import type { K3sServer } from '../../../src/restore/host/find-control-plane.ts';
@@ -79,6 +80,14 @@ test('the plans', (t) => {
       text.listNextSteps(NEW_MACHINE, fakeDiagnosis(), DAMAGED),
     ],
   });
+});
+
+test('the next steps name the age key only after the restore of an encrypted backup', () => {
+  const [encrypted = [], plain = []] = ['1.db.zst.age', '1.db.zst'].map((name) =>
+    text.listNextSteps(KUBEADM, fakeDiagnosis(), { ...PLAN, snapshot: { ...PLAN.snapshot, name } }),
+  );
+  assert.match(encrypted.join('\n'), /age key/);
+  assert.doesNotMatch(plain.join('\n'), /age key/);
 });
 
 test('the diagnosis', (t) => {
