@@ -14,9 +14,10 @@ import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { waitUntil } from '../support/util/wait.ts';
 import { connectTo, initNode, installKubeadm, joinNode } from './kubeadm-nodes.ts';
 import { install } from './release.ts';
+import { BACKUP_PROMPT, CONFIRM_PROMPT, getHost, installNodeScript, typeRestore } from './restore-setup.ts';
 
-// The chart's default, backups on the disks of three kubeadm nodes: from a deleted namespace to its recovered objects, by pasting
-// what is printed. Each test continues with the state that the previous one has left.
+// The chart's default, backups on the disks of three kubeadm nodes: from a deleted namespace to its recovered objects or a restore,
+// by pasting what is printed. Each test continues with the state that the previous one has left.
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
@@ -25,8 +26,9 @@ const first = stack.use(await installKubeadm(network, 1));
 const others = [stack.use(await installKubeadm(network, 2)), stack.use(await installKubeadm(network, 3))];
 await initNode(first);
 for (const host of others) await joinNode(host, first);
-const plane = await connectTo([first, ...others]);
-await install(plane, { values: { guard: { enabled: true } } });
+const hosts = [first, ...others];
+const plane = await connectTo(hosts);
+await install(plane, { values: { clusterName: 'production', guard: { enabled: true } } });
 
 const { path: home } = stack.use(await scratchFolder('home'));
 await symlink(await kubernetes('kubectl'), join(home, 'kubectl'));
@@ -83,6 +85,9 @@ const listShop = () =>
     '--output=jsonpath={range .items[*]}{.metadata.name}={.data}{"\\n"}{end}',
   );
 
+/** The column NODE of the table of backups. */
+const listNodes = (listed: string) => listed.match(/(?<=yes +)cp-\d$/gm);
+
 let good: string;
 let alarm: string;
 let shop: string;
@@ -114,11 +119,12 @@ test('after a namespace is deleted, a run on a node without backups names the la
 });
 
 test('list shows the backups of all nodes, newest first', async () => {
-  assert.deepEqual((await paste('kubectl etcd-upkeep list')).match(/(?<=yes +)cp-\d$/gm), [
-    'cp-1',
-    'cp-3',
-    'cp-2',
+  const listed = await paste('kubectl etcd-upkeep list');
+  assert.deepEqual(listNodes(listed), ['cp-1', 'cp-3', 'cp-2']);
+  assert.deepEqual(listed.match(/(?<=^ +)kubectl etcd-upkeep release .*/gm), [
+    findCommand(alarm, 'kubectl etcd-upkeep release'),
   ]);
+  assertMentions(listed, ' in /var/backups/etcd-upkeep/production');
   assert.partialDeepStrictEqual(
     JSON.parse(await paste('kubectl etcd-upkeep list -o json 2>/dev/null')).backups,
     [{ node: 'cp-1' }, { node: 'cp-3', name: good, beforeSuspectedLoss: true }, { node: 'cp-2' }],
@@ -143,5 +149,54 @@ test('the printed commands recover every object, and end the alarm on all nodes'
   assert.equal(await listShop(), shop);
 
   await paste(findCommand(alarm, 'kubectl etcd-upkeep release'));
-  assert.deepEqual((await runScheduled('cp-2')).warnings, []);
+  const { backup, warnings } = await runScheduled('cp-2');
+  assert.deepEqual(warnings, []);
+  good = backup.name;
+});
+
+test('after another loss, a restore on the wrong node has no default, and its plan names the last good backup', async () => {
+  await plane.kubectl('delete', 'namespace', 'shop');
+  assertMentions(await paste('kubectl etcd-upkeep run --node cp-1'), good);
+  for (const host of hosts) await installNodeScript(host);
+
+  await using terminal = typeRestore(first, '--replace-healthy');
+  await terminal.answer(/name[^\n[]*:\n/, '1');
+  await terminal.answer(CONFIRM_PROMPT, 'no');
+  const output = await terminal.expectExit(4);
+  assertMentions(output.slice(output.lastIndexOf('WRITES')), good, 'cp-2');
+});
+
+/** Types a command, accepts the proposed backup, and confirms the plan. */
+async function restore(index: number, flag: string): Promise<void> {
+  await using terminal = typeRestore(getHost(plane, index), flag);
+  if (flag !== '--join') await terminal.answer(BACKUP_PROMPT, '');
+  await terminal.answer(CONFIRM_PROMPT, 'yes');
+  await terminal.expectExit(0);
+}
+
+test('the default of a restore on the right node brings back every object', async () => {
+  await Promise.all([restore(1, '--replace-healthy'), restore(0, '--join')]);
+  for (const host of hosts.slice(0, 2)) await host.shell('etcd-upkeep restore --accept');
+
+  // The third node still runs on its old data.
+  const endpoints = ['127.0.0.1', ...hosts.map(({ address }) => address)]
+    .map((ip) => `https://${ip}:2379`)
+    .join(',');
+  const showStatus = () => first.shell(`ETCDCTL_ENDPOINTS=${endpoints} etcd-upkeep status`);
+  await assert.rejects(showStatus(), /restore --join.*\[etcd-endpoint-unusable\]/);
+  await restore(2, '--join');
+  assertMentions(await showStatus(), 'cp-1', 'cp-2', 'cp-3');
+
+  for (const host of hosts) await host.shell('systemctl restart kubelet');
+  assert.equal(await listShop(), shop);
+});
+
+test('after the restore, the alarm can be ended, and list still shows one table', async () => {
+  await paste('kubectl etcd-upkeep run --node cp-2');
+  // The restored etcd has no record of the loss, but the node that noticed it has.
+  await paste(findCommand(await paste('kubectl etcd-upkeep run --node cp-1'), 'kubectl etcd-upkeep release'));
+  const listed = await paste('kubectl etcd-upkeep list');
+  assert.equal(listed.match(/^NAME .*NODE$/gm)?.length, 1, listed);
+  assert.deepEqual(listNodes(listed)?.slice(0, 4), ['cp-1', 'cp-2', 'cp-1', 'cp-2']);
+  assert.doesNotMatch(await paste('kubectl etcd-upkeep run --node cp-1'), /data-loss-suspected/);
 });
