@@ -146,6 +146,14 @@ advise_on_obstacle() {
   fi
 }
 
+# Succeeds if waiting cannot help, because the cluster has only control-plane nodes. Usage: lacks_workers OBSTACLE
+lacks_workers() {
+  local workers
+  [[ $1 == *'untolerated taint'* ]] &&
+    workers=$(kubectl get nodes --selector '!node-role.kubernetes.io/control-plane' --output name 2>/dev/null) &&
+    [ -z "$workers" ]
+}
+
 # Usage: wait_for_server BACKUP
 wait_for_server() {
   local obstacle last_progress=$SECONDS
@@ -156,7 +164,7 @@ wait_for_server() {
     fi
     obstacle=$(explain_obstacle)
     [ -n "$obstacle" ] || last_progress=$SECONDS
-    if [ $((SECONDS - last_progress)) -ge "$OBSTACLE_TIMEOUT" ]; then
+    if [ $((SECONDS - last_progress)) -ge "$OBSTACLE_TIMEOUT" ] || lacks_workers "$obstacle"; then
       echo "the pod does not start: $obstacle"
       advise_on_obstacle "$obstacle" "$1"
       stop_server
@@ -211,7 +219,7 @@ start_server() {
   done
   backup get namespaces
   if upkeep logs "job/$JOB" --container fetch | grep -F '[data-loss-suspected]'; then
-    echo "This backup may lack what you are looking for. To use the held one: bash recover.sh start NAME"
+    echo "This backup may lack what you are looking for. To use the held one: bash recover.sh start NAME$OPTIONS"
   fi
   echo "To recover a deleted namespace: bash recover.sh namespace NAMESPACE"
   echo "When you have finished: bash recover.sh stop"
@@ -253,7 +261,7 @@ compare_names() {
   local query=(--namespace "$1" get 'deployments,services,configmaps,secrets,serviceaccounts' --output name)
   backup "${query[@]}" >backup.txt
   kubectl "${query[@]}" >live.txt
-  diff backup.txt live.txt && echo "no difference" || [ $? = 1 ]
+  if diff backup.txt live.txt; then echo "no difference"; else [ $? = 1 ]; fi
 }
 
 refuse() {
