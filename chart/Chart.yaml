@@ -24,6 +24,8 @@ annotations:
     - kind: added
       description: "`release --loss-only` ends an alarm, and keeps your own hold."
     - kind: added
+      description: "`list` prints the commands of an alarm on their own lines. A restore on the wrong node says so in its prompt."
+    - kind: added
       description: "`recover.sh` takes options, finds the node, warns of a backup from after a loss, and says why its pod does not start."
     - kind: added
       description: "`status`, `check` and a dry run predict the pause of a defragmentation, and `defrag.maxPause` limits it."

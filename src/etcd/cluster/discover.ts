@@ -141,8 +141,8 @@ function selectCluster(responders: readonly Responder[]): { id: string; responde
   throw new Failure(
     'configuration',
     'etcd-endpoint-unusable',
-    `ETCDCTL_ENDPOINTS has members of different clusters (${seen}). Use the endpoints of one cluster. During a ` +
-      'restore, keep them, and run etcd-upkeep restore --join on each node that has not joined yet',
+    `ETCDCTL_ENDPOINTS has members of different clusters (${seen}). During a restore, run etcd-upkeep ` +
+      'restore --join on each node that has not joined yet. Otherwise, use the endpoints of one cluster',
   );
 }
 
