@@ -25,6 +25,8 @@ async function firstJob(values: object, options: RenderOptions = {}): Promise<Jo
 }
 
 const EXTERNAL = join(CHART, 'presets/external.yaml');
+/** Otherwise a Job could appear during a test, and bind its claim. */
+const NO_SCHEDULED_JOBS = { schedule: '0 0 31 2 *', guard: { enabled: false } };
 /** A storage class whose PVCs are bound when a pod needs them. */
 const LATE = {
   apiVersion: 'storage.k8s.io/v1',
@@ -115,7 +117,6 @@ describe('installers that wait', () => {
         // The node never becomes ready.
         tolerations: [{ operator: 'Exists' }],
         backup: { persistence: { storageClass: 'late', size: '1Gi' } },
-        guard: { enabled: false }, // its Job would bind the claim every ten minutes
       };
       const install = (runOnInstall: boolean, ...args: string[]) =>
         runHelmInNamespace(version, namespace, { ...values, runOnInstall }, 'install', ...args);
@@ -181,7 +182,7 @@ describe('installers that wait', () => {
     const args = [...how, 'etcd-upkeep', CHART, ...preset, '--values=-', `--namespace=${namespace}`];
     return runProgram(await helm(version), args, {
       env: api.env,
-      input: JSON.stringify(values),
+      input: JSON.stringify({ ...NO_SCHEDULED_JOBS, ...values }),
       timeoutMs: 180_000,
     });
   }
