@@ -116,7 +116,7 @@ const FIELDS = object({
   files: optional(FILE_ARCHIVE),
   /** The number of keys that existed at `revision`. */
   keys: COUNT,
-  /** How many of them have no lease; missing if that is unknown. The next run compares it, see loss/compare.ts. */
+  /** How many of them have no lease; missing if that is unknown. The next run compares it, see loss/measure.ts. */
   keysWithoutLease: optional(COUNT),
   /** How many of them the rescue could go on to delete because of GUARD_EXPENDABLE; missing if none. */
   expendableKeys: optional(COUNT),

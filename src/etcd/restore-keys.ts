@@ -21,8 +21,8 @@ export interface Lineage {
   restoredAt: string;
   /** The name of the restored backup; missing if the data came from a file or a member. */
   backup?: string;
-  /** Describes that backup for a run that cannot read it: its cluster name, its node, and its keys without a lease. */
-  source?: { cluster: string; node?: string; keys: number };
+  /** Describes that backup for a run that cannot read it: its cluster name, its node, its keys without a lease, and its objects. */
+  source?: { cluster: string; node?: string; keys: number; resources?: { resource: string; keys: number }[] };
 }
 
 /** What a restore replaces, and with which backup. */
@@ -50,15 +50,28 @@ export function parseLineage(value: unknown, ...clusterIds: readonly string[]): 
 }
 
 const MAX_HOST_LENGTH = 253;
+export const MAX_RESOURCES = 50;
+export const MAX_RESOURCE_LENGTH = 1024;
+
+const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && Number(value) >= 0;
 
 function parseSource(value: unknown): Lineage['source'] {
   const keys = getAt(value, 'keys');
-  if (typeof keys !== 'number' || !Number.isSafeInteger(keys) || keys < 0) return undefined;
+  if (!isCount(keys)) return undefined;
+  const resources = getList(value, 'resources')
+    .slice(0, MAX_RESOURCES)
+    .flatMap((one) => {
+      const count = getAt(one, 'keys');
+      return isCount(count)
+        ? { resource: getString(one, 'resource').slice(0, MAX_RESOURCE_LENGTH), keys: count }
+        : [];
+    });
   const node = getString(value, 'node').slice(0, MAX_HOST_LENGTH);
   return {
     cluster: getString(value, 'cluster').slice(0, MAX_HOST_LENGTH),
     ...(node !== '' && { node }),
     keys,
+    ...(resources.length > 0 && { resources }),
   };
 }
 

@@ -4,7 +4,8 @@ import { pathToFileURL } from 'node:url';
 import { isComplete, parseBackupName } from '../backup/catalog.ts';
 import { MissingKey, type Sink } from '../backup/codec.ts';
 import type { ArchivedFile } from '../backup/files.ts';
-import { countLastingKeys, toFacts } from '../backup/loss/compare.ts';
+import { toFacts } from '../backup/loss/compare.ts';
+import { countKeys, selectResources } from '../backup/loss/measure.ts';
 import { inspectSnapshotFile, readSnapshotFile } from '../backup/snapshot-file.ts';
 import { drain, TRAILER_BYTES } from '../backup/verify.ts';
 import { writeChunks } from '../backup/write.ts';
@@ -68,7 +69,7 @@ async function openBackup(which: string, env: Environment, context: CommandConte
   const source = (await findOnlyCopy(first, which, note)) ?? first;
   const { repository, entry, manifest } = await pickManifest(source, which, note, NOTHING_CHANGED);
   if (which !== 'latest') await noteLoss({ repository, entry }, [repository], note);
-  const { name, cluster, node, startedAt, etcdVersion, raw, problems } = manifest;
+  const { name, cluster, node, startedAt, etcdVersion, raw, problems, usage } = manifest;
   for (const problem of problems) note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
   const bytes = raw.size + TRAILER_BYTES;
   const write = async (append: (chunk: Uint8Array) => Promise<void>): Promise<void> => {
@@ -88,7 +89,8 @@ async function openBackup(which: string, env: Environment, context: CommandConte
     source: {
       cluster: cluster.name,
       ...(node !== undefined && { node }),
-      keys: countLastingKeys(toFacts(manifest)),
+      keys: countKeys(toFacts(manifest)),
+      ...(usage && { resources: selectResources(usage.resources) }),
     },
     readFiles: async () =>
       (await import('../backup/files.ts')).readArchive(repository.store, manifest, settings.identities),

@@ -3,6 +3,7 @@ import { toFacts } from '../backup/loss/compare.ts';
 import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
 import type { BackupFacts, Loss } from '../backup/loss/formats.ts';
 import { writeHolds } from '../backup/loss/holds.ts';
+import { ROUTINE_RESOURCES } from '../backup/loss/measure.ts';
 import { writeNodeRecord } from '../backup/loss/records.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import { isFailure } from '../errors.ts';
@@ -157,8 +158,10 @@ async function completeCounts(
   { cluster, config, connection, isRescue, log, signal }: Run & { connection: Connection },
   manifest: Manifest,
 ): Promise<Counts> {
-  // Events have leases, so they are not among the keys that are compared.
-  const expendable = isRescue ? config.guard.expendable.filter((resource) => resource !== 'events') : [];
+  // Events and routine resources are not among the keys that are compared.
+  const expendable = (isRescue ? config.guard.expendable : []).filter(
+    (resource) => resource !== 'events' && !ROUTINE_RESOURCES.includes(resource),
+  );
   const expendableKeys = (manifest.usage?.resources ?? [])
     .filter(({ resource }) => expendable.includes(resource))
     .reduce((sum, { keys }) => sum + keys, 0);

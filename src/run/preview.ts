@@ -6,11 +6,12 @@ import {
   readListing,
 } from '../backup/catalog.ts';
 import type { LossDecision } from '../backup/loss/decide.ts';
+import { selectResources } from '../backup/loss/measure.ts';
 import { findOutdatedInListing, type Outdated } from '../backup/prune.ts';
 import { validateManifest } from '../backup/validate.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
 import { isFailure } from '../errors.ts';
-import { countKeys } from '../etcd/client/keys.ts';
+import { countKeys, countObjects } from '../etcd/client/keys.ts';
 import { readStatus } from '../etcd/client/status.ts';
 import { estimateKeysWithoutLease } from '../etcd/cluster/leases.ts';
 import { EtcdError } from '../etcd/errors.ts';
@@ -73,11 +74,19 @@ export async function previewLosses(
   try {
     const { raftAppliedIndex } = await readStatus(connection);
     const counted = await countKeys(connection, MAX_STORE_WAIT_MS);
+    // A backup counts its objects while it checks the structure.
+    const objects =
+      backup.checkStructure && (await countObjects(connection, config.objectPrefix, counted.revision));
     const at = new Date();
     const current = {
       ...counted,
       name: formatBackupName({ at, revision: counted.revision, compression: backup.compression }),
       keysWithoutLease: await estimateKeysWithoutLease(connection, counted, config.objectPrefix),
+      ...(objects && {
+        resources: selectResources(
+          Array.from(objects.byResource, ([resource, keys]) => ({ resource, keys })),
+        ),
+      }),
       raftAppliedIndex,
       startedAt: at.toISOString(),
       cluster: { name: clusterName, id: cluster.id },

@@ -2,6 +2,7 @@ import { PLAIN_NAME } from '../../config/settings.ts';
 import { DAY_MS } from '../../util/async.ts';
 import type { Manifest } from '../manifest.ts';
 import type { BackupFacts } from './formats.ts';
+import { countKeys, describeMissingKeys, MIN_KEYS, selectResources } from './measure.ts';
 
 // Compares two backups.
 
@@ -20,6 +21,7 @@ export function toFacts(manifest: Manifest): BackupFacts {
     ...(lineage && { lineage }),
     ...(keysWithoutLease !== undefined && { keysWithoutLease }),
     ...(usage && { events: usage.resources.find(({ resource }) => resource === 'events')?.keys ?? 0 }),
+    ...(usage && { resources: selectResources(usage.resources) }),
     ...(expendableKeys !== undefined && { expendableKeys }),
     ...(lock && { lock }),
     ...(comparison?.baseline !== undefined && { baseline: comparison.baseline }),
@@ -35,38 +37,6 @@ export const isSuccessorOf = (backup: BackupFacts, id: string): boolean =>
 export const areRelated = (a: BackupFacts, b: BackupFacts): boolean =>
   a.cluster.id === b.cluster.id || isSuccessorOf(a, b.cluster.id) || isSuccessorOf(b, a.cluster.id);
 
-type KeyCounts = Pick<BackupFacts, 'keys' | 'keysWithoutLease' | 'events' | 'expendableKeys'>;
-
-/** Counts the keys that are expected in the next backup: those that have no lease, and that the guard may not delete. */
-export const countLastingKeys = ({
-  keys,
-  keysWithoutLease,
-  events = 0,
-  expendableKeys = 0,
-}: KeyCounts): number => Math.max(0, (keysWithoutLease ?? keys - events) - expendableKeys);
-
-/** In a smaller database, deleting half of the keys is routine. */
-const MIN_KEYS = 100;
-
-/**
- * Describes a fall in the number of keys that suggests a loss; undefined if there is none.
- * @param threshold the fraction of the keys that may be gone
- */
-export function describeMissingKeys(
-  previous: KeyCounts,
-  current: KeyCounts,
-  threshold: number,
-): string | undefined {
-  const before = countLastingKeys(previous);
-  // Both are counted in the same way. Backups of earlier versions can leave out only their Events.
-  const after =
-    previous.keysWithoutLease === undefined
-      ? current.keys - (previous.events === undefined ? 0 : (current.events ?? 0))
-      : (current.keysWithoutLease ?? current.keys);
-  const isLoss = before >= MIN_KEYS && before - after > threshold * before;
-  return isLoss ? `the number of keys fell from ${before} to ${after}` : undefined;
-}
-
 /**
  * Describes why `current` lacks the history of `previous`, as after a start with an empty data directory.
  * @param isOtherHistory whether etcd has shown that, although the revision has not fallen
@@ -79,7 +49,7 @@ export function describeMissingHistory(
   // Another ID can also be a cluster that shares the name, or a clone, whose revision a restore has raised.
   const isSameId = previous.cluster.id === current.cluster.id;
   const isSameCluster = areRelated(previous, current);
-  if (countLastingKeys(previous) < (isSameCluster ? 1 : MIN_KEYS) || (!isSameCluster && previous.lineage))
+  if (countKeys(previous) < (isSameCluster ? 1 : MIN_KEYS) || (!isSameCluster && previous.lineage))
     return undefined;
   if (current.revision < previous.revision)
     return `the revision fell from ${previous.revision} to ${current.revision}`;

@@ -1,6 +1,5 @@
 import { DAY_MS } from '../../util/async.ts';
 import { type CatalogEntry, hasLossHold, isComplete, listLossHolds } from '../catalog.ts';
-import { countLastingKeys } from './compare.ts';
 import { checkLastBackups, compareWithBaseline, type Finding } from './detect.ts';
 import { type Loss, MAX_LOSSES } from './formats.ts';
 import {
@@ -11,6 +10,7 @@ import {
   type Knowledge,
   type StoreKnowledge,
 } from './knowledge.ts';
+import { countLastingKeys } from './measure.ts';
 
 // After a loss of data, retention would replace every good backup with a bad one. This is the one decision that prevents that.
 // It reads nothing and writes nothing. docs/architecture.md explains the design.

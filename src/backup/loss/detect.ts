@@ -1,13 +1,6 @@
 import { PLAIN_NAME } from '../../config/settings.ts';
 import { DAY_MS } from '../../util/async.ts';
-import {
-  areRelated,
-  describeLoss,
-  describeMissingHistory,
-  describeMissingKeys,
-  isRestored,
-  isSuccessorOf,
-} from './compare.ts';
+import { areRelated, describeLoss, describeMissingHistory, isRestored, isSuccessorOf } from './compare.ts';
 import type { BackupFacts, Loss } from './formats.ts';
 import {
   getNameTime,
@@ -17,6 +10,7 @@ import {
   type Knowledge,
   listKnownBackups,
 } from './knowledge.ts';
+import { describeMissingKeys } from './measure.ts';
 
 // Finds the losses that no run has recorded yet. There are two comparisons: the cluster with its baseline, and the last
 // backup of each store with the one that followed it.
@@ -82,6 +76,7 @@ function findRestoredBackup(
     raftAppliedIndex: 0,
     keys: source.keys,
     keysWithoutLease: source.keys,
+    ...(source.resources && { resources: source.resources }),
   };
 }
 

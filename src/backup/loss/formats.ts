@@ -1,6 +1,6 @@
 import * as z from 'zod/mini';
 import { PLAIN_NAME } from '../../config/settings.ts';
-import { parseLineage } from '../../etcd/restore-keys.ts';
+import { MAX_RESOURCE_LENGTH, MAX_RESOURCES, parseLineage } from '../../etcd/restore-keys.ts';
 import { integer, list, object, oneOf, parseDocument, string, TIME } from '../../util/schema.ts';
 import { parseBackupName } from '../catalog.ts';
 
@@ -48,6 +48,8 @@ const FACTS = z.pipe(
     keysWithoutLease: optional(COUNT),
     /** The number of Events; missing if the objects were not counted. */
     events: optional(COUNT),
+    /** The objects of some resources (see `selectResources`); missing if they were not counted, and in records of earlier versions. */
+    resources: optional(list(object({ resource: string(MAX_RESOURCE_LENGTH), keys: COUNT }), MAX_RESOURCES)),
     expendableKeys: optional(COUNT),
     lock: optional(object({ id: string(100), revision: COUNT })),
     /** The backup that this one was compared with. */

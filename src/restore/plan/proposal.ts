@@ -1,5 +1,6 @@
-import { areRelated, describeLoss, describeMissingKeys } from '../../backup/loss/compare.ts';
+import { areRelated, describeLoss } from '../../backup/loss/compare.ts';
 import type { BackupFacts, Loss } from '../../backup/loss/formats.ts';
+import { describeMissingKeys } from '../../backup/loss/measure.ts';
 
 /** A held backup is proposed if the newest one still has less than half of its keys, whatever threshold the run had. */
 export const LOST_FRACTION = 0.5;

@@ -23,6 +23,15 @@ const withEvents = (keys: number, events: number): Partial<Manifest> => ({
   },
 });
 
+/** Events have leases. */
+function withObjects(counts: Record<string, number>): Manifest {
+  const keys = Object.values(counts).reduce((sum, count) => sum + count, 0);
+  const resources = Object.entries(counts).map(([resource, count]) => ({ resource, ...figures(count) }));
+  const usage = { total: figures(keys), resources, namespaces: [], largest: [], mostRevised: [] };
+  return { ...BEFORE, keys, keysWithoutLease: keys - (counts.events ?? 0), usage };
+}
+const CI = withObjects({ configmaps: 900, pods: 600, jobs: 600, events: 4000 });
+
 const CASES: [
   name: string,
   isLoss: boolean,
@@ -34,6 +43,24 @@ const CASES: [
   ['more than half are gone', true, BEFORE, { keysWithoutLease: 299 }],
   ['only keys with a lease are gone', false, BEFORE, { keys: 600 }],
   ['a flood of Events hides the loss', true, BEFORE, { keys: 90_000, keysWithoutLease: 3 }],
+  [
+    'new Pods replace the deleted objects',
+    true,
+    withObjects({ secrets: 600, persistentvolumeclaims: 305, clusterroles: 100 }),
+    withObjects({ clusterroles: 100, pods: 450 }),
+  ],
+  ['finished Pods and Jobs are cleaned up', false, CI, withObjects({ configmaps: 900 })],
+  ['half of the lasting objects are gone', false, CI, withObjects({ configmaps: 450 })],
+  ['more than half of the lasting objects are gone', true, CI, withObjects({ configmaps: 449, pods: 5000 })],
+  ['Pods are gone from a backup that lacks the counts', true, CI, { keys: 900, keysWithoutLease: 900 }],
+  ['the previous backup lacks the counts', false, { ...BEFORE, keysWithoutLease: 2100 }, CI],
+  ['OBJECT_PREFIX was corrected', false, withObjects({ '(other keys)': 2100 }), CI],
+  [
+    'only keys of another application remain',
+    false,
+    withObjects({ '(other keys)': 900, pods: 1200 }),
+    withObjects({ '(other keys)': 900 }),
+  ],
   ['the database was very small', false, { ...BEFORE, keysWithoutLease: 99 }, { keysWithoutLease: 0 }],
   ['the revision fell', true, { ...BEFORE, keysWithoutLease: 5 }, { revision: 3 }],
   ['the revision of an empty database fell', false, { ...BEFORE, keysWithoutLease: 0 }, { revision: 3 }],
@@ -87,6 +114,18 @@ for (const [name, isLoss, before, after, threshold = 0.5] of CASES)
       describeLoss(toFacts(before), toFacts({ ...BEFORE, ...LATER, ...after }), threshold) !== undefined,
       isLoss,
     ));
+
+test('the alarm names the lasting resources that fell, the largest fall first', () => {
+  const many = Object.fromEntries(
+    Array.from({ length: 30 }, (_item, index) => [`kind${index}.io`, 10 + index]),
+  );
+  const before = withObjects({ ...many, configmaps: 900, secrets: 4000, services: 500, pods: 9000 });
+  for (const after of [many, {}]) {
+    const current = toFacts(withObjects({ ...after, services: 500 }));
+    const named = describeLoss(toFacts(before), current, 0.5)?.match(/secrets|configmaps|services|pods/g);
+    assert.deepEqual(named, ['secrets', 'configmaps']);
+  }
+});
 
 const listReaders = (backup: string) =>
   listNextSteps({ backup }, { isInKubernetes: true }).flatMap(
