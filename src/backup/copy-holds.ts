@@ -29,7 +29,7 @@ export async function copyHolds(
     (wanted) => readStoreKnowledge(from, wanted).catch(throwUnreadable),
     (wanted) => readStoreKnowledge(to, wanted),
   );
-  const decision = decideLosses({ ...others, now: new Date(), first, copy });
+  const decision = decideLosses({ ...others, clusterId: from.clusterId, now: new Date(), first, copy });
   const ended = await writeHolds(to.store, copy.listing, decision, 'copy');
 
   // A release from before a loss must not end the hold of that loss.

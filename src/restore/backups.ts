@@ -18,7 +18,7 @@ import {
   searchStores,
   withStoreTimeout,
 } from '../repository/open.ts';
-import { LOST_FRACTION, proposeBackup } from './plan/proposal.ts';
+import { LOST_FRACTION, proposeBackup, selectOtherClusters } from './plan/proposal.ts';
 
 // The backups that a restore can offer.
 
@@ -46,9 +46,13 @@ interface ListedBackup {
 
 /**
  * Lists the backups of both stores, newest first. It reads their manifests, and no data file.
+ * @param clusterId of this node's data
  * @throws Failure if no store can be read
  */
-export async function listRestorableBackups(context: CommandContext): Promise<RestorableBackup[]> {
+export async function listRestorableBackups(
+  context: CommandContext,
+  clusterId?: string,
+): Promise<RestorableBackup[]> {
   const stores = await searchStores(loadStoreSettings(context.env), context);
   const backups = await readBackups(stores, context);
   const alarms = await findAlarms(stores, context);
@@ -62,9 +66,12 @@ export async function listRestorableBackups(context: CommandContext): Promise<Re
     );
   }
 
+  const all = backups.map(({ facts }) => facts);
+  const others = selectOtherClusters(all, clusterId);
+  if (others[0]) context.note(formatWarning(withCode('cluster-ambiguous', describeOtherCluster(others[0]))));
   const proposed = proposeBackup(
-    backups.map(({ facts }) => facts),
-    alarms,
+    all.filter((one) => !others.includes(one)),
+    alarms.filter(({ backup }) => !others.some(({ name }) => name === backup)),
   );
   const loss = alarms.find(({ backup }) => backup === proposed);
   return backups.map((backup) => ({
@@ -78,6 +85,10 @@ export async function listRestorableBackups(context: CommandContext): Promise<Re
       }),
   }));
 }
+
+const describeOtherCluster = ({ name, cluster }: BackupFacts): string =>
+  `the cluster ID ${cluster.id} also takes backups as ${cluster.name}, most recently ${name}. If this cluster had that ID, ` +
+  'choose among those backups instead of the default';
 
 async function readBackups(
   stores: readonly SearchedStore[],

@@ -49,6 +49,7 @@ export async function gatherKnowledge(
     threshold,
     now: new Date(),
     current,
+    clusterId: current.cluster.id,
     first,
     copy,
     isCopyUnknown,

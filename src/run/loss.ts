@@ -1,8 +1,9 @@
 import { toLossHold } from '../backup/loss/advice.ts';
-import { toFacts } from '../backup/loss/compare.ts';
+import { areRelated, toFacts } from '../backup/loss/compare.ts';
 import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
 import type { BackupFacts, Loss } from '../backup/loss/formats.ts';
 import { writeHolds } from '../backup/loss/holds.ts';
+import { listKnownBackups } from '../backup/loss/knowledge.ts';
 import { ROUTINE_RESOURCES } from '../backup/loss/measure.ts';
 import { writeNodeRecord } from '../backup/loss/records.ts';
 import type { Manifest } from '../backup/manifest.ts';
@@ -70,7 +71,11 @@ export async function assessLosses(
   const hasNeighbors = knowledge.neighbors?.length || decision.alarms.some(({ directory }) => directory);
   const among =
     hasNeighbors && first.kind === 'file' ? { root: first.directory, cluster: clusterName } : undefined;
-  recorder?.record({ invocation: { isInKubernetes: config.isInKubernetes, among } });
+  const hasOtherIds = listKnownBackups(knowledge).some(
+    (one) => one.cluster.name === clusterName && !areRelated(one, current),
+  );
+  const newest = hasOtherIds && !config.dryRun ? current.name : undefined;
+  recorder?.record({ invocation: { isInKubernetes: config.isInKubernetes, among, newest } });
   if (recorder) reportLosses(recorder, decision, store, second);
   return { knowledge, decision, second };
 }

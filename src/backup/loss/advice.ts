@@ -19,11 +19,25 @@ export interface LossHold {
   isGone?: true;
   /** Set if another node may have a newer backup from before the loss. */
   isUncertain?: true;
+  /** The backup's cluster ID, if it may be that of another cluster with the same name. */
+  otherId?: string;
+  /** A newer backup with another cluster ID that may be the last good one instead. */
+  newer?: string;
   /** Set if the cluster has been restored from the backup since. */
   isRestored?: true;
 }
 
-export const toLossHold = ({ backup, place, reason, node, directory, isUncertain, isRestored }: Alarm) => ({
+export const toLossHold = ({
+  backup,
+  place,
+  reason,
+  node,
+  directory,
+  isUncertain,
+  otherId,
+  newer,
+  isRestored,
+}: Alarm) => ({
   backup,
   isCopy: place === 'copy',
   ...(reason !== undefined && { reason }),
@@ -32,6 +46,8 @@ export const toLossHold = ({ backup, place, reason, node, directory, isUncertain
   ...(place === 'elsewhere' && { isElsewhere: true as const }),
   ...(place === 'gone' && { isGone: true as const }),
   ...(isUncertain && { isUncertain }),
+  ...(otherId !== undefined && { otherId }),
+  ...(newer !== undefined && { newer }),
   ...(isRestored && { isRestored }),
 });
 
@@ -41,6 +57,8 @@ export interface Invocation {
   isInKubernetes?: boolean;
   /** Set if the store has directories of several cluster IDs, so that commands need `--cluster`. */
   among?: { root: string; cluster: string } | undefined;
+  /** The cluster's newest backup, if `latest` may be another cluster's. */
+  newest?: string | undefined;
 }
 
 export const formatProgram = ({ isInKubernetes }: Invocation): string =>
@@ -56,12 +74,12 @@ const formatIdentity = ({ backup }: LossHold, { isInKubernetes }: Invocation): s
 /** The command that shows what is gone. `diff` needs both backups on one node. */
 export function formatDiffCommand(hold: LossHold, invocation: Invocation = {}): string {
   const { backup, node, directory, isElsewhere, isGone } = hold;
-  const { isInKubernetes, among } = invocation;
+  const { isInKubernetes, among, newest = 'latest' } = invocation;
   const program = formatProgram(invocation);
   if (isGone) return `${program} list${formatFlags(hold, invocation)}`;
 
   const older = directory && among ? `${among.root}/${directory}/${backup}` : backup;
-  const diff = `${program} diff ${older} latest${formatFlags(hold, invocation)}${formatIdentity(hold, invocation)}`;
+  const diff = `${program} diff ${older} ${isElsewhere && node ? 'latest' : newest}${formatFlags(hold, invocation)}${formatIdentity(hold, invocation)}`;
   if (!isElsewhere || node === undefined) return diff;
   return isInKubernetes ? `${program} run --node ${node} && ${diff}` : `${program} backup && ${diff}`;
 }
@@ -121,6 +139,13 @@ const adviseOnLoss = (hold: LossHold, invocation: Invocation): string =>
     .map(({ what, command }) => (command ? `${what}: ${command}` : what))
     .join('. ');
 
+function describeRole({ isUncertain, otherId, newer }: LossHold): string {
+  if (newer) return ` (older than ${newer})`;
+  const role = isUncertain ? 'a good backup' : 'the last good backup';
+  if (otherId) return ` (${role}, if this cluster had the ID ${otherId})`;
+  return isUncertain ? '' : ` (${role})`;
+}
+
 export function summarizeLoss(hold: LossHold, isDryRun = false): string {
   const { backup, isCopy, reason, node, directory, isGone, isUncertain } = hold;
   const places = [...(node ? [` on the node ${node}`] : []), ...(isCopy ? [' in the second store'] : [])];
@@ -130,8 +155,7 @@ export function summarizeLoss(hold: LossHold, isDryRun = false): string {
   const state = isGone
     ? `is no longer ${node ? `on the node ${node}` : 'in the store'}`
     : `${held}${restored}${doubt}`;
-  const role = isUncertain ? '' : ' (the last good backup)';
-  return `data loss is suspected${reason ? `: ${reason}` : ''} after ${backup}${role}, which ${state}`;
+  return `data loss is suspected${reason ? `: ${reason}` : ''} after ${backup}${describeRole(hold)}, which ${state}`;
 }
 
 /** The problem, and then the next steps. */

@@ -1,5 +1,6 @@
 import { DAY_MS } from '../../util/async.ts';
 import { type CatalogEntry, hasLossHold, isComplete, listLossHolds } from '../catalog.ts';
+import { areRelated } from './compare.ts';
 import { checkLastBackups, compareWithBaseline, type Finding } from './detect.ts';
 import { type Loss, MAX_LOSSES } from './formats.ts';
 import {
@@ -7,10 +8,12 @@ import {
   EMPTY_STORE,
   findEntry,
   hasBackup,
+  isOlder,
   type Knowledge,
   type StoreKnowledge,
 } from './knowledge.ts';
 import { countLastingKeys } from './measure.ts';
+import { checkOtherIds } from './other-ids.ts';
 
 // After a loss of data, retention would replace every good backup with a bad one. This is the one decision that prevents that.
 // It reads nothing and writes nothing. docs/architecture.md explains the design.
@@ -33,6 +36,8 @@ export interface Alarm extends Loss {
   place: 'first' | 'copy' | 'elsewhere' | 'gone';
   /** What suggests the loss; missing if an earlier run found it. */
   reason?: string;
+  /** A newer backup with another cluster ID that may be the last good one instead. */
+  newer?: string;
   /** Set if the cluster was restored from this backup after the loss. Then only the release is left to do. */
   isRestored?: true;
 }
@@ -55,15 +60,17 @@ const POSSIBLE_LOSS_MS = 90 * DAY_MS;
 export function decideLosses(knowledge: Knowledge): LossDecision {
   const recorded = listRecorded(knowledge);
   const { baseline, findings } = findNew(knowledge, recorded);
-  const all = mergeLosses([...recorded, ...findings.map(({ loss }) => loss)]).map((loss) =>
-    applyReleases(knowledge, loss),
-  );
+  const own = [...recorded, ...findings.map(({ loss }) => loss)];
+  // If another ID may have been this cluster, its alarms may be this cluster's too.
+  const isInDoubt = own.some(({ otherId, state }) => otherId !== undefined && state === 'open');
+  const others = isInDoubt ? [knowledge.first, knowledge.copy ?? EMPTY_STORE].flatMap(listHolds) : [];
+  const all = mergeLosses([...own, ...others]).map((loss) => applyReleases(knowledge, loss));
 
   const surplus = findSurplus(knowledge, all);
   const losses = all.map(
     (loss): Loss => (surplus.includes(loss.backup) ? { ...loss, state: 'ended' } : loss),
   );
-  const alarms = losses.flatMap((loss) => toAlarm(knowledge, loss, findings) ?? []);
+  const alarms = losses.flatMap((loss) => toAlarm(knowledge, loss, findings, losses) ?? []);
 
   const decideFor = (store: StoreKnowledge): StoreDecision => ({
     held: alarms
@@ -101,10 +108,30 @@ function listRecorded(knowledge: Knowledge): Loss[] {
       ({ state, noticedAt }) =>
         state !== 'possible' || now.getTime() - Date.parse(noticedAt) < POSSIBLE_LOSS_MS,
     );
-  const held = [...first.listing, ...copy.listing].filter((entry) => entry.isBeforeLoss && isComplete(entry));
-  return mergeLosses([...passedOn, ...held.map((entry) => toLoss(entry))]).map((loss) =>
-    applyReleases(knowledge, loss),
-  );
+  const held = [first, copy].flatMap((store) => listOwnHolds(knowledge, store));
+  return mergeLosses([...passedOn, ...held]).map((loss) => applyReleases(knowledge, loss));
+}
+
+/** Lists the losses that the holds show. */
+function listHolds(store: StoreKnowledge): Loss[] {
+  return store.listing
+    .filter((entry) => entry.isBeforeLoss && isComplete(entry))
+    .map((entry) => {
+      const raisedBy = store.raisedBy.get(entry.name);
+      return { ...toLoss(entry), ...(raisedBy !== undefined && { raisedBy }) };
+    });
+}
+
+/**
+ * An alarm belongs to the cluster that raised it. A cluster that is new to a store may be that one after a restore by hand, so
+ * it takes over all alarms there.
+ */
+function listOwnHolds({ clusterId, current, first }: Knowledge, store: StoreKnowledge): Loss[] {
+  const reference = current ?? first.backups.find(({ cluster }) => cluster.id === clusterId);
+  const own = store.backups.filter((backup) => reference && areRelated(backup, reference));
+  const isNew = own.every(({ uncompared }) => uncompared);
+  const ids = [reference, ...own].flatMap((one) => [one?.cluster.id, ...(one?.lineage?.predecessors ?? [])]);
+  return listHolds(store).filter(({ raisedBy }) => isNew || raisedBy === undefined || ids.includes(raisedBy));
 }
 
 /** Describes a loss of which only the hold is known. Its time is earlier than that of any release or recorded loss. */
@@ -125,8 +152,10 @@ function findNew(
   const { baseline, finding } = current ? compareWithBaseline(knowledge, current) : {};
   const compared =
     current && baseline ? { ...knowledge, current: { ...current, baseline: baseline.name } } : knowledge;
-  const others = checkLastBackups(compared, finding ? [...recorded, finding.loss] : recorded);
-  return { baseline: baseline?.name, findings: finding ? [finding, ...others] : others };
+  const findings = finding ? [finding] : [];
+  for (const check of [checkLastBackups, checkOtherIds])
+    findings.push(...check(compared, [...recorded, ...findings.map(({ loss }) => loss)]));
+  return { baseline: baseline?.name, findings };
 }
 
 /**
@@ -194,15 +223,29 @@ function findSurplus({ first, copy = EMPTY_STORE }: Knowledge, losses: readonly 
     .filter((name) => sizes.has(name) && !stays.includes(name));
 }
 
-function toAlarm(knowledge: Knowledge, loss: Loss, findings: readonly Finding[]): Alarm | undefined {
+function toAlarm(
+  knowledge: Knowledge,
+  loss: Loss,
+  findings: readonly Finding[],
+  all: readonly Loss[],
+): Alarm | undefined {
   if (loss.state !== 'open') return undefined;
   const reason = findings.find((finding) => finding.loss.backup === loss.backup)?.reason;
   // The run that finds a loss reports it, even if there is no backup to hold.
   const place = locate(knowledge, loss) ?? (reason === undefined ? undefined : 'gone');
   const { backup, restoredAt = '' } = (knowledge.current ?? knowledge.first.backups[0])?.lineage ?? {};
   const isRestored = backup === loss.backup && Date.parse(restoredAt) > Date.parse(loss.noticedAt);
+  const newer = all.find(
+    (other) => other.otherId && other.noticedAt === loss.noticedAt && isOlder(loss.backup, other.backup),
+  )?.backup;
   return (
-    place && { ...loss, place, ...(reason !== undefined && { reason }), ...(isRestored && { isRestored }) }
+    place && {
+      ...loss,
+      place,
+      ...(reason !== undefined && { reason }),
+      ...(newer && { newer }),
+      ...(isRestored && { isRestored }),
+    }
   );
 }
 

@@ -249,14 +249,22 @@ function isNextInLine({ records = [], node }: Knowledge, last: BackupFacts, next
   );
 }
 
-function createLoss({ node }: Knowledge, before: BackupFacts, after: BackupFacts, isUncertain = false): Loss {
+export function createLoss(
+  { node }: Knowledge,
+  before: BackupFacts,
+  after: BackupFacts,
+  isUncertain = false,
+): Loss {
   const { name: directory } = before.cluster;
+  const isOwn = areRelated(before, after) || after.lineage?.backup === before.name;
   return {
     backup: before.name,
     ...(node !== undefined &&
       before.node !== undefined &&
       PLAIN_NAME.test(before.node) && { node: before.node }),
     ...(directory !== after.cluster.name && PLAIN_NAME.test(directory) && { directory }),
+    ...(!isOwn && { otherId: before.cluster.id }),
+    raisedBy: after.cluster.id,
     noticedAt: after.startedAt,
     state: 'open',
     ...(isUncertain && { isUncertain }),

@@ -10,6 +10,7 @@ const optional = z.exactOptional;
 const COUNT = integer(0);
 const FLAG = optional(z.literal(true));
 const BACKUP = string(100).check(z.refine((name) => parseBackupName(name) !== undefined));
+const ID = string(16);
 const NAME = z.string().check(z.regex(PLAIN_NAME));
 
 export const MAX_LOSSES = 24;
@@ -23,6 +24,10 @@ const LOSS = object({
   node: optional(NAME),
   /** The backup's directory, if it is another one. Without CLUSTER_NAME, each cluster ID has its own. */
   directory: optional(NAME),
+  /** The backup's cluster ID, if nothing shows that it was this cluster. */
+  otherId: optional(ID),
+  /** The ID of the cluster that noticed the loss; missing in records of earlier versions. */
+  raisedBy: optional(ID),
   /** When the first backup that showed the loss was taken. */
   noticedAt: TIME,
   /** `possible`: the backups that could show a loss are out of reach. There is no alarm, but the backup stays for a while. */
@@ -38,7 +43,7 @@ export type BackupFacts = z.infer<typeof FACTS>;
 const FACTS = z.pipe(
   object({
     name: BACKUP,
-    cluster: object({ name: string(255), id: string(16) }),
+    cluster: object({ name: string(255), id: ID }),
     node: optional(NAME),
     lineage: optional(z.unknown()),
     startedAt: TIME,

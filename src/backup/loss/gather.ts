@@ -6,6 +6,7 @@ import {
   listLossHolds,
   readListing,
   toDismissalName,
+  toHoldName,
   toReleaseName,
 } from '../catalog.ts';
 import { type Repository, type ValidatedBackup, validateBackup } from '../validate.ts';
@@ -90,7 +91,29 @@ export async function readStoreKnowledge(
     backups: [...backups.values()].toSorted((a, b) => compareNames(b.name, a.name)),
     losses: passedOn,
     releasedUpTo: await readReleaseTimes(store, released),
+    raisedBy: await readHoldOwners(store, listLossHolds(listing)),
   };
+}
+
+/** Reads a hold or a release. It counts even if its contents cannot be read. */
+async function readMarker(store: Store, file: string): Promise<unknown> {
+  const text = await store.readText(file).catch((error: unknown) => {
+    if (!isStoreError(error, 'archived') && !isStoreError(error, 'too-large')) throw error;
+  });
+  return tryParseJson(text ?? '');
+}
+
+/** Reads which cluster has raised the alarm of each hold. */
+export async function readHoldOwners(
+  store: Store,
+  entries: readonly CatalogEntry[],
+): Promise<Map<string, string>> {
+  const found = new Map<string, string>();
+  for (const { name } of entries) {
+    const id = getString(await readMarker(store, toHoldName(name)), 'raisedBy');
+    if (/^[0-9a-f]{1,16}$/.test(id)) found.set(name, id);
+  }
+  return found;
 }
 
 async function readReleaseTimes(
@@ -104,10 +127,7 @@ async function readReleaseTimes(
       ...(isDismissed ? [toDismissalName(name)] : []),
     ];
     for (const file of files) {
-      const text = await store.readText(file).catch((error: unknown) => {
-        if (!isStoreError(error, 'archived') && !isStoreError(error, 'too-large')) throw error;
-      });
-      const release = tryParseJson(text ?? '');
+      const release = await readMarker(store, file);
       // `noticedAt` makes a release independent of the clock of the machine that wrote it.
       const times = ['releasedAt', 'noticedAt'].map((field) => Date.parse(getString(release, field)) || 0);
       found.set(name, Math.max(found.get(name) ?? 0, Math.max(...times) || Infinity));

@@ -19,30 +19,35 @@ export async function writeHolds(
 ): Promise<string[]> {
   const { held, surplus } = decision[which];
   for (const entry of listing.filter((one) => held.includes(one.name) && !hasLossHold(one)))
-    await holdBackup(store, entry, decision.alarms.find(({ backup }) => backup === entry.name)?.reason);
+    await holdBackup(store, entry, decision.alarms.find(({ backup }) => backup === entry.name) ?? {});
 
   // A bucket may keep the file for a while. The next run tries again.
   const removals = await Promise.allSettled(surplus.map((name) => store.remove(toHoldName(name))));
   return surplus.filter((_, index) => removals[index]?.status === 'fulfilled');
 }
 
-async function holdBackup(store: Store, entry: CatalogEntry, reason: string | undefined): Promise<void> {
+async function holdBackup(store: Store, entry: CatalogEntry, hold: Hold): Promise<void> {
   const { name, isReleased, isDismissed, isBeforeLoss } = entry;
   try {
     // These ended an earlier hold, and would end this one too.
     if (isReleased) await store.remove(toReleaseName(name));
     if (isDismissed) await store.remove(toDismissalName(name));
-    if (!isBeforeLoss) await writeHoldFile(store, name, reason);
+    if (!isBeforeLoss) await writeHoldFile(store, name, hold);
   } catch (error) {
     if (!isFailure(error, 'backup')) throw error;
-    const problem = `${name} could not be held, although ${reason ?? 'data may have been lost'} after it: ${error.message}`;
+    const problem = `${name} could not be held, although ${hold.reason ?? 'data may have been lost'} after it: ${error.message}`;
     throw new Failure('backup', error.errorCode, problem, { cause: error });
   }
 }
 
-/** @param reason is only for a person who finds the file */
-export const writeHoldFile = (store: Store, name: string, reason?: string): Promise<void> =>
-  writeMarker(store, toHoldName(name), `${stringifyJson({ format: 1, name, reason }, 2)}\n`);
+interface Hold {
+  /** Only for a person who finds the file. */
+  reason?: string;
+  raisedBy?: string | undefined;
+}
+
+export const writeHoldFile = (store: Store, name: string, { reason, raisedBy }: Hold): Promise<void> =>
+  writeMarker(store, toHoldName(name), `${stringifyJson({ format: 1, name, reason, raisedBy }, 2)}\n`);
 
 /** Writes a hold or a release, unless another process was faster. */
 export async function writeMarker(store: Store, file: string, text: string): Promise<void> {

@@ -8,6 +8,8 @@ export interface Knowledge {
   now: Date;
   /** The backup that is being taken. A command that takes none has only the stored ones to compare. */
   current?: BackupFacts | undefined;
+  /** The cluster that asks, if it is known. It then gets no alarms of other clusters with its name. */
+  clusterId?: string | undefined;
   first: StoreKnowledge;
   copy?: StoreKnowledge | undefined;
   /** True if there is a second store, but it could not be read. */
@@ -31,9 +33,17 @@ export interface StoreKnowledge {
   losses: readonly Loss[];
   /** By backup: its release ends the losses that were noticed up to this time. Missing if the file has no time. */
   releasedUpTo: ReadonlyMap<string, number>;
+  /** By held backup: the ID of the cluster that noticed the loss. Missing for holds of earlier versions. */
+  raisedBy: ReadonlyMap<string, string>;
 }
 
-export const EMPTY_STORE: StoreKnowledge = { listing: [], backups: [], losses: [], releasedUpTo: new Map() };
+export const EMPTY_STORE: StoreKnowledge = {
+  listing: [],
+  backups: [],
+  losses: [],
+  releasedUpTo: new Map(),
+  raisedBy: new Map(),
+};
 
 /** The time in a backup's name, in milliseconds. */
 export const getNameTime = (name: string): number => parseBackupName(name)?.at.getTime() ?? 0;

@@ -11,7 +11,7 @@ export const ROUTINE_RESOURCES: readonly string[] = [
   'endpoints',
   'endpointslices',
   'leases',
-  // One for each Pod or Job.
+  // These come and go with Pods and Jobs.
   'ciliumendpoints.cilium.io',
   'policyreports.wgpolicyk8s.io',
   'pipelineruns.tekton.dev',

@@ -1,4 +1,4 @@
-import { areRelated, describeLoss } from '../../backup/loss/compare.ts';
+import { areRelated, describeLoss, isSuccessorOf } from '../../backup/loss/compare.ts';
 import type { BackupFacts, Loss } from '../../backup/loss/formats.ts';
 import { describeMissingKeys } from '../../backup/loss/measure.ts';
 
@@ -13,6 +13,27 @@ export const LOST_FRACTION = 0.5;
  */
 export function proposeBackup(backups: readonly BackupFacts[], losses: readonly Loss[]): string | undefined {
   return losses.find((loss) => isUnrecovered(loss, backups))?.backup ?? backups[0]?.name;
+}
+
+/**
+ * Lists the backups of other clusters with the same name: those whose ID has backups both before and after one of this cluster.
+ * Any other ID may be this cluster's from a restore by hand.
+ * @param backups newest first
+ * @param clusterId of this node's data. If it is unknown, or has no backup, the cluster is that of the newest backup
+ */
+export function selectOtherClusters(
+  backups: readonly BackupFacts[],
+  clusterId: string | undefined,
+): BackupFacts[] {
+  const [reference = backups[0]] = backups.filter(
+    (one) => one.cluster.id === clusterId || isSuccessorOf(one, clusterId ?? ''),
+  );
+  const isOwn = (one: BackupFacts): boolean => reference !== undefined && areRelated(one, reference);
+  const ids = backups.map(({ cluster }) => cluster.id);
+  const others = [...new Set(ids)].filter((id) =>
+    backups.slice(ids.indexOf(id), ids.lastIndexOf(id)).some(isOwn),
+  );
+  return backups.filter((one) => others.includes(one.cluster.id) && !isOwn(one));
 }
 
 function isUnrecovered({ backup, noticedAt }: Loss, backups: readonly BackupFacts[]): boolean {

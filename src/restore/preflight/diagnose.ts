@@ -151,8 +151,9 @@ export async function chooseRemedy(
   context: CommandContext,
 ): Promise<Remedy> {
   const { print } = context;
+  const listBackups = () => listRestorableBackups(context, diagnosis.own.data?.clusterId);
   if (replaceHealthy && (diagnosis.isHealthy || findOwnCluster(diagnosis)))
-    return pickFromList(target, await listRestorableBackups(context), context);
+    return pickFromList(target, await listBackups(), context);
   const reason = (await findReasonToLeave(target, diagnosis)) ?? findReasonToRejoin(diagnosis);
   if (reason) {
     print(`Proposed: --join, because ${reason}.\n\n`);
@@ -160,7 +161,7 @@ export async function chooseRemedy(
   }
   const missed = !mayHaveLostData(diagnosis)
     ? []
-    : await listRestorableBackups(context).catch((error: unknown) => {
+    : await listBackups().catch((error: unknown) => {
         if (error instanceof Failure && !context.signal.aborted) return [];
         throw error;
       });
@@ -175,7 +176,7 @@ export async function chooseRemedy(
   const own = await findRecoverableData(target, diagnosis);
   const [best] = await readPeerRevisions(target, diagnosis.clusters);
   print(describeOwnData(diagnosis, own));
-  const backups = await listRestorableBackups(context).catch((error: unknown) => {
+  const backups = await listBackups().catch((error: unknown) => {
     if (!(error instanceof Failure) || findBestRevision(own, best) === 0) throw error;
     context.signal.throwIfAborted();
     context.note(`the backups could not be listed: ${error.message}`);
@@ -208,6 +209,9 @@ async function pickFromList(
     TAKEN: ({ takenAt }: RestorableBackup) => formatWhen(takenAt),
     UNPACKED: ({ bytes }: RestorableBackup) => formatBytes(bytes),
     STORE: ({ store }: RestorableBackup) => store,
+    ...(new Set(listed.map(({ clusterId }) => clusterId)).size > 1 && {
+      'CLUSTER ID': ({ clusterId }: RestorableBackup) => clusterId,
+    }),
     ...(listed.some(formatLossNote) && { NOTE: formatLossNote }),
   };
   const more = backups.length - listed.length;

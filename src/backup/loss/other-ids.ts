@@ -1,0 +1,61 @@
+import { areRelated, describeMissingHistory, isRestored } from './compare.ts';
+import { createLoss, type Finding } from './detect.ts';
+import type { BackupFacts, Loss } from './formats.ts';
+import { getStartTime, isOlder, type Knowledge, listKnownBackups } from './knowledge.ts';
+import { describeMissingKeys } from './measure.ts';
+
+// A restore by hand changes the cluster ID, and records no lineage. So a backup with another ID may be this cluster's, or a
+// clone's. If etcd starts empty, it gets its first ID again, and such a backup may be its last good one.
+
+/**
+ * Compares the cluster with the newest backup of each store, if that has another ID.
+ * @param recorded the losses that are known already
+ */
+export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): Finding[] {
+  const { current, first, copy, neighbors = [], node } = knowledge;
+  const reference = current ?? first.backups[0];
+  if (reference === undefined) return [];
+  const known = [...(current ? [current] : []), ...listKnownBackups(knowledge)];
+  const own = known.filter((backup) => areRelated(backup, reference));
+
+  return [first.backups[0], copy?.backups[0], neighbors[0]].flatMap((last) => {
+    if (last === undefined || areRelated(last, reference)) return [];
+    const next = own.findLast((one) => getStartTime(one) > getStartTime(last));
+    if (next === undefined || isRestored(last, next)) return [];
+    const losses = recorded.filter(
+      ({ state, noticedAt }) => state !== 'possible' && Date.parse(noticedAt) > getStartTime(last),
+    );
+    if (losses.some(({ backup }) => !isOlder(backup, last.name))) return [];
+
+    const previous = own.find((one) => getStartTime(one) < getStartTime(last));
+    const reason = describeLack(knowledge, { previous, last, next }, known);
+    if (reason === undefined) return [];
+    const waited = losses.some(({ hasWaited }) => hasWaited) && ({ hasWaited: true } as const);
+    return { loss: { ...createLoss(knowledge, last, next, node !== undefined), ...waited }, reason };
+  });
+}
+
+/** `previous` and `next` are the cluster's backups around `last`. */
+function describeLack(
+  { current, isOtherHistory, threshold }: Knowledge,
+  { previous, last, next }: { previous: BackupFacts | undefined; last: BackupFacts; next: BackupFacts },
+  known: readonly BackupFacts[],
+): string | undefined {
+  const missingKeys = describeMissingKeys(last, next, threshold);
+  const wipe =
+    previous &&
+    !isRestored(previous, next) &&
+    describeMissingHistory(previous, next, next === current && isOtherHistory);
+  if (wipe) return missingKeys ?? wipe;
+  if (last.cluster.name !== next.cluster.name) return undefined;
+
+  // An etcd that starts empty for the second time can look like a continuation of the first time. So does a smaller cluster.
+  const existedBefore = known.some(
+    ({ cluster, baseline, lineage }) =>
+      cluster.id === last.cluster.id &&
+      baseline !== undefined &&
+      baseline !== lineage?.backup &&
+      isOlder(baseline, previous?.name ?? baseline),
+  );
+  return next.revision < last.revision && !existedBefore ? missingKeys : undefined;
+}
