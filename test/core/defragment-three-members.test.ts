@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
 import { after, beforeEach, test } from 'node:test';
+import { pino } from 'pino';
+import { loadEtcd } from '../../src/config/settings.ts';
+import { discover } from '../../src/etcd/cluster/discover.ts';
+import { awaitApproval } from '../../src/etcd/cluster/recheck.ts';
+import type { Verdict } from '../../src/etcd/types.ts';
 import type { Member } from '../support/etcd/cluster.ts';
+import { fakeThreeMembers } from '../support/etcd/cluster-status.ts';
 import { recoverAndFill } from '../support/etcd/fragmented-members.ts';
 import { listLoggedMembers } from '../support/run/log-lines.ts';
 import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
@@ -47,6 +53,28 @@ test('the next member waits until the cluster has been healthy for all of DEFRAG
   assertRunEnded(await runJob(proxied.env(env)), 0, 'ok');
   const healthyMs = Number(starts[1]) - Number(failures.at(-1));
   assert.ok(healthyMs >= waitMs, `healthy for ${healthyMs} ms`);
+});
+
+// The test above depends on the time between two requests. This one shows a relapse that is ignored on a busy machine too.
+test('after a relapse, one healthy check is not enough', async () => {
+  const { signal } = new AbortController();
+  using client = await discover(loadEtcd(cluster.env), signal);
+  const log = pino({ level: 'silent' });
+  const steadyMs = 300;
+  let [checks, relapseEnd, healthyChecks] = [0, Infinity, 0];
+  const decide = (): Verdict => {
+    const now = performance.now();
+    if ((checks += 1) === 1) return { kind: 'go' };
+    relapseEnd = Math.min(relapseEnd, now + steadyMs);
+    if (now < relapseEnd) return { kind: 'not-now', code: 'cluster-unhealthy', reason: 'a relapse' };
+    healthyChecks += 1;
+    return { kind: 'go' };
+  };
+  await awaitApproval(
+    { client, planned: fakeThreeMembers(), decide, log, signal },
+    { steadyMs, timeoutMs: 60_000 },
+  );
+  assert.ok(healthyChecks > 1);
 });
 
 test('a member that becomes unhealthy before its turn ends the run, and no other member is defragmented', async () => {
