@@ -1,29 +1,32 @@
 import { registerHooks } from 'node:module';
+import { EtcdError } from '../../src/etcd/errors.ts';
 import { encodeMessage, Message } from '../../src/etcd/grpc/message.ts';
 import type { Lineage } from '../../src/etcd/restore-keys.ts';
 import { LOCK_KEY, NODES_PREFIX } from '../../src/util/etcd-keys.ts';
 import { fuse } from './disks.ts';
+import { countAll, type Objects } from './objects.ts';
 
 /** What matters here of an etcd cluster. A backup contains a copy of it. */
 export interface Etcd {
   id: string;
   revision: number;
   raftIndex: number;
-  /** The number of user keys. */
-  keys: number;
+  objects: Objects;
   lineage?: Lineage;
   /** The keys below etcd-upkeep/nodes/. */
   records: Map<string, Buffer>;
   /** The lease of the lock by revision. */
   locks: Map<number, number>;
+  /** The history before this revision is gone. */
+  compacted?: number;
 }
 
 /** An etcd that starts without data always gets this ID. */
-export const createEtcd = (keys: number): Etcd => ({
+export const createEtcd = (builtIn: number): Etcd => ({
   id: 'a0',
-  revision: keys + 1,
-  raftIndex: keys + 1,
-  keys,
+  revision: builtIn + 1,
+  raftIndex: builtIn + 1,
+  objects: { own: [], builtIn, workload: {} },
   records: new Map(),
   locks: new Map(),
 });
@@ -44,7 +47,8 @@ export function connect(etcd: Etcd) {
   const getHeader = () => ({ revision: String(etcd.revision) });
   const rpc = {
     range({ key, revision, count_only }: { key: Buffer; revision?: string; count_only?: boolean }) {
-      if (count_only) return { header: getHeader(), count: String(etcd.keys), kvs: [] };
+      if (count_only) return { header: getHeader(), count: String(countAll(etcd.objects)), kvs: [] };
+      if (Number(revision) < (etcd.compacted ?? 0)) throw new EtcdError('compacted', 'compacted');
       const lease = etcd.locks.get(Number(revision));
       const lock =
         lease === undefined ? [] : [{ value: '', lease: String(lease), create_revision: revision }];

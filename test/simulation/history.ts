@@ -1,5 +1,6 @@
 import { createRandom, type Random } from '../support/util/random.ts';
 import { DAY_MS, HOUR_MS } from '../support/util/units.ts';
+import { WORKLOAD_RESOURCES } from './objects.ts';
 import { NODES, World } from './world.ts';
 
 const EVENTS = 40;
@@ -13,6 +14,8 @@ export async function simulate(seed: number, events = EVENTS): Promise<World> {
     hasNodeDisks: random.next() < 0.7,
     hasCopy: random.next() < 0.5,
     rules: random.pick(RULES),
+    isPlain: random.next() < 0.15,
+    isCompacted: random.next() < 0.5,
   });
   const choices = listEvents(world, random).flatMap(([weight, event]) =>
     Array.from({ length: weight }, () => event),
@@ -40,10 +43,17 @@ function listEvents(world: World, random: Random): Event[] {
   let offers = 0;
   const offerBackups = () => world.offerBackups(random.pick(NODES), (offers += 1) % 2 === 0);
 
-  async function restore(): Promise<void> {
+  async function restore(how: (name: string) => void): Promise<void> {
     const { names, proposed } = await offerBackups();
-    if (names.length > 0) world.restore(random.next() < 0.7 && proposed ? proposed : random.pick(names));
+    if (names.length > 0) how(random.next() < 0.7 && proposed ? proposed : random.pick(names));
   }
+
+  const churn = () =>
+    world.churn(
+      Object.fromEntries(
+        WORKLOAD_RESOURCES.map((resource) => [resource, random.pick([0, 50, 3000, 20_000])]),
+      ),
+    );
 
   async function releaseHold(): Promise<void> {
     const held = [...world.judge.backups.values()].filter(({ isHeld }) => isHeld);
@@ -64,9 +74,11 @@ function listEvents(world: World, random: Random): Event[] {
     [8, () => world.shrink()],
     [3, () => world.deleteMost()],
     [1, () => world.wipe()],
-    [2, restore],
+    [8, churn],
+    [2, () => restore((name) => world.restore(name))],
+    [1, () => restore((name) => world.restoreByHand(name, random.next() < 0.5))],
     [1, () => world.undo()],
-    [2, () => world.runClone()],
+    [2, () => world.runClone({ isByHand: random.next() < 0.5, deletesMost: random.next() < 0.2 })],
     [1, (node) => world.loseDisk(node)],
     [1, failFirstStore],
     [2, (node) => world.runOnFullStore(node)],

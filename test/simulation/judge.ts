@@ -1,33 +1,9 @@
 import { DAY_MS } from '../support/util/units.ts';
 import type { Disk } from './disks.ts';
 import type { Etcd } from './etcd.ts';
+import { countOwn, countWithoutWorkload, isHalved, isMissed } from './objects.ts';
 import type { RunKind, RunResult } from './product.ts';
-
-export const RULES = {
-  kept: 'the last backup from before a loss is not deleted until it is released',
-  alarm: 'the alarm names that backup, or the run says that it cannot know',
-  restore: 'the default of restore is that backup',
-  quiet: 'a cluster that lost nothing raises no alarm',
-  compaction: 'a loss postpones compaction once',
-  hold: "an operator's hold ends only when the operator ends it",
-  end: 'after the advised releases, the alarms end',
-};
-export type Rule = keyof typeof RULES;
-
-/** The limits that docs/data-loss.md states. The judge counts how often it has applied each. */
-export const LIMITS = {
-  tooManyHolds: 'more than three losses were open',
-  sharedName: 'a backup of a clone with the same name was taken for one of the cluster',
-  untraced: 'etcd was wiped after a restore or an undo, before any backup',
-  unaware: 'restore ran without etcd, on a node that had no run since the loss',
-  gap: 'the backups that showed a gradual decline were lost with their disk',
-  outgrown: 'a wiped etcd had its old size again at the first backup, which another node or ID took',
-  forgotten: 'a hold was lost with its disk before the second store accepted it',
-  unseen: 'the second store was down after an undo, or until the backup that showed the loss was deleted',
-  unreported: 'a run was killed before it told the other nodes about its backup',
-  erased: 'etcd was wiped or restored again before the node with the backup learned of the loss',
-};
-export type Limit = keyof typeof LIMITS;
+import type { Limit, Rule } from './rules.ts';
 
 export interface TakenBackup {
   name: string;
@@ -37,7 +13,7 @@ export interface TakenBackup {
   isAnnounced?: boolean;
 }
 
-/** A loss that a backup has shown, by the manual's definition. */
+/** A backup that an operator would want back, because the next one lacks its objects. */
 interface RealLoss {
   good: TakenBackup;
   shownBy: TakenBackup;
@@ -51,6 +27,12 @@ interface RealLoss {
   isAnnounced: boolean;
   /** False for an older backup, to which a restore or an undo had returned. */
   wasLastOfNode: boolean;
+  /** Set if a restore or an undo had returned to that backup, and left no trace of it. */
+  isUntraced: boolean;
+  /** Set if a run has named a backup of the clone for this loss. */
+  isMistaken?: boolean;
+  /** Set if a restore by hand has given the cluster another ID since. */
+  isDisowned?: boolean;
   isErased?: boolean;
   isForgotten?: boolean;
   isUnseen?: boolean;
@@ -70,7 +52,7 @@ export class Judge {
   readonly limits = new Set<Limit>();
   readonly backups = new Map<string, TakenBackup>();
   /** The backup that etcd's data descends from, and whether etcd was wiped since. */
-  position: { last?: TakenBackup; isWiped?: boolean; isUndone?: boolean } = {};
+  position: { last?: TakenBackup; isWiped?: boolean; isUndone?: boolean; isUntraced?: boolean } = {};
   lossCount = 0;
   readonly #world: Observed;
   readonly #open = new Map<string, RealLoss>();
@@ -78,8 +60,10 @@ export class Judge {
   #unrecovered: RealLoss | undefined;
   /** The backups after which something was really lost. */
   readonly #beforeEvent = new Set<string>();
+  /** The backups that were followed by one that is lost with its disk. */
   readonly #beforeLostDisk = new Set<string>();
-  readonly #alarms = new Set<string>();
+  /** The backups of the open losses and alarms, with the time when each was first seen. */
+  readonly #holds = new Map<string, number>();
   /** Including the released ones. */
   readonly #pastAlarms = new Set<string>();
   #hadLastBackup = false;
@@ -96,17 +80,27 @@ export class Judge {
     this.#world.trace.push(`VIOLATION of "${rule}" ${detail}`);
   }
 
+  #excuse(limit: Limit): void {
+    this.limits.add(limit);
+    this.#world.trace.push(`LIMIT "${limit}"`);
+  }
+
   onLoss(kind: 'deletion' | 'wipe'): void {
     this.#noteEvent();
     if (kind === 'deletion') return;
-    const { last } = this.position;
-    const isTraced = last === undefined || last === [...this.backups.values()].at(-1);
-    if (!isTraced) this.limits.add('untraced');
-    this.#replaceData(isTraced ? { ...this.position, isWiped: true } : {});
+    const isUntraced = this.position.last !== [...this.backups.values()].at(-1);
+    this.#replaceData({ ...this.position, isWiped: true, isUntraced });
   }
 
   onRestore(backup: TakenBackup): void {
     this.#replaceData({ last: backup });
+  }
+
+  /** Like an undo, it discards newer data and leaves no record. */
+  onRestoreByHand(backup: TakenBackup): void {
+    this.#noteEvent();
+    for (const loss of this.#open.values()) loss.isDisowned = this.#world.layout.hasNodeDisks;
+    this.#replaceData({ last: backup, isUntraced: true });
   }
 
   /** An undo discards what was written since the restore, so it may raise an alarm, but need not. */
@@ -117,14 +111,16 @@ export class Judge {
     this.#replaceData(isSuperseded ? {} : { ...position, isUndone: true });
   }
 
-  onLostDisk(node: string): void {
+  /** @param lost the backups that were on it */
+  onLostDisk(node: string, lost: readonly string[]): void {
     for (const [name, { good }] of this.#open) if (!this.#exists(good)) this.#open.delete(name);
     for (const [name, loss] of this.#open)
       loss.isForgotten ||=
         !this.#world.has(loss.good.node, name) && !this.#world.disk('copy').files.has(`${name}.held.json`);
     for (const backup of this.backups.values()) backup.isHeld &&= this.#exists(backup);
     for (const { namedOn } of this.#open.values()) namedOn.delete(node);
-    for (const name of this.backups.keys()) this.#beforeLostDisk.add(name);
+    for (const name of this.backups.keys())
+      if (lost.some((other) => other > name)) this.#beforeLostDisk.add(name);
     this.#waitsLeft += 1;
     this.#mayMistakeClone = true;
     this.#mustWait = false;
@@ -132,7 +128,7 @@ export class Judge {
 
   onRelease(name: string, what: 'loss' | 'all'): void {
     this.#open.delete(name);
-    this.#alarms.delete(name);
+    this.#holds.delete(name);
     this.#mustWait = false;
     const backup = this.backups.get(name);
     if (backup && what === 'all') backup.isHeld = false;
@@ -148,15 +144,16 @@ export class Judge {
       ? this.#addBackup({ ...backup, isAnnounced: result.isAnnounced })
       : undefined;
     for (const { backup: name } of result.alarms) {
-      this.#alarms.add(name);
+      if (!this.#holds.has(name)) this.#holds.set(name, Date.now());
+      if (found && !this.backups.has(name)) found.isMistaken = true;
+      if (!this.backups.has(name) && !this.#pastAlarms.has(name)) this.#waitsLeft += 1;
       this.#pastAlarms.add(name);
       if (result.isStored) this.#open.get(name)?.namedOn.add(backup.node);
     }
-    if (new Set([...this.#alarms, ...this.#open.keys()]).size > 3)
-      for (const loss of this.#open.values()) loss.isSurplus ||= loss !== found;
 
+    this.#markSurplus();
     this.#markUnseen();
-    if (result.isFinished) this.#checkAlarms(backup.node, found, result);
+    if (result.isFinished) this.#checkAlarms(backup, found, result);
     if (result.isStored) this.#checkCompaction(kind, found, result);
     this.checkStores();
   }
@@ -177,10 +174,23 @@ export class Judge {
     if (isNamed) return;
     const isNewest = names.every((other) => other <= name || !this.#world.has(node, other));
     const hasOtherLoss = this.lossCount > 1 || this.#pastAlarms.size > 1;
-    if (this.#world.layout.hasNodeDisks && !mustKnow && (!isNewest || hasOtherLoss))
-      this.limits.add('unaware');
-    else if ([names[0], proposed].some((one) => one && !this.backups.has(one))) this.limits.add('sharedName');
+    if (this.#world.layout.hasNodeDisks && !mustKnow && (!isNewest || hasOtherLoss)) this.#excuse('unaware');
+    else if ([names[0], proposed].some((one) => one && !this.backups.has(one))) this.#excuse('sharedName');
     else this.#judge('restore', loss);
+  }
+
+  /** The manual promises to keep the oldest hold, the two most recent ones, and the one with the most keys. */
+  #markSurplus(): void {
+    const names = [...this.#holds]
+      .toSorted(([a, one], [b, other]) => one - other || a.localeCompare(b))
+      .map(([name]) => name);
+    const getSize = (name: string): number => {
+      const backup = this.backups.get(name);
+      return backup ? countWithoutWorkload(backup.content.objects) : 0;
+    };
+    const largest = names.toSorted((a, b) => getSize(b) - getSize(a))[0];
+    for (const [name, loss] of this.#open)
+      loss.isSurplus ||= name !== largest && names.slice(1, -2).includes(name);
   }
 
   #markUnseen(): void {
@@ -207,14 +217,20 @@ export class Judge {
 
   /** @returns the loss that this backup is the first to show */
   #addBackup(backup: TakenBackup): RealLoss | undefined {
-    const { last, isWiped, isUndone } = this.position;
+    const { last, isWiped, isUndone, isUntraced = false } = this.position;
     this.backups.set(backup.name, backup);
     this.position = { last: backup };
-    if (this.#unrecovered && !hasLostKeys(this.#unrecovered.good, backup)) this.#unrecovered = undefined;
-    if (last === undefined || !(isWiped || hasLostKeys(last, backup))) return undefined;
+    if (this.#unrecovered && !hasHalved(this.#unrecovered.good, backup)) this.#unrecovered = undefined;
+    if (last === undefined) return undefined;
+    const { objects } = last.content;
+    if (!(isWiped ? countOwn(objects) > 0 : isMissed(objects, backup.content.objects))) return undefined;
 
     this.#unrecovered = undefined;
     if (!this.#hadLastBackup) return undefined;
+    if (!isWiped && !hasHalved(last, backup)) {
+      this.#excuse('outnumbered');
+      return undefined;
+    }
     const loss = {
       good: last,
       shownBy: backup,
@@ -223,30 +239,41 @@ export class Judge {
       namedOn: new Set<string>(),
       wasLastOfNode: last === [...this.backups.values()].findLast(({ node }) => node === last.node),
       isAnnounced: Boolean(last.isAnnounced && backup.isAnnounced),
-      isOutgrown: !hasLostKeys(last, backup),
+      isOutgrown: !hasHalved(last, backup),
+      isUntraced,
     };
     this.lossCount += 1;
     this.#open.set(last.name, loss);
+    this.#holds.set(last.name, loss.at);
     // After an undo, the last backup of the undone cluster is as good a choice.
-    if (hasLostKeys(last, backup) && !isUndone) this.#unrecovered = loss;
+    if (hasHalved(last, backup) && !isUndone) this.#unrecovered = loss;
     return loss;
   }
 
-  #checkAlarms(node: string, found: RealLoss | undefined, { alarms, admitsNoBaseline }: RunResult): void {
+  #checkAlarms(
+    current: TakenBackup,
+    found: RealLoss | undefined,
+    { alarms, admitsNoBaseline }: RunResult,
+  ): void {
     const admitsDoubt = admitsNoBaseline || alarms.some(({ isUncertain }) => isUncertain);
     for (const { backup, isUncertain } of alarms.filter((alarm) => !this.#beforeEvent.has(alarm.backup)))
-      if (this.#mayMistakeClone && !this.backups.has(backup)) this.limits.add('sharedName');
-      else if (isUncertain && this.backups.get(backup)?.isAnnounced === false) this.limits.add('unreported');
-      else if (this.#beforeLostDisk.has(backup)) this.limits.add('gap');
+      if (this.#mayMistakeClone && !this.backups.has(backup)) this.#excuse('sharedName');
+      else if (isUncertain && this.backups.get(backup)?.isAnnounced === false) this.#excuse('unreported');
+      else if (this.#beforeLostDisk.has(backup) && this.#hasDeclined(backup)) this.#excuse('gap');
       else this.report('quiet', backup);
     for (const [name, loss] of this.#open) {
-      const mustKnow = this.#world.has(node, name) || (loss === found && !admitsDoubt);
+      const mustKnow = this.#world.has(current.node, name) || (loss === found && !admitsDoubt);
       if (mustKnow && !alarms.some(({ backup }) => backup === name)) this.#judge('alarm', loss);
     }
   }
 
+  #hasDeclined(name: string): boolean {
+    const [backup, ...later] = [...this.backups.values()].filter((one) => one.name >= name);
+    return backup !== undefined && later.some((one) => hasHalved(backup, one));
+  }
+
   #checkCompaction(kind: RunKind, found: RealLoss | undefined, { waits, isFinished }: RunResult): void {
-    this.#mustWait = isFinished && (this.#mustWait || Boolean(found?.namedOn.size));
+    this.#mustWait = isFinished && (this.#mustWait || Boolean(found?.namedOn.size && !found.isUntraced));
     if (kind === 'backup') return;
     if (kind === 'run' && isFinished && (waits ? this.#waitsLeft === 0 : this.#mustWait))
       this.report('compaction');
@@ -260,15 +287,18 @@ export class Judge {
       loss;
     const isUnaware = this.#world.layout.hasNodeDisks && !namedOn.has(good.node);
     const isExpired = Date.now() - at >= 90 * DAY_MS;
-    if (isSurplus) this.limits.add('tooManyHolds');
-    else if (isForgotten) this.limits.add('forgotten');
-    else if (loss.isUnseen && namedOn.size === 0) this.limits.add('unseen');
-    else if (isUnaware && !isAnnounced && (rule !== 'kept' || isExpired)) this.limits.add('unreported');
+    if (isSurplus) this.#excuse('tooManyHolds');
+    else if (loss.isUntraced && (rule === 'restore' || namedOn.size === 0 || isUnaware))
+      this.#excuse('untraced');
+    else if (rule === 'alarm' && loss.isDisowned) this.#excuse('disowned');
+    else if (isForgotten) this.#excuse('forgotten');
+    else if (loss.isUnseen && namedOn.size === 0) this.#excuse('unseen');
+    else if (isUnaware && !isAnnounced && (rule !== 'kept' || isExpired)) this.#excuse('unreported');
     else if (isUnaware && isErased && (rule !== 'kept' || !wasLastOfNode || isExpired))
-      this.limits.add('erased');
-    else if (isOutgrown && namedOn.size === 0 && (isUnaware || good.content.lineage))
-      this.limits.add('outgrown');
-    else if (rule === 'kept' || !this.limits.has('sharedName')) this.report(rule, good.name);
+      this.#excuse('erased');
+    else if (isOutgrown && namedOn.size === 0 && (isUnaware || !showsWipe(loss))) this.#excuse('outgrown');
+    else if (rule !== 'kept' && loss.isMistaken) this.#excuse('sharedName');
+    else this.report(rule, good.name);
   }
 
   #noteEvent(): void {
@@ -290,5 +320,9 @@ export class Judge {
   }
 }
 
-const hasLostKeys = ({ content: before }: TakenBackup, { content: after }: TakenBackup): boolean =>
-  before.keys >= 100 && after.keys < before.keys / 2;
+/** Whether the same ID has a lower revision, or a history that reaches back to the good backup. */
+const showsWipe = ({ good: { content: before }, shownBy: { content: after } }: RealLoss): boolean =>
+  before.id === after.id && (after.revision < before.revision || after.compacted === undefined);
+
+const hasHalved = (before: TakenBackup, after: TakenBackup): boolean =>
+  isHalved(before.content.objects, after.content.objects);

@@ -16,6 +16,7 @@ import { openStore } from '../../src/storage/open.ts';
 import { buildManifest, deriveNameFields } from '../support/backups/sample-manifest.ts';
 import { fuse, Killed } from './disks.ts';
 import { connect, type Etcd, reachable, write } from './etcd.ts';
+import { countAll, countByResource, type Objects } from './objects.ts';
 
 // Drives the product's own steps and commands. Only the snapshot and the maintenance are left out.
 
@@ -44,6 +45,17 @@ function getConfig(env: Env): Config {
 
 function ignoreFailure(error: unknown): undefined {
   if (!(error instanceof Failure) && !(error instanceof Killed) && fuse.writesLeft >= 0) throw error;
+}
+
+const toFigures = (keys: number) => ({ keys, revisions: keys, liveBytes: 0, historyBytes: 0 });
+
+/** The counts in a manifest. A database without built-in objects is not Kubernetes'. */
+export function countObjects(objects: Objects) {
+  const keys = countAll(objects);
+  const counts = objects.builtIn > 0 ? countByResource(objects) : { '(other keys)': keys };
+  const resources = Object.entries(counts).map(([resource, count]) => ({ resource, ...toFigures(count) }));
+  const usage = { total: toFigures(keys), resources, namespaces: [], largest: [], mostRevised: [] };
+  return { keys, keysWithoutLease: keys - (objects.workload.events ?? 0), usage };
 }
 
 export type RunResult = Awaited<ReturnType<typeof run>>;
@@ -90,7 +102,7 @@ export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
     cluster: { name: 'prod', id: etcd.id },
     node: config.nodeName ?? 'any',
     stored: STORED,
-    keysWithoutLease: etcd.keys,
+    ...countObjects(etcd.objects),
     raftAppliedIndex: etcd.raftIndex,
     lock: { id: lease.toString(16), revision: etcd.revision },
     ...(etcd.lineage && { lineage: etcd.lineage }),
@@ -142,7 +154,7 @@ export async function release(etcd: Etcd, env: Env, name: string, { isLossOnly =
 export async function offerBackups(etcd: Etcd, env: Env) {
   const notes: string[] = [];
   const context = createContext(etcd, env, { note: (text: string) => notes.push(text) });
-  const backups = (await listRestorableBackups(context).catch(ignoreFailure)) ?? [];
+  const backups = (await listRestorableBackups(context, etcd.id).catch(ignoreFailure)) ?? [];
   return {
     names: backups.map(({ name }) => name),
     proposed: backups.find(({ isProposed }) => isProposed)?.name,

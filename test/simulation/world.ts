@@ -1,11 +1,14 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { mock } from 'node:test';
+import { selectResources } from '../../src/backup/loss/measure.ts';
+import { chooseRevision } from '../../src/restore/plan/backup.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { DAY_MS } from '../support/util/units.ts';
 import { type Disk, disks, fuse, getDisk, sumSnapshotBytes } from './disks.ts';
 import { copyEtcd, createEtcd, type Etcd, write } from './etcd.ts';
 import { Judge, type TakenBackup } from './judge.ts';
+import { addOwn, countAll, countOwn, keepOwn, type Objects } from './objects.ts';
 import * as product from './product.ts';
 
 export const NODES = ['cp-1', 'cp-2', 'cp-3'];
@@ -15,7 +18,14 @@ export interface Layout {
   hasNodeDisks: boolean;
   hasCopy: boolean;
   rules?: product.Env;
+  /** Set if the database belongs to another application. */
+  isPlain?: boolean;
+  /** Set if the kube-apiserver has always compacted etcd before a run, so that the history shows no earlier lock. */
+  isCompacted?: boolean;
 }
+
+/** About as many as a new Kubernetes cluster has. */
+const BUILT_IN = 250;
 
 /** The directories stay empty. They exist because a command that finds no backup lists the root of its store. */
 const { path: ROOT } = await scratchFolder('simulation');
@@ -29,7 +39,7 @@ export class World {
   readonly layout: Layout;
   /** The events so far, for a person who looks into a violation. */
   readonly trace: string[] = [];
-  etcd = createEtcd(1000);
+  etcd: Etcd;
   /** The alarms of the last finished run, which the operator sees. */
   alarms: (product.RunResult['alarms'][number] & { seenOn: string })[] = [];
   #beforeRestore: { etcd: Etcd; position: Judge['position'] } | undefined;
@@ -41,6 +51,8 @@ export class World {
     mock.timers.setTime(Date.parse('2026-01-01T02:17:00Z'));
     this.layout = layout;
     this.judge = new Judge(this);
+    this.etcd = createEtcd(layout.isPlain ? 0 : BUILT_IN);
+    this.etcd.objects = addOwn(this.etcd.objects, 5000);
     write(this.etcd, 50_000);
   }
 
@@ -61,6 +73,7 @@ export class World {
     { hold, killedAt = Infinity, rules }: { hold?: string; killedAt?: number; rules?: product.Env } = {},
   ) {
     this.wait(60_000);
+    if (this.layout.isCompacted) this.etcd.compacted = this.etcd.revision;
     const content = copyEtcd(this.etcd);
     this.judge.beforeRun();
     fuse.writesLeft = killedAt;
@@ -71,7 +84,7 @@ export class World {
     const named = alarms.map(({ backup, isUncertain }) => `${backup}${isUncertain ? '?' : ''}`);
     const notes = [hold && 'held', !isFinished && 'not finished', waits && 'waits', ...named].filter(Boolean);
     this.#note(
-      `${kind} on ${node}: ${isStored ? name : 'nothing stored'}, ${content.keys} keys [${notes.join(', ')}]`,
+      `${kind} on ${node}: ${isStored ? name : 'nothing stored'}, ${countOwn(content.objects)} objects [${notes.join(', ')}]`,
     );
     if (isFinished) this.alarms = alarms.map((alarm) => ({ ...alarm, seenOn: node }));
     this.judge.onRun({ name, node, content, isHeld: hold !== undefined }, kind, result);
@@ -90,31 +103,40 @@ export class World {
   }
 
   grow(factor: number): void {
-    this.#setKeys('grow', Math.min(100_000, this.etcd.keys * factor + 200));
+    const { objects } = this.etcd;
+    const keys = countOwn(objects);
+    this.#setObjects('grow', addOwn(objects, Math.max(0, Math.min(100_000, keys * factor + 200) - keys)));
   }
 
-  /** Never by so much since the last backup that it is a loss. */
+  /** Controllers start or clean up any number of objects. Nobody misses them. */
+  churn(workload: Objects['workload']): void {
+    if (!this.layout.isPlain)
+      this.#setObjects(`workload ${JSON.stringify(workload)}`, { ...this.etcd.objects, workload });
+  }
+
+  /** Deletes objects on purpose, at most once between two backups. */
   shrink(): void {
-    const floor = Math.min(this.etcd.keys, (this.judge.position.last?.content.keys ?? 0) * 0.75);
-    this.#setKeys('shrink', Math.max(floor, this.etcd.keys * 0.75));
+    if (this.etcd.objects.own === this.judge.position.last?.content.objects.own)
+      this.#setObjects('shrink', keepOwn(this.etcd.objects, 0.75));
   }
 
   deleteMost(): void {
-    this.#setKeys('mass deletion', this.etcd.keys * 0.1);
+    this.#setObjects('mass deletion', keepOwn(this.etcd.objects, 0.1));
     this.judge.onLoss('deletion');
   }
 
   wipe(): void {
-    this.etcd = createEtcd(30);
+    this.etcd = createEtcd(this.etcd.objects.builtIn);
     this.#beforeRestore = undefined;
     this.#note('wipe');
     this.judge.onLoss('wipe');
   }
 
   loseDisk(node: string): void {
+    const lost = [...this.disk(node).files.keys()].filter((name) => this.has(node, name));
     this.disk(node).files.clear();
     this.#note(`the disk of ${node} is lost`);
-    this.judge.onLostDisk(node);
+    this.judge.onLostDisk(node, lost);
   }
 
   setState(store: string, state: Disk['state']): void {
@@ -143,6 +165,16 @@ export class World {
     this.judge.onRestore(backup);
   }
 
+  /** It records no lineage. The manual's steps raise the revision, and some distributions' do not. */
+  restoreByHand(name: string, raisesRevision = true): void {
+    const backup = this.judge.backups.get(name);
+    if (backup === undefined) return;
+    this.#beforeRestore = undefined;
+    this.etcd = this.#buildByHand(backup, raisesRevision);
+    this.#note(`restore ${name} by hand as ${this.etcd.id}, revision ${this.etcd.revision}`);
+    this.judge.onRestoreByHand(backup);
+  }
+
   undo(): void {
     if (this.#beforeRestore === undefined) return;
     this.etcd = this.#beforeRestore.etcd;
@@ -151,15 +183,20 @@ export class World {
     this.#beforeRestore = undefined;
   }
 
-  /** A cluster on other machines starts from the last backup, and keeps the name and the shared stores. It loses nothing. */
-  async runClone(): Promise<void> {
+  /** A cluster on other machines starts from the last backup, and keeps the name and the shared stores. */
+  async runClone({ isByHand = false, deletesMost = false } = {}) {
     const { last } = this.judge.position;
-    this.#clone ??= last && this.#buildFrom(last, []);
-    if (this.#clone === undefined) return;
+    this.#clone ??= last && (isByHand ? this.#buildByHand(last, false) : this.#buildFrom(last, []));
+    if (this.#clone === undefined) return undefined;
+    if (deletesMost) this.#clone.objects = keepOwn(this.#clone.objects, 0.1);
     this.wait(60_000);
-    const { name } = await product.run(this.#clone, this.#env('clone'), 'run');
-    this.#note(`run of the clone: ${name}`);
+    const result = await product.run(this.#clone, this.#env('clone'), 'run');
+    const named = result.alarms.map(({ backup }) => backup).join(', ');
+    this.#note(
+      `run of the clone ${this.#clone.id}: ${result.name}, ${countOwn(this.#clone.objects)} objects [${named}]`,
+    );
     this.judge.checkStores();
+    return result;
   }
 
   async copy(node: string): Promise<void> {
@@ -190,7 +227,8 @@ export class World {
     this.wait(60_000);
     this.#restores += 1;
     const id = `b${this.#restores}`;
-    const source = { cluster: 'prod', node, keys: content.keys };
+    const { keysWithoutLease: keys, usage } = product.countObjects(content.objects);
+    const source = { cluster: 'prod', node, keys, resources: selectResources(usage.resources) };
     const lineage = {
       clusterId: id,
       predecessors,
@@ -198,13 +236,27 @@ export class World {
       backup: name,
       source,
     };
-    return { ...copyEtcd(content), id, lineage, revision: Date.now(), raftIndex: 1 };
+    return {
+      ...copyEtcd(content),
+      id,
+      lineage,
+      revision: chooseRevision(Math.max(content.revision, this.etcd.revision), new Date()),
+      raftIndex: 1,
+    };
   }
 
-  #setKeys(event: string, keys: number): void {
-    write(this.etcd, Math.abs(this.etcd.keys - Math.ceil(keys)));
-    this.etcd.keys = Math.ceil(keys);
-    this.#note(`${event} to ${this.etcd.keys} keys`);
+  #buildByHand({ content }: TakenBackup, raisesRevision: boolean): Etcd {
+    this.wait(60_000);
+    this.#restores += 1;
+    const { lineage: _, ...etcd } = copyEtcd(content);
+    const revision = etcd.revision + (raisesRevision ? Date.now() : 0);
+    return { ...etcd, id: `c${this.#restores}`, revision, raftIndex: 1 };
+  }
+
+  #setObjects(event: string, objects: Objects): void {
+    write(this.etcd, Math.abs(countAll(this.etcd.objects) - countAll(objects)));
+    this.etcd.objects = objects;
+    this.#note(`${event}: ${countOwn(objects)} objects`);
   }
 
   #note(event: string): void {

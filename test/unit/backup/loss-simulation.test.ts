@@ -3,17 +3,23 @@ import { test } from 'node:test';
 import { listNextSteps } from '../../../src/backup/loss/advice.ts';
 import { SEED } from '../../runner/seed.ts';
 import { simulate } from '../../simulation/history.ts';
-import type { RunResult } from '../../simulation/product.ts';
-import { type Layout, World } from '../../simulation/world.ts';
+import {
+  assertNoViolation,
+  followAdvice,
+  listNames,
+  NODE_DISKS,
+  ONE_STORE,
+  runForDays,
+  testHistory,
+  TWO_STORES,
+} from '../../simulation/named.ts';
+import { World } from '../../simulation/world.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { DAY_MS } from '../../support/util/units.ts';
 
 // `npm run test:simulation` runs many more histories. test/etcd/last-good-backup.test.ts has the named ones on a real etcd.
 
 const HISTORIES = 60;
-
-const assertNoViolation = ({ judge, trace }: World, title = ''): void =>
-  assert.deepEqual([...judge.violations], [], [title, ...trace].join('\n'));
 
 test('random histories violate no rule', async () => {
   let losses = 0;
@@ -25,33 +31,6 @@ test('random histories violate no rule', async () => {
   assert.ok(losses > HISTORIES / 3, `only ${losses} losses`);
 });
 
-const NODE_DISKS = { hasNodeDisks: true, hasCopy: false };
-const ONE_STORE = { hasNodeDisks: false, hasCopy: false };
-const TWO_STORES = { hasNodeDisks: false, hasCopy: true };
-
-async function runForDays(world: World, node: string, days: number): Promise<void> {
-  for (let day = 0; day < days; day += 1) {
-    world.wait(DAY_MS);
-    await world.run(node);
-  }
-}
-
-async function followAdvice(world: World): Promise<void> {
-  for (const alarm of world.alarms) await world.followAdvice(alarm);
-}
-
-const listNames = ({ alarms }: RunResult): string[] => alarms.map(({ backup }) => backup);
-
-/** The judge checks each event, and no documented limit may excuse anything. */
-function testHistory(title: string, layout: Layout, happen: (world: World) => Promise<void>): void {
-  test(title, async () => {
-    const world = new World(layout);
-    await happen(world);
-    assertNoViolation(world);
-    assert.deepEqual([...world.judge.limits], []);
-  });
-}
-
 testHistory('the last good backup is on another node', NODE_DISKS, async (world) => {
   await world.run('cp-2');
   await world.run('cp-3');
@@ -61,6 +40,21 @@ testHistory('the last good backup is on another node', NODE_DISKS, async (world)
   world.grow(8);
   await runForDays(world, 'cp-3', 3);
 });
+
+testHistory(
+  'a workload neither raises the alarm nor hides a loss after a restore',
+  NODE_DISKS,
+  async (world) => {
+    world.churn({ pods: 20_000, jobs: 20_000 });
+    const { name } = await world.run('cp-1');
+    world.restore(name);
+    world.churn({});
+    assert.deepEqual(listNames(await world.run('cp-2')), []);
+    world.restore(name);
+    world.deleteMost();
+    assert.deepEqual(listNames(await world.run('cp-3')), [name]);
+  },
+);
 
 testHistory('a restored etcd starts empty, with its first ID', ONE_STORE, async (world) => {
   world.restore((await world.run('cp-1', 'run', { hold: 'audit' })).name);
@@ -297,6 +291,24 @@ testHistory('a backup that stays for a possible loss goes after 90 days', NODE_D
   assert.ok(world.has('cp-3', name));
   await runForDays(world, 'cp-3', 3);
   assert.ok(!world.has('cp-3', name));
+});
+
+test('of too many holds, the one with the most lasting keys stays', async () => {
+  const world = new World(ONE_STORE);
+  const names = [];
+  for (const factor of [1, 30, 5, 5, 5]) {
+    world.grow(factor);
+    world.churn({ pods: names.length === 2 ? 100_000 : 0 });
+    names.push((await world.run('cp-1')).name);
+    world.deleteMost();
+    await world.run('cp-1');
+  }
+  await world.run('cp-1');
+  assertNoViolation(world);
+  assert.deepEqual(
+    names.map((name) => world.has('cp-1', name)),
+    [true, true, false, true, true],
+  );
 });
 
 test('a cluster that keeps losing data has at most four holds in each store, and a small record', async () => {

@@ -1,0 +1,62 @@
+/** What a cluster stores. It is never changed in place, so a backup can share it. */
+export interface Objects {
+  /** What people have created, in groups of the same age. Nothing recreates these. */
+  own: readonly { id: number; resource: string; keys: number }[];
+  /** What kube-apiserver creates when it starts. */
+  builtIn: number;
+  /** What controllers create and delete all day, by resource. */
+  workload: Readonly<Record<string, number>>;
+}
+
+const OWN_RESOURCES = [
+  'secrets',
+  'configmaps',
+  'persistentvolumeclaims',
+  'deployments',
+  'certificates.cert-manager.io',
+];
+export const WORKLOAD_RESOURCES = ['pods', 'jobs', 'replicasets', 'endpointslices', 'events'];
+
+const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
+
+export const countOwn = ({ own }: Objects): number => sum(own.map(({ keys }) => keys));
+
+let groups = 0;
+
+export const addOwn = (objects: Objects, keys: number): Objects => ({
+  ...objects,
+  own: [
+    ...objects.own,
+    ...OWN_RESOURCES.map((resource) => ({
+      id: (groups += 1),
+      resource,
+      keys: Math.ceil(keys / OWN_RESOURCES.length),
+    })),
+  ],
+});
+
+export const keepOwn = (objects: Objects, fraction: number): Objects => ({
+  ...objects,
+  own: objects.own.map((group) => ({ ...group, keys: Math.ceil(group.keys * fraction) })),
+});
+
+/** Whether an operator would want `before` back: most of what people had created is gone, whatever was created since. */
+export function isMissed(before: Objects, after: Objects): boolean {
+  const left = new Map(after.own.map(({ id, keys }) => [id, keys]));
+  const gone = sum(before.own.map(({ id, keys }) => Math.max(0, keys - (left.get(id) ?? 0))));
+  return gone >= 100 && gone > countOwn(before) / 2;
+}
+
+export const countWithoutWorkload = (objects: Objects): number => countOwn(objects) + objects.builtIn;
+
+/** Whether the totals show a loss. The manual's limits are stated in these terms. */
+export const isHalved = (before: Objects, after: Objects): boolean =>
+  countWithoutWorkload(before) >= 100 && countWithoutWorkload(after) < countWithoutWorkload(before) / 2;
+
+export function countByResource({ own, builtIn, workload }: Objects): Record<string, number> {
+  const counts: Record<string, number> = { ...workload, clusterroles: builtIn };
+  for (const { resource, keys } of own) counts[resource] = (counts[resource] ?? 0) + keys;
+  return counts;
+}
+
+export const countAll = (objects: Objects): number => sum(Object.values(countByResource(objects)));

@@ -1,0 +1,36 @@
+export const RULES = {
+  kept: 'the last backup from before a loss is not deleted until it is released',
+  alarm: 'the alarm names that backup, or the run says that it cannot know',
+  restore: 'the default of restore is that backup',
+  quiet: 'a cluster that lost nothing raises no alarm',
+  compaction: 'a loss postpones compaction once',
+  hold: "an operator's hold ends only when the operator ends it",
+  end: 'after the advised releases, the alarms end',
+};
+export type Rule = keyof typeof RULES;
+
+/** The limits that docs/data-loss.md states, each with the percentage of the histories that it may excuse. */
+export const LIMITS = {
+  outnumbered: [100, 'half as many objects remained, counting the new and the built-in ones'],
+  outgrown: [100, 'a wiped etcd had half of its objects again at the first backup, and no sign of the wipe'],
+  untraced: [
+    100,
+    'data was lost after a restore or an undo, and nothing showed which backup the cluster had',
+  ],
+  tooManyHolds: [100, 'a loss was neither the oldest, one of the two newest, nor the largest'],
+  sharedName: [100, 'a backup of a clone with the same name was taken for one of the cluster'],
+  disowned: [
+    100,
+    'after a restore by hand, a run did not repeat an earlier alarm, although its backup stayed held',
+  ],
+  unaware: [100, 'restore ran without etcd, on a node that had no run since the loss'],
+  gap: [100, 'the backups that showed a gradual decline were lost with their disk'],
+  forgotten: [100, 'a hold was lost with its disk before the second store accepted it'],
+  unseen: [
+    100,
+    'the second store was down after an undo, or until the backup that showed the loss was deleted',
+  ],
+  unreported: [100, 'a run was killed before it told the other nodes about its backup'],
+  erased: [100, 'etcd was wiped or restored again before the node with the backup learned of the loss'],
+} as const;
+export type Limit = keyof typeof LIMITS;

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import {
+  listNames,
+  NODE_DISKS,
+  ONE_STORE,
+  runForDays,
+  testHistory,
+  TWO_STORES,
+} from '../../simulation/named.ts';
+
+// Several cluster IDs under one name. test/etcd/restore-by-hand.long.test.ts has such histories on a real etcd.
+
+for (const [title, layout] of Object.entries({ 'one store': ONE_STORE, 'node disks': NODE_DISKS }))
+  testHistory(`etcd starts empty weeks after a restore by hand, with ${title}`, layout, async (world) => {
+    world.restoreByHand((await world.run('cp-1')).name);
+    await runForDays(world, 'cp-1', 14);
+    const { name } = await world.run('cp-3');
+    world.wipe();
+    await world.run('cp-1');
+    assert.equal(listNames(await world.run('cp-3'))[0], name);
+    assert.equal((await world.offerBackups('cp-3')).proposed, name);
+  });
+
+testHistory(
+  'etcd starts empty for the second time, and its compacted history looks like a continuation of the first time',
+  { ...ONE_STORE, isCompacted: true },
+  async (world) => {
+    const first = await world.run('cp-1');
+    world.wipe();
+    await world.run('cp-1');
+    world.restoreByHand(first.name);
+    await runForDays(world, 'cp-1', 3);
+    const { name } = await world.run('cp-1');
+    world.wipe();
+    world.churn({ pods: 500 });
+    assert.equal(listNames(await world.run('cp-1'))[0], name);
+  },
+);
+
+testHistory('an open alarm survives a restore by hand, and then a wipe', ONE_STORE, async (world) => {
+  world.restoreByHand((await world.run('cp-1')).name);
+  const { name } = await world.run('cp-1');
+  world.deleteMost();
+  world.restoreByHand((await world.run('cp-1')).name);
+  assert.deepEqual(listNames(await world.run('cp-1')), [name]);
+  world.wipe();
+  assert.ok(listNames(await world.run('cp-1')).includes(name));
+});
+
+for (const isByHand of [true, false])
+  for (const runs of [0, 1])
+    testHistory(
+      `a clone ${isByHand ? 'without' : 'with'} a lineage deletes its objects after ${runs} backups, and only it has the alarm`,
+      TWO_STORES,
+      async (world) => {
+        await world.run('cp-1');
+        if (runs > 0) await world.runClone({ isByHand });
+        await world.run('cp-1');
+        assert.equal((await world.runClone({ isByHand, deletesMost: true }))?.alarms.length, 1);
+        for (let night = 0; night < 3; night += 1) {
+          const own = await world.run('cp-1');
+          assert.deepEqual([own.alarms, (await world.runClone())?.alarms.length], [[], 1]);
+          const { proposed } = await world.offerBackups('cp-1');
+          assert.equal(proposed, own.name);
+        }
+      },
+    );
