@@ -70,6 +70,29 @@ describe('a suspected loss of data', () => {
       assert.partialDeepStrictEqual((await run()).suspectedLosses, [{ backup: good.backup?.name }]);
     });
 
+  test('Pods and Jobs neither raise nor hide it, also in a dry run and on another node', async () => {
+    await using testbed = await startTestbed();
+    const { cluster } = testbed;
+    const on = (node: string) => ({ NODE_NAME: node, BACKUP_STORE: join(testbed.path, node) });
+    const create = (resource: string, keys: number) =>
+      fill(cluster, { prefix: `/registry/${resource}/ci/`, keys, valueBytes: 10 });
+    for (const resource of ['pods', 'jobs']) await create(resource, 600);
+    await create('clusterroles', 100);
+    await testbed.run('backup', on('a'));
+    for (const resource of ['pods', 'jobs']) await deleteAll(cluster, `/registry/${resource}/`);
+    assert.deepEqual((await testbed.run('run', { ...on('b'), DRY_RUN: 'true' })).suspectedLosses, []);
+    const good = await testbed.run('backup', on('b'));
+    assert.deepEqual(good.suspectedLosses, []);
+
+    await deleteAll(cluster, SECRETS);
+    await create('pods', 450);
+    for (const DRY_RUN of ['true', 'false']) {
+      const [loss] = (await testbed.run('run', { ...on('a'), DRY_RUN })).suspectedLosses ?? [];
+      assert.equal(loss?.backup, good.backup?.name);
+      assert.deepEqual(loss?.reason?.match(/700|secrets|pods|clusterroles/g), ['700', 'secrets']);
+    }
+  });
+
   test('an encrypted hourly backup finds it and notifies once, and the next run keeps the history', async () => {
     await using testbed = await startTestbed();
     await using webhook = await startWebhook();
