@@ -22,11 +22,11 @@ export interface Etcd {
 }
 
 /** An etcd that starts without data always gets this ID. */
-export const createEtcd = (builtIn: number): Etcd => ({
+export const createEtcd = (isPlain = false): Etcd => ({
   id: 'a0',
-  revision: builtIn + 1,
-  raftIndex: builtIn + 1,
-  objects: { own: [], builtIn, workload: {} },
+  revision: 300,
+  raftIndex: 300,
+  objects: { isPlain, own: [], builtIn: isPlain ? 30 : 240, workload: {} },
   records: new Map(),
   locks: new Map(),
 });
@@ -77,7 +77,7 @@ export function connect(etcd: Etcd) {
 const send = async (request: () => unknown) => request();
 
 /** The cluster that commands reach. */
-export const reachable = { etcd: createEtcd(0) };
+export const reachable = { etcd: createEtcd() };
 
 export const discover = async () => connect(reachable.etcd);
 

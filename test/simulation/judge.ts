@@ -1,7 +1,7 @@
 import { DAY_MS } from '../support/util/units.ts';
 import type { Disk } from './disks.ts';
 import type { Etcd } from './etcd.ts';
-import { countOwn, countWithoutWorkload, isHalved, isMissed } from './objects.ts';
+import { countOwn, countWithoutWorkload, isHalved, isMissed, type Objects } from './objects.ts';
 import type { RunKind, RunResult } from './product.ts';
 import type { Limit, Rule } from './rules.ts';
 
@@ -33,7 +33,8 @@ interface RealLoss {
   isMistaken?: boolean;
   /** Set if a restore by hand has given the cluster another ID since. */
   isDisowned?: boolean;
-  isErased?: boolean;
+  /** How often etcd was wiped or restored since. */
+  erasures: number;
   isForgotten?: boolean;
   isUnseen?: boolean;
   isSurplus?: boolean;
@@ -64,6 +65,9 @@ export class Judge {
   readonly #beforeLostDisk = new Set<string>();
   /** The backups of the open losses and alarms, with the time when each was first seen. */
   readonly #holds = new Map<string, number>();
+  /** By backup, including those of the clone. */
+  readonly #sizes = new Map<string, number>();
+  readonly #raisedByClone = new Set<string>();
   /** Including the released ones. */
   readonly #pastAlarms = new Set<string>();
   #hadLastBackup = false;
@@ -99,7 +103,7 @@ export class Judge {
   /** Like an undo, it discards newer data and leaves no record. */
   onRestoreByHand(backup: TakenBackup): void {
     this.#noteEvent();
-    for (const loss of this.#open.values()) loss.isDisowned = this.#world.layout.hasNodeDisks;
+    for (const loss of this.#open.values()) loss.isDisowned = true;
     this.#replaceData({ last: backup, isUntraced: true });
   }
 
@@ -158,6 +162,12 @@ export class Judge {
     this.checkStores();
   }
 
+  onCloneRun({ name, alarms }: RunResult, objects: Objects): void {
+    for (const { backup } of alarms) this.#raisedByClone.add(backup);
+    this.#sizes.set(name, countWithoutWorkload(objects));
+    this.checkStores();
+  }
+
   onOffer(
     node: string,
     { names, proposed, notes }: { names: string[]; proposed: string | undefined; notes: string[] },
@@ -184,10 +194,7 @@ export class Judge {
     const names = [...this.#holds]
       .toSorted(([a, one], [b, other]) => one - other || a.localeCompare(b))
       .map(([name]) => name);
-    const getSize = (name: string): number => {
-      const backup = this.backups.get(name);
-      return backup ? countWithoutWorkload(backup.content.objects) : 0;
-    };
+    const getSize = (name: string): number => this.#sizes.get(name) ?? 0;
     const largest = names.toSorted((a, b) => getSize(b) - getSize(a))[0];
     for (const [name, loss] of this.#open)
       loss.isSurplus ||= name !== largest && names.slice(1, -2).includes(name);
@@ -219,6 +226,7 @@ export class Judge {
   #addBackup(backup: TakenBackup): RealLoss | undefined {
     const { last, isWiped, isUndone, isUntraced = false } = this.position;
     this.backups.set(backup.name, backup);
+    this.#sizes.set(backup.name, countWithoutWorkload(backup.content.objects));
     this.position = { last: backup };
     if (this.#unrecovered && !hasHalved(this.#unrecovered.good, backup)) this.#unrecovered = undefined;
     if (last === undefined) return undefined;
@@ -241,6 +249,7 @@ export class Judge {
       isAnnounced: Boolean(last.isAnnounced && backup.isAnnounced),
       isOutgrown: !hasHalved(last, backup),
       isUntraced,
+      erasures: 0,
     };
     this.lossCount += 1;
     this.#open.set(last.name, loss);
@@ -257,7 +266,8 @@ export class Judge {
   ): void {
     const admitsDoubt = admitsNoBaseline || alarms.some(({ isUncertain }) => isUncertain);
     for (const { backup, isUncertain } of alarms.filter((alarm) => !this.#beforeEvent.has(alarm.backup)))
-      if (this.#mayMistakeClone && !this.backups.has(backup)) this.#excuse('sharedName');
+      if (this.#mayMistakeClone && (!this.backups.has(backup) || this.#raisedByClone.has(backup)))
+        this.#excuse('sharedName');
       else if (isUncertain && this.backups.get(backup)?.isAnnounced === false) this.#excuse('unreported');
       else if (this.#beforeLostDisk.has(backup) && this.#hasDeclined(backup)) this.#excuse('gap');
       else this.report('quiet', backup);
@@ -283,10 +293,11 @@ export class Judge {
 
   /** Reports a violation, unless a documented limit explains it. */
   #judge(rule: Rule, loss: RealLoss): void {
-    const { good, at, namedOn, isSurplus, isErased, isForgotten, isOutgrown, isAnnounced, wasLastOfNode } =
+    const { good, at, namedOn, isSurplus, erasures, isForgotten, isOutgrown, isAnnounced, wasLastOfNode } =
       loss;
     const isUnaware = this.#world.layout.hasNodeDisks && !namedOn.has(good.node);
-    const isExpired = Date.now() - at >= 90 * DAY_MS;
+    // Each restore makes every node keep a backup, and at most eight are kept for that reason.
+    const isExpired = Date.now() - at >= 90 * DAY_MS || erasures > 2;
     if (isSurplus) this.#excuse('tooManyHolds');
     else if (loss.isUntraced && (rule === 'restore' || namedOn.size === 0 || isUnaware))
       this.#excuse('untraced');
@@ -294,7 +305,7 @@ export class Judge {
     else if (isForgotten) this.#excuse('forgotten');
     else if (loss.isUnseen && namedOn.size === 0) this.#excuse('unseen');
     else if (isUnaware && !isAnnounced && (rule !== 'kept' || isExpired)) this.#excuse('unreported');
-    else if (isUnaware && isErased && (rule !== 'kept' || !wasLastOfNode || isExpired))
+    else if (isUnaware && erasures > 0 && (rule !== 'kept' || !wasLastOfNode || isExpired))
       this.#excuse('erased');
     else if (isOutgrown && namedOn.size === 0 && (isUnaware || !showsWipe(loss))) this.#excuse('outgrown');
     else if (rule !== 'kept' && loss.isMistaken) this.#excuse('sharedName');
@@ -310,7 +321,7 @@ export class Judge {
 
   #replaceData(position: Judge['position']): void {
     this.position = position;
-    for (const loss of this.#open.values()) loss.isErased = true;
+    for (const loss of this.#open.values()) loss.erasures += 1;
     this.#unrecovered = undefined;
     this.#mustWait = false;
   }

@@ -2,7 +2,9 @@
 export interface Objects {
   /** What people have created, in groups of the same age. Nothing recreates these. */
   own: readonly { id: number; resource: string; keys: number }[];
-  /** What kube-apiserver creates when it starts. */
+  /** Set if the database belongs to an application other than Kubernetes. */
+  isPlain: boolean;
+  /** What the application creates when it starts. */
   builtIn: number;
   /** What controllers create and delete all day, by resource. */
   workload: Readonly<Record<string, number>>;

@@ -49,10 +49,10 @@ function ignoreFailure(error: unknown): undefined {
 
 const toFigures = (keys: number) => ({ keys, revisions: keys, liveBytes: 0, historyBytes: 0 });
 
-/** The counts in a manifest. A database without built-in objects is not Kubernetes'. */
+/** The counts in a manifest. */
 export function countObjects(objects: Objects) {
   const keys = countAll(objects);
-  const counts = objects.builtIn > 0 ? countByResource(objects) : { '(other keys)': keys };
+  const counts = objects.isPlain ? { '(other keys)': keys } : countByResource(objects);
   const resources = Object.entries(counts).map(([resource, count]) => ({ resource, ...toFigures(count) }));
   const usage = { total: toFigures(keys), resources, namespaces: [], largest: [], mostRevised: [] };
   return { keys, keysWithoutLease: keys - (objects.workload.events ?? 0), usage };

@@ -11,26 +11,26 @@ export type Rule = keyof typeof RULES;
 
 /** The limits that docs/data-loss.md states, each with the percentage of the histories that it may excuse. */
 export const LIMITS = {
-  outnumbered: [100, 'half as many objects remained, counting the new and the built-in ones'],
-  outgrown: [100, 'a wiped etcd had half of its objects again at the first backup, and no sign of the wipe'],
+  outnumbered: [13, 'half as many objects remained, counting the new and the built-in ones'],
+  outgrown: [0.6, 'a wiped etcd had half of its objects again at the first backup, and no sign of the wipe'],
   untraced: [
-    100,
+    3.5,
     'data was lost after a restore or an undo, and nothing showed which backup the cluster had',
   ],
-  tooManyHolds: [100, 'a loss was neither the oldest, one of the two newest, nor the largest'],
-  sharedName: [100, 'a backup of a clone with the same name was taken for one of the cluster'],
+  tooManyHolds: [1.5, 'a loss was neither the oldest, one of the two newest, nor the largest'],
+  sharedName: [7, 'a backup of a clone with the same name was taken for one of the cluster'],
   disowned: [
-    100,
+    1.5,
     'after a restore by hand, a run did not repeat an earlier alarm, although its backup stayed held',
   ],
-  unaware: [100, 'restore ran without etcd, on a node that had no run since the loss'],
-  gap: [100, 'the backups that showed a gradual decline were lost with their disk'],
-  forgotten: [100, 'a hold was lost with its disk before the second store accepted it'],
+  unaware: [1.5, 'restore ran without etcd, on a node that had no run since the loss'],
+  gap: [0.3, 'the backups that showed a gradual decline were lost with their disk'],
+  forgotten: [0.4, 'a hold was lost with its disk before the second store accepted it'],
   unseen: [
-    100,
+    0.3,
     'the second store was down after an undo, or until the backup that showed the loss was deleted',
   ],
-  unreported: [100, 'a run was killed before it told the other nodes about its backup'],
-  erased: [100, 'etcd was wiped or restored again before the node with the backup learned of the loss'],
+  unreported: [0.6, 'a run was killed before it told the other nodes about its backup'],
+  erased: [2.5, 'etcd was wiped or restored again before the node with the backup learned of the loss'],
 } as const;
 export type Limit = keyof typeof LIMITS;

@@ -24,9 +24,6 @@ export interface Layout {
   isCompacted?: boolean;
 }
 
-/** About as many as a new Kubernetes cluster has. */
-const BUILT_IN = 250;
-
 /** The directories stay empty. They exist because a command that finds no backup lists the root of its store. */
 const { path: ROOT } = await scratchFolder('simulation');
 for (const store of [...NODES, 'clone', 'copy', 'shared']) await mkdir(join(ROOT, store));
@@ -51,7 +48,7 @@ export class World {
     mock.timers.setTime(Date.parse('2026-01-01T02:17:00Z'));
     this.layout = layout;
     this.judge = new Judge(this);
-    this.etcd = createEtcd(layout.isPlain ? 0 : BUILT_IN);
+    this.etcd = createEtcd(layout.isPlain);
     this.etcd.objects = addOwn(this.etcd.objects, 5000);
     write(this.etcd, 50_000);
   }
@@ -126,7 +123,7 @@ export class World {
   }
 
   wipe(): void {
-    this.etcd = createEtcd(this.etcd.objects.builtIn);
+    this.etcd = createEtcd(this.layout.isPlain);
     this.#beforeRestore = undefined;
     this.#note('wipe');
     this.judge.onLoss('wipe');
@@ -195,7 +192,7 @@ export class World {
     this.#note(
       `run of the clone ${this.#clone.id}: ${result.name}, ${countOwn(this.#clone.objects)} objects [${named}]`,
     );
-    this.judge.checkStores();
+    this.judge.onCloneRun(result, this.#clone.objects);
     return result;
   }
 

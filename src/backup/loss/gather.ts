@@ -47,6 +47,7 @@ export async function readStoreKnowledge(
   const complete = listing.filter((entry) => isComplete(entry) && entry.at <= now);
   const backups = new Map<string, BackupFacts>();
   const losses: Loss[] = [];
+  let newestLosses: readonly Loss[] | undefined;
 
   async function read(entry: CatalogEntry): Promise<BackupFacts | undefined> {
     const validated =
@@ -65,6 +66,7 @@ export async function readStoreKnowledge(
       losses.push(...listLossHolds(listing).map((held) => toLoss(held, false)));
 
     reference ??= facts;
+    newestLosses ??= comparison?.losses;
     if (areRelated(facts, reference)) losses.push(...(comparison?.losses ?? []));
     backups.set(entry.name, facts);
     return facts;
@@ -74,6 +76,9 @@ export async function readStoreKnowledge(
     const facts = await read(entry);
     if (facts && !facts.uncompared && facts.cluster.id === reference?.cluster.id) break;
   }
+  // A cluster that is new to the store may have replaced the last one, by a restore that left no lineage.
+  if (![...backups.values()].some((facts) => reference && areRelated(facts, reference)))
+    losses.push(...(newestLosses ?? []));
 
   const open = [...losses, ...(wanted.losses ?? [])].filter(({ state }) => state !== 'ended');
   const names = new Set([

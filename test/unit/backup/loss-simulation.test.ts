@@ -56,6 +56,30 @@ testHistory(
   },
 );
 
+testHistory(
+  'a node with a newer backup holds it for a loss that its own run does not show',
+  NODE_DISKS,
+  async (world) => {
+    await world.run('cp-1');
+    const { name } = await world.run('cp-3');
+    world.wipe();
+    world.grow(1);
+    world.grow(400);
+    await world.run('cp-1');
+    assert.equal(listNames(await world.run('cp-3'))[0], name);
+  },
+);
+
+testHistory('the restored backup stays for a week', ONE_STORE, async (world) => {
+  const { name } = await world.run('cp-1');
+  await world.run('cp-1');
+  world.restore(name);
+  await runForDays(world, 'cp-1', 6);
+  assert.ok(world.has('cp-1', name));
+  await runForDays(world, 'cp-1', 2);
+  assert.ok(!world.has('cp-1', name));
+});
+
 testHistory('a restored etcd starts empty, with its first ID', ONE_STORE, async (world) => {
   world.restore((await world.run('cp-1', 'run', { hold: 'audit' })).name);
   await runForDays(world, 'cp-1', 14);
