@@ -87,9 +87,14 @@ async function listBackups(
   if (advice !== undefined) note(`${archived.size} of ${backups.length} backups are archived. ${advice}`);
   const series = groupIntoSeries(validated.flatMap((one) => (one.ok ? one : [])));
   const newest = findNewestSeries(series);
-  if (newest.length < series.length) note(explainSeveralClusters(newest, store.location));
+  const clusters = newest.length < series.length ? newest : [];
+  if (clusters.length > 0) note(explainSeveralClusters(clusters, store.location));
   for (const alarm of alarms)
-    warnOfLoss({ ...toLossHold(alarm), isCopy: repository.isCopy && alarm.place === 'first' }, context);
+    warnOfLoss(
+      { ...toLossHold(alarm), isCopy: repository.isCopy && alarm.place === 'first' },
+      context,
+      (clusters.find(({ clusterId }) => clusterId === alarm.raisedBy) ?? clusters[0])?.newest,
+    );
   if (json) {
     print({ store: store.location, cluster, backups });
     return EXIT.ok;

@@ -43,10 +43,13 @@ export async function readRecords(cluster: string, caller: Caller): Promise<Node
   return records ?? [];
 }
 
-/** The kubectl plugin finds the lines that belong to the warning by their indentation. */
-export function warnOfLoss(hold: LossHold, { env, warn, note }: CommandContext): void {
+/**
+ * The kubectl plugin finds the lines that belong to the warning by their indentation.
+ * @param newest the cluster's newest backup, if `latest` is ambiguous
+ */
+export function warnOfLoss(hold: LossHold, { env, warn, note }: CommandContext, newest?: string): void {
   warn(withCode('data-loss-suspected', summarizeLoss(hold)));
-  const steps = listNextSteps(hold, { isInKubernetes: isInKubernetes(env) });
+  const steps = listNextSteps(hold, { isInKubernetes: isInKubernetes(env), newest });
   for (const line of formatNextSteps(steps)) note(`  ${line}`);
 }
 

@@ -34,6 +34,7 @@ async function startTestbed(CLUSTER_NAME = 'prod', hasCopy = false) {
 
   return {
     production,
+    call,
     run: async (cluster = production) => {
       await waitForNextSecond();
       const report = getReport(await call(['run'], cluster.env));
@@ -127,6 +128,8 @@ describe('after a restore by hand', { concurrency: 2 }, () => {
     );
 
     const last = await run();
+    const [, advised = ''] = /^ +etcd-upkeep (diff .*)$/m.exec((await testbed.call(['list'])).stderr) ?? [];
+    assert.match((await testbed.call(advised.split(' '))).stdout, /600/);
     assert.match(String((await testbed.follow(later))[0]), /600/);
     assert.deepEqual([last.lost, (await run(staging)).lost], [[], []]);
   });
