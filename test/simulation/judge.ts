@@ -31,7 +31,7 @@ interface RealLoss {
   isUntraced: boolean;
   /** Set if a run has named a backup of the clone for this loss. */
   isMistaken?: boolean;
-  /** Set if a restore by hand has given the cluster another ID since. */
+  /** Set if a restore by hand has broken the lineage from the cluster that noticed it. */
   isDisowned?: boolean;
   /** How often etcd was wiped or restored since. */
   erasures: number;
@@ -63,10 +63,11 @@ export class Judge {
   readonly #beforeEvent = new Set<string>();
   /** The backups that were followed by one that is lost with its disk. */
   readonly #beforeLostDisk = new Set<string>();
-  /** The backups of the open losses and alarms, with the time when each was first seen. */
+  /** The backups of the open losses and alarms, with the time when each was noticed. */
   readonly #holds = new Map<string, number>();
   /** By backup, including those of the clone. */
-  readonly #sizes = new Map<string, number>();
+  readonly #stats = new Map<string, { size: number; at: number }>();
+  readonly #idsByHand = new Set<string>();
   readonly #raisedByClone = new Set<string>();
   /** Including the released ones. */
   readonly #pastAlarms = new Set<string>();
@@ -96,12 +97,17 @@ export class Judge {
     this.#replaceData({ ...this.position, isWiped: true, isUntraced });
   }
 
-  onRestore(backup: TakenBackup): void {
+  /** @param predecessors the IDs that the restore records */
+  onRestore(backup: TakenBackup, predecessors: readonly string[]): void {
+    for (const loss of this.#open.values())
+      loss.isDisowned ||=
+        this.#idsByHand.has(loss.shownBy.content.id) && !predecessors.includes(loss.shownBy.content.id);
     this.#replaceData({ last: backup });
   }
 
   /** Like an undo, it discards newer data and leaves no record. */
-  onRestoreByHand(backup: TakenBackup): void {
+  onRestoreByHand(backup: TakenBackup, id: string): void {
+    this.#idsByHand.add(id);
     this.#noteEvent();
     for (const loss of this.#open.values()) loss.isDisowned = true;
     this.#replaceData({ last: backup, isUntraced: true });
@@ -147,8 +153,10 @@ export class Judge {
     const found = result.isStored
       ? this.#addBackup({ ...backup, isAnnounced: result.isAnnounced })
       : undefined;
-    for (const { backup: name } of result.alarms) {
-      if (!this.#holds.has(name)) this.#holds.set(name, Date.now());
+    for (const { backup: name, reason } of result.alarms) {
+      // An alarm that a run takes over from another cluster ID is as old as its backup.
+      if (reason !== undefined) this.#holds.set(name, Date.now());
+      else if (!this.#holds.has(name)) this.#holds.set(name, this.#stats.get(name)?.at ?? 0);
       if (found && !this.backups.has(name)) found.isMistaken = true;
       if (!this.backups.has(name) && !this.#pastAlarms.has(name)) this.#waitsLeft += 1;
       this.#pastAlarms.add(name);
@@ -164,7 +172,7 @@ export class Judge {
 
   onCloneRun({ name, alarms }: RunResult, objects: Objects): void {
     for (const { backup } of alarms) this.#raisedByClone.add(backup);
-    this.#sizes.set(name, countWithoutWorkload(objects));
+    this.#stats.set(name, { size: countWithoutWorkload(objects), at: Date.now() });
     this.checkStores();
   }
 
@@ -194,7 +202,7 @@ export class Judge {
     const names = [...this.#holds]
       .toSorted(([a, one], [b, other]) => one - other || a.localeCompare(b))
       .map(([name]) => name);
-    const getSize = (name: string): number => this.#sizes.get(name) ?? 0;
+    const getSize = (name: string): number => this.#stats.get(name)?.size ?? 0;
     const largest = names.toSorted((a, b) => getSize(b) - getSize(a))[0];
     for (const [name, loss] of this.#open)
       loss.isSurplus ||= name !== largest && names.slice(1, -2).includes(name);
@@ -225,8 +233,9 @@ export class Judge {
   /** @returns the loss that this backup is the first to show */
   #addBackup(backup: TakenBackup): RealLoss | undefined {
     const { last, isWiped, isUndone, isUntraced = false } = this.position;
+    const lastOfNode = [...this.backups.values()].findLast(({ node }) => node === backup.node);
     this.backups.set(backup.name, backup);
-    this.#sizes.set(backup.name, countWithoutWorkload(backup.content.objects));
+    this.#stats.set(backup.name, { size: countWithoutWorkload(backup.content.objects), at: Date.now() });
     this.position = { last: backup };
     if (this.#unrecovered && !hasHalved(this.#unrecovered.good, backup)) this.#unrecovered = undefined;
     if (last === undefined) return undefined;
@@ -247,7 +256,10 @@ export class Judge {
       namedOn: new Set<string>(),
       wasLastOfNode: last === [...this.backups.values()].findLast(({ node }) => node === last.node),
       isAnnounced: Boolean(last.isAnnounced && backup.isAnnounced),
-      isOutgrown: !hasHalved(last, backup),
+      // A wipe erases the records, so a node compares with its own last backup.
+      isOutgrown: [last, isWiped && this.#world.layout.hasNodeDisks && lastOfNode].some(
+        (one) => one && !hasHalved(one, backup),
+      ),
       isUntraced,
       erasures: 0,
     };

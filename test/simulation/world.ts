@@ -159,7 +159,7 @@ export class World {
     ]);
     this.etcd = this.#buildFrom(backup, [...new Set(ids)]);
     this.#note(`restore ${name} as ${this.etcd.id}`);
-    this.judge.onRestore(backup);
+    this.judge.onRestore(backup, ids);
   }
 
   /** It records no lineage. The manual's steps raise the revision, and some distributions' do not. */
@@ -169,7 +169,7 @@ export class World {
     this.#beforeRestore = undefined;
     this.etcd = this.#buildByHand(backup, raisesRevision);
     this.#note(`restore ${name} by hand as ${this.etcd.id}, revision ${this.etcd.revision}`);
-    this.judge.onRestoreByHand(backup);
+    this.judge.onRestoreByHand(backup, this.etcd.id);
   }
 
   undo(): void {

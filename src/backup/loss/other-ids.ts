@@ -12,8 +12,9 @@ import { describeMissingKeys } from './measure.ts';
  * @param recorded the losses that are known already
  */
 export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): Finding[] {
-  const { current, first, copy, neighbors = [], node } = knowledge;
-  const reference = current ?? first.backups[0];
+  const { current, first, copy, neighbors = [], node, records = [] } = knowledge;
+  // Only the running cluster's records are known.
+  const reference = current ?? records[0]?.newest ?? first.backups[0];
   if (reference === undefined) return [];
   const known = [...(current ? [current] : []), ...listKnownBackups(knowledge)];
   const own = known.filter((backup) => areRelated(backup, reference));

@@ -17,6 +17,7 @@ for (const [title, layout] of Object.entries({ 'one store': ONE_STORE, 'node dis
     const { name } = await world.run('cp-3');
     world.wipe();
     await world.run('cp-1');
+    assert.equal((await world.offerBackups('cp-3', true)).proposed, name);
     assert.equal(listNames(await world.run('cp-3'))[0], name);
     assert.equal((await world.offerBackups('cp-3')).proposed, name);
   });
