@@ -1,3 +1,4 @@
+import packageJson from '../../../package.json' with { type: 'json' };
 import type { Alarm } from './decide.ts';
 
 // What an operator reads about a suspected loss.
@@ -84,7 +85,7 @@ export function formatDiffCommand(hold: LossHold, invocation: Invocation = {}): 
   return isInKubernetes ? `${program} run --node ${node} && ${diff}` : `${program} backup && ${diff}`;
 }
 
-const SCRIPT = 'https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/main/docs/browse/recover.sh';
+const SCRIPT = `https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/v${packageJson.version}/docs/browse/recover.sh`;
 
 export interface NextStep {
   what: string;
