@@ -81,11 +81,11 @@ test('the notes have exactly the warnings that apply to the values', async (t) =
 /** Values that cause a piece of advice, a part of it, and the flags that follow it if it does not print them. */
 const ADVICE: [values: object, part: string, ...flags: string[]][] = [
   [{}, 'choose one node'],
-  [{}, 'etcd.endpoints'],
-  [{}, 'etcd.dataDir'],
+  [{}, 'several control-plane nodes'],
+  [{}, 'data directory'],
   [{ image: { tag: '0.1.0' } }, 'image.tag'],
   [{ etcd: { endpoints: ['https://10.0.0.1:2379'] } }, 'etcd.endpoints'],
-  [{ backup: { schedule: '@hourly', keepLast: 14 } }, 'keepDaily'],
+  [{ backup: { schedule: '@hourly', keepLast: 14 } }, 'earlier days'],
   [{ dryRun: true }, 'dryRun', '--set=dryRun=false'],
   [REMOTE, 'any node', '--set=nodeSelector.etcd=here'],
   [
@@ -113,6 +113,52 @@ test('advice that is followed disappears from the notes, and causes no warning',
     const { notes } = await install(values, ...(own.length > 0 ? own : await readAdvisedFlag(before, part)));
     assert.ok(!notes.includes(part) && !notes.includes('WARNING'), `${part}:\n${notes}`);
   }
+});
+
+const RISKS = ['backup.ageRecipients', 'heartbeat.existingSecret', 'defrag.maxPause'] as const;
+const [ENCRYPTION, ALERTS, PAUSE] = RISKS;
+const setEnv = (name: string, value: string) => ({ extraEnv: [{ name, value }] });
+const RECIPIENT = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p';
+
+/** The values, and the risks that no longer apply with them. */
+const MITIGATIONS: [values: object, ...gone: string[]][] = [
+  [{}],
+  [{ backup: { ageRecipients: [RECIPIENT] } }, ENCRYPTION],
+  [setEnv('BACKUP_AGE_RECIPIENTS', RECIPIENT), ENCRYPTION],
+  [{ backup: { enabled: false, skipConfirmed: true } }, ENCRYPTION],
+  [{ heartbeat: { existingSecret: 'url' } }, ALERTS],
+  [setEnv('HEARTBEAT_URL', 'https://monitor.example/1'), ALERTS],
+  [{ notify: { existingSecret: 'url' } }, ALERTS],
+  [{ prometheusRule }, ALERTS],
+  [{ metrics: { pushgatewayUrl: 'http://pushgateway:9091' } }, ALERTS],
+  [{ metrics: { textfile: { enabled: true } } }, ALERTS],
+  [{ prometheusRule: { ...prometheusRule, jobs: { enabled: false } } }],
+  [{ defrag: { maxPause: '7s' } }, PAUSE],
+  [{ defrag: { enabled: false } }, PAUSE],
+  [{ defrag: { maxPause: '0s' } }],
+  [{ defrag: { maxPause: '7s' }, ...setEnv('DEFRAG_MAX_PAUSE', '0s') }],
+];
+
+test('the notes begin with one line for each risk that the values leave', async () => {
+  for (const [values, ...gone] of MITIGATIONS) {
+    const { notes } = await install(values);
+    const lines = notes.split('\n\n')[1]?.split('\n') ?? [];
+    assert.deepEqual(
+      lines.map((line) => RISKS.find((name) => line.includes(name))),
+      RISKS.filter((name) => !gone.includes(name)),
+      JSON.stringify(values),
+    );
+  }
+});
+
+test('the notes do not advise keeping more after the advice for store-full was followed', async () => {
+  const keep = { keepLast: 3, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0 };
+  const { notes } = await install({
+    clusterName: 'c',
+    backup: { schedule: '@hourly', ...keep, copy: { store: 's3://bucket', ...keep } },
+  });
+  assert.doesNotMatch(notes, /keepDaily/);
+  assert.deepEqual(notes.match(/(?<=^Keep +)\d+ \w+,?/gm), ['3 last', '3 last']);
 });
 
 test('a deadline that can interrupt a run is accepted', async () => {
