@@ -164,9 +164,7 @@ test('a drill checks that every object is served, and reports what it cannot com
     return [stored, served, result];
   };
   assert.deepEqual(counted('secrets'), [3, 3, 'same']);
-  // The API server can have added Events of its own before the backup.
-  const events = Math.max(1, getRow(report, 'events').stored);
-  assert.deepEqual(counted('events'), [events, events, 'same']);
+  assert.deepEqual(counted('events'), [1, 1, 'same']);
   assert.deepEqual(counted('services'), [2, 2, 'same']);
   assert.deepEqual(counted('carts.shop.example.com'), [2, 2, 'same']);
   assert.deepEqual(counted(LONG_RESOURCE), [1, 1, 'same']);

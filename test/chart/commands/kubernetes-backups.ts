@@ -50,6 +50,7 @@ export async function startKubernetesBackups(): Promise<KubernetesBackups> {
   await createObjects(api);
   await putUnusualObjects(etcd);
   await api[Symbol.asyncDispose]();
+  await deleteOtherEvents(etcd);
   await setAuthentication(etcd, true);
   const guarded = await backedUp.backUp({
     ETCDCTL_USER: ROOT_USER.user,
@@ -95,6 +96,13 @@ export async function fetchInto(folder: string, { env }: BackedUpCluster, name: 
   const [file, receipt] = [join(folder, name), join(folder, `${name}.json`)];
   await runJson(['fetch', name, file, '--receipt', receipt], env);
   return { file, receipt };
+}
+
+/** kube-apiserver can write Events of its own at any time. Call this after it has stopped, to leave only ours. */
+async function deleteOtherEvents(etcd: Cluster): Promise<void> {
+  const keys = await etcd.etcdctl('get', '--prefix', '--keys-only', '/registry/events/');
+  for (const key of keys.split('\n'))
+    if (key !== '' && key !== '/registry/events/shop/short') await etcd.etcdctl('del', key);
 }
 
 async function setAuthentication(etcd: Cluster, on: boolean): Promise<void> {
