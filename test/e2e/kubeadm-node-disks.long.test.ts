@@ -1,19 +1,8 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { copyFile, symlink } from 'node:fs/promises';
-import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
-import { startNetwork } from '../support/kubernetes/network.ts';
-import { guardProcess } from '../support/process/process-guard.ts';
-import { helm, kubernetes } from '../support/tools/tools.ts';
 import { assertMentions } from '../support/util/mentions.ts';
-import { REPOSITORY } from '../support/util/repository.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { waitUntil } from '../support/util/wait.ts';
-import { connectTo, initNode, installKubeadm, joinNode } from './kubeadm-nodes.ts';
-import { install } from './release.ts';
+import { createShop, findCommand, listNodes, startNodeDisks } from './node-disks.ts';
 import { BACKUP_PROMPT, CONFIRM_PROMPT, getHost, installNodeScript, typeRestore } from './restore-setup.ts';
 
 // The chart's default, backups on the disks of three kubeadm nodes: from a deleted namespace to its recovered objects or a restore,
@@ -21,40 +10,10 @@ import { BACKUP_PROMPT, CONFIRM_PROMPT, getHost, installNodeScript, typeRestore 
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
-const network = stack.use(await startNetwork());
-const first = stack.use(await installKubeadm(network, 1));
-const others = [stack.use(await installKubeadm(network, 2)), stack.use(await installKubeadm(network, 3))];
-await initNode(first);
-for (const host of others) await joinNode(host, first);
-const hosts = [first, ...others];
-const plane = await connectTo(hosts);
-await install(plane, { values: { clusterName: 'production', guard: { enabled: true } } });
-
-const { path: home } = stack.use(await scratchFolder('home'));
-await symlink(await kubernetes('kubectl'), join(home, 'kubectl'));
-await symlink(await helm(), join(home, 'helm'));
-await copyFile(join(REPOSITORY, 'docs/browse/recover.sh'), join(home, 'recover.sh'));
-const env = { ...plane.env, HOME: home, PATH: `${home}:${join(REPOSITORY, 'bin')}:${process.env.PATH}` };
-
-/** Runs a line in the operator's shell. */
-async function paste(line: string, code = 0): Promise<string> {
-  const began = performance.now();
-  const child = spawn('bash', ['-c', `exec 2>&1; ${line}`], {
-    cwd: home,
-    env,
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  guardProcess(child);
-  const [output] = await Promise.all([text(child.stdout), once(child, 'exit')]);
-  console.log(`$ ${line}\n${output.slice(-3000)}[${Math.round((performance.now() - began) / 1000)} s]`);
-  assert.equal(child.exitCode, code, output);
-  return output;
-}
-
-/** Finds the printed command that begins with these words. */
-const findCommand = (output: string, words: string): string =>
-  new RegExp(`(${words}.*?)(\\. |\\)| \\[|$)`, 'm').exec(output)?.[1] ??
-  assert.fail(`no ${words} in ${output}`);
+const { first, hosts, plane, paste } = await startNodeDisks(stack, {
+  clusterName: 'production',
+  guard: { enabled: true },
+});
 
 const kube = (...args: string[]) => plane.kubectl('--namespace=kube-system', ...args);
 const setSchedule = (schedule: string) =>
@@ -85,27 +44,12 @@ const listShop = () =>
     '--output=jsonpath={range .items[*]}{.metadata.name}={.data}{"\\n"}{end}',
   );
 
-/** The column NODE of the table of backups. */
-const listNodes = (listed: string) => listed.match(/(?<=yes +)cp-\d$/gm);
-
 let good: string;
 let alarm: string;
 let shop: string;
 
 test('after a namespace is deleted, a run on a node without backups names the last good one and its node', async () => {
-  const items = Array.from({ length: 900 }, (_, index) => ({
-    apiVersion: 'v1',
-    kind: 'ConfigMap',
-    metadata: { name: `item-${index}` },
-    data: { text: `"${index}"\t<ü>\n` },
-  }));
-  await plane.kubectl('create', 'namespace', 'shop');
-  await plane.kubectlWithInput(
-    JSON.stringify({ apiVersion: 'v1', kind: 'List', items }),
-    'create',
-    '--namespace=shop',
-    '--filename=-',
-  );
+  await createShop(plane);
   await runScheduled('cp-2');
   await plane.kubectl('create', 'configmap', 'late', '--namespace=shop');
   good = (await runScheduled('cp-3')).backup.name;
