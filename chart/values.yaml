@@ -242,7 +242,8 @@ backup:
   keepWeekly: ""
   # -- Monthly backups to keep. If empty, 0.
   keepMonthly: ""
-  # -- Backup timeout. It includes the verification.
+  # -- Backup timeout. It includes the verification. The snapshots for the comparison of members, which come before the backup,
+  # can take as long again.
   timeout: 30m
   # The second copy. At its end, each run copies its verified backup to this store.
   copy:
@@ -364,7 +365,7 @@ nodeScript:
 
 drill:
   # -- Run restore drills. A drill restores the latest backup into a temporary etcd, and compares the result with the backup.
-  # See docs/backups.md.
+  # See docs/drill.md.
   enabled: false
   # -- Cron schedule of the drills. If empty, once a week between 05:00 and 08:59.
   schedule: ""

@@ -5,10 +5,11 @@ import { EXIT } from '../errors.ts';
 import { runOnce } from '../run/execute.ts';
 
 export const command = defineCommand({
-  summary: 'take a verified backup, prune and copy; change nothing in etcd',
+  summary: 'take a verified backup, prune and copy, without maintenance',
   synopsis: '',
   help: `Works like run, but never compacts, defragments or disarms alarms. Schedule it
 between runs to limit data loss, and set BACKUP_KEEP_HOURLY to keep its backups.
+In etcd, it writes only its lock and its own keys below etcd-upkeep/.
 
 If another run holds the lock, it exits with 0 once that run has stored a
 backup. It times out after a minute, or after LOCK_WAIT, plus up to a third of

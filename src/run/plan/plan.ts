@@ -35,7 +35,7 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
   const problems = findProblems(cluster);
   const steps = mapPlannedSteps((_step, decide, changesCluster) =>
     changesCluster && policy.isBackupOnly
-      ? skip('step-disabled', 'the backup command changes nothing in etcd')
+      ? skip('step-disabled', 'the backup command does no maintenance')
       : decide(cluster, policy, problems),
   );
   const window = computeWindow(cluster, policy);
