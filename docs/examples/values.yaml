@@ -35,6 +35,13 @@ backup:
   # files: [/etc/kubernetes/pki]
   # Adds a backup every hour, without maintenance.
   # schedule: "@hourly"
+  # Copies each backup to a second store (docs/backups.md#second-copy). Create its Secret like the first one.
+  # copy:
+  #   store: s3://my-other-bucket/etcd
+  #   s3:
+  #     existingSecret: etcd-backup-copies
+  #     region: eu-west-1
+  #     # endpoint: https://s3.eu-west-1.amazonaws.com # if the first store has an endpoint, set this one too
 
 # Provides place.sh, which installs the node script for restores (docs/node-script.md).
 # nodeScript:

@@ -5,11 +5,12 @@ import { test } from 'node:test';
 import { parse } from 'yaml';
 import { runProgram } from '../support/process/run-program.ts';
 import { kubernetes } from '../support/tools/tools.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { checkRules, renderRules } from './rules.ts';
 import { read } from '../support/docs/pages.ts';
-import { renderPod } from '../support/kubernetes/chart.ts';
+import { getCronJob, getEnv, render, renderPod } from '../support/kubernetes/chart.ts';
 
 /** Tests example files that the documentation links to. */
 
@@ -23,6 +24,39 @@ test('the example monitoring values enable the alerts on runs, etcd and Jobs', a
     ['etcd-upkeep', 'etcd', 'etcd-upkeep-jobs'],
   );
   await checkRules(rules);
+});
+
+test('the second store of the example values works when it is uncommented', async () => {
+  const text = read('docs/examples/values.yaml')
+    .replace('age1...', `age1${'q'.repeat(58)}`)
+    .replace(/^ {2}# copy:\n(?: {2}# {3}.*\n)+/m, (block) => block.replaceAll(/^ {2}# /gm, '  '));
+  const manifests = await render({ values: parse(text) });
+  assert.partialDeepStrictEqual(getEnv(manifests), {
+    BACKUP_COPY_STORE: 's3://my-other-bucket/etcd',
+    BACKUP_COPY_AWS_REGION: 'eu-west-1',
+  });
+  assertMentions(JSON.stringify(getCronJob(manifests)), 'etcd-backup-copies');
+});
+
+async function listPriorities(values: object) {
+  const manifests = await render({ values });
+  assert.deepEqual(
+    manifests
+      .map(({ kind }) => kind)
+      .filter((kind) => kind !== 'Pod')
+      .toSorted(),
+    ['CronJob', 'CronJob', 'ServiceAccount'],
+  );
+  return [getCronJob(manifests), getCronJob(manifests, 'guard')].map(
+    ({ spec }) => spec.jobTemplate.spec.template.spec.priorityClassName,
+  );
+}
+
+test('the default objects and priorities are those that docs/install.md lists under Permissions', async () => {
+  const system = 'system-cluster-critical';
+  assert.deepEqual(await listPriorities({}), [system, undefined]);
+  assert.deepEqual(await listPriorities({ guard: { requests: { cpu: '0' } } }), [system, system]);
+  assert.deepEqual(await listPriorities({ priorityClassName: '' }), [undefined, undefined]);
 });
 
 const createPod = (failureThreshold: number) => ({

@@ -115,6 +115,17 @@ test('every image of ours that a page or example names has the version of this s
   );
 });
 
+test('every script of ours is downloaded from the tag of this version', () => {
+  const files = [...PAGES, ...REFERRING_FILES, 'bin/kubectl-etcd_upkeep', 'chart/files/node-script.sh'];
+  const refs = files
+    .filter((file) => !file.startsWith('src/'))
+    .flatMap(
+      (file) => read(file).match(/(?<=githubusercontent\.com\/[^/]+\/[^/]+\/)[^/]+(?=\/\S+\.sh\b)/g) ?? [],
+    );
+  assert.deepEqual(sortUnique(refs), [`v${packageJson.version}`]);
+  assertMentions(read('docs/install.md'), `git clone --branch v${packageJson.version} `);
+});
+
 test('docs/codes.md has every code as npm run docs writes it', () => {
   const page = read('docs/codes.md');
   assert.equal(page, formatCodesPage());
