@@ -1,13 +1,18 @@
 #!/bin/sh
 # Usage: build/set-owner.sh REGISTRY REPOSITORY
-# Makes the image, the chart and the krew manifest refer to where they are published, such as ghcr.io/acme and
-# acme/etcd-upkeep. Edits the checkout.
+# Makes the checkout refer to where it is published, such as ghcr.io/acme and acme/etcd-upkeep. The records of earlier
+# releases stay as they are. `npm run set-owner` also formats the changed files.
 set -eu
 usage='usage: build/set-owner.sh REGISTRY REPOSITORY'
 registry=${1:?$usage}
 repository=${2:?$usage}
 cd "$(dirname "$0")/.."
 
-find Dockerfile chart krew -type f -exec sed -i -E \
-  -e "s#ghcr\.io/etcd-upkeep/#$registry/#g" \
-  -e "s#(github|githubusercontent)\.com/etcd-upkeep/etcd-upkeep#\1.com/$repository#g" {} +
+old_registry=$(sed -n 's#^  repository: \(.*\)/etcd-upkeep$#\1#p' chart/values.yaml)
+old_repository=$(sed -n 's#^home: https://github.com/##p' chart/Chart.yaml)
+registry_pattern=${old_registry:?chart/values.yaml has no image.repository}/
+repository_pattern="(github|githubusercontent)\.com/${old_repository:?chart/Chart.yaml has no home}"
+
+grep -rlIE --null --exclude-dir=.git --exclude-dir=.cache --exclude-dir=node_modules --exclude-dir=dist \
+  --exclude-dir=released --exclude=set-owner.sh -e "$registry_pattern" -e "$repository_pattern" . |
+  xargs -0 sed -i -E -e "s#$registry_pattern#$registry/#g" -e "s#$repository_pattern#\1.com/$repository#g"

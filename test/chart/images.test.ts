@@ -4,6 +4,7 @@ import packageJson from '../../package.json' with { type: 'json' };
 import { listContainers, type PodSpec, type RenderOptions, renderPods } from '../support/kubernetes/chart.ts';
 
 const DIGEST = `sha256:${'a'.repeat(64)}`;
+const IMAGE = `ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`;
 const MIRROR = 'mirror.example:5000';
 
 /** The pods of a run and of a drill. */
@@ -30,7 +31,7 @@ const MIRRORED: Record<string, string> = {
 };
 
 test('without global.imageRegistry, images keep their registries', async () => {
-  const standard = [`ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`, 'quay.io/coreos/etcd:v3.7.3'];
+  const standard = [IMAGE, 'quay.io/coreos/etcd:v3.7.3'];
   assert.deepEqual(await renderImages(), standard);
   for (const imageRegistry of ['', null]) {
     assert.deepEqual(await renderImages({ values: { global: { imageRegistry } } }), standard);
@@ -40,10 +41,7 @@ test('without global.imageRegistry, images keep their registries', async () => {
 test('global.imageRegistry replaces the registry of each image', async () => {
   for (const [image, mirrored] of Object.entries(MIRRORED)) {
     const values = { global: { imageRegistry: MIRROR }, drill: { enabled: true, image } };
-    assert.deepEqual(await renderImages({ values }), [
-      `${MIRROR}/etcd-upkeep/etcd-upkeep:${packageJson.version}`,
-      mirrored,
-    ]);
+    assert.deepEqual(await renderImages({ values }), [IMAGE.replace('ghcr.io', MIRROR), mirrored]);
   }
 });
 

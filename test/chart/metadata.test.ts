@@ -181,6 +181,6 @@ test('a null label or annotation is omitted, also in a subchart', async () => {
 test("a subchart accepts its parent's global values", async () => {
   const global = { imageRegistry: 'mirror.example', imagePullSecrets: ['mirror'], other: { a: 1 } };
   const text = JSON.stringify(await renderSubchart({ global }));
-  assert.match(text, /"image":"mirror\.example\/etcd-upkeep\/etcd-upkeep:/);
+  assert.match(text, /"image":"mirror\.example\/[\w-]+\/etcd-upkeep:/);
   assert.match(text, /"imagePullSecrets":\[\{"name":"mirror"\}\]/);
 });

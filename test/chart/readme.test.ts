@@ -36,7 +36,6 @@ test('Chart.yaml has the changes of its version, and an icon that exists', () =>
   const changes = parseChanges(read('CHANGELOG.md'), version);
   assert.ok(changes.length > 0);
   assert.deepEqual(parse(annotations['artifacthub.io/changes']), changes, 'npm run docs writes them');
-  const [, path = ''] =
-    /^https:\/\/raw\.githubusercontent\.com\/etcd-upkeep\/etcd-upkeep\/main\/(.+)$/.exec(icon) ?? [];
+  const [, path = ''] = icon.split('https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/main/');
   assert.ok(existsSync(join(REPOSITORY, path)) && path.endsWith('.svg'), icon);
 });

@@ -117,10 +117,11 @@ test('nothing is tagged, signed or published before the tests and the scan of ea
   );
 });
 
-test('under another owner, the image, the chart and the krew manifest refer to that owner', async () => {
+test('under another owner, everything refers to that owner, except the records of earlier releases', async () => {
   await using copy = await scratchFolder('owner');
-  const published = ['Dockerfile', 'chart', 'krew'];
-  for (const name of [...published, 'build/set-owner.sh'])
+  const published = ['Dockerfile', 'chart', 'krew', 'bin', 'src', 'docs', '.github', 'SECURITY.md'];
+  const recorded = 'test/support/released/7d4d01f7/contract.json';
+  for (const name of [...published, recorded, 'build/set-owner.sh'])
     await cp(join(REPOSITORY, name), join(copy.path, name), { recursive: true });
   await runProgram(join(copy.path, 'build/set-owner.sh'), ['ghcr.io/acme', 'Acme/upkeep']);
   const read = (name: string) => readFile(join(copy.path, name), 'utf8');
@@ -129,6 +130,7 @@ test('under another owner, the image, the chart and the krew manifest refer to t
   assertMentions(await read(KREW), 'https://github.com/Acme/upkeep/releases/download/');
   const search = ['-rE', String.raw`\.(io|com)/etcd-upkeep/`, ...published];
   await assert.rejects(runProgram('grep', search, { cwd: copy.path }), /failed \(1\)/);
+  assert.equal(await read(recorded), await readFile(join(REPOSITORY, recorded), 'utf8'));
 });
 
 /** Returns the message with which check-release refuses a tag. */

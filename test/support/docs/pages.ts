@@ -43,7 +43,7 @@ export const listLinks = (text: string): string[] =>
 /** The paths that follow the repository's URL anywhere in a string. */
 export const listRepositoryLinks = (text: string): string[] =>
   Array.from(
-    text.matchAll(/https:\/\/github\.com\/etcd-upkeep\/etcd-upkeep(?![\w.-]*\w)([/#][\w./#-]*)?/g),
+    text.matchAll(new RegExp(String.raw`${REPOSITORY_URL}(?![\w.-]*\w)([/#][\w./#-]*)?`, 'g')),
     ([, rest = '']) => `${REPOSITORY_URL}${rest.replace(/\.$/, '')}`,
   );
 
