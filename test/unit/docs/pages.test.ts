@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join, dirname, normalize } from 'node:path';
 import { test } from 'node:test';
+import { explainLoss } from '../../../src/backup/loss/advice.ts';
 import { CODES, explainCode } from '../../../src/codes.ts';
 import { COMMANDS } from '../../../src/cli.ts';
 import { loadConfig } from '../../../src/config/config.ts';
@@ -117,11 +118,10 @@ test('every image of ours that a page or example names has the version of this s
 
 test('every script of ours is downloaded from the tag of this version', () => {
   const files = [...PAGES, ...REFERRING_FILES, 'bin/kubectl-etcd_upkeep', 'chart/files/node-script.sh'];
-  const refs = files
-    .filter((file) => !file.startsWith('src/'))
-    .flatMap(
-      (file) => read(file).match(/(?<=githubusercontent\.com\/[^/]+\/[^/]+\/)[^/]+(?=\/\S+\.sh\b)/g) ?? [],
-    );
+  const alarm = explainLoss({ backup: 'NAME' }, { isInKubernetes: true });
+  const refs = [alarm, ...files.filter((file) => file !== 'src/backup/loss/advice.ts').map(read)].flatMap(
+    (text) => text.match(/(?<=githubusercontent\.com\/[^/]+\/[^/]+\/)[^/]+(?=\/\S+\.sh\b)/g) ?? [],
+  );
   assert.deepEqual(sortUnique(refs), [`v${packageJson.version}`]);
   assertMentions(read('docs/install.md'), `git clone --branch v${packageJson.version} `);
 });
