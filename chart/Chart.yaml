@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.0
-appVersion: 0.5.0
+version: 0.5.1
+appVersion: 0.5.1
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -19,57 +19,53 @@ annotations:
   artifacthub.io/prerelease: "false"
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
-    - kind: added
-      description: With backups on node disks, every run and `restore` names the last good backup and its node. The plugin lists all nodes, and runs a command where its backup is.
-    - kind: added
-      description: "`release --loss-only` ends an alarm, and keeps your own hold."
-    - kind: added
-      description: "`list` prints the commands of an alarm on their own lines. A restore on the wrong node says so in its prompt."
-    - kind: added
-      description: "`recover.sh` takes options, finds the node, warns of a backup from after a loss, and says why its pod does not start."
-    - kind: added
-      description: "`status`, `check` and a dry run predict the pause of a defragmentation, and `defrag.maxPause` limits it."
-    - kind: added
-      description: Runs warn before a store becomes too small, and lower retention rules now free a full one.
-    - kind: added
-      description: Post-quantum age keys, IPv6 clusters with the default values, and recipes for kind and minikube.
-    - kind: added
-      description: The plan of a restore lists everything that it stops and writes. A node that joins an accepted restore needs no `--accept`.
-    - kind: added
-      description: The plugin explains error codes, and Jobs without a pod. The node script warns if the node has a newer image.
-    - kind: added
-      description: The manual has a page of terms, sample output, and every error code.
+    - kind: changed
+      description: The loss alarm counts only lasting keys, not Pods, Jobs and the like, and names the resources that fell.
+    - kind: changed
+      description: Helm's notes are shorter. They say first if backups are unencrypted, nothing reports a failed run, or the pause has no limit.
+    - kind: changed
+      description: "`recover.sh` is downloaded from the version's tag."
+    - kind: changed
+      description: "`backup`, and a run with nothing to compact or defragment, transfer the database once while kube-apiserver compacts. Other runs transfer it once per member, and a rescue once."
+    - kind: changed
+      description: The Jobs' default deadlines include the comparison, so they are `backup.timeout` longer.
+    - kind: changed
+      description: If the members cannot be compared, the warning's code is `members-not-compared`.
+    - kind: changed
+      description: The guard's checks have the requests of a run, and a system priority only with `guard.requests`. So a LimitRange admits them again, and a rescue finishes on a busy node.
+    - kind: changed
+      description: A summary mentions warnings only if there are some.
     - kind: fixed
-      description: The last good backup could be deleted, or the wrong one proposed, with node disks, after a restore, or after a manual `copy`.
+      description: After a restore by hand and a wipe, the alarm and `restore` passed over the newest backup. A clone's alarm also appeared in the original cluster.
     - kind: fixed
-      description: A read-only second store stopped compaction for good after a loss, and a rarely used node raised false alarms.
+      description: The README and SECURITY.md state the exceptions to their guarantees, and the installation guide lists what the chart installs.
     - kind: fixed
-      description: "`status`, `check` and backups made writes fail if etcd's file was not in the page cache."
+      description: Helm's note about `keepDaily` could undo the advice for `store-full`.
     - kind: fixed
-      description: A restore on RKE2 stopped all workloads, and could erase etcd's disk and pod volumes.
+      description: A member whose snapshot shows a damaged database is reported with exit code 5. HashKV or a defragmentation could crash it.
     - kind: fixed
-      description: k3s and RKE2 now restore with `data-dir`, with a unit that is not enabled, and after a key rotation.
+      description: "`status` no longer believes the hashes of old compactions, and no longer keeps a rescue from defragmenting."
     - kind: fixed
-      description: A restore deleted your files in a directory named `restore` beside etcd's data. It now asks you to move them. It also refuses a bind mount as etcd's data before it stops anything, and ends if k3s does not stop.
+      description: Runs, `check` and the guard wait for a network that comes late. So do requests to sinks and for AWS credentials.
     - kind: fixed
-      description: A restore shows why a unit exits, and prints a line at least every 15 seconds. A superfluous flag, as in `restore --into DIR --start`, is a warning again.
+      description: Backups work on `rclone mount`, and unencrypted ones in FIPS mode.
     - kind: fixed
-      description: Guard pods that could not start piled up, and evicted applications.
+      description: The default schedule avoids the hour that daylight saving time skips.
     - kind: fixed
-      description: A store that hung kept the run and its lock alive beyond `backup.timeout`. A second store that hung could block the first.
+      description: The plugin names a sidecar that keeps a Job running, and points to the repair at NOSPACE.
     - kind: fixed
-      description: Following Helm's notes could stop all runs. The control-plane toleration now stays if you set `tolerations` and select nodes.
+      description: A wrong signature on an S3 write also names `gs://` and the checksum setting.
     - kind: fixed
-      description: A restore exited with 13 if its input ended between two prompts.
+      description: An empty `BACKUP_COPY_STORE` turns the copy off, even if other `BACKUP_COPY_` variables are set.
     - kind: fixed
-      description: The advice for a damaged database told you to remove the only member.
+      description: While a node has not joined a restored cluster, runs, `status` and the guard use the restored cluster, and warn with `restore-not-joined`.
     - kind: fixed
-      description: An expired lease caused a needless leader transfer, and a member that grew during a run was reported with too little reclaimed space.
+      description: A backup of a replaced cluster no longer blocks `latest` and retention for good, and `delete` accepts it.
     - kind: fixed
-      description: Chat messages could contain unintended links, the guard misreported an expired certificate, and the Azure tenant `adfs` did not work.
+      description: If history fills etcd, the guard names the keys that are being written. At NOSPACE, a run no longer advises deleting objects if kept history is enough.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.0
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.1
       platforms:
         - linux/amd64
         - linux/arm64
