@@ -36,7 +36,7 @@ annotations:
     - kind: changed
       description: A summary mentions warnings only if there are some.
     - kind: fixed
-      description: After a restore by hand and a wipe, the alarm and `restore` passed over the newest backup. A clone's alarm also appeared in the original cluster.
+      description: After a restore by hand and a wipe, the alarm and `restore` passed over the newest backup. A clone's alarm also appeared in the original cluster. `latest` now works again after the next restore.
     - kind: fixed
       description: The README and SECURITY.md state the exceptions to their guarantees, and the installation guide lists what the chart installs.
     - kind: fixed

@@ -259,8 +259,8 @@ export async function findLatest(
   const [first] = good;
   if (first === undefined) return { kind: 'none', passedOver, unread };
   const series = groupIntoSeries(good);
-  const newest = findNewestSeries(series);
-  if (newest.length < series.length) return { kind: 'several-clusters', newest };
+  const newest = findRivals(series);
+  if (newest.length > 0) return { kind: 'several-clusters', newest };
   return { kind: 'found', entry: first.entry, passedOver, series };
 }
 
@@ -303,7 +303,11 @@ export function groupIntoSeries(
   return series;
 }
 
-/** Finds the newest series of each cluster ID. If two clusters take turns, the result is shorter than the input. */
+/** Finds the newest series of each ID if the newest ID takes turns with others. A new ID has replaced them all, so it has no rivals. */
+export const findRivals = (series: readonly BackupSeries[]): BackupSeries[] =>
+  series.slice(1).some(({ clusterId }) => clusterId === series[0]?.clusterId) ? findNewestSeries(series) : [];
+
+/** Finds the newest series of each cluster ID. */
 export function findNewestSeries(series: readonly BackupSeries[]): BackupSeries[] {
   const byId = new Map<string, BackupSeries>();
   for (const one of series) if (!byId.has(one.clusterId)) byId.set(one.clusterId, one);

@@ -4,7 +4,7 @@ import { toLossHold } from '../backup/loss/advice.ts';
 import { formatRules } from '../backup/retention.ts';
 import {
   AHEAD,
-  findNewestSeries,
+  findRivals,
   getHoldReason,
   groupIntoSeries,
   isAhead,
@@ -86,15 +86,16 @@ async function listBackups(
   const [advice] = archived.values();
   if (advice !== undefined) note(`${archived.size} of ${backups.length} backups are archived. ${advice}`);
   const series = groupIntoSeries(validated.flatMap((one) => (one.ok ? one : [])));
-  const newest = findNewestSeries(series);
-  const clusters = newest.length < series.length ? newest : [];
+  const clusters = findRivals(series);
   if (clusters.length > 0) note(explainSeveralClusters(clusters, store.location));
-  for (const alarm of alarms)
-    warnOfLoss(
-      { ...toLossHold(alarm), isCopy: repository.isCopy && alarm.place === 'first' },
-      context,
-      (clusters.find(({ clusterId }) => clusterId === alarm.raisedBy) ?? clusters[0])?.newest,
-    );
+  for (const alarm of alarms) {
+    const owner = clusters.find(({ clusterId }) => clusterId === alarm.raisedBy);
+    warnOfLoss({ ...toLossHold(alarm), isCopy: repository.isCopy && alarm.place === 'first' }, context, {
+      newest: (owner ?? clusters[0])?.newest,
+      needsBackup: alarm.backup === series[0]?.newest,
+    });
+    if (owner) note(`  This is an alarm of the cluster ID ${owner.clusterId}.`);
+  }
   if (json) {
     print({ store: store.location, cluster, backups });
     return EXIT.ok;

@@ -65,6 +65,11 @@ function describeCluster(
   const figures: ClusterFigures = result?.figures ?? { backups: 0, storedBytes: 0, warnings: [] };
   const { newest, suspectedLosses = [], warnings } = figures;
   if (newest === undefined) return { cluster, status: 'missing', ...figures, ...toWarningFields(warnings) };
+  // Only the manifests say whose alarm it is, and `latest` is ambiguous.
+  const explain = (backup: string): string =>
+    warnings.some(({ code }) => code === 'cluster-ambiguous')
+      ? `data loss is suspected after ${backup}. For the next steps, run: CLUSTER_NAME=${cluster} etcd-upkeep list${isCopy ? ' --store copy' : ''}`
+      : explainLoss({ backup, isCopy });
   // The clock of the cluster may be a little ahead.
   const ageMs = Math.max(0, now - Date.parse(newest.time));
   return {
@@ -73,7 +78,7 @@ function describeCluster(
     ageSeconds: Math.floor(ageMs / 1000),
     ...figures,
     ...toWarningFields([
-      ...suspectedLosses.map((loss) => withCode('data-loss-suspected', explainLoss({ ...loss, isCopy }))),
+      ...suspectedLosses.map((loss) => withCode('data-loss-suspected', explain(loss.backup))),
       ...warnings,
     ]),
   };

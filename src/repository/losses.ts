@@ -1,4 +1,10 @@
-import { formatNextSteps, listNextSteps, type LossHold, summarizeLoss } from '../backup/loss/advice.ts';
+import {
+  formatNextSteps,
+  type Invocation,
+  listNextSteps,
+  type LossHold,
+  summarizeLoss,
+} from '../backup/loss/advice.ts';
 import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
 import type { Loss, NodeRecord } from '../backup/loss/formats.ts';
 import { readStoreKnowledge } from '../backup/loss/gather.ts';
@@ -43,13 +49,14 @@ export async function readRecords(cluster: string, caller: Caller): Promise<Node
   return records ?? [];
 }
 
-/**
- * The kubectl plugin finds the lines that belong to the warning by their indentation.
- * @param newest the cluster's newest backup, if `latest` is ambiguous
- */
-export function warnOfLoss(hold: LossHold, { env, warn, note }: CommandContext, newest?: string): void {
+/** The kubectl plugin finds the lines that belong to the warning by their indentation. */
+export function warnOfLoss(
+  hold: LossHold,
+  { env, warn, note }: CommandContext,
+  invocation: Invocation = {},
+): void {
   warn(withCode('data-loss-suspected', summarizeLoss(hold)));
-  const steps = listNextSteps(hold, { isInKubernetes: isInKubernetes(env), newest });
+  const steps = listNextSteps(hold, { ...invocation, isInKubernetes: isInKubernetes(env) });
   for (const line of formatNextSteps(steps)) note(`  ${line}`);
 }
 

@@ -2,6 +2,7 @@ import {
   type CatalogEntry,
   compareNewestFirst,
   explainIncomplete,
+  hasLossHold,
   listLossHolds,
   parseBackupName,
 } from '../backup/catalog.ts';
@@ -239,18 +240,21 @@ export async function noteLoss(
   repositories: readonly ListedRepository[],
   note: Note,
 ): Promise<void> {
+  const { manifest } = await validateBackup(repository, entry);
+  const losses = manifest?.comparison?.losses ?? [];
+  // One loss can hold several backups. A held one is from after a loss only if its own run knew of that.
+  const isBefore = (one: CatalogEntry): boolean =>
+    compareNewestFirst(entry, one) < 0 &&
+    (!hasLossHold(entry) || !manifest?.comparison || losses.some(({ backup }) => backup === one.name));
   const held = new Map<string, string>();
   for (const { entries, isCopy } of repositories)
-    for (const { name } of listLossHolds(entries).filter(
-      (one) => one.name !== entry.name && compareNewestFirst(entry, one) < 0,
-    ))
+    for (const { name } of listLossHolds(entries).filter((one) => one.name !== entry.name && isBefore(one)))
       if (!held.has(name)) held.set(name, isCopy ? `${name} (--store copy)` : name);
 
   // The stores know better whether their own backups were released since.
-  const { manifest } = await validateBackup(repository, entry);
   const isVisible = (backup: string): boolean =>
     repositories.some(({ entries }) => entries.some(({ name }) => name === backup));
-  for (const { backup, node, state } of manifest?.comparison?.losses ?? [])
+  for (const { backup, node, state } of losses)
     if (state === 'open' && node !== undefined && !isVisible(backup))
       held.set(backup, `${backup} (on the node ${node})`);
 

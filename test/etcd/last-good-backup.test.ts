@@ -139,6 +139,8 @@ describe('the last good backup', { concurrency: 3 }, () => {
       { beforeSuspectedLoss: true },
     ]);
 
+    assert.match((await call(['list'], on('cp-3'))).stderr, /^ +etcd-upkeep backup && etcd-upkeep diff /m);
+
     await testbed.fill();
     const later = await run(on('cp-3'));
     assert.match((await testbed.follow(later, 'diff', on('cp-3'))).stdout, /late/);

@@ -41,10 +41,11 @@ async function startTestbed(CLUSTER_NAME = 'prod', hasCopy = false) {
       const lost = report.suspectedLosses?.map(({ backup }) => backup);
       return { ...report, name: String(report.backup?.name), lost };
     },
+    /** @returns the warnings of `fetch` */
     async restoreByHand({ backup, cluster: from }: Report, cluster = production) {
       const token = `restore-${(restores += 1)}`;
       const file = join(path, `${token}.db`);
-      await call(['fetch', String(backup?.name), file], { CLUSTER_NAME: from });
+      const { stderr } = await call(['fetch', String(backup?.name), file], { CLUSTER_NAME: from });
       await replaceData(cluster, () => {
         const { name, dataDir, peerUrl, version } = cluster.member(0);
         return restoreInto(file, version, {
@@ -55,6 +56,7 @@ async function startTestbed(CLUSTER_NAME = 'prod', hasCopy = false) {
           initialCluster: `${name}=${peerUrl}`,
         });
       });
+      return stderr;
     },
     /** Runs the commands of each alarm exactly as the report has them. @returns the output of each `diff` */
     async follow({ suspectedLosses = [] }: Report): Promise<string[]> {
@@ -108,6 +110,26 @@ describe('after a restore by hand', { concurrency: 2 }, () => {
       assert.match(String(diff), /677/);
       assert.deepEqual((await run()).lost, []);
     });
+
+  test('a second one recovers from the wipe, and then latest and delete work again', async () => {
+    await using testbed = await startTestbed();
+    const { production, run, call } = testbed;
+    const old = await run();
+    await testbed.restoreByHand(old);
+    const good = await run();
+    await replaceData(production);
+    const wiped = await run();
+    const { stdout } = await call(['fleet', '-o', 'json']);
+    const [, advised = ''] = /CLUSTER_NAME=prod etcd-upkeep (\w+)/.exec(stdout) ?? assert.fail(stdout);
+    assert.match((await call([advised])).stderr, /data-loss-suspected/);
+
+    assert.doesNotMatch(await testbed.restoreByHand(good), /data-loss-suspected/);
+    await testbed.follow(await run());
+    const { name, lost } = await run();
+    assert.deepEqual([lost, (await call(['verify', 'latest'])).stdout.includes(name)], [[], true]);
+    await call(['delete', '--yes', old.name, good.name, wiped.name]);
+    assert.deepEqual((await run()).warnings, []);
+  });
 
   test("production gets no alarm of staging, which has its name and stores, and restore proposes each cluster's own backup", async () => {
     await using testbed = await startTestbed('prod', true);

@@ -60,6 +60,8 @@ export interface Invocation {
   among?: { root: string; cluster: string } | undefined;
   /** The cluster's newest backup, if `latest` may be another cluster's. */
   newest?: string | undefined;
+  /** Set if the store has no backup from after the loss yet. */
+  needsBackup?: boolean;
 }
 
 export const formatProgram = ({ isInKubernetes }: Invocation): string =>
@@ -79,9 +81,10 @@ export function formatDiffCommand(hold: LossHold, invocation: Invocation = {}): 
   const program = formatProgram(invocation);
   if (isGone) return `${program} list${formatFlags(hold, invocation)}`;
 
+  const isBackupFirst = node !== undefined && (isElsewhere || invocation.needsBackup);
   const older = directory && among ? `${among.root}/${directory}/${backup}` : backup;
-  const diff = `${program} diff ${older} ${isElsewhere && node ? 'latest' : newest}${formatFlags(hold, invocation)}${formatIdentity(hold, invocation)}`;
-  if (!isElsewhere || node === undefined) return diff;
+  const diff = `${program} diff ${older} ${isBackupFirst ? 'latest' : newest}${formatFlags(hold, invocation)}${formatIdentity(hold, invocation)}`;
+  if (!isBackupFirst) return diff;
   return isInKubernetes ? `${program} run --node ${node} && ${diff}` : `${program} backup && ${diff}`;
 }
 
