@@ -84,6 +84,7 @@ export const TIERS = {
       'k3s-several.long',
       'kubeadm-node-disks.long',
       'kubeadm-pause.long',
+      'kubeadm-unnamed.long',
       'kubeadm.long',
       'restore-several',
     ].map((name) => `test/e2e/${name}.test.ts`),

@@ -31,6 +31,7 @@ describe('a step that is added to the table, and nowhere else', () => {
     scratch = await scratchFolder('steps', join(REPOSITORY, '.cache'));
     const source = join(scratch.path, 'src');
     await cp(join(REPOSITORY, 'src'), source, { recursive: true });
+    await cp(join(REPOSITORY, 'package.json'), join(scratch.path, 'package.json'));
     const table = join(source, 'run/plan/steps.ts');
     const text = await readFile(table, 'utf8');
     assert.ok(text.includes(LAST_ROW), 'the last row of the table is another one');
