@@ -37,8 +37,12 @@ const IMAGE_DIRECTORY =
   /^((?:--[\w-]+=)?(?:file:\/\/)?)(?=\/(?:app|bin|dev\/shm|lib|lib64|run|sbin|usr)(?:\/|$))/;
 /** kubelet removes these volumes when their pod ends: Secrets, ConfigMaps, tokens and PVCs. */
 const POD_VOLUME = /\/pods\/[^/]+\/volume(s|-subpaths)\//;
-/** Variables that are not inherited: they describe one pod or one manual Job. */
-const PER_RUN = /^(HOME|ACTIVE_DEADLINE_SECONDS|TERMINATION_LOG|BACKUP_(HOLD|ENABLED|SKIP_CONFIRMED))$/;
+/**
+ * Variables that are not inherited: they describe one pod or one manual Job. With DRY_RUN, the repair of a full
+ * database would succeed without doing anything.
+ */
+const PER_RUN =
+  /^(HOME|ACTIVE_DEADLINE_SECONDS|TERMINATION_LOG|DRY_RUN|LOG_FORMAT|BACKUP_(HOLD|ENABLED|SKIP_CONFIRMED))$/;
 /** The variables of one credential. Two sources are never mixed within a group. */
 const CREDENTIALS = ['', 'BACKUP_COPY_'].flatMap((prefix) =>
   [

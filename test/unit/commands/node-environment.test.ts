@@ -41,6 +41,8 @@ test('the node environment comes from the newest run, without the settings of a 
     'BACKUP_COPY_STORE=file:///nfs/a%20b',
     'BACKUP_HOLD=x',
     'BACKUP_ENABLED=false',
+    'DRY_RUN=true',
+    'LOG_FORMAT=text',
   ];
   const { env } = await load({
     'state/run-a.json': describeContainer(1, ['LOG_LEVEL=debug']),
