@@ -2,25 +2,20 @@ import assert from 'node:assert/strict';
 import { chmod, chown, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, afterEach, test } from 'node:test';
-import { parse } from 'yaml';
-import { read } from '../support/docs/pages.ts';
 import { startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { kubernetes } from '../support/tools/tools.ts';
 import { assertMentions } from '../support/util/mentions.ts';
-import { poll } from './api.ts';
 import { buildEtcdSecret } from './objects.ts';
 import { openShell } from './plugin.ts';
 import {
   completeJob,
-  createJob,
   install,
   NAMESPACE,
   readJobLog,
   RELEASE,
   runHelmOn,
   runJob,
-  waitForDescription,
   waitForJob,
 } from './release.ts';
 
@@ -34,7 +29,7 @@ let jobs = 0;
 
 afterEach(async () => {
   await runHelmOn(node, 'uninstall', RELEASE, '--ignore-not-found', '--wait');
-  await node.kubectl('-n', NAMESPACE, 'delete', 'jobs,resourcequotas,limitranges', '--all', '--wait');
+  await node.kubectl('-n', NAMESPACE, 'delete', 'jobs', '--all', '--wait');
 });
 
 async function begin(values: object = {}): Promise<void> {
@@ -59,9 +54,6 @@ async function fail(code: string): Promise<string> {
 }
 
 const findValue = (error: string): string => `--set '${find(/(?<=in the chart: )[^ )]+/, error)}'`;
-
-const waitForRuns = (text: string) =>
-  poll(`runs shows ${text}`, async () => (await type('kubectl etcd-upkeep runs')).includes(text));
 
 test('every --set in the notes works, also with other tolerations and after the nodes were replaced', async () => {
   await begin({ tolerations: [{ key: 'dedicated', operator: 'Exists' }], guard: { enabled: true } });
@@ -145,43 +137,3 @@ for (const mode of [0o600, 0o640]) {
     await succeed();
   });
 }
-
-test("runs shows a cordoned node, and the manual's toleration works", async (t) => {
-  t.after(() => node.kubectl('uncordon', node.name));
-  await node.kubectl('cordon', node.name);
-  await begin();
-  await createJob(node, 'cordoned');
-  await waitForRuns('Unschedulable');
-  await waitForDescription(node, 'cordoned', /were unschedulable/);
-  const { tolerations } = parse(find(/^tolerations:[^`]+/m, read('docs/install.md')));
-  await change(`--set-json 'tolerations=${JSON.stringify(tolerations)}'`);
-  await succeed();
-});
-
-test("runs shows why a quota blocks a Job, and the manual's values satisfy a quota and a LimitRange", async () => {
-  const metadata = { name: 'strict', namespace: NAMESPACE };
-  await apply(node, {
-    apiVersion: 'v1',
-    kind: 'ResourceQuota',
-    metadata,
-    spec: { hard: { 'limits.cpu': '4' } },
-  });
-  await type(`kubectl -n ${NAMESPACE} wait --for=jsonpath={.status.used} resourcequota/strict`);
-  await begin({ guard: { enabled: true } });
-  await createJob(node, 'blocked');
-  await waitForRuns('must specify limits.cpu');
-  await change('--set resources.limits.cpu=1');
-  await succeed();
-
-  const limits = [{ type: 'Container', min: { cpu: '150m' } }];
-  await apply(node, { apiVersion: 'v1', kind: 'LimitRange', metadata, spec: { limits } });
-  await createJob(node, 'small', `${RELEASE}-guard`);
-  await poll('a refused check', async () =>
-    (await node.kubectl('-n', NAMESPACE, 'describe', 'job/small')).includes(
-      'minimum cpu usage per Container',
-    ),
-  );
-  await change('--set resources.requests.cpu=150m');
-  assertMentions(await type(find(/^kubectl .* delete jobs .*/m, read('docs/install.md'))), 'small');
-  await succeed(`${RELEASE}-guard`);
-});

@@ -1,29 +1,37 @@
 import assert from 'node:assert/strict';
-import { cp, writeFile } from 'node:fs/promises';
+import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { startNetwork } from '../support/kubernetes/network.ts';
-import { runProgram } from '../support/process/run-program.ts';
-import { age } from '../support/tools/tools.ts';
+import { read } from '../support/docs/pages.ts';
+import { GATEWAY, startNetwork } from '../support/kubernetes/network.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { waitUntil } from '../support/util/wait.ts';
+import { poll } from './api.ts';
+import { addBallast, installFullRelease, placeOn } from './full-release.ts';
 import { connectTo, initNode, installKubeadm, joinNode } from './kubeadm-nodes.ts';
+import { completeJob, parseJobLog } from './release.ts';
 import {
+  AFTER,
   assertControllersWork,
   assertThreeEqualMembers,
   BACKUP_PROMPT,
-  backUpAndChange,
+  changeAfterBackup,
+  checkMembers,
   CONFIRM_PROMPT,
+  createPrograms,
   damageEtcd,
-  findNewestBackup,
   getHost,
   installNodeScript,
   listConfigMaps,
   typeRestore,
 } from './restore-setup.ts';
+import { readRunbook } from './runbook.ts';
 
-// Three nodes that kubeadm has set up, restored in a terminal as the manual says. Only the first one has the backup.
+// Three nodes that kubeadm has set up, restored in a terminal as the manual says, with full-values.yaml.
 // Each test continues with the state that the previous one has left.
+
+/** A restore raises the revision above this one. */
+const RESTORED_REVISION = Date.now();
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
@@ -33,12 +41,15 @@ const others = [stack.use(await installKubeadm(network, 2)), stack.use(await ins
 await initNode(first);
 for (const host of others) await joinNode(host, first);
 const plane = await connectTo([first, ...others]);
-const key = await runProgram(await age('age-keygen'), []);
-await writeFile(join(first.folder, 'restore/backup-key.txt'), key);
-await backUpAndChange(plane, {
-  backup: { ageRecipients: key.match(/age1\w+/), files: ['/etc/kubernetes/pki'] },
-});
-for (const host of plane.hosts) await installNodeScript(host);
+const endpoints = ['127.0.0.1', ...plane.hosts.map(({ address }) => address)].map(
+  (ip) => `https://${ip}:2379`,
+);
+const release = await installFullRelease(stack, plane, GATEWAY, { etcd: { endpoints } });
+const programs = await createPrograms(stack);
+await copyFile(release.keyFile, join(first.folder, 'restore/backup-key.txt'));
+await addBallast(plane);
+await changeAfterBackup(plane);
+for (const host of plane.hosts) await placeOn(host, programs);
 
 /** Types a command, and confirms its plan. */
 function restoreOn(index: number, ...args: string[]): Promise<string> {
@@ -50,14 +61,18 @@ function restoreOn(index: number, ...args: string[]): Promise<string> {
   });
 }
 
-async function acceptEverywhere(): Promise<void> {
-  await Promise.all(
-    plane.hosts.map((host) => host.inside('/usr/local/sbin/etcd-upkeep', 'restore', '--accept')),
-  );
+const findLatest = async (): Promise<string> =>
+  JSON.parse(await first.shell('etcd-upkeep verify latest -o json')).backups[0].name;
+
+/** Follows "After the restore". */
+async function finish(): Promise<void> {
+  for (const host of [first, ...others]) await host.shell('systemctl restart kubelet');
+  await (await readRunbook(programs)).follow(first, AFTER);
 }
 
-test('three healthy nodes are restored with one command each, although the joins start first', async (t) => {
-  const joins = Promise.all([restoreOn(1, '--join'), restoreOn(2, '--join')]);
+test('three healthy nodes are replaced, and a run on the last one backs up the restored cluster', async (t) => {
+  const [second = assert.fail(), third = assert.fail()] = others;
+  const joined = restoreOn(1, '--join');
   const output = await restoreOn(0, 'latest', '--replace-healthy');
   t.diagnostic(output); // the example in docs/restore.md
   assertMentions(
@@ -65,16 +80,39 @@ test('three healthy nodes are restored with one command each, although the joins
     'cp-3',
   );
   assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
-  await joins;
-  await acceptEverywhere();
+  await joined;
+  for (const host of [first, second]) await host.shell('etcd-upkeep restore --accept');
+
+  const { report } = parseJobLog(await third.shell('etcd-upkeep backup'));
+  assert.ok(report.warningCodes.includes('restore-not-joined'), report.summary);
+  assert.ok(BigInt(report.backup?.revision ?? 0) > RESTORED_REVISION, report.summary);
+  assertMentions(await third.shell('etcd-upkeep guard'), 'restore-not-joined');
+
+  await restoreOn(2, '--join');
+  await finish();
+  await findLatest();
   await assertControllersWork(plane, 'new');
   await assertThreeEqualMembers(plane);
 });
 
+test('after --undo, a restart of kubelet is enough', async () => {
+  const [, restart = ''] =
+    /^## Undo$[^#]*?`(systemctl [^`]+)`/m.exec(read('docs/restore.md')) ?? assert.fail();
+  for (const output of await Promise.all([0, 1, 2].map((index) => restoreOn(index, '--undo'))))
+    assertMentions(output.replaceAll(/\s+/g, ' '), restart);
+  for (const host of [first, ...others]) await host.shell(restart);
+  assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
+  await assertControllersWork(plane, 'undone');
+  await completeJob(plane, 'undone');
+  await findLatest();
+});
+
 test('one broken member rejoins with one command', async () => {
+  const expected = await listConfigMaps(plane);
   await damageEtcd(getHost(plane, 0));
   await restoreOn(0, '--join');
-  assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
+  await poll('all members are healthy', () => checkMembers(first.shell, 'cp-2'));
+  assert.deepEqual(await listConfigMaps(plane), expected);
   await assertThreeEqualMembers(plane);
 });
 
@@ -89,9 +127,9 @@ test('after a quorum loss under load, no acknowledged write is lost, and only th
   await waitUntil('some writes', () => acknowledged.length > 10);
   await Promise.all([damageEtcd(getHost(plane, 1)), damageEtcd(getHost(plane, 2))]);
   await writer;
-  const known = await findNewestBackup(getHost(plane));
+  const known = await findLatest();
   assertMentions(await restoreOn(0), '--from-member');
-  assert.notEqual(await findNewestBackup(getHost(plane)), known, "the member's data is stored as a backup");
+  assert.notEqual(await findLatest(), known, "the member's data is stored as a backup");
   const found = await listConfigMaps(plane);
   assert.deepEqual(
     acknowledged.filter((name) => !found.includes(name)),
@@ -104,11 +142,28 @@ test('after a quorum loss under load, no acknowledged write is lost, and only th
   await assertThreeEqualMembers(plane);
 });
 
-test('after the loss of all nodes, the recovered backup and the age key are enough for kubeadm init on a new machine', async () => {
+test('after the loss of all nodes, the second store and the age key are enough for kubeadm init on a new machine', async () => {
   const expected = await listConfigMaps(plane);
   const host = stack.use(await installKubeadm(network, 4));
-  for (const path of ['backups', 'restore/backup-key.txt'])
-    await cp(join(first.folder, path), join(host.folder, path), { recursive: true });
+  await copyFile(release.keyFile, join(host.folder, 'restore/backup-key.txt'));
+  // The first store is lost with the nodes, so the operator enters the second one.
+  await first.shell('etcd-upkeep copy');
+  await release.first.server.kill();
+  const { 'ca.crt': ca, ...keys } = release.second.secret;
+  await host.write('/var/restore/ca.crt', ca);
+  const settings = {
+    BACKUP_STORE: 's3://backups/copies?forcePathStyle=true',
+    AWS_ENDPOINT_URL_S3: release.second.server.url,
+    AWS_REGION: 'us-east-1',
+    AWS_CA_BUNDLE: '/var/restore/ca.crt',
+    ...keys,
+  };
+  await host.write(
+    '/var/restore/env',
+    Object.entries(settings)
+      .map((pair) => `${pair.join('=')}\n`)
+      .join(''),
+  );
   for (const lost of [first, ...others]) await lost[Symbol.asyncDispose]();
   await installNodeScript(host);
   await using terminal = typeRestore(host);

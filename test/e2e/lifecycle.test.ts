@@ -7,7 +7,7 @@ import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { assertReport } from '../support/run/assertions.ts';
 import type { KeyPair } from '../support/tls/pki.ts';
-import { buildEtcdSecret, buildSecret } from './objects.ts';
+import { buildEtcdSecret } from './objects.ts';
 import {
   createJob,
   install,
@@ -40,20 +40,8 @@ describe('after a mistake, kubectl describe shows enough to fix it', () => {
   const NON_ROOT = { runAsUser: 65_532, runAsGroup: 65_532 };
   const READABLE = { etcd: { tls: { existingSecret: 'readable' } } };
   const UNREACHABLE = { endpoints: ['https://127.0.0.1:2999'], dialTimeout: '1s' };
-  /** The values, what the description shows, and the exit code of each pod if the Job ends. */
-  const MISTAKES: Record<string, [object, RegExp, number[]?]> = {
-    'a wrong certificate path': [
-      { etcd: { tls: { hostPath: { cert: '/etc/kubernetes/pki/etcd/nobody.crt' } } } },
-      /FailedMount.*"etcd-cert".*hostPath type check failed: .*nobody\.crt/,
-    ],
-    'a key that the Secret lacks': [
-      { etcd: { tls: { existingSecret: 'half' } } },
-      /FailedMount.*references non-existent secret key: tls\.crt/,
-    ],
-    'a missing PVC': [
-      { backup: { persistence: { enabled: true, existingClaim: 'nobody' } } },
-      /FailedScheduling.*persistentvolumeclaim "nobody" not found/,
-    ],
+  /** The values, what the description shows, and the exit code of each pod. */
+  const MISTAKES: Record<string, [object, RegExp, number[]]> = {
     'an invalid variable, which is not retried': [
       { extraEnv: [{ name: 'ETCDCTL_INSECURE_SKIP_TLS_VERIFY', value: 'true' }] },
       /ETCDCTL_INSECURE_SKIP_TLS_VERIFY.*config-invalid/,
@@ -77,8 +65,7 @@ describe('after a mistake, kubectl describe shows enough to fix it', () => {
   };
 
   before(async () => {
-    const half = buildSecret(NAMESPACE, 'half', { 'ca.crt': 'x' });
-    await apply(node, half, await buildEtcdSecret(NAMESPACE, 'readable', node.etcd));
+    await apply(node, await buildEtcdSecret(NAMESPACE, 'readable', node.etcd));
   });
 
   afterEach(async () => {
@@ -91,13 +78,11 @@ describe('after a mistake, kubectl describe shows enough to fix it', () => {
       const job = `attempt-${index}`;
       await install(node, { values: { suspend: true, ...values } });
       await createJob(node, job);
-      if (exitCodes) {
-        const { pods } = await waitForJob(node, job);
-        assert.deepEqual(
-          pods.map(({ exitCode }) => exitCode),
-          exitCodes,
-        );
-      }
+      const { pods } = await waitForJob(node, job);
+      assert.deepEqual(
+        pods.map(({ exitCode }) => exitCode),
+        exitCodes,
+      );
       await waitForDescription(node, job, shown);
       assert.deepEqual(await listFiles(node.backups), []);
     });

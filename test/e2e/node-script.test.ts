@@ -27,7 +27,6 @@ import {
   typeRestore,
   waitForApiServer,
 } from './restore-setup.ts';
-import { readRunbook } from './runbook.ts';
 
 /** The node script on a control-plane node with containerd. The tests build on each other. */
 
@@ -117,19 +116,6 @@ test('/var/restore/env overrides the release, exported variables override both, 
   await run('echo export BACKUP_STORE=file:///host/var/missing >/var/restore/env');
   assert.match(await run('etcd-upkeep verify || echo "code $?"'), /var\/missing[^]*code 4\n$/);
   await run('BACKUP_STORE=/var/backups/elsewhere etcd-upkeep verify; rm /var/restore/env');
-});
-
-test('the node script starts a run for a full database', async () => {
-  const operations = await readRunbook(path, { page: 'docs/operations.md' });
-  const pki = '/etc/kubernetes/pki/etcd';
-  const curl = `curl -sf --noproxy '*' --cacert ${pki}/ca.crt --cert ${pki}/peer.crt --key ${pki}/peer.key`;
-  await run(
-    `${curl} https://127.0.0.1:2379/v3/maintenance/alarm -d '{"action":"ACTIVATE","alarm":"NOSPACE"}'`,
-  );
-  assert.match(await plane.etcdctl('alarm', 'list'), /NOSPACE/);
-  assert.match(await operations.follow(host, 'A full database'), /"outcome":"ok"/);
-  assert.equal(await plane.etcdctl('alarm', 'list'), '');
-  assert.match(await run('ls /var/backups/elsewhere/shop/*.files.tar.age | wc -l'), /^2$/m);
 });
 
 test('Ctrl+C at a prompt exits with 130', async () => {

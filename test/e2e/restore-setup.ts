@@ -3,6 +3,7 @@ import packageJson from '../../package.json' with { type: 'json' };
 import { chmod, cp, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { listFiles } from '../support/backups/stored-backup.ts';
+import { read } from '../support/docs/pages.ts';
 import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
 import type { Host } from '../support/kubernetes/network.ts';
 import { plainEnv } from '../support/process/run-program.ts';
@@ -52,10 +53,15 @@ export async function createPrograms(stack: AsyncDisposableStack): Promise<strin
   return folder;
 }
 
-/** Installs the chart and takes a backup on cp-1. Then it deletes one ConfigMap and creates another. */
+/** Installs the chart with its runs on cp-1, and calls `changeAfterBackup`. */
 export async function backUpAndChange(plane: ControlPlane, values: object = {}): Promise<void> {
   const nodeSelector = { 'kubernetes.io/hostname': 'cp-1' };
   await install(plane, { values: { suspend: true, lockTtl: '5s', nodeSelector, ...values } });
+  await changeAfterBackup(plane);
+}
+
+/** Takes a backup. Then it deletes one ConfigMap and creates another. */
+export async function changeAfterBackup(plane: ControlPlane): Promise<void> {
   await createConfigMap(plane, 'kept');
   await createConfigMap(plane, 'deleted-later');
   await completeJob(plane, 'run');
@@ -74,6 +80,13 @@ export async function installNodeScript(host: Host): Promise<void> {
 /** Types `etcd-upkeep restore` into a terminal of the machine. */
 export const typeRestore = ({ machine }: Host, ...args: string[]) =>
   openTerminal(machine.inside(['/usr/local/sbin/etcd-upkeep', 'restore', ...args]), plainEnv());
+
+/** Runs the health check of "Member logs" in docs/troubleshooting.md. */
+export function checkMembers(shell: (script: string) => Promise<string>, goodNode: string): Promise<string> {
+  const [, block = ''] =
+    /```sh\n(etcdctl\(\)[^]*?)```/.exec(read('docs/troubleshooting.md')) ?? assert.fail();
+  return shell(`export KUBECONFIG=/etc/kubernetes/admin.conf\n${block.replace('GOOD-NODE', goodNode)}`);
+}
 
 /** Kills etcd, and overwrites the beginning of its database, so that it cannot start again. */
 export async function damageEtcd(host: Host): Promise<void> {

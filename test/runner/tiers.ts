@@ -76,7 +76,16 @@ export const TIERS = {
   matrix: { tools: [...CORE, ...OTHER_ETCDS, ...DRILL, () => helm('4.3'), () => etcdBinary('3.5.16')] },
   chart: { tools: [...CORE, ...API, OLDER_API, ...CONTROLLERS, ...MONITORING, helmDocs, actionlint] },
   e2e: {
-    tools: [...CORE, ...STORES, ...API, ...NODE, ...DRILL, imageEtcdutl, () => etcdBinary('3.7')],
+    tools: [
+      ...CORE,
+      ...STORES,
+      ...API,
+      ...NODE,
+      ...DRILL,
+      imageEtcdutl,
+      () => etcdBinary('3.7'),
+      pushgateway,
+    ],
     maxParallel: 3,
     // Each starts three control planes. With six on two cores, the nodes do not become ready in time.
     alone: [

@@ -30,7 +30,8 @@ export interface Network extends AsyncDisposable {
 }
 
 const BRIDGE = 'hosts';
-const GATEWAY = '10.0.0.254';
+/** The address of the tests' own servers. */
+export const GATEWAY = '10.0.0.254';
 const COMMAND_TIMEOUT_MS = 180_000;
 
 /** Makes the network 10.0.0.0/24, in which the tests are 10.0.0.254. Only where `npm run test:e2e` runs its tests. */

@@ -24,6 +24,8 @@ export interface S3Options {
   host?: string;
   /** The certificate with which it serves HTTPS. */
   tls?: KeyPair;
+  /** Its only key, instead of the one that `env` has. */
+  credentials?: { accessKeyId: string; secretAccessKey: string };
   /** Keeps every version of an object, and can lock them. */
   versioning?: boolean;
   /** Can lock objects, and keeps no versions: what is locked cannot be removed at all. */
@@ -68,6 +70,7 @@ const ISOLATED_ENV = {
 
 export async function startS3(options: S3Options = {}): Promise<S3Server> {
   const { host = '127.0.0.1', tls, versioning = false, objectLock = versioning } = options;
+  const { credentials = { accessKeyId: ACCESS_KEY, secretAccessKey: SECRET_KEY } } = options;
   const binary = await versitygw();
   const scratch = await scratchFolder('s3');
   const folder = (name: string) => join(scratch.path, name);
@@ -84,12 +87,12 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
     endpoint: url,
     region: 'us-east-1',
     forcePathStyle: true,
-    credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: SECRET_KEY },
+    credentials,
   });
   let server: ServerProcess | undefined;
 
   async function start(): Promise<void> {
-    const env = { ROOT_ACCESS_KEY: ACCESS_KEY, ROOT_SECRET_KEY: SECRET_KEY };
+    const env = { ROOT_ACCESS_KEY: credentials.accessKeyId, ROOT_SECRET_KEY: credentials.secretAccessKey };
     server = await startServerProcess('versitygw', [binary, ...args], { url, env });
   }
 

@@ -9,8 +9,8 @@ export interface Pushgateway extends AsyncDisposable {
   metrics(): Promise<string>;
 }
 
-export async function startPushgateway(): Promise<Pushgateway> {
-  const address = `127.0.0.1:${await freePort()}`;
+export async function startPushgateway(host = '127.0.0.1'): Promise<Pushgateway> {
+  const address = `${host}:${await freePort()}`;
   const url = `http://${address}`;
   const server = await startServerProcess(
     'pushgateway',

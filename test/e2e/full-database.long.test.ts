@@ -1,0 +1,178 @@
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { read } from '../support/docs/pages.ts';
+import { startControlPlane } from '../support/kubernetes/control-plane.ts';
+import { GATEWAY, startNetwork } from '../support/kubernetes/network.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { MIB } from '../support/util/units.ts';
+import { poll } from './api.ts';
+import { addBallast, BALLAST, installFullRelease, listNames, placeOn, writeBallast } from './full-release.ts';
+import { completeJob, createJob, RELEASE } from './release.ts';
+import { createPrograms, getHost, IMAGES, installNodeScript } from './restore-setup.ts';
+import { readRunbook } from './runbook.ts';
+
+/**
+ * Follows "A full database" in docs/operations.md, and the rows of its table. The tests build on each other. Only the
+ * first ones start Jobs: each NOSPACE ends the controller manager, and kubelet restarts it later each time.
+ */
+
+const GUARD = `${RELEASE}-guard`;
+
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const network = stack.use(await startNetwork());
+const plane = stack.use(await startControlPlane(network, { size: 1, ...IMAGES }));
+const host = getHost(plane);
+const programs = await createPrograms(stack);
+const path = `/usr/local/sbin:${programs}`;
+const operations = await readRunbook(path, { page: 'docs/operations.md' });
+const run = (script: string): Promise<string> =>
+  host.inside('env', `PATH=${path}:${process.env.PATH}`, 'bash', '-ec', `exec 2>&1\n${script}`);
+
+await setQuota(140 * MIB);
+const release = await installFullRelease(stack, plane, GATEWAY);
+await addBallast(plane);
+await completeJob(plane, 'run');
+// The node script takes its settings from the newest container, which is usually that of an hourly backup.
+await completeJob(plane, 'hourly', `${RELEASE}-backup`);
+await installNodeScript(host);
+
+/** Sets the quota as "Prevention" says, and waits until kubelet has restarted etcd. */
+async function setQuota(bytes: number): Promise<void> {
+  const script = `/--quota-backend-bytes/d; s/^\\( *\\)- etcd$/&\\n\\1- --quota-backend-bytes=${bytes}/`;
+  await run(`cd /etc/kubernetes; old=$(pgrep -x etcd)
+    sed '${script}' manifests/etcd.yaml >etcd.yaml
+    mv etcd.yaml manifests/
+    until pgrep -x etcd | grep -qvx $old; do sleep 0.5; done`);
+  await poll('etcd is back', () => plane.kubectl('get', '--raw', '/api/v1/namespaces/default'));
+}
+
+/** One client overwrites one ConfigMap until etcd refuses it. */
+async function fillWithHistory(): Promise<void> {
+  await assert.rejects(async () => {
+    for (;;) await writeBallast(plane, 'replace', Array(10).fill('data-0'));
+  }, /database space exceeded/);
+}
+
+/** Pastes the command of step 2, with variables in front of it. */
+const repair = (variables = ''): Promise<string> =>
+  operations.follow(host, 'A full database', { edit: (block) => `${variables} ${block}` });
+
+/** Expects the command to print the text of a row. @returns the variables that the row's fix names */
+async function expectRow(text: string, variables = '', printed = text): Promise<string> {
+  const output = await repair(variables).then(assert.fail, String);
+  assertMentions(output.replaceAll(/\s+/g, ' '), printed); // Text output is wrapped.
+  const row = read('docs/operations.md')
+    .split('\n')
+    .find((line) => line.startsWith('|') && line.includes(text));
+  return (row ?? assert.fail(text)).match(/(?<=`)[A-Z_]+=[^`]+/g)?.join(' ') ?? '';
+}
+
+async function assertWritable(): Promise<void> {
+  assert.equal(await plane.etcdctl('alarm', 'list'), '');
+  await writeBallast(plane, 'replace', ['data-1']);
+}
+
+test("without place.sh, the bucket's CA is gone with the pod, and the row of a bucket error works", async () => {
+  await fillWithHistory();
+  const [, freeSpace = ''] = /```console\n(du [^]*?)```/.exec(read('docs/operations.md')) ?? [];
+  await run(freeSpace);
+  await repair(await expectRow('A bucket error', '', '"errorCode":"store-'));
+  await assertWritable();
+  await run('ls /var/backups/etcd-upkeep/shop/*.db.zst.age /var/backups/etcd-upkeep/shop/*.files.tar.age');
+});
+
+test('place.sh works at NOSPACE, the command then needs no fix, and a normal run follows', async () => {
+  await fillWithHistory();
+  await assert.rejects(createJob(plane, 'too-late'), /database space exceeded/);
+  await placeOn(host, programs);
+  assertMentions(await repair(), '"outcome":"ok"', 's3://backups/etcd');
+  await assertWritable();
+  await run('kubectl etcd-upkeep run');
+  // That run is now the newest source of settings.
+  const [first, copies] = [await run('etcd-upkeep list'), await run('etcd-upkeep list --store copy')];
+  assert.deepEqual(copies.match(/^\d{8}T\S+/gm), first.match(/^\d{8}T\S+/gm));
+});
+
+test('after a dry run on the node, the command still repairs etcd', async () => {
+  await release.change({ dryRun: true, logFormat: 'text' });
+  await completeJob(plane, 'dry');
+  await release.change();
+  await fillWithHistory();
+  assertMentions(await repair(), '"outcome":"ok"');
+  await assertWritable();
+});
+
+test('a second command is busy until the first one has repaired etcd', async () => {
+  await fillWithHistory();
+  // The first run holds the lock while it waits for its bucket.
+  const pid = release.first.server.pid ?? assert.fail();
+  process.kill(pid, 'SIGSTOP');
+  const first = repair();
+  try {
+    await poll('the lock', async () => (await plane.etcdctl('role', 'list')).includes('etcd-upkeep/lock/'));
+    await expectRow('lock-held', 'LOCK_WAIT=0s');
+  } finally {
+    process.kill(pid, 'SIGCONT');
+    await first;
+  }
+  await assertWritable();
+});
+
+test('if the release keeps its history when etcd is full, the row for history works', async (t) => {
+  t.after(() => run('rm /var/restore/env'));
+  await run('echo COMPACTION_SHORTEN_WHEN_FULL=false >/var/restore/env');
+  const { header } = JSON.parse(await plane.etcdctl('get', 'none', '--write-out=json'));
+  // kube-apiserver compacts while the client is already writing, so it still needs most of the history.
+  await writeBallast(plane, 'replace', Array(20).fill('data-0'));
+  await plane.etcdctl('put', 'compact_rev_key', String(header.revision));
+  await fillWithHistory();
+  await repair(await expectRow('do not delete anything'));
+  await assertWritable();
+});
+
+test('if live data fills etcd, deleting objects works', async () => {
+  await assert.rejects(writeBallast(plane, 'create', listNames('more', 60)), /database space exceeded/);
+  await expectRow('Delete what is not needed');
+  await plane.kubectl('delete', 'events', '--all', '--all-namespaces');
+  await plane.kubectl('-n', BALLAST, 'delete', 'configmaps', '--selector=group=more');
+  await repair();
+  await assertWritable();
+});
+
+test('if etcd refuses the certificate, a password in /var/restore/env works', async () => {
+  await plane.etcdctl('role', 'add', 'root');
+  const apiServer = await run(
+    'openssl x509 -noout -subject -in /etc/kubernetes/pki/apiserver-etcd-client.crt',
+  );
+  for (const user of ['root', 'test', /CN ?= ?([^,\n]+)/.exec(apiServer)?.[1] ?? '']) {
+    await plane.etcdctl('user', 'add', `${user}:a-long-password`);
+    await plane.etcdctl('user', 'grant-role', user, 'root');
+  }
+  await plane.etcdctl('auth', 'enable');
+  await fillWithHistory();
+  const line = (await expectRow('etcd refused access')).replace('NAME:PASSWORD', 'root:a-long-password');
+  await run(`echo ${line} >/var/restore/env`);
+  await repair();
+  await assertWritable();
+  await plane.etcdctl('auth', 'disable');
+  await run('rm /var/restore/env');
+});
+
+test('a higher quota lets the command repair a database that is full of live data', async () => {
+  await assert.rejects(writeBallast(plane, 'create', listNames('more', 60)), /database space exceeded/);
+  await setQuota(180 * MIB);
+  await repair();
+  await assertWritable();
+});
+
+test("the guard's static pod can be installed at NOSPACE, repairs etcd, and notifies", async () => {
+  await release.change({
+    guard: { enabled: true, minPause: '0s', staticPod: { enabled: true, every: '3s' } },
+  });
+  await fillWithHistory();
+  release.webhook.take();
+  assertMentions(await placeOn(host, programs), `installed /etc/kubernetes/manifests/${GUARD}.yaml`);
+  await poll('the notification', async () => release.webhook.take().length > 0);
+  await poll('the rescue', () => assertWritable().then(() => true));
+});

@@ -1,0 +1,139 @@
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { readFile, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { read } from '../support/docs/pages.ts';
+import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
+import type { Host } from '../support/kubernetes/network.ts';
+import { apply } from '../support/kubernetes/pods.ts';
+import { runProgram } from '../support/process/run-program.ts';
+import { startWebhook } from '../support/run/webhook.ts';
+import { startS3 } from '../support/stores/s3-server.ts';
+import { createAuthority } from '../support/tls/pki.ts';
+import { startPushgateway } from '../support/tools/pushgateway.ts';
+import { age } from '../support/tools/tools.ts';
+import { freePort } from '../support/util/free-port.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { buildSecret } from './objects.ts';
+import { install, NAMESPACE, upgrade } from './release.ts';
+
+/** The release of full-values.yaml, with the servers and Secrets that it needs. */
+
+// The nodes' shells inherit this environment, and the node script prefers an exported variable to the release's.
+for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
+
+type Cluster = Pick<ControlPlane, 'env' | 'kubectl' | 'kubectlWithInput'>;
+
+export type FullRelease = Awaited<ReturnType<typeof installFullRelease>>;
+
+/**
+ * @param address this machine's address, as the pods reach it
+ * @param own the values that depend on the cluster
+ */
+export async function installFullRelease(
+  stack: AsyncDisposableStack,
+  cluster: Cluster,
+  address: string,
+  own: object = {},
+) {
+  const { path: folder } = stack.use(await scratchFolder('full-release'));
+  async function startStore(name: string) {
+    const authority = await createAuthority(join(folder, name), name);
+    const tls = await authority.server({ name, hosts: [address] });
+    const credentials = { accessKeyId: name, secretAccessKey: randomBytes(16).toString('hex') };
+    const server = stack.use(await startS3({ host: address, tls, credentials }));
+    const secret = {
+      AWS_ACCESS_KEY_ID: credentials.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: credentials.secretAccessKey,
+      'ca.crt': await readFile(authority.ca, 'utf8'),
+    };
+    await apply(cluster, buildSecret(NAMESPACE, name, secret));
+    return { server, secret };
+  }
+  const [first, second] = [await startStore('first-store'), await startStore('second-store')];
+  const webhook = stack.use(await startWebhook(address));
+  const pushgateway = stack.use(await startPushgateway(address));
+  const monitor = await startMonitor(stack, address);
+  const sinks = {
+    webhook: webhook.env.NOTIFY_WEBHOOK_URL,
+    heartbeat: `${monitor}/run`,
+    'backup-heartbeat': `${monitor}/backup`,
+  };
+  await apply(cluster, buildSecret(NAMESPACE, 'sinks', sinks));
+
+  const key = await runProgram(await age('age-keygen'), []);
+  const keyFile = join(folder, 'backup-key.txt');
+  await writeFile(keyFile, key);
+  await apply(cluster, buildSecret(NAMESPACE, 'drill-key', { 'identity.txt': key }));
+  const variables: Record<string, string | undefined> = {
+    FIRST_STORE: first.server.url,
+    SECOND_STORE: second.server.url,
+    PUSHGATEWAY: pushgateway.url,
+    RECIPIENT: /age1\w+/.exec(key)?.[0],
+  };
+  const file = join(folder, 'values.yaml');
+  const template = read('test/e2e/full-values.yaml');
+  await writeFile(
+    file,
+    template.replaceAll(/\$\{(\w+)\}/g, (_, name: string) => variables[name] ?? assert.fail(name)),
+  );
+  // `install` would turn the guard off.
+  const base = { guard: { enabled: true }, ...own };
+  await install(cluster, { file, values: base });
+  return {
+    first,
+    second,
+    webhook,
+    keyFile,
+    /** Upgrades to the full values, with these changes. */
+    change: (values: object = {}) => upgrade(cluster, { file, values: { ...base, ...values } }),
+  };
+}
+
+/** Accepts heartbeats. @returns its URL */
+async function startMonitor(stack: AsyncDisposableStack, address: string): Promise<string> {
+  const port = await freePort();
+  const server = createServer((request, response) => request.resume().on('end', () => response.end()));
+  await once(server.listen(port, address), 'listening');
+  stack.defer(() => server.close().closeAllConnections());
+  return `http://${address}:${port}`;
+}
+
+/** Runs place.sh on a node with the manual's commands. @param path has kubectl */
+export function placeOn(host: Pick<Host, 'inside'>, path: string): Promise<string> {
+  const [, commands = ''] =
+    /```console\n(kubectl [^]*?)```/.exec(read('docs/node-script.md')) ?? assert.fail();
+  const PATH = `PATH=/usr/local/sbin:${path}:${process.env.PATH}`;
+  // The last command is `status`, which exits with 5 at NOSPACE.
+  const script = `${commands.replaceAll(/ +#.*/g, '').trimEnd()} || [ $? = 5 ]`;
+  return host.inside('env', PATH, 'bash', '-ec', `exec 2>&1; cd /run\n${script}`);
+}
+
+export const BALLAST = 'ballast';
+
+/** Writes one ConfigMap of 1 MB for each name. Compression saves only a quarter of it. */
+export async function writeBallast(
+  cluster: Cluster,
+  verb: 'create' | 'replace',
+  names: string[],
+): Promise<void> {
+  const items = names.map((name) => ({
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata: { name, namespace: BALLAST, labels: { group: name.replace(/-\d+$/, '') } },
+    data: { value: randomBytes(750_000).toString('base64') },
+  }));
+  const list = JSON.stringify({ apiVersion: 'v1', kind: 'List', items });
+  await cluster.kubectlWithInput(list, verb, '--validate=false', '--filename=-');
+}
+
+export const listNames = (group: string, count: number): string[] =>
+  Array.from({ length: count }, (_, index) => `${group}-${index}`);
+
+/** Adds a little more than 100 MiB of live data. */
+export async function addBallast(cluster: Cluster): Promise<void> {
+  await cluster.kubectl('create', 'namespace', BALLAST);
+  await writeBallast(cluster, 'create', listNames('data', 105));
+}
