@@ -6,16 +6,17 @@ import { after, before, test } from 'node:test';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { runProgram } from '../support/process/run-program.ts';
-import { age, helm, kubernetes } from '../support/tools/tools.ts';
+import { helm, kubernetes } from '../support/tools/tools.ts';
 import { freePort } from '../support/util/free-port.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { addBallast, type FullRelease, installFullRelease } from './full-release.ts';
 import { PAUSE } from './images.ts';
 import { buildCrd, buildNamespace, buildSecret } from './objects.ts';
-import { completeJob, install, NAMESPACE, upgrade } from './release.ts';
+import { completeJob, NAMESPACE } from './release.ts';
 import { readRunbook, type Runbook } from './runbook.ts';
 
-/** Recovers deleted and changed objects with the commands of docs/recover-one-object.md. */
+/** Recovers deleted and changed objects with the commands of docs/recover-one-object.md, and full-values.yaml. */
 
 const SHOP = 'shop';
 const CRD = 'carts.shop.example.com';
@@ -35,6 +36,7 @@ let node: Node;
 let home: string;
 let programs: string;
 let runbook: Runbook;
+let release: FullRelease;
 
 before(async () => {
   node = stack.use(await startNode({ taint: false, kubeApiServerImage: true }));
@@ -42,9 +44,12 @@ before(async () => {
   await symlink(await kubernetes('kubectl'), join(programs, 'kubectl'));
   await symlink(await helm(), join(programs, 'helm'));
   home = node.folder;
-  const env = { HOME: home, KUBECONFIG: node.kubeconfig };
+  release = await installFullRelease(stack, node, node.address, {
+    etcd: { dataDir: node.etcd.member(0).dataDir },
+  });
+  const env = { HOME: home, KUBECONFIG: node.kubeconfig, RECOVER_IDENTITY: release.keyFile };
   runbook = await readRunbook(programs, { page: 'docs/recover-one-object.md', env });
-  await install(node, { values: { suspend: true } });
+  await addBallast(node);
   await fillShop();
   await completeJob(node, 'run');
   await saveScript(home);
@@ -81,10 +86,6 @@ test('a start that a LimitRange refuses fails with the reason, also if it is ter
 
 test('on a cluster with only control-plane nodes, the advised command starts the server', async () => {
   const taint = 'node-role.kubernetes.io/control-plane:NoSchedule';
-  // Backups on the node's disk would make the pod tolerate the taint.
-  const noTolerations = `--patch=[{"op":"remove","path":"/spec/jobTemplate/spec/template/spec/tolerations"}]`;
-  await upgrade(node, { values: { suspend: true, browse: { enabled: true } } });
-  await node.kubectl('-n', NAMESPACE, 'patch', 'cronjob/etcd-upkeep-browse', '--type=json', noTolerations);
   await node.kubectl('taint', 'nodes', '--all', taint);
   try {
     const failure = await follow(START).then(assert.fail, String);
@@ -92,7 +93,6 @@ test('on a cluster with only control-plane nodes, the advised command starts the
     assert.match(await runbook.follow(machine, START, { edit: () => `cd\n${advised}` }), /^shop +Active/m);
   } finally {
     await node.kubectl('taint', 'nodes', '--all', `${taint}-`);
-    await upgrade(node, { values: { suspend: true } });
   }
 });
 
@@ -102,7 +102,8 @@ test('the temporary API server serves the objects of the backup, and a second at
 
 test('another user can recover objects at the same time, and clean up first', async () => {
   const otherHome = stack.use(await scratchFolder('home')).path;
-  const env = { HOME: otherHome, KUBECONFIG: node.kubeconfig, RECOVER_PORT: String(await freePort()) };
+  const own = { HOME: otherHome, RECOVER_PORT: String(await freePort()) };
+  const env = { ...own, KUBECONFIG: node.kubeconfig, RECOVER_IDENTITY: release.keyFile };
   const other = await readRunbook(programs, { page: 'docs/recover-one-object.md', env });
   await saveScript(otherHome);
   assert.match(await followAs(other, START), /^shop +Active/m);
@@ -183,15 +184,13 @@ test('a repeated recovery resets changed objects; a Service whose IP is taken is
   assert.match(address, /^10\.96\.0\.(?!77$)\d+$/);
 });
 
-test('an encrypted backup opens with the advised option', async () => {
-  const key = await runProgram(await age('age-keygen'), []);
-  await writeFile(join(home, 'backup-key.txt'), key);
-  await upgrade(node, { values: { suspend: true, backup: { ageRecipients: key.match(/age1\w+/) } } });
-  await completeJob(node, 'encrypted');
+const withoutKey = (block: string) => `cd\nunset RECOVER_IDENTITY\n${block.trim()}`;
 
-  const failure = await follow(START).then(assert.fail, String);
+test('an encrypted backup opens with the advised option', async () => {
+  await release.change({ drill: { enabled: false, ageIdentity: { existingSecret: '' } } });
+  const failure = await runbook.follow(machine, START, { edit: withoutKey }).then(assert.fail, String);
   const [, option] = /\[backup-key-missing\][^]*(--\S+) FILE/.exec(failure) ?? assert.fail(failure);
-  const edit = (block: string) => `cd\n${block.trim()} ${option} backup-key.txt`;
+  const edit = (block: string) => `${withoutKey(block)} ${option} ${release.keyFile}`;
   assert.match(await runbook.follow(machine, START, { edit }), /\.age is ready[^]*^shop +Active/m);
 });
 
@@ -200,7 +199,7 @@ test('the cleanup after an object recovery leaves nothing behind', async () => {
   assert.ok(!existsSync(join(home, 'recover')));
   assert.deepEqual(await listBrowseJobs(), []);
   const cronJobs = await node.kubectl('-n', NAMESPACE, 'get', 'cronjobs', '--output=name');
-  assert.equal(cronJobs, 'cronjob.batch/etcd-upkeep\n');
+  assert.doesNotMatch(cronJobs, /browse|read-backup/);
   assert.doesNotMatch(await node.kubectl('-n', NAMESPACE, 'get', 'secrets', '--output=name'), /read-backup/);
 });
 
