@@ -119,6 +119,8 @@ test('/var/restore/env overrides the release, exported variables override both, 
 });
 
 test('Ctrl+C at a prompt exits with 130', async () => {
+  // `delete` refuses the only backup without a prompt.
+  await run('etcd-upkeep backup');
   const { child, ended } = await openPrompt();
   child.stdin.write('\x03');
   assert.deepEqual(await ended, [130, null]);
