@@ -8,7 +8,7 @@ import { MIB } from '../support/util/units.ts';
 import { poll } from './api.ts';
 import { addBallast, BALLAST, installFullRelease, listNames, placeOn, writeBallast } from './full-release.ts';
 import { completeJob, createJob, RELEASE } from './release.ts';
-import { createPrograms, getHost, IMAGES, installNodeScript } from './restore-setup.ts';
+import { checkMembers, createPrograms, getHost, IMAGES, installNodeScript } from './restore-setup.ts';
 import { readRunbook } from './runbook.ts';
 
 /**
@@ -32,20 +32,26 @@ const run = (script: string): Promise<string> =>
 await setQuota(140 * MIB);
 const release = await installFullRelease(stack, plane, GATEWAY);
 await addBallast(plane);
-await completeJob(plane, 'run');
-// The node script takes its settings from the newest container, which is usually that of an hourly backup.
-await completeJob(plane, 'hourly', `${RELEASE}-backup`);
+// The node script takes its settings from the newest container. After the installation guide, that is a dry run.
+await release.change({ dryRun: true, logFormat: 'text' });
+await completeJob(plane, 'dry');
+await release.change();
 await installNodeScript(host);
 
-/** Sets the quota as "Prevention" says, and waits until kubelet has restarted etcd. */
+/** Sets the quota as "Prevention" says. */
 async function setQuota(bytes: number): Promise<void> {
-  const script = `/--quota-backend-bytes/d; s/^\\( *\\)- etcd$/&\\n\\1- --quota-backend-bytes=${bytes}/`;
-  await run(`cd /etc/kubernetes; old=$(pgrep -x etcd)
-    sed '${script}' manifests/etcd.yaml >etcd.yaml
+  const flag = `--quota-backend-bytes=${bytes}`;
+  await run(`cd /etc/kubernetes
+    sed -e /--quota-backend-bytes/d -e 's/^\\( *\\)- etcd$/&\\n\\1- ${flag}/' manifests/etcd.yaml >etcd.yaml
     mv etcd.yaml manifests/
-    until pgrep -x etcd | grep -qvx $old; do sleep 0.5; done`);
+    until pgrep -ax etcd | grep -qe ${flag}; do sleep 1; done`);
   await poll('etcd is back', () => plane.kubectl('get', '--raw', '/api/v1/namespaces/default'));
 }
+
+/** Sends a signal to etcd in the middle of its next defragmentation. */
+const interruptDefragmentation = (signal: 'KILL' | 'STOP'): Promise<string> =>
+  run(`etcd=$(pgrep -x etcd)
+    until compgen -G '/var/lib/etcd/member/snap/db.tmp.*'; do sleep 0.01; done; kill -${signal} $etcd`);
 
 /** One client overwrites one ConfigMap until etcd refuses it. */
 async function fillWithHistory(): Promise<void> {
@@ -92,15 +98,6 @@ test('place.sh works at NOSPACE, the command then needs no fix, and a normal run
   // That run is now the newest source of settings.
   const [first, copies] = [await run('etcd-upkeep list'), await run('etcd-upkeep list --store copy')];
   assert.deepEqual(copies.match(/^\d{8}T\S+/gm), first.match(/^\d{8}T\S+/gm));
-});
-
-test('after a dry run on the node, the command still repairs etcd', async () => {
-  await release.change({ dryRun: true, logFormat: 'text' });
-  await completeJob(plane, 'dry');
-  await release.change();
-  await fillWithHistory();
-  assertMentions(await repair(), '"outcome":"ok"');
-  await assertWritable();
 });
 
 test('a second command is busy until the first one has repaired etcd', async () => {
@@ -159,6 +156,22 @@ test('if etcd refuses the certificate, a password in /var/restore/env works', as
   await run('rm /var/restore/env');
 });
 
+test('if etcd is killed or hangs during the defragmentation, the row applies, and the command can be repeated', async () => {
+  await fillWithHistory();
+  await Promise.all([expectRow('its response was lost'), interruptDefragmentation('KILL')]);
+  await poll('the health check shows only the alarm', () =>
+    checkMembers(run, host.name).then(assert.fail, (error) => String(error).includes('Alarm(s): NOSPACE')),
+  );
+  const impatient = 'DEFRAG_TIMEOUT=2s ETCDCTL_COMMAND_TIMEOUT=5s';
+  try {
+    await Promise.all([expectRow('it has not responded since', impatient), interruptDefragmentation('STOP')]);
+  } finally {
+    await run('kill -CONT $(pgrep -x etcd)');
+  }
+  await repair();
+  await assertWritable();
+});
+
 test('a higher quota lets the command repair a database that is full of live data', async () => {
   await assert.rejects(writeBallast(plane, 'create', listNames('more', 60)), /database space exceeded/);
   await setQuota(180 * MIB);
@@ -174,5 +187,13 @@ test("the guard's static pod can be installed at NOSPACE, repairs etcd, and noti
   release.webhook.take();
   assertMentions(await placeOn(host, programs), `installed /etc/kubernetes/manifests/${GUARD}.yaml`);
   await poll('the notification', async () => release.webhook.take().length > 0);
+  await poll('the rescue', () => assertWritable().then(() => true));
+});
+
+test('the installed guard starts no run while etcd has space, and repairs it again', async () => {
+  // kubectl logs needs the mirror pod. kubelet could not create it at NOSPACE, and retries only after a minute.
+  const log = `${host.folder}/kubelet/logs/*${GUARD}*/*/*.log`;
+  await poll('a check without a run', () => run(`grep '"msg":"no run is needed"' ${log}`));
+  await fillWithHistory();
   await poll('the rescue', () => assertWritable().then(() => true));
 });
