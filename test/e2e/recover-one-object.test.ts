@@ -220,7 +220,7 @@ const follow = (heading: string, object?: string) => followAs(runbook, heading, 
 /** Saves the script that the page downloads. */
 async function saveScript(directory: string): Promise<void> {
   const page = await readFile(join(REPOSITORY, 'docs/recover-one-object.md'), 'utf8');
-  const [, path = ''] = /^curl \S+ https:\S+\/main\/(\S+)$/m.exec(page) ?? [];
+  const [, path = ''] = /^curl \S+ https:\S+\/v\d[^/]*\/(\S+)$/m.exec(page) ?? [];
   const script = await readFile(join(REPOSITORY, path), 'utf8');
   await writeFile(join(directory, basename(path)), script);
 }
