@@ -40,6 +40,8 @@ annotations:
     - kind: fixed
       description: The README and SECURITY.md state the exceptions to their guarantees, and the installation guide lists what the chart installs.
     - kind: fixed
+      description: After a dry run, the node script inherited `DRY_RUN`, so the command for a full database succeeded without a repair.
+    - kind: fixed
       description: Helm's note about `keepDaily` could undo the advice for `store-full`.
     - kind: fixed
       description: A member whose snapshot shows a damaged database is reported with exit code 5. HashKV or a defragmentation could crash it.
