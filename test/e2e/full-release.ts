@@ -88,7 +88,8 @@ export async function installFullRelease(
     webhook,
     keyFile,
     /** Upgrades to the full values, with these changes. */
-    change: (values: object = {}) => upgrade(cluster, { file, values: { ...base, ...values } }),
+    change: (values: object = {}, ...args: string[]) =>
+      upgrade(cluster, { file, values: { ...base, ...values }, args }),
   };
 }
 

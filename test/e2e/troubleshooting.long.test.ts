@@ -7,9 +7,17 @@ import { apply } from '../support/kubernetes/pods.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { poll } from './api.ts';
 import { addBallast, BALLAST, installFullRelease } from './full-release.ts';
-import { buildSecret } from './objects.ts';
+import { buildEtcdSecret, buildSecret } from './objects.ts';
 import { openShell } from './plugin.ts';
-import { completeJob, createJob, NAMESPACE, RELEASE, runJob, waitForDescription } from './release.ts';
+import {
+  completeJob,
+  createJob,
+  listJobPods,
+  NAMESPACE,
+  RELEASE,
+  runJob,
+  waitForDescription,
+} from './release.ts';
 
 /** Follows docs/troubleshooting.md with full-values.yaml. */
 
@@ -20,6 +28,7 @@ const etcd = { dataDir: node.etcd.member(0).dataDir };
 const release = await installFullRelease(stack, node, node.address, { etcd, backoffLimit: 0 });
 const type = await openShell(node, await node.makeFolder('checkout'));
 await addBallast(node);
+await apply(node, await buildEtcdSecret(NAMESPACE, 'etcd', node.etcd));
 afterEach(() => node.kubectl('-n', NAMESPACE, 'delete', 'jobs', '--all', '--cascade=foreground'));
 
 const setSecret = (name: string, data: Record<string, string>) =>
@@ -107,11 +116,80 @@ for (const [index, [row, message, values]] of MISTAKES.entries()) {
   });
 }
 
-const find = (pattern: RegExp): string =>
-  pattern.exec(read('docs/install.md'))?.[0] ?? assert.fail(`${pattern}`);
-
 const waitForRuns = (text: string) =>
   poll(`runs shows ${text}`, async () => (await type('kubectl etcd-upkeep runs')).includes(text));
+
+const NON_ROOT = { podSecurityContext: { runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 } };
+const WITH_SECRET = { etcd: { ...etcd, tls: { existingSecret: 'etcd' } } };
+
+async function expectFailure(name: string, values: object, code: string): Promise<void> {
+  await release.change(values);
+  assertMentions(String((await runJob(node, name)).pods[0]?.message), code);
+}
+
+test('the rows for a key that the pod cannot read work', async (t) => {
+  const key = '/etc/kubernetes/pki/etcd/healthcheck-client.key';
+  t.after(() => node.inside('chown', '0', key));
+  await node.inside('chown', '999', key);
+  await expectFailure('root', {}, 'config-invalid');
+  await release.change({ securityContext: { capabilities: { add: ['DAC_OVERRIDE'] } } });
+  await completeJob(node, 'capable');
+
+  await expectFailure('user', NON_ROOT, 'config-invalid');
+  await release.change({ ...NON_ROOT, ...WITH_SECRET });
+  await completeJob(node, 'with-secret');
+});
+
+test('the rows for a directory that the pod cannot write to work', async () => {
+  const hostPath = await node.makeFolder('store');
+  const backup = { store: 'file:///backups', s3: null, hostPath };
+  await node.inside('sh', '-c', `chown 999:999 ${hostPath}; chmod 700 ${hostPath}`);
+  await expectFailure('root', { backup }, 'store-access-denied');
+  await node.inside('chmod', '-R', 'g+rwX', hostPath);
+  await release.change({ backup, podSecurityContext: { supplementalGroups: [999] } });
+  await completeJob(node, 'in-group');
+
+  await expectFailure('user', { backup, ...NON_ROOT, ...WITH_SECRET }, 'store-access-denied');
+  await node.inside('chown', '-R', '1000', hostPath);
+  await completeJob(node, 'owner');
+});
+
+test('the row for Pod Security leads to a pod that is admitted', async (t) => {
+  const label = (text: string) =>
+    node.kubectl('label', 'namespace', NAMESPACE, `pod-security.kubernetes.io/${text}`);
+  t.after(() => label('enforce-'));
+  await release.change();
+  await label('enforce=baseline');
+  await createJob(node, 'refused');
+  await waitForRuns('violates PodSecurity');
+  await release.change({
+    hostNetwork: false,
+    etcd: { endpoints: [`https://${node.address}:2379`], tls: { existingSecret: 'etcd' }, dataDir: '' },
+    backup: { files: [] },
+    metrics: { textfile: { enabled: false } },
+  });
+  await createJob(node, 'admitted');
+  await poll('a pod', async () => (await listJobPods(node, 'admitted')).length > 0);
+});
+
+test('a run follows one that has exceeded its deadline, and an upgrade follows a manual change', async () => {
+  await release.change({ activeDeadlineSeconds: 2 });
+  assert.equal((await runJob(node, 'late')).reason, 'DeadlineExceeded');
+  await node.kubectl(
+    '-n',
+    NAMESPACE,
+    'patch',
+    'cronjob',
+    RELEASE,
+    '--patch={"spec":{"schedule":"1 1 * * *"}}',
+  );
+  await assert.rejects(release.change(), /conflict with "kubectl-patch"/);
+  await release.change({}, '--force-conflicts');
+  await type('kubectl etcd-upkeep run');
+});
+
+const find = (pattern: RegExp): string =>
+  pattern.exec(read('docs/install.md'))?.[0] ?? assert.fail(`${pattern}`);
 
 test("runs shows a cordoned node, and the manual's toleration works", async (t) => {
   t.after(() => node.kubectl('uncordon', node.name));
