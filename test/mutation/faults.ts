@@ -198,7 +198,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'loss-reports-alarm-of-clone',
     file: 'src/backup/loss/decide.ts',
-    find: 'isNew || raisedBy === undefined',
+    find: 'ids.includes(raisedBy)',
     replace: 'true',
     tests: ['test/unit/backup/loss-other-ids.test.ts'],
   },

@@ -199,13 +199,15 @@ export class Judge {
 
   /** The manual promises to keep the oldest hold, the two most recent ones, and the one with the most keys. */
   #markSurplus(): void {
-    const names = [...this.#holds]
-      .toSorted(([a, one], [b, other]) => one - other || a.localeCompare(b))
-      .map(([name]) => name);
     const getSize = (name: string): number => this.#stats.get(name)?.size ?? 0;
-    const largest = names.toSorted((a, b) => getSize(b) - getSize(a))[0];
-    for (const [name, loss] of this.#open)
-      loss.isSurplus ||= name !== largest && names.slice(1, -2).includes(name);
+    const byBackup = [...this.#holds.keys()].toSorted();
+    // The two differ if a node learns of a loss late.
+    const byAlarm = byBackup.toSorted((a, b) => Number(this.#holds.get(a)) - Number(this.#holds.get(b)));
+    for (const names of [byBackup, byAlarm]) {
+      const largest = names.toSorted((a, b) => getSize(b) - getSize(a))[0];
+      for (const [name, loss] of this.#open)
+        loss.isSurplus ||= name !== largest && names.slice(1, -2).includes(name);
+    }
   }
 
   #markUnseen(): void {
@@ -295,7 +297,9 @@ export class Judge {
   }
 
   #checkCompaction(kind: RunKind, found: RealLoss | undefined, { waits, isFinished }: RunResult): void {
-    this.#mustWait = isFinished && (this.#mustWait || Boolean(found?.namedOn.size && !found.isUntraced));
+    this.#mustWait =
+      isFinished &&
+      (this.#mustWait || Boolean(found?.namedOn.size && !found.isUntraced && !found.isOutgrown));
     if (kind === 'backup') return;
     if (kind === 'run' && isFinished && (waits ? this.#waitsLeft === 0 : this.#mustWait))
       this.report('compaction');

@@ -102,14 +102,12 @@ function mayBeInHistory({ current }: Knowledge, loss: Loss, all: readonly Loss[]
 /** Lists the losses in the manifests and in etcd, and those that only a hold in a store shows. */
 function listRecorded(knowledge: Knowledge): Loss[] {
   const { first, copy = EMPTY_STORE, records = [], now } = knowledge;
-  const passedOn = [first, copy, ...records]
-    .flatMap(({ losses }) => losses)
-    .filter(
-      ({ state, noticedAt }) =>
-        state !== 'possible' || now.getTime() - Date.parse(noticedAt) < POSSIBLE_LOSS_MS,
-    );
-  const held = [first, copy].flatMap((store) => listOwnHolds(knowledge, store));
-  return mergeLosses([...passedOn, ...held]).map((loss) => applyReleases(knowledge, loss));
+  const stored = [first, copy].flatMap((store) => listOwnLosses(knowledge, store));
+  const recent = [...stored, ...records.flatMap(({ losses }) => losses)].filter(
+    ({ state, noticedAt }) =>
+      state !== 'possible' || now.getTime() - Date.parse(noticedAt) < POSSIBLE_LOSS_MS,
+  );
+  return mergeLosses(recent).map((loss) => applyReleases(knowledge, loss));
 }
 
 /** Lists the losses that the holds show. */
@@ -123,15 +121,21 @@ function listHolds(store: StoreKnowledge): Loss[] {
 }
 
 /**
- * An alarm belongs to the cluster that raised it. A cluster that is new to a store may be that one after a restore by hand, so
- * it takes over all alarms there.
+ * An alarm belongs to the cluster that raised it. A cluster without backups here may be that one after a restore by hand, so
+ * it takes over all alarms.
  */
-function listOwnHolds({ clusterId, current, first }: Knowledge, store: StoreKnowledge): Loss[] {
+function listOwnLosses({ clusterId, current, first }: Knowledge, store: StoreKnowledge): Loss[] {
   const reference = current ?? first.backups.find(({ cluster }) => cluster.id === clusterId);
-  const own = store.backups.filter((backup) => reference && areRelated(backup, reference));
-  const isNew = own.every(({ uncompared }) => uncompared);
+  const own = [...first.backups, ...store.backups].filter(
+    (backup) => reference && areRelated(backup, reference),
+  );
+  if (own.every(({ uncompared }) => uncompared))
+    return [...store.losses, ...store.otherLosses, ...listHolds(store)];
   const ids = [reference, ...own].flatMap((one) => [one?.cluster.id, ...(one?.lineage?.predecessors ?? [])]);
-  return listHolds(store).filter(({ raisedBy }) => isNew || raisedBy === undefined || ids.includes(raisedBy));
+  return [
+    ...store.losses,
+    ...listHolds(store).filter(({ raisedBy }) => raisedBy === undefined || ids.includes(raisedBy)),
+  ];
 }
 
 /** Describes a loss of which only the hold is known. Its time is earlier than that of any release or recorded loss. */

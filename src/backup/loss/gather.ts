@@ -76,11 +76,10 @@ export async function readStoreKnowledge(
     const facts = await read(entry);
     if (facts && !facts.uncompared && facts.cluster.id === reference?.cluster.id) break;
   }
-  // A cluster that is new to the store may have replaced the last one, by a restore that left no lineage.
-  if (![...backups.values()].some((facts) => reference && areRelated(facts, reference)))
-    losses.push(...(newestLosses ?? []));
+  const hasOwn = [...backups.values()].some((facts) => reference && areRelated(facts, reference));
+  const otherLosses = hasOwn ? [] : (newestLosses ?? []);
 
-  const open = [...losses, ...(wanted.losses ?? [])].filter(({ state }) => state !== 'ended');
+  const open = [...losses, ...otherLosses, ...(wanted.losses ?? [])].filter(({ state }) => state !== 'ended');
   const names = new Set([
     ...open.map(({ backup }) => backup),
     ...listLossHolds(listing).map(({ name }) => name),
@@ -95,6 +94,7 @@ export async function readStoreKnowledge(
     listing,
     backups: [...backups.values()].toSorted((a, b) => compareNames(b.name, a.name)),
     losses: passedOn,
+    otherLosses,
     releasedUpTo: await readReleaseTimes(store, released),
     raisedBy: await readHoldOwners(store, listLossHolds(listing)),
   };

@@ -31,6 +31,8 @@ export interface StoreKnowledge {
   backups: readonly BackupFacts[];
   /** The losses that those manifests record. */
   losses: readonly Loss[];
+  /** The losses in the newest manifest, if the store has no backup of the cluster in question. */
+  otherLosses: readonly Loss[];
   /** By backup: its release ends the losses that were noticed up to this time. Missing if the file has no time. */
   releasedUpTo: ReadonlyMap<string, number>;
   /** By held backup: the ID of the cluster that noticed the loss. Missing for holds of earlier versions. */
@@ -41,6 +43,7 @@ export const EMPTY_STORE: StoreKnowledge = {
   listing: [],
   backups: [],
   losses: [],
+  otherLosses: [],
   releasedUpTo: new Map(),
   raisedBy: new Map(),
 };

@@ -50,7 +50,9 @@ function describeLack(
   if (wipe) return missingKeys ?? wipe;
   if (last.cluster.name !== next.cluster.name) return undefined;
 
-  // An etcd that starts empty for the second time can look like a continuation of the first time. So does a smaller cluster.
+  // An etcd that starts empty can pass the revision of `previous`. But a cluster that is merely smaller than another lacks keys too.
+  const mayBeWiped =
+    next.revision < last.revision || (previous && describeMissingKeys(previous, next, threshold));
   const existedBefore = known.some(
     ({ cluster, baseline, lineage }) =>
       cluster.id === last.cluster.id &&
@@ -58,5 +60,5 @@ function describeLack(
       baseline !== lineage?.backup &&
       isOlder(baseline, previous?.name ?? baseline),
   );
-  return next.revision < last.revision && !existedBefore ? missingKeys : undefined;
+  return mayBeWiped && !existedBefore ? missingKeys : undefined;
 }

@@ -38,6 +38,19 @@ testHistory(
   },
 );
 
+testHistory(
+  'an etcd that started empty has passed all earlier revisions',
+  { ...ONE_STORE, isCompacted: true },
+  async (world) => {
+    world.restoreByHand((await world.run('cp-1')).name, false);
+    await world.run('cp-1');
+    const { name } = await world.run('cp-1');
+    world.wipe();
+    world.churn({ pods: 100_000 });
+    assert.equal(listNames(await world.run('cp-1'))[0], name);
+  },
+);
+
 testHistory('an open alarm survives a restore by hand, and then a wipe', ONE_STORE, async (world) => {
   world.restoreByHand((await world.run('cp-1')).name);
   const { name } = await world.run('cp-1');
@@ -47,6 +60,18 @@ testHistory('an open alarm survives a restore by hand, and then a wipe', ONE_STO
   world.wipe();
   assert.ok(listNames(await world.run('cp-1')).includes(name));
 });
+
+testHistory(
+  "a second store that has only a clone's backups passes on no alarm",
+  TWO_STORES,
+  async (world) => {
+    world.setState('copy', 'down');
+    await world.run('cp-1');
+    world.setState('copy', 'up');
+    await world.runClone({ deletesMost: true });
+    assert.deepEqual(listNames(await world.run('cp-1')), []);
+  },
+);
 
 for (const isByHand of [true, false])
   for (const runs of [0, 1])
