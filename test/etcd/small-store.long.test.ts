@@ -99,13 +99,13 @@ test('nothing is deleted if the newest backup is damaged, and delete is the way 
 test('the last backup before a loss that another node found stays, although no rule keeps it', async () => {
   await using shrinking = await startCluster();
   await fill(shrinking, { keys: 40, valueBytes: 100_000 });
-  await fill(shrinking, { prefix: '/registry/pods/', keys: 200, valueBytes: 10 });
+  await fill(shrinking, { prefix: '/registry/secrets/', keys: 200, valueBytes: 10 });
   await using store = await createSmallStore({ ...shrinking.env, NODE_NAME: 'a' });
   await using other = await scratchFolder('other');
   const onOtherNode = { NODE_NAME: 'b', BACKUP_STORE: other.path };
   await store.takeBackups(2);
   await store.succeed(onOtherNode);
-  await shrinking.etcdctl('del', '--prefix', '/registry/pods/');
+  await shrinking.etcdctl('del', '--prefix', '/registry/secrets/');
   for (const node of [onOtherNode, {}, {}]) await store.succeed(node);
   const before = await listInOrder(store);
   await store.fail();
