@@ -131,7 +131,12 @@ function listOwnLosses({ clusterId, current, first }: Knowledge, store: StoreKno
   );
   if (own.every(({ uncompared }) => uncompared))
     return [...store.losses, ...store.otherLosses, ...listHolds(store)];
-  const ids = [reference, ...own].flatMap((one) => [one?.cluster.id, ...(one?.lineage?.predecessors ?? [])]);
+  // This includes the ID of a restore that was undone.
+  const family = store.backups.filter((backup) => own.some((one) => areRelated(backup, one)));
+  const ids = [reference, ...own, ...family].flatMap((one) => [
+    one?.cluster.id,
+    ...(one?.lineage?.predecessors ?? []),
+  ]);
   return [
     ...store.losses,
     ...listHolds(store).filter(({ raisedBy }) => raisedBy === undefined || ids.includes(raisedBy)),

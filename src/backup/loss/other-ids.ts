@@ -52,7 +52,8 @@ function describeLack(
 
   // An etcd that starts empty can pass the revision of `previous`. But a cluster that is merely smaller than another lacks keys too.
   const mayBeWiped =
-    next.revision < last.revision || (previous && describeMissingKeys(previous, next, threshold));
+    next.revision < last.revision ||
+    (previous && previous.name === next.baseline && describeMissingKeys(previous, next, threshold));
   const existedBefore = known.some(
     ({ cluster, baseline, lineage }) =>
       cluster.id === last.cluster.id &&

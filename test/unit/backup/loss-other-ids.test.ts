@@ -73,6 +73,17 @@ testHistory(
   },
 );
 
+testHistory('an open alarm survives an undo and another restore', NODE_DISKS, async (world) => {
+  const first = await world.run('cp-1', 'run', { hold: 'audit' });
+  world.restore(first.name);
+  const { name } = await world.run('cp-1');
+  world.deleteMost();
+  await world.run('cp-1');
+  world.undo();
+  world.restore(first.name);
+  assert.deepEqual(listNames(await world.run('cp-1')), [name]);
+});
+
 for (const isByHand of [true, false])
   for (const runs of [0, 1])
     testHistory(
