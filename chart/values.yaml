@@ -332,7 +332,7 @@ defrag:
 guard:
   # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Requires `compaction` or `defrag`.
   enabled: true
-  # -- Cron schedule of the checks. If empty, every ten minutes. Kubernetes writes about 110 kB to etcd for each check, and
+  # -- Cron schedule of the checks. If empty, every ten minutes. Kubernetes writes about 120 kB to etcd for each check, and
   # compaction removes nearly all of it. Each check mounts the PVC, if there is one. If that is slow or costs money, check less
   # often.
   schedule: ""
