@@ -116,6 +116,14 @@ test('one broken member rejoins with one command', async () => {
   await assertThreeEqualMembers(plane);
 });
 
+test('a member that reports itself as healthy is replaced', async () => {
+  const [, stop = ''] = /```console\n(mkdir [^]*?)```/.exec(read('docs/troubleshooting.md')) ?? assert.fail();
+  await getHost(plane, 1).inside('bash', '-ec', `${stop}while pgrep -x etcd; do sleep 1; done`);
+  await restoreOn(1, '--join');
+  await poll('all members are healthy', () => checkMembers(first.shell, 'cp-1'));
+  await assertThreeEqualMembers(plane);
+});
+
 test('after a quorum loss under load, no acknowledged write is lost, and only the first node needs --accept', async () => {
   const acknowledged: string[] = [];
   const writer = (async () => {
@@ -140,6 +148,21 @@ test('after a quorum loss under load, no acknowledged write is lost, and only th
   for (const host of others) assert.equal(await host.shell('ls /etc/kubernetes/stopped-for-restore'), '');
   await assertControllersWork(plane, 'newer');
   await assertThreeEqualMembers(plane);
+});
+
+test('a lost node is replaced, and runs go on with its address in the endpoints', async () => {
+  const [second = assert.fail(), lost = assert.fail()] = others;
+  await lost[Symbol.asyncDispose]();
+  const remaining = await connectTo([first, second]);
+  const [, id = ''] =
+    /^(\w+), started, cp-3,/m.exec(await remaining.etcdctl('member', 'list')) ?? assert.fail();
+  await poll('the member is removed', () => remaining.etcdctl('member', 'remove', id));
+  await remaining.kubectl('delete', 'node', 'cp-3');
+  const replacement = stack.use(await installKubeadm(network, 5));
+  await joinNode(replacement, first);
+  others.splice(1, 1, replacement);
+  await assertThreeEqualMembers(await connectTo([first, ...others]));
+  await (await readRunbook(programs)).follow(first, AFTER);
 });
 
 test('after the loss of all nodes, the second store and the age key are enough for kubeadm init on a new machine', async () => {
