@@ -40,6 +40,8 @@ annotations:
     - kind: fixed
       description: The README and SECURITY.md state the exceptions to their guarantees, and the installation guide lists what the chart installs.
     - kind: fixed
+      description: Commands in a shell ignored the S3 endpoint, and other variables that libraries read, in `/etc/etcd-upkeep.env`. A restore on k3s then could not read its bucket.
+    - kind: fixed
       description: After a dry run, the node script inherited `DRY_RUN`, so the command for a full database succeeded without a repair.
     - kind: fixed
       description: Helm's note about `keepDaily` could undo the advice for `store-full`.

@@ -48,6 +48,7 @@ const markLines = (text: string): string => text.replaceAll(/[^\n]*\n/g, '\u001E
 export async function main(context: ProcessContext): Promise<number> {
   const flagVariables = readFlagVariables(context.args);
   const service = await findServiceSettings({ ...context.env, ...flagVariables });
+  if (service) context.exportSettings(service.env);
   const given = { ...context, env: { ...service?.env, ...context.env } };
   if (createEnvironmentReader(given.env).read('MARK_STDERR'))
     given.note = (text) => context.print(markLines(text));

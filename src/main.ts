@@ -38,6 +38,12 @@ if (import.meta.filename.endsWith('.ts'))
 
 const say = (text: string) => new Promise((done) => process.stderr.write(`${text}\n`, done));
 
+/** Starts again with more variables, because Node reads NODE_EXTRA_CA_CERTS only at its start. */
+function restart(args: readonly string[], env: NodeJS.ProcessEnv): void {
+  const command = [process.execPath, ...process.execArgv, import.meta.filename, ...args];
+  process.execve?.(process.execPath, command, { ...process.env, ...env });
+}
+
 // Under the node script, a lost terminal ends a prompt, but not work that is in progress.
 const hangup = new AbortController();
 const nodeState = process.env['ETCD_UPKEEP_NODE'];
@@ -48,9 +54,7 @@ if (nodeState !== undefined && process.env['ETCD_UPKEEP_NODE_LOADED'] === undefi
     const { env, args, cwd, notes } = loadNodeEnvironment(nodeState, process.argv.slice(2));
     await say(notes.join('\n'));
     process.chdir(cwd);
-    // Node reads NODE_EXTRA_CA_CERTS only at its start.
-    const command = [process.execPath, ...process.execArgv, import.meta.filename, ...args];
-    process.execve?.(process.execPath, command, { ...process.env, ...env, ETCD_UPKEEP_NODE_LOADED: 'true' });
+    restart(args, { ...env, ETCD_UPKEEP_NODE_LOADED: 'true' });
   } catch (error) {
     if (!isFailure(error, 'configuration')) throw error;
     await say(`etcd-upkeep: ${formatDiagnostic(toDiagnostic(error))}`);
@@ -78,6 +82,13 @@ async function readLine(): Promise<string | undefined> {
   return undefined;
 }
 
+function exportSettings(settings: NodeJS.ProcessEnv): void {
+  const { NODE_EXTRA_CA_CERTS } = settings;
+  if (NODE_EXTRA_CA_CERTS && process.env['NODE_EXTRA_CA_CERTS'] === undefined)
+    restart(process.argv.slice(2), { NODE_EXTRA_CA_CERTS });
+  for (const [name, value] of Object.entries(settings)) process.env[name] ??= value;
+}
+
 // A reader such as `head` closes the pipe early. Without a listener Node prints a stack trace.
 process.stdout.on('error', (error) => {
   if (getErrorCode(error) !== 'EPIPE') throw error;
@@ -93,6 +104,7 @@ const keepYoungGenerationSmall = (): void => {
 const exitCode = await main({
   args: process.argv.slice(2),
   env: process.env,
+  exportSettings,
   version: packageJson.version,
   holder: `${hostname()}/${process.pid}`,
   stdoutIsTTY: process.stdout.isTTY,

@@ -15,6 +15,8 @@ export interface ProcessContext {
   /** The arguments after the program's name. */
   args: readonly string[];
   env: Environment;
+  /** Adds settings to the process's own environment, where libraries such as the AWS SDK read them. */
+  exportSettings: (settings: Environment) => void;
   version: string;
   /** Identifies this process to someone who finds its lock. */
   holder: string;
@@ -38,7 +40,9 @@ export interface ProcessContext {
 }
 
 /** The process, as a command sees it. Whatever it prints goes through `createOutput`. */
-export interface CommandContext extends Omit<ProcessContext, 'print' | 'note' | 'onCrash'>, Output {
+export interface CommandContext
+  extends Omit<ProcessContext, 'print' | 'note' | 'onCrash' | 'exportSettings'>,
+    Output {
   /** Redacts all other output: the log, the termination message and the sinks. */
   redactor: Redactor;
   /** The store that the command uses. The default is the first one. */

@@ -31,6 +31,7 @@ export async function runInProcess(args: string[], env: Record<string, string> =
     signal: AbortSignal.timeout(120_000),
     onLoaded: () => undefined,
     onWarning: () => undefined,
+    exportSettings: () => undefined,
     onCrash: () => undefined,
   });
   return { code, ...output };
