@@ -30,7 +30,7 @@ export type RestoreOrigin = Pick<Lineage, 'predecessors' | 'backup' | 'source'>;
 
 export const MAX_PREDECESSORS = 20;
 const MAX_NAME_LENGTH = 100;
-const isId = (id: unknown): id is string => typeof id === 'string' && /^[0-9a-f]{1,16}$/.test(id);
+export const isId = (id: unknown): id is string => typeof id === 'string' && /^[0-9a-f]{1,16}$/.test(id);
 
 /** Reads a lineage from parsed JSON. @returns undefined if it is invalid, or belongs to none of these clusters */
 export function parseLineage(value: unknown, ...clusterIds: readonly string[]): Lineage | undefined {

@@ -150,7 +150,9 @@ describe('after a restore by hand', { concurrency: 2 }, () => {
     );
 
     const last = await run();
-    const [, advised = ''] = /^ +etcd-upkeep (diff .*)$/m.exec((await testbed.call(['list'])).stderr) ?? [];
+    const { stderr } = await testbed.call(['list']);
+    assert.ok(stderr.trim().split('data-loss-suspected')[1]?.includes(String(later.clusterId)), stderr);
+    const [, advised = ''] = /^ +etcd-upkeep (diff .*)$/m.exec(stderr) ?? [];
     assert.match((await testbed.call(advised.split(' '))).stdout, /600/);
     assert.match(String((await testbed.follow(later))[0]), /600/);
     assert.deepEqual([last.lost, (await run(staging)).lost], [[], []]);

@@ -203,6 +203,27 @@ export const FAULTS: readonly Fault[] = [
     tests: ['test/unit/backup/loss-other-ids.test.ts'],
   },
   {
+    name: 'loss-opens-by-hold-of-clone',
+    file: 'src/backup/loss/decide.ts',
+    find: "loss.state === 'possible' ? loss :",
+    replace: 'false ? loss :',
+    tests: ['test/unit/backup/loss-other-ids.test.ts'],
+  },
+  {
+    name: 'loss-takes-over-on-each-node',
+    file: 'src/backup/loss/decide.ts',
+    find: 'first.backups : listKnownBackups(knowledge)',
+    replace: 'first.backups : [...first.backups, ...store.backups]',
+    tests: ['test/unit/backup/loss-other-ids.test.ts'],
+  },
+  {
+    name: 'loss-compares-with-stale-clone',
+    file: 'src/backup/loss/other-ids.ts',
+    find: 'isOlder(last.name, next.baseline ?? last.name)',
+    replace: 'false',
+    tests: ['test/unit/backup/loss-other-ids.test.ts'],
+  },
+  {
     name: 'loss-ends-by-earlier-release',
     file: 'src/backup/loss/decide.ts',
     find: ' || noticedAt === current?.startedAt) return false;\n  return (store.releasedUpTo.get(backup) ?? Infinity) >= Date.parse(noticedAt);',

@@ -35,6 +35,10 @@ interface RealLoss {
   isDisowned?: boolean;
   /** How often etcd was wiped or restored since. */
   erasures: number;
+  /** Set if the loss followed a restore that was undone. etcd then shows neither of them. */
+  isUndone?: boolean;
+  /** Set if a run that named the backup has also written its record. */
+  isRecorded?: boolean;
   isForgotten?: boolean;
   isUnseen?: boolean;
   isSurplus?: boolean;
@@ -114,8 +118,10 @@ export class Judge {
   }
 
   /** An undo discards what was written since the restore, so it may raise an alarm, but need not. */
-  onUndo(position: Judge['position']): void {
+  onUndo(position: Judge['position'], undoneId: string): void {
     this.#noteEvent();
+    for (const loss of this.#open.values())
+      loss.isUndone ||= loss.shownBy.content.id === undoneId && loss.good.content.id !== undoneId;
     // If it returns to a wiped etcd, the last backup of the undone cluster is better than the one from before the wipe.
     const isSuperseded = position.isWiped && position.last !== [...this.backups.values()].at(-1);
     this.#replaceData(isSuperseded ? {} : { ...position, isUndone: true });
@@ -160,7 +166,9 @@ export class Judge {
       if (found && !this.backups.has(name)) found.isMistaken = true;
       if (!this.backups.has(name) && !this.#pastAlarms.has(name)) this.#waitsLeft += 1;
       this.#pastAlarms.add(name);
-      if (result.isStored) this.#open.get(name)?.namedOn.add(backup.node);
+      const loss = this.#open.get(name);
+      if (result.isStored) loss?.namedOn.add(backup.node);
+      if (loss && result.isAnnounced) loss.isRecorded = true;
     }
 
     this.#markSurplus();
@@ -185,7 +193,7 @@ export class Judge {
     if (loss === undefined || !this.#open.has(loss.good.name) || this.#world.disk(node).state === 'down')
       return;
     const { name } = loss.good;
-    const mustKnow = loss.namedOn.has(node) || (hasEtcd && loss.isAnnounced && loss.namedOn.size > 0);
+    const mustKnow = loss.namedOn.has(node) || (hasEtcd && loss.isAnnounced && loss.isRecorded);
     const isNamed = names.includes(name)
       ? proposed === name
       : !mustKnow || notes.some((note) => note.includes(name) || note.includes('store cannot be used'));
@@ -321,7 +329,7 @@ export class Judge {
     else if (isForgotten) this.#excuse('forgotten');
     else if (loss.isUnseen && namedOn.size === 0) this.#excuse('unseen');
     else if (isUnaware && !isAnnounced && (rule !== 'kept' || isExpired)) this.#excuse('unreported');
-    else if (isUnaware && erasures > 0 && (rule !== 'kept' || !wasLastOfNode || isExpired))
+    else if (isUnaware && erasures > 0 && (rule !== 'kept' || !wasLastOfNode || isExpired || loss.isUndone))
       this.#excuse('erased');
     else if (isOutgrown && namedOn.size === 0 && (isUnaware || !showsWipe(loss))) this.#excuse('outgrown');
     else if (rule !== 'kept' && loss.isMistaken) this.#excuse('sharedName');

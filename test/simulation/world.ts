@@ -174,9 +174,10 @@ export class World {
 
   undo(): void {
     if (this.#beforeRestore === undefined) return;
+    const { id } = this.etcd;
     this.etcd = this.#beforeRestore.etcd;
     this.#note(`undo, back to ${this.etcd.id}`);
-    this.judge.onUndo(this.#beforeRestore.position);
+    this.judge.onUndo(this.#beforeRestore.position, id);
     this.#beforeRestore = undefined;
   }
 

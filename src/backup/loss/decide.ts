@@ -10,6 +10,7 @@ import {
   hasBackup,
   isOlder,
   type Knowledge,
+  listKnownBackups,
   type StoreKnowledge,
 } from './knowledge.ts';
 import { countLastingKeys } from './measure.ts';
@@ -124,11 +125,12 @@ function listHolds(store: StoreKnowledge): Loss[] {
  * An alarm belongs to the cluster that raised it. A cluster without backups here may be that one after a restore by hand, so
  * it takes over all alarms.
  */
-function listOwnLosses({ clusterId, current, first }: Knowledge, store: StoreKnowledge): Loss[] {
+function listOwnLosses(knowledge: Knowledge, store: StoreKnowledge): Loss[] {
+  const { clusterId, current, first } = knowledge;
   const reference = current ?? first.backups.find(({ cluster }) => cluster.id === clusterId);
-  const own = [...first.backups, ...store.backups].filter(
-    (backup) => reference && areRelated(backup, reference),
-  );
+  // All nodes share the second store, so the first run on any node has taken over its alarms.
+  const known = store === first ? first.backups : listKnownBackups(knowledge);
+  const own = known.filter((backup) => reference && areRelated(backup, reference));
   if (own.every(({ uncompared }) => uncompared))
     return [...store.losses, ...store.otherLosses, ...listHolds(store)];
   // This includes the ID of a restore that was undone.
@@ -192,7 +194,9 @@ function supersedes(loss: Loss, other: Loss): boolean {
 function applyReleases(knowledge: Knowledge, loss: Loss): Loss {
   const { first, copy = EMPTY_STORE } = knowledge;
   const entry = findEntry(first, loss.backup);
-  if (entry && hasLossHold(entry) && isComplete(entry)) return { ...loss, state: 'open' };
+  // If the loss is only possible, the hold is another cluster's.
+  if (entry && hasLossHold(entry) && isComplete(entry))
+    return loss.state === 'possible' ? loss : { ...loss, state: 'open' };
   const isEnded = [first, copy].some((store) => isReleased(knowledge, store, loss));
   return isEnded ? { ...loss, state: 'ended' } : loss;
 }

@@ -1,3 +1,4 @@
+import { isId } from '../../etcd/restore-keys.ts';
 import { isStoreError, type Store } from '../../storage/store.ts';
 import { getString, tryParseJson } from '../../util/json.ts';
 import {
@@ -116,7 +117,7 @@ export async function readHoldOwners(
   const found = new Map<string, string>();
   for (const { name } of entries) {
     const id = getString(await readMarker(store, toHoldName(name)), 'raisedBy');
-    if (/^[0-9a-f]{1,16}$/.test(id)) found.set(name, id);
+    if (isId(id)) found.set(name, id);
   }
   return found;
 }

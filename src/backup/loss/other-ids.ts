@@ -48,7 +48,9 @@ function describeLack(
     !isRestored(previous, next) &&
     describeMissingHistory(previous, next, next === current && isOtherHistory);
   if (wipe) return missingKeys ?? wipe;
-  if (last.cluster.name !== next.cluster.name) return undefined;
+  // After further backups, fewer keys can be a gradual decline.
+  if (last.cluster.name !== next.cluster.name || isOlder(last.name, next.baseline ?? last.name))
+    return undefined;
 
   // An etcd that starts empty can pass the revision of `previous`. But a cluster that is merely smaller than another lacks keys too.
   const mayBeWiped =

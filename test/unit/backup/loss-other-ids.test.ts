@@ -73,6 +73,33 @@ testHistory(
   },
 );
 
+testHistory(
+  "a node's first run takes no alarm of a clone from the second store",
+  { hasNodeDisks: true, hasCopy: true },
+  async (world) => {
+    await world.run('cp-1', 'guard');
+    await world.runClone({ deletesMost: true });
+    assert.deepEqual(listNames(await world.run('cp-2')), []);
+  },
+);
+
+for (const deletesMost of [false, true])
+  testHistory(
+    `a gradual decline since the last copy of a clone ${deletesMost ? 'with' : 'without'} an alarm raises none`,
+    TWO_STORES,
+    async (world) => {
+      await world.run('cp-1');
+      await world.runClone({ deletesMost });
+      world.setState('copy', 'down');
+      for (let step = 0; step < 6; step += 1) {
+        world.shrink();
+        await runForDays(world, 'cp-1', 1);
+      }
+      world.setState('copy', 'up');
+      assert.deepEqual(listNames(await world.run('cp-1')), []);
+    },
+  );
+
 testHistory('an open alarm survives an undo and another restore', NODE_DISKS, async (world) => {
   const first = await world.run('cp-1', 'run', { hold: 'audit' });
   world.restore(first.name);
