@@ -17,6 +17,7 @@ import { readRunbook } from './runbook.ts';
  */
 
 const GUARD = `${RELEASE}-guard`;
+const DISK_BYTES = 4096 * MIB;
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
@@ -29,6 +30,11 @@ const operations = await readRunbook(path, { page: 'docs/operations.md' });
 const run = (script: string): Promise<string> =>
   host.inside('env', `PATH=${path}:${process.env.PATH}`, 'bash', '-ec', `exec 2>&1\n${script}`);
 
+// etcd gets a disk that a test can shrink.
+await run(`cd /etc/kubernetes; mv manifests/etcd.yaml .
+  while pgrep -x etcd || { sleep 3; pgrep -x etcd; }; do sleep 1; done
+  mv /var/lib/etcd/member /run/; mount -t tmpfs -o size=${DISK_BYTES} tmpfs /var/lib/etcd; mv /run/member /var/lib/etcd/
+  mv etcd.yaml manifests/`);
 await setQuota(140 * MIB);
 const release = await installFullRelease(stack, plane, GATEWAY);
 await addBallast(plane);
@@ -169,6 +175,28 @@ test('if etcd is killed or hangs during the defragmentation, the row applies, an
     await run('kill -CONT $(pgrep -x etcd)');
   }
   await repair();
+  await assertWritable();
+});
+
+test('"Not enough disk space" leads to a repair, also after a defragmentation has filled the disk', async (t) => {
+  const leaveFree = (bytes: number) =>
+    run(
+      `mount -o remount,size=$(($(df --output=used -B1 /var/lib/etcd | tail -n 1) + ${bytes})) /var/lib/etcd`,
+    );
+  t.after(() => leaveFree(DISK_BYTES));
+  await fillWithHistory();
+  await leaveFree(20 * MIB);
+  const leftover = /`(\S+db\.tmp\.\*)`\. /.exec(read('docs/troubleshooting.md'))?.[1] ?? assert.fail();
+  await expectRow('Anything else', '', 'etcd-disk-full');
+  await assert.rejects(run(`ls ${leftover}`));
+  await expectRow('Anything else', 'ETCD_DATA_DIR=', 'etcd-disk-full');
+
+  await plane.etcdctl('endpoint', 'status', '--cluster');
+  await run(`rm ${leftover}`);
+  const { members } = JSON.parse(await run('etcd-upkeep status -o json 2>/dev/null || [ $? = 5 ]'));
+  await leaveFree(Math.round(1.15 * members[0].dbSizeInUse));
+  await repair();
+  await leaveFree(DISK_BYTES);
   await assertWritable();
 });
 

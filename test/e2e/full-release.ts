@@ -1,21 +1,12 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
-import { readFile, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { read } from '../support/docs/pages.ts';
 import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
 import type { Host } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
-import { runProgram } from '../support/process/run-program.ts';
-import { startWebhook } from '../support/run/webhook.ts';
-import { startS3 } from '../support/stores/s3-server.ts';
-import { createAuthority } from '../support/tls/pki.ts';
-import { startPushgateway } from '../support/tools/pushgateway.ts';
-import { age } from '../support/tools/tools.ts';
-import { freePort } from '../support/util/free-port.ts';
-import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { startFullServices } from './full-services.ts';
 import { buildSecret } from './objects.ts';
 import { install, NAMESPACE, upgrade } from './release.ts';
 
@@ -38,42 +29,24 @@ export async function installFullRelease(
   address: string,
   own: object = {},
 ) {
-  const { path: folder } = stack.use(await scratchFolder('full-release'));
-  async function startStore(name: string) {
-    const authority = await createAuthority(join(folder, name), name);
-    const tls = await authority.server({ name, hosts: [address] });
-    const credentials = { accessKeyId: name, secretAccessKey: randomBytes(16).toString('hex') };
-    const server = stack.use(await startS3({ host: address, tls, credentials }));
-    const secret = {
-      AWS_ACCESS_KEY_ID: credentials.accessKeyId,
-      AWS_SECRET_ACCESS_KEY: credentials.secretAccessKey,
-      'ca.crt': await readFile(authority.ca, 'utf8'),
-    };
-    await apply(cluster, buildSecret(NAMESPACE, name, secret));
-    return { server, secret };
-  }
-  const [first, second] = [await startStore('first-store'), await startStore('second-store')];
-  const webhook = stack.use(await startWebhook(address));
-  const pushgateway = stack.use(await startPushgateway(address));
-  const monitor = await startMonitor(stack, address);
+  const services = await startFullServices(stack, address);
+  const { first, second, webhook } = services;
+  await apply(cluster, buildSecret(NAMESPACE, 'first-store', first.secret));
+  await apply(cluster, buildSecret(NAMESPACE, 'second-store', second.secret));
   const sinks = {
     webhook: webhook.env.NOTIFY_WEBHOOK_URL,
-    heartbeat: `${monitor}/run`,
-    'backup-heartbeat': `${monitor}/backup`,
+    heartbeat: services.heartbeat,
+    'backup-heartbeat': services.backupHeartbeat,
   };
   await apply(cluster, buildSecret(NAMESPACE, 'sinks', sinks));
-
-  const key = await runProgram(await age('age-keygen'), []);
-  const keyFile = join(folder, 'backup-key.txt');
-  await writeFile(keyFile, key);
-  await apply(cluster, buildSecret(NAMESPACE, 'drill-key', { 'identity.txt': key }));
+  await apply(cluster, buildSecret(NAMESPACE, 'drill-key', { 'identity.txt': services.key }));
   const variables: Record<string, string | undefined> = {
     FIRST_STORE: first.server.url,
     SECOND_STORE: second.server.url,
-    PUSHGATEWAY: pushgateway.url,
-    RECIPIENT: /age1\w+/.exec(key)?.[0],
+    PUSHGATEWAY: services.pushgateway.url,
+    RECIPIENT: services.recipient,
   };
-  const file = join(folder, 'values.yaml');
+  const file = join(services.folder, 'values.yaml');
   const template = read('test/e2e/full-values.yaml');
   await writeFile(
     file,
@@ -83,23 +56,11 @@ export async function installFullRelease(
   const base = { guard: { enabled: true }, ...own };
   await install(cluster, { file, values: base });
   return {
-    first,
-    second,
-    webhook,
-    keyFile,
+    ...services,
     /** Upgrades to the full values, with these changes. */
     change: (values: object = {}, ...args: string[]) =>
       upgrade(cluster, { file, values: { ...base, ...values }, args }),
   };
-}
-
-/** Accepts heartbeats. @returns its URL */
-async function startMonitor(stack: AsyncDisposableStack, address: string): Promise<string> {
-  const port = await freePort();
-  const server = createServer((request, response) => request.resume().on('end', () => response.end()));
-  await once(server.listen(port, address), 'listening');
-  stack.defer(() => server.close().closeAllConnections());
-  return `http://${address}:${port}`;
 }
 
 /** Runs place.sh on a node with the manual's commands. @param path has kubectl */
@@ -116,7 +77,7 @@ export const BALLAST = 'ballast';
 
 /** Writes one ConfigMap of 1 MB for each name. Compression saves only a quarter of it. */
 export async function writeBallast(
-  cluster: Cluster,
+  cluster: Pick<Cluster, 'kubectlWithInput'>,
   verb: 'create' | 'replace',
   names: string[],
 ): Promise<void> {
@@ -134,7 +95,7 @@ export const listNames = (group: string, count: number): string[] =>
   Array.from({ length: count }, (_, index) => `${group}-${index}`);
 
 /** Adds a little more than 100 MiB of live data. */
-export async function addBallast(cluster: Cluster): Promise<void> {
+export async function addBallast(cluster: Omit<Cluster, 'env'>): Promise<void> {
   await cluster.kubectl('create', 'namespace', BALLAST);
   await writeBallast(cluster, 'create', listNames('data', 105));
 }

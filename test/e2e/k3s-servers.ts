@@ -1,6 +1,7 @@
 import type { Network } from '../support/kubernetes/network.ts';
 import { bootHost } from '../support/kubernetes/systemd.ts';
 import { etcdctl, k3s } from '../support/tools/tools.ts';
+import { MIB } from '../support/util/units.ts';
 import { waitUntil } from '../support/util/wait.ts';
 import { type WatchedHost, watchHost } from './watched-host.ts';
 
@@ -16,7 +17,6 @@ disable-helm-controller: true
 disable-cloud-controller: true
 disable-scheduler: true
 secrets-encryption: true
-etcd-arg: [quota-backend-bytes=33554432]
 `;
 
 /** The settings that matter of the unit that k3s' install.sh writes. It quotes each argument on a line of its own. */
@@ -51,6 +51,7 @@ interface Settings {
   env?: string;
   /** The setting data-dir, below /var/data. `server/db` is then on its own disk. */
   dataDir?: string;
+  quotaBytes?: number;
 }
 
 /** Boots a machine with k3s and the settings of etcd-upkeep, and does not start k3s. */
@@ -59,7 +60,7 @@ export async function installK3s(
   number: number,
   settings: Settings = {},
 ): Promise<K3sHost> {
-  const { flags = [], config = '', env = '', dataDir } = settings;
+  const { flags = [], config = '', env = '', dataDir, quotaBytes = 32 * MIB } = settings;
   const [program, client] = [await k3s(), await etcdctl()];
   const host = await bootHost(network, 'server', number, ['/var/data']);
   const server = dataDir ? `${dataDir}/server` : SERVER;
@@ -68,7 +69,7 @@ export async function installK3s(
   await host.write('/etc/systemd/system/k3s.service.env', env);
   await host.write(
     '/etc/rancher/k3s/config.yaml',
-    CONFIG + config + (dataDir ? `data-dir: ${dataDir}\n` : ''),
+    `${CONFIG}etcd-arg: [quota-backend-bytes=${quotaBytes}]\n${config}${dataDir ? `data-dir: ${dataDir}\n` : ''}`,
   );
   const tls =
     `ETCDCTL_CACERT=${TLS}/server-ca.crt ETCDCTL_CERT=${TLS}/client.crt ETCDCTL_KEY=${TLS}/client.key`.replaceAll(
@@ -88,6 +89,14 @@ export async function installK3s(
 /** The variables of a run on a server, as the preset sets them. */
 export const RUN_ENV = `ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=${TLS}/server-ca.crt ETCDCTL_CERT=${TLS}/client.crt \
 ETCDCTL_KEY=${TLS}/client.key BACKUP_STORE=/var/backups/etcd-upkeep CLUSTER_NAME=prod`;
+
+export const toClient = (host: K3sHost) => ({
+  kubectl: (...args: string[]) => host.shell(`kubectl ${args.join(' ')}`),
+  async kubectlWithInput(input: string, ...args: string[]) {
+    await host.write('/root/input', input);
+    return host.shell(`kubectl ${args.join(' ')} </root/input`);
+  },
+});
 
 export const createSecret = (host: K3sHost, name: string): Promise<string> =>
   host.shell(`kubectl create secret generic ${name} --from-literal=key=value`);

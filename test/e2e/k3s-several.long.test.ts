@@ -1,27 +1,36 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { read } from '../support/docs/pages.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
+import { MIB } from '../support/util/units.ts';
 import { waitUntil } from '../support/util/wait.ts';
-import { createSecret, fillQuota, installK3s, type K3sHost, RUN_ENV, SERVER } from './k3s-servers.ts';
+import { addBallast } from './full-release.ts';
+import { BACK_UP, saveFullSettings } from './full-services.ts';
+import { createSecret, fillQuota, installK3s, type K3sHost, SERVER, toClient } from './k3s-servers.ts';
 import { BACKUP_PROMPT, CONFIRM_PROMPT } from './restore-setup.ts';
 
-// Three real k3s servers under systemd, each configured in another way. Each test continues with the state that the
-// previous one has left.
+// Three real k3s servers under systemd, each configured in another way, with every feature turned on. Each test continues
+// with the state that the previous one has left.
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
 const network = stack.use(await startNetwork());
-const one = stack.use(await installK3s(network, 1, { flags: ['--cluster-init'] }));
+const quotaBytes = 140 * MIB;
+const one = stack.use(await installK3s(network, 1, { quotaBytes, flags: ['--cluster-init'] }));
 await one.shell('systemctl start k3s');
 const token = (await one.shell(`cat ${SERVER}/token`)).trim();
 const FIRST = 'https://10.0.0.1:6443';
-const two = stack.use(await installK3s(network, 2, { config: `server: ${FIRST}\ntoken: ${token}\n` }));
+const two = stack.use(
+  await installK3s(network, 2, { quotaBytes, config: `server: ${FIRST}\ntoken: ${token}\n` }),
+);
 const three = stack.use(
-  await installK3s(network, 3, { flags: ['--server', FIRST], env: `K3S_TOKEN='${token}'\n` }),
+  await installK3s(network, 3, { quotaBytes, flags: ['--server', FIRST], env: `K3S_TOKEN='${token}'\n` }),
 );
 const servers = [one, two, three];
 for (const server of [two, three]) await server.shell('systemctl start k3s');
+await saveFullSettings(stack, servers, `${read('docs/examples/k3s.env')}BACKUP_FILES=${SERVER}/token`);
+await addBallast(toClient(one));
 
 async function assertOneCluster(secrets: string[]): Promise<void> {
   for (const server of servers) {
@@ -44,7 +53,7 @@ const confirmOn = (server: K3sHost, ...args: string[]): Promise<string> =>
 
 test('a server that has joined is restored, and the others join it whatever their settings say', async () => {
   await createSecret(one, 'before');
-  await two.shell(`${RUN_ENV} etcd-upkeep backup`);
+  await two.shell(BACK_UP);
   await createSecret(one, 'after');
   await Promise.all([
     confirmOn(two, '--replace-healthy'),
@@ -77,7 +86,9 @@ test('the guard ends NOSPACE while the servers exit, because they cannot write',
   await waitUntil('a server has restarted', async () =>
     (await Promise.all(servers.map(hasRestarted))).includes(true),
   );
-  await one.shell(`systemd-run --unit=guard env ${RUN_ENV} LOG_FORMAT=text etcd-upkeep guard --every 5s`);
+  await one.shell(
+    'systemd-run --unit=guard --property=EnvironmentFile=/etc/etcd-upkeep.env env LOG_FORMAT=text etcd-upkeep guard --every 5s',
+  );
   const isWritable = () => one.etcdctl('put key value').then(Boolean, () => sleep(1000, false));
   try {
     await waitUntil('etcd accepts writes', isWritable, 600_000);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
 import { parse } from 'yaml';
 import { read } from '../support/docs/pages.ts';
+import type { Job, JobSpec } from '../support/kubernetes/chart.ts';
 import { startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { assertMentions } from '../support/util/mentions.ts';
@@ -17,6 +18,7 @@ import {
   RELEASE,
   runJob,
   waitForDescription,
+  waitForJob,
 } from './release.ts';
 
 /** Follows docs/troubleshooting.md with full-values.yaml. */
@@ -190,6 +192,85 @@ test('a run follows one that has exceeded its deadline, and an upgrade follows a
 
 const find = (pattern: RegExp): string =>
   pattern.exec(read('docs/install.md'))?.[0] ?? assert.fail(`${pattern}`);
+
+/** Creates a Job of the release, with the changes of an injector or a scheduler. */
+async function createChangedJob(name: string, change: (spec: JobSpec) => void): Promise<void> {
+  const args = ['create', 'job', `--from=cronjob/${RELEASE}`, name, '--dry-run=client', '--output=json'];
+  const job: Job = JSON.parse(await node.kubectl('-n', NAMESPACE, ...args));
+  change(job.spec);
+  await apply(node, job);
+}
+
+/** Adds a proxy that never exits, and obeys Istio's annotation. */
+function injectSidecar({ template: { metadata, spec } }: JobSpec): void {
+  const command = ['node', '-e', 'process.on("SIGTERM", () => process.exit()); setInterval(() => {}, 1000)'];
+  const sidecar = { name: 'mesh-proxy', image: spec.containers[0].image, env: [], command };
+  if (JSON.stringify(metadata).includes('"sidecar.istio.io/nativeSidecar":"true"'))
+    spec.initContainers = [{ ...sidecar, restartPolicy: 'Always' }];
+  else Object.assign(spec, { containers: [...spec.containers, sidecar] });
+}
+
+test("runs names a sidecar that does not exit, and the manual's annotation lets the Job end", async () => {
+  await release.change();
+  await createChangedJob('meshed', injectSidecar);
+  await poll('a note', async () => (await type('kubectl etcd-upkeep runs 2>&1')).includes('mesh-proxy'));
+  await release.change(parse(find(/^podAnnotations:[^`]+/m)));
+  await node.kubectl('-n', NAMESPACE, 'delete', 'job/meshed');
+  await createChangedJob('native', injectSidecar);
+  assert.equal((await waitForJob(node, 'native')).type, 'Complete');
+});
+
+for (const [index, fix] of [
+  `-n ${NAMESPACE} delete pods --selector=job-name=stuck-0 --force --grace-period=0`,
+  'delete node dead',
+].entries())
+  test(`a Job on a dead node stays active until kubectl ${fix}`, async () => {
+    const name = `stuck-${index}`;
+    await apply(node, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'dead' } });
+    await createChangedJob(name, (spec) => {
+      spec.activeDeadlineSeconds = 2;
+      spec.template.spec['nodeName'] = 'dead';
+    });
+    await waitForDescription(node, name, /Terminating/);
+    const conditions = '--output=jsonpath={.status.conditions[*].type}';
+    assert.doesNotMatch(await node.kubectl('-n', NAMESPACE, 'get', `job/${name}`, conditions), /Failed/);
+    await type(`kubectl ${fix}`);
+    assert.equal((await waitForJob(node, name)).type, 'Failed');
+  });
+
+test('Helm accepts the value that it has quoted', async () => {
+  const drill = { ageIdentity: { existingSecret: '' } };
+  await assert.rejects(
+    release.change({ drill }),
+    /value must be '.*drill.enabled and browse.enabled to false/,
+  );
+  await release.change({ drill: { ...drill, enabled: false }, browse: { enabled: false } });
+});
+
+test('runOnInstall ends the wait for a PVC', async () => {
+  const spec = {
+    accessModes: ['ReadWriteOnce'],
+    storageClassName: 'late',
+    capacity: { storage: '1Gi' },
+    hostPath: { path: await node.makeFolder('volume') },
+  };
+  await apply(
+    node,
+    {
+      apiVersion: 'storage.k8s.io/v1',
+      kind: 'StorageClass',
+      metadata: { name: 'late' },
+      provisioner: 'kubernetes.io/no-provisioner',
+      volumeBindingMode: 'WaitForFirstConsumer',
+    },
+    { apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name: 'late' }, spec },
+  );
+  const persistence = { enabled: true, storageClass: 'late', size: '1Gi' };
+  const backup = { store: 'file:///backups', s3: null, persistence };
+  await assert.rejects(release.change({ backup }, '--wait', '--timeout=5s'), /context deadline exceeded/);
+  await release.change({ backup, runOnInstall: true, suspend: false }, '--wait', '--wait-for-jobs');
+  await release.change();
+});
 
 test("runs shows a cordoned node, and the manual's toleration works", async (t) => {
   t.after(() => node.kubectl('uncordon', node.name));
