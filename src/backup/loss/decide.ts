@@ -62,9 +62,11 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
   const recorded = listRecorded(knowledge);
   const { baseline, findings } = findNew(knowledge, recorded);
   const own = [...recorded, ...findings.map(({ loss }) => loss)];
-  // If another ID may have been this cluster, its alarms may be this cluster's too.
-  const isInDoubt = own.some(({ otherId, state }) => otherId !== undefined && state === 'open');
-  const others = isInDoubt ? [knowledge.first, knowledge.copy ?? EMPTY_STORE].flatMap(listHolds) : [];
+  // If a backup with another ID may be this cluster's, so may the alarms before it. Later ones are of a cluster that still runs.
+  const doubts = own.filter(({ otherId, state }) => otherId !== undefined && state === 'open');
+  const others = [knowledge.first, knowledge.copy ?? EMPTY_STORE]
+    .flatMap(listHolds)
+    .filter((held) => doubts.some(({ backup }) => !isOlder(backup, held.backup)));
   const all = mergeLosses([...own, ...others]).map((loss) => applyReleases(knowledge, loss));
 
   const surplus = findSurplus(knowledge, all);

@@ -100,6 +100,19 @@ for (const deletesMost of [false, true])
     },
   );
 
+testHistory(
+  "a clone with an open alarm does not take over production's later one",
+  { hasNodeDisks: true, hasCopy: true },
+  async (world) => {
+    const first = await world.run('cp-2');
+    await world.runClone({ isByHand: true, deletesMost: true });
+    const good = await world.run('cp-3');
+    world.deleteMost();
+    assert.deepEqual(listNames(await world.run('cp-1')), [good.name]);
+    assert.deepEqual(listNames((await world.runClone()) ?? assert.fail()), [first.name]);
+  },
+);
+
 testHistory('an open alarm survives an undo and another restore', NODE_DISKS, async (world) => {
   const first = await world.run('cp-1', 'run', { hold: 'audit' });
   world.restore(first.name);
