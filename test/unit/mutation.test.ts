@@ -5,8 +5,8 @@ import { test } from 'node:test';
 import { FAULTS } from '../mutation/faults.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 
-test('there are 48 faults, each with its own name', () => {
-  assert.equal(FAULTS.length, 48);
+test('there are 51 faults, each with its own name', () => {
+  assert.equal(FAULTS.length, 51);
   assert.equal(new Set(FAULTS.map(({ name }) => name)).size, FAULTS.length);
 });
 
