@@ -1,6 +1,6 @@
 import type { KeepPolicy } from '../config/config.ts';
 import type { Lineage } from '../etcd/restore-keys.ts';
-import { type CatalogEntry, isComplete } from './catalog.ts';
+import { type CatalogEntry, hasLossHold, isComplete } from './catalog.ts';
 import { disprovesLineage, isInherited, listKeptForRestore } from './lineage.ts';
 import { isOlder } from './loss/knowledge.ts';
 import type { Manifest } from './manifest.ts';
@@ -106,7 +106,7 @@ export function explainRetention(
   function getKind(entry: CatalogEntry): BackupKind {
     const one = read.get(entry);
     if (one === undefined) return isComplete(entry) ? 'scheduled' : 'ignored';
-    return one.ok && isOwn(entry, one.manifest.cluster.id)
+    return one.ok && (hasLossHold(entry) || isOwn(entry, one.manifest.cluster.id))
       ? classifyBackup(entry, one.manifest, retention)
       : 'ignored';
   }

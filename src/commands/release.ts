@@ -65,8 +65,9 @@ export async function releaseBackups(
   }
   for (const loss of remote) {
     await dismiss(store, loss, version);
+    const next = loss.node ? `. If ${loss.node} still reports it, repeat this command there` : '';
     print(
-      `${loss.backup} is not in this store. Its alarm has ended, except where the backup is still held\n`,
+      `${loss.backup} is not in this store. Its alarm has ended, except where the backup is still held${next}\n`,
     );
   }
 

@@ -16,6 +16,7 @@ import {
 import {
   AHEAD,
   findNewestSeries,
+  findRivals,
   groupIntoSeries,
   isAhead,
   type Repository,
@@ -178,6 +179,7 @@ const hasFallingRevision = (entries: readonly CatalogEntry[]): boolean =>
  */
 function findSharedName(backups: readonly Backup[]): { stalest: Backup; warning: string } | undefined {
   const series = groupIntoSeries(backups);
+  if (findRivals(series).length === 0) return undefined;
   const lastReturn = series.findLastIndex(({ clusterId }, index) =>
     series.slice(0, index).some((newer) => newer.clusterId === clusterId),
   );

@@ -1,4 +1,10 @@
-import { explainLoss, formatDiffCommand, listNextSteps, summarizeLoss } from '../backup/loss/advice.ts';
+import {
+  explainLoss,
+  formatDiffCommand,
+  type Invocation,
+  listNextSteps,
+  summarizeLoss,
+} from '../backup/loss/advice.ts';
 import { OTHER, OTHER_KEYS, type Usage } from '../bolt/usage/usage.ts';
 import type { Code } from '../codes.ts';
 import {
@@ -40,12 +46,20 @@ export function buildReport(
   return { summary: summarizeRun(facts, state), ...facts };
 }
 
+/** `latest` is ambiguous if a step has found another cluster's backups. The loss check reads too few to see them all. */
+function getInvocation({ invocation, backup, warnings }: RunState): Invocation {
+  const isShared = warnings.some(
+    ({ code }) => code === 'cluster-ambiguous' || code === 'store-file-unexpected',
+  );
+  return { ...invocation, ...(isShared && backup && { newest: backup.name }) };
+}
+
 function collectFacts(state: RunState, finishedAt: Date) {
   const exitCode = computeExitCode(state);
   const members = (state.clusterStatus?.members ?? []).map((member) => buildMemberReport(member, state));
   const warnings = [
     ...(state.suspectedLosses ?? []).map((loss) =>
-      withCode('data-loss-suspected', explainLoss(loss, state.invocation, state.dryRun)),
+      withCode('data-loss-suspected', explainLoss(loss, getInvocation(state), state.dryRun)),
     ),
     ...state.warnings,
     ...members.flatMap(({ warning }) => (warning === undefined ? [] : withCode('member-slow', warning))),
@@ -75,7 +89,7 @@ function collectFacts(state: RunState, finishedAt: Date) {
     /** Newest first. Like a failed `copy`, they change neither outcome nor exit code. */
     suspectedLosses: state.suspectedLosses?.map((loss) => ({
       ...loss,
-      nextSteps: listNextSteps(loss, state.invocation),
+      nextSteps: listNextSteps(loss, getInvocation(state)),
     })),
     compaction: state.compaction,
     deleted: state.deleted,
@@ -221,10 +235,8 @@ const MAX_DETAIL = 160;
  * One sentence with the outcome of a run, its reason, and the number of warnings.
  * @param report must be redacted already: a secret that is cut short may no longer be recognized
  */
-function summarizeRun(
-  report: Facts,
-  { dryRun, backupOfOtherRun, invocation, plannedSteps = [], conditionalSteps = [] }: RunState,
-): string {
+function summarizeRun(report: Facts, state: RunState): string {
+  const { dryRun, backupOfOtherRun, plannedSteps = [], conditionalSteps = [] } = state;
   const { outcome, copy, warnings, suspectedLosses: losses = [] } = report;
   const cause = findCause(report, dryRun);
   const reason = cause === undefined ? undefined : toClause(cause, MAX_REASON);
@@ -252,7 +264,7 @@ function summarizeRun(
   const [loss, ...older] = losses;
   const diff =
     loss && !(dryRun && loss.reason) && !loss.isRestored
-      ? ` (see ${formatDiffCommand(loss, invocation)})`
+      ? ` (see ${formatDiffCommand(loss, getInvocation(state))})`
       : '';
   const earlier = older.length === 0 ? '' : `, and after ${pluralize(older.length, 'older held backup')}`;
   const lossClause = loss ? `; ${summarizeLoss(loss, dryRun)}${diff}${earlier}` : '';

@@ -124,7 +124,11 @@ describe('after a restore by hand', { concurrency: 2 }, () => {
     assert.match((await call([advised])).stderr, /data-loss-suspected/);
 
     assert.doesNotMatch(await testbed.restoreByHand(good), /data-loss-suspected/);
-    await testbed.follow(await run());
+    const restored = await run();
+    assert.ok(!restored.warningCodes.includes('cluster-ambiguous'), 'held backups must not be moved');
+    assert.doesNotMatch((await call(['fleet', '-o', 'json'])).stdout, /cluster-ambiguous/);
+    assert.match((await call(['list', '-o', 'wide'])).stdout, new RegExp(`^${good.name} .* hold\\b`, 'm'));
+    await testbed.follow(restored);
     const { name, lost } = await run();
     assert.deepEqual([lost, (await call(['verify', 'latest'])).stdout.includes(name)], [[], true]);
     await call(['delete', '--yes', old.name, good.name, wiped.name]);
@@ -156,5 +160,10 @@ describe('after a restore by hand', { concurrency: 2 }, () => {
     assert.match((await testbed.call(advised.split(' '))).stdout, /600/);
     assert.match(String((await testbed.follow(later))[0]), /600/);
     assert.deepEqual([last.lost, (await run(staging)).lost], [[], []]);
+
+    // The comparison now reads no backup of staging, but `latest` still finds them.
+    await run();
+    await deleteAll(testbed.production, SECRETS);
+    assert.match(String((await testbed.follow(await run()))[0]), /600/);
   });
 });

@@ -105,8 +105,11 @@ async function readOwnManifests(
     log.warn({ backupName: name, reason: problem }, 'backup left out of the forecast');
   // A backup that is held after a suspected loss must not be moved.
   const held = new Set(recorder.state.suspectedLosses?.map(({ backup }) => backup));
+  const heldIds = backups
+    .filter(({ entry }) => held.has(entry.name))
+    .map(({ manifest }) => manifest.cluster.id);
   const others = findNewestSeries(groupIntoSeries(backups)).filter(
-    ({ clusterId, newest }) => clusterId !== client.id && !held.has(newest),
+    ({ clusterId }) => clusterId !== client.id && !heldIds.includes(clusterId),
   );
   for (const { clusterId, newest } of others)
     recorder.warn('cluster-ambiguous', describeOtherCluster(clusterId, newest, store));
