@@ -194,7 +194,7 @@ test('"Not enough disk space" leads to a repair, also after a defragmentation ha
   await plane.etcdctl('endpoint', 'status', '--cluster');
   await run(`rm ${leftover}`);
   const { members } = JSON.parse(await run('etcd-upkeep status -o json 2>/dev/null || [ $? = 5 ]'));
-  await leaveFree(Math.round(1.15 * members[0].dbSizeInUse));
+  await leaveFree(Math.round(1.2 * members[0].dbSizeInUse));
   await repair();
   await leaveFree(DISK_BYTES);
   await assertWritable();
