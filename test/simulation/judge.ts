@@ -25,7 +25,7 @@ interface RealLoss {
   isOutgrown: boolean;
   /** Whether the runs before and after the loss both wrote their records. */
   isAnnounced: boolean;
-  /** False for an older backup, to which a restore or an undo had returned. */
+  /** False for an older backup, to which a restore or an undo had returned. A second store shows those of all nodes. */
   wasLastOfNode: boolean;
   /** Set if a restore or an undo had returned to that backup, and left no trace of it. */
   isUntraced: boolean;
@@ -46,7 +46,7 @@ interface RealLoss {
 
 interface Observed {
   readonly trace: string[];
-  readonly layout: { hasNodeDisks: boolean };
+  readonly layout: { hasNodeDisks: boolean; hasCopy: boolean };
   has(store: string, name: string): boolean;
   disk(store: string): Disk;
 }
@@ -97,6 +97,8 @@ export class Judge {
   onLoss(kind: 'deletion' | 'wipe'): void {
     this.#noteEvent();
     if (kind === 'deletion') return;
+    for (const loss of this.#open.values())
+      loss.isDisowned ||= this.#world.layout.hasNodeDisks && this.#idsByHand.has(loss.shownBy.content.id);
     const isUntraced = this.position.last !== [...this.backups.values()].at(-1);
     this.#replaceData({ ...this.position, isWiped: true, isUntraced });
   }
@@ -173,7 +175,7 @@ export class Judge {
 
     this.#markSurplus();
     this.#markUnseen();
-    if (result.isFinished) this.#checkAlarms(backup, found, result);
+    if (result.isFinished) this.#checkAlarms(backup, kind, found, result);
     if (result.isStored) this.#checkCompaction(kind, found, result);
     this.checkStores();
   }
@@ -264,7 +266,9 @@ export class Judge {
       isAfterUndo: Boolean(isUndone),
       at: Date.now(),
       namedOn: new Set<string>(),
-      wasLastOfNode: last === [...this.backups.values()].findLast(({ node }) => node === last.node),
+      wasLastOfNode:
+        last ===
+        [...this.backups.values()].findLast(({ node }) => this.#world.layout.hasCopy || node === last.node),
       isAnnounced: Boolean(last.isAnnounced && backup.isAnnounced),
       // A wipe erases the records, so a node compares with its own last backup.
       isOutgrown: [last, isWiped && this.#world.layout.hasNodeDisks && lastOfNode].some(
@@ -283,19 +287,26 @@ export class Judge {
 
   #checkAlarms(
     current: TakenBackup,
+    kind: RunKind,
     found: RealLoss | undefined,
     { alarms, admitsNoBaseline }: RunResult,
   ): void {
+    const hasAlarmOfClone = !this.#pastAlarms.isDisjointFrom(this.#raisedByClone);
     const admitsDoubt = admitsNoBaseline || alarms.some(({ isUncertain }) => isUncertain);
     for (const { backup, isUncertain } of alarms.filter((alarm) => !this.#beforeEvent.has(alarm.backup)))
       if (this.#mayMistakeClone && (!this.backups.has(backup) || this.#raisedByClone.has(backup)))
+        this.#excuse('sharedName');
+      else if (hasAlarmOfClone && this.#mayMistakeClone && !this.#world.has(current.node, backup))
         this.#excuse('sharedName');
       else if (isUncertain && this.backups.get(backup)?.isAnnounced === false) this.#excuse('unreported');
       else if (this.#beforeLostDisk.has(backup) && this.#hasDeclined(backup)) this.#excuse('gap');
       else this.report('quiet', backup);
     for (const [name, loss] of this.#open) {
       const mustKnow = this.#world.has(current.node, name) || (loss === found && !admitsDoubt);
-      if (mustKnow && !alarms.some(({ backup }) => backup === name)) this.#judge('alarm', loss);
+      if (!mustKnow || alarms.some(({ backup }) => backup === name)) continue;
+      const isOnlyCopy = !this.#world.has(loss.good.node, name);
+      if (kind === 'guard' && isOnlyCopy && alarms.length > 0) this.#excuse('unseen');
+      else this.#judge('alarm', loss);
     }
   }
 

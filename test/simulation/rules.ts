@@ -26,10 +26,7 @@ export const LIMITS = {
   unaware: [1.5, 'restore ran without etcd, on a node that had no run since the loss'],
   gap: [0.3, 'the backups that showed a gradual decline were lost with their disk'],
   forgotten: [0.4, 'a hold was lost with its disk before the second store accepted it'],
-  unseen: [
-    0.3,
-    'the second store was down after an undo, or until the backup that showed the loss was deleted',
-  ],
+  unseen: [0.3, 'only the second store had the backup, and it was down, or the run was a rescue'],
   unreported: [0.6, 'a run was killed before it told the other nodes about its backup'],
   erased: [2.5, 'etcd was wiped or restored again before the node with the backup learned of the loss'],
 } as const;

@@ -228,7 +228,8 @@ const wasKnownTo = ({ first, copy }: Knowledge, last: BackupFacts, loss: Loss): 
 const isAfterBackup = (time: string, name: string): boolean => Date.parse(time) >= getNameTime(name) + 1000;
 
 function describeGap({ threshold }: Knowledge, last: BackupFacts, next: BackupFacts): string | undefined {
-  if (isRestored(last, next)) return undefined;
+  if (isRestored(last, next))
+    return next.lineage?.backup === last.name ? describeMissingKeys(last, next, threshold) : undefined;
   // An undone restore also returns to an earlier ID and revision.
   const mayBeUndone = isSuccessorOf(last, next.cluster.id);
   return (

@@ -247,6 +247,21 @@ testHistory(
   },
 );
 
+testHistory(
+  'a rescue is the first backup, weeks after a restore from the second store',
+  TWO_STORES,
+  async (world) => {
+    const { name } = await world.run('cp-1');
+    world.restore(name);
+    world.loseDisk('cp-1');
+    world.wait(10 * DAY_MS);
+    world.deleteMost();
+    await world.run('cp-1', 'guard');
+    await runForDays(world, 'cp-1', 3);
+    assert.deepEqual(listNames(await world.run('cp-1')), [name]);
+  },
+);
+
 testHistory('a second release ends an alarm that a node has brought back', NODE_DISKS, async (world) => {
   const { name } = await world.run('cp-2');
   world.deleteMost();
