@@ -126,8 +126,8 @@ test('the default of a restore on the right node brings back every object', asyn
   const endpoints = ['127.0.0.1', ...hosts.map(({ address }) => address)]
     .map((ip) => `https://${ip}:2379`)
     .join(',');
-  const showStatus = () => first.shell(`ETCDCTL_ENDPOINTS=${endpoints} etcd-upkeep status`);
-  await assert.rejects(showStatus(), /restore --join.*\[etcd-endpoint-unusable\]/);
+  const showStatus = () => first.shell(`ETCDCTL_ENDPOINTS=${endpoints} etcd-upkeep status 2>&1`);
+  assertMentions(await showStatus(), 'restore-not-joined');
   await restore(2, '--join');
   assertMentions(await showStatus(), 'cp-1', 'cp-2', 'cp-3');
 
