@@ -8,7 +8,7 @@ import { describeMissingKeys } from './measure.ts';
 // clone's. If etcd starts empty, it gets its first ID again, and such a backup may be its last good one.
 
 /**
- * Compares the cluster with the newest backup of each store, if that has another ID.
+ * Compares the cluster with the backups that other IDs have taken in each store since its own, and names the newest that shows a loss.
  * @param recorded the losses that are known already
  */
 export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): Finding[] {
@@ -19,8 +19,7 @@ export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): 
   const known = [...(current ? [current] : []), ...listKnownBackups(knowledge)];
   const own = known.filter((backup) => areRelated(backup, reference));
 
-  return [first.backups[0], copy?.backups[0], neighbors[0]].flatMap((last) => {
-    if (last === undefined || areRelated(last, reference)) return [];
+  const check = (last: BackupFacts): Finding[] => {
     const next = own.findLast((one) => getStartTime(one) > getStartTime(last));
     if (next === undefined || isRestored(last, next)) return [];
     const losses = recorded.filter(
@@ -32,7 +31,12 @@ export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): 
     const reason = describeLack(knowledge, { previous, last, next }, known);
     if (reason === undefined) return [];
     const waited = losses.some(({ hasWaited }) => hasWaited) && ({ hasWaited: true } as const);
-    return { loss: { ...createLoss(knowledge, last, next, node !== undefined), ...waited }, reason };
+    return [{ loss: { ...createLoss(knowledge, last, next, node !== undefined), ...waited }, reason }];
+  };
+  return [first.backups, copy?.backups ?? [], neighbors.slice(0, 1)].flatMap((backups) => {
+    const end = backups.findIndex((one) => areRelated(one, reference));
+    const byId = Map.groupBy(end < 0 ? backups : backups.slice(0, end), ({ cluster }) => cluster.id);
+    return [...byId.values()].flatMap(([last]) => (last ? check(last) : [])).slice(0, 1);
   });
 }
 

@@ -113,6 +113,22 @@ testHistory(
   },
 );
 
+testHistory(
+  "a small clone's newer backup does not hide the last one of a restore by hand",
+  { ...ONE_STORE, isCompacted: true },
+  async (world) => {
+    world.restoreByHand((await world.run('cp-1')).name);
+    const { name } = await world.run('cp-1');
+    await world.runClone({ deletesMost: true });
+    for (const { backup } of (await world.runClone())?.alarms ?? [])
+      await world.followAdvice({ backup, isCopy: false, store: '', seenOn: 'cp-1' });
+    world.wipe();
+    world.grow(1);
+    world.churn({ pods: 100_000 });
+    assert.equal(listNames(await world.run('cp-1'))[0], name);
+  },
+);
+
 testHistory('an open alarm survives an undo and another restore', NODE_DISKS, async (world) => {
   const first = await world.run('cp-1', 'run', { hold: 'audit' });
   world.restore(first.name);
