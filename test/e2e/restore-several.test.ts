@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { copyFile, writeFile } from 'node:fs/promises';
+import { copyFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { setDefaultCACertificates } from 'node:tls';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { GATEWAY, startNetwork } from '../support/kubernetes/network.ts';
 import { runProgram } from '../support/process/run-program.ts';
@@ -58,10 +58,10 @@ test('the runbook restores three members together from one file', async () => {
   const clusterId = await readClusterIds();
   const [first, ...others] = plane.hosts;
   assert.ok(first);
-  const { server, secret } = release.first;
-  setDefaultCACertificates([secret['ca.crt']]);
-  const key = (await server.keys()).find((one) => one.endsWith('.zst.age')) ?? assert.fail('no backup');
-  await writeFile(join(first.folder, 'restore', basename(key)), await server.read(key));
+  const { directory } = release.first.server;
+  const key =
+    (await listFiles(directory)).find((one) => one.endsWith('.zst.age')) ?? assert.fail('no backup');
+  await copyFile(join(directory, key), join(first.folder, 'restore', basename(key)));
   await copyFile(release.keyFile, join(first.folder, 'restore/backup-key.txt'));
   await runbook.follow(first, UNPACK, setUnpackVariables(`/var/restore/${basename(key)}`, plane.hosts));
   await copyUnpacked(first, others);
@@ -111,9 +111,10 @@ for (const [name, [cause, fix]] of Object.entries(FAULTS))
       getHost(plane).inside('env', `PATH=${programs}:${process.env.PATH}`, 'bash', '-ec', script);
     await cause();
     await poll('a leader', () => plane.kubectl('label', 'node', 'cp-1', '--overwrite', `fault=${name}`));
-    const known = (await release.second.server.keys()).length;
+    const countCopies = async () => (await listFiles(release.second.server.directory)).length;
+    const known = await countCopies();
     assert.equal((await runJob(plane, name)).pods[0]?.exitCode, 5);
-    assert.ok((await release.second.server.keys()).length > known, 'both stores have a new backup');
+    assert.ok((await countCopies()) > known, 'both stores have a new backup');
     await assert.rejects(checkMembers(shell, 'cp-1'), /10\.0\.0\.3/);
     await fix();
     await poll('all members are healthy', () => checkMembers(shell, 'cp-1'));

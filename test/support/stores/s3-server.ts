@@ -39,6 +39,8 @@ export interface S3Server extends AsyncDisposable {
   /** A client for the tests themselves, which bypasses every proxy. */
   readonly client: S3Client;
   readonly pid: number | undefined;
+  /** Has each object as a file. With TLS, `client` does not trust the server. */
+  readonly directory: string;
   /** The `AWS_*` variables for the job under test, which finds the server, or a proxy in front of it, at that URL. */
   env(url?: string): Record<string, string>;
   /** Every key in the bucket, sorted. */
@@ -148,6 +150,7 @@ export async function startS3(options: S3Options = {}): Promise<S3Server> {
     url,
     bucket: BUCKET,
     client,
+    directory: join(root, BUCKET),
     get pid() {
       return server?.pid;
     },
