@@ -93,6 +93,7 @@ test('controllers resume, and the next backup is complete', async () => {
   await runbook.follow(getHost(plane), AFTER);
 });
 
+const countCopies = async () => (await listFiles(release.second.server.directory)).length;
 const setLink = (state: string) => runProgram('ip', ['link', 'set', 'to-cp-3', state]);
 const onThird = (script: string) => getHost(plane, 2).inside('sh', '-ec', `cd /etc/kubernetes; ${script}`);
 
@@ -111,7 +112,6 @@ for (const [name, [cause, fix]] of Object.entries(FAULTS))
       getHost(plane).inside('env', `PATH=${programs}:${process.env.PATH}`, 'bash', '-ec', script);
     await cause();
     await poll('a leader', () => plane.kubectl('label', 'node', 'cp-1', '--overwrite', `fault=${name}`));
-    const countCopies = async () => (await listFiles(release.second.server.directory)).length;
     const known = await countCopies();
     assert.equal((await runJob(plane, name)).pods[0]?.exitCode, 5);
     assert.ok((await countCopies()) > known, 'both stores have a new backup');

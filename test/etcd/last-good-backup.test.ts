@@ -101,14 +101,14 @@ async function startTestbed(settings: Env = {}) {
 describe('the last good backup', { concurrency: 3 }, () => {
   test('a release on another node names the node that still holds it', async () => {
     await using testbed = await startTestbed();
-    const { run, on, follow } = testbed;
+    const { run, on } = testbed;
     const good = await run(on('cp-3'));
     await testbed.deleteObjects();
     const found = await run(on('cp-1'));
     await run(on('cp-3'));
-    assert.match((await follow(found, 'release', on('cp-1'))).stdout, /cp-3/);
+    assert.match((await testbed.follow(found, 'release', on('cp-1'))).stdout, /cp-3/);
     assert.deepEqual((await run(on('cp-3'))).lost, [good.name]);
-    await follow(found, 'release', on('cp-3'));
+    await testbed.follow(found, 'release', on('cp-3'));
     assert.deepEqual([(await run(on('cp-3'))).lost, (await run(on('cp-1'))).lost], [[], []]);
   });
 

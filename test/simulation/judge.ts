@@ -291,7 +291,7 @@ export class Judge {
     found: RealLoss | undefined,
     { alarms, admitsNoBaseline }: RunResult,
   ): void {
-    const hasAlarmOfClone = !this.#pastAlarms.isDisjointFrom(this.#raisedByClone);
+    const hasAlarmOfClone = [...this.#pastAlarms].some((name) => this.#raisedByClone.has(name));
     const admitsDoubt = admitsNoBaseline || alarms.some(({ isUncertain }) => isUncertain);
     for (const { backup, isUncertain } of alarms.filter((alarm) => !this.#beforeEvent.has(alarm.backup)))
       if (this.#mayMistakeClone && (!this.backups.has(backup) || this.#raisedByClone.has(backup)))
