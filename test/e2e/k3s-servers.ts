@@ -1,3 +1,4 @@
+import { writeFile } from 'node:fs/promises';
 import type { Network } from '../support/kubernetes/network.ts';
 import { bootHost } from '../support/kubernetes/systemd.ts';
 import { etcdctl, k3s } from '../support/tools/tools.ts';
@@ -93,8 +94,8 @@ ETCDCTL_KEY=${TLS}/client.key BACKUP_STORE=/var/backups/etcd-upkeep CLUSTER_NAME
 export const toClient = (host: K3sHost) => ({
   kubectl: (...args: string[]) => host.shell(`kubectl ${args.join(' ')}`),
   async kubectlWithInput(input: string, ...args: string[]) {
-    await host.write('/root/input', input);
-    return host.shell(`kubectl ${args.join(' ')} </root/input`);
+    await writeFile(`${host.folder}/input`, input);
+    return host.shell(`kubectl ${args.join(' ')} <${host.folder}/input`);
   },
 });
 
