@@ -26,7 +26,7 @@ export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): 
     const losses = recorded.filter(
       ({ state, noticedAt }) => state !== 'possible' && Date.parse(noticedAt) > getStartTime(last),
     );
-    if (losses.some(({ backup }) => !isOlder(backup, last.name))) return [];
+    if (losses.some(({ backup }) => !isOlder(backup, last.name) && isOlder(backup, next.name))) return [];
 
     const previous = own.find((one) => getStartTime(one) < getStartTime(last));
     const reason = describeLack(knowledge, { previous, last, next }, known);

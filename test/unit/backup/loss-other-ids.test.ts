@@ -175,3 +175,22 @@ test('the last backup before a wipe stays, although only the second restore afte
   }
   assert.ok(world.has('cp-3', name));
 });
+
+for (const isReleased of [false, true])
+  testHistory(
+    `a later loss that is ${isReleased ? 'released' : 'open'} does not hide a wipe from the node that has the last good backup`,
+    NODE_DISKS,
+    async (world) => {
+      world.restoreByHand((await world.run('cp-2')).name);
+      const { name } = await world.run('cp-2');
+      world.wipe();
+      await world.run('cp-1');
+      world.grow(1);
+      const later = await world.run('cp-1');
+      world.deleteMost();
+      assert.deepEqual(listNames(await world.run('cp-1')), [later.name]);
+      if (isReleased)
+        await world.followAdvice({ backup: later.name, isCopy: false, store: '', seenOn: 'cp-1' });
+      assert.ok(listNames(await world.run('cp-2')).includes(name));
+    },
+  );
