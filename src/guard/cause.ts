@@ -45,7 +45,9 @@ export function findCause(space: Space, top: TopResource | undefined, objectPref
 
   // A new object is often updated once, so a flood has history too.
   const isLoop = rewrittenKeys.some(({ writes }) => writes > 1) && !rewrittenKeys.some(isHeartbeat);
-  if (isLoop && overwritten >= LARGE_SHARE * file && space.grown < LARGE_SHARE * file) {
+  const namedBytes = rewrittenKeys.reduce((sum, { bytes }) => sum + bytes, 0);
+  const isFlood = space.grown >= Math.max(LARGE_SHARE * file, namedBytes);
+  if (isLoop && !isFlood && overwritten >= LARGE_SHARE * file) {
     const { growthBytes, secondsUntilQuota } = top ?? {};
     const filledBy = `about ${formatBytes(Math.round(overwritten))} of history, from overwriting ${formatKeys(rewrittenKeys)}`;
     return { growthBytes, secondsUntilQuota, filledBy, historyBytes, rewrittenKeys, nextStep: STOP_WRITER };

@@ -93,8 +93,8 @@ export interface Space {
   reclaimable: number;
 }
 
-/** Pages are about half full at worst, so what was sampled may take this many times its estimate. */
-const MAX_ERROR = 2;
+/** Pages are half full at worst, so what was sampled may take this many times an estimate with the usual overhead. */
+const MAX_ERROR = 1.5;
 /** etcd's default limit for a request. A revision of kube-apiserver replaces one value. */
 const MAX_VALUE_BYTES = 1.5 * 2 ** 20;
 

@@ -87,7 +87,7 @@ async function sampleGroup(sampling: Sampling, group: string, measured: Buffer[]
   return {
     isComplete: listed.length >= count,
     newSizes,
-    newKeys: created.length < SAMPLED_SIZES ? created.length : count,
+    newKeys: created.length * (created.length < SAMPLED_SIZES ? 1 : count / Math.max(1, listed.length)),
     rewrittenKeys: rewritten.length,
     histories: await measureHistories(sampling, pickEvenly(rewritten, SAMPLED_HISTORIES)),
     deleted: isResource ? await countDeleted(sampling, prefix, count) : { all: 0, removable: 0 },
