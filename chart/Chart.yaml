@@ -32,9 +32,11 @@ annotations:
     - kind: fixed
       description: At NOSPACE, deleting expendable objects could time out if there were hundreds of thousands. It now logs its progress.
     - kind: fixed
-      description: The last backup from before a wipe could be deleted after two further restores.
+      description: The last backup from before a wipe could be deleted after two further restores. After a restore by hand and a wipe, a later loss could hide its alarm.
     - kind: fixed
       description: "`restore` works on a rebooted node without `crictl`, and stops no other static pod whose name starts with `etcd-`. It does not propose to join a cluster that is behind the backups, and names all old data."
+    - kind: fixed
+      description: On a kubeadm node that had lost its data, `restore` overlooked a running member with newer data than the backups.
     - kind: fixed
       description: The node script takes a rotated S3 key from a newer guard check.
     - kind: fixed

@@ -18,7 +18,14 @@ import { checkFree } from '../util/fs.ts';
 import { type Journal, prepareWork, removeTempFiles, removeWork } from './journal.ts';
 import { refuseLinkedData } from './k3s.ts';
 import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
-import { type Diagnosis, refuseForceNewCluster, refuseHealthy, refuseNewerPeer } from './plan/diagnosis.ts';
+import {
+  describeSurvivor,
+  type Diagnosis,
+  type PeerRevision,
+  refuseForceNewCluster,
+  refuseHealthy,
+  refuseNewerPeer,
+} from './plan/diagnosis.ts';
 import { decideJoin, expiredTicketError, findTicketDoubt } from './plan/join.ts';
 import {
   chooseToken,
@@ -31,6 +38,7 @@ import {
 import { describeBackupPlan, describeJoinPlan, describeRecoveryPlan, listNextSteps } from './plan/text.ts';
 import { checkCertificates, checkRequirements, planRestore } from './preflight/checks.ts';
 import {
+  addUnlistedPeers,
   checkForNewerData,
   chooseRemedy,
   diagnose,
@@ -53,8 +61,9 @@ export async function beginRestore(
 ): Promise<Journal> {
   const ticket = given.ticket === undefined ? undefined : decodeTicket(given.ticket);
   const named = given.host === undefined ? undefined : [parseHost(given.host, target.member)];
-  const surveyed = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
+  const known = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
   const isBare = !hasSource(given) && !given.yes && canPrompt(context);
+  const surveyed = isBare ? await addUnlistedPeers(target, known) : known;
   const mayAdviseJoin = isBare || !(given.join || ticket || given.replaceHealthy);
   const found = mayAdviseJoin ? await checkForNewerData(target, surveyed, context) : surveyed;
   const { lostData, ...remedy } = isBare ? await chooseRemedy(target, found, given, context) : {};
@@ -101,11 +110,13 @@ async function planBackup(
   const diagnosis = await diagnoseWithBackupMembers(target, first, plan);
   if (!given.replaceHealthy) refuseHealthy(await checkForNewerData(target, diagnosis, context));
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
-  const revision = chooseRevision(await findHighestRevision(target, diagnosis, plan), now);
+  const [best] = await readPeerRevisions(target, diagnosis.clusters, true);
+  const revision = chooseRevision(findHighestRevision(target, diagnosis, plan, best), now);
 
   context.print(
     describeBackupPlan(plan, target, diagnosis, now) +
       (files?.text ?? '') +
+      describeSurvivor(diagnosis, best, plan.revision) +
       (which === 'latest' ? describeOldBackup(target, snapshot, now) : '') +
       (which === 'latest' || given.before ? describeNodeStore(target.node.root, context) : '') +
       (given.caveat ?? ''),
@@ -142,12 +153,12 @@ async function diagnoseWithBackupMembers(
 }
 
 /** The highest revision that a client may have seen. */
-async function findHighestRevision(
+function findHighestRevision(
   target: Target,
-  { clusters, own }: Diagnosis,
+  { own }: Diagnosis,
   plan: RestorePlan,
-): Promise<number> {
-  const [peer] = await readPeerRevisions(target, clusters, true);
+  peer: PeerRevision | undefined,
+): number {
   const known = [
     plan.revision,
     plan.compared.currentRevision,

@@ -182,7 +182,7 @@ function readConfiguredPeers({ initialCluster }: LocalMember): Peer[] {
  * Listens on the peer port for a moment, if etcd does not. kubeadm's first node names no other member in its settings, so
  * this is the only way to find them after it has lost its data.
  */
-async function listenForPeers({ node, member, signal }: Target): Promise<Peer[]> {
+export async function listenForPeers({ node, member, signal }: Target): Promise<Peer[]> {
   const { protocol, hostname, port } = new URL(toPeer(member).peerUrls[0] ?? '');
   const found: Peer[] = [];
   const record = ({ headers }: IncomingMessage, response: ServerResponse): void => {

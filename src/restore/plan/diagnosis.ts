@@ -3,7 +3,14 @@ import type { DataResult, MemberData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { RestorableBackup } from '../backups.ts';
 import { refusalError } from './errors.ts';
-import { formatMembers, hasQuorum, type Peer, type PeerSurvey, type RunningCluster } from './members.ts';
+import {
+  formatMembers,
+  hasQuorum,
+  isSameMember,
+  type Peer,
+  type PeerSurvey,
+  type RunningCluster,
+} from './members.ts';
 import { formatJoinCommand } from './phases.ts';
 
 /** The state of this member and its peers. */
@@ -154,6 +161,20 @@ export const describeLosses = (backups: readonly RestorableBackup[], now: Date):
         `Data loss is suspected after ${name}, taken ${formatWhen(takenAt, now)}. Newer backups may lack that data.\n`,
     )
     .join('');
+
+/** Names a running member that is newer than the backup. A member that has lost its data may know of it only from that backup. */
+export function describeSurvivor(
+  { own, healthyCluster }: Diagnosis,
+  best: PeerRevision | undefined,
+  revision: number,
+): string {
+  if (own.members.length > 1 || best === undefined || best.revision <= revision) return '';
+  if (healthyCluster?.running.some((one) => isSameMember(one, best.peer))) return '';
+  return (
+    `${formatMembers([best.peer])} has newer data than this backup: revision ${best.revision}. To keep that data, answer no, ` +
+    'and run etcd-upkeep restore there.\n\n'
+  );
+}
 
 export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
   const state = typeof own === 'string' ? `cannot be used: ${own}` : `has revision ${own.revision}`;

@@ -219,7 +219,7 @@ export function listNextSteps(
     lostVolumes && `These volumes still exist, but no object refers to them: ${lostVolumes}`,
     oldVolumes && `These volumes are listed again, but their data may be gone: ${oldVolumes}`,
     newNodes && `These nodes joined since, and register again when kubelet restarts: ${newNodes}`,
-    oldNodes && `These nodes were removed since, and are listed again: ${oldNodes}`,
+    oldNodes && `These nodes were not in the replaced data, and are listed again: ${oldNodes}`,
     'Take a backup.',
     plan?.snapshot.name.endsWith('.age') && 'If you copied the age key to this node, remove that copy.',
   ].flatMap((step) => step || []);

@@ -6,7 +6,13 @@ import { Failure, formatError } from '../../errors.ts';
 import { formatBytes, formatWhen } from '../../util/format.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import { isHealthyCluster, tryWithClient } from '../cluster/client.ts';
-import { discoverPeers, readPeerRevision, surveyPeers, waitForPeers } from '../cluster/peers.ts';
+import {
+  discoverPeers,
+  listenForPeers,
+  readPeerRevision,
+  surveyPeers,
+  waitForPeers,
+} from '../cluster/peers.ts';
 import { hasNotice } from '../cluster/old-cluster.ts';
 import { type MemberData, readMemberData } from '../data/member-data.ts';
 import { DATA } from '../data/swap.ts';
@@ -66,6 +72,18 @@ export async function diagnose(target: Target, given?: readonly Peer[]): Promise
     healthyCluster,
     olderRevision,
   };
+}
+
+/**
+ * Adds the members that try to reach this one, if neither its data nor a peer lists them all. kubeadm's settings name only
+ * the nodes that joined earlier. This is only for a proposal: other nodes take a listening port for a running member.
+ */
+export async function addUnlistedPeers(target: Target, first: Diagnosis): Promise<Diagnosis> {
+  const { own, peers, clusters } = first;
+  if (peers.length === 0 || [own, ...clusters].some(({ members }) => members.length > 1)) return first;
+  const all = mergePeers(peers, await listenForPeers(target).catch(() => []));
+  target.signal.throwIfAborted();
+  return all.length > peers.length ? diagnose(target, all) : first;
 }
 
 /** Checks the cluster that a broken member would be told to join. Without data of its own, the member cannot judge it. */

@@ -1,4 +1,5 @@
-import { rm } from 'node:fs/promises';
+import assert from 'node:assert/strict';
+import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { assertMentions } from '../../support/util/mentions.ts';
@@ -35,12 +36,15 @@ async function startAccident(stack: AsyncDisposableStack, keepsId: boolean) {
     await startEmpty();
     for (const one of [broken, third]) await restorePaused(one, '--join', emptied.peerUrl, '--yes');
   }
+  // kubeadm's second node does not name the third.
+  const earlier = [emptied, broken].map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
 
   await backUp(broken); // The empty cluster will overtake this one.
   for (let count = 0; count < 30; count += 1) await third.etcdctl('put', KEY, 'then');
   const backup = await backUp(broken);
   await third.etcdctl('put', KEY, 'now');
   await loseDisk(broken);
+  await broken.editManifest((text) => text.replace(/--initial-cluster=\S+/, `--initial-cluster=${earlier}`));
   await startEmpty();
   for (let count = 0; count < 15; count += 1) await emptied.etcdctl('put', 'other', 'new');
   return { nodes, emptied, broken, third, backup };
@@ -87,4 +91,31 @@ test('if cp-3 has kept its data, the advice leads to that, also without a backup
   await terminal.expectExit(0);
   for (const node of [third, broken]) await restoreOn(node, '--accept');
   await assertOneCluster(nodes, 'now');
+});
+
+test('the plan for a backup names cp-3, which the emptied node does not know, and its advice keeps all data', async () => {
+  await using stack = new AsyncDisposableStack();
+  const { nodes, emptied, broken, third } = await startAccident(stack, true);
+  await cp(join(broken.root, 'var/backups'), join(emptied.root, 'var/backups'), { recursive: true });
+  await using terminal = await startInteractiveRestore(emptied, 'latest', '--replace-healthy');
+  await terminal.answer(CONFIRM_PROMPT, 'no');
+  assert.match(await terminal.expectExit(4), /cp-3 .* newer data/);
+
+  await using refused = await startInteractiveRestore(third);
+  assertMentions((await refused.expectExit(5)).replaceAll(/\s+/g, ' '), '--from-member --replace-healthy');
+  await using recovering = await confirmOn(third, '--from-member', '--replace-healthy');
+  await restoreOn(emptied, '--join', third.peerUrl, '--yes');
+  await recovering.expectExit(0);
+  await restoreOn(third, '--accept');
+  await restorePaused(broken, '--join', '--yes');
+  await assertOneCluster(nodes, 'now');
+});
+
+test('cp-3 is also proposed if cp-1 stays down', async () => {
+  await using stack = new AsyncDisposableStack();
+  const { emptied, broken } = await startAccident(stack, true);
+  await loseDisk(emptied);
+  await using terminal = await startInteractiveRestore(broken);
+  await terminal.answer(/cp-3[^]*--from-member[^]*\byes\b/, 'no');
+  await terminal.expectExit(4);
 });
