@@ -9,7 +9,7 @@ import { helm } from '../support/tools/tools.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { poll } from './api.ts';
 import { PAUSE } from './images.ts';
-import { listJobs, NAMESPACE, readJobLog, RELEASE, waitForJob, waitForNewJob } from './release.ts';
+import { listJobs, NAMESPACE, readJobLog, RELEASE, waitForJob } from './release.ts';
 
 /** What comes before an emergency procedure on kubeadm's nodes, and what comes after it. */
 
@@ -29,6 +29,13 @@ export async function losePower(hosts: Host[], harm?: (host: Host) => Promise<vo
       const sockets = await host.inside('ss', '-ltn');
       return sockets.includes(':10257') && sockets.includes(':10259');
     });
+}
+
+export async function waitForApiServers(plane: ControlPlane, hosts = plane.hosts): Promise<void> {
+  for (const { name, address } of hosts)
+    await poll(`the API server of ${name}`, () =>
+      plane.kubectl(`--server=https://${address}:6443`, 'get', '--raw=/readyz'),
+    );
 }
 
 /** Installs or upgrades the chart of `helm create`, and waits for its new pod. */
@@ -57,15 +64,15 @@ export async function assertOrdinaryStepsWork(plane: ControlPlane, host: Host): 
   await deployApplication(plane);
 
   await losePower([host]);
-  await poll('the API server of the rebooted node', () =>
-    plane.kubectl(`--server=https://${host.address}:6443`, 'get', '--raw=/readyz'),
-  );
+  await waitForApiServers(plane, [host]);
 
   const patch = (spec: object) =>
     plane.kubectl('-n', NAMESPACE, 'patch', 'cronjob', RELEASE, `--patch=${JSON.stringify({ spec })}`);
   const known = await listJobs(plane);
   await patch({ suspend: false, schedule: '* * * * *', jobTemplate: runOn(host.name) });
-  const name = await waitForNewJob(plane, known);
+  const name = await poll('a scheduled run', async () =>
+    (await listJobs(plane)).find((job) => !known.includes(job) && job.replace(/-\d+$/, '') === RELEASE),
+  );
   await patch({ suspend: true, jobTemplate: runOn(null) });
   const job = await waitForJob(plane, name);
   const { report } = await readJobLog(plane, job);

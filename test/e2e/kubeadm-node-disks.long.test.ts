@@ -1,9 +1,14 @@
 import assert from 'node:assert/strict';
+import { readFile, writeFile } from 'node:fs/promises';
 import { after, test } from 'node:test';
 import { assertMentions } from '../support/util/mentions.ts';
 import { waitUntil } from '../support/util/wait.ts';
+import { assertOrdinaryStepsWork, deployApplication, losePower, waitForApiServers } from './accident.ts';
+import { poll } from './api.ts';
+import { BALLAST, writeBallast } from './full-release.ts';
 import { createShop, findCommand, listNodes, startNodeDisks } from './node-disks.ts';
 import { BACKUP_PROMPT, CONFIRM_PROMPT, getHost, installNodeScript, typeRestore } from './restore-setup.ts';
+import { readRunbook } from './runbook.ts';
 
 // The chart's default, backups on the disks of three kubeadm nodes: from a deleted namespace to its recovered objects or a restore,
 // by pasting what is printed. Each test continues with the state that the previous one has left.
@@ -101,6 +106,8 @@ test('the printed commands recover every object, and end the alarm on all nodes'
 test('after another loss, a restore on the wrong node has no default, and its plan names the last good backup', async () => {
   await plane.kubectl('delete', 'namespace', 'shop');
   assertMentions(await paste('kubectl etcd-upkeep run --node cp-1'), good);
+  await losePower(hosts);
+  await waitForApiServers(plane);
   for (const host of hosts) await installNodeScript(host);
 
   await using terminal = typeRestore(first, '--replace-healthy');
@@ -143,4 +150,23 @@ test('after the restore, the alarm can be ended, and list still shows one table'
   assert.equal(listed.match(/^NAME .*NODE$/gm)?.length, 1, listed);
   assert.deepEqual(listNodes(listed)?.slice(0, 4), ['cp-1', 'cp-2', 'cp-1', 'cp-2']);
   assert.doesNotMatch(await paste('kubectl etcd-upkeep run --node cp-1'), /data-loss-suspected/);
+});
+
+test('a full database is repaired after a power loss, and the cluster works afterwards', async (t) => {
+  await deployApplication(plane);
+  await plane.kubectl('create', 'namespace', BALLAST);
+  await writeBallast(plane, 'create', ['data-0']);
+  await writeBallast(plane, 'replace', Array(70).fill('data-0'));
+  await losePower(hosts, async ({ folder }) => {
+    const file = `${folder}/kubernetes/manifests/etcd.yaml`;
+    const manifest = await readFile(file, 'utf8');
+    await writeFile(file, manifest.replace(/^( *)- etcd$/m, '$&\n$1- --quota-backend-bytes=32000000'));
+  });
+  await poll('NOSPACE', async () => (await plane.etcdctl('alarm', 'list')).includes('NOSPACE'));
+
+  const operations = await readRunbook('/usr/local/sbin', { page: 'docs/operations.md' });
+  t.diagnostic(await operations.follow(first, 'A full database'));
+  assert.equal(await plane.etcdctl('alarm', 'list'), '');
+  await waitForApiServers(plane);
+  await assertOrdinaryStepsWork(plane, first);
 });
