@@ -30,6 +30,8 @@ type PeerResponse =
 const TIMEOUT_MS = 2000;
 const HASH_TIMEOUT_MS = 30_000;
 const MAX_BYTES = 2 ** 20;
+/** Marks the responses of `listenForPeers`, so that a restore on another node does not take them for etcd's. */
+const LISTENER_HEADER = 'x-etcd-upkeep-listener';
 const SILENT = ['ABORT_ERR', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN'];
 
 /** Requests the member list from these peers, and then from the members in it. It never contacts this node. */
@@ -80,6 +82,7 @@ export async function surveyPeers(target: Target, peers: readonly Peer[]): Promi
 async function requestMembers(target: Target, url: string): Promise<PeerResponse> {
   try {
     const { text, headers } = await getFromPeer(target, `${url}/members`, TIMEOUT_MS);
+    if (headers[LISTENER_HEADER]) return { state: 'stopped', reason: `${url}: a restore listens there` };
     const clusterId = headers['x-etcd-cluster-id'];
     if (typeof clusterId !== 'string') throw new Error('its response has no cluster ID');
     return { clusterId, members: parseMembers(text) };
@@ -188,7 +191,7 @@ export async function listenForPeers({ node, member, signal }: Target): Promise<
   const record = ({ headers }: IncomingMessage, response: ServerResponse): void => {
     const urls = headers['x-peerurls'];
     if (typeof urls === 'string') found.push({ name: '', peerUrls: urls.split(',') });
-    response.writeHead(503).end();
+    response.writeHead(503, { [LISTENER_HEADER]: 'true' }).end();
   };
   const server =
     protocol === 'https:'

@@ -76,7 +76,7 @@ export async function diagnose(target: Target, given?: readonly Peer[]): Promise
 
 /**
  * Adds the members that try to reach this one, if neither its data nor a peer lists them all. kubeadm's settings name only
- * the nodes that joined earlier. This is only for a proposal: other nodes take a listening port for a running member.
+ * the nodes that joined earlier.
  */
 export async function addUnlistedPeers(target: Target, first: Diagnosis): Promise<Diagnosis> {
   const { own, peers, clusters } = first;
