@@ -163,7 +163,11 @@ function refreshCredentials(releases: ReleaseSettings[]): ReleaseSettings[] {
 
   const [old, fresh] = [selectSettings(first.env), selectSettings(guard.env)];
   if (describeStore(old) !== describeStore(fresh)) return releases;
-  const credentials = Object.entries(fresh).filter(([name]) => CREDENTIALS.some((group) => group.test(name)));
+  // A token file disappears with the guard's pod.
+  const lasting = omitCredentials(fresh, Object.keys(fresh).filter(isPath));
+  const credentials = Object.entries(lasting).filter(([name]) =>
+    CREDENTIALS.some((group) => group.test(name)),
+  );
   if (credentials.every(([name, value]) => value === old[name])) return releases;
 
   const env = overrideVariables(old, Object.fromEntries(credentials));

@@ -96,6 +96,11 @@ test('a rotated key comes from a newer guard with the same store, and all else f
   assert.deepEqual(await loadWith(1, 'BACKUP_STORE=s3://a'), old);
   assert.deepEqual(await loadWith(3, 'BACKUP_STORE=s3://b'), old);
   assert.deepEqual(await loadWith(3, 'BACKUP_STORE=s3://a', 'AWS_ENDPOINT_URL_S3=https://other'), old);
+  const webIdentity = ['AWS_ROLE_ARN=role', 'AWS_WEB_IDENTITY_TOKEN_FILE=/var/run/secrets/token'];
+  assert.deepEqual(await loadWith(3, 'BACKUP_STORE=s3://a', ...webIdentity, 'ETCDCTL_USER=root:new'), {
+    ...old,
+    ETCDCTL_USER: 'root:new',
+  });
 });
 
 /** Makes a container newer than every file. */
