@@ -52,6 +52,8 @@ annotations:
     - kind: fixed
       description: With one member, the warning about `activeDeadlineSeconds` no longer counts the comparison.
     - kind: fixed
+      description: The reported number of backups omitted those that are left to later runs.
+    - kind: fixed
       description: "`list` says that an empty store is normal before its first run."
   artifacthub.io/images: |
     - name: etcd-upkeep

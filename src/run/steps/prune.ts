@@ -94,7 +94,7 @@ async function deleteOutdated(
   ];
   const ofThem = uncounted.length > 0 ? ` (${uncounted.join(', ')})` : '';
   const later = left > 0 ? `, ${left} left to later runs` : '';
-  recorder.record({ backups: kept + retained.length });
+  recorder.record({ backups: kept + retained.length + left });
   const reason = `${pluralize(removed.length, 'backup')} deleted, ${kept} kept${ofThem}${describeRetained(retained)}${later}`;
   return removed.length + retained.length > 0 ? { status: 'done', reason } : skip('step-not-needed', reason);
 }
