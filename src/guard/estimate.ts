@@ -95,6 +95,8 @@ export interface Space {
 
 /** Pages are half full at worst, so what was sampled may take this many times an estimate with the usual overhead. */
 const MAX_ERROR = 1.5;
+/** A resource with fewer than this part of its keys is being cleaned up. Above that, its count merely fluctuates. */
+const SHRUNK_SHARE = 0.99;
 /** etcd's default limit for a request. A revision of kube-apiserver replaces one value. */
 const MAX_VALUE_BYTES = 1.5 * 2 ** 20;
 
@@ -111,7 +113,9 @@ export function estimateSpace(evidence: Evidence): Space {
   const rest = status.dbSizeInUse - known;
   const extrapolated = sum(groups.map((one) => one.added));
   const deleted = addUp(groups.map((one) => one.deleted));
-  const overwritten = estimateOverwritten(evidence, toFileBytes, rest - extrapolated - deleted.all);
+  // Without kube-apiserver, no compaction would correct a wrong guess that prevents a run.
+  const room = isKubernetes ? rest - extrapolated - deleted.all : 0;
+  const overwritten = estimateOverwritten(evidence, toFileBytes, room);
   // If not everything fits, the new keys give way: their size is the least certain, and too little history would prevent a run.
   const added = Math.min(extrapolated, Math.max(0, rest - deleted.all - overwritten.all));
 
@@ -170,7 +174,7 @@ function estimateGroups({ counts, past, sample }: Evidence, toFileBytes: ToFileB
     const mean = usual ? toFileBytes(getMeanBytes(usual)) : (measured ?? count) / Math.max(1, count);
     // The first keys of a long list may be unlike the others.
     const added = measured !== undefined && isComplete ? measured : Math.max(measured ?? 0, newKeys * mean);
-    const isShrinking = deleted.all > 0 && count < (figures?.keys ?? 0);
+    const isShrinking = deleted.all > 0 && count < SHRUNK_SHARE * (figures?.keys ?? 0);
     return { group, isShrinking, known: oldKeys * mean, added, deleted: multiply(deleted, mean) };
   });
 }

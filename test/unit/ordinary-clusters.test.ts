@@ -91,3 +91,24 @@ test('large new keys at the start of a long list do not hide history that a run 
       assert.equal((await examineMember({ ...toGuardFacts(etcd), connection, now, onError })).kind, 'run');
     }
 });
+
+test('deleting two objects is no cleanup, so the warning keeps its advice', async () => {
+  const cluster = CLUSTERS['30 applications'] ?? assert.fail();
+  const { etcd } = playFill(
+    cluster,
+    (live) => {
+      live.fill(cluster.growth, EVENT_BYTES);
+      live.wait(10);
+      live.backUp();
+      live.wait(10);
+      const keys = [...live.live.keys()].filter((key) => key.includes('/shop/'));
+      for (const key of keys.slice(0, 2)) live.write(key);
+      return 'no order';
+    },
+    0,
+    1,
+  );
+  const { connection } = connectToModel(etcd);
+  const { cause } = await examineMember({ ...toGuardFacts(etcd), connection, now, onError });
+  assert.deepEqual([cause?.resource, cause?.nextStep], [cluster.growth[0], undefined]);
+});

@@ -55,6 +55,14 @@ for (const keys of [10, 30, 150])
     assert.ok(dbSize < 8 * MIB, stdout);
   });
 
+test('recent overwrites of large values do not stand for older history', async () => {
+  const { dbSize, stdout } = await checkAfter(false, async (cluster) => {
+    await createAndDelete(cluster, '/app/queue/', 250);
+    await fill(cluster, { prefix: '/app/config/', keys: 8, valueBytes: 300_000, overwrites: 4 });
+  });
+  assert.ok(dbSize < 18 * MIB, stdout);
+});
+
 test('deleted objects are not taken for a part of the new Secrets', async () => {
   const { dbSize, stdout } = await checkAfter(true, async (cluster) => {
     await fill(cluster, { ...SECRETS, keys: 700 });
