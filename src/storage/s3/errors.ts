@@ -178,7 +178,9 @@ function explainAccessDenied({ permission, resource }: S3Request, error: Error):
     : [`Allow ${permission} on ${resource} for the credentials of this job`];
   // The response does not say which condition of a policy failed.
   if (permission === 's3:PutObject')
-    advice.push('If a policy requires encryption, set serverSideEncryption in BACKUP_STORE to match it');
+    advice.push(
+      'objectLockMode also needs s3:PutObjectRetention. If a policy requires encryption, set serverSideEncryption in BACKUP_STORE to match it',
+    );
   if (isUnreadable(error))
     advice.push('A wrong key, or a proxy or an ingress in front of the server, can also be the cause');
   // Servers report a locked object as "access denied", too, unless the job may read the lock.

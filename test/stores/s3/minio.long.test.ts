@@ -178,6 +178,12 @@ describe('MinIO', { skip: spawnSync('micromamba', ['--version']).status !== 0 &&
     await run(withQuery(env, '&serverSideEncryption=AES256'));
   });
 
+  test('if the policy does not allow locking, the error names the permission', async () => {
+    const env = await createBucket('unlockable', LOCK, { Action: ['s3:GetObjectRetention'] });
+    const { steps } = assertRunEnded(await runJob(env), 4, 'failed', 'store-access-denied');
+    assertMentions(steps.backup.reason, 's3:PutObjectRetention');
+  });
+
   test("a bucket's quota is reported as a full store, and raising it helps", async () => {
     const env = { ...(await createBucket('quota')), BACKUP_COMPRESSION: 'none' };
     await server.mc('quota', 'set', 'minio/quota', '--size', '1KiB');
