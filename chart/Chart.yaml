@@ -38,6 +38,8 @@ annotations:
     - kind: fixed
       description: On a kubeadm node that had lost its data, `restore` overlooked a running member with newer data than the backups.
     - kind: fixed
+      description: The prompt of `restore --undo` says if the old data cannot be used. A waiting `--join` no longer prints a line for each write to another cluster.
+    - kind: fixed
       description: The node script takes a rotated S3 key from a newer guard check.
     - kind: fixed
       description: "`recover.sh` keeps the field managers, so a recovered application can be upgraded."
@@ -48,7 +50,7 @@ annotations:
     - kind: fixed
       description: A verified backup was discarded if another member stalled until `backup.timeout`. It is now published, with `members-not-compared`.
     - kind: fixed
-      description: MinIO's bucket quota is reported as `store-full`. A denied upload also names `serverSideEncryption`.
+      description: MinIO's bucket quota is reported as `store-full`. A denied upload also names `serverSideEncryption`, and the permission for Object Lock.
     - kind: fixed
       description: With one member, the warning about `activeDeadlineSeconds` no longer counts the comparison.
     - kind: fixed

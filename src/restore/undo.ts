@@ -62,9 +62,11 @@ export async function undo(
       'Another node has accepted this restore. To accept it here: etcd-upkeep restore --accept\n',
     );
   if (isInUse || (!yes && journal.phase === 'done')) {
+    const old = await readMemberData(join(target.home, journal.oldData));
+    const state = old.data ? `has revision ${old.data.revision}` : `cannot be used: ${old.problem}`;
     context.print(
-      `etcd on this node stops, and goes back to ${journal.oldData}. The cluster loses this member. Once a majority has ` +
-        'gone back, what was written since the restore is lost.\n',
+      `etcd on this node stops, and goes back to ${journal.oldData}. That data ${state}.\n` +
+        'The cluster loses this member. Once a majority has gone back, what was written since the restore is lost.\n',
     );
     await confirm(context, target);
   }

@@ -144,8 +144,11 @@ export function chooseCluster(
     const isNewer = state.revision >= ownRevision || (isNamed && acceptsOlder);
     const isWanted = ticket ? state.revision >= ticket.bumpRevision : isPlausible && isNewer;
     if (isWanted) candidates.push({ cluster, state });
-    else
-      skipped = `the cluster on ${formatMembers(cluster.running)} has only revision ${state.revision}; to join it anyway, use --join HOST --replace-healthy`;
+    else {
+      // Without the revision, because the message is printed whenever it changes.
+      const reason = isPlausible ? 'has older data' : 'was not restored, and may have started empty';
+      skipped = `the cluster on ${formatMembers(cluster.running)} ${reason}; to join it anyway, use --join HOST --replace-healthy`;
+    }
   }
   const [best] = candidates.toSorted((a, b) => b.state.revision - a.state.revision);
   if (best === undefined) {

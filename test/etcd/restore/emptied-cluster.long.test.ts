@@ -91,6 +91,15 @@ test('if cp-3 has kept its data, the advice leads to that, also without a backup
   await terminal.expectExit(0);
   for (const node of [third, broken]) await restoreOn(node, '--accept');
   await assertOneCluster(nodes, 'now');
+
+  for (const [node, state] of [
+    [broken, /cannot be used/],
+    [third, /revision \d+/],
+  ] as const) {
+    await using undoing = await startInteractiveRestore(node, '--undo');
+    await undoing.answer(CONFIRM_PROMPT, 'no');
+    assert.match((await undoing.expectExit(4)).replaceAll(/\s+/g, ' '), state);
+  }
 });
 
 test('the plan for a backup names cp-3, which the emptied node does not know, and its advice keeps all data', async () => {

@@ -9,6 +9,7 @@ import { freePort } from '../../support/util/free-port.ts';
 async function createNode(name: string) {
   const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- only these fields are used
   const target = { member: { name, peerUrls: url }, signal: new AbortController().signal } as Target;
   return { port, target, peer: { name, peerUrls: [url] } };
 }
