@@ -29,7 +29,8 @@ test('the guard names the ConfigMap that a client keeps writing, and its advice 
   await using webhook = await startWebhook();
   const env = { ...etcd.env, ...webhook.env, BACKUP_STORE: etcd.folder, DEFRAG_WAIT: '0s' };
   const readFullest = async () => Math.max(...(await etcd.status()).map(({ dbSize }) => dbSize));
-  const guard = () => runJob(env, { args: ['guard'] });
+  // The members' files differ by a few MiB, so with this small quota one can be below the default minimum.
+  const guard = () => runJob({ ...env, DEFRAG_MIN_DB_SIZE: '64Mi' }, { args: ['guard'] });
   {
     await using api = await startApiServer({ etcd });
     await api.kubectl('create', 'namespace', 'shop');

@@ -175,7 +175,9 @@ describe('the drill', () => {
     await writeFile(manifest, text);
     assert.deepEqual([type, reason, pods.length], ['Failed', 'PodFailurePolicy', 1]);
     assert.match(message, /Container drill for pod \S+ failed with exit code 4/);
-    assert.match(pods[0]?.message ?? '', new RegExp(` ${keys} +${keys - 1} [^]*\\[drill-mismatch\\]`));
+    // The message is the end of the log, where the runtime merges standard output and standard error in any order.
+    assert.match(pods[0]?.message ?? '', new RegExp(` ${keys} +${keys - 1} `));
+    assertMentions(pods[0]?.message, '[drill-mismatch]');
   });
 
   test('sends one notification from each pod if etcd cannot be restored', async () => {
