@@ -140,6 +140,8 @@ test('the default of a restore on the right node brings back every object', asyn
 
   for (const host of hosts) await host.shell('systemctl restart kubelet');
   assert.equal(await listShop(), shop);
+  // The backup was taken while runScheduled had cordoned the other nodes.
+  await kube('uncordon', '--selector=kubernetes.io/hostname');
 });
 
 test('after the restore, the alarm can be ended, and list still shows one table', async () => {

@@ -19,7 +19,9 @@ call('Snapshot').once('readable', () => {
 
 async function pauseEtcd(host: SystemdHost, seconds: number, files: string[]): Promise<void> {
   await host.write('/run/pause.cjs', PAUSE);
-  assert.equal(await host.shell(`node /run/pause.cjs ${seconds} ${files.join(' ')}`), 'paused\n');
+  // kubeadm's nodes have no Node.js on their PATH.
+  const command = `${process.execPath} /run/pause.cjs ${seconds} ${files.join(' ')}`;
+  assert.equal(await host.shell(command), 'paused\n');
   await sleep(3000); // for a process that has lost its lease to exit
 }
 
