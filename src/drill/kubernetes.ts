@@ -1,5 +1,6 @@
 import { Failure, formatError, isBug } from '../errors.ts';
-import { countObjects, listKeys, type ObjectCounts } from '../etcd/client/keys.ts';
+import { createPageReader } from '../etcd/client/keys.ts';
+import { countObjects, listKeys, type ObjectCounts } from '../etcd/client/objects.ts';
 import { EtcdError } from '../etcd/errors.ts';
 import type { Api } from '../kubernetes/api.ts';
 import { discoverResources, type Discovery, type Resource } from '../kubernetes/resources.ts';
@@ -47,7 +48,7 @@ export async function compareKubernetes(
 async function compareServed(scratch: RestoredCluster): Promise<KubernetesReport> {
   const { api, connection, prefix, manifest } = scratch;
   const version = getString((await api.get('/version')).body, 'gitVersion');
-  const counts = await countObjects(connection, prefix, manifest.revision);
+  const counts = await countObjects(createPageReader(connection, manifest.revision), prefix);
   const definitions = await listDefinitions(scratch);
   const discovery = await discoverAll(scratch, definitions);
   const checks = new Map<string, ResourceCheck>();

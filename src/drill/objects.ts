@@ -1,6 +1,7 @@
 import type { Manifest } from '../backup/manifest.ts';
 import type { Connection } from '../etcd/client/connection.ts';
-import { listKeys, readValue } from '../etcd/client/keys.ts';
+import { readValue } from '../etcd/client/keys.ts';
+import { listKeys } from '../etcd/client/objects.ts';
 import type { Api } from '../kubernetes/api.ts';
 import { detectEncryption, type ValueEncryption } from '../kubernetes/encryption.ts';
 import { countServed, type Listing, readMetadata, type Resource } from '../kubernetes/resources.ts';

@@ -22,7 +22,7 @@ export interface WriteSample {
 /** On a quiet cluster, these revisions cover minutes. The member reads them into its memory at once. */
 const PAST_REVISIONS = 32;
 /** On a busy cluster, they cover less than a second, so the watch continues this long. */
-const WATCH_MS = 3000;
+export const WATCH_MS = 3000;
 const MAX_BYTES = 16 * 2 ** 20;
 
 /** Samples the latest writes with a short watch. If the watch fails, the sample has what arrived until then. */

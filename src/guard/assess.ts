@@ -26,6 +26,7 @@ export interface RescueAssessment {
   filledBy?: string | undefined;
   /** The remedy, if it is not to delete objects. */
   nextStep?: string | undefined;
+  isWriteLoop?: boolean | undefined;
 }
 
 /**
@@ -73,20 +74,21 @@ export async function assessRescue(
     past: newest,
     sinceRescueMs: lastRescue && now.getTime() - lastRescue.getTime(),
     now,
-    onError(error) {
+    onError(error, leftOut) {
       signal.throwIfAborted();
-      log.warn({ reason: formatError(error) }, 'keys not examined');
+      log.warn({ reason: formatError(error), leftOut }, 'keys not examined');
     },
   });
   if (decision.kind === 'run') return decision;
   const reason = `${formatQuotaUsage(fullest)}; ${decision.reason}`;
   if (decision.kind === 'pause') return { kind: 'pause', reason };
 
-  log.warn({ reason, ...cause }, 'a database is nearly full, and a run would not help');
+  const { isWriteLoop, ...fields } = cause ?? {};
+  log.warn({ reason, ...fields }, 'a database is nearly full, and a run would not help');
   const figures = { member: fullest.member.name || fullest.member.id, usage: fullest.usage, ...cause };
   for (const warning of await sendWarning(figures, config.clusterName ?? client.id, config.sinks, signal))
     logWarning(log, warning);
-  return { kind: 'warn', reason, filledBy: cause?.filledBy, nextStep: cause?.nextStep };
+  return { kind: 'warn', reason, filledBy: cause?.filledBy, nextStep: cause?.nextStep, isWriteLoop };
 }
 
 interface LastRescue {

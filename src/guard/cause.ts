@@ -14,6 +14,8 @@ export interface Cause extends Partial<TopResource> {
   rewrittenKeys?: RewrittenKey[];
   /** The remedy, if it is not to delete objects. */
   nextStep?: string;
+  /** Whether a client that overwrites keys is the cause. It is not logged. */
+  isWriteLoop?: true;
 }
 
 /** Overwritten values are the cause from this part of the file on. Live data is if everything else takes less. */
@@ -50,7 +52,15 @@ export function findCause(space: Space, top: TopResource | undefined, objectPref
   if (isLoop && !isFlood && overwritten >= LARGE_SHARE * file) {
     const { growthBytes, secondsUntilQuota } = top ?? {};
     const filledBy = `about ${formatBytes(Math.round(overwritten))} of history, from overwriting ${formatKeys(rewrittenKeys)}`;
-    return { growthBytes, secondsUntilQuota, filledBy, historyBytes, rewrittenKeys, nextStep: STOP_WRITER };
+    return {
+      growthBytes,
+      secondsUntilQuota,
+      filledBy,
+      historyBytes,
+      rewrittenKeys,
+      nextStep: STOP_WRITER,
+      isWriteLoop: true,
+    };
   }
   const hasWriter = overwritten >= NOTABLE_SHARE * file && !rewrittenKeys.every(isHeartbeat);
   if (top && file - live < LARGE_SHARE * file && !hasWriter && !space.shrinking.includes(top.resource))

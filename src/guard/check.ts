@@ -141,7 +141,7 @@ async function actNearQuota(
 ): Promise<CheckResult> {
   const { context, log, logFinding } = options;
   const { assessRescue } = await import('./assess.ts');
-  const { kind, reason, filledBy, nextStep } = await assessRescue(
+  const { kind, reason, filledBy, nextStep, isWriteLoop } = await assessRescue(
     configuration.config,
     fullest,
     log,
@@ -161,9 +161,8 @@ async function actNearQuota(
     'quota-nearly-full',
     `etcd is nearly full, and a run would not help: ${reason}${cause}`,
   );
-  const { STOP_WRITER } = await import('./cause.ts');
   // A write loop is another problem, and is not held back as a repeat.
-  const key = nextStep === STOP_WRITER ? 'nearly-full history' : 'nearly-full';
+  const key = isWriteLoop ? 'nearly-full history' : 'nearly-full';
   return { kind: 'assessed', exitCode: EXIT.ok, notice: createNotice(key, problem, nextStep ?? MAKE_ROOM) };
 }
 

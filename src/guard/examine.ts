@@ -1,17 +1,19 @@
 import { listGroups } from '../bolt/usage/usage.ts';
 import type { Config } from '../config/config.ts';
 import type { Connection } from '../etcd/client/connection.ts';
-import { getPrefixEnd, readLocalRange } from '../etcd/client/keys.ts';
+import { KeyReader } from '../etcd/client/key-reader.ts';
+import { getPrefixEnd } from '../etcd/client/keys.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import { computeWindow } from '../run/plan/compact.ts';
 import { findProblems } from '../run/plan/health.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
 import { OWN_PREFIX } from '../util/etcd-keys.ts';
 import { type Cause, findCause } from './cause.ts';
+import { takeCensus } from './census.ts';
 import { decideRescue, type Estimate, type RescueDecision } from './decide.ts';
 import { estimateSpace, type PastBackup, type Revisions } from './estimate.ts';
 import { sampleKeys } from './sample.ts';
-import { countAllKeys, findTopResource } from './top-resource.ts';
+import { findTopResource } from './top-resource.ts';
 
 interface Examination {
   /** To the fullest member. */
@@ -22,10 +24,12 @@ interface Examination {
   past: PastBackup | undefined;
   sinceRescueMs?: number | undefined;
   now: Date;
-  /** Gets whatever fails. The decision is then made without that part. */
-  onError: (error: unknown) => undefined;
+  /** Gets whatever fails, or does not fit into the limits. The decision is then made without that part. */
+  onError: (error: unknown, leftOut: string) => undefined;
 }
 
+/** For all requests, and the pauses between them. */
+const TIME_LIMIT_MS = 30_000;
 const FREE_PAGES = 'the free pages of the file';
 
 /** Reads the fullest member to decide whether a run helps. A warning comes with its cause. */
@@ -33,7 +37,12 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const { connection, cluster, fullest, config, past, sinceRescueMs, now, onError } = examination;
   const { objectPrefix } = config;
   const { status } = fullest;
-  const isUnchanged = (await hasOnlyOwnWrites(connection, past?.rescueRevision).catch(onError)) ?? false;
+  const reader = new KeyReader(connection, { timeLimitMs: TIME_LIMIT_MS });
+  const leaveOut = (part: string) => (error: unknown) => onError(error, part);
+  const isUnchanged =
+    (await hasOnlyOwnWrites(reader, past?.rescueRevision).catch(
+      leaveOut('the writes since the last rescue'),
+    )) ?? false;
   const decide = (estimate: Estimate): RescueDecision =>
     decideRescue(cluster, config, findProblems(cluster), { fullest, estimate, sinceRescueMs, isUnchanged });
   const free = Math.max(0, status.dbSize - status.dbSizeInUse);
@@ -41,9 +50,11 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   if (unsampled.kind !== 'warn') return unsampled;
 
   const revisions = planRevisions(cluster, config);
-  const counts = await countAllKeys(connection, objectPrefix, past).catch(onError);
-  const source = counts && { connection, objectPrefix, counts };
-  const sample = source && (await sampleKeys({ ...source, revisions, past }).catch(onError));
+  const census = await takeCensus(reader, objectPrefix, past, onError).catch(
+    leaveOut('the counts and the sample'),
+  );
+  const sampling = { connection, reader, objectPrefix, revisions, past, onError };
+  const sample = census && (await sampleKeys({ ...sampling, census }).catch(leaveOut('the sample')));
   const isKubernetes = cluster.compactRevKey.kind === 'known';
   const space = estimateSpace({
     status,
@@ -51,7 +62,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
     isKubernetes,
     past,
     counts:
-      counts?.byGroup ??
+      census?.byGroup ??
       new Map(past?.usage && listGroups(past.usage).map((one) => [one.resource, one.keys])),
     sample: sample ?? { groups: new Map(), busiest: [], bytesPerRevision: 0 },
   });
@@ -65,7 +76,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   });
   if (decision.kind !== 'warn') return decision;
 
-  const top = source && (await findTopResource(source, space.liveByGroup, fullest, past, now).catch(onError));
+  const top = census && (await findTopResource(census, space.liveByGroup, fullest, past, now));
   return { ...decision, cause: findCause(space, top, objectPrefix) };
 }
 
@@ -77,10 +88,10 @@ function planRevisions(cluster: ClusterStatus, config: Config): Revisions {
 }
 
 /** Whether only the run that took its backup at this revision has written since. It updates each of our keys at most once. */
-async function hasOnlyOwnWrites(connection: Connection, since: number | undefined): Promise<boolean> {
+async function hasOnlyOwnWrites(reader: KeyReader, since: number | undefined): Promise<boolean> {
   if (since === undefined) return false;
   const key = Buffer.from(OWN_PREFIX);
-  const { kvs, revision } = await readLocalRange(connection, {
+  const { kvs, revision } = await reader.request({
     key,
     range_end: getPrefixEnd(key),
     keys_only: true,

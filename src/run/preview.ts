@@ -11,7 +11,8 @@ import { findOutdatedInListing, type Outdated } from '../backup/prune.ts';
 import { validateManifest } from '../backup/validate.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
 import { isFailure } from '../errors.ts';
-import { countKeys, countObjects } from '../etcd/client/keys.ts';
+import { KeyReader } from '../etcd/client/key-reader.ts';
+import { countObjects } from '../etcd/client/objects.ts';
 import { readStatus } from '../etcd/client/status.ts';
 import { estimateKeysWithoutLease } from '../etcd/cluster/leases.ts';
 import { EtcdError } from '../etcd/errors.ts';
@@ -73,15 +74,15 @@ export async function previewLosses(
   const { clusterName = cluster.id, backup } = config;
   try {
     const { raftAppliedIndex } = await readStatus(connection);
-    const counted = await countKeys(connection, MAX_STORE_WAIT_MS);
+    const reader = new KeyReader(connection, { requestTimeoutMs: MAX_STORE_WAIT_MS });
     // A backup counts its objects while it checks the structure.
-    const objects =
-      backup.checkStructure && (await countObjects(connection, config.objectPrefix, counted.revision));
+    const objects = backup.checkStructure && (await countObjects(reader.readPage, config.objectPrefix));
+    const counted = { keys: await reader.count(''), revision: reader.revision };
     const at = new Date();
     const current = {
       ...counted,
       name: formatBackupName({ at, revision: counted.revision, compression: backup.compression }),
-      keysWithoutLease: await estimateKeysWithoutLease(connection, counted, config.objectPrefix),
+      keysWithoutLease: await estimateKeysWithoutLease(connection, counted, config.objectPrefix, reader),
       ...(objects && {
         resources: selectResources(
           Array.from(objects.byResource, ([resource, keys]) => ({ resource, keys })),
@@ -102,6 +103,8 @@ export async function previewLosses(
     );
     return decision;
   } catch (error) {
+    if (error instanceof EtcdError)
+      context.log.warn({ reason: error.message, leftOut: 'the check for data loss' }, 'keys not examined');
     // The preview of the retention reports a store that fails.
     if (error instanceof EtcdError || isFailure(error, 'backup')) return undefined;
     throw error;

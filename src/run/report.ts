@@ -18,7 +18,7 @@ import {
   toWarningFields,
   withCode,
 } from '../errors.ts';
-import type { ObjectCounts } from '../etcd/client/keys.ts';
+import type { ObjectCounts } from '../etcd/client/objects.ts';
 import { type ClusterStatus, getVoters, type Member } from '../etcd/types.ts';
 import { blankParentheses, escapeControls, formatBytes, pluralize, shortenText } from '../util/format.ts';
 import type { Redactor } from '../util/redact.ts';

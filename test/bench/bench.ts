@@ -7,6 +7,7 @@ import { benchApiRequests } from './api-requests.ts';
 import { type Bench, DATA_KINDS, type DataKind, printProgress } from './context.ts';
 import { benchOneMember, benchPlain, benchS3 } from './backups.ts';
 import { benchFleet } from './fleet.ts';
+import { benchFlood, benchFloodedRuns } from './flood.ts';
 import { benchGenerated } from './generated.ts';
 import { formatGoalTable, type Measured, toRow, type Trial } from './goals.ts';
 import { benchHourly } from './hourly.ts';
@@ -53,6 +54,8 @@ const COMPARISONS: Record<string, Comparison> = {
 const OTHERS: Record<string, (bench: Bench) => Promise<Row[]>> = {
   'api-requests': benchApiRequests,
   'quiet-look': benchIdleCheck,
+  flood: benchFlood,
+  'flood-runs': benchFloodedRuns,
   stalls: benchStalls,
   pauses: benchPauses,
   memory: benchMemory,
@@ -87,12 +90,13 @@ const { values, positionals } = parseArgs({
     mlock: { type: 'boolean', default: false },
     backups: { type: 'string', default: '10000' },
     clusters: { type: 'string', default: '1000' },
+    events: { type: 'string', default: '1300000' },
     hours: { type: 'string', default: '24' },
     filling: { type: 'string', default: 'text' },
   },
 });
 const { against } = values;
-const AGAINST_COMMIT = [...Object.keys(COMPARISONS), 'restore', 'fleet'];
+const AGAINST_COMMIT = [...Object.keys(COMPARISONS), 'restore', 'fleet', 'flood', 'flood-runs'];
 const known = against === undefined ? Object.keys({ ...COMPARISONS, ...OTHERS }) : AGAINST_COMMIT;
 const names = positionals.length > 0 ? positionals : [...Object.keys(GOALS), 'restore', 'fleet'];
 const unknown = names.filter((name) => !known.includes(name));
@@ -112,6 +116,7 @@ const bench: Bench = {
   filling,
   backups: Number(values.backups),
   clusters: Number(values.clusters),
+  events: Number(values.events),
   hours: Number(values.hours),
   runs: Number(values.runs),
   against: against === undefined ? undefined : await bundleCommit(against, folder.path),

@@ -32,6 +32,20 @@ export async function timeWritesDuring<T>({ members, access }: Cluster, work: ()
   return { result, writes, failed: failures.length };
 }
 
+/** Returns the work's result, and the seconds of 20 writes a second during it. No write waits for the previous one, so a stall delays many. */
+export async function timeSteadyWritesDuring<T>({ members, access }: Cluster, work: () => Promise<T>) {
+  const connections = await Promise.all(members.map((member) => openConnection(member, access)));
+  const writes: Promise<number>[] = [];
+  const timer = setInterval(() => {
+    const connection = connections[writes.length % connections.length];
+    if (connection) writes.push(put(connection, writes.length % KEYS, []));
+  }, 50);
+  const result = await work().finally(() => clearInterval(timer));
+  const seconds = await Promise.all(writes);
+  for (const connection of connections) connection[Symbol.dispose]();
+  return { result, writes: seconds };
+}
+
 /** Retries a failed write, as an API server's client does, because a leader change drops some writes. */
 async function put(connection: Connection, key: number, failures: unknown[]): Promise<number> {
   const began = performance.now();

@@ -26,6 +26,8 @@ export interface Bench {
   backups: number;
   /** The size of the larger fleet. The smaller one has a tenth of it. */
   clusters: number;
+  /** The size of a flood. */
+  events: number;
   /** The number of hourly backups. */
   hours: number;
   /** The number of repetitions, whose median is reported. */

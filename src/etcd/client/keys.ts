@@ -1,5 +1,4 @@
 import type { IRangeRequest, IRangeResponse, IWatchResponse } from 'etcd3';
-import { parseResource, toResourcePath } from '../../util/etcd-keys.ts';
 import { GRPC_UNKNOWN, statusError } from '../errors.ts';
 import type { DataChange } from '../types.ts';
 import type { Connection } from './connection.ts';
@@ -11,7 +10,7 @@ import { invalidResponseError, parseInteger, requestOnStream, withHeader } from 
 export const FIRST_KEY = Buffer.from([0]);
 const ALL_KEYS = { key: FIRST_KEY, range_end: FIRST_KEY };
 
-interface RangeResult {
+export interface RangeResult {
   kvs: IRangeResponse['kvs'];
   /** The number of keys in the range, including those beyond the limit. */
   count: number;
@@ -60,113 +59,10 @@ export async function countKeys(
   return { keys: count, revision: at || revision };
 }
 
-/** All keys from `from` up to, but not including, `below`. */
-interface KeyRange {
-  from: Buffer;
-  below: Buffer;
-}
-
-/**
- * The first key of a range, and the number of keys in it: etcd counts them all, whatever the limit (`count` in its
- * rpc.proto). Both are for the revision `at`, or for the current one if that is 0.
- */
-export async function readFirstKey(
-  connection: Connection,
-  { from, below }: KeyRange,
-  at: number,
-): Promise<{ key: Buffer | undefined; count: number; revision: number }> {
-  const request = { key: from, range_end: below, revision: String(at), limit: '1', keys_only: true };
-  const { kvs, count, revision } = await readLocalRange(connection, request);
-  return { key: kvs[0]?.key, count, revision: at || revision };
-}
-
 /** The current value of a key; undefined if there is no such key. */
 export async function readValue(connection: Connection, key: Buffer): Promise<Buffer | undefined> {
   const { kvs } = await readLocalRange(connection, { key });
   return kvs[0]?.value;
-}
-
-/** The number of Kubernetes objects by resource. */
-export interface ObjectCounts {
-  /** The counts by resource name, for example `pods` or `certificates.cert-manager.io`. */
-  byResource: ReadonlyMap<string, number>;
-  /** The count over all resources, even if there are too many to count each one. */
-  total: number;
-}
-
-/** Each resource costs one request. Kubernetes has about sixty, and a cluster a few hundred custom ones at most. */
-const MAX_REQUESTS = 500;
-/** The keys in one page. etcd reads their values too, so a larger page would take too much of its memory. */
-const PAGE_SIZE = 1000;
-
-/**
- * Counts the objects below a prefix by resource, all at one revision: `at`, or the current one if that is 0. Each
- * resource costs one request: its first key gives its name, and its number is the count from there on minus the count
- * after it.
- * @throws EtcdError also if the revision was compacted in the meantime
- */
-export async function countObjects(connection: Connection, prefix: string, at = 0): Promise<ObjectCounts> {
-  const root = Buffer.from(prefix);
-  const below = getPrefixEnd(root);
-  const byResource = new Map<string, number>();
-  const first = await readFirstKey(connection, { from: root, below }, at);
-  let { key, count: left } = first;
-  for (let requests = 1; key !== undefined && requests < MAX_REQUESTS; requests += 1) {
-    const { name, from } = findNextResource(key, root);
-    const next = await readFirstKey(connection, { from, below }, first.revision);
-    byResource.set(name, (byResource.get(name) ?? 0) + left - next.count);
-    ({ key, count: left } = next);
-  }
-  return { byResource, total: first.count };
-}
-
-/** The resource of a key, and the start of the next resource's keys. */
-function findNextResource(key: Buffer, root: Buffer): { name: string; from: Buffer } {
-  const { name, length } = parseResource(key.subarray(root.length));
-  const resourcePrefix = key.subarray(0, root.length + length);
-  // A key that ends with its resource's name is a single object.
-  return {
-    name,
-    from: resourcePrefix.length === key.length ? getNextKey(key) : getPrefixEnd(resourcePrefix),
-  };
-}
-
-const getNextKey = (key: Buffer): Buffer => Buffer.concat([key, Buffer.from([0])]);
-
-/** Each namespace costs a request. */
-const MAX_NAMESPACES = 200;
-const SLASH = 0x2f;
-
-/**
- * The namespace with the most objects of a resource; undefined if the objects are in none.
- * @param prefix of all objects, for example `/registry/`
- * @throws EtcdError
- */
-export async function findLargestNamespace(
-  connection: Connection,
-  prefix: string,
-  resource: string,
-): Promise<{ namespace: string; count: number } | undefined> {
-  const root = Buffer.from(`${prefix}${toResourcePath(resource)}`);
-  const below = getPrefixEnd(root);
-  let largest: { namespace: string; count: number } | undefined;
-  let { key, count: left, revision } = await readFirstKey(connection, { from: root, below }, 0);
-  for (let requests = 0; key !== undefined && requests < MAX_NAMESPACES; requests += 1) {
-    const end = key.indexOf(SLASH, root.length);
-    if (end < 0) return undefined;
-    const from = getPrefixEnd(key.subarray(0, end + 1));
-    const next = await readFirstKey(connection, { from, below }, revision);
-    const count = left - next.count;
-    if (count > (largest?.count ?? 0)) largest = { namespace: key.toString('utf8', root.length, end), count };
-    ({ key, count: left, revision } = next);
-  }
-  return largest;
-}
-
-/** Lists the keys below a prefix in pages, without that prefix. */
-export async function* listKeys(connection: Connection, prefix: string): AsyncGenerator<string[], void> {
-  for await (const page of listAgedKeys(connection, prefix))
-    yield page.map(({ key }) => key.toString('utf8', Buffer.byteLength(prefix)));
 }
 
 /** A key, and the revisions at which it was created and last written. */
@@ -178,42 +74,56 @@ export interface AgedKey {
   version: number;
 }
 
-/** A range with more keys is narrowed. */
-const MAX_COUNTED = 10_000;
-
-/**
- * Lists the keys below a prefix in pages. etcd could sort them by age, but would read all their values into memory for it.
- * For each page, etcd counts all keys up to the end of the range. So a range covers only the keys that share `depth` bytes with the last one.
- */
-export async function* listAgedKeys(
-  connection: Connection,
-  prefix: string,
-  pageSize = PAGE_SIZE,
-): AsyncGenerator<AgedKey[], void> {
-  const root: Buffer = Buffer.from(prefix);
-  const request = { limit: String(Math.min(PAGE_SIZE, pageSize)), keys_only: true };
-  let [from, last] = [root.length > 0 ? root : FIRST_KEY, root];
-  for (let depth = root.length; depth >= root.length; ) {
-    const range = { key: from, range_end: getPrefixEnd(last.subarray(0, depth)) };
-    const { kvs, count } = await readLocalRange(connection, { ...range, ...request });
-    if (kvs.length === count) depth -= 1;
-    const [first] = kvs;
-    if (first === undefined) continue;
-    yield kvs.map(({ key, create_revision, mod_revision, version }) => ({
-      key,
-      createRevision: Number(create_revision),
-      modRevision: Number(mod_revision),
-      version: Number(version),
-    }));
-    last = (kvs.at(-1) ?? first).key;
-    from = getNextKey(last);
-    if (count > MAX_COUNTED)
-      depth = Math.max(
-        depth + 1,
-        last.findIndex((byte, at) => byte !== first.key[at]),
-      );
-  }
+/** All keys from `from` up to, but not including, `below`. */
+export interface KeyRange {
+  from: Buffer;
+  below: Buffer;
 }
+
+/** The first keys of a range, and the number of all: etcd counts them, whatever the limit. */
+export interface Page {
+  keys: AgedKey[];
+  count: number;
+}
+
+/** Makes etcd load at most `limit` values at once. The page of a range that is not empty has at least one key. */
+export type ReadPage = (range: KeyRange, limit: number) => Promise<Page>;
+
+/** Reads pages at the revision `at`, or at the current one, without pauses. If clients can write, use a `KeyReader`. */
+export const createPageReader =
+  (connection: Connection, at = 0): ReadPage =>
+  async (range, limit) =>
+    toPage(await readLocalRange(connection, toPageRequest(range, limit, at)));
+
+export const toPageRequest = ({ from, below }: KeyRange, limit: number, at: number): IRangeRequest => ({
+  key: from,
+  range_end: below,
+  revision: String(at),
+  limit: String(limit),
+  keys_only: true,
+});
+
+export function toPage({ kvs, count }: RangeResult): Page {
+  if (count > 0 && kvs.length === 0) throw invalidResponseError(`it has 0 of ${count} keys`);
+  const keys = kvs.map(({ key, create_revision, mod_revision, version }) => ({
+    key,
+    createRevision: Number(create_revision),
+    modRevision: Number(mod_revision),
+    version: Number(version),
+  }));
+  return { keys, count };
+}
+
+/** The range of all keys with this prefix. */
+export const toRange = (prefix: Buffer | string): KeyRange => ({
+  from: prefix.length > 0 ? Buffer.from(prefix) : FIRST_KEY,
+  below: getPrefixEnd(Buffer.from(prefix)),
+});
+
+/** Whether a key sorts before the end of a range. */
+export const isBelow = (key: Buffer, end: Buffer): boolean => end.equals(FIRST_KEY) || key.compare(end) < 0;
+
+export const getNextKey = (key: Buffer): Buffer => Buffer.concat([key, FIRST_KEY]);
 
 /** The end of the range of all keys with this prefix. */
 export function getPrefixEnd(prefix: Buffer): Buffer {

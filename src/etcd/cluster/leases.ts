@@ -1,6 +1,6 @@
 import { mapConcurrently, poll } from '../../util/async.ts';
 import type { Connection } from '../client/connection.ts';
-import { getPrefixEnd, readFirstKey } from '../client/keys.ts';
+import { KeyReader } from '../client/key-reader.ts';
 import { parseInteger, toHexLeaseId, withHeader } from '../client/responses.ts';
 
 // Reads the leases of all clients. Every function needs a leader, and throws an `EtcdError`.
@@ -43,11 +43,11 @@ export async function estimateKeysWithoutLease(
   connection: Connection,
   { keys, revision }: { keys: number; revision: number },
   objectPrefix: string,
+  reader = new KeyReader(connection, { revision }),
 ): Promise<number> {
   const from = Buffer.from(`${objectPrefix}events/`);
-  const events = await readFirstKey(connection, { from, below: getPrefixEnd(from) }, revision);
+  let leased = await reader.count(String(from));
   const { ids, weight } = await sampleLeases(connection);
-  let leased = events.count;
   await mapConcurrently(ids, CONCURRENCY, async (id) => {
     const lease = await readLease(connection, id, true);
     leased += weight * lease.keys.filter((key) => !from.equals(key.subarray(0, from.length))).length;

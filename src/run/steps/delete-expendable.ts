@@ -2,7 +2,8 @@ import type { VerifiedBackup } from '../../backup/verify.ts';
 import { getTotalBytes, sumFigures, type Usage } from '../../bolt/usage/usage.ts';
 import { Failure } from '../../errors.ts';
 import type { Connection } from '../../etcd/client/connection.ts';
-import { type AgedKey, listAgedKeys, readDataChange } from '../../etcd/client/keys.ts';
+import { type AgedKey, createPageReader, readDataChange, toRange } from '../../etcd/client/keys.ts';
+import { createLister } from '../../etcd/client/walk.ts';
 import { deleteKeys } from '../../etcd/cluster/changes.ts';
 import { toEtcdError } from '../../etcd/errors.ts';
 import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
@@ -18,7 +19,12 @@ import { computeExcessBytes, MAX_USAGE_TO_DISARM } from '../plan/quota.ts';
 /** Limits the rounds of deletion. Each round deletes the excess that the previous one left. */
 const MAX_ROUNDS = 10;
 
+/** Lists the keys of a resource in pages, and logs the progress as `activity`. */
+type ObjectLister = (activity: string) => AsyncIterable<AgedKey[]>;
+
 interface Progress {
+  /** By resource. All rounds share them. */
+  listers: ReadonlyMap<string, ObjectLister>;
   /** Up to this revision, only deletions have followed the backup. */
   covered: number;
   /** The number of deleted objects by resource. */
@@ -51,7 +57,10 @@ export async function deleteExpendable(
   if (guarantee.kind !== 'verified') return explain('there is no backup. Set BACKUP_ENABLED=true');
   const obstacle = findObstacle(run, cluster, guarantee.manifest.usage);
   if (obstacle !== undefined) return explain(obstacle);
-  const progress: Progress = { covered: guarantee.manifest.revision, deleted: new Map() };
+  const listers = new Map(
+    config.guard.expendable.map((one) => [one, createObjectLister(run, guarantee, one)]),
+  );
+  const progress: Progress = { listers, covered: guarantee.manifest.revision, deleted: new Map() };
   if (await hasWrites(run, progress.covered, cluster)) return explain(WRITTEN_AFTER_BACKUP);
 
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
@@ -163,17 +172,16 @@ async function deleteOldest(
   const { expendable } = run.config.guard;
   const { name: backupName, revision } = backup.manifest;
   const newest = await findCutoffRevision(
-    run,
-    backup,
+    progress,
     Math.ceil(bytes / estimateObjectBytes(backup, expendable)),
   );
   // The alarm may have been off for a while since the backup.
   const isOld = (one: AgedKey): boolean => one.createRevision <= newest && one.modRevision <= revision;
   let hasDeleted = false;
-  for (const resource of expendable) {
+  for (const [resource, list] of progress.listers) {
     const batch: Buffer[] = [];
     let count = 0;
-    for await (const page of listObjects(run, backup, resource, 'deleting the oldest objects')) {
+    for await (const page of list('deleting the oldest objects')) {
       // A copy, because a key keeps its page in memory.
       const keys = page.filter(isOld).map(({ key }) => Buffer.from(key));
       count += keys.length;
@@ -211,31 +219,33 @@ async function deleteBatch(
   }
 }
 
-/** Lists the keys of a resource in pages, and logs the progress as `activity`. */
-async function* listObjects(
-  run: Run,
-  backup: VerifiedBackup,
-  resource: string,
-  activity: string,
-): AsyncGenerator<AgedKey[], void> {
+function createObjectLister(run: Run, backup: VerifiedBackup, resource: string): ObjectLister {
   const prefix = `${run.config.objectPrefix}${toResourcePath(resource)}`;
   const total = backup.manifest.usage && sumExpendable(backup.manifest.usage, [resource]).keys;
   shrinkHeapIfMany(total ?? 0);
-  let examined = 0;
-  for await (const page of listAgedKeys(chooseConnection(run), prefix, getBatchSize(backup, resource))) {
-    yield page;
-    examined += page.length;
-    if (examined % KEYS_PER_LOG_LINE >= page.length) continue;
-    run.log.info({ resource, examined, totalKeys: total }, activity);
-    run.recorder.showProgress(`${activity}: ${examined} of ${total} ${resource} examined`);
-  }
+  // At NOSPACE no client can write, so pauses would only delay the rescue.
+  const list = createLister(
+    createPageReader(chooseConnection(run)),
+    toRange(prefix),
+    getBatchSize(backup, resource),
+  );
+  return async function* listObjects(activity) {
+    let examined = 0;
+    for await (const page of list()) {
+      yield page;
+      examined += page.length;
+      if (examined % KEYS_PER_LOG_LINE >= page.length) continue;
+      run.log.info({ resource, examined, totalKeys: total }, activity);
+      run.recorder.showProgress(`${activity}: ${examined} of ${total} ${resource} examined`);
+    }
+  };
 }
 
 /** The create revision of the newest among the `count` oldest objects; 0 if there are none. */
-async function findCutoffRevision(run: Run, backup: VerifiedBackup, count: number): Promise<number> {
+async function findCutoffRevision({ listers }: Progress, count: number): Promise<number> {
   const revisions: number[] = [];
-  for (const resource of run.config.guard.expendable)
-    for await (const page of listObjects(run, backup, resource, 'finding the oldest objects'))
+  for (const list of listers.values())
+    for await (const page of list('finding the oldest objects'))
       for (const { createRevision } of page) revisions.push(createRevision);
   return Float64Array.from(revisions).toSorted()[Math.min(count, revisions.length) - 1] ?? 0;
 }

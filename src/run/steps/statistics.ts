@@ -10,7 +10,8 @@ import {
 import { findNewestSeries, groupIntoSeries } from '../../backup/validate.ts';
 import { OPENSHIFT_KUBERNETES_PREFIX, OPENSHIFT_PREFIX } from '../../bolt/usage/prefixes.ts';
 import { formatError, isBug } from '../../errors.ts';
-import { countObjects, type ObjectCounts } from '../../etcd/client/keys.ts';
+import { KeyReader } from '../../etcd/client/key-reader.ts';
+import { countObjects, type ObjectCounts } from '../../etcd/client/objects.ts';
 import { getVoters } from '../../etcd/types.ts';
 import type { Store } from '../../storage/store.ts';
 import { withAbort } from '../../util/async.ts';
@@ -83,7 +84,8 @@ async function readObjectCounts(
   if (!config.objectCounts) return undefined;
   if (usage !== undefined) return countBackupObjects(usage);
   const connection = backup && client.connections.get(backup.member.id);
-  return connection && withAbort(countObjects(connection, config.objectPrefix), signal);
+  const reader = connection && new KeyReader(connection, { timeLimitMs: TIMEOUT_MS });
+  return reader && withAbort(countObjects(reader.readPage, config.objectPrefix), signal);
 }
 
 /** How many backups the log names that the forecast cannot use. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { pino } from 'pino';
 import type { Connection } from '../../../src/etcd/client/connection.ts';
-import { countKeys, readFirstKey } from '../../../src/etcd/client/keys.ts';
+import { countKeys, createPageReader } from '../../../src/etcd/client/keys.ts';
 import {
   readCompactRevision,
   watchCompactRevision,
@@ -42,7 +42,7 @@ const LEASE = '1';
 
 const count: Call = (connection) => countKeys(connection, 60_000);
 const first: Call = (connection) =>
-  readFirstKey(connection, { from: Buffer.from('a'), below: Buffer.from('b') }, 0);
+  createPageReader(connection)({ from: Buffer.from('a'), below: Buffer.from('b') }, 1);
 const read: Call = (connection) => readLockKey(connection);
 const create: Call = (connection) => createLockKey(connection, 'x', LEASE);
 const readTtl: Call = (connection) => readLeaseTtl(connection, LEASE);

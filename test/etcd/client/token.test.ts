@@ -5,7 +5,7 @@ import { status } from '@grpc/grpc-js';
 import { loadConfig } from '../../../src/config/config.ts';
 import { Failure } from '../../../src/errors.ts';
 import { Connection } from '../../../src/etcd/client/connection.ts';
-import { countKeys, readFirstKey } from '../../../src/etcd/client/keys.ts';
+import { countKeys, createPageReader } from '../../../src/etcd/client/keys.ts';
 import {
   listAlarms,
   readCompactRevision,
@@ -67,7 +67,7 @@ const CALLS: Record<string, Call> = {
   HashKV: (connection) => readHashKV(connection, 0, 10_000),
   'a count': (connection) => countKeys(connection, 10_000),
   'the first key': (connection) =>
-    readFirstKey(connection, { from: Buffer.from('a'), below: Buffer.from('z') }, 0),
+    createPageReader(connection)({ from: Buffer.from('a'), below: Buffer.from('z') }, 1),
   compact_rev_key: readCompactRevKey,
   'the compact revision': readCompactRevision,
   'a watch': watchCompactRevision,

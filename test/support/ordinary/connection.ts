@@ -8,7 +8,7 @@ import type { Model, Write } from './model.ts';
 const ZEROS = Buffer.alloc(2 * MIB);
 
 const toKeyValue = ({ key, bytes = 0, createRevision, revision, version }: Write) => ({
-  key: Buffer.from(key),
+  key: Buffer.from(key, 'latin1'),
   value: ZEROS.subarray(0, bytes),
   create_revision: String(createRevision),
   mod_revision: String(revision),
@@ -17,7 +17,7 @@ const toKeyValue = ({ key, bytes = 0, createRevision, revision, version }: Write
 
 /** Serves Range and Watch from a model that no longer changes. `cost` is what etcd would count, and load at once. */
 export function connectToModel(model: Model, beforeRequest = (): void => undefined) {
-  const cost = { countedKeys: 0, maxLoadedBytes: 0 };
+  const cost = { requests: 0, countedKeys: 0, maxLoadedBytes: 0 };
   const byRevision = new Map<number, Write[]>();
   function listAt(at: number): Write[] {
     if (at < model.compactRevision) throw new EtcdError('compacted', 'compacted');
@@ -32,12 +32,14 @@ export function connectToModel(model: Model, beforeRequest = (): void => undefin
 
   function range({ key, range_end, revision, limit, keys_only, count_only }: IRangeRequest) {
     const all = listAt(Number(revision) || model.revision);
-    const end = range_end?.toString() ?? `${String(key)}\0`;
-    const from = findPosition(all, String(key));
+    const start = key?.toString('latin1') ?? '';
+    const end = range_end?.toString('latin1') ?? `${start}\0`;
+    const from = findPosition(all, start);
     const count = Math.max(0, (end === '\0' ? all.length : findPosition(all, end)) - from);
     const length = count_only ? 0 : Math.min(count, Number(limit) || count);
     const kvs = all.slice(from, from + length).map(toKeyValue);
     const bytes = kvs.reduce((sum, { value }) => sum + value.length, 0);
+    cost.requests += 1;
     cost.countedKeys += count;
     cost.maxLoadedBytes = Math.max(cost.maxLoadedBytes, bytes);
     if (keys_only) for (const kv of kvs) kv.value = ZEROS.subarray(0, 0);

@@ -44,6 +44,8 @@ export interface CallProxy extends AsyncDisposable {
   readonly url: string;
   /** Method names in the order in which they arrived, such as `Maintenance/Defragment`. */
   readonly calls: readonly string[];
+  /** Gets the complete response of every later call of that method. */
+  after(method: string, listener: (response: Buffer) => void): void;
   /**
    * Sets the hook for every later call of that method, replacing the previous hook. The hook does not see the streamed
    * requests of a lease renewal.
@@ -65,6 +67,7 @@ export async function startCallProxy(targetUrl: string): Promise<CallProxy> {
   const port = await freePort();
   const calls: string[] = [];
   const hooks = new Map<string, CallHook>();
+  const listeners = new Map<string, (response: Buffer) => void>();
   const sockets = new Set<Socket>();
 
   const grpc = createHttp2Server();
@@ -100,6 +103,8 @@ export async function startCallProxy(targetUrl: string): Promise<CallProxy> {
     else stream.pipe(call);
     if (typeof response === 'string') return loseResponse(call, stream, response);
     passResponse(call, stream);
+    const listener = listeners.get(method);
+    if (listener) call.on('response', () => void readBody(call).then(listener, () => {}));
   }
 
   const server = createServer((socket) => {
@@ -119,8 +124,10 @@ export async function startCallProxy(targetUrl: string): Promise<CallProxy> {
     url: `http://127.0.0.1:${port}`,
     calls,
     before: (method, hook) => void hooks.set(method, hook),
+    after: (method, listener) => void listeners.set(method, listener),
     reset: () => {
       hooks.clear();
+      listeners.clear();
       calls.length = 0;
     },
     [Symbol.asyncDispose]: async () => {
@@ -132,7 +139,7 @@ export async function startCallProxy(targetUrl: string): Promise<CallProxy> {
   };
 }
 
-async function readBody(stream: ServerHttp2Stream): Promise<Buffer> {
+async function readBody(stream: ServerHttp2Stream | ClientHttp2Stream): Promise<Buffer> {
   const parts: Buffer[] = [];
   stream.on('data', (part: Buffer) => parts.push(part));
   await once(stream, 'end');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { listKeys } from '../../../src/etcd/client/keys.ts';
+import { listKeys } from '../../../src/etcd/client/objects.ts';
 import { connectToModel } from '../../support/ordinary/connection.ts';
 import { Model } from '../../support/ordinary/model.ts';
 
@@ -25,5 +25,5 @@ for (const [name, toKey] of Object.entries(LAYOUTS))
     for await (const page of listKeys(connection, 'events/')) listed.push(...page);
     assert.deepEqual(listed, keys.toSorted());
     // Pages that all reach to the end of the prefix cost 50 times the keys.
-    assert.ok(cost.countedKeys < 20 * KEYS, String(cost.countedKeys));
+    assert.ok(cost.countedKeys < 10 * KEYS, String(cost.countedKeys));
   });

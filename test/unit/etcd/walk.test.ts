@@ -1,0 +1,139 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { KeyReader } from '../../../src/etcd/client/key-reader.ts';
+import { createPageReader, type ReadPage, toRange } from '../../../src/etcd/client/keys.ts';
+import { countGroups, createLister, listPages } from '../../../src/etcd/client/walk.ts';
+import { examineMember } from '../../../src/guard/examine.ts';
+import { connectToModel } from '../../support/ordinary/connection.ts';
+import { toGuardFacts } from '../../support/ordinary/facts.ts';
+import { createFlood } from '../../support/ordinary/floods.ts';
+import { Model } from '../../support/ordinary/model.ts';
+import { createRandom } from '../../support/util/random.ts';
+
+const SEED = Number(process.env.TEST_SEED ?? 0);
+const listSeeds = (length: number) => Array.from({ length }, (_, index) => SEED + index);
+const now = new Date();
+const toText = (key: Buffer) => key.toString('latin1');
+const collect = async (pages: ReturnType<typeof listPages>) =>
+  (await Array.fromAsync(pages)).flat().map(({ key }) => toText(key));
+const findPrefix = (key: Buffer) => (key.includes('/') ? key.subarray(0, key.indexOf('/') + 1) : undefined);
+
+async function examine(etcd: Model, beforeRequest?: () => void, hasBackup = true) {
+  const { connection, cost } = connectToModel(etcd, beforeRequest);
+  const facts = toGuardFacts(etcd);
+  const leftOut: string[] = [];
+  const onError = (_: unknown, part: string) => void leftOut.push(part);
+  const decision = await examineMember({
+    ...facts,
+    past: hasBackup ? facts.past : undefined,
+    connection,
+    now,
+    onError,
+  });
+  return { ...decision, leftOut, times: cost.countedKeys / etcd.live.size };
+}
+
+test('wherever a flood sorts, the guard finds it, and etcd counts less than 20 times its keys', async () => {
+  for (const seed of listSeeds(48)) {
+    const { etcd, isKubernetes, parent, group } = createFlood(seed, seed % 8 === 1 ? 15_000 : 2500);
+    const { cause, leftOut, times } = await examine(etcd, undefined, !isKubernetes || seed % 4 > 0);
+    const context = `TEST_SEED=${seed}: ${parent}${group}, ${times} times, ${cause?.filledBy}`;
+    assert.ok(times < 20, context);
+    assert.deepEqual(leftOut, [], context);
+    if (isKubernetes) assert.equal(cause?.namespace, group, context);
+    else assert.ok(cause, context);
+  }
+});
+
+test('any bytes in keys: a walk has each key once, and each group with its exact count', async () => {
+  for (const seed of listSeeds(30)) {
+    const random = createRandom(seed);
+    const bytes = ['/', ...random.shuffle('\0\u0001-0Aaz\u0080þÿ'.split('')).slice(0, 2 + random.below(5))];
+    const etcd = new Model();
+    for (let at = 0; at < 2000; at += 1)
+      etcd.write(Array.from({ length: 1 + random.below(9) }, () => random.pick(bytes)).join(''), 1);
+    const { connection } = connectToModel(etcd);
+    const { readPage } = new KeyReader(connection);
+    for (const prefix of [random.pick(bytes), '']) {
+      const range = toRange(Buffer.from(prefix, 'latin1'));
+      const keys = [...etcd.live.keys()].filter((key) => key.startsWith(prefix)).toSorted();
+      const groups = await Array.fromAsync(countGroups(readPage, range, findPrefix, Infinity));
+      assert.deepEqual(
+        groups.map(({ first, count }) => [toText(first), count]),
+        Array.from(Map.groupBy(keys, (key) => key.replace(/\/.*/s, '/')).values(), (all) => [
+          all[0],
+          all.length,
+        ]),
+        `TEST_SEED=${seed}`,
+      );
+      assert.deepEqual(await collect(listPages(readPage, range, 50)), keys, `TEST_SEED=${seed}`);
+      assert.deepEqual(
+        await collect(listPages(createPageReader(connection), range, 1 + (seed % 5))),
+        keys,
+        `TEST_SEED=${seed}`,
+      );
+    }
+  }
+});
+
+test('a second listing counts each key once, and a listing misses no key while others come and go', async () => {
+  const { etcd, parent } = createFlood(SEED + 1, 2000);
+  const { connection, cost } = connectToModel(etcd);
+  const list = createLister(createPageReader(connection), toRange(parent), 50);
+  const keys = await collect(list());
+  cost.countedKeys = 0;
+  assert.deepEqual(await collect(list()), keys);
+  assert.equal(cost.countedKeys, keys.length);
+
+  const random = createRandom(SEED);
+  const read: ReadPage = (range, limit) => {
+    if (cost.requests % 3 === 0)
+      for (let at = 0; at < 30; at += 1) {
+        const key = `${random.pick(keys)}+`;
+        etcd.write(key, etcd.live.has(key) ? undefined : 1);
+      }
+    return createPageReader(connection)(range, limit);
+  };
+  const listed = await collect(listPages(read, toRange(parent), 50));
+  assert.deepEqual(
+    listed.filter((key) => !key.endsWith('+')),
+    keys,
+  );
+});
+
+test('if the keys branch at every byte before the flood, the guard warns without its namespace', async () => {
+  const etcd = new Model();
+  etcd.backUp();
+  for (let length = 0; length <= 60; length += 1)
+    for (let at = 0; at < (length === 60 ? 20_000 : 20); at += 1)
+      etcd.write(`/registry/events/${'b'.repeat(length)}a/${at}`, 300);
+  for (let round = 0; round < 3; round += 1) etcd.compact();
+  const { cause, leftOut, times } = await examine(etcd);
+  assert.ok(times <= 20, String(times));
+  assert.deepEqual([cause?.resource, cause?.namespace], ['events', undefined]);
+  assert.notDeepEqual(leftOut, []);
+});
+
+test('whenever the time runs out, no further request is sent, and the guard reports that and decides', async (t) => {
+  const { etcd } = createFlood(1, 1000);
+  let [sent, last] = [0, Infinity];
+  t.mock.method(performance, 'now', () => (sent < last ? 0 : 30_001));
+  await examine(etcd, () => (sent += 1));
+  const all = sent;
+  for (last = 1; last < all; last = Math.ceil(last * 1.3)) {
+    sent = 0;
+    const { kind, leftOut } = await examine(etcd, () => (sent += 1));
+    assert.deepEqual([sent, kind, leftOut.length > 0], [last, 'warn', true]);
+  }
+});
+
+test('after an expensive request, etcd gets more time for writes than the request took', async () => {
+  const starts: number[] = [];
+  const { connection } = connectToModel(new Model(), () => {
+    if (starts.push(performance.now()) === 1)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+  });
+  const reader = new KeyReader(connection);
+  for (const prefix of ['a', 'b']) await reader.count(prefix);
+  assert.ok(Number(starts[1]) - Number(starts[0]) > 120);
+});
