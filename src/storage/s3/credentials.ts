@@ -9,7 +9,7 @@ import { describeProxyFault, isConnectError } from '../../util/http.ts';
 import { createRedactor } from '../../util/redact.ts';
 import { getErrorName, PROXY_ADVICE, SERVER_OVERLOADED } from '../object-store/errors.ts';
 import { type Explanation, StoreError } from '../store.ts';
-import { explainErrorName } from './errors.ts';
+import { explainErrorName } from './error-names.ts';
 import { formatS3Details, getHttpStatus, ProxyFault } from './errors.ts';
 
 type Access = S3StoreConfig['access'];

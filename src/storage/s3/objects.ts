@@ -18,7 +18,8 @@ import { ignoreNotFound } from '../object-store/errors.ts';
 import { formatObjectUrl, type ObjectMetadata, type StoredObject } from '../object-store/service.ts';
 import { type ArchiveState, isStoreError, RetainedError, StoreError } from '../store.ts';
 import { describeObjectRequest, type S3Object, sendCommand, toObjectParameters } from './client.ts';
-import { S3_REHYDRATE_ADVICE, type S3Request, s3TimeoutError, toS3Error } from './errors.ts';
+import { S3_REHYDRATE_ADVICE } from './error-names.ts';
+import { isUnreadableSuccess, type S3Request, s3TimeoutError, toS3Error } from './errors.ts';
 
 // Reads, publishes and removes one object.
 
@@ -142,6 +143,8 @@ export async function requireUnlockedS3Object(object: S3Object, signal: AbortSig
   const head = await headObject(object, signal).catch((error: unknown) => {
     // A lasting refusal must not stop retention. After an outage, a later run can check.
     if (!(error instanceof StoreError) || error.code === 'unreachable') throw error;
+    // There is a lock, but its date is malformed.
+    if (isUnreadableSuccess(error.cause)) throw error;
   });
   const retained = head && retainedError(formatObjectUrl(object), head);
   if (retained) throw retained;

@@ -45,7 +45,7 @@ const MAX_TAGS = 100_000;
 /** A response as the SDK's HTTP handler returns it. */
 interface Response {
   statusCode: number;
-  readonly headers: Readonly<Record<string, string>>;
+  readonly headers: Record<string, string>;
   body: AsyncIterable<Uint8Array> | Uint8Array;
 }
 
@@ -70,6 +70,7 @@ function isResponse(response: unknown): response is Response {
 async function checkResponse(command: string, response: Response): Promise<void> {
   const expected = SUCCESSES[command];
   if (expected === undefined) throw new TypeError(`SUCCESSES has no entry for ${command}`);
+  removeUnusedDates(command, response);
   const succeeded = response.statusCode < 300;
   if (succeeded && 'object' in expected && expected.object === 'bytes') {
     checkObject(response);
@@ -84,6 +85,14 @@ async function checkResponse(command: string, response: Response): Promise<void>
   else {
     checkRoot(command, response, body, expected.root);
     if (expected.isList && response.statusCode < 300) checkEndOfList(body);
+  }
+}
+
+/** Of all headers, only a date makes the SDK throw, and some servers use another format than AWS. */
+function removeUnusedDates(command: string, { headers }: Response): void {
+  for (const name of Object.keys(headers)) {
+    const isUsed = command === 'HeadObjectCommand' && name === 'x-amz-object-lock-retain-until-date';
+    if (!isUsed && /^(expires|last-modified|x-amz-.*-date)$/.test(name)) delete headers[name];
   }
 }
 
