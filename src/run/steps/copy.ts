@@ -132,7 +132,7 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
     losses: decision.copy,
   };
   const outdated = await deleteOutdated(task, retention);
-  progress.backups = outdated.kept;
+  progress.backups = countRemaining(outdated);
 
   const wanted = await findMissing(task, { originals, copies }, outdated, retention);
   progress.missing = wanted.length;
@@ -147,10 +147,12 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
   }
 
   // The backups that were missing may have replaced some that other nodes have copied.
-  if (progress.copied > 1) progress.backups = (await deleteOutdated(task, retention)).kept;
+  if (progress.copied > 1) progress.backups = countRemaining(await deleteOutdated(task, retention));
   await removeFinishedLeftovers(to.store);
   warnOfDamage(task, outdated, wanted);
 }
+
+const countRemaining = ({ kept, left }: Outdated): number => kept + left;
 
 async function findOwnBackup({ from, own }: Task, originals: readonly CatalogEntry[]) {
   const entry = originals.find(({ name }) => name === own);
