@@ -10,7 +10,7 @@ import {
 import { createEnvironmentReader, listSecrets } from './config/environment.ts';
 import { extractSecrets } from './config/secrets.ts';
 import { EXIT, formatWarning, toExitCode, withCode } from './errors.ts';
-import { findServiceSettings } from './node/service-settings.ts';
+import { checkServiceSettings, findServiceSettings } from './node/service-settings.ts';
 
 /** All commands, in the order of the overview. Each is loaded on demand, so those that need only a store start without gRPC. */
 export const COMMANDS: CommandTable = {
@@ -77,7 +77,9 @@ export async function main(context: ProcessContext): Promise<number> {
     }
     given.onLoaded();
     const { command, env, storeChoice, warnings } = invocation;
-    for (const warning of warnings) output.warn(withCode('config-suspicious', warning));
+    // systemd sets INVOCATION_ID, and has read the file for the service.
+    const ignored = service || given.env['INVOCATION_ID'] ? await checkServiceSettings() : [];
+    for (const warning of [...ignored, ...warnings]) output.warn(withCode('config-suspicious', warning));
     if (service && COMMAND_FLAGS[name]?.includes('store')) output.note(`settings from ${service.path}`);
     if (WITHOUT_DRY_RUN.has(name) && createEnvironmentReader(env).read('DRY_RUN'))
       output.note(

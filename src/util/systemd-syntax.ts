@@ -74,3 +74,15 @@ export function parseEnvironmentFile(text: string): [name: string, value: string
     },
   );
 }
+
+/** Lists the lines of an EnvironmentFile that are neither comments nor assignments, with their words before any `=`. */
+export function listIgnoredLines(text: string): { line: number; words: string[] }[] {
+  const rest = text.replaceAll(ENV_ENTRY, (entry, key: string = '') => {
+    const ignored = /^[A-Za-z_]\w*[ \t]*$/.test(key) ? '' : key;
+    return ignored + entry.replaceAll(/[^\n]/g, '');
+  });
+  return rest
+    .split('\n')
+    .map((line, index) => ({ line: index + 1, words: line.match(/\w+/g) ?? [] }))
+    .filter(({ words }) => words.length > 0);
+}

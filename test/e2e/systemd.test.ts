@@ -46,6 +46,28 @@ test('commands in a shell use the age key that was saved for a restore', async (
   );
 });
 
+test('the service and a command in a shell warn of a line with export, until it is corrected', async () => {
+  const { recipient } = await createAgeKey(host.folder, 'exported');
+  const settings = await host.shell('cat /etc/etcd-upkeep.env');
+  const backUp = 'etcd-upkeep backup 2>&1';
+  await host.write(
+    '/etc/etcd-upkeep.env',
+    `${settings}\nCLUSTER_NAME=exported\nexport BACKUP_AGE_RECIPIENTS=${recipient}\n`,
+  );
+  for (const command of [
+    backUp,
+    'systemctl start etcd-upkeep; journalctl --sync; journalctl -t etcd-upkeep',
+  ]) {
+    const output = await host.shell(command);
+    assert.match(output, /BACKUP_AGE_RECIPIENTS.*\[config-suspicious\]/);
+    assert.ok(!output.includes(recipient));
+  }
+  const corrected = await host.shell(`sed -i 's/^export //' /etc/etcd-upkeep.env; ${backUp}`);
+  await host.write('/etc/etcd-upkeep.env', settings);
+  assert.doesNotMatch(corrected, /config-suspicious/);
+  assertMentions(corrected, '.db.zst.age');
+});
+
 test('a backup of a newer etcd is refused in advance', async () => {
   await using newer = await startCluster({ version: '3.7' });
   await newer.etcdctl('snapshot', 'save', `${host.folder}/newer.db`);
