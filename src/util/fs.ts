@@ -1,13 +1,19 @@
 import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { lstat, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises';
+import { constants as system } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { Failure, getErrorCode } from '../errors.ts';
 import { formatBytes } from './format.ts';
 
 /** Returns the code of a failed system call, such as `ENOSPC`; undefined for any other error. */
-export const getSystemCode = (error: unknown): string | undefined =>
-  error instanceof Error && 'syscall' in error ? getErrorCode(error) : undefined;
+export function getSystemCode(error: unknown): string | undefined {
+  if (!(error instanceof Error && 'syscall' in error)) return undefined;
+  const code = getErrorCode(error);
+  if (code === undefined || code.startsWith('E') || !('errno' in error)) return code;
+  // Node's errors have no name for ESTALE, EDQUOT and some others.
+  return Object.entries(system.errno).find(([, errno]) => -errno === error.errno)?.[0] ?? code;
+}
 
 /** Runs `work`, and returns undefined if a system call fails with one of these codes. */
 export async function ignoreErrors<T>(

@@ -1,8 +1,11 @@
 import type { Stats } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ADVISE_SELINUX, compareMode } from '../../util/access.ts';
 
+/** The `type` of statfs(2). */
+const NFS = 0x6969;
+const NOBODY = 65_534;
 const READ = 0o4;
 const READ_WRITE_ENTER = 0o7;
 
@@ -17,12 +20,17 @@ export async function adviseOnDenial(path: string, isRead: boolean): Promise<str
   return dirname(path) === path ? undefined : adviseOnDenial(dirname(path), false);
 }
 
-function advise(path: string, stats: Stats): string {
+async function advise(path: string, stats: Stats): Promise<string> {
   const needed = stats.isDirectory() ? READ_WRITE_ENTER : READ;
   const { user, facts, allowsUser, allowsGroup } = compareMode(stats, needed);
   const why = `${path} ${facts}`;
   const addGroup = `add the group ${stats.gid} (in the chart: podSecurityContext.supplementalGroups={${stats.gid}})`;
 
+  if (user === 0 && (await statfs(path).catch(() => undefined))?.type === NFS && stats.uid !== NOBODY)
+    return (
+      `An NFS server maps root to uid ${NOBODY} by default (root_squash). On the server, run chown -R ${NOBODY} on the store's ` +
+      `directory, or use the export's anonuid: ${why}`
+    );
   if (allowsUser)
     return `With SELinux, ${ADVISE_SELINUX}. Otherwise check ACLs, and whether a share maps this user to another one. The mode allows the access: ${why}`;
   if (user === stats.uid) return `Run chmod -R u+rwX on the store's directory: ${why}`;

@@ -40,7 +40,11 @@ const EXPLANATIONS: Record<string, Explanation> = {
     'the disk or the network share reports an input/output error',
     "Check the node's kernel log before you use it for backups again",
   ],
-  ESTALE: ['unreachable', 'the network share is no longer available', 'Mount it again'],
+  ESTALE: [
+    'unreachable',
+    'the network share is no longer available',
+    'Check that its directory still exists on the server, and mount it again',
+  ],
   ENAMETOOLONG: ['invalid-name', 'the name is too long', 'Shorten CLUSTER_NAME or the path in BACKUP_STORE'],
 };
 
@@ -68,7 +72,7 @@ export function toFileError(action: string, path: string, error: unknown, ownAdv
   const fault = code === 'not-found' && action !== 'read' ? 'no-store' : code;
   return new StoreError(
     fault,
-    `could not ${action} ${path}: ${why} (${error.message})`,
+    `could not ${action} ${path}: ${why} (${error.message.replace(/^(Unknown system error -\d+): \1/, system)})`,
     ownAdvice ?? advice,
     error,
   );

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { chmod, chown, link, mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { chmod, chown, link, mkdir, open, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { toFileError } from '../../../src/storage/file/system.ts';
@@ -142,21 +142,22 @@ test('a denial that the mode does not explain names the value for SELinux', WITH
   await assert.rejects(mounted.store.prepare(), isStoreError('access', 'seLinuxOptions.type=spc_t'));
 });
 
-const SYSTEM_ERRORS = {
-  EIO: 'other',
-  EDQUOT: 'no-space',
-  ESTALE: 'unreachable',
-  EFBIG: 'too-large',
-  EBUSY: 'other',
-} as const;
-for (const [system, code] of Object.entries(SYSTEM_ERRORS)) {
-  test(`the system error ${system} is explained`, async (t) => {
-    const cause = Object.assign(new Error(`${system}: text of the system, write`), {
-      code: system,
-      syscall: 'write',
-    });
+const SYSTEM_ERRORS = [
+  ['EIO', 'other'],
+  ['EDQUOT', 'no-space'],
+  ['ESTALE', 'unreachable'],
+  ['EFBIG', 'too-large'],
+  ['EBUSY', 'other'],
+] as const;
+for (const [system, code] of SYSTEM_ERRORS) {
+  test(`the system error ${system} is explained`, WITH_FUSE, async (t) => {
+    await using place = await createStore();
+    await using mounted = await createStore();
+    await using _mount = await mountRefusing(place.directory, mounted.directory, { fsyncdir: system });
+    await using directory = await open(mounted.directory);
+    const cause = await directory.sync().catch((error: unknown) => error);
     const failure = Promise.reject(toFileError('write', '/backups/prod/x', cause));
-    await assertExplained(t, failure, code, '/backups/prod/x', cause.message);
+    await assertExplained(t, failure, code, '/backups/prod/x', system);
     await assert.rejects(failure, { cause });
   });
 }
