@@ -793,7 +793,7 @@ networkPolicy:
     ports:
       - 443
     to: []
-  # -- Egress to DNS. OpenShift needs port 5353.
+  # -- Egress to DNS. On OpenShift, port 53 also allows 5353.
   dns:
     ports:
       - 53

@@ -37,7 +37,10 @@ ignore. Arguments: root, component.
 {{- if eq $.component "run" }}{{ include "etcd-upkeep.allowStore" (dict "egress" $egress "root" . "owner" "copy") }}{{ end }}
 {{- if or $pushgateway $heartbeats }}{{ include "etcd-upkeep.allowProxies" $context }}{{ end }}
 {{- $dnsPorts := list }}
-{{- range $policy.dns.ports }}
+{{- $dns := $policy.dns.ports }}
+{{- /* OpenShift's DNS pods listen on 5353, and a policy applies to the pod's port. */}}
+{{- if and (has "53" (toStrings $dns)) (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}{{ $dns = append $dns 5353 }}{{ end }}
+{{- range $dns }}
 {{- $dnsPorts = concat $dnsPorts (list (dict "protocol" "UDP" "port" (int64 .)) (dict "protocol" "TCP" "port" (int64 .))) }}
 {{- end }}
 {{- if $egress }}{{ include "etcd-upkeep.addRule" (dict "egress" $egress "to" $policy.dns.to "ports" $dnsPorts) }}{{ end }}

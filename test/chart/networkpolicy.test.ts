@@ -433,3 +433,25 @@ test('the webhook is open for runs and drills, and the heartbeat monitor for bac
   ]);
   assert.deepEqual(findEgress(findPolicy(manifests, 'etcd-upkeep-browse')), []);
 });
+
+test('on OpenShift, DNS on port 53 is also allowed on 5353', async () => {
+  const both = [...DNS, 'UDP 5353', 'TCP 5353'];
+  for (const [dns, expected] of [
+    [{}, both],
+    [{ ports: [53, 5353] }, both],
+    [{ ports: [1053] }, ['UDP 1053', 'TCP 1053']],
+    [{ ports: [] }, []],
+  ]) {
+    const manifests = await render({
+      values: enabled({ ...BUCKET, ...DRILL }, { dns }),
+      apiVersions: ['security.openshift.io/v1'],
+    });
+    for (const name of ['etcd-upkeep', 'etcd-upkeep-drill'])
+      assert.deepEqual(
+        findEgress(findPolicy(manifests, name))
+          .flat(2)
+          .filter((port) => String(port).endsWith('53')),
+        expected,
+      );
+  }
+});
