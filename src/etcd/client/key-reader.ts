@@ -16,8 +16,10 @@ import {
 } from './keys.ts';
 import { GROUP_PAGE_SIZE } from './walk.ts';
 
-/** A request that has kept etcd busy for this long is followed by a pause. */
-const EXPENSIVE_MS = 15;
+/** A request that counts this many keys is followed by a pause. */
+const EXPENSIVE_KEYS = 5000;
+/** So is one that takes this long, because etcd also visits deleted keys until it compacts them. */
+const EXPENSIVE_MS = 100;
 /** The pause is this many times as long as the request, so most writes do not wait at all. */
 const PAUSE_FACTOR = 2;
 /** How often etcd may count its keys. With the last request and a command's single counts, that stays within 25. */
@@ -48,8 +50,6 @@ export class KeyReader {
   #counted = 0;
   /** etcd has at least this many keys. */
   #largestCount = 0;
-  /** The fastest cheap request: the time that is the network's, and not etcd's. */
-  #roundTripMs: number | undefined;
   #pausedUntil = 0;
 
   constructor(connection: Connection, options: ReaderOptions = {}) {
@@ -81,19 +81,18 @@ export class KeyReader {
     const pauseMs = this.#pausedUntil - performance.now();
     if (pauseMs > 0) await pause(pauseMs, this.#connection.signal);
     const sentAt = performance.now();
-    const result = await readLocalRange(this.#connection, request, this.#options.requestTimeoutMs).finally(
-      () => {
-        // By time and not by count, because etcd also visits deleted keys until it compacts them.
-        const busyMs = performance.now() - sentAt - (this.#roundTripMs ?? 0);
-        if (request.range_end && busyMs >= EXPENSIVE_MS)
-          this.#pausedUntil = performance.now() + PAUSE_FACTOR * busyMs;
-      },
-    );
-    if (result.count < MANY_KEYS)
-      this.#roundTripMs = Math.min(this.#roundTripMs ?? Infinity, performance.now() - sentAt);
-    this.#counted += result.count;
-    this.#largestCount = Math.max(this.#largestCount, result.count);
-    return result;
+    let count = 0;
+    try {
+      const result = await readLocalRange(this.#connection, request, this.#options.requestTimeoutMs);
+      count = result.count;
+      return result;
+    } finally {
+      const tookMs = performance.now() - sentAt;
+      if (count >= EXPENSIVE_KEYS || (request.range_end && tookMs >= EXPENSIVE_MS))
+        this.#pausedUntil = performance.now() + PAUSE_FACTOR * tookMs;
+      this.#counted += count;
+      this.#largestCount = Math.max(this.#largestCount, count);
+    }
   }
 
   /** Throws if no further request is allowed, or if less than `reserveMs` would be left after the current pause. */

@@ -131,9 +131,9 @@ test('after an expensive request, etcd gets more time for writes than the reques
   const starts: number[] = [];
   const { connection } = connectToModel(new Model(), () => {
     if (starts.push(performance.now()) === 1)
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 110);
   });
   const reader = new KeyReader(connection);
   for (const prefix of ['a', 'b']) await reader.count(prefix);
-  assert.ok(Number(starts[1]) - Number(starts[0]) > 120);
+  assert.ok(Number(starts[1]) - Number(starts[0]) > 250);
 });
