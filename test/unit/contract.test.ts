@@ -56,7 +56,7 @@ test('a fact that is missing fails the contract, and a new one does not', () => 
   assertStillOffered(['list'], ['list', 'list --output wide']);
 });
 
-for (const commit of ['5b24b2d', '3c8ba5e2', '58fc3b3c', '7d4d01f7', '4d534030'])
+for (const commit of ['5b24b2d', '3c8ba5e2', '58fc3b3c', '7d4d01f7', '4d534030', '112961fe'])
   describe(`what ${commit} stored still opens`, () => {
     const release = locateRelease(commit);
 
@@ -99,6 +99,8 @@ for (const [commit, store, what] of [
   ['7d4d01f7', 'dismissed', 'dismissals'],
   ['4d534030', 'losses', 'loss holds, releases and lineage'],
   ['4d534030', 'dismissed', 'dismissals'],
+  ['112961fe', 'losses', 'loss holds, releases and lineage'],
+  ['112961fe', 'dismissed', 'dismissals'],
 ] as const)
   test(`the ${what} of ${commit} keep their meaning`, async () => {
     const release = locateRelease(commit);
@@ -108,7 +110,7 @@ for (const [commit, store, what] of [
     assert.deepEqual(backups.map(pickHold), stored.map(pickHold));
   });
 
-for (const commit of ['7d4d01f7', '4d534030'])
+for (const commit of ['7d4d01f7', '4d534030', '112961fe'])
   test(`the loss lists in the manifests of ${commit}, and its node's record, still open completely`, async () => {
     const release = locateRelease(commit);
     const lengths: number[] = [];
@@ -123,3 +125,14 @@ for (const commit of ['7d4d01f7', '4d534030'])
     const record = records['etcd-upkeep/nodes/prod/cp-1'];
     assert.deepEqual(parseNodeRecord(JSON.stringify(record)), record);
   });
+
+test('the counts of applications in a manifest of 112961fe still open', async () => {
+  const store = join(locateRelease('112961fe'), 'applications');
+  const [file = ''] = globSync(join(store, 'prod/*.json'));
+  const { usage } = JSON.parse(await readFile(file, 'utf8'));
+  assert.partialDeepStrictEqual(usage.applications, [{ resource: 'deployments', keys: 12 }]);
+  assert.partialDeepStrictEqual(
+    (await runJson(['usage', 'latest'], { BACKUP_STORE: store })).applications,
+    usage.applications,
+  );
+});

@@ -4,7 +4,15 @@ import { join } from 'node:path';
 import { REPOSITORY } from '../util/repository.ts';
 
 /** The released commits. `record.ts` writes a contract for each. */
-export const RELEASES = ['0d8bcce', '5b24b2d', '3c8ba5e2', '58fc3b3c', '7d4d01f7', '4d534030'] as const;
+export const RELEASES = [
+  '0d8bcce',
+  '5b24b2d',
+  '3c8ba5e2',
+  '58fc3b3c',
+  '7d4d01f7',
+  '4d534030',
+  '112961fe',
+] as const;
 
 /** What a release offers. Each entry of a list is one fact, such as `list -o json: backups[].name is string`. */
 export interface Contract {
