@@ -28,8 +28,8 @@ interface Examination {
   onError: (error: unknown, leftOut: string) => undefined;
 }
 
-/** For all requests, and the pauses between them. */
-const TIME_LIMIT_MS = 30_000;
+/** For all requests, and the pauses between them. During a flood, two thirds of it are pauses. */
+const TIME_LIMIT_MS = 60_000;
 const FREE_PAGES = 'the free pages of the file';
 
 /** Reads the fullest member to decide whether a run helps. A warning comes with its cause. */

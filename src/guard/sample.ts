@@ -21,7 +21,7 @@ import {
 // by key, but a key's version at two revisions shows how often it was written in between.
 
 /** The end of the time limit is kept for the warning, which still has to find its namespace. */
-const RESERVE_MS = 8000;
+const RESERVE_MS = 15_000;
 /** The limits for the keys that are listed of each resource or prefix. etcd loads their values too. */
 const MAX_LISTED = 1000;
 const MAX_LISTED_BYTES = 64 * 2 ** 20;
@@ -53,22 +53,33 @@ export async function sampleKeys(sampling: Sampling): Promise<Sample> {
   const groups = new Map<string, GroupSample>();
   const wanted = [...new Set([...existing, ...earlier])].filter((group) => group !== OTHER);
   const errors: unknown[] = [];
+  function leaveOut(error: unknown): undefined {
+    ignoreEtcdError(error);
+    errors.push(error);
+  }
   for (const group of wanted)
     try {
       reader.checkLimits(RESERVE_MS);
-      groups.set(group, await sampleGroup(sampling, group, busy));
+      groups.set(group, await sampleGroup(sampling, group, busy, leaveOut));
     } catch (error) {
-      ignoreEtcdError(error);
-      errors.push(error);
+      leaveOut(error);
     }
   if (errors.length > 0)
-    onError(errors[0], `the sample of ${errors.length} of ${wanted.length} resources and prefixes`);
+    onError(
+      errors[0],
+      `all or part of the sample of ${errors.length} of ${wanted.length} resources and prefixes`,
+    );
   const bytes = latest.rewritten.reduce((sum, one) => sum + one.bytes, 0);
   return { groups, busiest, bytesPerRevision: bytes / Math.max(1, latest.revisions) };
 }
 
 /** @param measured the keys whose history is known already */
-async function sampleGroup(sampling: Sampling, group: string, measured: Buffer[]): Promise<GroupSample> {
+async function sampleGroup(
+  sampling: Sampling,
+  group: string,
+  measured: Buffer[],
+  leaveOut: (error: unknown) => undefined,
+): Promise<GroupSample> {
   const { reader, objectPrefix, census, revisions, past } = sampling;
   const count = census.byGroup.get(group) ?? 0;
   const isResource = group !== OTHER_KEYS && !census.byPrefix.has(group);
@@ -94,13 +105,16 @@ async function sampleGroup(sampling: Sampling, group: string, measured: Buffer[]
     .filter(({ version, modRevision }) => version > 1 && modRevision > revisions.compactRevision)
     .filter(({ key }) => !measured.some((other) => other.equals(key)))
     .toSorted((a, b) => b.version - a.version);
+  const histories = await measureHistories(sampling, pickEvenly(rewritten, SAMPLED_HISTORIES));
+  // These counts are the most likely not to fit. Without the sizes, a flood would look like history, and get a useless run.
+  const deleted = isResource && (await countDeleted(sampling, prefix, count).catch(leaveOut));
   return {
     isComplete: listed.length >= count,
     newSizes,
     newKeys: created.length * (created.length < SAMPLED_SIZES ? 1 : count / Math.max(1, listed.length)),
     rewrittenKeys: rewritten.length,
-    histories: await measureHistories(sampling, pickEvenly(rewritten, SAMPLED_HISTORIES)),
-    deleted: isResource ? await countDeleted(sampling, prefix, count) : { all: 0, removable: 0 },
+    histories,
+    deleted: deleted || { all: 0, removable: 0 },
   };
 }
 

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { KeyReader } from '../../../src/etcd/client/key-reader.ts';
 import { createPageReader, type ReadPage, toRange } from '../../../src/etcd/client/keys.ts';
 import { countGroups, createLister, listPages } from '../../../src/etcd/client/walk.ts';
+import { EtcdError } from '../../../src/etcd/errors.ts';
 import { examineMember } from '../../../src/guard/examine.ts';
 import { connectToModel } from '../../support/ordinary/connection.ts';
 import { toGuardFacts } from '../../support/ordinary/facts.ts';
@@ -117,7 +118,7 @@ test('if the keys branch at every byte before the flood, the guard warns without
 test('whenever the time runs out, no further request is sent, and the guard reports that and decides', async (t) => {
   const { etcd } = createFlood(1, 1000);
   let [sent, last] = [0, Infinity];
-  t.mock.method(performance, 'now', () => (sent < last ? 0 : 30_001));
+  t.mock.method(performance, 'now', () => (sent < last ? 0 : 60_001));
   await examine(etcd, () => (sent += 1));
   const all = sent;
   for (last = 1; last < all; last = Math.ceil(last * 1.3)) {
@@ -125,6 +126,24 @@ test('whenever the time runs out, no further request is sent, and the guard repo
     const { kind, leftOut } = await examine(etcd, () => (sent += 1));
     assert.deepEqual([sent, kind, leftOut.length > 0], [last, 'warn', true]);
   }
+});
+
+test('if only the counts of deleted keys do not fit, a flood of larger objects still gets no run', async (t) => {
+  const etcd = new Model();
+  for (let at = 0; at < 100; at += 1) etcd.write(`/registry/secrets/app/${at}`, 300);
+  etcd.backUp();
+  for (let at = 0; at < 4000; at += 1) {
+    etcd.write(`/registry/secrets/shop/${at}`, 20_000);
+    if (at % 1000 === 500) etcd.compact();
+  }
+  const { connection } = connectToModel(etcd);
+  const { range } = connection.rpc;
+  t.mock.method(connection.rpc, 'range', (...call: Parameters<typeof range>) => {
+    if (call[0].count_only) throw new EtcdError('timeout', 'no response');
+    return range(...call);
+  });
+  const { cause } = await examineMember({ ...toGuardFacts(etcd), connection, now, onError: () => undefined });
+  assert.deepEqual([cause?.namespace, cause?.nextStep], ['shop', undefined]);
 });
 
 test('after an expensive request, etcd gets more time for writes than the request took', async () => {
