@@ -21,16 +21,21 @@ export async function adviseOnDenial(path: string, isRead: boolean): Promise<str
 }
 
 async function advise(path: string, stats: Stats): Promise<string> {
+  const isNfs = (await statfs(path).catch(() => undefined))?.type === NFS;
+  const byMode = adviseByMode(path, stats);
+  if (!isNfs || compareMode(stats, READ).user !== 0 || stats.uid === NOBODY) return byMode;
+  return (
+    `By default, an NFS server maps root to uid ${NOBODY} (root_squash): on the server, run chown -R ${NOBODY} on the store's directory, ` +
+    `or use the export's anonuid. The following applies only with no_root_squash. ${byMode}`
+  );
+}
+
+function adviseByMode(path: string, stats: Stats): string {
   const needed = stats.isDirectory() ? READ_WRITE_ENTER : READ;
   const { user, facts, allowsUser, allowsGroup } = compareMode(stats, needed);
   const why = `${path} ${facts}`;
   const addGroup = `add the group ${stats.gid} (in the chart: podSecurityContext.supplementalGroups={${stats.gid}})`;
 
-  if (user === 0 && (await statfs(path).catch(() => undefined))?.type === NFS && stats.uid !== NOBODY)
-    return (
-      `An NFS server maps root to uid ${NOBODY} by default (root_squash). On the server, run chown -R ${NOBODY} on the store's ` +
-      `directory, or use the export's anonuid: ${why}`
-    );
   if (allowsUser)
     return `With SELinux, ${ADVISE_SELINUX}. Otherwise check ACLs, and whether a share maps this user to another one. The mode allows the access: ${why}`;
   if (user === stats.uid) return `Run chmod -R u+rwX on the store's directory: ${why}`;
