@@ -34,6 +34,7 @@ export const APPLICATION_RESOURCES: readonly string[] = [
   'deployments',
   'statefulsets',
   'virtualmachines.kubevirt.io',
+  'rollouts.argoproj.io',
   'replicasets',
   'services',
   'ingresses',

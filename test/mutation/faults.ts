@@ -163,8 +163,8 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'loss-counts-routine-objects',
     file: 'src/backup/loss/measure.ts',
-    find: 'ROUTINE_RESOURCES.includes(resource) || GENERATED',
-    replace: 'GENERATED',
+    find: 'ROUTINE_RESOURCES.includes(resource) ||\n  ALWAYS_LISTED',
+    replace: 'ALWAYS_LISTED',
     tests: ['test/unit/backup/loss.test.ts'],
   },
   {

@@ -21,18 +21,24 @@ export const ROUTINE_RESOURCES: readonly string[] = [
   'taskruns.tekton.dev',
   'workflows.argoproj.io',
 ];
-/** More routine resources. A record of an earlier version lists them only if they are among its most numerous ones. */
+/** More routine resources. A record of 0.5.1 lists them only if they are among its most numerous ones. */
 const GENERATED = [
   /reports\.((reports\.)?kyverno\.io|aquasecurity\.github\.io|wgpolicyk8s\.io|openreports\.io)$/,
   /^updaterequests\.kyverno\.io$/,
   /^cilium(identities|endpointslices)\.cilium\.io$/,
 ];
+/** More routine resources. A record lists them even with 0 keys, unless its version took them for lasting. Add new ones here. */
+const ALWAYS_LISTED = ['certificatesigningrequests', 'ipamhandles.crd.projectcalico.org'];
+/** A record that lacks one of these is from before 0.5.2. */
+const LISTED_BY_0_5_2 = APPLICATION_RESOURCES.filter((name) => name !== 'rollouts.argoproj.io');
 
 type Resources = NonNullable<BackupFacts['resources']>;
 type KeyCounts = Pick<BackupFacts, 'keys' | 'keysWithoutLease' | 'events' | 'expendableKeys' | 'resources'>;
 
 export const isRoutine = ({ resource }: { resource: string }): boolean =>
-  ROUTINE_RESOURCES.includes(resource) || GENERATED.some((pattern) => pattern.test(resource));
+  ROUTINE_RESOURCES.includes(resource) ||
+  ALWAYS_LISTED.includes(resource) ||
+  GENERATED.some((pattern) => pattern.test(resource));
 
 const findKeys = (resources: Readonly<Resources> | undefined, name: string): number | undefined =>
   resources?.find(({ resource }) => resource === name)?.keys;
@@ -49,7 +55,9 @@ export function selectResources(all: Readonly<Resources>, applications = countAp
   if (named.length === 0) return [];
   const selected = [
     ...named.filter((one) => !isRoutine(one)).slice(0, MAX_LASTING),
-    ...(applications ?? named.filter(({ resource }) => APPLICATION_RESOURCES.includes(resource))),
+    ...(applications ?? []),
+    ...named.filter(({ resource }) => APPLICATION_RESOURCES.includes(resource)),
+    ...ALWAYS_LISTED.map((resource) => ({ resource, keys: 0 })),
     ...named.filter(isRoutine),
   ];
   return [...new Map(selected.map((one) => [one.resource, one])).values()].slice(0, MAX_RESOURCES);
@@ -93,16 +101,11 @@ export function describeFallOfTotal(
       : (current.keysWithoutLease ?? current.keys);
   // Without objects, the database was not Kubernetes', or OBJECT_PREFIX was wrong.
   const hasObjects = Boolean(previous.resources?.length) && current.resources !== undefined;
-  // What a record of an earlier version may have left out counts on both sides.
-  const isEarlier = APPLICATION_RESOURCES.some((name) => findKeys(previous.resources, name) === undefined);
-  const comparable = current.resources?.filter(
-    ({ resource }) =>
-      !isEarlier ||
-      ROUTINE_RESOURCES.includes(resource) ||
-      findKeys(previous.resources, resource) !== undefined,
-  );
   const [before, after] = hasObjects
-    ? [countLastingKeys(previous), Math.max(0, remaining - countRoutineKeys(comparable))]
+    ? [
+        countLastingKeys(previous),
+        Math.max(0, remaining - countRoutineKeys(selectComparable(previous.resources, current.resources))),
+      ]
     : [countKeys(previous), remaining];
   if (before < MIN_KEYS || before - after <= threshold * before) return undefined;
 
@@ -110,8 +113,21 @@ export function describeFallOfTotal(
   return `the number of ${hasObjects ? 'lasting keys' : 'keys'} fell from ${before} to ${after}${names}`;
 }
 
+/** Leaves out the routine objects that a record of an earlier version may have omitted, so that they count on both sides. */
+function selectComparable(previous: Resources = [], current: Resources = []): Resources {
+  const isEarlier = LISTED_BY_0_5_2.some((name) => findKeys(previous, name) === undefined);
+  // A record begins with the most numerous resources that its version took for lasting.
+  const maxOmitted = Math.min(...previous.slice(0, MAX_LASTING).map(({ keys }) => keys));
+  return current.flatMap(({ resource, keys }) => {
+    if (ROUTINE_RESOURCES.includes(resource) || findKeys(previous, resource) !== undefined)
+      return { resource, keys };
+    if (ALWAYS_LISTED.includes(resource)) return { resource, keys: Math.max(0, keys - maxOmitted) };
+    return isEarlier ? [] : { resource, keys };
+  });
+}
+
 const MAX_NAMED = 3;
-const WORKLOADS = ['deployments', 'statefulsets', 'virtualmachines.kubevirt.io'];
+const WORKLOADS = ['deployments', 'statefulsets', 'virtualmachines.kubevirt.io', 'rollouts.argoproj.io'];
 /** Deleting fewer objects of a resource is routine. */
 const MIN_OBJECTS = 5;
 /** More than an add-on usually has. Argo CD has seven. */

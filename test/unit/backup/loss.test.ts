@@ -34,6 +34,10 @@ const CI = withObjects({ configmaps: 900, pods: 600, jobs: 600, events: 4000 });
 
 const SHOP = { clusterroles: 400, deployments: 20, persistentvolumeclaims: 12, secrets: 60 };
 
+const CSRS = 'certificatesigningrequests';
+const HANDLES = 'ipamhandles.crd.projectcalico.org';
+const ROLLOUTS = 'rollouts.argoproj.io';
+
 const CASES: [
   name: string,
   isLoss: boolean,
@@ -81,6 +85,26 @@ const CASES: [
     false,
     withObjects({ ...SHOP, ingresses: 8 }),
     withObjects({ ...SHOP, deployments: 14, ingresses: 2 }),
+  ],
+  [
+    'nodes with Calico are removed',
+    false,
+    withObjects({ ...SHOP, pods: 1200, [HANDLES]: 1240 }),
+    withObjects({ ...SHOP, pods: 180, [HANDLES]: 186 }),
+  ],
+  ['a backlog of CSRs is cleared', false, withObjects({ ...SHOP, [CSRS]: 960 }), withObjects(SHOP)],
+  [
+    'new CSRs replace the deleted objects',
+    true,
+    withObjects({ ...SHOP, secrets: 600 }),
+    withObjects({ ...SHOP, [CSRS]: 960 }),
+  ],
+  ['all Rollouts are gone', true, withObjects({ ...SHOP, [ROLLOUTS]: 50 }), withObjects(SHOP)],
+  [
+    'Deployments became Rollouts',
+    false,
+    withObjects(SHOP),
+    withObjects({ ...SHOP, deployments: 0, [ROLLOUTS]: 20 }),
   ],
   ['only the Deployments are gone', true, withObjects(SHOP), withObjects({ ...SHOP, deployments: 2 })],
   [
