@@ -219,6 +219,8 @@ backup:
   checkStructure: true
   # -- Suspect a loss of data if more than this fraction of the lasting keys or applications is gone. The previous backup is then held. 0 turns the check off.
   lossThreshold: 0.5
+  # -- Also suspect a loss of data if many applications are gone, although most lasting keys remain. Turn it off if you delete applications routinely.
+  lossApplications: true
   # -- age public keys for encryption. Either all are post-quantum (`age1pq1...`), or all are classic (`age1...`).
   ageRecipients: []
   # -- Node paths to store with each backup. Requires `ageRecipients`. On kubeadm, list `/etc/kubernetes/pki` and the directory of

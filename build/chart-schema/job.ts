@@ -142,6 +142,7 @@ const backup = object({
   compression: is.keyword(['zstd', 'none']),
   checkStructure: is.flag,
   lossThreshold: is.ratio,
+  lossApplications: is.flag,
   timeout: is.timeout,
   ageRecipients: list(
     // Go's regular expressions repeat at most 1,000 times.

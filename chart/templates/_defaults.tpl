@@ -110,6 +110,7 @@ backup:
   compression: zstd
   checkStructure: true
   lossThreshold: 0.5
+  lossApplications: true
   ageRecipients: []
   files: []
   keepLast: ""

@@ -94,6 +94,7 @@ less. The chart's defaults are those of the program.
   "BACKUP_AGE_RECIPIENTS" (join "," .backup.ageRecipients)
   "BACKUP_FILES" (join "," .backup.files)
   "BACKUP_LOSS_THRESHOLD" .backup.lossThreshold
+  "BACKUP_LOSS_APPLICATIONS" .backup.lossApplications
   "BACKUP_TIMEOUT" .backup.timeout
   "COMPACTION_ENABLED" .compaction.enabled
   "COMPACTION_RETENTION" .compaction.retention

@@ -23,7 +23,7 @@ export interface CopiedHolds {
 export async function copyHolds(
   from: Repository,
   to: Repository,
-  others: Pick<Knowledge, 'threshold' | 'node' | 'records'>,
+  others: Pick<Knowledge, 'threshold' | 'ignoresApplications' | 'node' | 'records'>,
 ): Promise<CopiedHolds> {
   const { first, copy } = await readBothStores(
     (wanted) => readStoreKnowledge(from, wanted).catch(throwUnreadable),

@@ -19,7 +19,7 @@ import {
 } from './catalog.ts';
 import { createChecksum, requireSame } from './digest.ts';
 import { computeDigest, isIntact } from './intact.ts';
-import { readHoldOwners } from './loss/gather.ts';
+import { readHolds } from './loss/gather.ts';
 import { writeHoldFile, writeMarker } from './loss/holds.ts';
 import { formatSummary, type Manifest } from './manifest.ts';
 import { writeChunks } from './write.ts';
@@ -81,9 +81,7 @@ export async function copyBackup(
   const warning = await copyArchive(stores, manifest, existing);
   // Before the manifest, so that the copy is never a backup without its hold.
   if (hasLossHold(entry))
-    await writeHoldFile(to, name, {
-      raisedBy: (await readHoldOwners(from, [entry]).catch(throwUnreadable)).get(name),
-    });
+    await writeHoldFile(to, name, (await readHolds(from, [entry]).catch(throwUnreadable)).get(name) ?? {});
   await writeOnce(to, toManifestName(name), text, formatSummary(manifest));
   await copyRelease(stores, entry);
   return warning;

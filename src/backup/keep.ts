@@ -64,13 +64,13 @@ export function decideRetention(
   return new Map(backups.map((backup) => [backup, explain(backup)]));
 }
 
-/** Lists the backups that stay for a loss although they are not held. `StoreDecision` explains both kinds. */
+/** Lists the backups that stay for a loss although they are not held. `StoreDecision` explains each kind. */
 function listKeptForLoss(backups: readonly CatalogEntry[], { losses }: Retention): string[] {
-  const { elsewhere = [], possible = [] } = losses ?? {};
+  const { elsewhere = [], possible = [], expiring = [] } = losses ?? {};
   const substitutes = elsewhere.flatMap(
     (held) => backups.find(({ name }) => !isOlder(held, name))?.name ?? [],
   );
-  return [...substitutes, ...possible];
+  return [...substitutes, ...possible, ...expiring];
 }
 
 /** Classifies a backup that is known to belong to the cluster. */

@@ -149,6 +149,7 @@ function readBackup(env: EnvironmentReader) {
     hold: read('BACKUP_HOLD'),
     /** 0: no loss is suspected. */
     lossThreshold: read('BACKUP_LOSS_THRESHOLD'),
+    lossApplications: read('BACKUP_LOSS_APPLICATIONS'),
     timeoutMs: read('BACKUP_TIMEOUT'),
   };
 }

@@ -35,6 +35,7 @@ export const loadStoreSettings = createLoader(readStoreSettings);
 /** The settings of the check for a loss of data, for commands other than a run. */
 export const loadLossSettings = createLoader((env) => ({
   threshold: env.read('BACKUP_LOSS_THRESHOLD'),
+  ignoresApplications: !env.read('BACKUP_LOSS_APPLICATIONS'),
   node: readStoreNode(env, readStore(env)),
 }));
 

@@ -136,6 +136,8 @@ export const OWN_VARIABLES = {
   BACKUP_HOLD: { parse: parseHoldReason, secrecy: 'public' },
   /** Suspect a loss of data, and hold the previous backup, if more than this fraction of the lasting keys or applications is gone. 0 turns the check off. */
   BACKUP_LOSS_THRESHOLD: { parse: parseRatio, default: '0.5', secrecy: 'public' },
+  /** Also suspect a loss of data if many applications are gone, although most lasting keys remain. */
+  BACKUP_LOSS_APPLICATIONS: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** The timeout for the backup and its verification. */
   BACKUP_TIMEOUT: { parse: parseTimeout, default: '30m', secrecy: 'public' },
 

@@ -69,13 +69,13 @@ export async function announceReleases(
   if (losses.length === 0) return;
   await tryWithEtcd(caller, 'other nodes report the loss until the next run on this node', async (client) => {
     const { recordReleases } = await import('../backup/loss/records.ts');
-    await recordReleases(client, cluster, losses);
+    await recordReleases(client, cluster, losses, new Date());
   });
 }
 
-/** An invalid threshold must not keep anyone from the backups. */
+/** An invalid rule must not keep anyone from the backups. */
 const findNode = ({ env }: Caller): string | undefined =>
-  loadLossSettings({ ...env, BACKUP_LOSS_THRESHOLD: undefined }).node;
+  loadLossSettings({ ...env, BACKUP_LOSS_THRESHOLD: undefined, BACKUP_LOSS_APPLICATIONS: undefined }).node;
 
 const ETCD_TIMEOUT_MS = 10_000;
 const timeoutError = (): Failure =>

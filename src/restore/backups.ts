@@ -3,7 +3,7 @@ import { isComplete } from '../backup/catalog.ts';
 import { summarizeLoss, toLossHold } from '../backup/loss/advice.ts';
 import { toFacts } from '../backup/loss/compare.ts';
 import { type Alarm, decideLosses } from '../backup/loss/decide.ts';
-import type { BackupFacts } from '../backup/loss/formats.ts';
+import { type BackupFacts, isApplicationsOnly } from '../backup/loss/formats.ts';
 import { readBothStores, readStoreKnowledge, type Wanted } from '../backup/loss/gather.ts';
 import { compareNames, EMPTY_STORE, isOlder, type StoreKnowledge } from '../backup/loss/knowledge.ts';
 import { validateInOrder } from '../backup/validate.ts';
@@ -25,7 +25,7 @@ import { LOST_FRACTION, proposeBackup, selectOtherClusters } from './plan/propos
 export interface RestorableBackup extends ListedBackup {
   /** Whether data may have been lost after it. */
   isBeforeLoss: boolean;
-  /** Whether it is the default. No backup is, if the last good one is not in these stores. */
+  /** Whether it is the default. No backup is, if the last good one is not in these stores, or may be outdated. */
   isProposed: boolean;
   /** Names the last good backup, if the cluster has not recovered from a loss and this is another one. */
   caveat?: string;
@@ -60,7 +60,7 @@ export async function listRestorableBackups(
   for (const alarm of alarms.filter(({ place, isUncertain }) => place === 'elsewhere' || isUncertain)) {
     const where = alarm.directory
       ? `Restore it with --cluster ${alarm.directory}`
-      : 'Run the restore on the node that has the backup';
+      : `${isApplicationsOnly(alarm) ? 'Unless applications were deleted on purpose, run' : 'Run'} the restore on the node that has the backup`;
     context.note(
       formatWarning(withCode('data-loss-suspected', `${summarizeLoss(toLossHold(alarm))}. ${where}`)),
     );
@@ -69,10 +69,13 @@ export async function listRestorableBackups(
   const all = backups.map(({ facts }) => facts);
   const others = selectOtherClusters(all, clusterId);
   if (others[0]) context.note(formatWarning(withCode('cluster-ambiguous', describeOtherCluster(others[0]))));
-  const proposed = proposeBackup(
-    all.filter((one) => !others.includes(one)),
+  const own = all.filter((one) => !others.includes(one));
+  const { proposed, candidates } = proposeBackup(
+    own,
     alarms.filter(({ backup }) => !others.some(({ name }) => name === backup)),
   );
+  if (candidates && own[0])
+    context.note(formatWarning(withCode('data-loss-suspected', describeChoice(candidates, own[0].name))));
   const loss = alarms.find(({ backup }) => backup === proposed);
   return backups.map((backup) => ({
     ...backup,
@@ -84,6 +87,14 @@ export async function listRestorableBackups(
         isAfterLoss: isOlder(loss.backup, backup.name),
       }),
   }));
+}
+
+function describeChoice([recent, earlier]: readonly string[], newest: string): string {
+  const also = earlier ? `, and other data may have been lost after ${earlier}` : '';
+  return (
+    `no backup is the default: applications were deleted after ${recent}${also}, which is over a week older than the newest ` +
+    `backup. If that was on purpose, or has been repaired, choose the newest: ${newest}`
+  );
 }
 
 const describeOtherCluster = ({ name, cluster }: BackupFacts): string =>

@@ -47,6 +47,7 @@ export async function gatherKnowledge(
   const neighbors = await readNeighbors(run);
   const knowledge = {
     threshold,
+    ignoresApplications: !config.backup.lossApplications,
     now: new Date(),
     current,
     clusterId: current.cluster.id,

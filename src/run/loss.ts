@@ -1,7 +1,7 @@
-import { toLossHold } from '../backup/loss/advice.ts';
+import { toLossHold, TURN_OFF_APPLICATIONS } from '../backup/loss/advice.ts';
 import { areRelated, toFacts } from '../backup/loss/compare.ts';
-import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
-import type { BackupFacts, Loss } from '../backup/loss/formats.ts';
+import { decideLosses, GRACE_DAYS, type LossDecision } from '../backup/loss/decide.ts';
+import { type BackupFacts, isApplicationsOnly, type Loss } from '../backup/loss/formats.ts';
 import { writeHolds } from '../backup/loss/holds.ts';
 import { listKnownBackups } from '../backup/loss/knowledge.ts';
 import { isRoutine } from '../backup/loss/measure.ts';
@@ -45,7 +45,7 @@ export async function checkForLoss(
     const losses = await withLimit(Math.min(config.backup.timeoutMs / 4, limitMs), signal, (limit) =>
       decideAndHold({ ...run, signal: limit }, toFacts(manifest)),
     );
-    return { manifest: { ...manifest, ...toManifestFields(losses, config.isBackupOnly) }, losses };
+    return { manifest: { ...manifest, ...toManifestFields(losses, run) }, losses };
   } catch (error) {
     signal.throwIfAborted();
     if (!isFailure(error, 'backup') && !(error instanceof EtcdError)) throw error;
@@ -86,28 +86,31 @@ async function decideAndHold(run: Run, current: BackupFacts): Promise<LossDecisi
   const { knowledge, decision, second } = await assessLosses(run, current, recorder);
   const { first, copy } = knowledge;
 
-  warnOfEndedHolds(
-    recorder,
-    store,
-    await writeHolds(store.withSignal(signal), first.listing, decision, 'first'),
-  );
+  const warn = (where: Store, ended: string[]): void =>
+    warnOfEndedHolds(recorder, where, { ended, decision }, `within ${GRACE_DAYS} days`);
+  warn(store, await writeHolds(store.withSignal(signal), first.listing, decision, 'first'));
   if (second && copy)
     await tryInSecondStore(run, second, async (limited) =>
-      warnOfEndedHolds(recorder, second, await writeHolds(limited, copy.listing, decision, 'copy')),
+      warn(second, await writeHolds(limited, copy.listing, decision, 'copy')),
     );
   return decision;
 }
 
 /** The command `backup` never compacts, so it leaves the waiting to the next run. */
 function toManifestFields(
-  { baseline, losses, compactionWaits }: LossDecision,
-  isBackupOnly: boolean,
+  { baseline, losses, compactionWaits, isCompactionDue: wasDue }: LossDecision,
+  { config: { isBackupOnly }, isRescue }: Run,
 ): Pick<Manifest, 'comparison' | 'keepsHistory'> {
   const passedOn = losses.map(
     (loss): Loss => (isBackupOnly || loss.state !== 'open' ? loss : { ...loss, hasWaited: true }),
   );
+  const isCompactionDue = isBackupOnly ? wasDue : compactionWaits && !isRescue;
   return {
-    comparison: { ...(baseline !== undefined && { baseline }), losses: passedOn },
+    comparison: {
+      ...(baseline !== undefined && { baseline }),
+      ...(isCompactionDue && { isCompactionDue }),
+      losses: passedOn,
+    },
     ...(isBackupOnly && compactionWaits && { keepsHistory: true }),
   };
 }
@@ -126,13 +129,22 @@ export function reportLosses(
   );
 }
 
-export function warnOfEndedHolds(recorder: RunRecorder, { location }: Store, names: readonly string[]): void {
-  for (const name of names)
+export function warnOfEndedHolds(
+  recorder: RunRecorder,
+  { location }: Store,
+  { ended, decision }: { ended: readonly string[]; decision: LossDecision },
+  deadline: string,
+): void {
+  for (const name of ended) {
+    const prevention = decision.losses.some((loss) => loss.backup === name && isApplicationsOnly(loss))
+      ? TURN_OFF_APPLICATIONS
+      : 'If the cluster shrinks regularly, raise BACKUP_LOSS_THRESHOLD';
     recorder.warnFirst(
       'data-loss-suspected',
       `${name} is no longer held in ${location}, because there are too many suspected losses. If you need it, fetch it ` +
-        'now. If the cluster shrinks regularly, raise BACKUP_LOSS_THRESHOLD',
+        `${deadline}. ${prevention}`,
     );
+  }
 }
 
 /**

@@ -81,7 +81,9 @@ async function findSurplus(target: Target, space: Space): Promise<CatalogEntry[]
   if (own === undefined) return [];
 
   const { config, losses } = target;
-  const retention = { keep: config.backup.keep, now: new Date(), own, losses: losses?.first };
+  // A new backup matters more than one whose hold has ended.
+  const kept = losses && { ...losses.first, expiring: [] };
+  const retention = { keep: config.backup.keep, now: new Date(), own, losses: kept };
   const { remove } = await findOutdated(toRepository(target), retention);
   const older = new Set(space.backups.slice(1).map(({ name }) => name));
   // The new backup has yet to be compared with the baseline.

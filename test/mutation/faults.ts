@@ -232,16 +232,16 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'loss-ends-largest-hold',
-    file: 'src/backup/loss/decide.ts',
-    find: 'sizes.get(name) === mostKeys',
+    file: 'src/backup/loss/limits.ts',
+    find: 'index === largest',
     replace: 'false',
     tests: ['test/unit/backup/loss-simulation.test.ts'],
   },
   {
     name: 'keep-ignores-backup-on-other-node',
     file: 'src/backup/keep.ts',
-    find: '[...substitutes, ...possible]',
-    replace: '[...possible]',
+    find: '[...substitutes, ...possible, ...expiring]',
+    replace: '[...possible, ...expiring]',
     tests: ['test/unit/backup/loss-simulation.test.ts'],
   },
   {

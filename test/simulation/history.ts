@@ -21,6 +21,8 @@ export async function simulate(seed: number, events = EVENTS): Promise<World> {
     Array.from({ length: weight }, () => event),
   );
 
+  const hasPreviews = seed % 2 === 0 && !world.layout.isPlain;
+
   // A scheduler may prefer one node for months.
   const stickiness = random.pick([0, 0.7, 0.95]);
   let node = random.pick(NODES);
@@ -28,10 +30,19 @@ export async function simulate(seed: number, events = EVENTS): Promise<World> {
     if (random.next() >= stickiness) node = random.pick(NODES);
     world.wait(random.pick(PAUSES));
     await random.pick(choices)(node);
+    if (hasPreviews && count % 5 === 0) await raiseFalseAlarm(world, node);
   }
 
   await settle(world);
   return world;
+}
+
+async function raiseFalseAlarm(world: World, node: string): Promise<void> {
+  // New previews could outnumber a loss that no backup has shown yet.
+  if (world.etcd.objects.own !== [...world.judge.backups.values()].at(-1)?.content.objects.own) return;
+  world.openPreviews();
+  await world.run(node);
+  world.closePreviews();
 }
 
 type Event = [weight: number, happen: (node: string) => unknown];
@@ -54,6 +65,12 @@ function listEvents(world: World, random: Random): Event[] {
         WORKLOAD_RESOURCES.map((resource) => [resource, random.pick([0, 50, 3000, 20_000])]),
       ),
     );
+
+  /** The operator ignores the alarms about previews. */
+  async function followAdvice(): Promise<void> {
+    const alarms = world.alarms.filter(({ backup }) => !world.judge.hasPreviews(backup));
+    if (alarms.length > 0) await world.followAdvice(random.pick(alarms));
+  }
 
   async function releaseHold(): Promise<void> {
     const held = [...world.judge.backups.values()].filter(({ isHeld }) => isHeld);
@@ -90,7 +107,7 @@ function listEvents(world: World, random: Random): Event[] {
     [12, (node) => world.run(node)],
     [3, () => world.grow(1 + random.next())],
     [2, offerBackups],
-    [3, () => world.alarms.length > 0 && world.followAdvice(random.pick(world.alarms))],
+    [3, followAdvice],
     ...optional.filter(() => random.next() < 0.6),
   ];
 }

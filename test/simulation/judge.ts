@@ -1,48 +1,18 @@
 import { DAY_MS } from '../support/util/units.ts';
 import type { Disk } from './disks.ts';
-import type { Etcd } from './etcd.ts';
-import { countOwn, countWithoutWorkload, isHalved, isMissed, type Objects } from './objects.ts';
+import {
+  countLostKeys,
+  hasHalved,
+  hasMostKeys,
+  type Hold,
+  listUnpromised,
+  type RealLoss,
+  showsWipe,
+  type TakenBackup,
+} from './losses.ts';
+import { countOwn, countWithoutWorkload, isMissed, type Objects } from './objects.ts';
 import type { RunKind, RunResult } from './product.ts';
 import type { Limit, Rule } from './rules.ts';
-
-export interface TakenBackup {
-  name: string;
-  node: string;
-  content: Etcd;
-  isHeld: boolean;
-  isAnnounced?: boolean;
-}
-
-/** A backup that an operator would want back, because the next one lacks its objects. */
-interface RealLoss {
-  good: TakenBackup;
-  shownBy: TakenBackup;
-  isAfterUndo: boolean;
-  at: number;
-  /** The nodes on which a run has named the backup. */
-  namedOn: Set<string>;
-  /** Set for a wipe that the number of keys does not show. */
-  isOutgrown: boolean;
-  /** Whether the runs before and after the loss both wrote their records. */
-  isAnnounced: boolean;
-  /** False for an older backup, to which a restore or an undo had returned. A second store shows those of all nodes. */
-  wasLastOfNode: boolean;
-  /** Set if a restore or an undo had returned to that backup, and left no trace of it. */
-  isUntraced: boolean;
-  /** Set if a run has named a backup of the clone for this loss. */
-  isMistaken?: boolean;
-  /** Set if a restore by hand has broken the lineage from the cluster that noticed it. */
-  isDisowned?: boolean;
-  /** How often etcd was wiped or restored since. */
-  erasures: number;
-  /** Set if the loss followed a restore that was undone. etcd then shows neither of them. */
-  isUndone?: boolean;
-  /** Set if a run that named the backup has also written its record. */
-  isRecorded?: boolean;
-  isForgotten?: boolean;
-  isUnseen?: boolean;
-  isSurplus?: boolean;
-}
 
 interface Observed {
   readonly trace: string[];
@@ -67,8 +37,8 @@ export class Judge {
   readonly #beforeEvent = new Set<string>();
   /** The backups that were followed by one that is lost with its disk. */
   readonly #beforeLostDisk = new Set<string>();
-  /** The backups of the open losses and alarms, with the time when each was noticed. */
-  readonly #holds = new Map<string, number>();
+  /** By backup. */
+  readonly #holds = new Map<string, Hold>();
   /** By backup, including those of the clone. */
   readonly #stats = new Map<string, { size: number; at: number }>();
   readonly #idsByHand = new Set<string>();
@@ -78,6 +48,11 @@ export class Judge {
   #hadLastBackup = false;
   #waitsLeft = 0;
   #mustWait = false;
+  /** The backups since which no run has compacted, although one has waited. */
+  readonly #afterWait = new Set<string>();
+  #wipes = 0;
+  /** Set once a run may not know what the previous one did. */
+  #hasGap = false;
   #mayMistakeClone = false;
 
   constructor(world: Observed) {
@@ -97,11 +72,19 @@ export class Judge {
   onLoss(kind: 'deletion' | 'wipe'): void {
     this.#noteEvent();
     if (kind === 'deletion') return;
+    this.#wipes += 1;
     for (const loss of this.#open.values())
       loss.isDisowned ||= this.#world.layout.hasNodeDisks && this.#idsByHand.has(loss.shownBy.content.id);
     const isUntraced = this.position.last !== [...this.backups.values()].at(-1);
     this.#replaceData({ ...this.position, isWiped: true, isUntraced });
   }
+
+  onCleanup(): void {
+    this.#waitsLeft += 1;
+  }
+
+  /** An alarm may name such a backup although nothing was lost. */
+  hasPreviews = (name: string): boolean => Boolean(this.backups.get(name)?.content.objects.previews);
 
   /** @param predecessors the IDs that the restore records */
   onRestore(backup: TakenBackup, predecessors: readonly string[]): void {
@@ -140,6 +123,7 @@ export class Judge {
     for (const name of this.backups.keys())
       if (lost.some((other) => other > name)) this.#beforeLostDisk.add(name);
     this.#waitsLeft += 1;
+    this.#hasGap = true;
     this.#mayMistakeClone = true;
     this.#mustWait = false;
   }
@@ -161,10 +145,15 @@ export class Judge {
     const found = result.isStored
       ? this.#addBackup({ ...backup, isAnnounced: result.isAnnounced })
       : undefined;
-    for (const { backup: name, reason } of result.alarms) {
+    for (const { backup: name, reason, isApplicationsOnly: isSmall = false } of result.alarms) {
+      const { size = 0, at = 0 } = this.#stats.get(name) ?? {};
+      const lostKeys = size - (isSmall ? countWithoutWorkload(backup.content.objects) : 0);
       // An alarm that a run takes over from another cluster ID is as old as its backup.
-      if (reason !== undefined) this.#holds.set(name, Date.now());
-      else if (!this.#holds.has(name)) this.#holds.set(name, this.#stats.get(name)?.at ?? 0);
+      const hold = this.#holds.get(name) ?? { noticedAt: at, lostKeys, isSmall };
+      // Only the applications may show the wipe of a small cluster.
+      if (isSmall && found?.good.name === name && !showsWipe(found) && hasMostKeys(found.good, backup))
+        Object.assign(hold, { lostKeys, isSmall });
+      this.#holds.set(name, reason === undefined ? hold : { ...hold, noticedAt: Date.now() });
       if (found && !this.backups.has(name)) found.isMistaken = true;
       if (!this.backups.has(name) && !this.#pastAlarms.has(name)) this.#waitsLeft += 1;
       this.#pastAlarms.add(name);
@@ -191,6 +180,17 @@ export class Judge {
     { names, proposed, notes }: { names: string[]; proposed: string | undefined; notes: string[] },
     hasEtcd: boolean,
   ): void {
+    const isOld = (name: string): boolean =>
+      Number(this.#stats.get(names[0] ?? '')?.at) - Number(this.#stats.get(name)?.at) > 7 * DAY_MS;
+    if (
+      proposed &&
+      isOld(proposed) &&
+      this.backups.has(names[0] ?? '') &&
+      this.hasPreviews(proposed) &&
+      !this.#beforeEvent.has(proposed)
+    )
+      this.report('restore', proposed);
+
     const loss = this.#unrecovered;
     if (loss === undefined || !this.#open.has(loss.good.name) || this.#world.disk(node).state === 'down')
       return;
@@ -200,6 +200,12 @@ export class Judge {
       ? proposed === name
       : !mustKnow || notes.some((note) => note.includes(name) || note.includes('store cannot be used'));
     if (isNamed) return;
+    // A small loss cannot be told from a cleanup, so the operator chooses, or an earlier large loss comes first.
+    const hasSmallLoss = [...this.#holds].some(([held, { isSmall }]) => isSmall && held >= name);
+    const isSmall = [...this.backups.values()].some((one) => one.name > name && hasMostKeys(loss.good, one));
+    const isChoice = proposed === undefined && notes.some((note) => note.includes(name));
+    if (isChoice && (isSmall || name === names[0] || (hasSmallLoss && isOld(name)))) return;
+    if (isSmall && proposed && proposed < name && this.#holds.get(proposed)?.isSmall === false) return;
     const isNewest = names.every((other) => other <= name || !this.#world.has(node, other));
     const hasOtherLoss = this.lossCount > 1 || this.#pastAlarms.size > 1;
     if (this.#world.layout.hasNodeDisks && !mustKnow && (!isNewest || hasOtherLoss)) this.#excuse('unaware');
@@ -207,17 +213,9 @@ export class Judge {
     else this.#judge('restore', loss);
   }
 
-  /** The manual promises to keep the oldest hold, the two most recent ones, and the one with the most keys. */
   #markSurplus(): void {
-    const getSize = (name: string): number => this.#stats.get(name)?.size ?? 0;
-    const byBackup = [...this.#holds.keys()].toSorted();
-    // The two differ if a node learns of a loss late.
-    const byAlarm = byBackup.toSorted((a, b) => Number(this.#holds.get(a)) - Number(this.#holds.get(b)));
-    for (const names of [byBackup, byAlarm]) {
-      const largest = names.toSorted((a, b) => getSize(b) - getSize(a))[0];
-      for (const [name, loss] of this.#open)
-        loss.isSurplus ||= name !== largest && names.slice(1, -2).includes(name);
-    }
+    const unpromised = listUnpromised(this.#holds);
+    for (const [name, loss] of this.#open) loss.isSurplus ||= unpromised.includes(name);
   }
 
   #markUnseen(): void {
@@ -263,6 +261,7 @@ export class Judge {
     const loss = {
       good: last,
       shownBy: backup,
+      isWipe: Boolean(isWiped),
       isAfterUndo: Boolean(isUndone),
       at: Date.now(),
       namedOn: new Set<string>(),
@@ -279,7 +278,11 @@ export class Judge {
     };
     this.lossCount += 1;
     this.#open.set(last.name, loss);
-    this.#holds.set(last.name, loss.at);
+    this.#holds.set(last.name, {
+      noticedAt: loss.at,
+      lostKeys: isWiped ? countWithoutWorkload(objects) : countLostKeys(last, backup),
+      isSmall: !isWiped && hasMostKeys(last, backup),
+    });
     // After an undo, the last backup of the undone cluster is as good a choice.
     if (hasHalved(last, backup) && !isUndone) this.#unrecovered = loss;
     return loss;
@@ -293,7 +296,9 @@ export class Judge {
   ): void {
     const hasAlarmOfClone = [...this.#pastAlarms].some((name) => this.#raisedByClone.has(name));
     const admitsDoubt = admitsNoBaseline || alarms.some(({ isUncertain }) => isUncertain);
-    for (const { backup, isUncertain } of alarms.filter((alarm) => !this.#beforeEvent.has(alarm.backup)))
+    for (const { backup, isUncertain } of alarms.filter(
+      (alarm) => !this.#beforeEvent.has(alarm.backup) && !this.hasPreviews(alarm.backup),
+    ))
       if (this.#mayMistakeClone && (!this.backups.has(backup) || this.#raisedByClone.has(backup)))
         this.#excuse('sharedName');
       else if (hasAlarmOfClone && this.#mayMistakeClone && !this.#world.has(current.node, backup))
@@ -315,12 +320,19 @@ export class Judge {
     return backup !== undefined && later.some((one) => hasHalved(backup, one));
   }
 
-  #checkCompaction(kind: RunKind, found: RealLoss | undefined, { waits, isFinished }: RunResult): void {
+  #checkCompaction(kind: RunKind, found: RealLoss | undefined, { name, waits, isFinished }: RunResult): void {
+    const previous = [...this.backups.values()].at(-2);
+    const hasWaited = this.#afterWait.has(previous?.name ?? '');
+    if (kind === 'backup' ? hasWaited : kind === 'run' && waits) this.#afterWait.add(name);
+    this.#hasGap ||= previous?.isAnnounced === false;
+    if (waits && hasWaited && !this.#hasGap) this.report('compaction');
+    // After a wipe or an undo, the last known run with this ID can be an earlier one.
+    const mayBeDue = this.#afterWait.size > 0 && (found?.isWipe || found?.isAfterUndo);
     this.#mustWait =
       isFinished &&
-      (this.#mustWait || Boolean(found?.namedOn.size && !found.isUntraced && !found.isOutgrown));
+      (this.#mustWait || Boolean(found?.namedOn.size && !found.isUntraced && !found.isOutgrown && !mayBeDue));
     if (kind === 'backup') return;
-    if (kind === 'run' && isFinished && (waits ? this.#waitsLeft === 0 : this.#mustWait))
+    if (kind === 'run' && isFinished && (waits ? this.#waitsLeft === 0 : this.#mustWait && !hasWaited))
       this.report('compaction');
     if (kind === 'run' && isFinished && waits) this.#waitsLeft -= 1;
     this.#mustWait = false;
@@ -344,7 +356,14 @@ export class Judge {
       this.#excuse('erased');
     else if (isOutgrown && namedOn.size === 0 && (isUnaware || !showsWipe(loss))) this.#excuse('outgrown');
     else if (rule !== 'kept' && loss.isMistaken) this.#excuse('sharedName');
+    else if (rule === 'alarm' && isUnaware && this.#isWipedTwice(loss)) this.#excuse('wipedTwice');
     else this.report(rule, good.name);
+  }
+
+  #isWipedTwice({ good, shownBy }: RealLoss): boolean {
+    const { id } = good.content;
+    const isSecondId = [...this.#idsByHand].indexOf(id) > 0;
+    return this.#wipes > 1 && isSecondId && shownBy.content.id !== id && this.#exists(good);
   }
 
   #noteEvent(): void {
@@ -356,6 +375,7 @@ export class Judge {
 
   #replaceData(position: Judge['position']): void {
     this.position = position;
+    this.#hasGap = true;
     for (const loss of this.#open.values()) loss.erasures += 1;
     this.#unrecovered = undefined;
     this.#mustWait = false;
@@ -365,10 +385,3 @@ export class Judge {
     return this.#world.has(node, name) || this.#world.has('copy', name);
   }
 }
-
-/** Whether the same ID has a lower revision, or a history that reaches back to the good backup. */
-const showsWipe = ({ good: { content: before }, shownBy: { content: after } }: RealLoss): boolean =>
-  before.id === after.id && (after.revision < before.revision || after.compacted === undefined);
-
-const hasHalved = (before: TakenBackup, after: TakenBackup): boolean =>
-  isHalved(before.content.objects, after.content.objects);

@@ -6,6 +6,8 @@ export interface Objects {
   isPlain: boolean;
   /** What the application creates when it starts. */
   builtIn: number;
+  /** Preview environments, each with a Deployment and an Ingress. Nobody misses them. */
+  previews?: number;
   /** What controllers create and delete all day, by resource. */
   workload: Readonly<Record<string, number>>;
 }
@@ -52,7 +54,8 @@ export function isMissed(before: Objects, after: Objects): boolean {
   return gone >= getMinimum(before) && gone > countOwn(before) / 2;
 }
 
-export const countWithoutWorkload = (objects: Objects): number => countOwn(objects) + objects.builtIn;
+export const countWithoutWorkload = (objects: Objects): number =>
+  countOwn(objects) + objects.builtIn + 2 * (objects.previews ?? 0);
 
 /** Whether fewer than half as many objects exist, new ones included. Only Kubernetes' built-in keys can be told from the others. */
 export function isHalved(before: Objects, after: Objects): boolean {
@@ -60,8 +63,13 @@ export function isHalved(before: Objects, after: Objects): boolean {
   return count(before) >= getMinimum(before) && count(after) < count(before) / 2;
 }
 
-export function countByResource({ own, builtIn, workload }: Objects): Record<string, number> {
-  const counts: Record<string, number> = { ...workload, clusterroles: builtIn };
+export function countByResource({ own, builtIn, workload, previews = 0 }: Objects): Record<string, number> {
+  const counts: Record<string, number> = {
+    ...workload,
+    clusterroles: builtIn,
+    deployments: previews,
+    ingresses: previews,
+  };
   for (const { resource, keys } of own) counts[resource] = (counts[resource] ?? 0) + keys;
   return counts;
 }

@@ -130,9 +130,9 @@ export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
   } catch (error) {
     ignoreFailure(error);
   }
-  const { suspectedLosses: alarms = [], ended } = recorder.state;
+  const { suspectedLosses: alarms = [], ended, warnings } = recorder.state;
   if (ended !== undefined) throw ended;
-  return { ...result, alarms, isFinished: result.isStored && fuse.writesLeft >= 0 };
+  return { ...result, alarms, warnings, isFinished: result.isStored && fuse.writesLeft >= 0 };
 }
 
 function createContext(etcd: Etcd, env: Env, more = {}): never {

@@ -1,9 +1,9 @@
 export const RULES = {
   kept: 'the last backup from before a loss is not deleted until it is released',
   alarm: 'the alarm names that backup, or the run says that it cannot know',
-  restore: 'the default of restore is that backup',
+  restore: 'the default of restore is that backup, and never an old one because of a cleanup',
   quiet: 'a cluster that lost nothing raises no alarm',
-  compaction: 'a loss postpones compaction once',
+  compaction: 'a loss postpones compaction once, unless the previous run has waited',
   hold: "an operator's hold ends only when the operator ends it",
   end: 'after the advised releases, the alarms end',
 };
@@ -23,6 +23,7 @@ export const LIMITS = {
     1.5,
     'after a restore by hand, a run did not repeat an earlier alarm, although its backup stayed held',
   ],
+  wipedTwice: [0.05, 'after two restores by hand and two wipes, a node kept the backup without an alarm'],
   unaware: [1.5, 'restore ran without etcd, on a node that had no run since the loss'],
   gap: [0.3, 'the backups that showed a gradual decline were lost with their disk'],
   forgotten: [0.4, 'a hold was lost with its disk before the second store accepted it'],

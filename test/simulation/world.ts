@@ -7,7 +7,8 @@ import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { DAY_MS } from '../support/util/units.ts';
 import { type Disk, disks, fuse, getDisk, sumSnapshotBytes } from './disks.ts';
 import { copyEtcd, createEtcd, type Etcd, write } from './etcd.ts';
-import { Judge, type TakenBackup } from './judge.ts';
+import { Judge } from './judge.ts';
+import type { TakenBackup } from './losses.ts';
 import { addOwn, countAll, countOwn, keepOwn, type Objects } from './objects.ts';
 import * as product from './product.ts';
 
@@ -117,8 +118,19 @@ export class World {
       this.#setObjects('shrink', keepOwn(this.etcd.objects, 0.75));
   }
 
+  /** By default, they are a third of the workloads, and a sixth of the keys. */
+  openPreviews(previews = Math.ceil(countOwn(this.etcd.objects) / 10)): void {
+    if (previews < (this.etcd.objects.previews ?? 0)) this.judge.onCleanup();
+    this.#setObjects(`${previews} previews open`, { ...this.etcd.objects, previews });
+  }
+
+  closePreviews(): void {
+    this.#setObjects('previews close', { ...this.etcd.objects, previews: 0 });
+    this.judge.onCleanup();
+  }
+
   deleteMost(): void {
-    this.#setObjects('mass deletion', keepOwn(this.etcd.objects, 0.1));
+    this.#setObjects('mass deletion', { ...keepOwn(this.etcd.objects, 0.1), previews: 0 });
     this.judge.onLoss('deletion');
   }
 

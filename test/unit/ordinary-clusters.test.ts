@@ -24,7 +24,7 @@ for (const [name, cluster] of Object.entries(CLUSTERS)) {
   for (const [title, event] of Object.entries(LOSS_EVENTS))
     test(`${name}: ${title} raises ${event.isLoss ? 'the' : 'no'} alarm`, () => {
       const { before, after } = playLoss(cluster, event);
-      const reason = describeLoss(toBackup(before.backup), toBackup(after.describe()), 0.5);
+      const reason = describeLoss(toBackup(before.backup), toBackup(after.describe()), { threshold: 0.5 });
       assert.equal(reason !== undefined, event.isLoss, reason);
     });
 

@@ -26,6 +26,8 @@ export interface LossHold {
   newer?: string;
   /** Set if the cluster has been restored from the backup since. */
   isRestored?: true;
+  /** Set if only the rule for applications suggests the loss. */
+  isApplicationsOnly?: true;
 }
 
 export const toLossHold = ({
@@ -38,6 +40,7 @@ export const toLossHold = ({
   otherId,
   newer,
   isRestored,
+  fall,
 }: Alarm) => ({
   backup,
   isCopy: place === 'copy',
@@ -50,6 +53,7 @@ export const toLossHold = ({
   ...(otherId !== undefined && { otherId }),
   ...(newer !== undefined && { newer }),
   ...(isRestored && { isRestored }),
+  ...(fall?.isApplicationsOnly && { isApplicationsOnly: true as const }),
 });
 
 /** How the operator runs commands on this store. */
@@ -90,6 +94,9 @@ export function formatDiffCommand(hold: LossHold, invocation: Invocation = {}): 
 
 const SCRIPT = `https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/v${packageJson.version}/docs/browse/recover.sh`;
 
+export const TURN_OFF_APPLICATIONS =
+  'If you delete applications routinely, set BACKUP_LOSS_APPLICATIONS=false (in the chart: backup.lossApplications)';
+
 export interface NextStep {
   what: string;
   command?: string;
@@ -129,6 +136,7 @@ export function listNextSteps(hold: LossHold, invocation: Invocation = {}): Next
     ...(isUncertain || isGone ? [find] : []),
     ...(isGone ? [] : [diff]),
     ...(canBrowse ? browse : [{ what: 'Recover or restore what you need' }]),
+    ...(hold.isApplicationsOnly ? [{ what: TURN_OFF_APPLICATIONS }] : []),
     // Nothing holds a backup that is gone from a shared store, so the next run has no alarm.
     ...(isGone && node === undefined ? [] : [release]),
   ];

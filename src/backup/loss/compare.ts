@@ -2,7 +2,7 @@ import { PLAIN_NAME } from '../../config/settings.ts';
 import { DAY_MS } from '../../util/async.ts';
 import type { Manifest } from '../manifest.ts';
 import type { BackupFacts } from './formats.ts';
-import { countKeys, describeMissingKeys, MIN_KEYS, selectResources } from './measure.ts';
+import { countKeys, describeMissingKeys, type LossRules, MIN_KEYS, selectResources } from './measure.ts';
 
 // Compares two backups.
 
@@ -25,6 +25,7 @@ export function toFacts(manifest: Manifest): BackupFacts {
     ...(expendableKeys !== undefined && { expendableKeys }),
     ...(lock && { lock }),
     ...(comparison?.baseline !== undefined && { baseline: comparison.baseline }),
+    ...(comparison?.isCompactionDue && { isCompactionDue: true }),
     ...(uncompared && { uncompared }),
   };
 }
@@ -62,13 +63,12 @@ export function describeMissingHistory(
 export function describeLoss(
   previous: BackupFacts,
   current: BackupFacts,
-  threshold: number,
+  rules: LossRules,
   isOtherHistory = false,
 ): string | undefined {
-  if (threshold === 0 || isRestored(previous, current)) return undefined;
+  if (rules.threshold === 0 || isRestored(previous, current)) return undefined;
   return (
-    describeMissingHistory(previous, current, isOtherHistory) ??
-    describeMissingKeys(previous, current, threshold)
+    describeMissingHistory(previous, current, isOtherHistory) ?? describeMissingKeys(previous, current, rules)
   );
 }
 

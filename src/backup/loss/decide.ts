@@ -1,8 +1,8 @@
 import { DAY_MS } from '../../util/async.ts';
-import { type CatalogEntry, hasLossHold, isComplete, listLossHolds } from '../catalog.ts';
+import { type CatalogEntry, hasLossHold, isComplete } from '../catalog.ts';
 import { areRelated } from './compare.ts';
-import { checkLastBackups, compareWithBaseline, type Finding } from './detect.ts';
-import { type Loss, MAX_LOSSES } from './formats.ts';
+import { checkLastBackups, compareWithBaseline, type Finding, findNewestWithSameId } from './detect.ts';
+import type { Loss } from './formats.ts';
 import {
   compareNames,
   EMPTY_STORE,
@@ -13,7 +13,7 @@ import {
   listKnownBackups,
   type StoreKnowledge,
 } from './knowledge.ts';
-import { countLastingKeys } from './measure.ts';
+import { findSurplus, getEndTime, limitLosses } from './limits.ts';
 import { checkOtherIds } from './other-ids.ts';
 
 // After a loss of data, retention would replace every good backup with a bad one. This is the one decision that prevents that.
@@ -26,6 +26,8 @@ export interface LossDecision {
   alarms: Alarm[];
   /** True if no run has postponed its compaction for one of them yet. The history may still have the deleted keys. */
   compactionWaits: boolean;
+  /** True if the previous run has postponed its compaction. Then this one does not, or daily alarms would prevent them all. */
+  isCompactionDue: boolean;
   first: StoreDecision;
   copy: StoreDecision;
   /** What the next decision needs to know. */
@@ -53,12 +55,17 @@ export interface StoreDecision {
   elsewhere: string[];
   /** These stay because a loss after them is possible. */
   possible: string[];
+  /** The limit has recently ended their holds. They stay so that an operator can fetch them. */
+  expiring: string[];
 }
 
 /** How long a backup stays because of a possible loss. Any node that runs in this time passes on what it has found. */
 const POSSIBLE_LOSS_MS = 90 * DAY_MS;
+/** How long a backup stays after the limit has ended its hold. That covers a weekend. */
+export const GRACE_DAYS = 3;
 
 export function decideLosses(knowledge: Knowledge): LossDecision {
+  const { current, now } = knowledge;
   const recorded = listRecorded(knowledge);
   const { baseline, findings } = findNew(knowledge, recorded);
   const own = [...recorded, ...findings.map(({ loss }) => loss)];
@@ -70,9 +77,7 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
   const all = mergeLosses([...own, ...others]).map((loss) => applyReleases(knowledge, loss));
 
   const surplus = findSurplus(knowledge, all);
-  const losses = all.map(
-    (loss): Loss => (surplus.includes(loss.backup) ? { ...loss, state: 'ended' } : loss),
-  );
+  const losses = all.map((loss) => (surplus.includes(loss.backup) ? endSurplus(knowledge, loss) : loss));
   const alarms = losses.flatMap((loss) => toAlarm(knowledge, loss, findings, losses) ?? []);
 
   const decideFor = (store: StoreKnowledge): StoreDecision => ({
@@ -82,11 +87,15 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
     surplus: surplus.filter((name) => findEntry(store, name)?.isBeforeLoss),
     elsewhere: alarms.filter(({ backup, directory }) => !hasBackup(store, backup) && !directory).map(getName),
     possible: losses.filter(({ state }) => state === 'possible').map(getName),
+    expiring: losses.filter(({ keptUntil = '' }) => Date.parse(keptUntil) > now.getTime()).map(getName),
   });
+  const previous = current && findNewestWithSameId(listKnownBackups(knowledge), current);
+  const isCompactionDue = previous?.isCompactionDue === true;
   return {
     baseline,
     alarms,
-    compactionWaits: alarms.some((loss) => mayBeInHistory(knowledge, loss, losses)),
+    compactionWaits: !isCompactionDue && alarms.some((loss) => mayBeInHistory(knowledge, loss, losses)),
+    isCompactionDue,
     first: decideFor(knowledge.first),
     copy: decideFor(knowledge.copy ?? EMPTY_STORE),
     losses: limitLosses(losses),
@@ -94,6 +103,13 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
 }
 
 const getName = ({ backup }: Loss): string => backup;
+
+/** The grace period begins on the node that has the backup, because that node warns. */
+function endSurplus({ first, copy, now }: Knowledge, loss: Loss): Loss {
+  const isStored = hasBackup(first, loss.backup) || hasBackup(copy, loss.backup);
+  const keptUntil = new Date(now.getTime() + GRACE_DAYS * DAY_MS).toISOString();
+  return { ...loss, state: 'ended', ...(isStored && { keptUntil }) };
+}
 
 /** A restore discards the history. A run that has waited for a later loss has also waited for this one. */
 function mayBeInHistory({ current }: Knowledge, loss: Loss, all: readonly Loss[]): boolean {
@@ -117,10 +133,7 @@ function listRecorded(knowledge: Knowledge): Loss[] {
 function listHolds(store: StoreKnowledge): Loss[] {
   return store.listing
     .filter((entry) => entry.isBeforeLoss && isComplete(entry))
-    .map((entry) => {
-      const raisedBy = store.raisedBy.get(entry.name);
-      return { ...toLoss(entry), ...(raisedBy !== undefined && { raisedBy }) };
-    });
+    .map((entry) => ({ ...toLoss(entry), ...store.holds.get(entry.name) }));
 }
 
 /**
@@ -189,6 +202,7 @@ export function mergeLosses(losses: readonly Loss[]): Loss[] {
 function supersedes(loss: Loss, other: Loss): boolean {
   if (loss.state === 'possible' || other.state === 'possible') return loss.state !== 'possible';
   if (loss.noticedAt !== other.noticedAt) return Date.parse(loss.noticedAt) > Date.parse(other.noticedAt);
+  if (loss.state === 'ended' && other.state === 'ended') return getEndTime(loss) >= getEndTime(other);
   return loss.state === 'ended' || (other.state === 'open' && loss.hasWaited === true);
 }
 
@@ -200,7 +214,9 @@ function applyReleases(knowledge: Knowledge, loss: Loss): Loss {
   if (entry && hasLossHold(entry) && isComplete(entry))
     return loss.state === 'possible' ? loss : { ...loss, state: 'open' };
   const isEnded = [first, copy].some((store) => isReleased(knowledge, store, loss));
-  return isEnded ? { ...loss, state: 'ended' } : loss;
+  return isEnded && loss.state !== 'ended'
+    ? { ...loss, state: 'ended', keptUntil: knowledge.now.toISOString() }
+    : loss;
 }
 
 /** A release does not apply to a later loss. */
@@ -208,34 +224,6 @@ function isReleased({ current }: Knowledge, store: StoreKnowledge, { backup, not
   const entry = findEntry(store, backup);
   if (!(entry?.isReleased || entry?.isDismissed) || noticedAt === current?.startedAt) return false;
   return (store.releasedUpTo.get(backup) ?? Infinity) >= Date.parse(noticedAt);
-}
-
-/** How many of the most recent loss holds are kept. */
-const NEWEST_HOLDS = 2;
-
-/**
- * Finds the holds that end, so that a cluster that shrinks regularly does not fill the stores. The oldest and the most recent
- * ones stay. So does the one with the most keys: an etcd that keeps starting empty must not displace it.
- */
-function findSurplus({ first, copy = EMPTY_STORE }: Knowledge, losses: readonly Loss[]): string[] {
-  const heldCopies = listLossHolds(copy.listing).map(({ name }) => name);
-  const holds = losses
-    .filter(({ state, backup }) => state === 'open' || heldCopies.includes(backup))
-    .filter(({ backup }) => hasBackup(first, backup) || hasBackup(copy, backup));
-  const open = holds.filter(({ state }) => state === 'open').map(getName);
-
-  // A backup whose manifest could not be read may be the largest one.
-  const sizes = new Map([...copy.backups, ...first.backups].map((one) => [one.name, countLastingKeys(one)]));
-  const mostKeys = Math.max(...open.map((name) => sizes.get(name) ?? 0));
-  const stays = [
-    ...open.slice(0, NEWEST_HOLDS),
-    open.at(-1),
-    open.findLast((name) => sizes.get(name) === mostKeys),
-  ];
-  return holds
-    .slice(NEWEST_HOLDS, -1)
-    .map(getName)
-    .filter((name) => sizes.has(name) && !stays.includes(name));
 }
 
 function toAlarm(
@@ -271,17 +259,4 @@ function locate({ first, copy, isCopyUnknown, node }: Knowledge, loss: Loss): Al
   if (loss.directory !== undefined || (loss.node !== undefined && loss.node !== node)) return 'elsewhere';
   if (isCopyUnknown) return 'copy';
   return loss.node === undefined ? undefined : 'gone';
-}
-
-/** How many possible and how many ended losses are passed on. The ended ones keep a stale node from raising an alarm again. */
-const MAX_CLOSED = MAX_LOSSES / 3;
-
-/** Bounds the list. Of too many open losses it keeps the oldest and the most recent ones, as a store does. */
-export function limitLosses(losses: readonly Loss[]): Loss[] {
-  const { open = [], possible = [], ended = [] } = Object.groupBy(losses, ({ state }) => state);
-  const closed = [...possible.slice(0, MAX_CLOSED), ...ended.slice(0, MAX_CLOSED)];
-  return [
-    ...open.toSpliced(MAX_LOSSES - closed.length - 1, open.length + closed.length - MAX_LOSSES),
-    ...closed,
-  ];
 }

@@ -10,7 +10,7 @@ import {
   type Knowledge,
   listKnownBackups,
 } from './knowledge.ts';
-import { describeMissingKeys } from './measure.ts';
+import { describeMissingKeys, measureFall } from './measure.ts';
 
 // Finds the losses that no run has recorded yet. There are two comparisons: the cluster with its baseline, and the last
 // backup of each store with the one that followed it.
@@ -32,7 +32,7 @@ export function compareWithBaseline(
   knowledge: Knowledge,
   current: BackupFacts,
 ): { baseline?: BackupFacts; finding?: Finding } {
-  const { threshold, isOtherHistory, node, records = [] } = knowledge;
+  const { isOtherHistory, node, records = [] } = knowledge;
   const known = listKnownBackups(knowledge);
 
   const restored = findRestoredBackup(knowledge, known, current);
@@ -40,8 +40,8 @@ export function compareWithBaseline(
   if (baseline === undefined) return {};
 
   const reason = restored
-    ? describeMissingKeys(restored, current, threshold)
-    : describeLoss(baseline, current, threshold, isOtherHistory);
+    ? describeMissingKeys(restored, current, knowledge)
+    : describeLoss(baseline, current, knowledge, isOtherHistory);
   if (reason === undefined) return { baseline };
 
   // Only etcd knows the newest backup of all nodes, and it may have lost that record with its data.
@@ -158,7 +158,7 @@ function checkGap(
   const waited = losses.some(({ hasWaited }) => hasWaited) && ({ hasWaited: true } as const);
 
   // A run that could not see this backup has named an older one.
-  const showsLoss = describeLoss(last, next, knowledge.threshold) !== undefined;
+  const showsLoss = describeLoss(last, next, knowledge) !== undefined;
   const around = losses.find(
     (loss) =>
       isBetterFor(last, loss, losses) &&
@@ -170,6 +170,7 @@ function checkGap(
       ...createLoss(knowledge, last, next, around.isUncertain),
       ...waited,
       noticedAt: around.noticedAt,
+      fall: around.fall,
     };
     return { loss, reason: `the loss that was first reported for ${around.backup} happened` };
   }
@@ -188,10 +189,11 @@ function checkGap(
 }
 
 /** Whether data may have been lost directly after `last`, although the backups that could show it are out of reach. */
-function isLossPossible({ node, threshold }: Knowledge, last: BackupFacts, next: BackupFacts): boolean {
-  const lacksKeys = describeMissingKeys(last, next, threshold) !== undefined;
+function isLossPossible(knowledge: Knowledge, last: BackupFacts, next: BackupFacts): boolean {
+  const lacksKeys = describeMissingKeys(last, next, knowledge) !== undefined;
   // A restore or a wipe erases what other nodes have found. And without its backup, a restore cannot be checked.
-  if (isRestored(last, next)) return node !== undefined || (lacksKeys && next.lineage?.backup === undefined);
+  if (isRestored(last, next))
+    return knowledge.node !== undefined || (lacksKeys && next.lineage?.backup === undefined);
 
   // Other nodes may report a gradual decline or a later loss. A mere hint must not cost the only backup with these keys.
   return lacksKeys || describeMissingHistory(last, next) !== undefined;
@@ -227,14 +229,14 @@ const wasKnownTo = ({ first, copy }: Knowledge, last: BackupFacts, loss: Loss): 
 /** A backup's name has its time to the second. */
 const isAfterBackup = (time: string, name: string): boolean => Date.parse(time) >= getNameTime(name) + 1000;
 
-function describeGap({ threshold }: Knowledge, last: BackupFacts, next: BackupFacts): string | undefined {
+function describeGap(knowledge: Knowledge, last: BackupFacts, next: BackupFacts): string | undefined {
   if (isRestored(last, next))
-    return next.lineage?.backup === last.name ? describeMissingKeys(last, next, threshold) : undefined;
+    return next.lineage?.backup === last.name ? describeMissingKeys(last, next, knowledge) : undefined;
   // An undone restore also returns to an earlier ID and revision.
   const mayBeUndone = isSuccessorOf(last, next.cluster.id);
   return (
     (mayBeUndone ? undefined : describeMissingHistory(last, next)) ??
-    describeMissingKeys(last, next, threshold)
+    describeMissingKeys(last, next, knowledge)
   );
 }
 
@@ -251,11 +253,14 @@ function isNextInLine({ records = [], node }: Knowledge, last: BackupFacts, next
 }
 
 export function createLoss(
-  { node }: Knowledge,
+  knowledge: Knowledge,
   before: BackupFacts,
   after: BackupFacts,
   isUncertain = false,
 ): Loss {
+  const { node, current, isOtherHistory } = knowledge;
+  const lacksHistory = describeMissingHistory(before, after, isOtherHistory && after.name === current?.name);
+  const fall = lacksHistory ? undefined : measureFall(before, after, knowledge);
   const { name: directory } = before.cluster;
   const isOwn = areRelated(before, after) || after.lineage?.backup === before.name;
   return {
@@ -269,5 +274,6 @@ export function createLoss(
     noticedAt: after.startedAt,
     state: 'open',
     ...(isUncertain && { isUncertain }),
+    ...(fall && { fall }),
   };
 }

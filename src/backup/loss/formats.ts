@@ -15,6 +15,8 @@ const NAME = z.string().check(z.regex(PLAIN_NAME));
 
 export const MAX_LOSSES = 24;
 
+export const FALL = object({ keys: COUNT, isApplicationsOnly: FLAG });
+
 /** A suspected loss of data. Each backup passes these on to the next one, so that they reach every node. */
 export type Loss = z.infer<typeof LOSS>;
 const LOSS = object({
@@ -36,7 +38,17 @@ const LOSS = object({
   isUncertain: FLAG,
   /** Set once a run has had the chance to postpone its compaction for this loss. */
   hasWaited: FLAG,
+  /** How many lasting keys are gone; missing if the history went backwards, and in records of earlier versions. */
+  fall: z.optional(FALL),
+  /** When an ended loss stops keeping its backup: at the release, or some days after the limit on holds has ended it. */
+  keptUntil: optional(TIME),
 });
+
+/** What the file of a hold repeats of its loss, for a run that finds no record of it. */
+export type HoldFacts = Pick<Loss, 'raisedBy' | 'fall'>;
+
+/** Whether only the rule for applications suggests this loss. */
+export const isApplicationsOnly = ({ fall }: Loss): boolean => fall?.isApplicationsOnly === true;
 
 /** The fields of a manifest that are compared. */
 export type BackupFacts = z.infer<typeof FACTS>;
@@ -60,6 +72,7 @@ const FACTS = z.pipe(
     /** The backup that this one was compared with. */
     baseline: optional(BACKUP),
     uncompared: FLAG,
+    isCompactionDue: FLAG,
   }),
   z.transform(({ lineage: unchecked, ...facts }) => {
     const lineage = parseLineage(unchecked, facts.cluster.id);
@@ -70,6 +83,8 @@ const FACTS = z.pipe(
 export type Comparison = z.infer<typeof COMPARISON>;
 export const COMPARISON = object({
   baseline: optional(BACKUP),
+  /** Set if the last run has postponed its compaction, so that the next one must not. */
+  isCompactionDue: FLAG,
   losses: list(LOSS, MAX_LOSSES),
 });
 

@@ -1,6 +1,6 @@
 import { isId } from '../../etcd/restore-keys.ts';
 import { isStoreError, type Store } from '../../storage/store.ts';
-import { getString, tryParseJson } from '../../util/json.ts';
+import { getAt, getString, tryParseJson } from '../../util/json.ts';
 import {
   type CatalogEntry,
   isComplete,
@@ -13,7 +13,7 @@ import {
 import { type Repository, type ValidatedBackup, validateBackup } from '../validate.ts';
 import { areRelated, toFacts } from './compare.ts';
 import { toLoss } from './decide.ts';
-import type { BackupFacts, Loss } from './formats.ts';
+import { type BackupFacts, FALL, type HoldFacts, type Loss } from './formats.ts';
 import { compareNames, isOlder, type StoreKnowledge } from './knowledge.ts';
 
 // Reads what the loss check needs to know of a store. Usually that is the listing and one manifest.
@@ -97,7 +97,7 @@ export async function readStoreKnowledge(
     losses: passedOn,
     otherLosses,
     releasedUpTo: await readReleaseTimes(store, released),
-    raisedBy: await readHoldOwners(store, listLossHolds(listing)),
+    holds: await readHolds(store, listLossHolds(listing)),
   };
 }
 
@@ -109,15 +109,16 @@ async function readMarker(store: Store, file: string): Promise<unknown> {
   return tryParseJson(text ?? '');
 }
 
-/** Reads which cluster has raised the alarm of each hold. */
-export async function readHoldOwners(
+export async function readHolds(
   store: Store,
   entries: readonly CatalogEntry[],
-): Promise<Map<string, string>> {
-  const found = new Map<string, string>();
+): Promise<Map<string, HoldFacts>> {
+  const found = new Map<string, HoldFacts>();
   for (const { name } of entries) {
-    const id = getString(await readMarker(store, toHoldName(name)), 'raisedBy');
-    if (isId(id)) found.set(name, id);
+    const hold = await readMarker(store, toHoldName(name));
+    const raisedBy = getString(hold, 'raisedBy');
+    const fall = FALL.safeParse(getAt(hold, 'fall')).data;
+    found.set(name, { ...(isId(raisedBy) && { raisedBy }), ...(fall && { fall }) });
   }
   return found;
 }

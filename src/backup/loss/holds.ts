@@ -3,6 +3,7 @@ import { isStoreError, type Store } from '../../storage/store.ts';
 import { stringifyJson } from '../../util/format.ts';
 import { type CatalogEntry, hasLossHold, toDismissalName, toHoldName, toReleaseName } from '../catalog.ts';
 import type { LossDecision } from './decide.ts';
+import type { HoldFacts } from './formats.ts';
 
 // Writes the result of `decideLosses` into a store, so that it also binds a process that knows less, or an earlier version.
 
@@ -40,14 +41,13 @@ async function holdBackup(store: Store, entry: CatalogEntry, hold: Hold): Promis
   }
 }
 
-interface Hold {
+interface Hold extends HoldFacts {
   /** Only for a person who finds the file. */
   reason?: string;
-  raisedBy?: string | undefined;
 }
 
-export const writeHoldFile = (store: Store, name: string, { reason, raisedBy }: Hold): Promise<void> =>
-  writeMarker(store, toHoldName(name), `${stringifyJson({ format: 1, name, reason, raisedBy }, 2)}\n`);
+export const writeHoldFile = (store: Store, name: string, { reason, raisedBy, fall }: Hold): Promise<void> =>
+  writeMarker(store, toHoldName(name), `${stringifyJson({ format: 1, name, reason, raisedBy, fall }, 2)}\n`);
 
 /** Writes a hold or a release, unless another process was faster. */
 export async function writeMarker(store: Store, file: string, text: string): Promise<void> {

@@ -1,10 +1,9 @@
 import { type CatalogEntry, isComplete, parseBackupName } from '../catalog.ts';
-import type { BackupFacts, Loss, NodeRecord } from './formats.ts';
+import type { BackupFacts, HoldFacts, Loss, NodeRecord } from './formats.ts';
+import type { LossRules } from './measure.ts';
 
 /** Everything that is known about a cluster's backups: the input of `decideLosses`. */
-export interface Knowledge {
-  /** The fraction of the keys that may be gone. With 0, nothing is compared, and only the recorded losses count. */
-  threshold: number;
+export interface Knowledge extends LossRules {
   now: Date;
   /** The backup that is being taken. A command that takes none has only the stored ones to compare. */
   current?: BackupFacts | undefined;
@@ -16,7 +15,7 @@ export interface Knowledge {
   isCopyUnknown?: boolean | undefined;
   /** This node, if the first store may be its own disk. */
   node?: string | undefined;
-  /** The nodes' records in etcd. They are hints: they can keep a backup, but never end a hold that a store has. */
+  /** The nodes' records in etcd. They are hints: they can keep a backup, but never release a hold that a store has. */
   records?: readonly NodeRecord[] | undefined;
   /** The newest backups in the directories of other cluster IDs, if there is no CLUSTER_NAME. */
   neighbors?: readonly BackupFacts[] | undefined;
@@ -35,8 +34,8 @@ export interface StoreKnowledge {
   otherLosses: readonly Loss[];
   /** By backup: its release ends the losses that were noticed up to this time. Missing if the file has no time. */
   releasedUpTo: ReadonlyMap<string, number>;
-  /** By held backup: the ID of the cluster that noticed the loss. Missing for holds of earlier versions. */
-  raisedBy: ReadonlyMap<string, string>;
+  /** By held backup. */
+  holds: ReadonlyMap<string, HoldFacts>;
 }
 
 export const EMPTY_STORE: StoreKnowledge = {
@@ -45,7 +44,7 @@ export const EMPTY_STORE: StoreKnowledge = {
   losses: [],
   otherLosses: [],
   releasedUpTo: new Map(),
-  raisedBy: new Map(),
+  holds: new Map(),
 };
 
 /** The time in a backup's name, in milliseconds. */

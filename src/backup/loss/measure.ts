@@ -1,7 +1,7 @@
 import { countApplications, OTHER, OTHER_KEYS } from '../../bolt/usage/usage.ts';
 import { MAX_RESOURCES } from '../../etcd/restore-keys.ts';
 import { APPLICATION_RESOURCES } from '../../util/etcd-keys.ts';
-import type { BackupFacts } from './formats.ts';
+import type { BackupFacts, Loss } from './formats.ts';
 
 // Measures a loss in two ways: by all keys that nothing recreates, and by the applications, which Kubernetes' own keys and
 // those of add-ons can outnumber. An unknown resource may be valuable, so it counts.
@@ -77,17 +77,31 @@ export const countLastingKeys = (counts: KeyCounts): number =>
 /** In a smaller database, deleting half of the keys is routine. */
 export const MIN_KEYS = 100;
 
-/**
- * Describes a fall in the number of lasting keys or of applications that suggests a loss; undefined if there is none.
- * @param threshold the fraction of the keys that may be gone
- */
+export interface LossRules {
+  /** The fraction of the keys that may be gone. With 0, nothing is compared, and only the recorded losses count. */
+  threshold: number;
+  /** Turns off the rule for applications. */
+  ignoresApplications?: boolean;
+}
+
+/** Describes a fall in the number of lasting keys or of applications that suggests a loss; undefined if there is none. */
 export const describeMissingKeys = (
   previous: KeyCounts,
   current: KeyCounts,
-  threshold: number,
+  { threshold, ignoresApplications }: LossRules,
 ): string | undefined =>
   describeFallOfTotal(previous, current, threshold) ??
-  describeFallOfApplications(previous, current, threshold);
+  (ignoresApplications ? undefined : describeFallOfApplications(previous, current, threshold));
+
+/** Undefined if the counts suggest no loss. */
+export function measureFall(previous: KeyCounts, current: KeyCounts, rules: LossRules): Loss['fall'] {
+  if (describeMissingKeys(previous, current, rules) === undefined) return undefined;
+  const isApplicationsOnly = describeFallOfTotal(previous, current, rules.threshold) === undefined;
+  return {
+    keys: Math.max(0, countLastingKeys(previous) - countLastingKeys(current)),
+    ...(isApplicationsOnly && { isApplicationsOnly }),
+  };
+}
 
 export function describeFallOfTotal(
   previous: KeyCounts,

@@ -54,10 +54,11 @@ function keepIfForgotten(knowledge: Knowledge, last: BackupFacts, next: BackupFa
 
 /** `previous` and `next` are the cluster's backups around `last`. */
 function describeLack(
-  { current, isOtherHistory, threshold }: Knowledge,
+  knowledge: Knowledge,
   { previous, last, next }: { previous: BackupFacts | undefined; last: BackupFacts; next: BackupFacts },
   known: readonly BackupFacts[],
 ): string | undefined {
+  const { current, isOtherHistory, threshold } = knowledge;
   // Only the total counts, because a clone often has other applications.
   const missingKeys = describeFallOfTotal(last, next, threshold);
   const wipe =
@@ -72,7 +73,7 @@ function describeLack(
   // An etcd that starts empty can pass the revision of `previous`. But a cluster that is merely smaller than another lacks keys too.
   const mayBeWiped =
     next.revision < last.revision ||
-    (previous && previous.name === next.baseline && describeMissingKeys(previous, next, threshold));
+    (previous && previous.name === next.baseline && describeMissingKeys(previous, next, knowledge));
   const existedBefore = known.some(
     ({ cluster, baseline, lineage }) =>
       cluster.id === last.cluster.id &&

@@ -3,9 +3,10 @@ import type { ClusterClient } from '../../etcd/cluster/discover.ts';
 import { tryEachVoter } from '../../etcd/cluster/members.ts';
 import { DAY_MS } from '../../util/async.ts';
 import { NODES_PREFIX } from '../../util/etcd-keys.ts';
-import { limitLosses, mergeLosses } from './decide.ts';
+import { mergeLosses } from './decide.ts';
 import { type BackupFacts, type Loss, type NodeRecord, parseNodeRecord } from './formats.ts';
 import { getStartTime } from './knowledge.ts';
+import { limitLosses } from './limits.ts';
 
 // With backups on node disks, no run sees all of them. So each node keeps a record of its newest backup in etcd, at
 // etcd-upkeep/nodes/CLUSTER/NODE.
@@ -74,6 +75,7 @@ export async function recordReleases(
   client: ClusterClient,
   cluster: string,
   released: readonly Loss[],
+  now: Date,
 ): Promise<void> {
   const records = [...(await readNodeRecords(client))].filter(
     ([, { newest }]) => newest.cluster.name === cluster,
@@ -81,7 +83,8 @@ export async function recordReleases(
   const [key, record] =
     records.toSorted(([, a], [, b]) => getStartTime(b.newest) - getStartTime(a.newest))[0] ?? [];
   if (key === undefined || record === undefined) return;
-  const ended = released.map((loss): Loss => ({ ...loss, state: 'ended' }));
+  const keptUntil = now.toISOString();
+  const ended = released.map((loss): Loss => ({ ...loss, state: 'ended', keptUntil }));
   await putRecord(client, key, { ...record, losses: limitLosses(mergeLosses([...record.losses, ...ended])) });
 }
 

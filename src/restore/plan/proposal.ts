@@ -1,18 +1,40 @@
 import { areRelated, describeLoss, isSuccessorOf } from '../../backup/loss/compare.ts';
-import type { BackupFacts, Loss } from '../../backup/loss/formats.ts';
-import { describeMissingKeys } from '../../backup/loss/measure.ts';
+import { type BackupFacts, isApplicationsOnly, type Loss } from '../../backup/loss/formats.ts';
+import { getNameTime } from '../../backup/loss/knowledge.ts';
+import { describeMissingKeys, type LossRules } from '../../backup/loss/measure.ts';
 
 /** A held backup is proposed if the newest one still has less than half of its keys, whatever threshold the run had. */
 export const LOST_FRACTION = 0.5;
 
+/** A cluster that has run for longer without some applications has probably removed them on purpose. */
+const MAX_AGE_MS = 7 * 24 * 3_600_000;
+
+interface Proposal {
+  /** The default. It is not among the listed backups if it is on another node. */
+  proposed?: string | undefined;
+  /** If there is no default, the held backups that may be a better choice than the newest one. */
+  candidates?: string[];
+}
+
 /**
  * Chooses the default of a restore: the last backup before a loss from which the cluster has not recovered, or else the newest.
+ * Missing applications alone may be a cleanup. So they hide no earlier loss, and never make an old backup the default.
  * @param backups newest first
  * @param losses the most recent first
- * @returns a name, which is not among `backups` if that backup is on another node
  */
-export function proposeBackup(backups: readonly BackupFacts[], losses: readonly Loss[]): string | undefined {
-  return losses.find((loss) => isUnrecovered(loss, backups))?.backup ?? backups[0]?.name;
+export function proposeBackup(backups: readonly BackupFacts[], losses: readonly Loss[]): Proposal {
+  const newest = backups[0]?.name;
+  const recent = losses.find((loss) => isUnrecovered(loss, backups, { threshold: LOST_FRACTION }));
+  if (recent === undefined || newest === undefined) return { proposed: newest };
+
+  const withoutApplications = { threshold: LOST_FRACTION, ignoresApplications: true };
+  const large = losses.find(
+    (loss) => !isApplicationsOnly(loss) && isUnrecovered(loss, backups, withoutApplications),
+  );
+  const { backup } = large ?? recent;
+  if (recent === large || getNameTime(newest) - getNameTime(backup) <= MAX_AGE_MS)
+    return { proposed: backup };
+  return { candidates: [...new Set([recent.backup, backup])] };
 }
 
 /**
@@ -36,7 +58,11 @@ export function selectOtherClusters(
   return backups.filter((one) => others.includes(one.cluster.id) && !isOwn(one));
 }
 
-function isUnrecovered({ backup, noticedAt }: Loss, backups: readonly BackupFacts[]): boolean {
+function isUnrecovered(
+  { backup, noticedAt }: Loss,
+  backups: readonly BackupFacts[],
+  rules: LossRules,
+): boolean {
   const held = backups.find(({ name }) => name === backup);
   // A clone with the same name says nothing about this cluster.
   const newest =
@@ -47,5 +73,5 @@ function isUnrecovered({ backup, noticedAt }: Loss, backups: readonly BackupFact
     return true;
 
   const describe = newest.lineage?.backup === backup ? describeMissingKeys : describeLoss;
-  return describe(held, newest, LOST_FRACTION) !== undefined;
+  return describe(held, newest, rules) !== undefined;
 }

@@ -112,9 +112,11 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
 
   const { decision, ended, copies } = await copyHolds(from, to, {
     threshold: config.backup.lossThreshold,
+    ignoresApplications: !config.backup.lossApplications,
     node: config.backup.node,
   });
-  warnOfEndedHolds(recorder, to.store, ended);
+  // No manifest records this decision, so the next run does not know of its grace period.
+  warnOfEndedHolds(recorder, to.store, { ended, decision }, 'before the next backup');
   reportLosses(recorder, decision, from.store, to.store);
 
   // Either another process has copied it, or both stores are the same place. Then both retention rules would delete backups.

@@ -111,8 +111,8 @@ test('a recorded restore explains a lower revision once', () => {
     revision: 651,
   });
   const current = buildManifest({ startedAt: NOW.toISOString(), revision: 291, lineage });
-  assert.equal(describeLoss(previous, current, 0.5), undefined);
-  assert.ok(describeLoss({ ...previous, lineage }, current, 0.5));
+  assert.equal(describeLoss(previous, current, { threshold: 0.5 }), undefined);
+  assert.ok(describeLoss({ ...previous, lineage }, current, { threshold: 0.5 }));
 });
 
 test('keys that a backup has carried into another cluster are ignored', () => {

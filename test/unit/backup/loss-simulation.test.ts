@@ -332,7 +332,7 @@ testHistory('a backup that stays for a possible loss goes after 90 days', NODE_D
   assert.ok(!world.has('cp-3', name));
 });
 
-test('of too many holds, the one with the most lasting keys stays', async () => {
+test('of too many holds, the one that lost the most lasting keys stays', async () => {
   const world = new World(ONE_STORE);
   const names = [];
   for (const factor of [1, 30, 5, 5, 5]) {
@@ -342,7 +342,7 @@ test('of too many holds, the one with the most lasting keys stays', async () => 
     world.deleteMost();
     await world.run('cp-1');
   }
-  await world.run('cp-1');
+  await runForDays(world, 'cp-1', 4);
   assertNoViolation(world);
   assert.deepEqual(
     names.map((name) => world.has('cp-1', name)),
@@ -350,7 +350,7 @@ test('of too many holds, the one with the most lasting keys stays', async () => 
   );
 });
 
-test('a cluster that keeps losing data has at most four holds in each store, and a small record', async () => {
+test('a cluster that keeps losing data has at most eight holds in each store, and a small record', async () => {
   const world = new World({ hasNodeDisks: true, hasCopy: true });
   const { name: oldest } = await world.run('cp-1');
   for (let round = 0; round < 40; round += 1) {
@@ -361,7 +361,7 @@ test('a cluster that keeps losing data has at most four holds in each store, and
   }
   for (const store of ['cp-1', 'cp-2', 'copy']) {
     const holds = [...world.disk(store).files.keys()].filter((file) => file.endsWith('.held.json'));
-    assert.ok(holds.length <= 4, `${store}: ${holds.join()}`);
+    assert.ok(holds.length <= 8, `${store}: ${holds.join()}`);
   }
   assert.ok(world.has('cp-1', oldest) && world.has('copy', oldest));
   for (const record of world.etcd.records.values()) assert.ok(record.length < 8192);

@@ -170,7 +170,7 @@ const CASES: [
 for (const [name, isLoss, before, after, threshold = 0.5] of CASES)
   test(`${isLoss ? 'a' : 'no'} loss is suspected if ${name}`, () =>
     assert.equal(
-      describeLoss(toFacts(before), toFacts({ ...BEFORE, ...LATER, ...after }), threshold) !== undefined,
+      describeLoss(toFacts(before), toFacts({ ...BEFORE, ...LATER, ...after }), { threshold }) !== undefined,
       isLoss,
     ));
 
@@ -181,7 +181,9 @@ test('the alarm names the lasting resources that fell, the largest fall first', 
   const before = withObjects({ ...many, configmaps: 900, secrets: 4000, services: 500, pods: 9000 });
   for (const after of [many, {}]) {
     const current = toFacts(withObjects({ ...after, services: 500 }));
-    const named = describeLoss(toFacts(before), current, 0.5)?.match(/secrets|configmaps|services|pods/g);
+    const named = describeLoss(toFacts(before), current, { threshold: 0.5 })?.match(
+      /secrets|configmaps|services|pods/g,
+    );
     assert.deepEqual(named, ['secrets', 'configmaps']);
   }
 });
@@ -192,7 +194,7 @@ test('applications count even if 50 other resources are larger', () => {
     const { usage = assert.fail(), ...manifest } = withObjects({ ...larger, ...counts });
     return toFacts({ ...manifest, usage: truncateUsage(truncateUsage(usage)) });
   });
-  assert.ok(describeLoss(before, after, 0.5));
+  assert.ok(describeLoss(before, after, { threshold: 0.5 }));
 });
 
 test("reports that an earlier version's record does not list are not taken for a loss", () => {
@@ -203,13 +205,17 @@ test("reports that an earlier version's record does not list are not taken for a
   const resources = Object.entries(reports)
     .slice(0, 8)
     .map(([resource, keys]) => ({ resource, keys }));
-  assert.equal(describeLoss({ ...current, resources }, current, 0.5), undefined);
+  assert.equal(describeLoss({ ...current, resources }, current, { threshold: 0.5 }), undefined);
 });
 
 test("new Workflows do not hide a loss from an earlier version's record", () => {
   const resources = [{ resource: 'widgets.example.com', keys: 600 }];
   const previous = { ...toFacts(withObjects({ ...SHOP, 'widgets.example.com': 600 })), resources };
-  assert.ok(describeLoss(previous, toFacts(withObjects({ ...SHOP, 'workflows.argoproj.io': 300 })), 0.5));
+  assert.ok(
+    describeLoss(previous, toFacts(withObjects({ ...SHOP, 'workflows.argoproj.io': 300 })), {
+      threshold: 0.5,
+    }),
+  );
 });
 
 const listReaders = (backup: string) =>

@@ -1,0 +1,70 @@
+import { listLossHolds } from '../catalog.ts';
+import { isApplicationsOnly, type Loss, MAX_LOSSES } from './formats.ts';
+import { EMPTY_STORE, hasBackup, type Knowledge } from './knowledge.ts';
+import { countLastingKeys } from './measure.ts';
+
+// Bounds the holds and the recorded losses, so that a cluster that shrinks regularly does not fill the stores. Ordinary cleanups
+// trigger the rule for applications, so its alarms have their own limit, and never displace the others.
+// Each function takes the most recent loss first.
+
+const splitByRule = (losses: readonly Loss[]): Loss[][] => [
+  losses.filter((loss) => !isApplicationsOnly(loss)),
+  losses.filter(isApplicationsOnly),
+];
+
+/** How many of the most recent loss holds are kept. */
+const NEWEST_HOLDS = 2;
+
+/**
+ * Selects the most recent losses, the oldest, and the largest: an etcd that keeps starting empty must not displace that one.
+ * @param sizes the lasting keys by backup. Without a recorded fall, all of them count as lost
+ */
+function selectStaying(losses: readonly Loss[], sizes?: ReadonlyMap<string, number>): Loss[] {
+  const falls = losses.map(({ backup, fall }) => fall?.keys ?? sizes?.get(backup) ?? 0);
+  const largest = falls.lastIndexOf(Math.max(...falls));
+  return losses.filter(
+    (_, index) => index < NEWEST_HOLDS || index === losses.length - 1 || index === largest,
+  );
+}
+
+/** Finds the backups whose holds end. */
+export function findSurplus({ first, copy = EMPTY_STORE }: Knowledge, losses: readonly Loss[]): string[] {
+  const heldCopies = listLossHolds(copy.listing).map(({ name }) => name);
+  const holds = losses
+    .filter(({ state, backup }) => state === 'open' || heldCopies.includes(backup))
+    .filter(
+      (loss) => hasBackup(first, loss.backup) || hasBackup(copy, loss.backup) || countsOnAllNodes(loss),
+    );
+  const sizes = new Map([...copy.backups, ...first.backups].map((one) => [one.name, countLastingKeys(one)]));
+  // A backup whose manifest could not be read may be the largest one.
+  const isMeasured = ({ backup, fall }: Loss): boolean => fall !== undefined || sizes.has(backup);
+
+  return splitByRule(holds).flatMap((group) => {
+    const open = group.filter(({ state }) => state === 'open');
+    const staying = selectStaying(open, sizes);
+    return group
+      .slice(NEWEST_HOLDS, -1)
+      .filter((loss) => isMeasured(loss) && !staying.includes(loss))
+      .map(({ backup }) => backup);
+  });
+}
+
+/** Every node keeps a backup for each alarm, so a limit per node would multiply what regular cleanups cost. */
+const countsOnAllNodes = (loss: Loss): boolean => isApplicationsOnly(loss) && loss.node !== undefined;
+
+/** How many possible and how many ended losses are passed on. The ended ones keep a stale node from raising an alarm again. */
+const MAX_CLOSED = MAX_LOSSES / 3;
+
+export const getEndTime = ({ keptUntil, noticedAt }: Loss): number => Date.parse(keptUntil ?? noticedAt);
+
+/** Bounds the list. Of too many open losses it prefers those that a store keeps. */
+export function limitLosses(losses: readonly Loss[]): Loss[] {
+  const { open = [], possible = [], ended = [] } = Object.groupBy(losses, ({ state }) => state);
+  const closed = [
+    ...splitByRule(possible).flat().slice(0, MAX_CLOSED),
+    ...ended.toSorted((a, b) => getEndTime(b) - getEndTime(a)).slice(0, MAX_CLOSED),
+  ];
+  const preferred = splitByRule(open).flatMap((group) => selectStaying(group));
+  const kept = [...new Set([...preferred, ...open])].slice(0, MAX_LOSSES - closed.length);
+  return [...open.filter((loss) => kept.includes(loss)), ...closed];
+}

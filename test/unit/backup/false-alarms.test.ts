@@ -1,0 +1,174 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { explainLoss } from '../../../src/backup/loss/advice.ts';
+import { SEED } from '../../runner/seed.ts';
+import { liveHalfYear } from '../../simulation/half-year.ts';
+import { simulate } from '../../simulation/history.ts';
+import {
+  assertNoViolation,
+  followAdvice,
+  listNames,
+  NODE_DISKS,
+  ONE_STORE,
+  runForDays,
+  testHistory,
+  TWO_STORES,
+} from '../../simulation/named.ts';
+import { NODES, World } from '../../simulation/world.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { DAY_MS } from '../../support/util/units.ts';
+
+// What a false alarm costs if nobody releases it.
+
+async function raiseFalseAlarm(world: World, previews?: number) {
+  world.openPreviews(previews);
+  const { name: held } = await world.run('cp-1');
+  world.closePreviews();
+  return { held, ...(await world.run('cp-1')) };
+}
+
+const LAYOUTS = {
+  'one store': ONE_STORE,
+  'two stores': TWO_STORES,
+  'node disks': NODE_DISKS,
+  'node disks and a second store': { hasNodeDisks: true, hasCopy: true },
+};
+
+for (const [title, layout] of Object.entries(LAYOUTS))
+  describe(title, () => {
+    test('weekly false alarms neither displace the last good backup nor pile up, and can be released', async () => {
+      const { world, stored, lastGood } = await liveHalfYear(layout, SEED);
+      assert.ok(stored.includes(lastGood));
+      assert.ok(world.alarms.length <= 5 && stored.length <= (layout.hasNodeDisks ? 50 : 16), stored.join());
+      for (const node of NODES) await world.run(node);
+      await followAdvice(world);
+      for (const node of [...NODES, ...NODES]) assert.deepEqual(listNames(await world.run(node)), []);
+      assertNoViolation(world);
+    });
+
+    testHistory('a backup stays for three days after the limit has ended its hold', layout, async (world) => {
+      await raiseFalseAlarm(world);
+      const { held } = await raiseFalseAlarm(world);
+      await raiseFalseAlarm(world);
+      const { warnings } = await raiseFalseAlarm(world);
+      assertMentions(JSON.stringify(warnings), held, 'BACKUP_LOSS_APPLICATIONS');
+      const locate = () => [world.has('cp-1', held), world.has('copy', held)];
+      world.wait(2.9 * DAY_MS);
+      for (const node of NODES) await world.run(node);
+      assert.deepEqual(locate(), [true, layout.hasCopy]);
+      await runForDays(world, 'cp-1', 1);
+      assert.deepEqual(locate(), [false, false]);
+    });
+
+    for (const isReleased of [false, true])
+      testHistory(
+        `with daily ${isReleased ? 'released' : 'ignored'} alarms, every other run compacts`,
+        layout,
+        async (world) => {
+          const waits = [];
+          for (const node of [...NODES, ...NODES]) {
+            world.openPreviews();
+            await world.run('cp-2', 'backup');
+            world.closePreviews();
+            await world.run('cp-3', 'backup');
+            waits.push((await world.run(node)).waits);
+            if (isReleased) await followAdvice(world);
+          }
+          assert.deepEqual(waits, [true, false, true, false, true, false]);
+        },
+      );
+
+    testHistory(
+      'restore proposes a backup with missing applications for only a week',
+      layout,
+      async (world) => {
+        const { held } = await raiseFalseAlarm(world);
+        await runForDays(world, 'cp-1', 6);
+        assert.equal((await world.offerBackups('cp-1')).proposed, held);
+        for (const node of NODES) {
+          await runForDays(world, node, 2);
+          const { proposed, names, notes } = await world.offerBackups(node);
+          assert.equal(proposed, undefined);
+          assertMentions(notes.join(), held, String(names[0]));
+        }
+      },
+    );
+  });
+
+testHistory(
+  'a gradual decline does not make the backup of an old false alarm the default',
+  ONE_STORE,
+  async (world) => {
+    await raiseFalseAlarm(world);
+    for (let step = 0; step < 4; step += 1) {
+      world.shrink();
+      await runForDays(world, 'cp-1', 3);
+    }
+    assert.equal((await world.offerBackups('cp-1')).proposed, undefined);
+  },
+);
+
+testHistory('a false alarm does not hide an earlier loss from restore', ONE_STORE, async (world) => {
+  const { name } = await world.run('cp-1');
+  world.deleteMost();
+  const { held } = await raiseFalseAlarm(world);
+  assert.equal((await world.offerBackups('cp-1')).proposed, name);
+  await runForDays(world, 'cp-1', 8);
+  const { proposed, notes } = await world.offerBackups('cp-1');
+  assert.equal(proposed, undefined);
+  assertMentions(notes.join(), name, held);
+
+  await world.followAdvice(world.alarms[0] ?? assert.fail());
+  assert.equal((await world.offerBackups('cp-1')).proposed, name);
+});
+
+for (const [rule, small, large] of [
+  ['applications', 500, 1500],
+  ['lasting keys', 4000, 9000],
+] as const)
+  testHistory(
+    `the largest fall of ${rule} stays held, although later backups are larger`,
+    ONE_STORE,
+    async (world) => {
+      await raiseFalseAlarm(world, small);
+      const { held } = await raiseFalseAlarm(world, large);
+      world.grow(2);
+      for (let week = 0; week < 4; week += 1) await raiseFalseAlarm(world, 2 * small);
+      await runForDays(world, 'cp-1', 4);
+      assert.deepEqual([world.has('cp-1', held), world.alarms.length], [true, 4]);
+    },
+  );
+
+testHistory(
+  'a full store deletes a backup whose hold has just ended',
+  { ...ONE_STORE, rules: { BACKUP_KEEP_LAST: '1' } },
+  async (world) => {
+    for (let alarm = 0; alarm < 4; alarm += 1) await raiseFalseAlarm(world);
+    assert.ok((await world.runOnFullStore('cp-1')).isStored);
+  },
+);
+
+test('the setting that the alarm names turns off only the rule for applications', async () => {
+  const [alarm = assert.fail()] = (await raiseFalseAlarm(new World(ONE_STORE))).alarms;
+  assertMentions(explainLoss(alarm), 'BACKUP_LOSS_APPLICATIONS=false');
+
+  for (const layout of Object.values(LAYOUTS)) {
+    const world = new World({ ...layout, rules: { BACKUP_LOSS_APPLICATIONS: 'false' } });
+    const { name, alarms, waits } = await raiseFalseAlarm(world);
+    assert.deepEqual([alarms, waits, (await world.offerBackups('cp-1')).proposed], [[], false, name]);
+    world.deleteMost();
+    const [real = assert.fail()] = (await world.run('cp-2')).alarms;
+    assert.deepEqual([real.backup, real.isApplicationsOnly], [name, undefined]);
+  }
+});
+
+test('a false alarm of which only the hold is known displaces no loss', async () => {
+  // A wipe after a restore by hand, and a run that is killed after it has written the hold.
+  for (const seed of [20_240, 20_658]) assertNoViolation(await simulate(seed), `seed ${seed}`);
+});
+
+test('after two restores by hand and two wipes, the backup stays without an alarm', async () => {
+  const world = await simulate(8_310_105);
+  assertNoViolation(world);
+  assert.deepEqual([...world.judge.limits], ['wipedTwice']);
+});
