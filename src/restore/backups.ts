@@ -70,12 +70,15 @@ export async function listRestorableBackups(
   const others = selectOtherClusters(all, clusterId);
   if (others[0]) context.note(formatWarning(withCode('cluster-ambiguous', describeOtherCluster(others[0]))));
   const own = all.filter((one) => !others.includes(one));
-  const { proposed, candidates } = proposeBackup(
+  const { proposed, outdated, earlier } = proposeBackup(
     own,
     alarms.filter(({ backup }) => !others.some(({ name }) => name === backup)),
   );
-  if (candidates && own[0])
-    context.note(formatWarning(withCode('data-loss-suspected', describeChoice(candidates, own[0].name))));
+  for (const message of [
+    outdated && own[0] && describeChoice(outdated, own[0].name),
+    earlier && describeEarlierLoss(earlier),
+  ])
+    if (message) context.note(formatWarning(withCode('data-loss-suspected', message)));
   const loss = alarms.find(({ backup }) => backup === proposed);
   return backups.map((backup) => ({
     ...backup,
@@ -89,13 +92,12 @@ export async function listRestorableBackups(
   }));
 }
 
-function describeChoice([recent, earlier]: readonly string[], newest: string): string {
-  const also = earlier ? `, and other data may have been lost after ${earlier}` : '';
-  return (
-    `no backup is the default: applications were deleted after ${recent}${also}, which is over a week older than the newest ` +
-    `backup. If that was on purpose, or has been repaired, choose the newest: ${newest}`
-  );
-}
+const describeChoice = (held: string, newest: string): string =>
+  `no backup is the default: applications were deleted after ${held}, which is over a week older than the newest backup. ` +
+  `If that was on purpose, or has been repaired, choose the newest: ${newest}`;
+
+const describeEarlierLoss = (held: string): string =>
+  `an earlier, larger loss is suspected too. Unless that was on purpose, choose the last backup before it: ${held}`;
 
 const describeOtherCluster = ({ name, cluster }: BackupFacts): string =>
   `the cluster ID ${cluster.id} also takes backups as ${cluster.name}, most recently ${name}. If this cluster had that ID, ` +

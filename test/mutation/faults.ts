@@ -233,7 +233,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'loss-ends-largest-hold',
     file: 'src/backup/loss/limits.ts',
-    find: 'index === largest',
+    find: 'largest.includes(index)',
     replace: 'false',
     tests: ['test/unit/backup/loss-simulation.test.ts'],
   },

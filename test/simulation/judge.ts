@@ -200,12 +200,13 @@ export class Judge {
       ? proposed === name
       : !mustKnow || notes.some((note) => note.includes(name) || note.includes('store cannot be used'));
     if (isNamed) return;
-    // A small loss cannot be told from a cleanup, so the operator chooses, or an earlier large loss comes first.
+    // A small loss cannot be told from a cleanup, so the operator chooses, and is warned of an earlier large loss.
     const hasSmallLoss = [...this.#holds].some(([held, { isSmall }]) => isSmall && held >= name);
     const isSmall = [...this.backups.values()].some((one) => one.name > name && hasMostKeys(loss.good, one));
     const isChoice = proposed === undefined && notes.some((note) => note.includes(name));
     if (isChoice && (isSmall || name === names[0] || (hasSmallLoss && isOld(name)))) return;
-    if (isSmall && proposed && proposed < name && this.#holds.get(proposed)?.isSmall === false) return;
+    const isLaterLoss = proposed && proposed > name && this.#holds.has(proposed);
+    if (isLaterLoss && hasSmallLoss && notes.some((note) => note.includes(name))) return;
     const isNewest = names.every((other) => other <= name || !this.#world.has(node, other));
     const hasOtherLoss = this.lossCount > 1 || this.#pastAlarms.size > 1;
     if (this.#world.layout.hasNodeDisks && !mustKnow && (!isNewest || hasOtherLoss)) this.#excuse('unaware');

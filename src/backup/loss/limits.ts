@@ -16,14 +16,16 @@ const splitByRule = (losses: readonly Loss[]): Loss[][] => [
 const NEWEST_HOLDS = 2;
 
 /**
- * Selects the most recent losses, the oldest, and the largest: an etcd that keeps starting empty must not displace that one.
+ * Selects the most recent losses, the oldest, the largest fall and the largest backup. An etcd that keeps starting empty must
+ * not displace those.
  * @param sizes the lasting keys by backup. Without a recorded fall, all of them count as lost
  */
 function selectStaying(losses: readonly Loss[], sizes?: ReadonlyMap<string, number>): Loss[] {
   const falls = losses.map(({ backup, fall }) => fall?.keys ?? sizes?.get(backup) ?? 0);
-  const largest = falls.lastIndexOf(Math.max(...falls));
+  const keys = losses.map(({ backup }) => sizes?.get(backup) ?? 0);
+  const largest = [falls, keys].map((counts) => counts.lastIndexOf(Math.max(...counts)));
   return losses.filter(
-    (_, index) => index < NEWEST_HOLDS || index === losses.length - 1 || index === largest,
+    (_, index) => index < NEWEST_HOLDS || index === losses.length - 1 || largest.includes(index),
   );
 }
 

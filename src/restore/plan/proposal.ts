@@ -12,13 +12,15 @@ const MAX_AGE_MS = 7 * 24 * 3_600_000;
 interface Proposal {
   /** The default. It is not among the listed backups if it is on another node. */
   proposed?: string | undefined;
-  /** If there is no default, the held backups that may be a better choice than the newest one. */
-  candidates?: string[];
+  /** If there is no default, the held backup that may be a better choice than the newest one. */
+  outdated?: string;
+  /** The last backup before a large loss that a later deletion of applications would hide. */
+  earlier?: string | undefined;
 }
 
 /**
  * Chooses the default of a restore: the last backup before a loss from which the cluster has not recovered, or else the newest.
- * Missing applications alone may be a cleanup. So they hide no earlier loss, and never make an old backup the default.
+ * Missing applications alone may be a cleanup. So they never make an old backup the default.
  * @param backups newest first
  * @param losses the most recent first
  */
@@ -31,10 +33,9 @@ export function proposeBackup(backups: readonly BackupFacts[], losses: readonly 
   const large = losses.find(
     (loss) => !isApplicationsOnly(loss) && isUnrecovered(loss, backups, withoutApplications),
   );
-  const { backup } = large ?? recent;
-  if (recent === large || getNameTime(newest) - getNameTime(backup) <= MAX_AGE_MS)
-    return { proposed: backup };
-  return { candidates: [...new Set([recent.backup, backup])] };
+  if (recent === large) return { proposed: recent.backup };
+  const isOld = getNameTime(newest) - getNameTime(recent.backup) > MAX_AGE_MS;
+  return { ...(isOld ? { outdated: recent.backup } : { proposed: recent.backup }), earlier: large?.backup };
 }
 
 /**

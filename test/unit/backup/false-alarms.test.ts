@@ -39,7 +39,11 @@ for (const [title, layout] of Object.entries(LAYOUTS))
     test('weekly false alarms neither displace the last good backup nor pile up, and can be released', async () => {
       const { world, stored, lastGood } = await liveHalfYear(layout, SEED);
       assert.ok(stored.includes(lastGood));
-      assert.ok(world.alarms.length <= 5 && stored.length <= (layout.hasNodeDisks ? 50 : 16), stored.join());
+      assert.ok(
+        world.alarms.length <= (layout.hasNodeDisks ? 8 : 6) &&
+          stored.length <= (layout.hasNodeDisks ? 50 : 17),
+        stored.join(),
+      );
       for (const node of NODES) await world.run(node);
       await followAdvice(world);
       for (const node of [...NODES, ...NODES]) assert.deepEqual(listNames(await world.run(node)), []);
@@ -112,7 +116,10 @@ testHistory('a false alarm does not hide an earlier loss from restore', ONE_STOR
   const { name } = await world.run('cp-1');
   world.deleteMost();
   const { held } = await raiseFalseAlarm(world);
-  assert.equal((await world.offerBackups('cp-1')).proposed, name);
+  // The first alarm may be the false one, so the most recent loss remains the default.
+  const offer = await world.offerBackups('cp-1');
+  assert.equal(offer.proposed, held);
+  assertMentions(offer.notes.join(), name);
   await runForDays(world, 'cp-1', 8);
   const { proposed, notes } = await world.offerBackups('cp-1');
   assert.equal(proposed, undefined);
@@ -135,7 +142,21 @@ for (const [rule, small, large] of [
       world.grow(2);
       for (let week = 0; week < 4; week += 1) await raiseFalseAlarm(world, 2 * small);
       await runForDays(world, 'cp-1', 4);
-      assert.deepEqual([world.has('cp-1', held), world.alarms.length], [true, 4]);
+      assert.deepEqual([world.has('cp-1', held), world.alarms.length], [true, 5]);
+    },
+  );
+
+for (const layout of [ONE_STORE, NODE_DISKS])
+  testHistory(
+    `the largest backup stays held, although later falls are larger: ${JSON.stringify(layout)}`,
+    layout,
+    async (world) => {
+      await raiseFalseAlarm(world, 500);
+      const { held } = await raiseFalseAlarm(world, 550);
+      world.shrink();
+      for (let week = 0; week < 4; week += 1) await raiseFalseAlarm(world, 600);
+      await runForDays(world, 'cp-1', 4);
+      assert.ok(world.has('cp-1', held));
     },
   );
 
