@@ -77,7 +77,10 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
   const all = mergeLosses([...own, ...others]).map((loss) => applyReleases(knowledge, loss));
 
   const surplus = findSurplus(knowledge, all);
-  const losses = all.map((loss) => (surplus.includes(loss.backup) ? endSurplus(knowledge, loss) : loss));
+  const keptUntil = new Date(now.getTime() + GRACE_DAYS * DAY_MS).toISOString();
+  const losses = all.map(
+    (loss): Loss => (surplus.includes(loss.backup) ? { ...loss, state: 'ended', keptUntil } : loss),
+  );
   const alarms = losses.flatMap((loss) => toAlarm(knowledge, loss, findings, losses) ?? []);
 
   const decideFor = (store: StoreKnowledge): StoreDecision => ({
@@ -103,13 +106,6 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
 }
 
 const getName = ({ backup }: Loss): string => backup;
-
-/** The grace period begins on the node that has the backup, because that node warns. */
-function endSurplus({ first, copy, now }: Knowledge, loss: Loss): Loss {
-  const isStored = hasBackup(first, loss.backup) || hasBackup(copy, loss.backup);
-  const keptUntil = new Date(now.getTime() + GRACE_DAYS * DAY_MS).toISOString();
-  return { ...loss, state: 'ended', ...(isStored && { keptUntil }) };
-}
 
 /** A restore discards the history. A run that has waited for a later loss has also waited for this one. */
 function mayBeInHistory({ current }: Knowledge, loss: Loss, all: readonly Loss[]): boolean {

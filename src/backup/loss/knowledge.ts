@@ -15,7 +15,7 @@ export interface Knowledge extends LossRules {
   isCopyUnknown?: boolean | undefined;
   /** This node, if the first store may be its own disk. */
   node?: string | undefined;
-  /** The nodes' records in etcd. They are hints: they can keep a backup, but never release a hold that a store has. */
+  /** The nodes' records in etcd. They are hints: they can keep a backup, but never end a hold that a store has. */
   records?: readonly NodeRecord[] | undefined;
   /** The newest backups in the directories of other cluster IDs, if there is no CLUSTER_NAME. */
   neighbors?: readonly BackupFacts[] | undefined;

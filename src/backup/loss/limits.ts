@@ -34,25 +34,19 @@ export function findSurplus({ first, copy = EMPTY_STORE }: Knowledge, losses: re
   const heldCopies = listLossHolds(copy.listing).map(({ name }) => name);
   const holds = losses
     .filter(({ state, backup }) => state === 'open' || heldCopies.includes(backup))
-    .filter(
-      (loss) => hasBackup(first, loss.backup) || hasBackup(copy, loss.backup) || countsOnAllNodes(loss),
-    );
+    .filter(({ backup }) => hasBackup(first, backup) || hasBackup(copy, backup));
   const sizes = new Map([...copy.backups, ...first.backups].map((one) => [one.name, countLastingKeys(one)]));
-  // A backup whose manifest could not be read may be the largest one.
-  const isMeasured = ({ backup, fall }: Loss): boolean => fall !== undefined || sizes.has(backup);
 
   return splitByRule(holds).flatMap((group) => {
     const open = group.filter(({ state }) => state === 'open');
     const staying = selectStaying(open, sizes);
+    // A backup whose manifest could not be read may be the largest one.
     return group
       .slice(NEWEST_HOLDS, -1)
-      .filter((loss) => isMeasured(loss) && !staying.includes(loss))
+      .filter((loss) => sizes.has(loss.backup) && !staying.includes(loss))
       .map(({ backup }) => backup);
   });
 }
-
-/** Every node keeps a backup for each alarm, so a limit per node would multiply what regular cleanups cost. */
-const countsOnAllNodes = (loss: Loss): boolean => isApplicationsOnly(loss) && loss.node !== undefined;
 
 /** How many possible and how many ended losses are passed on. The ended ones keep a stale node from raising an alarm again. */
 const MAX_CLOSED = MAX_LOSSES / 3;
@@ -62,10 +56,10 @@ export const getEndTime = ({ keptUntil, noticedAt }: Loss): number => Date.parse
 /** Bounds the list. Of too many open losses it prefers those that a store keeps. */
 export function limitLosses(losses: readonly Loss[]): Loss[] {
   const { open = [], possible = [], ended = [] } = Object.groupBy(losses, ({ state }) => state);
-  const closed = [
-    ...splitByRule(possible).flat().slice(0, MAX_CLOSED),
-    ...ended.toSorted((a, b) => getEndTime(b) - getEndTime(a)).slice(0, MAX_CLOSED),
-  ];
+  const hints = splitByRule(possible).flat().slice(0, MAX_CLOSED);
+  // The ended ones also get the free places, because an operator may release many alarms at once.
+  const maxEnded = Math.max(MAX_CLOSED, MAX_LOSSES - open.length - hints.length);
+  const closed = [...hints, ...ended.toSorted((a, b) => getEndTime(b) - getEndTime(a)).slice(0, maxEnded)];
   const preferred = splitByRule(open).flatMap((group) => selectStaying(group));
   const kept = [...new Set([...preferred, ...open])].slice(0, MAX_LOSSES - closed.length);
   return [...open.filter((loss) => kept.includes(loss)), ...closed];

@@ -40,12 +40,17 @@ for (const [title, layout] of Object.entries(LAYOUTS))
       const { world, stored, lastGood } = await liveHalfYear(layout, SEED);
       assert.ok(stored.includes(lastGood));
       assert.ok(
-        world.alarms.length <= (layout.hasNodeDisks ? 8 : 6) &&
-          stored.length <= (layout.hasNodeDisks ? 50 : 17),
+        world.alarms.length <= (layout.hasNodeDisks ? 16 : 6) &&
+          stored.length <= (layout.hasNodeDisks ? 65 : 17),
         stored.join(),
       );
-      for (const node of NODES) await world.run(node);
-      await followAdvice(world);
+      // The shared list is bounded, so only its own node may report an old alarm.
+      const released: string[] = [];
+      for (const node of NODES) {
+        released.push(...listNames(await world.run(node)));
+        await followAdvice(world);
+      }
+      assert.deepEqual(released, [...new Set(released)]);
       for (const node of [...NODES, ...NODES]) assert.deepEqual(listNames(await world.run(node)), []);
       assertNoViolation(world);
     });
