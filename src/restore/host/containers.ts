@@ -27,7 +27,7 @@ const GRACE_SECONDS = 20;
 const TIMEOUT_SECONDS = GRACE_SECONDS + 30;
 
 /**
- * Stops and removes the containers of the static pods in the plan, as kubelet should have. Their logs stay.
+ * Stops and removes the containers of the static pods in the plan, as kubelet should have. cri-dockerd also removes their logs.
  * Exited ones are removed too: otherwise kubelet's crash loop back-off delays the next start by up to five minutes.
  * @returns why that was not possible
  */
