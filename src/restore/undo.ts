@@ -5,6 +5,7 @@ import { Failure } from '../errors.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { clearPaused, isAcceptedElsewhere } from './cluster/records.ts';
 import { leaveCluster } from './cluster/join.ts';
+import { withdrawNotice } from './cluster/old-cluster.ts';
 import { surveyPeers, waitForPeers } from './cluster/peers.ts';
 import { readMemberData } from './data/member-data.ts';
 import {
@@ -27,7 +28,7 @@ import { exists, listDirectory } from '../util/fs.ts';
 import { type Journal, readJournal, removeTempFiles, removeWork } from './journal.ts';
 import { finishJoin, removeTombstone } from './k3s.ts';
 import { putKeysBack } from './k3s-keys.ts';
-import { mergePeers, type RunningCluster } from './plan/members.ts';
+import { hasQuorum, listClientUrls, mergePeers, type RunningCluster } from './plan/members.ts';
 import { describeBlocker, isMemberRemoved, listPeers, needsOldData, noOldDataError } from './plan/phases.ts';
 import type { Target } from './target.ts';
 
@@ -113,6 +114,7 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
   const restored = (await exists(join(home, nameUndoneData(journal)))) ? nameUndoneData(journal) : undefined;
   await removeTempFiles(home);
   if (!(await exists(join(data, DATA)))) {
+    await withdrawFromPeers(target, (await surveyPeers(target, listPeers(journal))).clusters);
     await removeWork(home);
     return { restored, state: 'no-data' };
   }
@@ -122,6 +124,7 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
     ({ clusters } = await surveyPeers(target, mergePeers(old?.members ?? [], listPeers(journal))));
     return old && describeBlocker(old, clusters);
   });
+  await withdrawFromPeers(target, clusters);
   if (blocker !== undefined) return { restored, state: 'blocked', blocker };
 
   note(`starting etcd${target.pods.size > 0 ? ' and the API server' : ''} on the old data`);
@@ -135,10 +138,16 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
     if (listPeers(journal).length > 0)
       note('etcd needs a majority of the old members: run --undo on the other nodes too');
     await startEtcd(target, undefined, advice);
+    await withdrawNotice(target, target.member.clientUrls);
     await startApiServer(target, advice);
   }
   await removeWork(home);
   return { restored, state: isRemoved ? 'removed' : 'running' };
+}
+
+/** The old cluster can have a quorum without this node, whose etcd may never start on its old data. */
+async function withdrawFromPeers(target: Target, clusters: readonly RunningCluster[]): Promise<void> {
+  for (const cluster of clusters.filter(hasQuorum)) await withdrawNotice(target, listClientUrls(cluster));
 }
 
 async function putOldDataBack(target: Target, journal: Journal): Promise<Journal> {

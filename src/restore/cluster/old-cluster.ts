@@ -44,7 +44,8 @@ export async function waitForOldCluster(
     const writable = await findWritableClusters(target, journal);
     if (writable.length === 0) return undefined;
     const clusters = writable.map(({ id }) => `${id}`).join();
-    if (clusters !== announced.clusters)
+    // An undo on another node removes the notice, although this node still waits.
+    if (clusters !== announced.clusters || (await isNoticeMissing(target, writable)))
       announced = { clusters, command: await announceRestore(target, writable) };
     return describeWritableClusters(writable, announced.command);
   });
@@ -62,6 +63,27 @@ const writeNotice = (target: Target, cluster: RunningCluster): Promise<boolean> 
   tryWrite(target, listClientUrls(cluster), (client) =>
     client.put(RESTORE_KEY, target.member.peerUrls, TTL_SECONDS),
   );
+
+/** Whether one of the clusters responds, and has no notice. */
+async function isNoticeMissing(target: Target, clusters: readonly RunningCluster[]): Promise<boolean> {
+  const values = clusters.map((cluster) =>
+    tryWithClient(target, listClientUrls(cluster), async (client) => (await client.get(RESTORE_KEY)) ?? ''),
+  );
+  return (await Promise.all(values)).includes('');
+}
+
+/**
+ * Removes the notice after an undo. Otherwise it would be valid again when its author fails. Every node does this,
+ * because the author's undo can end before the old cluster has a quorum.
+ * @param urls Client URLs of members of a cluster with a quorum.
+ */
+export async function withdrawNotice(target: Target, urls: readonly string[]): Promise<void> {
+  if (await tryWrite(target, urls, (client) => client.delete(RESTORE_KEY))) return;
+  if (await tryWithClient(target, urls, (client) => client.get(RESTORE_KEY)))
+    target.note(
+      `the key ${RESTORE_KEY} could not be deleted, so restore can propose --join on a healthy member. Delete the key with etcdctl del`,
+    );
+}
 
 /**
  * Whether another node waits to replace this cluster. A notice is void once its author runs in the cluster again.
