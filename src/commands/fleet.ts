@@ -6,6 +6,7 @@ import { type Diagnostic, EXIT, Failure, formatDiagnostic, toDiagnostic, toExitC
 import { readExpectedNames, scanStore, splitNames } from '../fleet/scan.ts';
 import { buildFleetReport, type FleetReport, formatFleetTable } from '../fleet/report.ts';
 import { requireCopyStore } from '../repository/open.ts';
+import { requireMountedStore } from '../repository/unmounted.ts';
 import { openStoreRoot } from '../storage/open.ts';
 import { ConfigurationError, createEnvironmentReader, type Environment } from '../config/environment.ts';
 import { readSinks, type SinksConfig } from '../config/sinks.ts';
@@ -71,6 +72,7 @@ async function runFleet(args: FleetArguments, context: CommandContext): Promise<
     // A pod or a shell may have the variables of one cluster.
     const settings = loadStoreSettings({ ...env, CLUSTER_NAME: undefined, CLUSTER_ID: undefined });
     const copy = storeChoice === 'copy' ? requireCopyStore(settings) : undefined;
+    if (copy === undefined) requireMountedStore(env);
     const config = copy?.config ?? settings.store;
     store = formatLocation(config, '');
     if (sinksError !== undefined) throw sinksError;

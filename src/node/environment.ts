@@ -5,7 +5,8 @@ import { readFlagVariables } from '../cli/flags.ts';
 import { findNearMiss } from '../config/near-misses.ts';
 import { isForCopy } from '../config/stores/copy-environment.ts';
 import { getSecrecy, isKnown } from '../config/variables.ts';
-import { AGE_KEY, findNodeStore } from '../repository/node-directory.ts';
+import { AGE_KEY, findNodeStore, NODE_STORE } from '../repository/node-directory.ts';
+import { STORE_UNMOUNTED } from '../repository/unmounted.ts';
 import { escapeControls } from '../util/format.ts';
 import {
   parseVariables,
@@ -72,7 +73,7 @@ export function loadNodeEnvironment(state: string, args: readonly string[], root
     selectRelease(readReleaseSettings(state, root), chosen['CLUSTER_NAME'], notes),
   );
   const inherited = inheritSettings(releases, existsOnNode, (name, path) => {
-    if (!(name in chosen))
+    if (!(name in chosen) && name !== 'BACKUP_STORE')
       notes.push(`${name} is ignored: ${path} was a volume of the pod. Set it in ${USER_SETTINGS}`);
   });
   const [release] = releases;
@@ -90,7 +91,16 @@ export function loadNodeEnvironment(state: string, args: readonly string[], root
     ...(release === undefined && { BACKUP_KEEP_LAST: '0' }),
     ...(existsOnNode(AGE_KEY) && { BACKUP_AGE_IDENTITY_FILE: AGE_KEY }),
   };
-  const env = Object.entries(overrideVariables({ ...defaults, ...inherited }, own)).map(([name, value]) => [
+  const combined = overrideVariables({ ...defaults, ...inherited }, own);
+  if (!chosen['BACKUP_STORE'] && hasUnmountedStore(releases, existsOnNode)) {
+    combined[STORE_UNMOUNTED] = 'true';
+    const store = combined['BACKUP_STORE'];
+    const substitute = store?.startsWith('/') ? store : 'the previous store';
+    notes.push(
+      `the volume with the release's backups is not mounted, so a new backup would go to ${substitute}`,
+    );
+  }
+  const env = Object.entries(combined).map(([name, value]) => [
     name,
     isPath(name) ? toContainerPath(value) : value,
   ]);
@@ -147,7 +157,7 @@ function selectRelease(
   return selected;
 }
 
-/** The chart omits the guard's BACKUP_STORE if it is the default directory. */
+/** Identifies a bucket. All directories count as the same store, because they need no credentials. */
 const describeStore = ({
   BACKUP_STORE: store = '',
   AWS_ENDPOINT_URL,
@@ -184,7 +194,7 @@ function inheritSettings(
   const missing: string[] = [];
   for (const [name, value] of Object.entries(selectSettings(releases[0]?.env ?? {}))) {
     if (PER_RUN.test(name)) continue;
-    const path = value.startsWith('file:///') && URL.canParse(value) ? fileURLToPath(value) : value;
+    const path = toPath(value);
     if (!isPath(name) || !path.startsWith('/')) {
       env[name] = value;
       continue;
@@ -192,7 +202,7 @@ function inheritSettings(
     // If the volume is gone, place.sh or the static pod may have a copy of its files.
     const onNode = releases
       .map(({ mounts }) => resolveMount(mounts, path))
-      .find((source) => source !== undefined && (!POD_VOLUME.test(source) || existsOnNode(source)));
+      .find((source) => isAvailable(source, existsOnNode));
     if (onNode !== undefined) env[name] = onNode;
     else {
       missing.push(name);
@@ -201,6 +211,37 @@ function inheritSettings(
   }
   return omitCredentials(env, missing);
 }
+
+/**
+ * Whether the store is on a volume that only the release's pods mount. A newer guard also counts, because the release may have
+ * moved to a PVC since.
+ */
+function hasUnmountedStore(
+  releases: readonly ReleaseSettings[],
+  existsOnNode: (path: string) => boolean,
+): boolean {
+  // place.sh knows no PVC, but a container has the path of one that is a directory of the node. NODE_BACKUP_DIR marks
+  // backup.hostPath, which the static pod and earlier runs can mount at the same path.
+  const findVolume = (path: string): string | undefined => {
+    const container = releases.find(({ mounts }) => resolveMount(mounts, path));
+    const source = resolveMount(container?.mounts ?? {}, path);
+    return container?.env['NODE_BACKUP_DIR'] || source === NODE_STORE ? undefined : source;
+  };
+  return releases
+    .filter(({ time }) => time >= (releases[0]?.time ?? 0))
+    .some(({ env, mounts }) => {
+      const path = toPath(env['BACKUP_STORE'] ?? '');
+      const source = resolveMount(mounts, path) ?? findVolume(path);
+      const hasStore = source !== undefined || env['BACKUP_ENABLED'] !== 'false';
+      return hasStore && path.startsWith('/') && !isAvailable(source, existsOnNode);
+    });
+}
+
+const toPath = (value: string): string =>
+  value.startsWith('file:///') && URL.canParse(value) ? fileURLToPath(value) : value;
+
+const isAvailable = (source: string | undefined, existsOnNode: (path: string) => boolean): boolean =>
+  source !== undefined && (!POD_VOLUME.test(source) || existsOnNode(source));
 
 function resolveMount(mounts: Variables, path: string): string | undefined {
   const [mount] = Object.entries(mounts)

@@ -78,16 +78,22 @@ function readContainer(file: string, root: string): ReleaseSettings {
   const time = envFile
     ? (statSync(join(root, envFile), { throwIfNoEntry: false })?.mtimeMs ?? 0)
     : created.getTime();
+  const mounts = Object.fromEntries(
+    (spec.mounts ?? []).flatMap(({ destination, source }) =>
+      source?.startsWith('/') ? [[destination, source]] : [],
+    ),
+  );
   return {
     origin: `the ${isGuard ? 'guard' : 'run'} of ${formatMinute(created)}`,
     time,
     isGuard,
-    env: { ...(envFile && parseEnv(readIfPresent(join(root, envFile)))), ...parseVariables(env) },
-    mounts: Object.fromEntries(
-      (spec.mounts ?? []).flatMap(({ destination, source }) =>
-        source?.startsWith('/') ? [[destination, source]] : [],
-      ),
-    ),
+    env: {
+      // The chart omits the guard's BACKUP_STORE if it has the default value.
+      ...('/backups' in mounts && { BACKUP_STORE: 'file:///backups' }),
+      ...(envFile && parseEnv(readIfPresent(join(root, envFile)))),
+      ...parseVariables(env),
+    },
+    mounts,
   };
 }
 

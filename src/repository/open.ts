@@ -5,6 +5,7 @@ import { Failure, isFailure } from '../errors.ts';
 import { type ClusterDirectories, listClusters, openStore } from '../storage/open.ts';
 import { withTimeout } from '../util/async.ts';
 import type { CommandContext } from '../cli/output.ts';
+import { requireMountedStore } from './unmounted.ts';
 
 /** One cluster's backups in a store. */
 export interface ListedRepository extends Repository {
@@ -37,6 +38,7 @@ export async function findRepository(settings: StoreSettings, caller: Caller): P
 }
 
 async function findInFirst(settings: StoreSettings, caller: Caller): Promise<RepositoryLookup> {
+  requireMountedStore(caller.env);
   const first = await findInStore(settings, caller);
   if (first.kind === 'nothing' || !caller.env.BACKUP_COPY_STORE) return first;
   const sameCluster = { ...settings, clusterName: first.repository.cluster };
@@ -111,6 +113,7 @@ export async function searchStores(settings: StoreSettings, caller: Caller): Pro
   for (const choice of choices) {
     try {
       const copy = choice === 'copy' ? requireCopyStore(settings) : undefined;
+      if (copy === undefined) requireMountedStore(caller.env);
       const wanted = { ...settings, clusterName: searched[0]?.backups?.cluster ?? settings.clusterName };
       const found = await withStoreTimeout((timeout) => {
         const limited = { ...caller, signal: AbortSignal.any([caller.signal, timeout]) };

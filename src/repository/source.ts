@@ -5,6 +5,7 @@ import { parseBackupName } from '../backup/catalog.ts';
 import { parseManifest } from '../backup/manifest.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { Failure, getErrorCode } from '../errors.ts';
+import { STORE_UNMOUNTED } from './unmounted.ts';
 
 // Decides whether an argument means a backup in a store or a snapshot file.
 
@@ -54,7 +55,7 @@ export async function resolveFile(file: string, context: CommandContext): Promis
   return {
     kind: 'backup',
     which: basename(path),
-    context: { ...context, env: { ...context.env, ...store } },
+    context: { ...context, env: { ...context.env, ...store, [STORE_UNMOUNTED]: undefined } },
   };
 }
 

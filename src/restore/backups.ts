@@ -18,6 +18,7 @@ import {
   searchStores,
   withStoreTimeout,
 } from '../repository/open.ts';
+import { isStoreUnmounted } from '../repository/unmounted.ts';
 import { LOST_FRACTION, proposeBackup, selectOtherClusters } from './plan/proposal.ts';
 
 // The backups that a restore can offer.
@@ -178,7 +179,7 @@ async function tryReadKnowledge(
 /** Says that the backups on other nodes' disks are out of sight. Empty if the store is a bucket. */
 export function describeNodeStore(root: string, { env, storeChoice }: CommandContext): string {
   const { store } = loadStoreSettings(env);
-  if (store.kind !== 'file' || storeChoice === 'copy') return '';
+  if (store.kind !== 'file' || storeChoice === 'copy' || isStoreUnmounted(env)) return '';
   const directory = store.directory.startsWith(root)
     ? join('/', relative(root, store.directory))
     : store.directory;

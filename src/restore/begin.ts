@@ -282,6 +282,6 @@ function describeOldBackup({ node }: Target, { backup }: Snapshot, now: Date): s
   if (!(age > 2 * DAY_MS) || !backup?.location.startsWith(node.toLocalPath(store))) return '';
   return (
     `The newest backup in ${store} on this node is ${formatAge(age / 1000)} old. Newer ones may be in a ` +
-    'bucket (BACKUP_STORE).\n\n'
+    'bucket or on a PVC (BACKUP_STORE).\n\n'
   );
 }

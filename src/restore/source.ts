@@ -10,7 +10,6 @@ import { inspectSnapshotFile, readSnapshotFile } from '../backup/snapshot-file.t
 import { drain, TRAILER_BYTES } from '../backup/verify.ts';
 import { writeChunks } from '../backup/write.ts';
 import type { CommandContext } from '../cli/output.ts';
-import type { Environment } from '../config/environment.ts';
 import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../config/settings.ts';
 import { Failure, formatDiagnostic, getErrorCode, isFailure } from '../errors.ts';
 import type { Lineage } from '../etcd/restore-keys.ts';
@@ -55,15 +54,15 @@ const NOTHING_CHANGED = ', so nothing was changed';
 export async function findSnapshot(which: string, context: CommandContext): Promise<Snapshot> {
   const isFile = which !== 'latest' && (which.includes('/') || (await exists(which)));
   if (!isFile && which !== 'latest' && parseBackupName(which) === undefined) throw unknownSourceError(which);
-  if (!isFile) return openBackup(which, context.env, context);
+  if (!isFile) return openBackup(which, context);
   const source = await resolveFile(resolve(which), context);
   return source.kind === 'file'
     ? openSnapshotFile(source.path, context)
-    : openBackup(source.which, source.context.env, context);
+    : openBackup(source.which, source.context);
 }
 
-async function openBackup(which: string, env: Environment, context: CommandContext): Promise<Snapshot> {
-  const { note } = context;
+async function openBackup(which: string, context: CommandContext): Promise<Snapshot> {
+  const { env, note } = context;
   const settings = loadRecoverySettings(env);
   const first = await openRepository(settings, context);
   const source = (await findOnlyCopy(first, which, note)) ?? first;

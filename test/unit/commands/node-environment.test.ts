@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import type { Failure } from '../../../src/errors.ts';
 import { loadNodeEnvironment } from '../../../src/node/environment.ts';
+import { isStoreUnmounted } from '../../../src/repository/unmounted.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
@@ -147,6 +148,51 @@ test("on a node, --endpoints with http gets none of kubeadm's certificates", asy
 test("without a release, the store is the Kubespray preset's directory if that has backups", async () => {
   const { env } = await load({ 'var/backups/upkeep/prod/20260101T000000Z-1.db.zst.json': '' });
   assert.equal(env['BACKUP_STORE'], '/var/backups/upkeep');
+});
+
+const PVC = '/var/lib/kubelet/pods/1234/volumes/kubernetes.io~csi/pvc-1/mount';
+const DIRECTORY_STORE = 'BACKUP_STORE=file:///backups';
+const GUARD = ['node', 'guard'];
+const describePlaced = (env = {}): string =>
+  JSON.stringify({ env: { BACKUP_STORE: 'file:///backups', ...env }, mounts: {} });
+const TRIAL = {
+  'state/run-a.json': describeContainer(1, [DIRECTORY_STORE, 'NODE_BACKUP_DIR=/srv/old'], {
+    '/backups': '/srv/old',
+  }),
+};
+const PVC_RUN = { 'state/run-b.json': describeContainer(2, [DIRECTORY_STORE], { '/backups': PVC }) };
+const PVC_GUARD = { 'state/run-c.json': describeContainer(3, [], { '/backups': PVC }, GUARD) };
+const STATIC_GUARD = {
+  'state/run-d.json': describeContainer(4, ['NODE_BACKUP_DIR=/srv/old'], { '/backups': '/srv/old' }, GUARD),
+};
+const PLACED = 'etc/etcd-upkeep-node/settings.json';
+
+test('a store on a PVC is unmounted, whichever other store the node knows, until the operator names one', async () => {
+  for (const current of [PVC_RUN, PVC_GUARD, { [PLACED]: describePlaced() }])
+    for (const other of [{}, TRIAL, ...(current === PVC_GUARD ? [] : [STATIC_GUARD])]) {
+      const files = { ...current, ...other };
+      assert.ok(isStoreUnmounted((await load(files)).env), Object.keys(files).join());
+      assert.ok(!isStoreUnmounted((await load(files, ['BACKUP_STORE=/mnt'])).env));
+      assert.ok(!isStoreUnmounted((await load(files, [], ['list', '--store=/mnt'])).env));
+    }
+});
+
+test('a store that the node can read does not count as unmounted', async () => {
+  const runOn = (source: string) => ({
+    'state/run-e.json': describeContainer(5, [DIRECTORY_STORE], { '/backups': source }),
+  });
+  const stores = {
+    [PVC]: { ...TRIAL, ...PVC_RUN, [`${PVC}/file`]: '' },
+    '/srv/old': STATIC_GUARD,
+    '/srv/new': { ...PVC_RUN, ...PVC_GUARD, ...runOn('/srv/new') },
+    '/opt/local-path/pvc-1': { ...TRIAL, ...runOn('/opt/local-path/pvc-1'), [PLACED]: describePlaced() },
+    's3://new': { ...PVC_RUN, [PLACED]: describePlaced({ BACKUP_STORE: 's3://new' }) },
+    '/var/backups/etcd-upkeep': { [PLACED]: describePlaced({ BACKUP_ENABLED: 'false' }) },
+  };
+  for (const [store, files] of Object.entries(stores)) {
+    const { env } = await load(files);
+    assert.deepEqual([env['BACKUP_STORE'], isStoreUnmounted(env)], [store, false]);
+  }
 });
 
 const SETTINGS = 'var/restore/env';
