@@ -113,8 +113,8 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
       : await record({ ...(await putOldDataBack(target, from)), phase: 'restart' });
   const restored = (await exists(join(home, nameUndoneData(journal)))) ? nameUndoneData(journal) : undefined;
   await removeTempFiles(home);
+  await withdrawFromPeers(target, journal);
   if (!(await exists(join(data, DATA)))) {
-    await withdrawFromPeers(target, (await surveyPeers(target, listPeers(journal))).clusters);
     await removeWork(home);
     return { restored, state: 'no-data' };
   }
@@ -124,7 +124,6 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
     ({ clusters } = await surveyPeers(target, mergePeers(old?.members ?? [], listPeers(journal))));
     return old && describeBlocker(old, clusters);
   });
-  await withdrawFromPeers(target, clusters);
   if (blocker !== undefined) return { restored, state: 'blocked', blocker };
 
   note(`starting etcd${target.pods.size > 0 ? ' and the API server' : ''} on the old data`);
@@ -146,7 +145,8 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
 }
 
 /** The old cluster can have a quorum without this node, whose etcd may never start on its old data. */
-async function withdrawFromPeers(target: Target, clusters: readonly RunningCluster[]): Promise<void> {
+async function withdrawFromPeers(target: Target, journal: Journal): Promise<void> {
+  const { clusters } = await surveyPeers(target, listPeers(journal));
   for (const cluster of clusters.filter(hasQuorum)) await withdrawNotice(target, listClientUrls(cluster));
 }
 
