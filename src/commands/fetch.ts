@@ -11,6 +11,7 @@ import { notifyOfDrill } from '../drill/sinks.ts';
 import type { Receipt } from '../drill/scratch.ts';
 import { EXIT, Failure, formatError } from '../errors.ts';
 import { openRepository } from '../repository/open.ts';
+import { allowNamedBackup } from '../repository/unmounted.ts';
 import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
 import { type BackupReadContext, verifyBackup } from '../repository/contents.ts';
 import { createPendingFile } from '../storage/file/pending.ts';
@@ -65,7 +66,7 @@ async function fetchBackup(
   const clock = createMonotonicClock(startedAt);
   const settings = loadRecoverySettings(env);
   for (const path of [file, receiptFile]) if (path !== undefined) await checkTarget(path);
-  const first = await openRepository(settings, context);
+  const first = await openRepository(settings, allowNamedBackup(which, context));
   const { repository, entry, manifest } = await pickManifest(first, which, note, NOTHING_WRITTEN);
   if (which !== 'latest') await noteLoss({ repository, entry }, [repository], note);
   for (const problem of manifest.problems)

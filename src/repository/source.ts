@@ -5,7 +5,7 @@ import { parseBackupName } from '../backup/catalog.ts';
 import { parseManifest } from '../backup/manifest.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { Failure, getErrorCode } from '../errors.ts';
-import { STORE_UNMOUNTED } from './unmounted.ts';
+import { allowNamedBackup, STORE_UNMOUNTED } from './unmounted.ts';
 
 // Decides whether an argument means a backup in a store or a snapshot file.
 
@@ -26,7 +26,8 @@ export type Source =
 export async function resolveSource(which: string, context: CommandContext): Promise<Source> {
   const isName = parseBackupName(which) !== undefined;
   const hasStore = Boolean(context.env.BACKUP_STORE) || context.storeChoice === 'copy';
-  if (which === 'latest' || (isName && hasStore)) return { kind: 'backup', which, context };
+  if (which === 'latest' || (isName && hasStore))
+    return { kind: 'backup', which, context: allowNamedBackup(which, context) };
   if (await mayExist(which)) return resolveFile(which, context);
   if (isName) return { kind: 'backup', which, context };
   throw unknownSourceError(which);

@@ -1,3 +1,6 @@
+import { globSync } from 'node:fs';
+import { parseBackupName } from '../backup/catalog.ts';
+import type { CommandContext } from '../cli/output.ts';
 import type { Environment } from '../config/environment.ts';
 import { Failure } from '../errors.ts';
 
@@ -8,6 +11,18 @@ import { Failure } from '../errors.ts';
 export const STORE_UNMOUNTED = 'ETCD_UPKEEP_NODE_STORE_UNMOUNTED';
 
 export const isStoreUnmounted = (env: Environment): boolean => env[STORE_UNMOUNTED] !== undefined;
+
+export const allowSubstitute = (context: CommandContext): CommandContext => ({
+  ...context,
+  env: { ...context.env, [STORE_UNMOUNTED]: undefined },
+});
+
+/** Allows the substitute if it has the backup of this name. Unlike `latest`, a name cannot select the wrong backup. */
+export function allowNamedBackup(which: string, context: CommandContext): CommandContext {
+  if (!isStoreUnmounted(context.env) || parseBackupName(which) === undefined) return context;
+  const found = globSync(`*/${which}`, { cwd: context.env.BACKUP_STORE });
+  return found.length > 0 ? allowSubstitute(context) : context;
+}
 
 /** @throws Failure `backup` if the first store is a substitute */
 export function requireMountedStore(env: Environment): void {

@@ -17,7 +17,7 @@ import type { CommandContext } from '../cli/output.ts';
 import { loadWriteSettings, type WriteSettings } from '../config/settings.ts';
 import { Failure, formatError, isFailure } from '../errors.ts';
 import { type SearchedStore, searchStores, withStoreTimeout } from '../repository/open.ts';
-import { STORE_UNMOUNTED } from '../repository/unmounted.ts';
+import { allowSubstitute } from '../repository/unmounted.ts';
 import { openStore } from '../storage/open.ts';
 import type { PendingFile, Store } from '../storage/store.ts';
 import { createMonotonicClock, withTimeout } from '../util/async.ts';
@@ -166,8 +166,7 @@ export async function storeSnapshot(
 ): Promise<string> {
   const configured = loadWriteSettings(context.env);
   // Like a run, this may write to the substitute of an unmounted store.
-  const env = { ...context.env, [STORE_UNMOUNTED]: undefined };
-  const stores = await searchStores(configured, { ...context, env });
+  const stores = await searchStores(configured, allowSubstitute(context));
   const existing = stores.find(({ backups }) => backups !== undefined)?.backups?.cluster;
   const cluster = existing ?? configured.clusterName ?? source.clusterId;
   const recipients = configured.recipients.length > 0 ? configured.recipients : await findRecipients(stores);

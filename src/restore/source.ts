@@ -19,6 +19,7 @@ import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../rep
 import { findEarlierBackups } from '../repository/previous-store.ts';
 import { verifyBackup } from '../repository/contents.ts';
 import { resolveFile, unknownSourceError } from '../repository/source.ts';
+import { allowNamedBackup } from '../repository/unmounted.ts';
 import { StoreError } from '../storage/store.ts';
 import { formatTime, formatWhen } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
@@ -54,7 +55,7 @@ const NOTHING_CHANGED = ', so nothing was changed';
 export async function findSnapshot(which: string, context: CommandContext): Promise<Snapshot> {
   const isFile = which !== 'latest' && (which.includes('/') || (await exists(which)));
   if (!isFile && which !== 'latest' && parseBackupName(which) === undefined) throw unknownSourceError(which);
-  if (!isFile) return openBackup(which, context);
+  if (!isFile) return openBackup(which, allowNamedBackup(which, context));
   const source = await resolveFile(resolve(which), context);
   return source.kind === 'file'
     ? openSnapshotFile(source.path, context)

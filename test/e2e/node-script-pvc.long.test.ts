@@ -62,21 +62,29 @@ async function assertRefused(command: string): Promise<void> {
 
 test("no command reads the trial's backup, with the settings of a run or of place.sh", async () => {
   for (const command of ['list', 'verify', 'fleet', 'fetch latest /run/a.db']) await assertRefused(command);
-  for (const source of ['latest', '--before 2999-01-01T00:00'])
+  for (const source of ['latest', '--before 2999-01-01T00:00', '20200101T000000Z-1.db.zst'])
     await assertRefused(`restore ${source} --replace-healthy --yes`);
   await placeOn(host, programs);
   await assertRefused('restore latest --replace-healthy --yes');
 });
 
-test('a path, a named store and the second store are still read', async () => {
+test('a named backup, a path, a named store and the second store are still read', async () => {
+  await run(`etcd-upkeep verify ${trial}; etcd-upkeep fetch ${trial} /run/trial.db`);
+  await run(`etcd-upkeep restore ${trial} --into /var/restore/named`);
   await run(`etcd-upkeep restore ${DEFAULT_STORE}/shop/${trial} --into /var/restore/trial`);
   assertMentions(await run(`etcd-upkeep list --store ${DEFAULT_STORE}`), trial);
   const copy = await run(`BACKUP_COPY_STORE=${VOLUME} etcd-upkeep restore latest --into /var/restore/copy`);
   assertMentions(copy, `${VOLUME}/shop`);
 });
 
-test("a run stores its backup on the node's disk", async () => {
+test("a run ends NOSPACE, and stores its backup on the node's disk", async () => {
+  const [, memberID] = /"ID" : (\d+)/.exec(await plane.etcdctl('member', 'list', '--write-out=fields')) ?? [];
+  const alarm = JSON.stringify({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID });
+  await run(`cd /etc/kubernetes/pki/etcd; curl --fail --cacert ca.crt --cert healthcheck-client.crt \
+    --key healthcheck-client.key --data '${alarm}' https://127.0.0.1:2379/v3/maintenance/alarm`);
+  assertMentions(await plane.etcdctl('alarm', 'list'), 'NOSPACE');
   const { report } = parseJobLog(await run('etcd-upkeep run'));
+  assert.equal(await plane.etcdctl('alarm', 'list'), '');
   await run(`test -s ${DEFAULT_STORE}/shop/${report.backup?.name}`);
 });
 

@@ -13,6 +13,7 @@ const PACKAGES = {
   systemd: '/lib/systemd/systemd',
   busybox: '/bin/busybox',
   zstd: '/usr/bin/zstd',
+  curl: '/usr/bin/curl',
   'libcap2-bin': '/usr/sbin/setcap',
 };
 

@@ -177,10 +177,11 @@ test('a store on a PVC is unmounted, whichever other store the node knows, until
     }
 });
 
+const runOn = (source: string) => ({
+  'state/run-e.json': describeContainer(5, [DIRECTORY_STORE], { '/backups': source }),
+});
+
 test('a store that the node can read does not count as unmounted', async () => {
-  const runOn = (source: string) => ({
-    'state/run-e.json': describeContainer(5, [DIRECTORY_STORE], { '/backups': source }),
-  });
   const stores = {
     [PVC]: { ...TRIAL, ...PVC_RUN, [`${PVC}/file`]: '' },
     '/srv/old': STATIC_GUARD,
