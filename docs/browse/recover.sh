@@ -51,9 +51,10 @@ patch_json() { kubectl patch --local --filename - --output json --show-managed-f
 
 # Removes the fields that the cluster sets, and two more: with an owner's old UID, the garbage collector would delete
 # the object, and finalizers could block its deletion forever. A controller that needs a finalizer adds it again.
+# With bind-completed, a new PVC becomes Lost instead of binding to its volume.
 # This uses JSON, because kubectl's YAML output changes some control characters.
 strip_fields() {
-  patch_json '{"status": null, "metadata": {
+  patch_json '{"status": null, "metadata": {"annotations": {"pv.kubernetes.io/bind-completed": null},
     "uid": null, "resourceVersion": null, "generation": null, "creationTimestamp": null,
     "deletionTimestamp": null, "deletionGracePeriodSeconds": null, "ownerReferences": null, "finalizers": null}}'
 }
@@ -325,7 +326,11 @@ recover_namespace() {
     echo "--- $resource"
     strip_fields <objects.json | apply_objects || failed+=" $resource"
   done
-  [ -z "$failed" ] || { echo "some objects were not recovered:$failed"; exit 1; }
+  [ -n "$failed" ] || return 0
+  echo "some objects were not recovered:$failed"
+  # An apply keeps what other managers have added. A changed port, for example, is then listed twice.
+  echo "If an existing object is invalid, and the field is not immutable, overwrite the object: bash recover.sh replace $1 RESOURCE NAME"
+  exit 1
 }
 
 # Usage: compare_names NAMESPACE

@@ -176,6 +176,22 @@ test('in a namespace that exists, a field that was added since the backup stays,
   await assertUpgraded(namespace);
 });
 
+for (const [namespace, deploy] of TOOLS)
+  test(`after ${namespace} has changed a port, the command that recover.sh namespace advises resets it`, async () => {
+    await deploy(namespace, SECOND);
+    const command = ['-c', 'exec bash "$0" namespace "$1" 2>&1', SCRIPT, namespace];
+    const failure = await runProgram('bash', command, options).then(assert.fail, String);
+    const [, advised = ''] = /: bash recover\.sh (.*) RESOURCE NAME/.exec(failure) ?? assert.fail(failure);
+    for (const resource of ['service', 'deployment']) await recover(...advised.split(' '), resource, 'web');
+    const ports = '--output=jsonpath={..ports[*].containerPort} {.items[*].spec.ports[*].port}';
+    assert.equal(await live.kubectl('-n', namespace, 'get', 'deployments,services', ports), '81 81');
+    await recover('namespace', namespace);
+    // Helm 3 computes its patch from its newest revision, which the recovery has not removed.
+    if (namespace === 'helm-3') await runHelm('3.19', 'rollback', 'web', '1', '-n', namespace);
+    await deploy(namespace, SECOND);
+    await assertUpgraded(namespace);
+  });
+
 test('a create that partly fails leaves the existing object alone, and an object without managers gets none', async () => {
   await live.kubectl('-n', 'plain', 'delete', 'configmap/unmanaged');
   await live.kubectl('-n', 'plain', 'patch', 'configmap/managed', '-p={"data":{"a":"2"}}');

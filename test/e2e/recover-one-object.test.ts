@@ -177,7 +177,7 @@ test('a repeated recovery resets changed objects; a Service whose IP is taken is
   await shop('delete', 'service', 'web');
   await apply(node, service('thief', { clusterIP: '10.96.0.77' }));
   await shop('scale', 'deployment', 'web', '--replicas=2');
-  await assert.rejects(follow(A_NAMESPACE), /already allocated[^]* services\n--- FAILED/);
+  await assert.rejects(follow(A_NAMESPACE), /already allocated[^]* services\n.*\n--- FAILED/);
   assert.equal(await shop('get', 'deployment', 'web', '--output=jsonpath={.spec.replicas}'), '1');
   await follow('Service IP conflicts');
   const address = await shop('get', 'service', 'web', '--output=jsonpath={.spec.clusterIP}');
