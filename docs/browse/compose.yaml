@@ -14,7 +14,7 @@
 #                                            --encryption-provider-config
 #   ETCD_USER                                for etcd authentication: root:PASSWORD at the time of the backup
 #   TTL                  1h                  how long it runs before its data is removed
-#   LOCAL_PORT           16443               its port on 127.0.0.1. If you change it, also set PORT in recover.sh
+#   LOCAL_PORT           16443               its port on 127.0.0.1. If you change it, pass --port to recover.sh connect
 #   BACKUP_STORE         file:///backups     s3://bucket/prefix, with the AWS_* variables of your environment;
 #                                            azblob://container/prefix, with AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY or
 #                                            AZURE_STORAGE_SAS_TOKEN; gs://bucket/prefix

@@ -106,5 +106,6 @@ To replace the data of a cluster:
 3. Give it its peer URL: etcdctl member update ${memberId} --peer-urls=URL
 4. For each other member, one at a time: etcdctl member add NAME --peer-urls=URL
    Then start it with the ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE that this prints.
+   If member add reports an unhealthy cluster, repeat it after 5 seconds.
 `;
 }

@@ -27,6 +27,7 @@ import {
   startInteractiveRestore,
   startSavedNode,
 } from './operator.ts';
+import { runRestore } from './run-restore.ts';
 
 /** What a restore of one node checks before it reports success. */
 
@@ -110,7 +111,7 @@ describe('the restore of a single member', { concurrency: 3 }, () => {
     assert.ok(!node.running().includes('kube-apiserver'));
   });
 
-  test('with authentication, the files are verified if no password is given', async () => {
+  test('with authentication, the files are verified unless a password is given', async () => {
     await using node = await startFakeNode();
     await node.etcdctl('user', 'add', 'root:secret');
     await node.etcdctl('user', 'grant-role', 'root', 'root');
@@ -118,6 +119,9 @@ describe('the restore of a single member', { concurrency: 3 }, () => {
     const file = join(node.root, 'saved.db');
     await node.etcdctl('--user=root:secret', 'snapshot', 'save', file);
     assert.match(await restoreOn(node, file, ...FORCE), /ETCDCTL_USER/);
+    const login = { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD: 'secret' };
+    const { code, stderr } = await runRestore(node.root, [file, ...FORCE, '--root', node.root], login);
+    assert.deepEqual([code, stderr.includes('ETCDCTL_USER')], [0, false], stderr);
   });
 
   test('the same command takes over from one that waits at a prompt, and --before selects an older backup', async () => {
