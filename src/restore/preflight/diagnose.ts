@@ -3,6 +3,7 @@ import { openDatabase } from '../../bolt/database.ts';
 import { type CommandContext, formatTable } from '../../cli/output.ts';
 import { promptUser } from '../../cli/prompt.ts';
 import { Failure, formatError } from '../../errors.ts';
+import { isStoreUnmounted } from '../../repository/unmounted.ts';
 import { formatBytes, formatWhen } from '../../util/format.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import { isHealthyCluster, tryWithClient } from '../cluster/client.ts';
@@ -207,8 +208,9 @@ export async function chooseRemedy(
   const missed = !mayHaveLostData(diagnosis)
     ? []
     : await listBackups().catch((error: unknown) => {
-        if (error instanceof Failure && !context.signal.aborted) return [];
-        throw error;
+        if (!(error instanceof Failure) || context.signal.aborted) throw error;
+        if (isStoreUnmounted(context.env)) context.note(error.message);
+        return [];
       });
   if (isBehindBackups(diagnosis, missed)) {
     print(
