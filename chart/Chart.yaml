@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.2
-appVersion: 0.5.2
+version: 0.5.3
+appVersion: 0.5.3
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -19,47 +19,37 @@ annotations:
   artifacthub.io/prerelease: "false"
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
+    - kind: added
+      description: "`backup.lossApplications: false` (`BACKUP_LOSS_APPLICATIONS`) turns off only the loss alarm's rule for applications."
+    - kind: added
+      description: Commands warn of lines in `/etc/etcd-upkeep.env` that systemd ignores, such as `export NAME=VALUE`.
     - kind: changed
-      description: The loss alarm also counts applications, and ignores the reports of Kyverno and Trivy, and CiliumIdentities.
+      description: Argo's Rollouts count as workloads. CertificateSigningRequests and Calico's IPAMHandles are not lasting keys.
     - kind: changed
-      description: The guard samples new keys and history, and advises deleting objects or stopping a client only if the cause is clear.
-    - kind: changed
-      description: A rescue that leaves etcd above the guard's threshold warns with `quota-nearly-full`.
-    - kind: changed
-      description: A backup under S3 Object Lock or a legal hold stays listed until the lock ends, and `delete` refuses it. The manual shows how to recover deleted backups.
+      description: If only applications are missing, and the held backup is over a week older than the newest, `restore` has no default.
     - kind: fixed
-      description: The guard crashed on large values, blamed kubelet for live data, and started runs that could free nothing.
+      description: During a flood of keys, the guard and dry runs slowed down etcd's writes. With over 200 namespaces, the guard could name the wrong one.
     - kind: fixed
-      description: At NOSPACE, deleting expendable objects could time out if there were hundreds of thousands. It now logs its progress.
+      description: False loss alarms could displace the last good backup, and prevent every compaction. A backup now stays for three days after the limit has ended its hold.
     - kind: fixed
-      description: The last backup from before a wipe could be deleted after two further restores. After a restore by hand and a wipe, a later loss could hide its alarm.
+      description: After `restore --undo`, `restore` could propose `--join` on a healthy member.
     - kind: fixed
-      description: "`restore` works on a rebooted node without `crictl`, and stops no other static pod whose name starts with `etcd-`. It does not propose to join a cluster that is behind the backups, and names all old data."
+      description: With backups on a PVC, the node script could restore an old backup from the node's disk. On a node where only the guard had run, it missed a custom `backup.hostPath`.
     - kind: fixed
-      description: On a kubeadm node that had lost its data, `restore` overlooked a running member with newer data than the backups.
+      description: "`recover.sh` binds a recovered PVC to its retained volume, and names `replace` if it cannot reset an object."
     - kind: fixed
-      description: The prompt of `restore --undo` says if the old data cannot be used. A waiting `--join` no longer prints a line for each write to another cluster.
+      description: The manual's steps for PVCs, expired certificates and a copied PKI were wrong.
     - kind: fixed
-      description: The node script takes a rotated S3 key from a newer guard check.
+      description: Errors explain NFS's `root_squash`, a share that has disappeared (`store-unreachable`), and an exceeded disk quota (`store-full`).
     - kind: fixed
-      description: "`recover.sh` keeps the field managers, so a recovered application can be upgraded."
+      description: An S3 server's date in another format failed the request, even in an unused header.
     - kind: fixed
-      description: An S3 user or a heartbeat path with an ordinary name no longer damages commands and paths in the output.
+      description: On OpenShift, the NetworkPolicy blocked DNS.
     - kind: fixed
-      description: If the store accepted nothing for a minute, the member was blamed and the backup repeated.
-    - kind: fixed
-      description: A verified backup was discarded if another member stalled until `backup.timeout`. It is now published, with `members-not-compared`.
-    - kind: fixed
-      description: MinIO's bucket quota is reported as `store-full`. A denied upload also names `serverSideEncryption`, and the permission for Object Lock.
-    - kind: fixed
-      description: With one member, the warning about `activeDeadlineSeconds` no longer counts the comparison.
-    - kind: fixed
-      description: The reported number of backups omitted those that are left to later runs.
-    - kind: fixed
-      description: "`list` says that an empty store is normal before its first run."
+      description: "`copy.backups` omitted the copies that are left to later runs."
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.2
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.3
       platforms:
         - linux/amd64
         - linux/arm64
