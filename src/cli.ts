@@ -78,7 +78,7 @@ export async function main(context: ProcessContext): Promise<number> {
     given.onLoaded();
     const { command, env, storeChoice, warnings } = invocation;
     // systemd sets INVOCATION_ID, and has read the file for the service.
-    const ignored = service || given.env['INVOCATION_ID'] ? await checkServiceSettings() : [];
+    const ignored = service || context.env['INVOCATION_ID'] ? await checkServiceSettings() : [];
     for (const warning of [...ignored, ...warnings]) output.warn(withCode('config-suspicious', warning));
     if (service && COMMAND_FLAGS[name]?.includes('store')) output.note(`settings from ${service.path}`);
     if (WITHOUT_DRY_RUN.has(name) && createEnvironmentReader(env).read('DRY_RUN'))

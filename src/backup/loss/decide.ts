@@ -90,7 +90,7 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
     surplus: surplus.filter((name) => findEntry(store, name)?.isBeforeLoss),
     elsewhere: alarms.filter(({ backup, directory }) => !hasBackup(store, backup) && !directory).map(getName),
     possible: losses.filter(({ state }) => state === 'possible').map(getName),
-    expiring: losses.filter(({ keptUntil = '' }) => Date.parse(keptUntil) > now.getTime()).map(getName),
+    expiring: losses.filter((loss) => Date.parse(loss.keptUntil ?? '') > now.getTime()).map(getName),
   });
   const previous = current && findNewestWithSameId(listKnownBackups(knowledge), current);
   const isCompactionDue = previous?.isCompactionDue === true;

@@ -16,8 +16,14 @@ const listSeeds = (length: number) => Array.from({ length }, (_, index) => SEED 
 const now = new Date();
 const toText = (key: Buffer) => key.toString('latin1');
 const collect = async (pages: ReturnType<typeof listPages>) =>
-  (await Array.fromAsync(pages)).flat().map(({ key }) => toText(key));
+  (await toArray(pages)).flat().map(({ key }) => toText(key));
 const findPrefix = (key: Buffer) => (key.includes('/') ? key.subarray(0, key.indexOf('/') + 1) : undefined);
+
+async function toArray<T>(items: AsyncIterable<T>) {
+  const all: T[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
 
 async function examine(etcd: Model, beforeRequest?: () => void, hasBackup = true) {
   const { connection, cost } = connectToModel(etcd, beforeRequest);
@@ -58,7 +64,7 @@ test('any bytes in keys: a walk has each key once, and each group with its exact
     for (const prefix of [random.pick(bytes), '']) {
       const range = toRange(Buffer.from(prefix, 'latin1'));
       const keys = [...etcd.live.keys()].filter((key) => key.startsWith(prefix)).toSorted();
-      const groups = await Array.fromAsync(countGroups(readPage, range, findPrefix, Infinity));
+      const groups = await toArray(countGroups(readPage, range, findPrefix, Infinity));
       assert.deepEqual(
         groups.map(({ first, count }) => [toText(first), count]),
         Array.from(Map.groupBy(keys, (key) => key.replace(/\/.*/s, '/')).values(), (all) => [
