@@ -99,7 +99,7 @@ describe('object counts', () => {
     ]);
   });
 
-  test('300 custom resources cost no request if the backup was scanned, and one each otherwise', async () => {
+  test('300 custom resources cost no request if the backup was scanned, and less than one each otherwise', async () => {
     const resources = Array.from(
       { length: 300 },
       (_, index) => `group${index % 30}.example.com/kind${index}`,
@@ -117,7 +117,7 @@ describe('object counts', () => {
     assert.equal(Object.keys(objects.byResource).length, 50);
     assert.equal(Object.keys(objects.byResource)[0], 'configmaps');
     const requests = (await countRanges()) - asked;
-    assert.ok(requests >= 300 && requests < 330, `${requests} Range requests`);
+    assert.ok(requests > 30 && requests < 150, `${requests} Range requests`);
   });
 
   test('counting any number of resources costs at most 500 requests, and the report stays short', async () => {
