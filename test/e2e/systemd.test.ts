@@ -64,7 +64,7 @@ test('the service and a command in a shell warn of a line with export, until it 
   }
   const corrected = await host.shell(`sed -i 's/^export //' /etc/etcd-upkeep.env; ${backUp}`);
   await host.write('/etc/etcd-upkeep.env', settings);
-  assert.doesNotMatch(corrected, /config-suspicious/);
+  assert.doesNotMatch(corrected, /BACKUP_AGE_RECIPIENTS/);
   assertMentions(corrected, '.db.zst.age');
 });
 
