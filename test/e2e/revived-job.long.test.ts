@@ -25,6 +25,11 @@ test('kubectl etcd-upkeep runs explains the Job that a restore revives', async (
   await placeOn(host, programs);
   // As the CronJob's history limit does.
   await plane.kubectl('-n', NAMESPACE, 'delete', 'job/run', '--cascade=foreground');
+  // kubelet collects garbage once a minute. Until then, a revived pod finds its container, and shows that one's result.
+  const filter = 'labels."io.kubernetes.pod.name"~=^run-';
+  await poll('the containers are gone', async () => {
+    return (await host.inside('ctr', '-n', 'k8s.io', 'containers', 'ls', '--quiet', filter)).trim() === '';
+  });
 
   await host.inside('env', path, 'etcd-upkeep', 'restore', 'latest', '--replace-healthy', '--yes');
   await poll('an explained failure', async () => {
