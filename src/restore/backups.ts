@@ -80,7 +80,7 @@ export async function listRestorableBackups(
     earlier && describeEarlierLoss(earlier),
   ])
     if (message) context.note(formatWarning(withCode('data-loss-suspected', message)));
-  const loss = alarms.find(({ backup }) => backup === proposed);
+  const loss = alarms.find(({ backup }) => backup === (proposed ?? earlier));
   return backups.map((backup) => ({
     ...backup,
     isBeforeLoss: alarms.some((alarm) => alarm.backup === backup.name),
@@ -186,6 +186,7 @@ export function describeNodeStore(root: string, { env, storeChoice }: CommandCon
   const second = env.BACKUP_COPY_STORE ? ', and those in the second store,' : '';
   return (
     `Only the backups in ${directory} on this node${second} are visible. If other nodes keep backups on their ` +
-    'own disks, they may have newer ones: run etcd-upkeep list there.\n\n'
+    'own disks, they may have newer ones: run etcd-upkeep list there. If your backups have moved to a PVC or a ' +
+    'bucket, see docs/restore.md#find-the-backups\n\n'
   );
 }
