@@ -139,10 +139,12 @@ export function warnOfEndedHolds(
     const prevention = decision.losses.some((loss) => loss.backup === name && isApplicationsOnly(loss))
       ? TURN_OFF_APPLICATIONS
       : 'If the cluster shrinks regularly, raise BACKUP_LOSS_THRESHOLD';
+    const remedy = decision.first.expiring.includes(name)
+      ? `If you need it, fetch it ${deadline}`
+      : 'Retention can delete it now';
     recorder.warnFirst(
       'data-loss-suspected',
-      `${name} is no longer held in ${location}, because there are too many suspected losses. If you need it, fetch it ` +
-        `${deadline}. ${prevention}`,
+      `${name} is no longer held in ${location}, because there are too many suspected losses. ${remedy}. ${prevention}`,
     );
   }
 }

@@ -6,7 +6,7 @@ import { toBorrowedChunk } from '../../src/util/streams.ts';
 
 export interface Disk {
   files: Map<string, string>;
-  state: 'up' | 'down' | 'read-only';
+  state: 'up' | 'down' | 'read-only' | 'append-only';
   /** The bytes that its snapshots may take. By default, there is no limit. */
   capacity?: number | undefined;
 }
@@ -72,6 +72,8 @@ const methods: Omit<Store, 'location'> & ThisType<Store> = {
     files.set(name, text);
   },
   async remove(name) {
+    if (getDisk(this.location).state === 'append-only')
+      throw new StoreError('read-only', `${name} cannot be deleted`, 'Wait');
     open(this, 'write').delete(name);
   },
   async create(name): Promise<PendingFile> {

@@ -5,7 +5,7 @@ import { checkSpace } from '../../src/backup/write.ts';
 import { copyBackups } from '../../src/commands/copy.ts';
 import { releaseBackups } from '../../src/commands/release.ts';
 import { type Config, loadConfig } from '../../src/config/config.ts';
-import { Failure, ignoreStoreFailure } from '../../src/errors.ts';
+import { Failure, ignoreStoreFailure, isFailure } from '../../src/errors.ts';
 import { listRestorableBackups } from '../../src/restore/backups.ts';
 import { announceBackup, checkForLoss } from '../../src/run/loss.ts';
 import { RunRecorder } from '../../src/run/recorder.ts';
@@ -124,7 +124,9 @@ export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
 
     const guarantee = { kind: 'verified', manifest };
     result.isAnnounced = await announceBackup(partial(task), partial(guarantee));
-    await prune(partial(task), partial(guarantee), losses);
+    await prune(partial(task), partial(guarantee), losses).catch((error: unknown) => {
+      if (!isFailure(error, 'step')) throw error;
+    });
     recorder.record(partial({ backup: { name }, cluster: manifest.cluster, clusterStatus: cluster }));
     await copyToSecondStore(config, partial(task));
   } catch (error) {
@@ -157,6 +159,7 @@ export async function offerBackups(etcd: Etcd, env: Env) {
   const backups = (await listRestorableBackups(context, etcd.id).catch(ignoreFailure)) ?? [];
   return {
     names: backups.map(({ name }) => name),
+    afterLoss: backups.filter(({ isAfterLoss }) => isAfterLoss).map(({ name }) => name),
     proposed: backups.find(({ isProposed }) => isProposed)?.name,
     notes,
   };

@@ -79,7 +79,10 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
   const surplus = findSurplus(knowledge, all);
   const keptUntil = new Date(now.getTime() + GRACE_DAYS * DAY_MS).toISOString();
   const losses = all.map(
-    (loss): Loss => (surplus.includes(loss.backup) ? { ...loss, state: 'ended', keptUntil } : loss),
+    (loss): Loss =>
+      surplus.includes(loss.backup)
+        ? { ...loss, state: 'ended', ...(endsNow(knowledge, loss) && { keptUntil }) }
+        : loss,
   );
   const alarms = losses.flatMap((loss) => toAlarm(knowledge, loss, findings, losses) ?? []);
 
@@ -106,6 +109,16 @@ export function decideLosses(knowledge: Knowledge): LossDecision {
 }
 
 const getName = ({ backup }: Loss): string => backup;
+
+/**
+ * A hold that a bucket refuses to delete is surplus in every run. Only the first of them may start the grace period, or the
+ * other store would keep the backup forever. A node's disk can delete, and can have holds that the bounded lists omit.
+ */
+function endsNow({ first, copy = EMPTY_STORE, node }: Knowledge, { backup, state }: Loss): boolean {
+  if (node !== undefined && findEntry(first, backup)?.isBeforeLoss) return true;
+  const recorded = [first, copy].flatMap(({ losses, otherLosses }) => [...losses, ...otherLosses]);
+  return state === 'open' && recorded.some((loss) => loss.backup === backup && loss.state === 'open');
+}
 
 /** A restore discards the history. A run that has waited for a later loss has also waited for this one. */
 function mayBeInHistory({ current }: Knowledge, loss: Loss, all: readonly Loss[]): boolean {

@@ -136,7 +136,11 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
   const outdated = await deleteOutdated(task, retention);
   progress.backups = countRemaining(outdated);
 
-  const wanted = await findMissing(task, { originals, copies }, outdated, retention);
+  // A surplus hold that the first store cannot delete would be copied and ended in turns.
+  const current = originals.map((entry) =>
+    decision.first.surplus.includes(entry.name) ? { ...entry, isBeforeLoss: undefined } : entry,
+  );
+  const wanted = await findMissing(task, { originals: current, copies }, outdated, retention);
   progress.missing = wanted.length;
   const results = copyEach({ from, to: to.store, copies }, wanted, (one) => copyOne(task, one, copies));
   for await (const result of results) {

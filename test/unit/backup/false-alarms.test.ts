@@ -104,6 +104,26 @@ for (const [title, layout] of Object.entries(LAYOUTS))
     );
   });
 
+for (const [locked, other, hasNodeDisks] of [
+  ['copy', 'cp-1', false],
+  ['copy', 'cp-1', true],
+  ['cp-1', 'copy', false],
+] as const)
+  test(`holds that ${locked} cannot delete keep nothing in ${other}${hasNodeDisks ? ', a node disk' : ''}`, async () => {
+    const world = new World({ hasNodeDisks, hasCopy: true });
+    world.disk(locked).state = 'append-only';
+    const names: string[] = [];
+    for (let week = 0; week < 35; week += 1) {
+      world.wait(7 * DAY_MS);
+      names.push((await raiseFalseAlarm(world)).held);
+    }
+    const listKept = () => names.filter((name) => world.has(other, name));
+    await runForDays(world, 'cp-1', 2);
+    assert.deepEqual(listKept(), [names[0], ...names.slice(-3)]);
+    await runForDays(world, 'cp-1', 2);
+    assert.deepEqual(listKept(), [names[0], ...names.slice(-2)]);
+  });
+
 testHistory(
   'a gradual decline does not make the backup of an old false alarm the default',
   ONE_STORE,
@@ -126,7 +146,8 @@ testHistory('a false alarm does not hide an earlier loss from restore', ONE_STOR
   assert.equal(offer.proposed, held);
   assertMentions(offer.notes.join(), name);
   await runForDays(world, 'cp-1', 8);
-  const { proposed, notes } = await world.offerBackups('cp-1');
+  const { proposed, notes, afterLoss } = await world.offerBackups('cp-1');
+  assert.ok(afterLoss.includes(held));
   assert.equal(proposed, undefined);
   assertMentions(notes.join(), name, held);
 
