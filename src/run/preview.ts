@@ -6,6 +6,7 @@ import {
   readListing,
 } from '../backup/catalog.ts';
 import type { LossDecision } from '../backup/loss/decide.ts';
+import type { BackupFacts } from '../backup/loss/formats.ts';
 import { selectResources } from '../backup/loss/measure.ts';
 import { findOutdatedInListing, type Outdated } from '../backup/prune.ts';
 import { validateManifest } from '../backup/validate.ts';
@@ -43,11 +44,12 @@ export async function previewRun(config: Config, context: RunContext, inspected:
   for (const { member, code, reason } of listMemberDecisions(plan))
     recorder.recordMember(member.id, { defragmented: false, code, reason });
 
-  // Both wait for the stores at the same time.
-  const lost = config.backup.enabled ? previewLosses(config, context, inspected, recorder) : undefined;
+  // The stores' time limits start after the count. Then both previews wait for the stores at the same time.
+  const current = config.backup.enabled ? await predictBackup(config, context, inspected) : undefined;
+  const lost = previewLosses(config, { ...context, ...inspected }, current, recorder);
   const [losses, prune = steps.prune] = await Promise.all([
     lost,
-    lost && previewPrune(config, context, cluster, lost),
+    config.backup.enabled ? previewPrune(config, context, cluster, lost) : undefined,
   ]);
   const waits =
     steps.compact.do && losses?.compactionWaits && !context.isRescue && !isQuotaAtRisk(cluster, config);
@@ -57,18 +59,12 @@ export async function previewRun(config: Config, context: RunContext, inspected:
 
 type Inspected = Pick<Run, 'client' | 'cluster'>;
 
-/**
- * Finds the losses that a run would report, and holds nothing.
- * @param recorder gets their alarms
- * @returns undefined if the check fails
- */
-export async function previewLosses(
+/** Counts what a backup would contain now. @returns undefined if that fails */
+export async function predictBackup(
   config: Config,
   context: RunContext,
-  inspected: Inspected,
-  recorder?: RunRecorder,
-): Promise<LossDecision | undefined> {
-  const { client, cluster } = inspected;
+  { client, cluster }: Inspected,
+): Promise<BackupFacts | undefined> {
   const connection = client.connections.get(cluster.leaderId ?? '');
   if (connection === undefined) return undefined;
   const { clusterName = cluster.id, backup } = config;
@@ -79,7 +75,7 @@ export async function previewLosses(
     const objects = backup.checkStructure && (await countObjects(reader.readPage, config.objectPrefix));
     const counted = { keys: await reader.count(''), revision: reader.revision };
     const at = new Date();
-    const current = {
+    return {
       ...counted,
       name: formatBackupName({ at, revision: counted.revision, compression: backup.compression }),
       keysWithoutLease: await estimateKeysWithoutLease(connection, counted, config.objectPrefix, reader),
@@ -93,18 +89,35 @@ export async function previewLosses(
       cluster: { name: clusterName, id: cluster.id },
       ...(cluster.lineage && { lineage: cluster.lineage }),
     };
+  } catch (error) {
+    if (!(error instanceof EtcdError)) throw error;
+    context.log.warn({ reason: error.message, leftOut: 'the check for data loss' }, 'keys not examined');
+    return undefined;
+  }
+}
 
+/**
+ * Finds the losses that a run would report, and holds nothing.
+ * @param recorder gets their alarms
+ * @returns undefined if the check fails
+ */
+export async function previewLosses(
+  config: Config,
+  context: RunContext & Inspected,
+  current: BackupFacts | undefined,
+  recorder?: RunRecorder,
+): Promise<LossDecision | undefined> {
+  if (current === undefined) return undefined;
+  const { clusterName = context.cluster.id, backup } = config;
+  try {
     const store = await openStore(backup.store, clusterName, context.signal);
     const { decision } = await withLimit(
       Math.min(backup.timeoutMs, MAX_STORE_WAIT_MS) / 2,
       context.signal,
-      (signal) =>
-        assessLosses({ ...context, client, cluster, config, clusterName, store, signal }, current, recorder),
+      (signal) => assessLosses({ ...context, config, clusterName, store, signal }, current, recorder),
     );
     return decision;
   } catch (error) {
-    if (error instanceof EtcdError)
-      context.log.warn({ reason: error.message, leftOut: 'the check for data loss' }, 'keys not examined');
     // The preview of the retention reports a store that fails.
     if (error instanceof EtcdError || isFailure(error, 'backup')) return undefined;
     throw error;

@@ -11,7 +11,7 @@ import { FREE_UP_SPACE } from '../storage/store.ts';
 import { formatBytes, pluralize } from '../util/format.ts';
 import { type Run, toRepository } from './context.ts';
 import { decidePrune, rankBackupSources } from './plan/backup.ts';
-import { previewLosses, withStoreLimit } from './preview.ts';
+import { predictBackup, previewLosses, withStoreLimit } from './preview.ts';
 import { findReserve } from './steps/backup/reserve.ts';
 
 // A first store that is too small for its retention rules: the warning before it is full, and the way out afterwards.
@@ -153,7 +153,7 @@ export async function makeRoom(run: Run): Promise<string | undefined> {
 
   const [newest] = space.backups;
   if (newest === undefined) return undefined;
-  const losses = await previewLosses(config, run, run);
+  const losses = await previewLosses(config, run, await predictBackup(config, run, run));
   const surplus = losses === undefined ? [] : await findSurplus({ ...run, losses }, space);
   if (surplus.length === 0) return describeShortage(run, space);
   if (!(await isIntact(store, newest)))

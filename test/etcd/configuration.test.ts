@@ -5,6 +5,7 @@ import { after, test } from 'node:test';
 import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
+import { startTcpProxiedCluster } from '../support/proxies/tcp-proxied-cluster.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob, getJobScript } from '../support/process/run-job.ts';
@@ -98,6 +99,16 @@ test('a dry run says what it would do, warns of an unknown variable, and changes
 test('a dry run needs neither a writable store nor a writable termination log', async () => {
   const unwritable = { BACKUP_STORE: 'file:///dev/null/store', TERMINATION_LOG: '/dev/null/log' };
   assertRunEnded(await runJob({ ...env, ...unwritable, DRY_RUN: 'true' }), 0, 'dry-run');
+});
+
+test('a dry run does not blame the store for the time that etcd takes to count', async () => {
+  await using proxied = await startTcpProxiedCluster({ size: 1 });
+  for (let kind = 0; kind < 10; kind += 1)
+    await fill(proxied.cluster, { prefix: `/registry/kind${kind}/default/`, keys: 20, valueBytes: 1 });
+  const [proxy = assert.fail()] = proxied.proxies;
+  proxy.delay(60);
+  const result = await runInNewStore({ ETCDCTL_ENDPOINTS: proxy.url, DRY_RUN: 'true', BACKUP_TIMEOUT: '2s' });
+  assert.deepEqual(assertRunEnded(result, 0, 'dry-run').warningCodes, []);
 });
 
 test('LOG_LEVEL omits lower levels, but never the report', async () => {

@@ -18,7 +18,7 @@ import { GROUP_PAGE_SIZE } from './walk.ts';
 
 /** A request that counts this many keys is followed by a pause. */
 const EXPENSIVE_KEYS = 5000;
-/** So is one that takes this long, because etcd also visits deleted keys until it compacts them. */
+/** So is one that takes this much longer than the round trip, because etcd also visits deleted keys until it compacts them. */
 const EXPENSIVE_MS = 100;
 /** The pause is this many times as long as the request, so most writes do not wait at all. */
 const PAUSE_FACTOR = 2;
@@ -51,6 +51,8 @@ export class KeyReader {
   /** etcd has at least this many keys. */
   #largestCount = 0;
   #pausedUntil = 0;
+  /** The duration of the fastest request. */
+  #roundTripMs: number | undefined;
 
   constructor(connection: Connection, options: ReaderOptions = {}) {
     this.#connection = connection;
@@ -88,7 +90,9 @@ export class KeyReader {
       return result;
     } finally {
       const tookMs = performance.now() - sentAt;
-      if (count >= EXPENSIVE_KEYS || (request.range_end && tookMs >= EXPENSIVE_MS))
+      const isSlow = tookMs - (this.#roundTripMs ?? 0) >= EXPENSIVE_MS;
+      this.#roundTripMs = Math.min(tookMs, this.#roundTripMs ?? Infinity);
+      if (count >= EXPENSIVE_KEYS || (request.range_end && isSlow))
         this.#pausedUntil = performance.now() + PAUSE_FACTOR * tookMs;
       this.#counted += count;
       this.#largestCount = Math.max(this.#largestCount, count);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KeyReader } from '../../../src/etcd/client/key-reader.ts';
 import { createPageReader, type ReadPage, toRange } from '../../../src/etcd/client/keys.ts';
+import { findLargestNamespace } from '../../../src/etcd/client/objects.ts';
 import { countGroups, createLister, listPages } from '../../../src/etcd/client/walk.ts';
 import { EtcdError } from '../../../src/etcd/errors.ts';
 import { examineMember } from '../../../src/guard/examine.ts';
@@ -152,13 +153,44 @@ test('if only the counts of deleted keys do not fit, a flood of larger objects s
   assert.deepEqual([cause?.namespace, cause?.nextStep], ['shop', undefined]);
 });
 
-test('after an expensive request, etcd gets more time for writes than the request took', async () => {
-  const starts: number[] = [];
-  const { connection } = connectToModel(new Model(), () => {
-    if (starts.push(performance.now()) === 1)
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 110);
-  });
-  const reader = new KeyReader(connection);
-  for (const prefix of ['a', 'b']) await reader.count(prefix);
-  assert.ok(Number(starts[1]) - Number(starts[0]) > 250);
+test('a long request or a large count is followed by a pause, but a slow link is not', async (t) => {
+  const etcd = new Model();
+  for (let at = 0; at < 5000; at += 1) etcd.write(`many/${at}`, 1);
+  let clock = 0;
+  t.mock.method(performance, 'now', () => clock);
+  for (const [firstMs, secondMs, prefix, pauseMs] of [
+    [1, 110, 'none', 220],
+    [1, 10, 'many', 20],
+    [1, 10, 'none', 0],
+    [110, 120, 'none', 0],
+    [110, 220, 'none', 440],
+  ] as const) {
+    const durations = [firstMs, secondMs];
+    const { connection } = connectToModel(etcd, () => (clock += durations.shift() ?? 0));
+    const reader = new KeyReader(connection, { timeLimitMs: 1000 });
+    await reader.count('a');
+    clock += 220;
+    await reader.count(prefix);
+    const leftMs = 1000 - (firstMs + 220 + secondMs + pauseMs);
+    reader.checkLimits(leftMs);
+    assert.throws(() => reader.checkLimits(leftMs + 1), EtcdError);
+    const before = Date.now();
+    await reader.count('b');
+    assert.ok(Date.now() - before >= pauseMs / 2);
+  }
+});
+
+test('among 1000 namespaces, the largest one is named, or none', async () => {
+  for (const [flooded, size, expected] of [
+    [1100, 5000, '1100'],
+    [1700, 5000, '1700'],
+    [1700, 1500, undefined],
+  ] as const) {
+    const etcd = new Model();
+    for (let namespace = 1000; namespace < 2000; namespace += 1)
+      for (let at = 0; at < (namespace === flooded ? size : 3); at += 1)
+        etcd.write(`/registry/events/${namespace}/${at}`, 1);
+    const { readPage } = new KeyReader(connectToModel(etcd).connection);
+    assert.equal(await findLargestNamespace(readPage, '/registry/', 'events'), expected);
+  }
 });
