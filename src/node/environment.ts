@@ -92,12 +92,12 @@ export function loadNodeEnvironment(state: string, args: readonly string[], root
     ...(existsOnNode(AGE_KEY) && { BACKUP_AGE_IDENTITY_FILE: AGE_KEY }),
   };
   const combined = overrideVariables({ ...defaults, ...inherited }, own);
-  if (!chosen['BACKUP_STORE'] && hasUnmountedStore(releases, existsOnNode)) {
+  if (!chosen['BACKUP_STORE'] && hasUnmountedStore(releases)) {
     combined[STORE_UNMOUNTED] = 'true';
     const store = combined['BACKUP_STORE'];
     const substitute = store?.startsWith('/') ? store : 'the previous store';
     notes.push(
-      `the volume with the release's backups is not mounted, so a new backup would go to ${substitute}`,
+      `the volume with the release's backups is mounted only for its pods, so a new backup would go to ${substitute}`,
     );
   }
   const env = Object.entries(combined).map(([name, value]) => [
@@ -200,9 +200,11 @@ function inheritSettings(
       continue;
     }
     // If the volume is gone, place.sh or the static pod may have a copy of its files.
+    // A store is never a pod's volume: if that pod ends, a backup goes to the empty mount point.
+    const isStore = getSecrecy(name) === 'store';
     const onNode = releases
       .map(({ mounts }) => resolveMount(mounts, path))
-      .find((source) => isAvailable(source, existsOnNode));
+      .find((source) => isLasting(source) || (!isStore && source !== undefined && existsOnNode(source)));
     if (onNode !== undefined) env[name] = onNode;
     else {
       missing.push(name);
@@ -216,10 +218,7 @@ function inheritSettings(
  * Whether the store is on a volume that only the release's pods mount. A newer guard also counts, because the release may have
  * moved to a PVC since.
  */
-function hasUnmountedStore(
-  releases: readonly ReleaseSettings[],
-  existsOnNode: (path: string) => boolean,
-): boolean {
+function hasUnmountedStore(releases: readonly ReleaseSettings[]): boolean {
   // place.sh knows no PVC, but a container has the path of one that is a directory of the node. NODE_BACKUP_DIR marks
   // backup.hostPath, which the static pod and earlier runs can mount at the same path.
   const findVolume = (path: string): string | undefined => {
@@ -233,15 +232,14 @@ function hasUnmountedStore(
       const path = toPath(env['BACKUP_STORE'] ?? '');
       const source = resolveMount(mounts, path) ?? findVolume(path);
       const hasStore = source !== undefined || env['BACKUP_ENABLED'] !== 'false';
-      return hasStore && path.startsWith('/') && !isAvailable(source, existsOnNode);
+      return hasStore && path.startsWith('/') && !isLasting(source);
     });
 }
 
 const toPath = (value: string): string =>
   value.startsWith('file:///') && URL.canParse(value) ? fileURLToPath(value) : value;
 
-const isAvailable = (source: string | undefined, existsOnNode: (path: string) => boolean): boolean =>
-  source !== undefined && (!POD_VOLUME.test(source) || existsOnNode(source));
+const isLasting = (source: string | undefined): boolean => source !== undefined && !POD_VOLUME.test(source);
 
 function resolveMount(mounts: Variables, path: string): string | undefined {
   const [mount] = Object.entries(mounts)

@@ -5,7 +5,6 @@ import { startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { assertMentions } from '../support/util/mentions.ts';
-import { poll } from './api.ts';
 import { placeOn } from './full-release.ts';
 import { completeJob, install, parseJobLog, upgrade } from './release.ts';
 import {
@@ -53,7 +52,6 @@ await apply(plane, {
 });
 await upgrade(plane, { values: { ...values, backup: { persistence: { enabled: true, size: '1Gi' } } } });
 await changeAfterBackup(plane);
-await poll('kubelet unmounts the PVC', async () => !(await run('mount')).includes('~local-volume'));
 await installNodeScript(host);
 
 async function assertRefused(command: string): Promise<void> {

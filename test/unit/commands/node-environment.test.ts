@@ -183,7 +183,6 @@ const runOn = (source: string) => ({
 
 test('a store that the node can read does not count as unmounted', async () => {
   const stores = {
-    [PVC]: { ...TRIAL, ...PVC_RUN, [`${PVC}/file`]: '' },
     '/srv/old': STATIC_GUARD,
     '/srv/new': { ...PVC_RUN, ...PVC_GUARD, ...runOn('/srv/new') },
     '/opt/local-path/pvc-1': { ...TRIAL, ...runOn('/opt/local-path/pvc-1'), [PLACED]: describePlaced() },
@@ -194,6 +193,18 @@ test('a store that the node can read does not count as unmounted', async () => {
     const { env } = await load(files);
     assert.deepEqual([env['BACKUP_STORE'], isStoreUnmounted(env)], [store, false]);
   }
+});
+
+test('a volume that a pod has mounted at the moment is used for neither store', async () => {
+  const mounted = { [`${PVC}/file`]: '' };
+  for (const pods of [PVC_RUN, PVC_GUARD, { ...runOn(PVC.replace('1234', 'ended')), ...PVC_GUARD }]) {
+    const { env } = await load({ ...pods, ...mounted });
+    assert.deepEqual([env['BACKUP_STORE'], isStoreUnmounted(env)], ['/var/backups/etcd-upkeep', true]);
+  }
+  const run = describeContainer(1, ['BACKUP_COPY_STORE=file:///copy'], { '/copy': PVC });
+  const { env, notes } = await load({ 'state/run-a.json': run, ...mounted });
+  assert.equal(env['BACKUP_COPY_STORE'], undefined);
+  assertMentions(notes, 'BACKUP_COPY_STORE');
 });
 
 const SETTINGS = 'var/restore/env';
