@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Starts a read-only API server on a backup, and copies objects from it into the cluster of your current kubectl context.
-# https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/recover-one-object.md
+MANUAL=https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/recover-one-object.md
 
 USAGE='Usage: bash recover.sh [OPTIONS] COMMAND
 
@@ -294,6 +294,7 @@ start_server() {
     echo "This backup may lack what you are looking for. To use the held one: bash recover.sh start NAME$OPTIONS"
   fi
   echo "To recover a deleted namespace: bash recover.sh namespace NAMESPACE"
+  echo "If it had PVCs, recover those first: $MANUAL#pvcs"
   echo "When you have finished: bash recover.sh stop"
 }
 
@@ -307,13 +308,20 @@ recover_crd() {
   compare "$1" --all-namespaces
 }
 
+# Prints the PVCs that only the backup has. Usage: list_missing_claims NAMESPACE
+list_missing_claims() {
+  local query=(--namespace "$1" get persistentvolumeclaims --output name)
+  backup "${query[@]}" | sort >backup.txt && kubectl "${query[@]}" | sort >live.txt && comm -23 backup.txt live.txt
+}
+
 # Usage: recover_namespace NAMESPACE
 recover_namespace() {
   export_objects namespace "$1" | apply_objects
   # Workloads need these to start. The manual explains why the others are skipped.
   local first='configmaps secrets serviceaccounts'
   local skipped='pods|jobs.batch|events|events.events.k8s.io|leases.coordination.k8s.io|endpoints|persistentvolumeclaims'
-  local failed='' resource selector
+  local failed='' resource selector claims
+  claims=$(list_missing_claims "$1") || true
   for resource in $first $(backup api-resources --namespaced --verbs list,create --output name |
     grep -vxE "$skipped|${first// /|}"); do
     selector=''
@@ -326,6 +334,7 @@ recover_namespace() {
     echo "--- $resource"
     strip_fields <objects.json | apply_objects || failed+=" $resource"
   done
+  [ -z "$claims" ] || printf '%s\n' "warning: these PVCs were not recovered, and a StatefulSet creates empty ones instead. See $MANUAL#pvcs" "$claims"
   [ -n "$failed" ] || return 0
   echo "some objects were not recovered:$failed"
   # An apply keeps what other managers have added. A changed port, for example, is then listed twice.

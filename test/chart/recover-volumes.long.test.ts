@@ -83,7 +83,7 @@ test("the PVCs of a deleted namespace are bound to their retained volumes, inclu
   await type(PREPARE);
   await recoverRetained('data', 'old-files');
   await recoverRetained('data-db-0', 'old-db');
-  await type('bash recover.sh namespace shop');
+  assert.doesNotMatch(await type('bash recover.sh namespace shop'), /data-db-0/);
   await shop('wait --for=create --timeout=120s pod/db-0');
   assert.deepEqual([await waitForVolume('data'), await waitForVolume('data-db-0')], ['old-files', 'old-db']);
 });
@@ -98,12 +98,13 @@ test('a replaced PVC stays bound to its volume', async () => {
 });
 
 test('a StatefulSet that was recovered before its PVC gets its retained volume back', async () => {
-  await type('kubectl delete namespace shop; bash recover.sh namespace shop');
+  const output = await type('kubectl delete namespace shop; bash recover.sh namespace shop');
+  assert.match(output, /#pvcs\n.*\/data\n.*\/data-db-0\n/);
   assert.equal(await waitForVolume('data-db-0'), 'empty-db');
   await shop('scale statefulset/db --replicas=0');
   await shop('delete pvc/data-db-0');
   await recoverRetained('data-db-0', 'old-db');
-  await type('bash recover.sh namespace shop');
+  assert.doesNotMatch(await type('bash recover.sh namespace shop'), /data-db-0/);
   await shop('wait --for=create --timeout=120s pod/db-0');
   assert.equal(await waitForVolume('data-db-0'), 'old-db');
 });
