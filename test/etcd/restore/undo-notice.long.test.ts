@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { RESTORE_KEY } from '../../../src/restore/cluster/old-cluster.ts';
+import { RESTORE_KEY, withdrawNotice } from '../../../src/restore/cluster/old-cluster.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 import { waitUntil } from '../../support/util/wait.ts';
 import { startFakeCluster } from './fake-node.ts';
 import {
@@ -76,4 +78,32 @@ test('a first node without old data removes the notice through its peers', async
   assert.equal(await readNotice(), first.peerUrl);
   await restoreOn(first, '--undo');
   await assertHealthyMemberStays();
+});
+
+test('a user who may not delete the notice is told to have it deleted, until that is done', async (t) => {
+  await using etcd = await startCluster();
+  for (const command of [
+    `put ${RESTORE_KEY} ${first.peerUrl}`,
+    'user add root:secret',
+    'user grant-role root root',
+    'user add reader:secret',
+    'role add reader',
+    `role grant-permission reader read ${RESTORE_KEY}`,
+    'user grant-role reader reader',
+    'auth enable',
+  ])
+    await etcd.etcdctl(...command.split(' '));
+  const notes: string[] = [];
+  const target = Object({
+    access: { credentials: { username: 'reader', password: 'secret' } },
+    pods: new Map(),
+    member: {},
+    signal: t.signal,
+    note: (text: string) => notes.push(text),
+  });
+  await withdrawNotice(target, [etcd.member(0).clientUrl]);
+  assertMentions(notes.pop(), RESTORE_KEY, 'etcdctl del');
+  await etcd.etcdctl('--user=root:secret', 'del', RESTORE_KEY);
+  await withdrawNotice(target, [etcd.member(0).clientUrl]);
+  assert.deepEqual(notes, []);
 });
