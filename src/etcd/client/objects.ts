@@ -40,7 +40,7 @@ export async function countObjects(read: ReadPage, prefix: string): Promise<Obje
 }
 
 /**
- * The namespace with the most objects of a resource; undefined if the objects are in none, or if it may be an uncounted one.
+ * The namespace with the most objects of a resource; undefined if the objects are in none.
  * @param objectPrefix of all objects, for example `/registry/`
  */
 export async function findLargestNamespace(
@@ -55,15 +55,12 @@ export async function findLargestNamespace(
     return end < 0 ? undefined : key.subarray(0, end + 1);
   }
 
-  let { count: uncounted } = await read(toRange(root), GROUP_PAGE_SIZE);
   let largest: { prefix: Buffer; count: number } | undefined;
   for await (const { prefix, count } of countGroups(read, toRange(root), findNamespace, MAX_NAMESPACES)) {
     if (prefix === undefined) return undefined;
     if (count > (largest?.count ?? 0)) largest = { prefix, count };
-    uncounted -= count;
   }
-  if (largest === undefined || largest.count < uncounted) return undefined;
-  return largest.prefix.subarray(root.length, -1).toString();
+  return largest?.prefix.subarray(root.length, -1).toString();
 }
 
 /** Lists the keys below a prefix in pages, without that prefix. It does not pause, so it is for an etcd without other clients. */

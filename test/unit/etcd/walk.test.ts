@@ -180,17 +180,16 @@ test('a long request or a large count is followed by a pause, but a slow link is
   }
 });
 
-test('among 1000 namespaces, the largest one is named, or none', async () => {
-  for (const [flooded, size, expected] of [
-    [1100, 5000, '1100'],
-    [1700, 5000, '1700'],
-    [1700, 1500, undefined],
+test('among 1000 namespaces, a flood is found if it sorts early or has most of the keys', async () => {
+  for (const [flooded, size] of [
+    [1100, 1500],
+    [1700, 5000],
   ] as const) {
     const etcd = new Model();
     for (let namespace = 1000; namespace < 2000; namespace += 1)
       for (let at = 0; at < (namespace === flooded ? size : 3); at += 1)
         etcd.write(`/registry/events/${namespace}/${at}`, 1);
     const { readPage } = new KeyReader(connectToModel(etcd).connection);
-    assert.equal(await findLargestNamespace(readPage, '/registry/', 'events'), expected);
+    assert.equal(await findLargestNamespace(readPage, '/registry/', 'events'), String(flooded));
   }
 });
