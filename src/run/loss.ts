@@ -1,6 +1,6 @@
 import { toLossHold, TURN_OFF_APPLICATIONS } from '../backup/loss/advice.ts';
 import { areRelated, toFacts } from '../backup/loss/compare.ts';
-import { decideLosses, GRACE_DAYS, type LossDecision } from '../backup/loss/decide.ts';
+import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
 import { type BackupFacts, isApplicationsOnly, type Loss } from '../backup/loss/formats.ts';
 import { writeHolds } from '../backup/loss/holds.ts';
 import { listKnownBackups } from '../backup/loss/knowledge.ts';
@@ -87,7 +87,7 @@ async function decideAndHold(run: Run, current: BackupFacts): Promise<LossDecisi
   const { first, copy } = knowledge;
 
   const warn = (where: Store, ended: string[]): void =>
-    warnOfEndedHolds(recorder, where, { ended, decision }, `within ${GRACE_DAYS} days`);
+    warnOfEndedHolds(recorder, where, { ended, decision });
   warn(store, await writeHolds(store.withSignal(signal), first.listing, decision, 'first'));
   if (second && copy)
     await tryInSecondStore(run, second, async (limited) =>
@@ -133,15 +133,18 @@ export function warnOfEndedHolds(
   recorder: RunRecorder,
   { location }: Store,
   { ended, decision }: { ended: readonly string[]; decision: LossDecision },
-  deadline: string,
+  deadline?: string,
 ): void {
   for (const name of ended) {
-    const prevention = decision.losses.some((loss) => loss.backup === name && isApplicationsOnly(loss))
-      ? TURN_OFF_APPLICATIONS
-      : 'If the cluster shrinks regularly, raise BACKUP_LOSS_THRESHOLD';
-    const remedy = decision.first.expiring.includes(name)
-      ? `If you need it, fetch it ${deadline}`
-      : 'Retention can delete it now';
+    const loss = decision.losses.find(({ backup }) => backup === name);
+    const prevention =
+      loss && isApplicationsOnly(loss)
+        ? TURN_OFF_APPLICATIONS
+        : 'If the cluster shrinks regularly, raise BACKUP_LOSS_THRESHOLD';
+    const remedy =
+      loss?.keptUntil && decision.first.expiring.includes(name)
+        ? `If you need it, fetch it ${deadline ?? `before ${loss.keptUntil}`}`
+        : 'Retention can delete it now';
     recorder.warnFirst(
       'data-loss-suspected',
       `${name} is no longer held in ${location}, because there are too many suspected losses. ${remedy}. ${prevention}`,

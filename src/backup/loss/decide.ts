@@ -62,7 +62,7 @@ export interface StoreDecision {
 /** How long a backup stays because of a possible loss. Any node that runs in this time passes on what it has found. */
 const POSSIBLE_LOSS_MS = 90 * DAY_MS;
 /** How long a backup stays after the limit has ended its hold. That covers a weekend. */
-export const GRACE_DAYS = 3;
+const GRACE_DAYS = 3;
 
 export function decideLosses(knowledge: Knowledge): LossDecision {
   const { current, now } = knowledge;

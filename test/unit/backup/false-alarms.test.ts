@@ -104,6 +104,17 @@ for (const [title, layout] of Object.entries(LAYOUTS))
     );
   });
 
+testHistory('a second store that ends its hold later names the first deadline', TWO_STORES, async (world) => {
+  for (let alarm = 0; alarm < 3; alarm += 1) await raiseFalseAlarm(world);
+  world.setState('copy', 'down');
+  const { warnings } = await raiseFalseAlarm(world);
+  const deadline = new Date(Date.now() + 3 * DAY_MS).toISOString();
+  assertMentions(JSON.stringify(warnings), deadline);
+  world.wait(2 * DAY_MS);
+  world.setState('copy', 'up');
+  assertMentions(JSON.stringify((await world.run('cp-1')).warnings), deadline);
+});
+
 for (const [locked, other, hasNodeDisks] of [
   ['copy', 'cp-1', false],
   ['copy', 'cp-1', true],
