@@ -28,15 +28,15 @@ annotations:
     - kind: changed
       description: If only applications are missing, and the held backup is over a week older than the newest, `restore` has no default.
     - kind: fixed
-      description: During a flood of keys, the guard and dry runs slowed down etcd's writes. With over 200 namespaces, the guard could name the wrong one.
+      description: During a flood of keys, the guard and dry runs slowed down etcd's writes. With over 200 namespaces, the guard could miss the one with most of the keys.
     - kind: fixed
       description: False loss alarms could displace the last good backup, and prevent every compaction. A backup now stays for three days after the limit has ended its hold.
     - kind: fixed
       description: After `restore --undo`, `restore` could propose `--join` on a healthy member.
     - kind: fixed
-      description: With backups on a PVC, the node script could restore an old backup from the node's disk. On a node where only the guard had run, it missed a custom `backup.hostPath`.
+      description: With backups on a PVC, the node script could restore an old backup from the node's disk, or write a new one to the mount point of a pod that had just ended. On a node where only the guard had run, it missed a custom `backup.hostPath`.
     - kind: fixed
-      description: "`recover.sh` binds a recovered PVC to its retained volume, and names `replace` if it cannot reset an object."
+      description: "`recover.sh` binds a recovered PVC to its retained volume, warns of PVCs that are still missing, and names `replace` if it cannot reset an object."
     - kind: fixed
       description: The manual's steps for PVCs, expired certificates and a copied PKI were wrong.
     - kind: fixed
@@ -45,6 +45,8 @@ annotations:
       description: An S3 server's date in another format failed the request, even in an unused header.
     - kind: fixed
       description: On OpenShift, the NetworkPolicy blocked DNS.
+    - kind: fixed
+      description: If the first store refused to delete an ended hold, every other run copied that backup again.
     - kind: fixed
       description: "`copy.backups` omitted the copies that are left to later runs."
   artifacthub.io/images: |
