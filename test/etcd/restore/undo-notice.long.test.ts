@@ -80,7 +80,7 @@ test('a first node without old data removes the notice through its peers', async
   await assertHealthyMemberStays();
 });
 
-test('a user who may not delete the notice is told to have it deleted, until that is done', async (t) => {
+test('a notice that the user cannot delete is reported until it is gone', async (t) => {
   await using etcd = await startCluster();
   for (const command of [
     `put ${RESTORE_KEY} ${first.peerUrl}`,

@@ -115,6 +115,27 @@ testHistory('a second store that ends its hold later names the first deadline', 
   assertMentions(JSON.stringify((await world.run('cp-1')).warnings), deadline);
 });
 
+test("a hold that no manifest lists gets its three days only on a node's disk, and the warning agrees", async () => {
+  for (const layout of [NODE_DISKS, ONE_STORE]) {
+    const world = new World(layout);
+    await raiseFalseAlarm(world);
+    const { held } = await raiseFalseAlarm(world);
+    await raiseFalseAlarm(world);
+    world.openPreviews();
+    const file = `${(await world.run('cp-1')).name}.json`;
+    const { files } = world.disk('cp-1');
+    const manifest = JSON.parse(files.get(file) ?? '');
+    files.set(file, JSON.stringify({ ...manifest, comparison: { ...manifest.comparison, losses: [] } }));
+    world.closePreviews();
+    const warnings = JSON.stringify((await world.run('cp-1')).warnings);
+    assertMentions(warnings, held);
+    assert.deepEqual(
+      [world.has('cp-1', held), warnings.includes('fetch')],
+      [layout.hasNodeDisks, layout.hasNodeDisks],
+    );
+  }
+});
+
 for (const [locked, other, hasNodeDisks] of [
   ['copy', 'cp-1', false],
   ['copy', 'cp-1', true],

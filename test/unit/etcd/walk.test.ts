@@ -153,6 +153,17 @@ test('if only the counts of deleted keys do not fit, a flood of larger objects s
   assert.deepEqual([cause?.namespace, cause?.nextStep], ['shop', undefined]);
 });
 
+test('after a slow first request, etcd gets more time for writes than the request took', async () => {
+  const starts: number[] = [];
+  const { connection } = connectToModel(new Model(), () => {
+    if (starts.push(performance.now()) === 1)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 110);
+  });
+  const reader = new KeyReader(connection);
+  for (const prefix of ['a', 'b']) await reader.count(prefix);
+  assert.ok(Number(starts[1]) - Number(starts[0]) > 250);
+});
+
 test('a long request or a large count is followed by a pause, but a slow link is not', async (t) => {
   const etcd = new Model();
   for (let at = 0; at < 5000; at += 1) etcd.write(`many/${at}`, 1);
