@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { parse } from 'yaml';
 import { COMPARISON, parseNodeRecord } from '../../src/backup/loss/formats.ts';
+import { readStoreKnowledge } from '../../src/backup/loss/gather.ts';
 import { COMMANDS } from '../../src/cli.ts';
 import { loadCommands } from '../../src/cli/command.ts';
 import { formatHelp, formatOverview } from '../../src/cli/help.ts';
@@ -12,6 +13,7 @@ import { isForCopy } from '../../src/config/stores/copy-environment.ts';
 import { isKnown } from '../../src/config/variables.ts';
 import { readJournal } from '../../src/restore/journal.ts';
 import { decodeTicket } from '../../src/restore/ticket.ts';
+import { openStore } from '../../src/storage/open.ts';
 import { RELEASED_IDENTITY } from '../support/backups/released-store.ts';
 import { CHART } from '../support/kubernetes/chart.ts';
 import {
@@ -56,7 +58,7 @@ test('a fact that is missing fails the contract, and a new one does not', () => 
   assertStillOffered(['list'], ['list', 'list --output wide']);
 });
 
-for (const commit of ['5b24b2d', '3c8ba5e2', '58fc3b3c', '7d4d01f7', '4d534030', '112961fe'])
+for (const commit of ['5b24b2d', '3c8ba5e2', '58fc3b3c', '7d4d01f7', '4d534030', '112961fe', '4d324805'])
   describe(`what ${commit} stored still opens`, () => {
     const release = locateRelease(commit);
 
@@ -101,6 +103,8 @@ for (const [commit, store, what] of [
   ['4d534030', 'dismissed', 'dismissals'],
   ['112961fe', 'losses', 'loss holds, releases and lineage'],
   ['112961fe', 'dismissed', 'dismissals'],
+  ['4d324805', 'losses', 'loss holds, releases and lineage'],
+  ['4d324805', 'dismissed', 'dismissals'],
 ] as const)
   test(`the ${what} of ${commit} keep their meaning`, async () => {
     const release = locateRelease(commit);
@@ -110,11 +114,11 @@ for (const [commit, store, what] of [
     assert.deepEqual(backups.map(pickHold), stored.map(pickHold));
   });
 
-for (const commit of ['7d4d01f7', '4d534030', '112961fe'])
+for (const commit of ['7d4d01f7', '4d534030', '112961fe', '4d324805'])
   test(`the loss lists in the manifests of ${commit}, and its node's record, still open completely`, async () => {
     const release = locateRelease(commit);
     const lengths: number[] = [];
-    for (const file of globSync(join(release, '{losses,dismissed,other-id}/prod/*.zst.json'))) {
+    for (const file of globSync(join(release, '{losses,dismissed,other-id,limit}/prod/*.zst.json'))) {
       const { comparison } = JSON.parse(await readFile(file, 'utf8'));
       assert.deepEqual(COMPARISON.parse(comparison), comparison);
       lengths.push(comparison.losses.length);
@@ -134,5 +138,28 @@ test('the counts of applications in a manifest of 112961fe still open', async ()
   assert.partialDeepStrictEqual(
     (await runJson(['usage', 'latest'], { BACKUP_STORE: store })).applications,
     usage.applications,
+  );
+});
+
+test("fall, keptUntil and isCompactionDue of 4d324805 still open, in a store and in a node's record", async (t) => {
+  const release = locateRelease('4d324805');
+  const text = await readFile(join(release, 'limit-record.json'), 'utf8');
+  const record = JSON.parse(text);
+  const fall = { keys: 12, isApplicationsOnly: true };
+  assert.partialDeepStrictEqual(record, {
+    newest: { isCompactionDue: true },
+    losses: [{ state: 'ended', fall, keptUntil: '2027-01-03T12:28:38.736Z' }],
+  });
+  assert.deepEqual(parseNodeRecord(text), record);
+
+  // The loss check ignores backups from the future.
+  t.mock.timers.enable({ apis: ['Date'], now: Date.parse(record.newest.startedAt) });
+  const store = await openStore({ kind: 'file', directory: join(release, 'limit') }, 'prod', t.signal);
+  const { backups, losses, holds } = await readStoreKnowledge({ store, cluster: 'prod' });
+  assert.equal(backups[0]?.isCompactionDue, true);
+  assert.deepEqual(losses, record.losses);
+  assert.deepEqual(
+    Array.from(holds.values(), (hold) => hold.fall),
+    [fall, fall, fall],
   );
 });

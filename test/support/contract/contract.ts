@@ -12,6 +12,7 @@ export const RELEASES = [
   '7d4d01f7',
   '4d534030',
   '112961fe',
+  '4d324805',
 ] as const;
 
 /** What a release offers. Each entry of a list is one fact, such as `list -o json: backups[].name is string`. */
