@@ -164,10 +164,17 @@ function* listElements({ bytes, flags, count }: Page, file: File, start = 0): Ge
   }
 }
 
-async function* walkElements(file: File, id: number): AsyncGenerator<Element> {
-  const page = await readPage(file, id);
+/** In a damaged file, a branch can lead back to itself, and a walk would never end. */
+function readPageOnce(file: File, id: number, seen: Set<number>): Promise<Page> {
+  if (seen.has(id)) throw new NotADatabase(`its page ${id} is referenced twice`);
+  seen.add(id);
+  return readPage(file, id);
+}
+
+async function* walkElements(file: File, id: number, seen = new Set<number>()): AsyncGenerator<Element> {
+  const page = await readPageOnce(file, id, seen);
   if (page.flags !== BRANCH_PAGE) yield* listElements(page, file, id * file.pageSize);
-  else for (const child of listChildren(page, file)) yield* walkElements(file, child);
+  else for (const child of listChildren(page, file)) yield* walkElements(file, child, seen);
 }
 
 /** Walks the elements of a bucket. A small bucket is stored inline, in the page of its parent. */
@@ -182,7 +189,9 @@ async function readLastRevision(file: File, bucket: Buffer | undefined): Promise
   if (bucket === undefined) return 0;
   const root = readUint64(bucket, 0, file);
   let page = root === 0 ? parsePage(bucket.subarray(BUCKET_HEADER_BYTES), file) : await readPage(file, root);
-  while (page.flags === BRANCH_PAGE) page = await readPage(file, [...listChildren(page, file)].at(-1) ?? 0);
+  const seen = new Set<number>();
+  while (page.flags === BRANCH_PAGE)
+    page = await readPageOnce(file, [...listChildren(page, file)].at(-1) ?? 0, seen);
   const last = [...listElements(page, file)].at(-1);
   return last === undefined ? 0 : parseRevision(last).main;
 }
@@ -219,12 +228,13 @@ async function readRevisions(
 
 /** Finds all leaf pages. All leaves of a B+ tree have the same depth, so one page per level is read for its type. */
 async function findLeaves(file: File, root: number): Promise<number[]> {
+  const seen = new Set<number>();
   let level = [root];
   for (;;) {
     const [first = root] = level;
     if ((await readPage(file, first)).flags !== BRANCH_PAGE) return level;
     const next: number[] = [];
-    for (const id of level) next.push(...listChildren(await readPage(file, id), file));
+    for (const id of level) next.push(...listChildren(await readPageOnce(file, id, seen), file));
     level = next;
   }
 }

@@ -39,6 +39,8 @@ interface ListedBackup {
   takenAt: string;
   revision: number;
   clusterId: string;
+  /** The member that sent the snapshot. */
+  memberId: string;
   store: 'first' | 'copy' | 'both';
   /** The size of the unpacked snapshot. */
   bytes: number;
@@ -122,13 +124,14 @@ async function readBackups(
           unread,
         )) {
           if (!one.ok) continue;
-          const { name, startedAt: takenAt, revision, cluster, raw } = one.manifest;
+          const { name, startedAt: takenAt, revision, cluster, member, raw } = one.manifest;
           const bytes = raw.size + TRAILER_BYTES;
           found.set(name, {
             name,
             takenAt,
             revision,
             clusterId: cluster.id,
+            memberId: member.id,
             store: which,
             bytes,
             facts: toFacts(one.manifest),

@@ -12,6 +12,7 @@ import { parseHost } from './cluster/peers.ts';
 import { checkVersion } from './cluster/join.ts';
 import { listReplaced } from './cluster/records.ts';
 import type { MemberSettings } from './data/etcdutl.ts';
+import { findRecoverableData } from './data/recoverable.ts';
 import { DATA, nameOldData } from './data/swap.ts';
 import { measureRecovery, unrecoverableError } from './from-member.ts';
 import { checkFree } from '../util/fs.ts';
@@ -19,6 +20,7 @@ import { type Journal, prepareWork, removeTempFiles, removeWork } from './journa
 import { refuseLinkedData } from './k3s.ts';
 import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
 import {
+  countPendingEntries,
   describeSurvivor,
   type Diagnosis,
   type PeerRevision,
@@ -31,6 +33,7 @@ import {
   chooseToken,
   findSelf,
   formatInitialCluster,
+  hasQuorum,
   mergePeers,
   parseInitialCluster,
   toPeer,
@@ -40,15 +43,13 @@ import { checkCertificates, checkRequirements, planRestore } from './preflight/c
 import {
   addUnlistedPeers,
   checkForNewerData,
-  chooseRemedy,
   diagnose,
   findReasonToLeave,
-  findRecoverableData,
   readPeerRevisions,
-  type Remedy,
   waitForRestoreToBegin,
 } from './preflight/diagnose.ts';
 import { planFiles, unpackFiles } from './preflight/files.ts';
+import { proposeRemedy, type Remedy } from './preflight/remedy.ts';
 import { findSnapshotOnNode, selectBackup, type Snapshot } from './source.ts';
 import type { Target } from './target.ts';
 import { decodeTicket, type Ticket, toMinorVersion } from './ticket.ts';
@@ -66,7 +67,7 @@ export async function beginRestore(
   const surveyed = isBare ? await addUnlistedPeers(target, known) : known;
   const mayAdviseJoin = isBare || !(given.join || ticket || given.replaceHealthy);
   const found = mayAdviseJoin ? await checkForNewerData(target, surveyed, context) : surveyed;
-  const { lostData, ...remedy } = isBare ? await chooseRemedy(target, found, given, context) : {};
+  const { lostData, ...remedy } = isBare ? await proposeRemedy(target, found, given, context) : {};
   const chosen = { ...given, ...remedy };
   const diagnosis = { ...found, isHealthy: found.isHealthy && !lostData };
   if (chosen.join || ticket) return target.record(await planJoin(target, diagnosis, chosen, context, ticket));
@@ -131,6 +132,7 @@ async function planBackup(
     method: 'backup',
     phase: 'build',
     asked: which,
+    replacesQuorum: given.replaceHealthy || diagnosis.clusters.some(hasQuorum),
     snapshot: resolve(plan.file),
     // The other nodes join a new machine with kubeadm.
     ...(plan.members.length > 1 && !target.member.isUnprovisioned && { ticket }),
@@ -201,30 +203,39 @@ async function findOrigin(
 async function planRecovery(
   target: Target,
   diagnosis: Diagnosis,
-  given: RestoreArguments,
+  given: RestoreArguments & Remedy,
   context: CommandContext,
 ): Promise<Journal> {
   const { data, work } = target;
   const now = new Date();
-  const own = await findRecoverableData(target, diagnosis);
-  if (typeof own === 'string') throw unrecoverableError(target, own);
+  const own = given.proposedData ?? (await findRecoverableData(target, diagnosis.isHealthy));
+  if (typeof own === 'string') throw unrecoverableError(target, own, 'Use another member, or a backup');
+  // The flag promises the writes in the WAL. Only a proposal, which has compared the backups, leaves them out.
+  if (!own.wal && !given.proposedData && (!diagnosis.own.data || countPendingEntries(diagnosis.own.data) > 0))
+    throw unrecoverableError(
+      target,
+      String(own.damage),
+      `To compare its database with the other sources, run etcd-upkeep restore in a terminal. Or restore the file ${target.node.toHostPath(own.database)}`,
+    );
   const [best] = await readPeerRevisions(target, diagnosis.clusters);
   refuseNewerPeer(own, best, given.replaceHealthy);
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
   await checkCertificates(target, now);
   await checkFree(data, await measureRecovery(join(data, DATA), own));
-  context.print(describeRecoveryPlan(target, diagnosis, own, new Date()));
+  context.print(describeRecoveryPlan(target, diagnosis, own, new Date()) + (given.caveat ?? ''));
   if (!given.yes) await confirm(context, target);
   return {
     ...createJournal(diagnosis, `the data of ${target.member.name}`, listNextSteps(target, diagnosis)),
     method: 'from-member',
     phase: 'stop',
     asked: '--from-member',
+    replacesQuorum: given.replaceHealthy || diagnosis.clusters.some(hasQuorum),
     snapshot: join(work, 'snapshot.db'),
     member: createMemberSettings(target, diagnosis, [...own.members, ...own.removedMembers], now),
     revision: chooseRevision(best?.revision ?? 0, now),
     bumpRevision: 0, // set when the WAL has been applied
-    origin: { predecessors: [own.clusterId] },
+    origin: { predecessors: own.clusterId ? [own.clusterId] : [] },
+    ...(!own.wal && { isDatabaseAlone: true }),
   };
 }
 

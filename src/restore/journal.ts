@@ -76,6 +76,10 @@ export interface RestoreJournal extends BaseJournal {
   bumpRevision: number;
   /** Missing in journals of earlier versions. */
   origin?: RestoreOrigin;
+  /** Whether the operator has agreed to replace a cluster with a quorum. Missing in journals of earlier versions. */
+  replacesQuorum?: boolean;
+  /** Set if the operator has confirmed a recovery without the WAL. */
+  isDatabaseAlone?: boolean;
 }
 
 export interface JoinJournal extends BaseJournal {

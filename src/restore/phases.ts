@@ -94,7 +94,7 @@ async function runPhase(
       return firstNode && waitForOldCluster(target, firstNode, options.waitMs);
     case 'copy':
       await stopControlPlane(target, 0);
-      return prepareReplay(target);
+      return firstNode && prepareReplay(target, firstNode);
     case 'replay':
       return firstNode && replayWal(target, firstNode, options.waitMs);
     case 'save':

@@ -138,7 +138,7 @@ async function findUnfinished(
     throw refusalError(
       'restore-unfinished',
       `a restore of ${backup} is not finished (started ${formatWhen(startedAt)}). To continue it, run etcd-upkeep restore. ` +
-        'To go back to the old data, run etcd-upkeep restore --undo',
+        'To use another source instead, run etcd-upkeep restore --undo, and then this command again',
     );
   }
   refuseForceNewCluster(target.member, listPeers(journal).length > 0);

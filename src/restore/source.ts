@@ -133,8 +133,11 @@ async function findOnlyCopy(
  * Opens a snapshot or a copy of `member/snap/db`, which may be compressed or encrypted.
  * @throws Failure `backup` if it is neither; `configuration` without a matching age identity
  */
-async function openSnapshotFile(path: string, { env, note }: CommandContext): Promise<Snapshot> {
-  const refusal = 'cannot be restored, so nothing was changed';
+export async function openSnapshotFile(
+  path: string,
+  { env, note }: CommandContext,
+  refusal = `cannot be restored${NOTHING_CHANGED}`,
+): Promise<Snapshot> {
   const source = { path, loadIdentities: () => loadIdentities(env), refusal };
   const inspected = await inspectSnapshotFile(source);
   const { bytes, isSnapshot: isLocal } = inspected;

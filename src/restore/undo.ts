@@ -8,6 +8,7 @@ import { leaveCluster } from './cluster/join.ts';
 import { withdrawNotice } from './cluster/old-cluster.ts';
 import { surveyPeers, waitForPeers } from './cluster/peers.ts';
 import { readMemberData } from './data/member-data.ts';
+import { findRecoverableData } from './data/recoverable.ts';
 import {
   DATA,
   describeReplacedData,
@@ -29,7 +30,14 @@ import { type Journal, readJournal, removeTempFiles, removeWork } from './journa
 import { finishJoin, removeTombstone } from './k3s.ts';
 import { putKeysBack } from './k3s-keys.ts';
 import { hasQuorum, listClientUrls, mergePeers, type RunningCluster } from './plan/members.ts';
-import { describeBlocker, isMemberRemoved, listPeers, needsOldData, noOldDataError } from './plan/phases.ts';
+import {
+  describeBlocker,
+  doubtOldData,
+  isMemberRemoved,
+  listPeers,
+  needsOldData,
+  noOldDataError,
+} from './plan/phases.ts';
 import type { Target } from './target.ts';
 
 /** How long a script waits for the same command on the other nodes. */
@@ -43,9 +51,11 @@ interface UndoResult {
    * - `no-data`: there was no old data, so etcd stays stopped.
    * - `removed`: etcd was started, but its cluster has replaced the old member.
    * - `blocked`: etcd stays stopped, because two clusters could accept writes.
+   * - `unready`: etcd was started, but is not expected to become ready.
    */
-  state: 'running' | 'no-data' | 'removed' | 'blocked';
-  blocker?: string;
+  state: 'running' | 'unready' | 'no-data' | 'removed' | 'blocked';
+  /** Why etcd is `blocked` or `unready`. */
+  reason?: string;
 }
 
 /** Carries out `restore --undo`. */
@@ -124,15 +134,16 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
     ({ clusters } = await surveyPeers(target, mergePeers(old?.members ?? [], listPeers(journal))));
     return old && describeBlocker(old, clusters);
   });
-  if (blocker !== undefined) return { restored, state: 'blocked', blocker };
+  if (blocker !== undefined) return { restored, state: 'blocked', reason: blocker };
 
+  const doubt = doubtOldData(from, await findRecoverableData(target), clusters);
   note(`starting etcd${target.pods.size > 0 ? ' and the API server' : ''} on the old data`);
   await startAll(target);
   const isRemoved = isMemberRemoved(journal, old, clusters);
-  if (isRemoved) await launchEtcd(target);
+  if (isRemoved || doubt) await launchEtcd(target);
   // While there is earlier old data, the journal stays until the end: a repeated --undo must not go back a second time.
   if ((await listOldData(target)).length === 0) await removeWork(home);
-  if (!isRemoved) {
+  if (!isRemoved && !doubt) {
     const advice = 'If the old data is damaged, restore another backup: etcd-upkeep restore NAME';
     if (listPeers(journal).length > 0)
       note('etcd needs a majority of the old members: run --undo on the other nodes too');
@@ -141,7 +152,8 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
     await startApiServer(target, advice);
   }
   await removeWork(home);
-  return { restored, state: isRemoved ? 'removed' : 'running' };
+  if (isRemoved) return { restored, state: 'removed' };
+  return doubt ? { restored, state: 'unready', reason: doubt } : { restored, state: 'running' };
 }
 
 /** The old cluster can have a quorum without this node, whose etcd may never start on its old data. */
@@ -169,7 +181,7 @@ async function putOldDataBack(target: Target, journal: Journal): Promise<Journal
 
 function describeUndo(
   { node, data, home, pods, k3s }: Target,
-  { state, restored, blocker }: UndoResult,
+  { state, restored, reason }: UndoResult,
 ): string {
   const kept =
     restored === undefined ? '' : `The restored data is kept in ${node.toHostPath(home)}/${restored}.\n`;
@@ -183,11 +195,14 @@ function describeUndo(
         : 'client of etcd.';
   const texts = {
     running: `${back}Clients that used the restored data remember revisions that are now in the future: restart every ${clients}\n`,
+    unready:
+      `${back}etcd was started on it, but may not become ready: ${reason}.\n` +
+      'For a diagnosis, run etcd-upkeep restore. To restore a backup, run etcd-upkeep restore NAME.\n',
     'no-data':
       `There was no data on this node before the restore, so etcd stays stopped.\n${kept}` +
       'Restore another backup with etcd-upkeep restore NAME, or join the other nodes with etcd-upkeep restore --join.\n',
     removed: `${back}The cluster has removed the old member, so etcd cannot run on that data. To repair it: etcd-upkeep restore --join\n`,
-    blocked: `${back}etcd stays stopped: ${blocker}. To start it afterwards, run etcd-upkeep restore --undo here again.\n`,
+    blocked: `${back}etcd stays stopped: ${reason}. To start it afterwards, run etcd-upkeep restore --undo here again.\n`,
   };
   return texts[state];
 }

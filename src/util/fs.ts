@@ -99,7 +99,7 @@ export async function checkFree(directory: string, bytes: number): Promise<void>
     'backup',
     'disk-full',
     `not enough space: ${directory} has ${formatBytes(free)} free, and the restore needs ${formatBytes(bytes)}. ` +
-      'Nothing was changed. Free up space there, and run the same command again',
+      'Free up space there, and run the same command again',
   );
 }
 

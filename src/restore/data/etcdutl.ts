@@ -77,7 +77,7 @@ async function checkData(directory: string, expected: number): Promise<void> {
     const revision = scheduled === undefined ? 0 : Number(scheduled.readBigUInt64BE());
     if (revision < expected) throw new Error(`its revision is ${revision} instead of ${expected}`);
   } catch (error) {
-    const message = `the restored database ${path} is not usable: ${formatError(error)}. Nothing was changed`;
+    const message = `the restored database ${path} is not usable: ${formatError(error)}`;
     throw new Failure('step', 'restore-not-verified', message, { cause: error });
   }
 }
@@ -119,7 +119,7 @@ async function runEtcdutl(directory: string, data: NewData, bumpRevision: number
   const lines = (result?.output ?? '').trim().split('\n');
   const reason = lines.findLast((line) => line.startsWith('Error: ')) ?? lines.at(-1) ?? '';
   throw stepError(
-    `etcdutl could not restore ${snapshot}: ${reason.replace('Error: ', '')}. Nothing was changed. Correct that, and ` +
+    `etcdutl could not restore ${snapshot}: ${reason.replace('Error: ', '')}. Correct that, and ` +
       'run the same command again',
   );
 }

@@ -1,4 +1,3 @@
-import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Database, openDatabase } from '../../bolt/database.ts';
 import { NotADatabase } from '../../bolt/file/layout.ts';
@@ -8,56 +7,72 @@ import { Message } from '../../etcd/grpc/message.ts';
 import type { Alarm } from '../../etcd/types.ts';
 import { exists } from '../../util/fs.ts';
 import { compareNames, parseMembers } from '../plan/members.ts';
-import { readWal, type Wal } from './wal.ts';
+import { type RaftSnapshot, readWal, type Wal, type WalIdentity } from './wal.ts';
 
-/** What the directory `member` holds. */
-export interface MemberData extends MemberState {
+/** What a member's database says about it. The IDs of the member and its cluster are only in the WAL. */
+export interface StoredState extends Omit<MemberState, keyof WalIdentity> {
   /** The index of the last Raft entry in the database. */
   appliedIndex: number;
   clusterVersion: string;
   removedMembers: { id: string }[];
-  wal: Wal;
-  /** When etcd last wrote to its WAL. */
-  modifiedAt: Date;
 }
 
-/** A member's data, or why it cannot be read. The members are known more often than the rest. */
-export type DataResult =
-  | { data: MemberData; problem?: undefined; members: MemberState['members'] }
-  | { data?: undefined; problem: string; members: MemberState['members'] };
+/** What the directory `member` holds. */
+export interface MemberData extends StoredState, WalIdentity {
+  wal: Wal;
+}
 
-/** Reads the directory `member`. It never throws for damaged data: that is the usual reason for a restore. */
+/** The data from which a new cluster can start. */
+export interface RecoverableData extends StoredState {
+  /** The path of the newest database that passes the structure check. */
+  database: string;
+  /** Undefined if nothing is left of the WAL. */
+  clusterId: string | undefined;
+  memberId: string;
+  /** Undefined if only the database can be used. `damage` then has the reason. */
+  wal?: Wal;
+  /** When etcd last wrote to that WAL. */
+  modifiedAt?: Date;
+  /** The snapshot from which etcd can apply that WAL. */
+  start?: RaftSnapshot | undefined;
+  /** Why etcd cannot run on the files as they are. Undefined if they look intact. */
+  damage: string | undefined;
+}
+
+/** The member's data, or why a new cluster cannot start from it. */
+export type OwnData = RecoverableData | string;
+
+/** A member's data, or why it cannot be read. The members and alarms are known more often than the rest. */
+export type DataResult = Pick<StoredState, 'members' | 'alarms'> &
+  ({ data: MemberData; problem?: undefined } | { data?: undefined; problem: string });
+
+/** Reads the directory `member`, without verifying it. It never throws for damaged data: that is the usual reason for a restore. */
 export async function readMemberData(member: string): Promise<DataResult> {
-  let members: MemberState['members'] = [];
-  if (!(await exists(member))) return { problem: 'there is none', members };
+  const known: Pick<StoredState, 'members' | 'alarms'> = { members: [], alarms: [] };
+  if (!(await exists(member))) return { ...known, problem: 'there is none' };
   try {
     await using database = await openDatabase(join(member, 'snap/db'));
-    members = await readStoredMembers(database);
-    const appliedIndex = Number(
-      (await database.readBucket('meta')).get('consistent_index')?.readBigUInt64BE() ?? 0,
-    );
-    const wal = await readWal(member, appliedIndex);
-    const data = {
-      clusterId: wal.clusterId,
-      memberId: wal.memberId,
-      revision: await database.readRevision(),
-      members,
-      alarms: await readStoredAlarms(database),
-      appliedIndex,
-      clusterVersion: (await database.readBucket('cluster')).get('clusterVersion')?.toString() ?? 'unknown',
-      removedMembers: await readRemovedMembers(database),
-      wal,
-      modifiedAt: (await stat(wal.lastSegment)).mtime,
-    };
-    return { data, members };
+    known.members = await readStoredMembers(database);
+    known.alarms = await readStoredAlarms(database);
+    const state = await readStoredState(database);
+    const wal = await readWal(member, state.appliedIndex);
+    return { ...known, data: { ...state, clusterId: wal.clusterId, memberId: wal.memberId, wal } };
   } catch (error) {
-    return {
-      problem:
-        error instanceof NotADatabase ? `its database is damaged (${error.message})` : formatError(error),
-      members,
-    };
+    return { ...known, problem: describeDataError(error) };
   }
 }
+
+export const describeDataError = (error: unknown): string =>
+  error instanceof NotADatabase ? `its database is damaged (${error.message})` : formatError(error);
+
+export const readStoredState = async (database: Database): Promise<StoredState> => ({
+  revision: await database.readRevision(),
+  members: await readStoredMembers(database),
+  alarms: await readStoredAlarms(database),
+  appliedIndex: Number((await database.readBucket('meta')).get('consistent_index')?.readBigUInt64BE() ?? 0),
+  clusterVersion: (await database.readBucket('cluster')).get('clusterVersion')?.toString() ?? 'unknown',
+  removedMembers: await readRemovedMembers(database),
+});
 
 /** Each key of the bucket is an AlarmMember message. */
 export const readStoredAlarms = async (database: Database): Promise<Alarm[]> =>

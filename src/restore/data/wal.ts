@@ -1,24 +1,28 @@
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { crc32c } from '@node-rs/crc32';
+import { formatError } from '../../errors.ts';
 import { toRawId } from '../../etcd/admin.ts';
 import { encodeMessage, Message } from '../../etcd/grpc/message.ts';
 import { listDirectory } from '../../util/fs.ts';
 import { REPLAY_CLUSTER_ID } from '../plan/members.ts';
+import { readSegment, RECORD, type WalRecord, writeSegment } from './wal-segment.ts';
 
-// Reads and writes etcd's write-ahead log (server/storage/wal), whose format is the same in 3.4 to 3.7. An etcd that finds
-// a WAL ignores all --initial-cluster flags. So a restore never has to edit a manifest, a unit or a configuration file.
+// Reads and writes etcd's write-ahead log. An etcd that finds a WAL ignores all --initial-cluster flags. So a restore never
+// has to edit a manifest, a unit or a configuration file.
 
-const RECORD = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5 } as const;
 const CONF_CHANGE_ENTRY = 1;
 const REMOVE_NODE = 1;
 const FIRST_SEGMENT = '0000000000000000-0000000000000000.wal';
-const LENGTH_BYTES = 8;
 
 /** The IDs in a WAL's metadata, in hexadecimal. */
 export interface WalIdentity {
   clusterId: string;
   memberId: string;
+}
+
+/** A position in Raft's log from which etcd can start. Index 0 is the beginning. */
+export interface RaftSnapshot {
+  index: number;
+  term: number;
 }
 
 export interface Wal extends WalIdentity {
@@ -30,121 +34,110 @@ export interface Wal extends WalIdentity {
   lastIndex: number;
   /** The path of the last segment. */
   lastSegment: string;
-}
-
-interface WalRecord {
-  type: number;
-  data: Buffer;
+  /** The snapshots after which no entry is missing in the segments that were read, oldest first. */
+  snapshots: RaftSnapshot[];
 }
 
 /**
  * Reads the segments that hold the entries after `appliedIndex`. The default reads only the last segment.
- * @throws Error if there is no WAL, or if it is damaged. A last record that was not completely written is no damage.
+ * @throws Error if there is no WAL, or if it is damaged
  */
 export async function readWal(member: string, appliedIndex = Infinity): Promise<Wal> {
   const names = await listSegments(member);
-  const first = names.findLastIndex((name) => Number.parseInt(name.slice(17), 16) <= appliedIndex + 1);
-  if (first < 0) throw new Error(names.length === 0 ? 'there is no WAL' : 'a WAL segment is missing');
-  const wal = { clusterId: '', memberId: '', term: 0, lastIndex: 0, lastSegment: '' };
+  const first = findSegment(names, appliedIndex + 1);
+  if (first < 0 && names.length > 0) throw new Error('a WAL segment is missing');
+  const { wal, damage } = await scanWal(member, appliedIndex, names.slice(first));
+  if (wal === undefined || damage !== undefined) throw new Error(damage);
+  return wal;
+}
+
+interface WalScan {
+  /** The segments after the last damage. Undefined if there are none. */
+  wal?: Wal;
+  damage?: string;
+  /** Empty if no segment begins with a readable one. */
+  clusterId: string;
+}
+
+/** Reads all segments, as etcd does at its start. Unlike etcd, it continues after a damaged one. */
+export async function scanWal(member: string, appliedIndex: number, given?: string[]): Promise<WalScan> {
+  const names = given ?? (await listSegments(member));
+  if (names[0] === undefined) return { damage: 'there is no WAL', clusterId: '' };
+  const log = createLogReader(parseFirstIndex(names[0]), appliedIndex);
+  let [crc, lastSegment] = [0, ''];
+  for (const [position, name] of names.entries()) {
+    lastSegment = join(member, 'wal', name);
+    let records = 0;
+    const visit = (record: WalRecord): void => {
+      records += 1;
+      log.add(record);
+    };
+    try {
+      crc = await readSegment(lastSegment, name === names.at(-1), visit, crc);
+      // etcd writes a CRC and its IDs before it names a segment.
+      if (records < 2) throw new Error('it is empty');
+    } catch (error) {
+      // If its first CRC does not fit, the segment before it may be missing or cut short.
+      const next = records === 0 && position > 0 ? position : position + 1;
+      const { wal, clusterId } = await scanWal(member, appliedIndex, names.slice(next));
+      const damage = `the WAL segment ${name} cannot be read (${formatError(error)})`;
+      return { ...(wal && { wal }), damage, clusterId: clusterId || log.finish().clusterId };
+    }
+  }
+  const wal = { ...log.finish(), lastSegment };
+  return wal.clusterId
+    ? { wal, clusterId: wal.clusterId }
+    : { damage: 'the WAL has no metadata', clusterId: '' };
+}
+
+/** Follows Raft's log through the records of consecutive segments. */
+function createLogReader(firstIndex: number, appliedIndex: number) {
+  const wal = { clusterId: '', memberId: '', term: 0, lastIndex: Math.max(0, firstIndex - 1) };
   const pending: { index: number; member?: string }[] = [];
-  for (const segment of names.slice(first)) {
-    wal.lastSegment = join(member, 'wal', segment);
-    for (const { type, data } of await readSegment(member, segment, segment === names.at(-1))) {
+  const snapshots: RaftSnapshot[] = [];
+  let completeAfter = firstIndex;
+  return {
+    add({ type, data }: WalRecord): void {
       const message = new Message(data);
       if (type === RECORD.metadata) [wal.memberId, wal.clusterId] = [message.getId(1), message.getId(2)];
       if (type === RECORD.state) wal.term = Math.max(wal.term, Number(message.getUnsigned(1)));
-      if (type !== RECORD.entry) continue;
+      if (type === RECORD.snapshot) snapshots.push(parseSnapshot(message));
+      if (type !== RECORD.entry) return;
       const index = Number(message.getUnsigned(3));
+      // A follower skips the entries for which the leader has sent its database.
+      if (index > wal.lastIndex + 1) completeAfter = index - 1;
       wal.term = Math.max(wal.term, Number(message.getUnsigned(2)));
       wal.lastIndex = index;
       // A new leader overwrites entries that were never committed.
-      while ((pending.at(-1)?.index ?? 0) >= index) pending.pop();
-      if (index <= appliedIndex || message.getBytes(4).length === 0) continue;
+      while ((pending.at(-1)?.index ?? -1) >= index) pending.pop();
+      if (index <= appliedIndex || message.getBytes(4).length === 0) return;
       const changed = message.isTrue(1) ? new Message(message.getBytes(4)).getId(3) : undefined;
       pending.push({ index, ...(changed && { member: changed }) });
-    }
-  }
-  if (wal.clusterId === '') throw new Error('the WAL has no metadata');
-  return {
-    ...wal,
-    pendingEntries: pending.length,
-    changedMembers: pending.flatMap((one) => one.member ?? []),
+    },
+    finish: () => ({
+      ...wal,
+      pendingEntries: pending.length,
+      changedMembers: pending.flatMap((one) => one.member ?? []),
+      snapshots: snapshots.filter(({ index }) => index >= completeAfter),
+    }),
   };
 }
 
+const parseSnapshot = (message: Message): RaftSnapshot => ({
+  index: Number(message.getUnsigned(1)),
+  term: Number(message.getUnsigned(2)),
+});
+
+/** A segment's name is its sequence number, and the index of its first entry. */
+const parseFirstIndex = (name: string): number => Number.parseInt(name.slice(17), 16);
+
+const findSegment = (names: readonly string[], index: number): number =>
+  names.findLastIndex((name) => parseFirstIndex(name) <= index);
+
 const listSegments = async (member: string): Promise<string[]> =>
-  (await listDirectory(join(member, 'wal'))).filter((name) => name.endsWith('.wal')).toSorted();
-
-async function readSegment(member: string, segment: string, isLast: boolean): Promise<WalRecord[]> {
-  const bytes = await readFile(join(member, 'wal', segment));
-  const records: (WalRecord & { crc: number })[] = [];
-  for (let offset = 0; offset + LENGTH_BYTES <= bytes.length; ) {
-    const start = offset + LENGTH_BYTES;
-    const length = bytes.readUIntLE(offset, 6);
-    if (length === 0) break; // preallocated space
-    const next = start + length + countPadding(length);
-    const isComplete = next <= bytes.length;
-    const record = isComplete && parseRecord(bytes.subarray(start, start + length), records.at(-1)?.crc ?? 0);
-    if (!record && isLast && (!isComplete || hasEmptySector(bytes, start, next))) break;
-    if (!record) throw new Error(`the WAL segment ${segment} is damaged at byte ${offset}`);
-    records.push(record);
-    offset = next;
-  }
-  return records;
-}
-
-/** Each record's CRC covers the data of all records before it. @returns undefined if the record is damaged */
-function parseRecord(bytes: Buffer, previousCrc: number): (WalRecord & { crc: number }) | undefined {
-  try {
-    const message = new Message(bytes);
-    const [type, crc, data] = [
-      Number(message.getUnsigned(1)),
-      Number(message.getUnsigned(2)),
-      message.getBytes(3),
-    ];
-    return type === RECORD.crc || (type > 0 && crc32c(data, previousCrc) === crc)
-      ? { type, crc, data }
-      : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-const SECTOR_BYTES = 512;
-
-/** etcd's own test for a write that a power failure interrupted (`isTornEntry`). */
-function hasEmptySector(bytes: Buffer, start: number, end: number): boolean {
-  for (let from = start; from < end; ) {
-    const to = Math.min(end, from - (from % SECTOR_BYTES) + SECTOR_BYTES);
-    if (bytes.subarray(from, to).every((byte) => byte === 0)) return true;
-    from = to;
-  }
-  return false;
-}
-
-const countPadding = (length: number): number => (8 - (length % 8)) % 8;
-
-/** @returns the CRC with which the next segment begins */
-async function writeSegment(
-  member: string,
-  segment: string,
-  records: readonly WalRecord[],
-  firstCrc = 0,
-): Promise<number> {
-  let crc = firstCrc;
-  const parts = records.flatMap(({ type, data }) => {
-    crc = crc32c(data, crc);
-    const record = encodeMessage({ 1: type, 2: crc, 3: data });
-    const padding = countPadding(record.length);
-    const length = Buffer.alloc(LENGTH_BYTES);
-    length.writeUInt32LE(record.length);
-    length.writeUInt8(padding && 0x80 | padding, 7);
-    return [length, record, Buffer.alloc(padding)];
-  });
-  await mkdir(join(member, 'wal'), { recursive: true, mode: 0o700 });
-  await writeFile(join(member, 'wal', segment), Buffer.concat(parts), { mode: 0o600 });
-  return crc;
-}
+  (await listDirectory(join(member, 'wal')))
+    .filter((name) => /^[\da-f]{16}-[\da-f]{16}\.wal$/.test(name))
+    .toSorted();
 
 const createMetadata = ({ clusterId, memberId }: WalIdentity): WalRecord => ({
   type: RECORD.metadata,
@@ -167,12 +160,14 @@ export async function createEmptyWal(member: string, identity: WalIdentity): Pro
  * Copies a WAL so that etcd applies all its entries without a quorum: the copy removes the other members, and commits
  * everything. etcd's --force-new-cluster is similar, but it discards the entries that this member does not know to be
  * committed. The last acknowledged writes can be among them.
+ * @param start where etcd starts to read. Later snapshots are left out: etcd refuses a database that is older than one of them
  */
 export async function copyWalForReplay(
   from: string,
   to: string,
   wal: Wal,
   otherMembers: readonly string[],
+  start: RaftSnapshot,
 ): Promise<void> {
   const { term, lastIndex, memberId } = wal;
   const removals = otherMembers.map((id, index) => {
@@ -184,11 +179,14 @@ export async function copyWalForReplay(
   const metadata = createMetadata({ clusterId: REPLAY_CLUSTER_ID, memberId });
   const segments = await listSegments(from);
   let crc = 0;
-  for (const segment of segments) {
+  for (const segment of segments.slice(findSegment(segments, start.index))) {
     const isLast = segment === segments.at(-1);
-    const records = (await readSegment(from, segment, isLast)).map((one) =>
-      one.type === RECORD.metadata ? metadata : one,
-    );
+    const records: WalRecord[] = [];
+    await readSegment(join(from, 'wal', segment), isLast, (record) => {
+      if (record.type === RECORD.snapshot && parseSnapshot(new Message(record.data)).index > start.index)
+        return;
+      records.push(record.type === RECORD.metadata ? metadata : record);
+    });
     if (isLast) records.push(...removals, { type: RECORD.state, data: state });
     crc = await writeSegment(to, segment, records, crc);
   }

@@ -1,5 +1,5 @@
 import { formatWhen } from '../../util/format.ts';
-import type { DataResult, MemberData } from '../data/member-data.ts';
+import type { DataResult, RecoverableData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { RestorableBackup } from '../backups.ts';
 import { refusalError } from './errors.ts';
@@ -32,12 +32,14 @@ export interface Diagnosis extends PeerSurvey {
 
 export type PeerRevision = { peer: Peer; revision: number };
 
+type Progress = Pick<RecoverableData, 'revision' | 'alarms' | 'wal'>;
+
 /** The number of requests that only the WAL holds. With a CORRUPT alarm, etcd would apply none of them. */
-export const countPendingEntries = ({ wal, alarms }: MemberData): number =>
-  alarms.some(({ type }) => type === 'CORRUPT') ? 0 : wal.pendingEntries;
+export const countPendingEntries = ({ wal, alarms }: Progress): number =>
+  alarms.some(({ type }) => type === 'CORRUPT') ? 0 : (wal?.pendingEntries ?? 0);
 
 /** The highest revision that a member can reach with its WAL: each entry is at most one write. */
-const estimateRevision = (data: MemberData): number => data.revision + countPendingEntries(data);
+export const estimateRevision = (data: Progress): number => data.revision + countPendingEntries(data);
 
 /** @throws Failure `refused` if this member or a cluster on its peers is healthy */
 export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, newerData, own }: Diagnosis): void {
@@ -74,7 +76,7 @@ export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, newerD
 }
 
 /** @throws Failure `refused` if --from-member would discard the newer data of a running member */
-export function refuseNewerPeer(own: MemberData, best: PeerRevision | undefined, isForced: boolean): void {
+export function refuseNewerPeer(own: Progress, best: PeerRevision | undefined, isForced: boolean): void {
   if (best !== undefined && best.revision > estimateRevision(own) && !isForced)
     throw refusalError(
       'restore-newer-data',
@@ -93,26 +95,24 @@ export function refuseForceNewCluster(member: LocalMember, hasPeers: boolean): v
   );
 }
 
-/** The member's data, or why a new cluster cannot start from it. */
-type OwnData = MemberData | string;
-
 /** The healthy cluster on the peers, unless there is newer data. */
 export const findOwnCluster = ({ healthyCluster, olderRevision }: Diagnosis): RunningCluster | undefined =>
   healthyCluster?.id !== undefined && olderRevision === undefined ? healthyCluster : undefined;
 
 /** @throws Failure `refused` if the cluster has a quorum, and another member is the broken one */
 export function findReasonToRejoin(diagnosis: Diagnosis): string | undefined {
-  const { isHealthy, clusters, own } = diagnosis;
+  const { isHealthy, clusters, own, peers } = diagnosis;
   const cluster = findOwnCluster(diagnosis);
   if (!isHealthy && cluster !== undefined)
     return `the cluster on ${formatMembers(cluster.running)} has a quorum, and only this member is broken`;
   // A CORRUPT alarm makes every member unhealthy.
   const corrupt = own.members.filter(({ id }) =>
-    own.data?.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === id),
+    own.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === id),
   );
   if (corrupt.length === 0 || !clusters.some(hasQuorum)) return undefined;
-  if (corrupt.some(({ id }) => id === own.data?.memberId))
-    return 'the CORRUPT alarm is raised for this member';
+  const ownId =
+    own.data?.memberId ?? own.members.find((one) => !peers.some((peer) => isSameMember(peer, one)))?.id;
+  if (corrupt.some(({ id }) => id === ownId)) return 'the CORRUPT alarm is raised for this member';
   throw refusalError(
     'restore-join-instead',
     `the cluster has a quorum, and its CORRUPT alarm is raised for ${formatMembers(corrupt)}. Nothing was changed. Run ` +
@@ -174,44 +174,4 @@ export function describeSurvivor(
     `${formatMembers([best.peer])} has newer data than this backup: revision ${best.revision}. To keep that data, answer no, ` +
     'and run etcd-upkeep restore there.\n\n'
   );
-}
-
-export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
-  const state = typeof own === 'string' ? `cannot be used: ${own}` : `has revision ${own.revision}`;
-  return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.\n`;
-}
-
-export const findBestRevision = (own: OwnData, best: PeerRevision | undefined): number =>
-  Math.max(best?.revision ?? 0, typeof own === 'string' ? 0 : estimateRevision(own));
-
-/** Chooses the method that loses the least data if there is no quorum. `best` is the most up-to-date running peer. */
-export function proposeRemedy(
-  own: OwnData,
-  best: PeerRevision | undefined,
-  backups: RestorableBackup[],
-  now: Date,
-  replacesHealthy = false,
-) {
-  const revision = findBestRevision(own, best);
-  const [newest] = backups;
-  // After an undone restore, the newest backup can have a higher revision, and still be older than the member's data.
-  const ownNewest =
-    typeof own === 'string' ? undefined : backups.find(({ clusterId }) => clusterId === own.clusterId);
-  const isNewer =
-    newest === undefined || ownNewest === undefined || ownNewest === newest || typeof own === 'string'
-      ? revision > (newest?.revision ?? 1)
-      : revision > ownNewest.revision && own.modifiedAt > new Date(newest.takenAt);
-  if (!isNewer) return { method: 'backup' } as const;
-  const comparison =
-    newest === undefined ? 'no backup was found' : `the newest backup has revision ${newest.revision}`;
-  const flag = replacesHealthy ? ' --replace-healthy' : '';
-  const instead = `${describeLosses(backups, now)}To restore a backup instead, answer no, and run etcd-upkeep restore NAME${flag}.\n\n`;
-  if (best === undefined || (typeof own !== 'string' && estimateRevision(own) >= best.revision)) {
-    const text = `Proposed: --from-member, because no member that responds has newer data, and ${comparison}.\n${instead}`;
-    return { method: 'from-member', text } as const;
-  }
-  const text =
-    `The most up-to-date member that responds is ${formatMembers([best.peer])}, with revision ${best.revision}; ${comparison}.\n` +
-    `Proposed: run etcd-upkeep restore --from-member${flag} there, and --join here.\n${instead}`;
-  return { method: 'join', text } as const;
 }

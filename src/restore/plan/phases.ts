@@ -1,5 +1,5 @@
 import { Failure } from '../../errors.ts';
-import type { MemberData } from '../data/member-data.ts';
+import type { MemberData, OwnData } from '../data/member-data.ts';
 import type { Journal } from '../journal.ts';
 import type { MemberState } from '../../etcd/admin.ts';
 import type { WalIdentity } from '../data/wal.ts';
@@ -17,6 +17,9 @@ import {
 } from './members.ts';
 
 // The decisions that a restore and an undo make after the plan was confirmed.
+
+export const BACKUP_ADVICE =
+  'To restore a backup instead, run etcd-upkeep restore --undo, and then etcd-upkeep restore NAME';
 
 /** Restored data that nobody has accepted need not stay in place if there was nothing before it. */
 export const needsOldData = ({ phase, hadNoData }: Journal): boolean =>
@@ -36,6 +39,17 @@ export const isMemberRemoved = (journal: Journal, old: MemberData | undefined, c
   journal.isRejoin === true &&
   journal.clusterId === (old?.clusterId ?? journal.clusterId) &&
   !clusters.some(({ members }) => members.some(({ id }) => id === old?.memberId));
+
+/** Why an undo does not wait for etcd. Undefined if etcd should become ready on the old data. */
+export function doubtOldData(journal: Journal, old: OwnData, clusters: RunningCluster[]): string | undefined {
+  const damage = typeof old === 'string' ? old : old.damage;
+  if (damage !== undefined) return damage;
+  // etcd can crash on data that passes the checks, and the other members may be lost.
+  const isUnfinished = journal.method === 'from-member' && !['look', 'clean', 'done'].includes(journal.phase);
+  return isUnfinished && !journal.replacesQuorum && !clusters.some(hasQuorum)
+    ? 'it was not healthy before the restore'
+    : undefined;
+}
 
 /**
  * Names a cluster that could accept writes beside the old one. If both have the same voting nodes, only one of them can have

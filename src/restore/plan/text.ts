@@ -1,5 +1,5 @@
 import { alignColumns, formatBytes, formatCount, formatWhen } from '../../util/format.ts';
-import type { MemberData } from '../data/member-data.ts';
+import type { RecoverableData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { Journal } from '../journal.ts';
 import type { ContentDifference } from '../preflight/compare.ts';
@@ -89,18 +89,27 @@ export function describeBackupPlan(
 export function describeRecoveryPlan(
   target: Target,
   diagnosis: Diagnosis,
-  data: MemberData,
+  data: RecoverableData,
   now: Date,
 ): string {
   const pending = countPendingEntries(data);
-  const source = `the data of this member: revision ${data.revision}${pending ? `, and WAL entries: ${pending}` : ''}`;
+  const source = data.wal
+    ? 'the data of this member'
+    : `${target.node.toHostPath(data.database)}, without the WAL`;
+  const hasPeers = diagnosis.peers.length > 0;
   return formatParagraphs(
     formatRows(target, diagnosis, 'from-member', [
-      ['RECOVERS', source],
-      ['WRITTEN', formatWhen(data.modifiedAt.toISOString(), now)],
+      ['RECOVERS', `${source}: revision ${data.revision}${pending ? `, and WAL entries: ${pending}` : ''}`],
+      ...(data.modifiedAt ? [['WRITTEN', formatWhen(data.modifiedAt.toISOString(), now)]] : []),
     ]),
-    'The data is verified and stored as a backup first. Writes that only other members received are lost. If you can start ' +
-      'a majority of the members instead, nothing is lost.',
+    data.wal
+      ? 'The data is verified and stored as a backup first.'
+      : 'A database alone can lack the last writes. Its structure is intact, but it has no checksum, so a damaged value cannot be detected.',
+    hasPeers &&
+      'Writes that only other members received are lost. If you can start a majority of the members instead, nothing is lost.',
+    hasPeers &&
+      data.damage &&
+      'A stopped member may have newer data. To compare, first run etcd-upkeep restore on its node, and answer no.',
     ...describeConsequences(target, diagnosis),
   );
 }

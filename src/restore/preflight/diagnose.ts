@@ -1,11 +1,6 @@
 import { join } from 'node:path';
-import { openDatabase } from '../../bolt/database.ts';
-import { type CommandContext, formatTable } from '../../cli/output.ts';
-import { promptUser } from '../../cli/prompt.ts';
-import { Failure, formatError } from '../../errors.ts';
-import { isStoreUnmounted } from '../../repository/unmounted.ts';
-import { formatBytes, formatWhen } from '../../util/format.ts';
-import type { RestoreArguments } from '../arguments.ts';
+import { type CommandContext } from '../../cli/output.ts';
+import { Failure } from '../../errors.ts';
 import { isHealthyCluster, tryWithClient } from '../cluster/client.ts';
 import {
   discoverPeers,
@@ -15,25 +10,11 @@ import {
   waitForPeers,
 } from '../cluster/peers.ts';
 import { hasNotice } from '../cluster/old-cluster.ts';
-import { type MemberData, readMemberData } from '../data/member-data.ts';
+import { readMemberData } from '../data/member-data.ts';
 import { DATA } from '../data/swap.ts';
 import { exists } from '../../util/fs.ts';
 import { checkEtcdHealth } from '../host/health.ts';
-import { findLockHolder } from '../host/processes.ts';
-import {
-  describeLosses,
-  describeOwnData,
-  type Diagnosis,
-  findBestRevision,
-  findNewerData,
-  findOwnCluster,
-  findReasonToRejoin,
-  isBehindBackups,
-  mayHaveLostData,
-  type PeerRevision,
-  proposeRemedy,
-  refuseHealthy,
-} from '../plan/diagnosis.ts';
+import { type Diagnosis, findNewerData, findOwnCluster, type PeerRevision } from '../plan/diagnosis.ts';
 import { refusalError } from '../plan/errors.ts';
 import { listOtherClusters, listRunningPeers } from '../plan/join.ts';
 import {
@@ -44,9 +25,8 @@ import {
   type Peer,
   type RunningCluster,
 } from '../plan/members.ts';
-import { describeNodeStore, listRestorableBackups, type RestorableBackup } from '../backups.ts';
+import { listRestorableBackups } from '../backups.ts';
 import type { Target } from '../target.ts';
-import { checkRequirements } from './checks.ts';
 
 /** Reads this member's data, and probes its peers. It changes nothing. @param given Replaces the search for peers. */
 export async function diagnose(target: Target, given?: readonly Peer[]): Promise<Diagnosis> {
@@ -126,27 +106,6 @@ export async function readPeerRevisions(
   return found.toSorted((a, b) => b.revision - a.revision);
 }
 
-/** This member's data, if a new cluster can start from it. Otherwise the reason. */
-export async function findRecoverableData(
-  { node, data, signal }: Target,
-  { own }: Diagnosis,
-): Promise<MemberData | string> {
-  if (own.data === undefined) return own.problem;
-  const { members, memberId } = own.data;
-  if (!members.some(({ id, isLearner }) => id === memberId && !isLearner)) return 'it is not a voting member';
-  const path = join(data, DATA, 'snap/db');
-  // The file of a running etcd changes during the walk. It is verified after the stop in any case.
-  if ((await findLockHolder(node, path)) !== undefined) return own.data;
-  try {
-    await using database = await openDatabase(path);
-    await database.visitRevisions(() => undefined, signal);
-    return own.data;
-  } catch (error) {
-    signal.throwIfAborted();
-    return formatError(error);
-  }
-}
-
 /** Why this member should leave its cluster even if that is healthy. Undefined if there is no reason. */
 export async function findReasonToLeave(
   target: Target,
@@ -177,107 +136,4 @@ export async function waitForRestoreToBegin(target: Target, { own, peers }: Diag
       'restore-cluster-healthy',
       `${missing}. Nothing was changed. To stop it now and wait for that restore, add --replace-healthy`,
     );
-}
-
-/** The arguments that carry out a remedy. */
-export interface Remedy extends Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>> {
-  /** etcd on this node is healthy only because it has started a new, empty cluster. */
-  lostData?: true;
-  /** Why the chosen backup may be the wrong one. The plan repeats it before its prompt. */
-  caveat?: string | undefined;
-}
-
-const MAX_LISTED = 20;
-
-/** Explains the state of the cluster, and chooses the remedy that loses least. The remedy then shows its plan. */
-export async function chooseRemedy(
-  target: Target,
-  diagnosis: Diagnosis,
-  { replaceHealthy }: RestoreArguments,
-  context: CommandContext,
-): Promise<Remedy> {
-  const { print } = context;
-  const listBackups = () => listRestorableBackups(context, diagnosis.own.data?.clusterId);
-  if (replaceHealthy && (diagnosis.isHealthy || findOwnCluster(diagnosis)))
-    return pickFromList(target, await listBackups(), context);
-  const reason = (await findReasonToLeave(target, diagnosis)) ?? findReasonToRejoin(diagnosis);
-  if (reason && !diagnosis.newerData) {
-    print(`Proposed: --join, because ${reason}.\n\n`);
-    return { join: true };
-  }
-  const missed = !mayHaveLostData(diagnosis)
-    ? []
-    : await listBackups().catch((error: unknown) => {
-        if (!(error instanceof Failure) || context.signal.aborted) throw error;
-        if (isStoreUnmounted(context.env)) context.note(error.message);
-        return [];
-      });
-  if (isBehindBackups(diagnosis, missed)) {
-    print(
-      'etcd on this node is healthy, but its revision is lower than that of its backups: it has lost its data.\n',
-    );
-    return { ...(await pickFromList(target, missed, context)), lostData: true };
-  }
-  if (!replaceHealthy) refuseHealthy(diagnosis);
-
-  const own = await findRecoverableData(target, diagnosis);
-  const emptied = diagnosis.newerData && diagnosis.healthyCluster;
-  const [best] = await readPeerRevisions(
-    target,
-    diagnosis.clusters.filter((one) => one !== emptied),
-  );
-  print(describeOwnData(diagnosis, own));
-  const backups = await listBackups().catch((error: unknown) => {
-    if (!(error instanceof Failure) || findBestRevision(own, best) === 0) throw error;
-    context.signal.throwIfAborted();
-    context.note(`the backups could not be listed: ${error.message}`);
-    return [];
-  });
-  const { method, text } = proposeRemedy(own, best, backups, new Date(), replaceHealthy);
-  if (method === 'backup') return pickFromList(target, backups, context);
-  print(text);
-  return method === 'join' ? { join: true } : { fromMember: true };
-}
-
-const formatLossNote = ({ isBeforeLoss, isAfterLoss }: RestorableBackup): string =>
-  isBeforeLoss ? 'before the loss' : isAfterLoss ? 'after the loss' : '';
-
-async function pickFromList(
-  target: Target,
-  backups: readonly RestorableBackup[],
-  context: CommandContext,
-): Promise<Remedy> {
-  if (backups.length === 0) return { which: 'latest' }; // The error for `latest` names the stores that were searched.
-  await checkRequirements(
-    backups.map(({ name }) => name),
-    context,
-  );
-  const listed = backups.filter(({ isBeforeLoss }, index) => index < MAX_LISTED || isBeforeLoss);
-  const proposed = listed.findIndex(({ isProposed }) => isProposed) + 1;
-  const columns = {
-    '#': (backup: RestorableBackup) => String(listed.indexOf(backup) + 1),
-    BACKUP: ({ name }: RestorableBackup) => name,
-    TAKEN: ({ takenAt }: RestorableBackup) => formatWhen(takenAt),
-    UNPACKED: ({ bytes }: RestorableBackup) => formatBytes(bytes),
-    STORE: ({ store }: RestorableBackup) => store,
-    ...(new Set(listed.map(({ clusterId }) => clusterId)).size > 1 && {
-      'CLUSTER ID': ({ clusterId }: RestorableBackup) => clusterId,
-    }),
-    ...(listed.some(formatLossNote) && { NOTE: formatLossNote }),
-  };
-  const more = backups.length - listed.length;
-  context.print(
-    `\n${formatTable(columns, listed)}${more > 0 ? `and ${more} older ones: use --before TIME\n` : ''}\n${describeLosses(backups, new Date())}${describeNodeStore(target.node.root, context)}`,
-  );
-  const question = backups.every(({ caveat }) => caveat)
-    ? 'The last good backup is not in this list. Type no to stop, or a number or name to restore another one anyway:'
-    : `Choose the newest backup from before the failure. Type its number or name, or no to stop${proposed > 0 ? ` [${proposed}]` : ''}:`;
-  for (;;) {
-    const answer = await promptUser(question, context, target);
-    if (answer === undefined || /^(no?|q)$/i.test(answer))
-      throw new Failure('backup', 'not-confirmed', 'nothing was changed: no backup was chosen');
-    const chosen = backups.find(({ name }) => name === answer) ?? listed[Number(answer || proposed) - 1];
-    if (chosen !== undefined) return { which: chosen.name, caveat: chosen.caveat };
-    context.note(`there is no backup ${JSON.stringify(answer)} in the list. Type no to stop`);
-  }
 }

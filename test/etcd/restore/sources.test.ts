@@ -7,7 +7,7 @@ import { Failure } from '../../../src/errors.ts';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { listRestorableBackups } from '../../../src/restore/backups.ts';
 import { findSnapshot } from '../../../src/restore/source.ts';
-import { storeSnapshot } from '../../../src/restore/from-member.ts';
+import { storeSnapshot } from '../../../src/restore/store-snapshot.ts';
 import { createAgeKey, encryptWithAge } from '../../support/backups/age.ts';
 import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { installMissing } from '../../support/tools/debian.ts';

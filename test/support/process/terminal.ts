@@ -17,8 +17,8 @@ export function openTerminal(command: readonly string[], env: NodeJS.ProcessEnv)
     output += text.replaceAll('\r', '');
   });
   const closed = once(child, 'close');
-  /** Waits for output that follows the last match. */
-  async function expect(pattern: RegExp): Promise<void> {
+  /** Waits for output that follows the last match. @returns the match */
+  async function expect(pattern: RegExp): Promise<string> {
     const deadline = Date.now() + TERMINAL_MS;
     while (!pattern.test(output.slice(read))) {
       assert.ok(child.stdout.readable && Date.now() < deadline, `${pattern} is not in:\n${output}`);
@@ -26,6 +26,7 @@ export function openTerminal(command: readonly string[], env: NodeJS.ProcessEnv)
     }
     const { index = 0, 0: match = '' } = pattern.exec(output.slice(read)) ?? {};
     read += index + match.length;
+    return match;
   }
   return {
     expect,

@@ -1,5 +1,5 @@
 import type { ClusterMember } from '../../../src/etcd/admin.ts';
-import type { MemberData } from '../../../src/restore/data/member-data.ts';
+import type { MemberData, RecoverableData } from '../../../src/restore/data/member-data.ts';
 import type { LocalMember } from '../../../src/restore/host/member.ts';
 import type { Diagnosis } from '../../../src/restore/plan/diagnosis.ts';
 import type { RunningCluster } from '../../../src/restore/plan/members.ts';
@@ -30,7 +30,9 @@ export const MINORITY: RunningCluster = { ...QUORUM, running: [TWO] };
 /** The cluster of a restored cp-2. */
 export const RESTORED: RunningCluster = { id: 'new', members: [TWO], running: [TWO] };
 
-export const fakeData = (fields: Partial<MemberData> = {}, pendingEntries = 0): MemberData =>
+type Data = MemberData & RecoverableData;
+
+export const fakeData = (fields: Partial<Data> = {}, pendingEntries = 0): Data =>
   fake({
     clusterId: 'old',
     memberId: '1',
@@ -42,10 +44,19 @@ export const fakeData = (fields: Partial<MemberData> = {}, pendingEntries = 0): 
     ...fields,
   });
 
+/** A database whose WAL is damaged. */
+export const DATABASE_ALONE = fake<RecoverableData>({
+  database: '/var/lib/etcd/member/snap/db',
+  clusterId: 'old',
+  revision: 100,
+  alarms: [],
+  damage: 'DAMAGE',
+});
+
 export const fakeDiagnosis = (fields: Partial<Diagnosis> = {}, data = fakeData()): Diagnosis =>
   fake({
     hasData: true,
-    own: { data, members: data.members },
+    own: { data, members: data.members, alarms: data.alarms },
     isHealthy: false,
     peers: [TWO, THREE],
     clusters: [],

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Failure } from '../../../src/errors.ts';
 import type { MemberState } from '../../../src/etcd/admin.ts';
 import type { RestoreArguments } from '../../../src/restore/arguments.ts';
-import type { JoinJournal } from '../../../src/restore/journal.ts';
+import type { JoinJournal, RestoreJournal } from '../../../src/restore/journal.ts';
 import * as backup from '../../../src/restore/plan/backup.ts';
 import { refuseMissingKeys } from '../../../src/restore/plan/encryption-keys.ts';
 import * as diagnosis from '../../../src/restore/plan/diagnosis.ts';
@@ -13,10 +13,12 @@ import { REPLAY_CLUSTER_ID, type RunningCluster } from '../../../src/restore/pla
 import { selectWritableClusters } from '../../../src/restore/plan/phases.ts';
 import * as undo from '../../../src/restore/plan/phases.ts';
 import * as verify from '../../../src/restore/plan/phases.ts';
+import { chooseSource, type Sources } from '../../../src/restore/plan/source.ts';
 import type { RestorableBackup } from '../../../src/restore/backups.ts';
 import type { Ticket } from '../../../src/restore/ticket.ts';
 import {
   ALL,
+  DATABASE_ALONE,
   fake,
   fakeData,
   fakeDiagnosis,
@@ -94,6 +96,10 @@ testTable(diagnosis.findReasonToRejoin, {
     [fakeDiagnosis({ clusters: [QUORUM] }, fakeData(corrupt('2')))],
     'restore-join-instead',
   ],
+  'CORRUPT for this member, whose WAL is damaged': [
+    [fakeDiagnosis({ clusters: [QUORUM], own: { problem: 'WAL', members: ALL, ...corrupt('1') } })],
+    MESSAGE,
+  ],
   'CORRUPT without a quorum': [[fakeDiagnosis({ clusters: [MINORITY] }, fakeData(corrupt('1')))], undefined],
 });
 
@@ -124,11 +130,8 @@ testTable(isDataLost, {
   'one of several members': [[HEALTHY, backupAt(101)], false],
 });
 
-const proposeMethod = (
-  own: Parameters<typeof diagnosis.proposeRemedy>[0],
-  peer: number,
-  ...all: RestorableBackup[]
-) => diagnosis.proposeRemedy(own, peer > 0 ? peerAt(peer) : undefined, all, NOW).method;
+const proposeSource = (own: Sources['own'], peer: number, ...backups: RestorableBackup[]) =>
+  chooseSource({ own, best: peer > 0 ? peerAt(peer) : undefined, backups });
 const UNDONE = { clusterId: 'undone' };
 
 const findNewerRevision = (cluster: typeof QUORUM, peer: number, ...all: RestorableBackup[]) =>
@@ -150,18 +153,23 @@ testTable(findNewerRevision, {
   'restored, and ahead of both': [[RESTORED, 300, backupAt(200)], undefined],
 });
 
-testTable(proposeMethod, {
-  'newer than the backup': [[fakeData(), 100, backupAt(99)], 'from-member'],
+testTable(proposeSource, {
+  'newer than the backup': [[fakeData(), 100, backupAt(99)], 'member'],
   'as old as the backup': [[fakeData(), 0, backupAt(100)], 'backup'],
-  'newer only with the WAL': [[fakeData({}, 1), 0, backupAt(100)], 'from-member'],
-  'a newer peer': [[fakeData(), 101, backupAt(99)], 'join'],
-  'damaged, with a newer peer': [['damaged', 101, backupAt(99)], 'join'],
+  'newer only with the WAL': [[fakeData({}, 1), 0, backupAt(100)], 'member'],
+  'a newer peer': [[fakeData(), 101, backupAt(99)], 'peer'],
+  'damaged, with a newer peer': [['damaged', 101, backupAt(99)], 'peer'],
   'empty, without a backup': [[fakeData({ revision: 1 }), 0], 'backup'],
-  'written after an undone restore': [[fakeData(), 0, backupAt(900, UNDONE), backupAt(99)], 'from-member'],
+  'written after an undone restore': [[fakeData(), 0, backupAt(900, UNDONE), backupAt(99)], 'member'],
   'written before it': [
     [fakeData({ modifiedAt: new Date(0) }), 0, backupAt(900, UNDONE), backupAt(99)],
     'backup',
   ],
+  'a database that is newer than both': [[DATABASE_ALONE, 99, backupAt(99)], 'database'],
+  'a database, without a backup': [[DATABASE_ALONE, 0], 'database'],
+  'a database as old as a peer': [[DATABASE_ALONE, 100, backupAt(99)], 'peer'],
+  'a database as old as the backup': [[DATABASE_ALONE, 0, backupAt(100)], 'backup'],
+  'a database of a replaced cluster': [[DATABASE_ALONE, 0, backupAt(900, UNDONE), backupAt(99)], 'backup'],
 });
 
 const FOREIGN = { isSameCluster: false, isInUse: false, currentRevision: 9 };
@@ -361,4 +369,16 @@ testTable(undo.isMemberRemoved, {
     false,
   ],
   'a join of a restored cluster': [[journal({ clusterId: 'new' }), fakeData(), [RESTORED]], false],
+});
+
+const recovery = (fields: Partial<RestoreJournal> = {}) =>
+  fake<RestoreJournal>({ method: 'from-member', phase: 'replay', ...fields });
+
+testTable(undo.doubtOldData, {
+  'intact data': [[journal(), fakeData(), []], undefined],
+  'a damaged WAL': [[journal(), DATABASE_ALONE, [QUORUM]], 'DAMAGE'],
+  'an unfinished recovery': [[recovery(), fakeData(), [MINORITY]], MESSAGE],
+  'the old cluster is back': [[recovery(), fakeData(), [QUORUM]], undefined],
+  'the old cluster was healthy': [[recovery({ replacesQuorum: true }), fakeData(), []], undefined],
+  'a finished recovery': [[recovery({ phase: 'done' }), fakeData(), []], undefined],
 });

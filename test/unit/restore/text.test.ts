@@ -4,7 +4,7 @@ import type { ArchivedFile } from '../../../src/backup/files.ts';
 import type { K3sServer } from '../../../src/restore/host/find-control-plane.ts';
 import type { RestorePlan } from '../../../src/restore/plan/backup.ts';
 import { expiredTicketError } from '../../../src/restore/plan/join.ts';
-import { describeOwnData, proposeRemedy } from '../../../src/restore/plan/diagnosis.ts';
+import { describeOwnData, describeProposal } from '../../../src/restore/plan/source.ts';
 import {
   describeWritableClusters,
   noOldDataError,
@@ -14,6 +14,7 @@ import * as text from '../../../src/restore/plan/text.ts';
 import type { RestorableBackup } from '../../../src/restore/backups.ts';
 import {
   ALL,
+  DATABASE_ALONE,
   fake,
   fakeData,
   fakeDiagnosis,
@@ -73,6 +74,7 @@ test('the plans', (t) => {
       fakeData({}, 2),
       NOW,
     ),
+    'database alone': text.describeRecoveryPlan(fakeTarget(), fakeDiagnosis(), DATABASE_ALONE, NOW),
     join: text.describeJoinPlan(KUBEADM, fakeDiagnosis({ isHealthy: true })),
     'join of RKE2': text.describeJoinPlan(fakeServer('rke2', 'rke2-server'), fakeDiagnosis()),
     'next steps': [
@@ -95,8 +97,9 @@ test('the diagnosis', (t) => {
   t.assert.snapshot([
     describeOwnData(fakeDiagnosis(), fakeData()),
     describeOwnData(fakeDiagnosis({ peers: [] }), 'PROBLEM'),
-    proposeRemedy(fakeData(), undefined, [], NOW).text,
-    proposeRemedy(fakeData(), { peer: TWO, revision: 101 }, [held], NOW).text,
+    describeProposal('member', { own: fakeData(), best: undefined, backups: [] }, NOW),
+    describeProposal('database', { own: DATABASE_ALONE, best: undefined, backups: [held] }, NOW),
+    describeProposal('peer', { own: fakeData(), best: { peer: TWO, revision: 101 }, backups: [held] }, NOW),
     writableClusterError(
       describeWritableClusters([QUORUM, RESTORED, { ...RESTORED, problem: 'PROBLEM' }], 'COMMAND'),
     ).message,

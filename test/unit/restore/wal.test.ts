@@ -17,7 +17,7 @@ async function readChanged(change: (bytes: Buffer) => Buffer) {
   const { path } = directory;
   const empty = join(path, 'empty');
   await createEmptyWal(empty, IDENTITY);
-  await copyWalForReplay(empty, path, await readWal(empty), ['a', 'b']);
+  await copyWalForReplay(empty, path, await readWal(empty), ['a', 'b'], { index: 0, term: 0 });
   const { lastSegment } = await readWal(path);
   await writeFile(lastSegment, change(await readFile(lastSegment)));
   return await readWal(path, 1);

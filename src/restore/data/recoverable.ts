@@ -1,0 +1,152 @@
+import { open, readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { crc32c } from '@node-rs/crc32';
+import { readAt, readRange } from '../../backup/unpack.ts';
+import { SECTOR_BYTES, TRAILER_BYTES } from '../../backup/verify.ts';
+import { openDatabase } from '../../bolt/database.ts';
+import {
+  buildSnapshotMetas,
+  findCurrentMeta,
+  META_PAGES_BYTES,
+  NotADatabase,
+} from '../../bolt/file/layout.ts';
+import { describeDamage } from '../../bolt/file/page-index.ts';
+import { createStructureReader } from '../../bolt/structure.ts';
+import { Message } from '../../etcd/grpc/message.ts';
+import { exists, listDirectory } from '../../util/fs.ts';
+import { viewBytes } from '../../util/streams.ts';
+import { isAtLeast } from '../plan/backup.ts';
+import { countPendingEntries } from '../plan/diagnosis.ts';
+import { findSelf } from '../plan/members.ts';
+import type { Target } from '../target.ts';
+import {
+  describeDataError,
+  type OwnData,
+  readStoredState,
+  type RecoverableData,
+  type StoredState,
+} from './member-data.ts';
+import { DATA } from './swap.ts';
+import { type RaftSnapshot, scanWal, type Wal } from './wal.ts';
+
+// Checks a member's files as etcd does at its start (server/etcdserver/bootstrap.go), and finds what can be recovered.
+
+/** @param isHealthy skips the structure check, because etcd changes the file meanwhile */
+export async function findRecoverableData(
+  { data, member, signal }: Target,
+  isHealthy = false,
+): Promise<OwnData> {
+  const directory = join(data, DATA);
+  if (!(await exists(directory))) return 'there is none';
+  const stored = await chooseDatabase(join(directory, 'snap'), isHealthy, signal);
+  if (typeof stored === 'string') return stored;
+
+  const scan = await scanWal(directory, stored.appliedIndex);
+  const log = scan.wal && (await matchWal(directory, stored, scan.wal));
+  const self = log?.wal
+    ? stored.members.find(({ id }) => id === log.wal?.memberId)
+    : (findSelf(member, stored.members) ?? stored.members.find(({ name }) => name === member.name));
+  if (self === undefined || self.isLearner) return 'it is not a voting member';
+  // Without a WAL, etcd creates one with the IDs that follow from its settings.
+  const clusterId = scan.wal && scan.wal.memberId !== self.id ? '' : scan.clusterId;
+  const damage = scan.damage ?? log?.damage ?? stored.damage;
+  return { ...stored, ...log, clusterId: clusterId || undefined, memberId: self.id, damage };
+}
+
+/** A follower saves the leader's database as `INDEX.snap.db`, and renames it later. @returns the problem if none can be used */
+async function chooseDatabase(snap: string, isHealthy: boolean, signal: AbortSignal) {
+  const received = (await listDirectory(snap)).filter((name) => /^[\da-f]{16}\.snap\.db$/.test(name));
+  let newest: (StoredState & { database: string }) | undefined;
+  let damage: string | undefined;
+  for (const name of ['db', ...received.toSorted().toReversed()]) {
+    const path = join(snap, name);
+    try {
+      await using database = await openDatabase(path);
+      const state = await readStoredState(database);
+      if (newest !== undefined && state.appliedIndex <= newest.appliedIndex) continue;
+      if (!isHealthy) await checkStructure(path, signal);
+      newest = { ...state, database: path };
+    } catch (error) {
+      signal.throwIfAborted();
+      if (name === 'db') damage = describeDataError(error);
+    }
+  }
+  return newest ? { ...newest, damage } : String(damage);
+}
+
+const CHECK_ATTEMPTS = 3;
+
+/**
+ * An etcd in a crash loop can write during the check. Damage then counts only if it is found twice. The file is verified again
+ * after the stop.
+ * @throws NotADatabase
+ */
+async function checkStructure(path: string, signal: AbortSignal): Promise<void> {
+  let previous = '';
+  for (let attempt = 0; attempt < CHECK_ATTEMPTS; attempt += 1) {
+    await using file = await open(path);
+    const head = await readAt(file, 0, META_PAGES_BYTES);
+    const { pages, pageSize } = findCurrentMeta(head);
+    const [usedBytes, { size }] = [Number(pages) * pageSize, await file.stat()];
+    if (size < usedBytes || (size % SECTOR_BYTES !== 0 && size !== usedBytes + TRAILER_BYTES))
+      throw new NotADatabase('it is truncated');
+
+    const reader = createStructureReader();
+    reader.take(buildSnapshotMetas(head));
+    for await (const chunk of readRange(file, 2 * pageSize, usedBytes - 2 * pageSize)) {
+      signal.throwIfAborted();
+      reader.take(viewBytes(chunk));
+    }
+    const checked = reader.check();
+    if (checked.kind !== 'damaged') return;
+    const damage = describeDamage(checked.damage);
+    if (damage === previous || head.equals(await readAt(file, 0, head.length)))
+      throw new NotADatabase(damage);
+    previous = damage;
+  }
+}
+
+/** etcd applies the WAL from its newest snapshot, which must not be newer than the database. An earlier one works too. */
+async function matchWal(
+  directory: string,
+  stored: StoredState,
+  wal: Wal,
+): Promise<Pick<RecoverableData, 'wal' | 'modifiedAt' | 'start' | 'damage'>> {
+  const { appliedIndex, clusterVersion } = stored;
+  if (Math.max(wal.lastIndex, wal.snapshots.at(-1)?.index ?? 0) < appliedIndex)
+    return { damage: 'the WAL is older than the database' };
+
+  const usable: RaftSnapshot[] = [];
+  // From 3.7 on, the record in the WAL is enough.
+  for (const one of wal.snapshots)
+    if (one.index === 0 || isAtLeast(clusterVersion, 3, 7) || (await hasSnapFile(directory, one)))
+      usable.push(one);
+  const start = usable.findLast(({ index }) => index <= appliedIndex);
+  let damage: string | undefined;
+  if (usable.length === 0) damage = 'no Raft snapshot (.snap) matches the WAL';
+  else if (start !== usable.at(-1)) damage = "the database is older than Raft's snapshot";
+
+  if (start === undefined && countPendingEntries({ ...stored, wal }) > 0) return { damage };
+  return { wal, start, damage, modifiedAt: (await stat(wal.lastSegment)).mtime };
+}
+
+export const locateSnapFile = (directory: string, { term, index }: RaftSnapshot): string =>
+  join(
+    directory,
+    'snap',
+    `${[term, index].map((part) => part.toString(16).padStart(16, '0')).join('-')}.snap`,
+  );
+
+/** The file holds a CRC and a `raftpb.Snapshot`. etcd skips one that it cannot read. */
+async function hasSnapFile(directory: string, snapshot: RaftSnapshot): Promise<boolean> {
+  try {
+    const file = new Message(await readFile(locateSnapFile(directory, snapshot)));
+    const metadata = new Message(new Message(file.getBytes(2)).getBytes(2));
+    return (
+      crc32c(file.getBytes(2)) === Number(file.getUnsigned(1)) &&
+      Number(metadata.getUnsigned(2)) === snapshot.index
+    );
+  } catch {
+    return false;
+  }
+}

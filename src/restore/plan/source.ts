@@ -1,0 +1,69 @@
+import { formatWhen } from '../../util/format.ts';
+import type { RestorableBackup } from '../backups.ts';
+import type { OwnData } from '../data/member-data.ts';
+import { describeLosses, type Diagnosis, estimateRevision, type PeerRevision } from './diagnosis.ts';
+import { formatMembers } from './members.ts';
+
+// Chooses where the data comes from if there is no healthy cluster to join.
+
+/** `member` is this member's database with its WAL, and `database` is that file alone. */
+type Source = 'peer' | 'member' | 'database' | 'backup';
+
+export interface Sources {
+  own: OwnData;
+  /** The most up-to-date running peer. */
+  best: PeerRevision | undefined;
+  /** Newest first. */
+  backups: readonly RestorableBackup[];
+}
+
+/** Chooses the source that loses the least data. A database alone is the least verified one, so it loses every tie. */
+export function chooseSource({ own, best, backups }: Sources): Source {
+  const data = typeof own === 'string' ? undefined : own;
+  const [ownRevision, peerRevision] = [data ? estimateRevision(data) : 0, best?.revision ?? 0];
+  const revision = Math.max(ownRevision, peerRevision);
+  const [newest] = backups;
+  // After an undone restore, the newest backup can have a higher revision, and still be older than the member's data.
+  const ownNewest = backups.find(({ clusterId }) => clusterId === data?.clusterId);
+  const isNewer =
+    newest && ownNewest && ownNewest !== newest && data?.modifiedAt
+      ? revision > ownNewest.revision && data.modifiedAt > new Date(newest.takenAt)
+      : revision > (newest?.revision ?? 1);
+  if (!isNewer) return 'backup';
+  if (data?.wal) return ownRevision >= peerRevision ? 'member' : 'peer';
+  return ownRevision > peerRevision ? 'database' : 'peer';
+}
+
+export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
+  const state =
+    typeof own === 'string'
+      ? `cannot be used: ${own}`
+      : `has revision ${own.revision}${own.damage ? `, but ${own.damage}` : ''}`;
+  return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.\n`;
+}
+
+export function describeProposal(
+  source: Exclude<Source, 'backup'>,
+  { best, backups }: Sources,
+  now: Date,
+  replacesHealthy = false,
+): string {
+  const [newest] = backups;
+  const comparison =
+    newest === undefined ? 'no backup was found' : `the newest backup has revision ${newest.revision}`;
+  const flag = replacesHealthy ? ' --replace-healthy' : '';
+  const proposal =
+    source === 'peer' && best
+      ? `The most up-to-date member that responds is ${formatMembers([best.peer])}, with revision ${best.revision}; ${comparison}.\n` +
+        `Proposed: run etcd-upkeep restore --from-member${flag} there, and --join here.`
+      : `Proposed: ${source === 'member' ? '--from-member' : "this member's database alone"}, because no member that responds has newer data, and ${comparison}.`;
+  const instead = newest
+    ? `To restore a backup instead, answer no, and run etcd-upkeep restore NAME${flag}.\n`
+    : '';
+  return `${proposal}\n${describeLosses(backups, now)}${instead}\n`;
+}
+
+/** For the plan of a database alone. */
+export const describeAlternative = ([newest]: readonly RestorableBackup[], now: Date): string | undefined =>
+  newest &&
+  `The alternative is the newest backup: ${newest.name}, taken ${formatWhen(newest.takenAt, now)}.\n\n`;

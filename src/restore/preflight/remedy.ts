@@ -1,0 +1,105 @@
+import { type CommandContext } from '../../cli/output.ts';
+import { Failure } from '../../errors.ts';
+import { isStoreUnmounted } from '../../repository/unmounted.ts';
+import type { RestoreArguments } from '../arguments.ts';
+import {
+  type Diagnosis,
+  findOwnCluster,
+  findReasonToRejoin,
+  isBehindBackups,
+  mayHaveLostData,
+  refuseHealthy,
+} from '../plan/diagnosis.ts';
+import { listRestorableBackups, type RestorableBackup } from '../backups.ts';
+import type { Target } from '../target.ts';
+import type { OwnData } from '../data/member-data.ts';
+import { findRecoverableData } from '../data/recoverable.ts';
+import {
+  chooseSource,
+  describeAlternative,
+  describeOwnData,
+  describeProposal,
+  type Sources,
+} from '../plan/source.ts';
+import { findReasonToLeave, readPeerRevisions } from './diagnose.ts';
+import { pickFromList } from './pick-backup.ts';
+
+/** The arguments that carry out a remedy. */
+export interface Remedy extends Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>> {
+  /** etcd on this node is healthy only because it has started a new, empty cluster. */
+  lostData?: true;
+  /** The member's data, if it was compared with the other sources and is the newest. */
+  proposedData?: OwnData;
+  /** Why the chosen source may be the wrong one. The plan repeats it before its prompt. */
+  caveat?: string | undefined;
+}
+
+/** Explains the state of the cluster, and proposes the remedy that loses least. The remedy then shows its plan. */
+export async function proposeRemedy(
+  target: Target,
+  diagnosis: Diagnosis,
+  { replaceHealthy }: RestoreArguments,
+  context: CommandContext,
+): Promise<Remedy> {
+  const { print } = context;
+  if (replaceHealthy && (diagnosis.isHealthy || findOwnCluster(diagnosis)))
+    return pickFromList(target, await listRestorableBackups(context, diagnosis.own.data?.clusterId), context);
+
+  const reason = (await findReasonToLeave(target, diagnosis)) ?? findReasonToRejoin(diagnosis);
+  if (reason && !diagnosis.newerData) {
+    print(`Proposed: --join, because ${reason}.\n\n`);
+    return { join: true };
+  }
+
+  const missed = mayHaveLostData(diagnosis) ? await tryListBackups(diagnosis, context) : [];
+  if (isBehindBackups(diagnosis, missed)) {
+    print(
+      'etcd on this node is healthy, but its revision is lower than that of its backups: it has lost its data.\n',
+    );
+    return { ...(await pickFromList(target, missed, context)), lostData: true };
+  }
+  if (!replaceHealthy) refuseHealthy(diagnosis);
+
+  const own = await findRecoverableData(target);
+  print(describeOwnData(diagnosis, own));
+  const sources = await gatherSources(target, diagnosis, own, context);
+  const source = chooseSource(sources);
+  if (source === 'backup') return pickFromList(target, sources.backups, context);
+  print(describeProposal(source, sources, new Date(), replaceHealthy));
+  if (source === 'peer') return { join: true };
+  const caveat = source === 'database' ? describeAlternative(sources.backups, new Date()) : undefined;
+  return { fromMember: true, proposedData: sources.own, caveat };
+}
+
+const tryListBackups = ({ own }: Diagnosis, context: CommandContext): Promise<RestorableBackup[]> =>
+  listRestorableBackups(context, own.data?.clusterId).catch((error: unknown) => {
+    if (!(error instanceof Failure) || context.signal.aborted) throw error;
+    if (isStoreUnmounted(context.env)) context.note(error.message);
+    return [];
+  });
+
+/** @throws Failure if the backups cannot be listed, and there is no other source */
+async function gatherSources(
+  target: Target,
+  diagnosis: Diagnosis,
+  own: OwnData,
+  context: CommandContext,
+): Promise<Sources> {
+  const data = typeof own === 'string' ? undefined : own;
+  const emptied = diagnosis.newerData && diagnosis.healthyCluster;
+  const [best] = await readPeerRevisions(
+    target,
+    diagnosis.clusters.filter((one) => one !== emptied),
+  );
+  const backups = await listRestorableBackups(context, (data ?? diagnosis.own.data)?.clusterId).catch(
+    (error: unknown) => {
+      if (!(error instanceof Failure) || chooseSource({ own, best, backups: [] }) === 'backup') throw error;
+      context.signal.throwIfAborted();
+      context.note(`the backups could not be listed: ${error.message}`);
+      return [];
+    },
+  );
+  // If the cluster ID was lost with the WAL, a backup that one of the members has sent still has it.
+  const related = backups.find(({ memberId }) => data?.members.some(({ id }) => id === memberId));
+  return { own: data ? { ...data, clusterId: data.clusterId ?? related?.clusterId } : own, best, backups };
+}
