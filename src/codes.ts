@@ -124,13 +124,13 @@ export const CODE_GROUPS = {
     'restore-nothing-to-do': ['There is no restore to continue, to undo or to join.', 'Run `restore` for a diagnosis.'],
     'restore-no-etcd': ['No etcd is set up on this machine.', 'Run it on a control-plane node, or see [Restore](restore.md).'],
     'restore-layout-unsupported': ["This node's etcd is set up in a way that the restore cannot change safely.", 'Use `--into DIR`, and swap the data manually.'],
-    'restore-node-misconfigured': ["A manifest, unit or mount on this node would break the restore's next steps.", 'Correct it as the message says, and repeat the command.'],
+    'restore-node-misconfigured': ["A manifest, unit, mount or TLS setting on this node would break the restore's next steps.", 'Correct it as the message says, and repeat the command.'],
     'restore-needs-root': ["Only root can restore a node's etcd.", 'Use sudo, or run the image with `--user 0`.'],
     'restore-needs-etcdutl': ['etcdutl is missing or too old.', 'Install it, or use the image.'],
     'restore-step-failed': ['A step of the restore failed. The old data is kept.', 'Fix the cause and repeat the command, or run `restore --undo`.'],
     'restore-not-ready': ['etcd or the API server did not become ready, or no cluster was found to join.', 'Read its log, fix the cause, and repeat the command.'],
     'restore-not-verified': ['The restored etcd does not match the backup.', 'Run `restore --undo`, and use another backup.'],
-    'restore-second-cluster': ['Other nodes run a writable cluster, so starting etcd here would make two.', 'Stop them with `restore --join`, or join them from here.'],
+    'restore-second-cluster': ['Other nodes run a writable cluster, so starting etcd here would make two.', 'To keep that cluster, run `restore --undo` here. To replace it, follow the message.'],
   },
 } as const satisfies Record<string, Record<string, Row>>;
 

@@ -32,7 +32,7 @@ const EXIT_CODES = {
 export type FailureKind = keyof typeof EXIT_CODES;
 
 /** The signals that end a run early: 128 and the number of the signal, as a shell reports them. */
-const SIGNAL_EXIT_CODES = { SIGTERM: 143, SIGINT: 130 };
+const SIGNAL_EXIT_CODES = { SIGTERM: 143, SIGINT: 130, SIGHUP: 129 };
 export type EndSignal = keyof typeof SIGNAL_EXIT_CODES;
 
 /** The exit code for whatever ended a run early. */
@@ -97,7 +97,7 @@ export class Failure extends ExplainedError {
 export const isFailure = (error: unknown, kind: FailureKind): error is Failure =>
   error instanceof Failure && error.kind === kind;
 
-/** The reason of the abort signal when SIGTERM or SIGINT ends the run. */
+/** The reason of the abort signal when a signal ends the run. */
 export class Interrupted extends Failure {
   readonly signal: EndSignal;
 

@@ -48,6 +48,11 @@ function restart(args: readonly string[], env: NodeJS.ProcessEnv): void {
 const hangup = new AbortController();
 const nodeState = process.env['ETCD_UPKEEP_NODE'];
 if (nodeState !== undefined) process.on('SIGHUP', () => hangup.abort());
+// A restore may have to stop the etcd that it has just started.
+else if (process.argv.includes('restore')) {
+  process.on('SIGHUP', () => interruption.abort(new Interrupted('SIGHUP')));
+  process.stderr.on('error', () => undefined); // the terminal is gone
+}
 if (nodeState !== undefined && process.env['ETCD_UPKEEP_NODE_LOADED'] === undefined) {
   const { loadNodeEnvironment } = await import('./node/environment.ts');
   try {

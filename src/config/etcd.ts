@@ -169,6 +169,8 @@ interface TlsConfig {
   readonly ca?: Buffer | undefined;
   readonly cert?: Buffer | undefined;
   readonly key?: Buffer | undefined;
+  /** Other names of the server. Its certificate may have one of them instead of the endpoint's host. */
+  readonly aliases?: readonly string[];
 }
 
 /** Reads the PEM files and checks that they fit together. */

@@ -257,7 +257,7 @@ function explainedError(code: EtcdErrorCode, text: string, cause: unknown): Etcd
  * Removes gRPC's boilerplate (`No connection established. Last error: `, dates), Node's advice to its own users, and OpenSSL's
  * boilerplate (`405A:error:0A000418:SSL routines:ssl3_read_bytes:REASON:../file.c:918:SSL alert ...`).
  */
-function stripBoilerplate(text: string): string {
+export function stripBoilerplate(text: string): string {
   return text
     .replace(/^No connection established\. Last error: (?:Error: )?/, '')
     .replace(/\.? ?Resolution note:.*$/s, '')

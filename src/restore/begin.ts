@@ -8,6 +8,7 @@ import { DAY_MS } from '../util/async.ts';
 import { formatAge } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { describeNodeStore } from './backups.ts';
+import { checkClusterAccess } from './cluster/client.ts';
 import { parseHost } from './cluster/peers.ts';
 import { checkVersion } from './cluster/join.ts';
 import { listReplaced } from './cluster/records.ts';
@@ -39,11 +40,13 @@ import {
   toPeer,
 } from './plan/members.ts';
 import { describeBackupPlan, describeJoinPlan, describeRecoveryPlan, listNextSteps } from './plan/text.ts';
-import { checkCertificates, checkRequirements, planRestore } from './preflight/checks.ts';
+import { checkCertificates } from './preflight/certificates.ts';
+import { checkRequirements, planRestore } from './preflight/checks.ts';
 import {
   addUnlistedPeers,
   checkForNewerData,
   diagnose,
+  examineOutage,
   findReasonToLeave,
   readPeerRevisions,
   waitForRestoreToBegin,
@@ -64,12 +67,12 @@ export async function beginRestore(
   const named = given.host === undefined ? undefined : [parseHost(given.host, target.member)];
   const known = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
   const isBare = !hasSource(given) && !given.yes && canPrompt(context);
-  const surveyed = isBare ? await addUnlistedPeers(target, known) : known;
+  const surveyed = await examineOutage(target, isBare ? await addUnlistedPeers(target, known) : known);
   const mayAdviseJoin = isBare || !(given.join || ticket || given.replaceHealthy);
   const found = mayAdviseJoin ? await checkForNewerData(target, surveyed, context) : surveyed;
-  const { lostData, ...remedy } = isBare ? await proposeRemedy(target, found, given, context) : {};
+  const { isBroken, ...remedy } = isBare ? await proposeRemedy(target, found, given, context) : {};
   const chosen = { ...given, ...remedy };
-  const diagnosis = { ...found, isHealthy: found.isHealthy && !lostData };
+  const diagnosis = { ...found, isHealthy: found.isHealthy && !isBroken };
   if (chosen.join || ticket) return target.record(await planJoin(target, diagnosis, chosen, context, ticket));
   if (!given.replaceHealthy) refuseHealthy(diagnosis);
   refuseLinkedData(target);
@@ -119,10 +122,9 @@ async function planBackup(
       (files?.text ?? '') +
       describeSurvivor(diagnosis, best, plan.revision) +
       (which === 'latest' ? describeOldBackup(target, snapshot, now) : '') +
-      (which === 'latest' || given.before ? describeNodeStore(target.node.root, context) : '') +
-      (given.caveat ?? ''),
+      (which === 'latest' || given.before ? describeNodeStore(target.node.root, context) : ''),
   );
-  if (!given.yes) await confirm(context, target);
+  await confirmPlan(target, first, given, context);
 
   await unpackFiles(target.node.root, files?.files ?? plan.files);
   const member = createMemberSettings(target, diagnosis, plan.knownIds, now);
@@ -208,7 +210,8 @@ async function planRecovery(
 ): Promise<Journal> {
   const { data, work } = target;
   const now = new Date();
-  const own = given.proposedData ?? (await findRecoverableData(target, diagnosis.isHealthy));
+  const own =
+    given.proposedData ?? diagnosis.outage?.own ?? (await findRecoverableData(target, diagnosis.isHealthy));
   if (typeof own === 'string') throw unrecoverableError(target, own, 'Use another member, or a backup');
   // The flag promises the writes in the WAL. Only a proposal, which has compared the backups, leaves them out.
   if (!own.wal && !given.proposedData && (!diagnosis.own.data || countPendingEntries(diagnosis.own.data) > 0))
@@ -222,8 +225,8 @@ async function planRecovery(
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
   await checkCertificates(target, now);
   await checkFree(data, await measureRecovery(join(data, DATA), own));
-  context.print(describeRecoveryPlan(target, diagnosis, own, new Date()) + (given.caveat ?? ''));
-  if (!given.yes) await confirm(context, target);
+  context.print(describeRecoveryPlan(target, diagnosis, own, new Date()));
+  await confirmPlan(target, diagnosis, given, context);
   return {
     ...createJournal(diagnosis, `the data of ${target.member.name}`, listNextSteps(target, diagnosis)),
     method: 'from-member',
@@ -259,12 +262,24 @@ async function planJoin(
     throw expiredTicketError(doubt);
   if (diagnosis.healthyCluster !== undefined) await checkVersion(target, diagnosis.healthyCluster);
   await checkCertificates(target, new Date());
+  if (diagnosis.healthyCluster !== undefined) await checkClusterAccess(target, diagnosis.healthyCluster);
   await checkFree(data, estimateNewDataBytes(0));
   context.print(describeJoinPlan(target, diagnosis));
-  if (!given.yes) await confirm(context, target);
+  await confirmPlan(target, diagnosis, given, context);
   if (waitsForRestore) await waitForRestoreToBegin(target, diagnosis);
   const backup = ticket?.backup ?? `${member.name} from its peers`;
   return { ...createJournal(diagnosis, backup, []), method: 'join', phase: 'stop', ...fields };
+}
+
+/** Prints the reasons to say no last, so that they are next to the question. */
+async function confirmPlan(
+  target: Target,
+  { outage }: Diagnosis,
+  { caveat, yes }: RestoreArguments & Remedy,
+  context: CommandContext,
+): Promise<void> {
+  context.print((caveat ?? '') + (outage?.text ?? ''));
+  if (!yes) await confirm(context, target);
 }
 
 function createJournal({ hasData, peers }: Diagnosis, backup: string, afterwards: string[]) {

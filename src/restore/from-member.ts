@@ -8,7 +8,7 @@ import type { RecoverableData } from './data/member-data.ts';
 import { findRecoverableData, locateSnapFile } from './data/recoverable.ts';
 import { copyOwnership, DATA, NEW, swapData } from './data/swap.ts';
 import { copyWalForReplay, readWal } from './data/wal.ts';
-import { startEtcd, stopControlPlane } from './host/control-plane.ts';
+import { startEtcdOrStop, stopControlPlane } from './host/control-plane.ts';
 import type { Journal, RestoreJournal } from './journal.ts';
 import { replayWithReset } from './k3s.ts';
 import { chooseRevision, estimateNewDataBytes } from './plan/backup.ts';
@@ -92,7 +92,7 @@ export async function replayWal(target: Target, journal: RestoreJournal, waitMs:
   await swapData(target, journal);
   note('starting etcd on the copy');
   if (k3s) return replayWithReset(target, k3s, journal);
-  await startEtcd(target, undefined, `Then run the same command again. ${BACKUP_ADVICE}`);
+  await startEtcdOrStop(target, undefined, `Then run the same command again. ${BACKUP_ADVICE}`);
   await stopControlPlane(target);
 }
 

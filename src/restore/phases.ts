@@ -14,7 +14,14 @@ import { verifyMember } from './cluster/verify.ts';
 import { buildData, findEtcdutlProblem } from './data/etcdutl.ts';
 import { copyOwnership, swapData } from './data/swap.ts';
 import { prepareReplay, replayWal, saveOwnData } from './from-member.ts';
-import { describeStop, startAll, startApiServer, startEtcd, stopControlPlane } from './host/control-plane.ts';
+import {
+  describeStop,
+  startAll,
+  startApiServer,
+  startEtcd,
+  startEtcdOrStop,
+  stopControlPlane,
+} from './host/control-plane.ts';
 import { checkEtcdHealth, type Health } from './host/health.ts';
 import {
   type JoinJournal,
@@ -27,7 +34,12 @@ import {
 import { finishJoin, prepareReset, resetCluster } from './k3s.ts';
 import { outdateKeys, resetKeyTimes, saveKeys } from './k3s-keys.ts';
 import { refusalError } from './plan/errors.ts';
-import { describeWritableClusters, writableClusterError } from './plan/phases.ts';
+import {
+  describeWritableClusters,
+  listPeers,
+  refuseReturnedCluster,
+  writableClusterError,
+} from './plan/phases.ts';
 import type { Target } from './target.ts';
 
 /** A journal of format 1 restores all members at once. */
@@ -157,10 +169,13 @@ async function startFirstMember(target: Target, journal: RestoreJournal): Promis
     const writable = await findWritableClusters(target, journal);
     if (writable.length === 0) return;
     await stopControlPlane(target);
+    refuseReturnedCluster(journal, writable);
     throw writableClusterError(describeWritableClusters(writable, await announceRestore(target, writable)));
   };
   await refuseWritableClusters();
-  await startEtcd(target, async () => {
+  // With format 1, this member has no quorum by itself.
+  const start = journal.format > 1 && listPeers(journal).length > 0 ? startEtcdOrStop : startEtcd;
+  await start(target, async () => {
     const health = await checkServing(target);
     const needsPeers = !health.isHealthy && journal.format === 1 && journal.ticket !== undefined;
     if (health.isHealthy || needsPeers) await refuseWritableClusters();
@@ -178,7 +193,8 @@ async function startLearner(target: Target, journal: JoinJournal): Promise<void>
 /** Days can pass between the verification and --accept. @throws Failure `step` if etcd is no longer healthy */
 async function requireHealth(target: Target): Promise<void> {
   const problem = await waitForPeers({ ...target, isInteractive: false }, ELECTION_MS, async () => {
-    const { isHealthy, detail } = await checkEtcdHealth(target.node, target.member, target.signal);
+    const { isHealthy, detail, failure } = await checkEtcdHealth(target);
+    if (failure === 'rejected') return `the connection to etcd on this node fails (${detail})`;
     return isHealthy ? undefined : `etcd on this node is not healthy (${detail})`;
   });
   if (problem !== undefined)
@@ -190,7 +206,7 @@ async function requireHealth(target: Target): Promise<void> {
 }
 
 /** Whether etcd responds. An alarm is left to `verifyMember`, which clears it or reports it. */
-async function checkServing({ node, member, signal }: Target): Promise<Health> {
-  const health = await checkEtcdHealth(node, member, signal);
+async function checkServing(target: Target): Promise<Health> {
+  const health = await checkEtcdHealth(target);
   return { ...health, isHealthy: health.isHealthy || health.detail.includes('ALARM') };
 }

@@ -4,8 +4,7 @@ import type { CommandContext } from '../cli/output.ts';
 import { canPrompt } from '../cli/prompt.ts';
 import { ConfigurationError } from '../config/environment.ts';
 import { loadEtcdAccess } from '../config/settings.ts';
-import { EXIT, Failure } from '../errors.ts';
-import type { EtcdAccess } from '../etcd/admin.ts';
+import { EXIT, Failure, toDiagnostic } from '../errors.ts';
 import { formatWhen } from '../util/format.ts';
 import { exists, getSystemCode } from '../util/fs.ts';
 import type { RestoreArguments } from './arguments.ts';
@@ -26,7 +25,7 @@ import { runPhases } from './phases.ts';
 import { refuseForceNewCluster } from './plan/diagnosis.ts';
 import { refusalError, stepError } from './plan/errors.ts';
 import { isSameMember, listOthers, type Peer, toPeer } from './plan/members.ts';
-import { formatJoinCommand, listPeers } from './plan/phases.ts';
+import { formatJoinCommand, listPeers, refuseReturnedCluster } from './plan/phases.ts';
 import { formatNames } from './plan/text.ts';
 import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
 import { reportProgress } from './progress.ts';
@@ -96,16 +95,18 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
     waitMs: given.start && hasSource(given) ? SCRIPT_WAIT_MS : START_WAIT_MS,
     accept: given.accept || given.yes,
   }).catch((error: unknown) => {
-    note('To continue, run the same command again. To go back to the old data: etcd-upkeep restore --undo');
+    // That error has its own advice, whose order matters.
+    if (toDiagnostic(error).code !== 'restore-second-cluster')
+      note('To continue, run the same command again. To go back to the old data: etcd-upkeep restore --undo');
     throw error;
   });
   print(await describeResult(target, result));
 }
 
 /** Loads the etcd settings. Wrong ones must not prevent a restore: the node has certificates of its own. */
-function loadAccess({ env, note }: CommandContext): EtcdAccess {
+function loadAccess({ env, note }: CommandContext): Target['access'] {
   try {
-    return loadEtcdAccess(env);
+    return { ...loadEtcdAccess(env), endpoints: env['ETCDCTL_ENDPOINTS'] };
   } catch (error) {
     if (!(error instanceof ConfigurationError)) throw error;
     note(`ignoring the ETCDCTL_ variables, and using this node's certificates: ${error.lines[1]}`);
@@ -143,7 +144,9 @@ async function findUnfinished(
   }
   refuseForceNewCluster(target.member, listPeers(journal).length > 0);
   context.note(`continuing the restore of ${backup} (started ${formatWhen(startedAt)})`);
-  return journal;
+  return given.replaceHealthy && journal.method !== 'join'
+    ? target.record({ ...journal, replacesQuorum: true })
+    : journal;
 }
 
 /** Checks whether the member has failed again, or its cluster is being replaced. */
@@ -235,7 +238,9 @@ async function describePause(target: Target, journal: Journal): Promise<string> 
     'When etcd is stopped on all of them, run this on each one, this one too: etcd-upkeep restore --start\n';
   if (journal.method === 'join' || journal.ticket === undefined)
     return `${stopped} They come from the first node.\n${start}`;
-  const command = await announceRestore(target, await findWritableClusters(target, journal));
+  const writable = await findWritableClusters(target, journal);
+  refuseReturnedCluster(journal, writable);
+  const command = await announceRestore(target, writable);
   return `${stopped} Without a terminal, it does not start by itself. If you have not yet, run this on ${formatNames(listOthers(target.member, listPeers(journal)))}:
 
   etcd-upkeep restore --ticket ${encodeTicket(journal.ticket)} --yes

@@ -21,8 +21,8 @@ export interface Target extends ControlPlane, RestoreLock {
   home: string;
   /** The restore's own directory. */
   work: string;
-  /** The certificate and password for etcd that the environment gives. */
-  access: EtcdAccess;
+  /** The certificate, password and endpoints for etcd that the environment gives. */
+  access: EtcdAccess & { endpoints?: string | undefined };
   /** Whether a person watches in a terminal. Then the command waits for other nodes without a timeout. */
   isInteractive: boolean;
   /** Prints a line of progress. */

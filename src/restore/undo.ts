@@ -25,6 +25,8 @@ import {
   startEtcd,
   stopControlPlane,
 } from './host/control-plane.ts';
+import { checkEtcdHealth } from './host/health.ts';
+import { unverifiableError } from './plan/errors.ts';
 import { exists, listDirectory } from '../util/fs.ts';
 import { type Journal, readJournal, removeTempFiles, removeWork } from './journal.ts';
 import { finishJoin, removeTombstone } from './k3s.ts';
@@ -67,6 +69,8 @@ export async function undo(
   const journal = await findUndoable(target);
   if (journal === undefined)
     throw new Failure('configuration', 'restore-nothing-to-do', 'there is no restore on this node to undo');
+  const { failure, detail } = await checkEtcdHealth(target);
+  if (failure === 'rejected') throw unverifiableError(detail);
   const isInUse = !yes && journal.phase === 'look' && (await isAcceptedElsewhere(target));
   if (isInUse)
     context.print(

@@ -26,7 +26,7 @@ export const IMAGES = {
   image: KUBEADM_ETCD,
   tags: { [KUBEADM_ETCD]: ETCD, [RELEASED_IMAGE]: IMAGE },
 };
-/** Headings of docs/restore.md. */
+/** Headings of docs/restore.md and docs/restore-by-hand.md. */
 export const AFTER = 'After the restore';
 export const UNPACK = 'Unpack the backup';
 export const BUILD = 'Build the new data';

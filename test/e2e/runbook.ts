@@ -1,7 +1,5 @@
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { read } from '../support/docs/pages.ts';
 import type { Host } from '../support/kubernetes/network.ts';
-import { REPOSITORY } from '../support/util/repository.ts';
 
 /** A page's blocks of commands, to be run as they stand. */
 export interface Runbook {
@@ -28,11 +26,9 @@ interface RunbookOptions {
 }
 
 /** @param path what comes first on the PATH of the machines */
-export async function readRunbook(
-  path: string,
-  { page = 'docs/restore.md', env = {} }: RunbookOptions = {},
-): Promise<Runbook> {
-  const blocks = parseBlocks(await readFile(join(REPOSITORY, page), 'utf8'));
+export async function readRunbook(path: string, { page, env = {} }: RunbookOptions = {}): Promise<Runbook> {
+  const pages = page ? [page] : ['docs/restore.md', 'docs/restore-by-hand.md'];
+  const blocks = parseBlocks(pages.map(read).join('\n'));
   const variables = Object.entries({ ...env, PATH: `${path}:${process.env.PATH}` }).map(
     ([name, value]) => `${name}=${value}`,
   );
@@ -43,11 +39,12 @@ export async function readRunbook(
     { edit = (script) => script }: How = {},
   ): Promise<string> {
     const scripts = blocks.get(heading);
-    if (scripts === undefined) throw new Error(`${page} has no commands below "${heading}"`);
+    if (scripts === undefined) throw new Error(`${pages.join()} has no commands below "${heading}"`);
     const printed: string[] = [];
     for (const script of scripts) {
       const output = await host.inside('env', ...variables, 'bash', '-c', `exec 2>&1\n${edit(script)}`);
-      if (!output.endsWith('--- done\n')) throw new Error(`this does not end as ${page} says:\n${output}`);
+      if (!output.endsWith('--- done\n'))
+        throw new Error(`this does not end as ${pages.join()} says:\n${output}`);
       printed.push(output);
     }
     return printed.join('');

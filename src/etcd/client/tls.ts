@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { getCACertificates } from 'node:tls';
+import { checkServerIdentity, getCACertificates } from 'node:tls';
 import type { Config } from '../../config/config.ts';
 
 export type TlsSettings = Config['etcd']['tls'];
@@ -10,6 +10,7 @@ interface TlsOptions {
   cert?: Buffer;
   key?: Buffer;
   servername: string;
+  checkServerIdentity?: typeof checkServerIdentity;
   rejectUnauthorized: true;
 }
 
@@ -21,10 +22,18 @@ export function buildTlsOptions(endpoint: string | URL, tls: TlsSettings): TlsOp
     ...(tls?.key && { key: tls.key }),
     // An IP address must not be sent as a server name (RFC 6066). The certificate is still checked against it.
     servername: extractIpAddress(endpoint) ? '' : new URL(endpoint).hostname,
+    ...(tls?.aliases && { checkServerIdentity: acceptAliases(tls.aliases) }),
     // Without it NODE_TLS_REJECT_UNAUTHORIZED=0, meant for another server, would count here too.
     rejectUnauthorized: true,
   };
 }
+
+const acceptAliases =
+  (aliases: readonly string[]): typeof checkServerIdentity =>
+  (host, certificate) =>
+    aliases.some((name) => checkServerIdentity(name, certificate) === undefined)
+      ? undefined
+      : checkServerIdentity(host, certificate);
 
 /** The given CA; by default the CAs of the system and those of Node, because an image may have none. */
 const getTrustedCas = (tls: TlsSettings): Buffer =>

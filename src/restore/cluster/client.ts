@@ -1,7 +1,9 @@
-import { AdminClient, type EtcdAccess } from '../../etcd/admin.ts';
+import { AdminClient } from '../../etcd/admin.ts';
 import { ignoreEtcdError } from '../../etcd/errors.ts';
 import { poll } from '../../util/async.ts';
-import { probeEndpoint, readTls } from '../host/health.ts';
+import { chooseAccess } from '../host/access.ts';
+import { unverifiableError } from '../plan/errors.ts';
+import { probeEtcd } from '../host/health.ts';
 import type { Target } from '../target.ts';
 import { hasQuorum, listClientUrls, type RunningCluster } from '../plan/members.ts';
 
@@ -15,7 +17,7 @@ export async function withClient<T>(
   work: (client: AdminClient) => Promise<T>,
   timeoutMs?: number,
 ): Promise<T> {
-  using client = await AdminClient.connect(urls, await chooseAccess(target), target.signal, timeoutMs);
+  using client = await AdminClient.connect(urls, await chooseAccess(target, urls), target.signal, timeoutMs);
   return await work(client);
 }
 
@@ -34,19 +36,6 @@ export const tryWrite = async (
 ): Promise<boolean> =>
   (await tryWithClient(target, urls, (client) => write(client).then(() => true))) ?? false;
 
-/** Takes the client certificate of the environment, otherwise the API server's, otherwise etcd's own. */
-async function chooseAccess({ access, node, pods, member }: Target): Promise<EtcdAccess> {
-  const server = pods.get('kube-apiserver');
-  const [ca, cert, key] = ['cafile', 'certfile', 'keyfile'].map((name) => {
-    const path = server?.getFlag(`etcd-${name}`);
-    return path && server?.toHostPath(path);
-  });
-  const onNode = access.tls?.cert
-    ? {}
-    : await readTls(node, ca && cert && key ? { ca, cert, key } : member.tls);
-  return { ...access, tls: { ...access.tls, ...onNode } };
-}
-
 /** How long an election may take. If the broken member was the leader, the others report no leader meanwhile. */
 const ELECTION_MS = 10_000;
 const POLL_MS = 500;
@@ -61,17 +50,26 @@ export async function isHealthyCluster(
   electionMs = ELECTION_MS,
 ): Promise<boolean> {
   if (!hasQuorum(cluster)) return false;
-  const { ca, cert, key } = (await chooseAccess(target)).tls ?? {};
-  const tls = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
   for await (const _ of poll({ timeoutMs: electionMs, pauseMs: POLL_MS, signal: target.signal })) {
-    const responses = await Promise.all(
-      listClientUrls(cluster).map((url) =>
-        probeEndpoint(`${url}/health?exclude=NOSPACE`, tls, target.signal),
-      ),
-    );
+    const responses = await probeCluster(target, cluster);
     const problems = responses.filter(({ text }) => text.includes('"health":"false"'));
     if (problems.length === 0 || responses.some(({ status }) => status === 200)) return true;
     if (problems.some(({ text }) => text.includes('"ALARM'))) break;
   }
   return false;
+}
+
+async function probeCluster(target: Target, cluster: RunningCluster) {
+  const urls = listClientUrls(cluster);
+  const { tls } = await chooseAccess(target, urls);
+  return Promise.all(urls.map((url) => probeEtcd(url, [tls], target.signal)));
+}
+
+/** @throws Failure `refused` if every member rejects the connections that a join needs */
+export async function checkClusterAccess(target: Target, cluster: RunningCluster): Promise<void> {
+  const urls = listClientUrls(cluster);
+  if (await tryWithClient(target, urls, async () => true)) return;
+  const probes = await probeCluster(target, cluster);
+  if (probes[0] && probes.every(({ failure }) => failure === 'rejected'))
+    throw unverifiableError(`${urls[0]}: ${probes[0].text}`);
 }

@@ -10,6 +10,7 @@ import {
   describeWritableClusters,
   formatJoinCommand,
   listPeers,
+  refuseReturnedCluster,
   writableClusterError,
   selectWritableClusters,
 } from '../plan/phases.ts';
@@ -43,6 +44,7 @@ export async function waitForOldCluster(
   const missing = await waitForPeers(target, timeoutMs, async () => {
     const writable = await findWritableClusters(target, journal);
     if (writable.length === 0) return undefined;
+    refuseReturnedCluster(journal, writable);
     const clusters = writable.map(({ id }) => `${id}`).join();
     // An undo on another node removes the notice, although this node still waits.
     if (clusters !== announced.clusters || (await isNoticeMissing(target, writable)))

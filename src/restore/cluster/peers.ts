@@ -16,7 +16,8 @@ import {
   type RunningCluster,
   toPeer,
 } from '../plan/members.ts';
-import { readTls, sendGet } from '../host/health.ts';
+import { readTls } from '../host/access.ts';
+import { EXIT_MS, sendGet } from '../host/health.ts';
 import type { Target } from '../target.ts';
 import type { LocalMember } from '../host/member.ts';
 import { argumentError } from '../plan/errors.ts';
@@ -79,7 +80,7 @@ export async function surveyPeers(target: Target, peers: readonly Peer[]): Promi
   };
 }
 
-async function requestMembers(target: Target, url: string): Promise<PeerResponse> {
+async function requestMembers(target: Target, url: string, mayRetry = true): Promise<PeerResponse> {
   try {
     const { text, headers } = await getFromPeer(target, `${url}/members`, TIMEOUT_MS);
     if (headers[LISTENER_HEADER]) return { state: 'stopped', reason: `${url}: a restore listens there` };
@@ -90,7 +91,9 @@ async function requestMembers(target: Target, url: string): Promise<PeerResponse
     target.signal.throwIfAborted();
     const code = getErrorCode(error) ?? '';
     const state = code === 'ECONNREFUSED' ? 'stopped' : SILENT.includes(code) ? 'silent' : 'unknown';
-    return { state, reason: `${url}: ${formatError(error)}` };
+    if (state !== 'unknown' || !mayRetry) return { state, reason: `${url}: ${formatError(error)}` };
+    await pause(EXIT_MS, target.signal);
+    return requestMembers(target, url, false);
   }
 }
 

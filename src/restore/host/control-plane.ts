@@ -1,12 +1,13 @@
 import { join } from 'node:path';
-import { Failure } from '../../errors.ts';
+import { Failure, formatError } from '../../errors.ts';
 import { poll } from '../../util/async.ts';
-import { stepError } from '../plan/errors.ts';
+import { ACCESS_ADVICE, stepError } from '../plan/errors.ts';
 import type { Target } from '../target.ts';
 import { exists } from '../../util/fs.ts';
 import { removeContainers } from './containers.ts';
 import type { ControlPlane } from './find-control-plane.ts';
 import { checkApiServerHealth, checkEtcdHealth, type Health } from './health.ts';
+import { findFatalLine, locateLog } from './logs.ts';
 import type { Node } from './paths.ts';
 import { findLockHolder, isBoundTo, listListeners, type SocketAddress } from './processes.ts';
 import { removeRke2Pods } from './rke2-pods.ts';
@@ -28,6 +29,11 @@ const LEFTOVER_MS = 25_000;
 const KUBELET_MS = 55_000;
 const STOP_TIMEOUT_MS = 5 * 60_000;
 const START_TIMEOUT_MS = 5 * 60_000;
+/** etcd opens its ports before it reads its database, and responds afterwards. If that has lasted a while, it gets more time. */
+const LOADING_MS = 2 * 60_000;
+const LOADING_TIMEOUT_MS = 30 * 60_000;
+/** How long etcd may reject the probes. k3s replaces its certificates while it starts. */
+const REJECTED_MS = 15_000;
 const REMIND_MS = 10_000;
 
 export const describeStop = ({ member, pods }: Target): string =>
@@ -120,15 +126,50 @@ export async function startEtcd(
   target: Target,
   isReady?: () => Promise<Health>,
   advice = RETRY_ADVICE,
+  loadingTimeoutMs = START_TIMEOUT_MS,
 ): Promise<void> {
-  const { node, member, signal, note } = target;
   await launchEtcd(target);
   const checkExit = watchEtcd(target);
-  await waitFor(target, 'etcd', advice, async () => {
-    const ended = await checkExit();
-    if (ended !== undefined) note(ended);
-    return isReady?.() ?? checkEtcdHealth(node, member, signal);
-  });
+  await waitFor(
+    target,
+    'etcd',
+    advice,
+    async () => {
+      const ended = await checkExit();
+      if (ended !== undefined) target.note(ended);
+      return isReady?.() ?? checkEtcdHealth(target);
+    },
+    loadingTimeoutMs,
+  );
+}
+
+/**
+ * Like `startEtcd`, for data that is a cluster by itself. If etcd does not become ready, it is stopped again. Otherwise it could
+ * start later, when the cause is fixed and the old cluster is back too.
+ */
+export async function startEtcdOrStop(
+  target: Target,
+  isReady?: () => Promise<Health>,
+  advice?: string,
+): Promise<void> {
+  try {
+    await startEtcd(target, isReady, advice, LOADING_TIMEOUT_MS);
+  } catch (error) {
+    const { member, note } = target;
+    // After Ctrl+C, the target's signal is already aborted.
+    const stopped = await stopControlPlane({ ...target, signal: new AbortController().signal }).then(
+      () => 'was stopped again',
+      (problem: unknown) => `could not be stopped (${formatError(problem)}). Stop it`,
+    );
+    const atBoot = member.unit
+      ? ` An enabled unit also starts at boot: before a reboot, run systemctl disable ${member.unit}`
+      : '';
+    note(
+      `etcd on this node ${stopped}. Do not start it yourself: it could become a second cluster. ` +
+        `Only etcd-upkeep restore checks for the old one first.${atBoot}`,
+    );
+    throw error;
+  }
 }
 
 /**
@@ -198,18 +239,28 @@ async function waitFor(
   what: string,
   advice: string,
   probe: () => Promise<Health>,
+  loadingTimeoutMs = START_TIMEOUT_MS,
 ): Promise<void> {
   const { member, whileIdle, note, signal } = target;
   const unit = what === 'kube-apiserver' ? undefined : member.unit;
-  const log = unit === undefined ? `/var/log/pods/*_${what}-*/${what}/` : `journalctl -u ${unit}`;
+  const log = locateLog(what, unit);
   const notReadyError = (problem: string): Failure =>
     new Failure('unreachable', 'restore-not-ready', `${problem}. Check its log (${log}). ${advice}`);
+  let timeoutMs = START_TIMEOUT_MS;
   const checkUnit = unit === undefined ? undefined : watchUnit(target, unit);
 
   let remindAt = REMIND_MS;
+  let last: Pick<Health, 'failure'> & { since: number } = { since: 0 };
   for await (const { elapsedMs: now } of poll({ pauseMs: POLL_MS, signal, whileIdle })) {
-    const { isHealthy, detail, awaitsPeers } = await probe();
+    const { isHealthy, detail, awaitsPeers, failure } = await probe();
     if (isHealthy) return;
+    if (failure !== last.failure) last = { failure, since: now };
+    if (failure === 'rejected' && now - last.since > REJECTED_MS)
+      throw new Failure(
+        'unreachable',
+        'restore-not-ready',
+        `etcd has started, but the connection fails (${detail}). ${ACCESS_ADVICE}. ${advice}`,
+      );
 
     const exit = await checkUnit?.(now, awaitsPeers);
     if (exit !== undefined) throw notReadyError(exit);
@@ -217,9 +268,11 @@ async function waitFor(
       note(`waiting for ${what}: ${detail}`);
       remindAt = now + REMIND_MS;
     }
-    if (now > START_TIMEOUT_MS)
-      throw notReadyError(
-        `${what} did not become ready within ${START_TIMEOUT_MS / 60_000} minutes: ${detail}`,
-      );
+    if (failure === 'timeout' && now - last.since > LOADING_MS) timeoutMs = loadingTimeoutMs;
+    if (now <= timeoutMs) continue;
+    const line = what === 'etcd' ? await findFatalLine(target) : '';
+    throw notReadyError(
+      `${what} did not become ready within ${timeoutMs / 60_000} minutes: ${line || detail}`,
+    );
   }
 }

@@ -1,9 +1,10 @@
-import { readFile } from 'node:fs/promises';
 import { formatError } from '../../errors.ts';
+import { buildTlsOptions, type TlsSettings } from '../../etcd/client/tls.ts';
+import { stripBoilerplate } from '../../etcd/errors.ts';
+import { pause } from '../../util/async.ts';
 import { readBounded } from '../../util/bounded.ts';
-import { createAgents, sendRequest } from '../../util/http.ts';
-import type { LocalMember } from './member.ts';
-import type { Node } from './paths.ts';
+import { createAgents, isConnectError, sendRequest } from '../../util/http.ts';
+import { type AccessSource, chooseAccess, listAliases, readTls } from './access.ts';
 import { toConnectHost } from './processes.ts';
 import { readBindAddress, type StaticPod } from './static-pods.ts';
 
@@ -16,6 +17,17 @@ export interface Health {
   detail: string;
   /** Set if another node has to act before this one can become healthy. */
   awaitsPeers?: boolean;
+  failure?: ProbeFailure | undefined;
+}
+
+/** Why a probe got no response. `rejected`, such as a TLS error, says nothing about the server's health. */
+type ProbeFailure = 'closed' | 'timeout' | 'rejected';
+
+/** If there is no response, `status` is 0 and `text` is the reason. */
+interface Probe {
+  status: number;
+  text: string;
+  failure?: ProbeFailure;
 }
 
 interface Tls {
@@ -47,48 +59,65 @@ export async function sendGet(url: string, tls: Tls, { timeoutMs, maxBytes, ...r
   }
 }
 
-/** Requests a health endpoint. If there is no response, `status` is 0 and `text` is the reason. */
-export async function probeEndpoint(
-  url: string,
-  tls: Tls,
-  signal: AbortSignal,
-): Promise<{ status: number; text: string }> {
+/** Requests a health endpoint. */
+export async function probeEndpoint(url: string, tls: Tls, signal: AbortSignal): Promise<Probe> {
   try {
     return await sendGet(url, tls, { timeoutMs: TIMEOUT_MS, maxBytes: MAX_BYTES, signal });
   } catch (error) {
     signal.throwIfAborted();
-    const isTimeout = error instanceof Error && error.name === 'AbortError';
-    return { status: 0, text: isTimeout ? `no response within ${TIMEOUT_MS / 1000} s` : formatError(error) };
+    if (error instanceof Error && error.name === 'AbortError')
+      return { status: 0, text: `no response within ${TIMEOUT_MS / 1000} s`, failure: 'timeout' };
+    const text = stripBoilerplate(formatError(error));
+    return { status: 0, text, failure: isConnectError(error) ? 'closed' : 'rejected' };
   }
 }
 
-export const readTls = async (node: Node, files: LocalMember['tls']): Promise<Tls> =>
-  files === undefined
-    ? {}
-    : {
-        ca: await readFile(node.toLocalPath(files.ca)),
-        cert: await readFile(node.toLocalPath(files.cert)),
-        key: await readFile(node.toLocalPath(files.key)),
-      };
-
 /** Checks that this node's etcd has a leader, and no alarm except NOSPACE. */
-export async function checkEtcdHealth(
-  node: Node,
-  { metricsUrls, clientUrls, tls }: LocalMember,
+export async function checkEtcdHealth(target: AccessSource & { signal: AbortSignal }): Promise<Health> {
+  const { node, member, signal } = target;
+  const own = { ...(await readTls(node, member.tls)), aliases: listAliases(target) };
+  const chosen = await chooseAccess(target, member.clientUrls).catch(() => undefined);
+  const probes: (Probe & { url: string })[] = [];
+  for (const url of [...member.metricsUrls, ...member.clientUrls]) {
+    const probe = await probeEtcd(url, [chosen?.tls ?? own, own], signal);
+    if (probe.status === 200)
+      return { isHealthy: probe.text.includes('"health":"true"'), detail: probe.text };
+    probes.push({ ...probe, url });
+  }
+
+  const find = (failure?: ProbeFailure) => probes.find((one) => one.failure === failure);
+  // etcd opens its client ports first, and an address that the node has lost can time out.
+  const closed = probes.slice(member.metricsUrls.length).find(({ failure }) => failure === 'closed');
+  const found =
+    find(undefined) ?? (find('timeout') ? (closed ?? find('timeout')) : (find('rejected') ?? closed));
+  return {
+    isHealthy: false,
+    detail: found ? `${found.url}: ${found.text}` : 'it has no address',
+    failure: found?.failure,
+  };
+}
+
+/** An etcd that exits also ends a connection. After this time, its port is closed. */
+export const EXIT_MS = 250;
+
+/** Requests etcd's health. If the connection is rejected, it tries the second certificate, and then the first one again. */
+export async function probeEtcd(
+  url: string,
+  [first, second = first]: TlsSettings[],
   signal: AbortSignal,
-): Promise<Health> {
-  const files = await readTls(node, tls);
-  let detail = 'it has no address';
-  for (const url of [...metricsUrls, ...clientUrls]) {
-    const { status, text } = await probeEndpoint(
+): Promise<Probe> {
+  const send = (tls: TlsSettings): Promise<Probe> =>
+    probeEndpoint(
       `${url}/health?exclude=NOSPACE`,
-      url.startsWith('https:') ? files : {},
+      url.startsWith('https:') ? buildTlsOptions(url, tls) : {},
       signal,
     );
-    if (status === 200) return { isHealthy: text.includes('"health":"true"'), detail: text };
-    detail = `${url}: ${text}`;
+  for (const tls of [first, second]) {
+    const probe = await send(tls);
+    if (probe.failure !== 'rejected') return probe;
   }
-  return { isHealthy: false, detail };
+  await pause(EXIT_MS, signal);
+  return send(first);
 }
 
 /** Returns the URL of this node's API server. Its advertised address can be a virtual IP that leads to another node. */

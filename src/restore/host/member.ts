@@ -27,6 +27,8 @@ export interface LocalMember {
   dataDir: string;
   /** The URLs at which this node reaches the member's client API. */
   clientUrls: string[];
+  /** The client URLs that it advertises, separated by commas. They can lead to a load balancer. */
+  advertisedUrls?: string;
   /** Further URLs that serve `/health`. */
   metricsUrls: string[];
   tls?: TlsFiles;
@@ -88,6 +90,7 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
   const peers = listUrls('listen-peer-urls', DEFAULT_PEER_URL);
   const sockets = [...clients, ...metrics, ...peers].map(({ host, port }) => ({ host, port }));
   const peerUrls = (read('initial-advertise-peer-urls') ?? DEFAULT_PEER_URL).replaceAll(' ', '');
+  const advertisedUrls = read('advertise-client-urls', true);
   const token = read('initial-cluster-token');
   const [tls, peerTls] = [readTlsFiles(''), readTlsFiles('peer-')];
   return {
@@ -96,6 +99,7 @@ export async function readMember(node: Node, launch: Launch): Promise<LocalMembe
     dataDir,
     clientUrls: clients.map(toConnectUrl),
     metricsUrls: metrics.map(toConnectUrl),
+    ...(advertisedUrls && { advertisedUrls }),
     ...(tls && { tls }),
     ...(peerTls && { peerTls }),
     initialCluster:
@@ -129,8 +133,8 @@ export interface Launch extends Command {
   locate: (path: string) => string | undefined;
 }
 
-/** Returns a setting by the name of its flag. Undefined if it is not set or empty. */
-type ReadSetting = (flag: string) => string | undefined;
+/** Returns a setting by the name of its flag. Undefined if it is not set or empty. An optional setting may be uncertain. */
+type ReadSetting = (flag: string, isOptional?: boolean) => string | undefined;
 
 export const uncertainError = (source: string, why: string): Failure =>
   layoutError(
@@ -152,9 +156,10 @@ async function readEtcdSettings(node: Node, launch: Launch): Promise<ReadSetting
   if (others.length > 0)
     throw uncertainError(source, 'an argument is not a flag, or is only known at run time');
   const lastFlags = new Map(flags);
-  const read: ReadSetting = (flag) => {
+  const read: ReadSetting = (flag, isOptional) => {
     const value = lastFlags.get(flag) ?? env.get(`ETCD_${flag.toUpperCase().replaceAll('-', '_')}`);
-    if (value?.includes(UNKNOWN)) throw uncertainError(source, `--${flag} is only known at run time`);
+    if (value?.includes(UNKNOWN) && !isOptional)
+      throw uncertainError(source, `--${flag} is only known at run time`);
     return value || undefined;
   };
   const configFile = read('config-file');

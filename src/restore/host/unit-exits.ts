@@ -1,5 +1,6 @@
 import { poll } from '../../util/async.ts';
 import type { Target } from '../target.ts';
+import { isFatal, quoteLine } from './logs.ts';
 
 /** A unit keeps exiting once it has exited this often, over this time. A joining k3s exits until the first server is ready. */
 const MAX_EXITS = 3;
@@ -9,9 +10,6 @@ const CHECK_MS = 1000;
 const START_MS = 10_000;
 /** How long journald may need to store the lines of a process that has exited. */
 const JOURNAL_LAG_MS = 5000;
-const MAX_LINE_LENGTH = 1000;
-/** The fatal lines of logrus, zap, capnslog, klog and the Go runtime. */
-const FATAL = /level=(?:fatal|panic)|"level":"(?:fatal|panic)"| C \| |^F\d{4} |^panic: |^fatal error: /;
 const ERROR = /level=error|"level":"error"|^Error: /;
 
 /**
@@ -82,6 +80,6 @@ async function readFatalLine(
     await read(`_SYSTEMD_UNIT=${unit}.service`, ...ofProcess.flatMap((match) => ['+', match]))
   ).split('\n');
   const line =
-    lines.findLast((one) => FATAL.test(one)) ?? lines.findLast((one) => ERROR.test(one)) ?? lines.at(-1);
-  return line?.replaceAll(/K10\w+::[^\s"]+/g, '[token]').slice(0, MAX_LINE_LENGTH) || 'it has logged nothing';
+    lines.findLast((one) => isFatal(one)) ?? lines.findLast((one) => ERROR.test(one)) ?? lines.at(-1);
+  return quoteLine(line) || 'it has logged nothing';
 }

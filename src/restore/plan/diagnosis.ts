@@ -1,5 +1,6 @@
 import { formatWhen } from '../../util/format.ts';
-import type { DataResult, RecoverableData } from '../data/member-data.ts';
+import type { DataResult, OwnData, RecoverableData } from '../data/member-data.ts';
+import type { Health } from '../host/health.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { RestorableBackup } from '../backups.ts';
 import { refusalError } from './errors.ts';
@@ -20,6 +21,10 @@ export interface Diagnosis extends PeerSurvey {
   own: DataResult;
   /** Whether etcd on this node accepts writes, or would without NOSPACE. */
   isHealthy: boolean;
+  /** What the health check saw. */
+  probe: Pick<Health, 'detail' | 'failure'>;
+  /** Set if etcd on this node is not running: its checked data, and a paragraph to print before a question. */
+  outage?: { own: OwnData; text: string };
   /** The other members. */
   peers: Peer[];
   /** A cluster that is healthy without this node. */

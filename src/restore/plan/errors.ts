@@ -17,3 +17,13 @@ export const unmovableDataError = ({ program, directory }: { program: string; di
       `${program}, and make ${directory}/db the symlink or mount point instead, with the data in its directory etcd. Then ` +
       'run the same command again',
   );
+
+export const ACCESS_ADVICE =
+  'Set ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY as for a run, and ETCDCTL_ENDPOINTS with a name in its certificate';
+
+export const unverifiableError = (detail: string): Failure =>
+  refusalError(
+    'restore-node-misconfigured',
+    `etcd is running and may be healthy, but the connection fails (${detail}), so the result could not be verified. ` +
+      `Nothing was changed. ${ACCESS_ADVICE}`,
+  );

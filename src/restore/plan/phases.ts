@@ -1,6 +1,6 @@
 import { Failure } from '../../errors.ts';
 import type { MemberData, OwnData } from '../data/member-data.ts';
-import type { Journal } from '../journal.ts';
+import type { Journal, RestoreJournal } from '../journal.ts';
 import type { MemberState } from '../../etcd/admin.ts';
 import type { WalIdentity } from '../data/wal.ts';
 import type { LocalMember } from '../host/member.ts';
@@ -88,12 +88,29 @@ export const selectWritableClusters = (
 ): RunningCluster[] =>
   clusters.filter((cluster) => cluster.id !== ownId && (format === 1 || hasQuorum(cluster)));
 
+/** Members that etcdutl has listed have a name, but no client URL until they have had a quorum. */
+const isSeparate = (members: RunningCluster['members']): boolean =>
+  members.length === 1 || members.every(({ clientUrls }) => clientUrls.length === 0);
+
+/** @throws Failure `refused` if the restore was confirmed for a cluster without a quorum, and that cluster has one again */
+export function refuseReturnedCluster(journal: RestoreJournal, writable: readonly RunningCluster[]): void {
+  // Earlier versions did not record it. But they ended the phase `wait` only when there was no quorum.
+  if (journal.replacesQuorum ?? (journal.format === 1 || journal.phase === 'wait')) return;
+  const returned = writable.find(({ members, problem }) => problem === undefined && !isSeparate(members));
+  if (returned === undefined) return;
+  throw refusalError(
+    'restore-second-cluster',
+    `the cluster on ${formatMembers(returned.running)} has come back since this restore began, and may have newer writes, so ` +
+      'etcd on this node stays stopped. To keep those writes, run etcd-upkeep restore --undo here. If etcd then does not start, ' +
+      'run etcd-upkeep restore --join here. To discard those writes, run the same command with --replace-healthy',
+  );
+}
+
 export function describeWritableClusters(writable: readonly RunningCluster[], command: string): string {
   const facts = writable.map(({ members, running, problem }) => {
     const where = formatMembers(running);
     if (problem !== undefined) return `etcd may still run on ${where}: its peer port is open (${problem})`;
-    // Members that etcdutl has listed have a name, but no client URL until they have had a quorum.
-    return members.length === 1 || members.every(({ clientUrls }) => clientUrls.length === 0)
+    return isSeparate(members)
       ? `etcd on ${where} runs its own cluster: it was restored separately, or it lost its data`
       : `etcd still runs on the old data of ${where}`;
   });

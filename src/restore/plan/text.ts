@@ -9,6 +9,7 @@ import { estimatePeakBytes, type RestorePlan } from './backup.ts';
 import { countPendingEntries, type Diagnosis } from './diagnosis.ts';
 import { listFootprint } from './footprint.ts';
 import { extractAddress, formatInitialCluster, formatMembers, type Peer, toPeer } from './members.ts';
+import { adviseOnDataDir } from './outage.ts';
 import { formatJoinCommand } from './phases.ts';
 
 /** The maximum number of names in each list. */
@@ -80,7 +81,8 @@ export function describeBackupPlan(
       `Nothing can be created until these webhooks from the backup respond: ${shorten(compared.requiredWebhooks)}`,
     foreignTokens.length > 0 &&
       `Secrets with tokens that the API server will refuse, because it has a different service account key (sa.pub): ${shorten(foreignTokens)}`,
-    plan.lostData && 'etcd on this node lost its data, and started a new cluster.',
+    plan.lostData &&
+      `etcd on this node lost its data, and started a new cluster. ${adviseOnDataDir(target.member.dataDir)}`,
     ...plan.files.map(({ path }) => `${path} will be created from the backup.`),
     ...describeConsequences(target, diagnosis, compared.isKubernetes),
   );
@@ -120,6 +122,8 @@ export const describeJoinPlan = (target: Target, diagnosis: Diagnosis): string =
       ['JOINS', `the restored or healthy cluster that it finds among ${formatMembers(diagnosis.peers)}`],
     ]),
     'This member starts without data as a learner, copies the data, and is promoted. It replaces any member with its address.',
+    diagnosis.own.members.length === 1 &&
+      `etcd on this node knows no other member, so it may have started empty. ${adviseOnDataDir(target.member.dataDir)}`,
     diagnosis.isHealthy &&
       'etcd on this node is healthy now. It joins only a cluster that replaces the current one.',
   );

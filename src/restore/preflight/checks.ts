@@ -1,4 +1,4 @@
-import { createPublicKey, type KeyObject, verify, X509Certificate } from 'node:crypto';
+import { createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseBackupName } from '../../backup/catalog.ts';
@@ -11,20 +11,20 @@ import type { ClusterMember } from '../../etcd/admin.ts';
 import { GrpcSession } from '../../etcd/grpc/session.ts';
 import { readSnapshotChunks } from '../../etcd/snapshot/chunks.ts';
 import { AGE_KEY } from '../../repository/node-directory.ts';
-import { checkFree, exists, ignoreErrors, readFreeBytes, readIfExists, writeNewFile } from '../../util/fs.ts';
+import { checkFree, exists, readFreeBytes, readIfExists, writeNewFile } from '../../util/fs.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import { tryWithClient } from '../cluster/client.ts';
 import { findEtcdutlProblem } from '../data/etcdutl.ts';
 import { readRemovedMembers, readStoredAlarms, readStoredMembers } from '../data/member-data.ts';
-import { readTls } from '../host/health.ts';
+import { chooseAccess } from '../host/access.ts';
 import { findLockHolder } from '../host/processes.ts';
 import { planToken } from '../k3s.ts';
 import * as plan from '../plan/backup.ts';
 import { estimateNewDataBytes } from '../plan/backup.ts';
 import { refuseMissingKeys } from '../plan/encryption-keys.ts';
-import { refusalError } from '../plan/errors.ts';
 import type { Snapshot } from '../source.ts';
 import type { Target } from '../target.ts';
+import { checkCertificates } from './certificates.ts';
 import { compareContents, type Compared } from './compare.ts';
 
 /** Fetches the backup, and compares it with the current data. @throws Failure if it must not be restored here */
@@ -113,41 +113,6 @@ export async function checkRequirements(names: readonly string[], context: Comma
     );
 }
 
-/** The flags of Kubernetes components that name their own certificates. */
-const CERTIFICATE_FLAGS = ['tls-cert-file', 'etcd-certfile', 'kubelet-client-certificate'];
-
-/**
- * Checks that the certificates of the control plane are valid.
- * @returns the earliest expiry; undefined if there are no certificates
- * @throws Failure `refused` if a certificate is not valid now
- */
-export async function checkCertificates(
-  { node, member, pods, k3s }: Target,
-  now: Date,
-): Promise<Date | undefined> {
-  if (k3s) return undefined; // it renews its certificates at each start
-  const paths = [...pods.values()].flatMap(({ getFlag, toHostPath }) =>
-    CERTIFICATE_FLAGS.flatMap((name) => getFlag(name) || []).map(toHostPath),
-  );
-  let earliest: Date | undefined;
-  for (const path of [member.tls?.cert, member.peerTls?.cert, ...paths]) {
-    const text = path && (await ignoreErrors(['ENOENT'], () => readFile(node.toLocalPath(path))));
-    if (!text) continue;
-    const { validFromDate, validToDate } = new X509Certificate(text);
-    if (validFromDate > now || validToDate < now)
-      throw refusalError(
-        'certificate-expiring',
-        `the certificate ${path} is valid from ${formatDay(validFromDate)} to ${formatDay(validToDate)}, but the date on ` +
-          `this node is ${formatDay(now)}: the control plane would not start again. Nothing was changed. Correct the clock, or renew the certificate ` +
-          '(kubeadm certs renew all), and run the same command again',
-      );
-    if (earliest === undefined || validToDate < earliest) earliest = validToDate;
-  }
-  return earliest;
-}
-
-const formatDay = (time: Date): string => time.toISOString().slice(0, 10);
-
 const DIAL_TIMEOUT_MS = 5000;
 const CALL_TIMEOUT_MS = 10_000;
 
@@ -182,11 +147,12 @@ async function locateCurrentDatabase(target: Target): Promise<string | undefined
   }
 }
 
-async function saveSnapshot({ node, member, signal }: Target, copy: string): Promise<void> {
+async function saveSnapshot(target: Target, copy: string): Promise<void> {
+  const { member, signal } = target;
   const [endpoint = ''] = member.clientUrls;
   const settings = {
     endpoints: [endpoint],
-    tls: isTls(endpoint) && member.tls ? await readTls(node, member.tls) : undefined,
+    tls: isTls(endpoint) ? (await chooseAccess(target, [endpoint])).tls : undefined,
     dialTimeoutMs: DIAL_TIMEOUT_MS,
     commandTimeoutMs: CALL_TIMEOUT_MS,
     discoverMembers: false,

@@ -11,11 +11,14 @@ import {
 } from '../cluster/peers.ts';
 import { hasNotice } from '../cluster/old-cluster.ts';
 import { readMemberData } from '../data/member-data.ts';
+import { findRecoverableData } from '../data/recoverable.ts';
 import { DATA } from '../data/swap.ts';
 import { exists } from '../../util/fs.ts';
 import { checkEtcdHealth } from '../host/health.ts';
+import { findFatalLine, locateLog } from '../host/logs.ts';
 import { type Diagnosis, findNewerData, findOwnCluster, type PeerRevision } from '../plan/diagnosis.ts';
-import { refusalError } from '../plan/errors.ts';
+import { refusalError, unverifiableError } from '../plan/errors.ts';
+import { describeOutage } from '../plan/outage.ts';
 import { listOtherClusters, listRunningPeers } from '../plan/join.ts';
 import {
   formatMembers,
@@ -27,17 +30,15 @@ import {
 } from '../plan/members.ts';
 import { listRestorableBackups } from '../backups.ts';
 import type { Target } from '../target.ts';
+import { checkCertificates } from './certificates.ts';
 
 /** Reads this member's data, and probes its peers. It changes nothing. @param given Replaces the search for peers. */
 export async function diagnose(target: Target, given?: readonly Peer[]): Promise<Diagnosis> {
-  const { node, member, data, signal } = target;
+  const { member, data } = target;
   const own = await readMemberData(join(data, DATA));
   const all = given ?? (await discoverPeers(target, own.members));
   const peers = listOthers(member, mergePeers(all));
-  const [{ isHealthy }, survey] = await Promise.all([
-    checkEtcdHealth(node, member, signal),
-    surveyPeers(target, peers),
-  ]);
+  const [probe, survey] = await Promise.all([checkEtcdHealth(target), surveyPeers(target, peers)]);
   const healthy = await Promise.all(survey.clusters.map((cluster) => isHealthyCluster(target, cluster)));
   const healthyCluster = survey.clusters.find((_, index) => healthy[index]);
   const state =
@@ -48,7 +49,8 @@ export async function diagnose(target: Target, given?: readonly Peer[]): Promise
     ...survey,
     hasData: await exists(join(data, DATA)),
     own,
-    isHealthy,
+    isHealthy: probe.isHealthy,
+    probe,
     peers,
     healthyCluster,
     olderRevision,
@@ -91,6 +93,23 @@ export async function checkForNewerData(
   const state = await tryWithClient(target, listClientUrls(cluster), (client) => client.readState());
   const newerData = state && findNewerData(cluster, state.revision, backups, best);
   return newerData ? { ...diagnosis, olderRevision: state.revision, newerData } : diagnosis;
+}
+
+/**
+ * Looks for other causes than the data if etcd on this node is not healthy.
+ * @throws Failure `refused` if a certificate is not valid, or if etcd rejects the probes
+ */
+export async function examineOutage(target: Target, diagnosis: Diagnosis): Promise<Diagnosis> {
+  const { dataDir, unit, isUnprovisioned } = target.member;
+  const { failure, detail } = diagnosis.probe;
+  if (diagnosis.isHealthy || isUnprovisioned) return diagnosis;
+  await checkCertificates(target, new Date());
+  if (failure === 'rejected') throw unverifiableError(detail);
+  if (failure !== 'closed') return diagnosis;
+
+  const [fatalLine, own] = [await findFatalLine(target), await findRecoverableData(target)];
+  const text = describeOutage(diagnosis, { own, dataDir, log: locateLog('etcd', unit), fatalLine });
+  return { ...diagnosis, outage: { own, text } };
 }
 
 /** The running peers with their revisions, newest first. With `onePerCluster`, only one member of each cluster is probed. */

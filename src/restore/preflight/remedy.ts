@@ -12,6 +12,7 @@ import {
 } from '../plan/diagnosis.ts';
 import { listRestorableBackups, type RestorableBackup } from '../backups.ts';
 import type { Target } from '../target.ts';
+import { tryWithClient } from '../cluster/client.ts';
 import type { OwnData } from '../data/member-data.ts';
 import { findRecoverableData } from '../data/recoverable.ts';
 import {
@@ -21,13 +22,14 @@ import {
   describeProposal,
   type Sources,
 } from '../plan/source.ts';
+import { adviseOnDataDir } from '../plan/outage.ts';
 import { findReasonToLeave, readPeerRevisions } from './diagnose.ts';
 import { pickFromList } from './pick-backup.ts';
 
 /** The arguments that carry out a remedy. */
 export interface Remedy extends Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>> {
-  /** etcd on this node is healthy only because it has started a new, empty cluster. */
-  lostData?: true;
+  /** etcd on this node only seems healthy: it has started a new, empty cluster, or it drops writes. */
+  isBroken?: boolean;
   /** The member's data, if it was compared with the other sources and is the newest. */
   proposedData?: OwnData;
   /** Why the chosen source may be the wrong one. The plan repeats it before its prompt. */
@@ -54,17 +56,41 @@ export async function proposeRemedy(
   const missed = mayHaveLostData(diagnosis) ? await tryListBackups(diagnosis, context) : [];
   if (isBehindBackups(diagnosis, missed)) {
     print(
-      'etcd on this node is healthy, but its revision is lower than that of its backups: it has lost its data.\n',
+      `etcd on this node is healthy, but its revision is lower than that of its backups: it has lost its data.\n${adviseOnDataDir(target.member.dataDir)}\n`,
     );
-    return { ...(await pickFromList(target, missed, context)), lostData: true };
+    return { ...(await pickFromList(target, missed, context)), isBroken: true };
   }
-  if (!replaceHealthy) refuseHealthy(diagnosis);
+  const isBroken = await isDroppingWrites(target, diagnosis);
+  if (!replaceHealthy && !isBroken) refuseHealthy(diagnosis);
+  return { ...(await proposeSource(target, diagnosis, replaceHealthy, context)), isBroken };
+}
 
-  const own = await findRecoverableData(target);
+const APPLY_TIMEOUT_MS = 3000;
+
+/** If its WAL is older than its database, etcd 3.5 reports that it is healthy, but takes each new entry for an applied one. */
+async function isDroppingWrites(target: Target, { isHealthy, healthyCluster }: Diagnosis): Promise<boolean> {
+  if (!isHealthy || healthyCluster) return false;
+  if (await tryWithClient(target, target.member.clientUrls, (client) => client.readState(), APPLY_TIMEOUT_MS))
+    return false;
+  const own = await findRecoverableData(target, true);
+  return typeof own !== 'string' && own.wal === undefined;
+}
+
+async function proposeSource(
+  target: Target,
+  diagnosis: Diagnosis,
+  replaceHealthy: boolean,
+  context: CommandContext,
+): Promise<Remedy> {
+  const { print } = context;
+  const own = diagnosis.outage?.own ?? (await findRecoverableData(target));
   print(describeOwnData(diagnosis, own));
   const sources = await gatherSources(target, diagnosis, own, context);
   const source = chooseSource(sources);
-  if (source === 'backup') return pickFromList(target, sources.backups, context);
+  if (source === 'backup') {
+    print(diagnosis.outage?.text ?? '');
+    return pickFromList(target, sources.backups, context);
+  }
   print(describeProposal(source, sources, new Date(), replaceHealthy));
   if (source === 'peer') return { join: true };
   const caveat = source === 'database' ? describeAlternative(sources.backups, new Date()) : undefined;

@@ -46,7 +46,6 @@ const replaceChild =
   };
 
 export const DAMAGES = {
-  'no damage': async () => undefined,
   'db missing': (member) => rm(db(member)),
   'db empty': (member) => truncate(db(member)),
   'db cut short': (member) => truncate(db(member), 8 * PAGE_BYTES),

@@ -126,7 +126,10 @@ test('etcd and the API server are probed over IPv6, and an etcd on other data th
     `--config-file=${node.toLocalPath('/real.json')}`,
   ]);
   const { member, pods } = await findControlPlane(node);
-  await waitUntil('etcd is healthy', async () => (await checkEtcdHealth(node, member, signal)).isHealthy);
+  await waitUntil(
+    'etcd is healthy',
+    async () => (await checkEtcdHealth({ node, member, pods, access: {}, signal })).isHealthy,
+  );
   const tls = { cert: await readFile(cert), key: await readFile(key) };
   using _api = await listen(
     api,

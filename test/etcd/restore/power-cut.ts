@@ -112,3 +112,6 @@ export async function takeProposal(node: FakeNode) {
   const source = isList ? 'backup' : /^RECOVERS.*snap\//m.test(output) ? 'database' : 'member';
   return { source, writes: await countWrites(node), output };
 }
+
+/** The link that `restore` prints only if the data looks intact. */
+export const LOOKS_INTACT = 'troubleshooting.md#etcd-does-not-start';

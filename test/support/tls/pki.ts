@@ -39,6 +39,7 @@ export interface AuthorityOptions {
   keyIdentifiers?: boolean;
   /** The CA that issues this one, which is an intermediate CA then. */
   issuer?: Authority;
+  validity?: Validity;
 }
 
 export interface Authority {
@@ -61,7 +62,12 @@ export const LOOPBACK = ['127.0.0.1', '::1', 'localhost'];
 export async function createAuthority(
   folder: string,
   name = 'ca',
-  { commonName: ownName = `etcd-upkeep test ${name}`, keyIdentifiers = true, issuer }: AuthorityOptions = {},
+  {
+    commonName: ownName = `etcd-upkeep test ${name}`,
+    keyIdentifiers = true,
+    issuer,
+    validity = 'valid',
+  }: AuthorityOptions = {},
 ): Promise<Authority> {
   await mkdir(folder, { recursive: true });
   const x509 = await loadX509();
@@ -73,7 +79,7 @@ export async function createAuthority(
     issuer: issuerName,
     publicKey: keys.publicKey,
     signingKey: issuerKeys.privateKey,
-    ...period('valid'),
+    ...period(validity),
     signingAlgorithm: ALGORITHM,
     extensions: [
       new x509.BasicConstraintsExtension(true, undefined, true),

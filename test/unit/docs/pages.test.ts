@@ -35,7 +35,7 @@ const KINDS = {
   locked: true,
   interrupted: true,
 } satisfies Record<FailureKind, true>;
-const SIGNALS: readonly EndSignal[] = ['SIGTERM', 'SIGINT'];
+const SIGNALS: readonly EndSignal[] = ['SIGTERM', 'SIGINT', 'SIGHUP'];
 
 /** Reads the cells of a page's tables, row by row. */
 const readRows = (page: string): string[][] =>
@@ -150,7 +150,7 @@ test('every source file that a page names exists, unless the page marks it as ne
 
 test('no block to paste is longer than five lines, except in the manual restore', () => {
   const blocks = PAGES.flatMap((page) => {
-    const [text = ''] = page === 'docs/restore.md' ? read(page).split('\n## By hand\n') : [read(page)];
+    const text = page === 'docs/restore-by-hand.md' ? '' : read(page);
     return Array.from(text.matchAll(/^ *```(\w*)\n([^]*?)\n *```$/gm), ([, language, code = '']) => ({
       page,
       language,

@@ -22,7 +22,13 @@ const fakeMember = (n: number): ClusterMember => ({
 export const [ONE, TWO, THREE] = [fakeMember(1), fakeMember(2), fakeMember(3)];
 export const ALL = [ONE, TWO, THREE];
 export const NOW = new Date('2026-12-22T12:00:00Z');
-export const SELF = fake<LocalMember>({ name: 'cp-1', peerUrls: ONE.peerUrls.join(), version: '3.6.4' });
+export const SELF = fake<LocalMember>({
+  name: 'cp-1',
+  peerUrls: ONE.peerUrls.join(),
+  version: '3.6.4',
+  clientUrls: [],
+  dataDir: '/var/lib/etcd',
+});
 
 /** A cluster that has a quorum without this node. */
 export const QUORUM: RunningCluster = { id: 'old', members: ALL, running: [TWO, THREE] };

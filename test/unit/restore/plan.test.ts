@@ -13,6 +13,7 @@ import { REPLAY_CLUSTER_ID, type RunningCluster } from '../../../src/restore/pla
 import { selectWritableClusters } from '../../../src/restore/plan/phases.ts';
 import * as undo from '../../../src/restore/plan/phases.ts';
 import * as verify from '../../../src/restore/plan/phases.ts';
+import { isProbablyNeedless } from '../../../src/restore/plan/outage.ts';
 import { chooseSource, type Sources } from '../../../src/restore/plan/source.ts';
 import type { RestorableBackup } from '../../../src/restore/backups.ts';
 import type { Ticket } from '../../../src/restore/ticket.ts';
@@ -381,4 +382,30 @@ testTable(undo.doubtOldData, {
   'the old cluster is back': [[recovery(), fakeData(), [QUORUM]], undefined],
   'the old cluster was healthy': [[recovery({ replacesQuorum: true }), fakeData(), []], undefined],
   'a finished recovery': [[recovery({ phase: 'done' }), fakeData(), []], undefined],
+});
+
+testTable(undo.refuseReturnedCluster, {
+  'the old cluster is back': [
+    [recovery({ replacesQuorum: false, phase: 'wait' }), [QUORUM]],
+    'restore-second-cluster',
+  ],
+  '--replace-healthy': [[recovery({ replacesQuorum: true }), [QUORUM]], undefined],
+  'another restored node': [[recovery({ replacesQuorum: false }), [RESTORED]], undefined],
+  'an earlier version has waited for it': [
+    [recovery({ phase: 'start' }), [QUORUM]],
+    'restore-second-cluster',
+  ],
+  'an earlier version still waits for it': [[recovery({ phase: 'wait' }), [QUORUM]], undefined],
+});
+
+const isNeedless = (own: Sources['own'], ...clusters: RunningCluster[]) =>
+  isProbablyNeedless(fakeDiagnosis({ clusters }), own);
+
+testTable(isNeedless, {
+  'intact data': [[fakeData()], true],
+  'the others have a quorum': [[fakeData(), QUORUM], true],
+  'a removed member': [[fakeData(), { ...QUORUM, members: [TWO, THREE] }], false],
+  'another node was restored': [[fakeData(), RESTORED], false],
+  'a damaged WAL': [[DATABASE_ALONE], false],
+  'a damaged database': [['damaged'], false],
 });

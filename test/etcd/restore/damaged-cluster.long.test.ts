@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { readdir } from 'node:fs/promises';
+import { after, test } from 'node:test';
+import { waitUntil } from '../../support/util/wait.ts';
+import { DAMAGES } from './damages.ts';
+import { assertOneCluster, confirmOn, failOn, KEY, readKey, restoreOn, restorePaused } from './operator.ts';
+import { countWrites, cutPower, judge, takeProposal, WRITES } from './power-cut.ts';
+
+// Three members after a power cut.
+
+const cut = await cutPower({ size: 3 });
+const { node, nodes, reset } = cut;
+const [, second = assert.fail(), third = assert.fail()] = nodes;
+after(() => cut[Symbol.asyncDispose]());
+
+test('if all databases are stale, one member recovers every write while the others keep crashing', async () => {
+  await reset(DAMAGES['db stale']);
+  assert.deepEqual(await Promise.all(nodes.map(judge)), ['crashes', 'crashes', 'crashes']);
+  await takeProposal(node);
+  await Promise.all([second, third].map((one) => restoreOn(one, '--join', '--yes')));
+  await assertOneCluster(nodes, '');
+  assert.equal(await countWrites(third), WRITES.all);
+});
+
+test('a database without any WAL still becomes the successor of its cluster', async () => {
+  await reset(DAMAGES['WAL missing']);
+  assert.partialDeepStrictEqual(await takeProposal(node), { source: 'database', writes: WRITES.database });
+  assert.equal(JSON.parse(await readKey(node, 'etcd-upkeep/restore/lineage')).predecessors.length, 1);
+  await Promise.all([second, third].map((one) => restorePaused(one, '--join', '--yes')));
+  await assertOneCluster(nodes, '');
+});
+
+test('a lost terminal stops the new etcd, and the advice keeps the writes of a cluster that comes back', async () => {
+  await reset();
+  await DAMAGES['WAL altered'](`${node.data}/member`);
+  {
+    await using terminal = await confirmOn(node);
+    await terminal.expect(/waiting for etcd/);
+  }
+  await waitUntil('etcd is stopped', async () => (await readdir(node.manifests)).length === 0);
+  for (const one of nodes) one.resume();
+  await second.untilHealthy();
+  await second.etcdctl('put', KEY, 'later');
+
+  const output = await failOn(node, 5, 'restore-second-cluster');
+  assert.deepEqual(output.match(/--[a-z-]+/g), ['--undo', '--join', '--replace-healthy']);
+  await restoreOn(node, '--undo');
+  await restoreOn(node, '--join', '--yes');
+  await assertOneCluster(nodes, 'later');
+});
