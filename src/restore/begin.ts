@@ -67,7 +67,7 @@ export async function beginRestore(
   const named = given.host === undefined ? undefined : [parseHost(given.host, target.member)];
   const known = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
   const isBare = !hasSource(given) && !given.yes && canPrompt(context);
-  const surveyed = await examineOutage(target, isBare ? await addUnlistedPeers(target, known) : known);
+  const surveyed = await examineOutage(target, isBare ? await addUnlistedPeers(target, known) : known, given);
   const mayAdviseJoin = isBare || !(given.join || ticket || given.replaceHealthy);
   const found = mayAdviseJoin ? await checkForNewerData(target, surveyed, context) : surveyed;
   const { isBroken, ...remedy } = isBare ? await proposeRemedy(target, found, given, context) : {};
@@ -214,7 +214,9 @@ async function planRecovery(
     given.proposedData ?? diagnosis.outage?.own ?? (await findRecoverableData(target, diagnosis.isHealthy));
   if (typeof own === 'string') throw unrecoverableError(target, own, 'Use another member, or a backup');
   // The flag promises the writes in the WAL. Only a proposal, which has compared the backups, leaves them out.
-  if (!own.wal && !given.proposedData && (!diagnosis.own.data || countPendingEntries(diagnosis.own.data) > 0))
+  const found = diagnosis.own.data;
+  const lacksWrites = !found || countPendingEntries(found) > 0 || own.appliedIndex < found.appliedIndex;
+  if (!own.wal && !given.proposedData && lacksWrites)
     throw unrecoverableError(
       target,
       String(own.damage),

@@ -7,7 +7,7 @@ import { waitForOldCluster } from './cluster/old-cluster.ts';
 import type { RecoverableData } from './data/member-data.ts';
 import { findRecoverableData, locateSnapFile } from './data/recoverable.ts';
 import { copyOwnership, DATA, NEW, swapData } from './data/swap.ts';
-import { copyWalForReplay, readWal } from './data/wal.ts';
+import { copyWalForReplay, scanWal } from './data/wal.ts';
 import { startEtcdOrStop, stopControlPlane } from './host/control-plane.ts';
 import type { Journal, RestoreJournal } from './journal.ts';
 import { replayWithReset } from './k3s.ts';
@@ -113,7 +113,7 @@ export async function saveOwnData(
   await rm(snapshot, { force: true });
   const clusterId =
     own.clusterId === REPLAY_CLUSTER_ID
-      ? (await readWal(join(home, journal.oldData))).clusterId
+      ? (await scanWal(join(home, journal.oldData), Infinity)).clusterId
       : (own.clusterId ?? journal.origin?.predecessors[0]);
   const database = await openSnapshotFile(
     own.database,

@@ -8,7 +8,7 @@ import { ELEMENT_COUNT_OFFSET } from '../bolt/file/layout.ts';
 import { poll } from '../util/async.ts';
 import { readMemberData } from './data/member-data.ts';
 import { DATA, NEW, swapData } from './data/swap.ts';
-import { readWal } from './data/wal.ts';
+import { scanWal } from './data/wal.ts';
 import { stopControlPlane } from './host/control-plane.ts';
 import { exists, listDirectory, move } from '../util/fs.ts';
 import type { K3sServer } from './host/find-control-plane.ts';
@@ -148,7 +148,8 @@ export async function replayWithReset(target: Target, server: K3sServer, journal
   // With an alarm in the data, the reset fails after etcd has applied the WAL.
   const problem = await runReset(target, server);
   const applied = (await readMemberData(join(data, DATA))).data?.appliedIndex ?? 0;
-  if (applied < (await readWal(join(home, journal.oldData))).lastIndex)
+  const { wal } = await scanWal(join(home, journal.oldData), Infinity);
+  if (applied < (wal?.lastIndex ?? Infinity))
     throw resetError(server, problem ?? 'etcd has not applied its WAL');
 }
 

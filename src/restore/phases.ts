@@ -33,7 +33,7 @@ import {
 } from './journal.ts';
 import { finishJoin, prepareReset, resetCluster } from './k3s.ts';
 import { outdateKeys, resetKeyTimes, saveKeys } from './k3s-keys.ts';
-import { refusalError } from './plan/errors.ts';
+import { ACCESS_ADVICE, refusalError } from './plan/errors.ts';
 import {
   describeWritableClusters,
   listPeers,
@@ -194,7 +194,12 @@ async function startLearner(target: Target, journal: JoinJournal): Promise<void>
 async function requireHealth(target: Target): Promise<void> {
   const problem = await waitForPeers({ ...target, isInteractive: false }, ELECTION_MS, async () => {
     const { isHealthy, detail, failure } = await checkEtcdHealth(target);
-    if (failure === 'rejected') return `the connection to etcd on this node fails (${detail})`;
+    if (failure === 'rejected')
+      throw new Failure(
+        'step',
+        'restore-not-ready',
+        `the connection to etcd fails (${detail}), so the controllers were not started. ${ACCESS_ADVICE}`,
+      );
     return isHealthy ? undefined : `etcd on this node is not healthy (${detail})`;
   });
   if (problem !== undefined)

@@ -95,7 +95,7 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
     waitMs: given.start && hasSource(given) ? SCRIPT_WAIT_MS : START_WAIT_MS,
     accept: given.accept || given.yes,
   }).catch((error: unknown) => {
-    // That error has its own advice, whose order matters.
+    // If another cluster runs, the error's own advice must come first.
     if (toDiagnostic(error).code !== 'restore-second-cluster')
       note('To continue, run the same command again. To go back to the old data: etcd-upkeep restore --undo');
     throw error;

@@ -26,7 +26,7 @@ import {
   stopControlPlane,
 } from './host/control-plane.ts';
 import { checkEtcdHealth } from './host/health.ts';
-import { unverifiableError } from './plan/errors.ts';
+import { ACCESS_ADVICE } from './plan/errors.ts';
 import { exists, listDirectory } from '../util/fs.ts';
 import { type Journal, readJournal, removeTempFiles, removeWork } from './journal.ts';
 import { finishJoin, removeTombstone } from './k3s.ts';
@@ -53,7 +53,7 @@ interface UndoResult {
    * - `no-data`: there was no old data, so etcd stays stopped.
    * - `removed`: etcd was started, but its cluster has replaced the old member.
    * - `blocked`: etcd stays stopped, because two clusters could accept writes.
-   * - `unready`: etcd was started, but is not expected to become ready.
+   * - `unready`: etcd was started, but cannot be expected to pass a health check.
    */
   state: 'running' | 'unready' | 'no-data' | 'removed' | 'blocked';
   /** Why etcd is `blocked` or `unready`. */
@@ -69,8 +69,6 @@ export async function undo(
   const journal = await findUndoable(target);
   if (journal === undefined)
     throw new Failure('configuration', 'restore-nothing-to-do', 'there is no restore on this node to undo');
-  const { failure, detail } = await checkEtcdHealth(target);
-  if (failure === 'rejected') throw unverifiableError(detail);
   const isInUse = !yes && journal.phase === 'look' && (await isAcceptedElsewhere(target));
   if (isInUse)
     context.print(
@@ -121,6 +119,10 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
     await removeWork(home);
     return { restored: undefined, state: (await exists(join(data, DATA))) ? 'running' : 'no-data' };
   }
+  // The way back stays open even if its result cannot be verified.
+  const { failure, detail } = await checkEtcdHealth(target);
+  const rejection =
+    failure === 'rejected' ? `the connection to etcd fails (${detail}). ${ACCESS_ADVICE}` : undefined;
   const journal =
     from.phase === 'restart'
       ? from
@@ -140,17 +142,19 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
   });
   if (blocker !== undefined) return { restored, state: 'blocked', reason: blocker };
 
-  const doubt = doubtOldData(from, await findRecoverableData(target), clusters);
+  const doubt = doubtOldData(from, await findRecoverableData(target), clusters) ?? rejection;
   note(`starting etcd${target.pods.size > 0 ? ' and the API server' : ''} on the old data`);
   await startAll(target);
   const isRemoved = isMemberRemoved(journal, old, clusters);
   if (isRemoved || doubt) await launchEtcd(target);
   // While there is earlier old data, the journal stays until the end: a repeated --undo must not go back a second time.
   if ((await listOldData(target)).length === 0) await removeWork(home);
+  if (!isRemoved && listPeers(journal).length > 0)
+    note(
+      'etcd needs a majority of the old members: run --undo on each other node that was restored or joined',
+    );
   if (!isRemoved && !doubt) {
     const advice = 'If the old data is damaged, restore another backup: etcd-upkeep restore NAME';
-    if (listPeers(journal).length > 0)
-      note('etcd needs a majority of the old members: run --undo on the other nodes too');
     await startEtcd(target, undefined, advice);
     await withdrawNotice(target, target.member.clientUrls);
     await startApiServer(target, advice);
@@ -200,8 +204,9 @@ function describeUndo(
   const texts = {
     running: `${back}Clients that used the restored data remember revisions that are now in the future: restart every ${clients}\n`,
     unready:
-      `${back}etcd was started on it, but may not become ready: ${reason}.\n` +
-      'For a diagnosis, run etcd-upkeep restore. To restore a backup, run etcd-upkeep restore NAME.\n',
+      `${back}etcd was started, but its health was not checked: ${reason}.\n` +
+      'For a diagnosis, run etcd-upkeep restore. To restore a backup, run etcd-upkeep restore NAME.\n' +
+      (restored ? `If etcd works, restart every ${clients}\n` : ''),
     'no-data':
       `There was no data on this node before the restore, so etcd stays stopped.\n${kept}` +
       'Restore another backup with etcd-upkeep restore NAME, or join the other nodes with etcd-upkeep restore --join.\n',

@@ -110,8 +110,8 @@ for (const [title, options] of Object.entries({
     assert.doesNotMatch(await restore(first, 'latest --yes --replace-healthy', 0, env), /ETCDCTL_/);
     assert.equal(await first.shell(`${ctl} get k`), 'k\nthen\n');
 
-    if (env) assertMentions(await restore(first, '--undo --yes', 5), 'restore-node-misconfigured');
-    await restore(first, '--undo --yes', 0, env);
+    await restore(first, '--undo --yes');
+    await first.shell('systemctl start etcd');
     assert.equal(await first.shell(`${ctl} get k`), 'k\nnow\n');
   });
 
@@ -121,5 +121,8 @@ test('a certificate for another name is not accepted, and does not make a restor
   assertMentions(await restore(first, 'latest --yes', 5, ACCESS), 'restore-node-misconfigured');
   await first.shell('systemctl stop etcd');
   assertMentions(await restore(first, 'latest --yes', 3, ACCESS), 'ETCDCTL_ENDPOINTS');
-  await restore(first, 'latest --yes', 0, `${ACCESS} ETCDCTL_ENDPOINTS=other.test:2379`);
+  const named = `${ACCESS} ETCDCTL_ENDPOINTS=other.test:2379`;
+  await restore(first, '', 0, named);
+  assertMentions(await restore(first, '--accept', 5), 'ETCDCTL_ENDPOINTS');
+  await restore(first, '--accept', 0, named);
 });

@@ -27,7 +27,7 @@ import {
   type StoredState,
 } from './member-data.ts';
 import { DATA } from './swap.ts';
-import { type RaftSnapshot, scanWal, type Wal } from './wal.ts';
+import { type RaftSnapshot, scanWal, type Wal, type WalScan } from './wal.ts';
 
 // Checks a member's files as etcd does at its start (server/etcdserver/bootstrap.go), and finds what can be recovered.
 
@@ -41,7 +41,9 @@ export async function findRecoverableData(
   const stored = await chooseDatabase(join(directory, 'snap'), isHealthy, signal);
   if (typeof stored === 'string') return stored;
 
-  const scan = await scanWal(directory, stored.appliedIndex);
+  const scan = await scanWal(directory, stored.appliedIndex).catch(
+    (error: unknown): WalScan => ({ damage: describeDataError(error), clusterId: '' }),
+  );
   const log = scan.wal && (await matchWal(directory, stored, scan.wal));
   const self = log?.wal
     ? stored.members.find(({ id }) => id === log.wal?.memberId)
@@ -55,7 +57,9 @@ export async function findRecoverableData(
 
 /** A follower saves the leader's database as `INDEX.snap.db`, and renames it later. @returns the problem if none can be used */
 async function chooseDatabase(snap: string, isHealthy: boolean, signal: AbortSignal) {
-  const received = (await listDirectory(snap)).filter((name) => /^[\da-f]{16}\.snap\.db$/.test(name));
+  const received = (await listDirectory(snap).catch(() => [])).filter((name) =>
+    /^[\da-f]{16}\.snap\.db$/.test(name),
+  );
   let newest: (StoredState & { database: string }) | undefined;
   let damage: string | undefined;
   for (const name of ['db', ...received.toSorted().toReversed()]) {

@@ -51,11 +51,11 @@ export async function readWal(member: string, appliedIndex = Infinity): Promise<
   return wal;
 }
 
-interface WalScan {
+export interface WalScan {
   /** The segments after the last damage. Undefined if there are none. */
   wal?: Wal;
   damage?: string;
-  /** Empty if no segment begins with a readable one. */
+  /** From the metadata of any segment. Empty if none of that can be read. */
   clusterId: string;
 }
 
@@ -74,8 +74,6 @@ export async function scanWal(member: string, appliedIndex: number, given?: stri
     };
     try {
       crc = await readSegment(lastSegment, name === names.at(-1), visit, crc);
-      // etcd writes a CRC and its IDs before it names a segment.
-      if (records < 2) throw new Error('it is empty');
     } catch (error) {
       // If its first CRC does not fit, the segment before it may be missing or cut short.
       const next = records === 0 && position > 0 ? position : position + 1;

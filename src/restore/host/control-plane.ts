@@ -158,15 +158,14 @@ export async function startEtcdOrStop(
     const { member, note } = target;
     // After Ctrl+C, the target's signal is already aborted.
     const stopped = await stopControlPlane({ ...target, signal: new AbortController().signal }).then(
-      () => 'was stopped again',
-      (problem: unknown) => `could not be stopped (${formatError(problem)}). Stop it`,
+      () => 'was stopped again. Do not start it yourself',
+      (problem: unknown) => `could not be stopped (${formatError(problem)}). Stop it now`,
     );
     const atBoot = member.unit
       ? ` An enabled unit also starts at boot: before a reboot, run systemctl disable ${member.unit}`
       : '';
     note(
-      `etcd on this node ${stopped}. Do not start it yourself: it could become a second cluster. ` +
-        `Only etcd-upkeep restore checks for the old one first.${atBoot}`,
+      `etcd on this node ${stopped}: only etcd-upkeep restore first checks that no other cluster accepts writes.${atBoot}`,
     );
     throw error;
   }

@@ -19,11 +19,10 @@ export const unmovableDataError = ({ program, directory }: { program: string; di
   );
 
 export const ACCESS_ADVICE =
-  'Set ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY as for a run, and ETCDCTL_ENDPOINTS with a name in its certificate';
+  "Set ETCDCTL_CERT and ETCDCTL_KEY to a client certificate, ETCDCTL_CACERT to etcd's CA, and ETCDCTL_ENDPOINTS to a name in etcd's certificate";
 
-export const unverifiableError = (detail: string): Failure =>
+export const unverifiableError = (detail: string, advice = ACCESS_ADVICE): Failure =>
   refusalError(
     'restore-node-misconfigured',
-    `etcd is running and may be healthy, but the connection fails (${detail}), so the result could not be verified. ` +
-      `Nothing was changed. ${ACCESS_ADVICE}`,
+    `etcd's port is open, but the connection fails (${detail}), so its health cannot be checked. Nothing was changed. ${advice}`,
   );

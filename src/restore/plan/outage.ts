@@ -25,13 +25,16 @@ export const isProbablyNeedless = ({ clusters }: Diagnosis, own: OwnData): boole
 /** One message for every cause, to be read before a question. */
 export function describeOutage(diagnosis: Diagnosis, { own, dataDir, log, fatalLine }: Outage): string {
   const { probe, peers, healthyCluster, hasData } = diagnosis;
-  const exception = peers.length > 0 && !healthyCluster ? ', unless a majority of the members is lost' : '';
+  // A member that is behind its leader, as after the rollback of a VM, exits although its files are intact.
+  const exception = healthyCluster
+    ? ', unless the log shows that this member has lost writes'
+    : ', unless a majority of the members is lost or damaged';
   const lines = [
     `etcd on this node is not running (${probe.detail}). Its log: ${log}`,
     fatalLine && `Its last fatal line: ${fatalLine}`,
     !hasData && adviseOnDataDir(dataDir),
     isProbablyNeedless(diagnosis, own) &&
-      `Its data looks intact, so a restore probably does not help${exception}. Answer no, and first check the machine, ` +
+      `Its data looks intact, so a restore probably does not help${peers.length > 0 ? exception : ''}. First check the machine, ` +
         "the service that starts etcd, and etcd's settings: docs/troubleshooting.md#etcd-does-not-start",
   ];
   return `${lines.filter(Boolean).join('\n')}\n\n`;

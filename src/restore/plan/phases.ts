@@ -47,7 +47,7 @@ export function doubtOldData(journal: Journal, old: OwnData, clusters: RunningCl
   // etcd can crash on data that passes the checks, and the other members may be lost.
   const isUnfinished = journal.method === 'from-member' && !['look', 'clean', 'done'].includes(journal.phase);
   return isUnfinished && !journal.replacesQuorum && !clusters.some(hasQuorum)
-    ? 'it was not healthy before the restore'
+    ? 'the member was not healthy before the restore'
     : undefined;
 }
 

@@ -1,6 +1,6 @@
 import { formatWhen } from '../../util/format.ts';
 import type { RestorableBackup } from '../backups.ts';
-import type { OwnData } from '../data/member-data.ts';
+import type { OwnData, RecoverableData } from '../data/member-data.ts';
 import { describeLosses, type Diagnosis, estimateRevision, type PeerRevision } from './diagnosis.ts';
 import { formatMembers } from './members.ts';
 
@@ -19,7 +19,7 @@ export interface Sources {
 
 /** Chooses the source that loses the least data. A database alone is the least verified one, so it loses every tie. */
 export function chooseSource({ own, best, backups }: Sources): Source {
-  const data = typeof own === 'string' ? undefined : own;
+  const data = typeof own === 'string' || (!own.wal && isOutranked(own, backups)) ? undefined : own;
   const [ownRevision, peerRevision] = [data ? estimateRevision(data) : 0, best?.revision ?? 0];
   const revision = Math.max(ownRevision, peerRevision);
   const [newest] = backups;
@@ -34,12 +34,22 @@ export function chooseSource({ own, best, backups }: Sources): Source {
   return ownRevision > peerRevision ? 'database' : 'peer';
 }
 
+const isCorrupt = ({ alarms, memberId }: RecoverableData): boolean =>
+  alarms.some((alarm) => alarm.type === 'CORRUPT' && alarm.memberId === memberId);
+
+/** After etcd has started empty, the last good backup has a higher revision than the newest one. */
+const isOutranked = (database: RecoverableData, backups: Sources['backups']): boolean =>
+  backups.some(
+    ({ isProposed, revision }) => isCorrupt(database) || (isProposed && revision >= database.revision),
+  );
+
 export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
   const state =
     typeof own === 'string'
       ? `cannot be used: ${own}`
       : `has revision ${own.revision}${own.damage ? `, but ${own.damage}` : ''}`;
-  return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.\n`;
+  const alarm = typeof own !== 'string' && isCorrupt(own) ? ' It has a CORRUPT alarm.' : '';
+  return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.${alarm}\n`;
 }
 
 export function describeProposal(
@@ -64,6 +74,6 @@ export function describeProposal(
 }
 
 /** For the plan of a database alone. */
-export const describeAlternative = ([newest]: readonly RestorableBackup[], now: Date): string | undefined =>
-  newest &&
-  `The alternative is the newest backup: ${newest.name}, taken ${formatWhen(newest.takenAt, now)}.\n\n`;
+export const describeAlternative = (backups: Sources['backups'], now: Date): string | undefined =>
+  backups[0] &&
+  `The alternative is the newest backup: ${backups[0].name}, taken ${formatWhen(backups[0].takenAt, now)}.\n${describeLosses(backups, now)}\n`;

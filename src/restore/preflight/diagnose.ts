@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { type CommandContext } from '../../cli/output.ts';
 import { Failure } from '../../errors.ts';
+import type { RestoreArguments } from '../arguments.ts';
 import { isHealthyCluster, tryWithClient } from '../cluster/client.ts';
 import {
   discoverPeers,
@@ -99,12 +100,22 @@ export async function checkForNewerData(
  * Looks for other causes than the data if etcd on this node is not healthy.
  * @throws Failure `refused` if a certificate is not valid, or if etcd rejects the probes
  */
-export async function examineOutage(target: Target, diagnosis: Diagnosis): Promise<Diagnosis> {
+export async function examineOutage(
+  target: Target,
+  diagnosis: Diagnosis,
+  { replaceHealthy }: RestoreArguments,
+): Promise<Diagnosis> {
   const { dataDir, unit, isUnprovisioned } = target.member;
   const { failure, detail } = diagnosis.probe;
   if (diagnosis.isHealthy || isUnprovisioned) return diagnosis;
   await checkCertificates(target, new Date());
-  if (failure === 'rejected') throw unverifiableError(detail);
+  if (failure === 'rejected' && !target.k3s) throw unverifiableError(detail);
+  // k3s writes new certificates at its start, so the result can be verified.
+  if (failure === 'rejected' && !replaceHealthy)
+    throw unverifiableError(
+      detail,
+      `${unit} renews its certificates when it restarts. To continue anyway, add --replace-healthy`,
+    );
   if (failure !== 'closed') return diagnosis;
 
   const [fatalLine, own] = [await findFatalLine(target), await findRecoverableData(target)];

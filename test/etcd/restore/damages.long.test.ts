@@ -29,6 +29,7 @@ const ROWS: [(keyof typeof DAMAGES)[], typeof ALL, typeof ALL?][] = [
   [['WAL stale'], DATABASE],
   [['WAL altered'], DATABASE],
   [['WAL with a torn last record'], ALL],
+  [['WAL with an empty next segment'], ALL],
   [['first WAL segment cut short'], ALL],
   [['first WAL segment altered'], ALL],
   [['.snap missing'], ALL],

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { createAuthority } from '../../support/tls/pki.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { waitUntil } from '../../support/util/wait.ts';
-import { DAMAGES } from './damages.ts';
+import { DAMAGES, listFiles } from './damages.ts';
 import { CONFIRM_PROMPT, failOn, restoreOn, restorePaused, startInteractiveRestore } from './operator.ts';
 import { countWrites, cutPower, judge, LOOKS_INTACT, takeProposal, WRITES } from './power-cut.ts';
 import { startRestore } from './run-restore.ts';
@@ -24,13 +24,21 @@ test("a database that is older than Raft's snapshot gets all writes back from th
   assert.partialDeepStrictEqual(await takeProposal(node), { source: 'member', writes: WRITES.all });
 });
 
-test('a database with a damaged structure is refused before anything stops, and a backup can be planned', async () => {
-  for (const name of ['db with a page referenced twice', 'db with a cycle'] as const) {
+test('damaged files are refused before anything stops, and a backup can be planned', async () => {
+  for (const name of ['db with a page referenced twice', 'db with a cycle', 'WAL unreadable'] as const) {
     await reset(DAMAGES[name]);
     await failOn(node, 4, 'database-damaged', '--from-member', '--yes');
     assert.equal((await readdir(node.manifests)).length, 4);
     assert.ok(!(await showPlan()).includes(LOOKS_INTACT));
   }
+});
+
+test('--from-member does not fall back to an old .snap.db by itself', async () => {
+  await reset(DAMAGES['db with a page referenced twice'], async (member, earlier) => {
+    await copyFile(join(earlier, 'snap/db'), join(member, 'snap/0000000000000080.snap.db'));
+    await truncate((await listFiles(member, '.wal'))[0] ?? '', 8192);
+  });
+  await failOn(node, 4, 'database-damaged', '--from-member', '--yes');
 });
 
 test('with a damaged WAL, the database is proposed beside the newest backup, but not to a script', async () => {

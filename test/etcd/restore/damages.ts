@@ -1,5 +1,16 @@
 import assert from 'node:assert/strict';
-import { copyFile, cp, readdir, readFile, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import {
+  copyFile,
+  cp,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  symlink,
+  truncate,
+  writeFile,
+} from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDatabase } from '../../../src/bolt/database.ts';
 import { BRANCH_PAGE } from '../../../src/bolt/file/layout.ts';
@@ -75,6 +86,12 @@ export const DAMAGES = {
       bytes.writeUInt32LE(2048, end);
       bytes.fill(8, end + 8, end + 100);
     }),
+  'WAL with an empty next segment': (member) =>
+    writeFile(join(member, 'wal/0000000000000002-0000000000001000.wal'), ''),
+  async 'WAL unreadable'(member) {
+    await rm(join(member, 'wal'), { recursive: true });
+    await symlink('wal', join(member, 'wal'));
+  },
   'first WAL segment missing': async (member) => rm(await findWal(member, 0)),
   'first WAL segment cut short': async (member) => halve(await findWal(member, 0)),
   'first WAL segment altered': async (member) =>

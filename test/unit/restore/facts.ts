@@ -56,6 +56,7 @@ export const DATABASE_ALONE = fake<RecoverableData>({
   clusterId: 'old',
   revision: 100,
   alarms: [],
+  memberId: '1',
   damage: 'DAMAGE',
 });
 
