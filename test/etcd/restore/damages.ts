@@ -46,13 +46,14 @@ const eachSnap =
   };
 
 const replaceChild =
-  (choose: (bytes: Buffer, root: number) => bigint): Damage =>
+  (position: number, choose: (bytes: Buffer, root: number) => bigint): Damage =>
   async (member) => {
     await using database = await openDatabase(db(member));
     const root = database.locateBucket('key') ?? assert.fail();
     await editFile(db(member), (bytes) => {
       assert.equal(bytes.readUInt16LE(root + 8), BRANCH_PAGE);
-      bytes.writeBigUInt64LE(choose(bytes, root), root + 16 * bytes.readUInt16LE(root + 10) + 8);
+      const count = bytes.readUInt16LE(root + 10);
+      bytes.writeBigUInt64LE(choose(bytes, root), root + 24 + 16 * ((count + position) % count));
     });
   };
 
@@ -61,8 +62,8 @@ export const DAMAGES = {
   'db empty': (member) => truncate(db(member)),
   'db cut short': (member) => truncate(db(member), 8 * PAGE_BYTES),
   'db stale': (member, earlier) => copyFile(db(earlier), db(member)),
-  'db with a page referenced twice': replaceChild((bytes, root) => bytes.readBigUInt64LE(root + 24)),
-  'db with a cycle': replaceChild((bytes, root) => bytes.readBigUInt64LE(root)),
+  'db with a page referenced twice': replaceChild(1, (bytes, root) => bytes.readBigUInt64LE(root + 24)),
+  'db with a cycle': replaceChild(-1, (bytes, root) => bytes.readBigUInt64LE(root)),
   'db with an altered meta page': (member) => editFile(db(member), (bytes) => flip(bytes, 40)),
   async 'db received, but not installed'(member, earlier) {
     const newest = (await listFiles(member, '.snap')).at(-1) ?? assert.fail();
