@@ -82,6 +82,12 @@ const CASES: [title: string, isLoss: boolean, before: Counts, changes: Counts, i
     { ...createKinds(10), 'sbomreports.aquasecurity.github.io': 900 },
   ],
   ['the Deployments are gone', true, { deployments: 30 }, { deployments: 0 }],
+  [
+    'StatefulSets are gone, and many Rollouts remain',
+    true,
+    { [ROLLOUTS]: 40, deployments: 13, statefulsets: 12, persistentvolumeclaims: 12 },
+    { statefulsets: 0, persistentvolumeclaims: 0 },
+  ],
   ['new CSRs replace most keys', true, {}, { ...createKinds(10), [CSRS]: 960 }, true],
   ['the CSRs are gone', false, { [CSRS]: 960 }, { [CSRS]: 0 }, true],
   ['the Rollouts are gone', true, { [ROLLOUTS]: 50 }, { [ROLLOUTS]: 0 }, true],

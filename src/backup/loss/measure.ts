@@ -29,8 +29,9 @@ const GENERATED = [
 ];
 /** More routine resources. A record lists them even with 0 keys, unless its version took them for lasting. Add new ones here. */
 const ALWAYS_LISTED = ['certificatesigningrequests', 'ipamhandles.crd.projectcalico.org'];
+const ROLLOUTS = 'rollouts.argoproj.io';
 /** A record that lacks one of these is from before 0.5.2. */
-const LISTED_BY_0_5_2 = APPLICATION_RESOURCES.filter((name) => name !== 'rollouts.argoproj.io');
+const LISTED_BY_0_5_2 = APPLICATION_RESOURCES.filter((name) => name !== ROLLOUTS);
 
 type Resources = NonNullable<BackupFacts['resources']>;
 type KeyCounts = Pick<BackupFacts, 'keys' | 'keysWithoutLease' | 'events' | 'expendableKeys' | 'resources'>;
@@ -141,7 +142,7 @@ function selectComparable(previous: Resources = [], current: Resources = []): Re
 }
 
 const MAX_NAMED = 3;
-const WORKLOADS = ['deployments', 'statefulsets', 'virtualmachines.kubevirt.io', 'rollouts.argoproj.io'];
+const WORKLOADS = ['deployments', 'statefulsets', 'virtualmachines.kubevirt.io'];
 /** Deleting fewer objects of a resource is routine. */
 const MIN_OBJECTS = 5;
 /** More than an add-on usually has. Argo CD has seven. */
@@ -160,11 +161,16 @@ function describeFallOfApplications(
     const [before, after] = [findKeys(previous.resources, resource), findKeys(current.resources, resource)];
     return before === undefined || after === undefined ? [] : { resource, before, after };
   });
-  const workloads = counts
-    .filter(({ resource }) => WORKLOADS.includes(resource))
-    .reduce((a, b) => ({ before: a.before + b.before, after: a.after + b.after }), { before: 0, after: 0 });
+  const sum = (resources: string[]) =>
+    counts
+      .filter(({ resource }) => resources.includes(resource))
+      .reduce((a, b) => ({ before: a.before + b.before, after: a.after + b.after }), { before: 0, after: 0 });
+  // Rollouts can add an alarm, but those that remain must not hide the loss of other workloads.
+  const workloads = [sum([...WORKLOADS, ROLLOUTS]), sum(WORKLOADS)].find((one) =>
+    hasFallen(one, MIN_WORKLOADS, threshold / 2),
+  );
   const fallen = counts.filter((one) => hasFallen(one, MIN_OBJECTS, threshold));
-  if (fallen.length === 0 || !hasFallen(workloads, MIN_WORKLOADS, threshold / 2)) return undefined;
+  if (fallen.length === 0 || workloads === undefined) return undefined;
 
   const names = fallen
     .filter((one) => !isRoutine(one))

@@ -235,6 +235,15 @@ export const CLUSTERS: Record<string, OrdinaryCluster> = {
     flood: ['secrets', 15_000],
     loop: ['virtualmachineinstances.kubevirt.io', 4, 12_000],
   },
+  'databases beside Rollouts': {
+    ...withNodes(6, ARGO_CD, { deployments: [6, 3000], 'rollouts.argoproj.io': [40, 3000] }),
+    applications: 12,
+    application: { statefulsets: [1, 3000], persistentvolumeclaims: [1, 900], pods: [1, 1718] },
+    generated: { events: [300, 589] },
+    growth: ['replicasets', 9000],
+    flood: ['events', 3000],
+    loop: ['rollouts.argoproj.io', 2, 20_000],
+  },
   'no Kubernetes': {
     isPlain: true,
     system: [{ '/gateway/servers/': [5, 300] }],

@@ -101,8 +101,26 @@ const CASES: [
   ],
   ['all Rollouts are gone', true, withObjects({ ...SHOP, [ROLLOUTS]: 50 }), withObjects(SHOP)],
   [
-    'Deployments became Rollouts',
+    'StatefulSets are gone, and many Rollouts remain',
+    true,
+    withObjects({ ...SHOP, deployments: 13, statefulsets: 12, [ROLLOUTS]: 40 }),
+    withObjects({ ...SHOP, deployments: 13, persistentvolumeclaims: 0, [ROLLOUTS]: 40 }),
+  ],
+  [
+    'seven StatefulSets are gone, and many Rollouts remain',
     false,
+    withObjects({ ...SHOP, deployments: 13, statefulsets: 7, [ROLLOUTS]: 40 }),
+    withObjects({ ...SHOP, deployments: 13, persistentvolumeclaims: 0, [ROLLOUTS]: 40 }),
+  ],
+  [
+    'only StatefulSets and Rollouts together are enough workloads',
+    true,
+    withObjects({ ...SHOP, statefulsets: 6, [ROLLOUTS]: 6 }),
+    withObjects(SHOP),
+  ],
+  [
+    'new Rollouts replace the deleted Deployments',
+    true,
     withObjects(SHOP),
     withObjects({ ...SHOP, deployments: 0, [ROLLOUTS]: 20 }),
   ],
