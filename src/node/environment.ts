@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readFlagVariables } from '../cli/flags.ts';
 import { findNearMiss } from '../config/near-misses.ts';
@@ -38,6 +38,8 @@ const IMAGE_DIRECTORY =
   /^((?:--[\w-]+=)?(?:file:\/\/)?)(?=\/(?:app|bin|dev\/shm|lib|lib64|run|sbin|usr)(?:\/|$))/;
 /** kubelet removes these volumes when their pod ends: Secrets, ConfigMaps, tokens and PVCs. */
 const POD_VOLUME = /\/pods\/[^/]+\/volume(s|-subpaths)\//;
+/** Replaces an unmounted store if the usual substitute is the second store. Kubespray's cleanup does not match this name. */
+const SPARE_STORE = '/var/backups/upkeep-spare';
 /**
  * Variables that are not inherited: they describe one pod or one manual Job. With DRY_RUN, the repair of a full
  * database would succeed without doing anything.
@@ -92,7 +94,9 @@ export function loadNodeEnvironment(state: string, args: readonly string[], root
     ...(existsOnNode(AGE_KEY) && { BACKUP_AGE_IDENTITY_FILE: AGE_KEY }),
   };
   const combined = overrideVariables({ ...defaults, ...inherited }, own);
-  if (!chosen['BACKUP_STORE'] && hasUnmountedStore(releases)) {
+  const isUnmounted = !own['BACKUP_STORE'] && hasUnmountedStore(releases);
+  if (isUnmounted && areStoresEqual(combined)) combined['BACKUP_STORE'] = SPARE_STORE;
+  if (isUnmounted && !chosen['BACKUP_STORE']) {
     combined[STORE_UNMOUNTED] = 'true';
     const store = combined['BACKUP_STORE'];
     const substitute = store?.startsWith('/') ? store : 'the previous store';
@@ -211,6 +215,8 @@ function inheritSettings(
       onMissing(name, path);
     }
   }
+  // An empty value turns the copy off. Its other settings stay, in case the operator mounts and names the store.
+  if (missing.includes('BACKUP_COPY_STORE')) env['BACKUP_COPY_STORE'] = '';
   return omitCredentials(env, missing);
 }
 
@@ -226,11 +232,14 @@ function hasUnmountedStore(releases: readonly ReleaseSettings[]): boolean {
     const source = resolveMount(container?.mounts ?? {}, path);
     return container?.env['NODE_BACKUP_DIR'] || source === NODE_STORE ? undefined : source;
   };
+  // kubelet's path for a subPath does not show the kind of volume, but place.sh records that of a hostPath.
+  const placed = releases.find(({ isPlaced, env }) => isPlaced && !env['NODE_BACKUP_DIR']);
   return releases
     .filter(({ time }) => time >= (releases[0]?.time ?? 0))
     .some(({ env, mounts }) => {
       const path = toPath(env['BACKUP_STORE'] ?? '');
       const source = resolveMount(mounts, path) ?? findVolume(path);
+      if (source?.includes('/volume-subpaths/')) return !resolveMount(placed?.mounts ?? {}, path);
       const hasStore = source !== undefined || env['BACKUP_ENABLED'] !== 'false';
       return hasStore && path.startsWith('/') && !isLasting(source);
     });
@@ -238,6 +247,9 @@ function hasUnmountedStore(releases: readonly ReleaseSettings[]): boolean {
 
 const toPath = (value: string): string =>
   value.startsWith('file:///') && URL.canParse(value) ? fileURLToPath(value) : value;
+
+const areStoresEqual = ({ BACKUP_STORE: first = '', BACKUP_COPY_STORE: copy = '' }: Variables): boolean =>
+  resolve('/', toPath(first)) === resolve('/', toPath(copy));
 
 const isLasting = (source: string | undefined): boolean => source !== undefined && !POD_VOLUME.test(source);
 

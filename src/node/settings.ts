@@ -16,6 +16,8 @@ export interface ReleaseSettings {
   time: number;
   /** True for a guard's container, which has neither the second store nor all other settings. */
   isGuard: boolean;
+  /** True for the files of place.sh. */
+  isPlaced?: true;
   env: Record<string, string | undefined>;
   /** Maps a path in the pod to a path on the node. */
   mounts: Record<string, string>;
@@ -106,6 +108,7 @@ function readPlaced(root: string): ReleaseSettings {
     origin: `${PLACED} of ${formatMinute(mtime)}`,
     time: mtimeMs,
     isGuard: false,
+    isPlaced: true,
     env: { ...env, ...secrets },
     mounts,
   };

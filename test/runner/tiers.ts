@@ -71,7 +71,7 @@ export const TIERS = {
   unit: { tools: [], isQuick: true, prepare: async () => ({ [UNIT_RUN]: 'true' }) },
   core: { tools: CORE },
   etcd: { tools: [...CORE, ...OTHER_ETCDS, failingEtcd, boltMaker, fuseFolder, ...STORES, chromium] },
-  stores: { tools: [...CORE, ...STORES, ...CLOUDS, ...MONITORING, fuseFolder] },
+  stores: { tools: [...CORE, ...STORES, ...CLOUDS, ...MONITORING, fuseFolder, () => helm('4.3')] },
   random: { tools: [...CORE, ...OTHER_ETCDS, versitygw, ...CLOUDS] },
   matrix: { tools: [...CORE, ...OTHER_ETCDS, ...DRILL, () => helm('4.3'), () => etcdBinary('3.5.16')] },
   chart: { tools: [...CORE, ...API, OLDER_API, ...CONTROLLERS, ...MONITORING, helmDocs, actionlint] },

@@ -153,8 +153,8 @@ test("without a release, the store is the Kubespray preset's directory if that h
 const PVC = '/var/lib/kubelet/pods/1234/volumes/kubernetes.io~csi/pvc-1/mount';
 const DIRECTORY_STORE = 'BACKUP_STORE=file:///backups';
 const GUARD = ['node', 'guard'];
-const describePlaced = (env = {}): string =>
-  JSON.stringify({ env: { BACKUP_STORE: 'file:///backups', ...env }, mounts: {} });
+const describePlaced = (env = {}, mounts = {}): string =>
+  JSON.stringify({ env: { BACKUP_STORE: 'file:///backups', ...env }, mounts });
 const TRIAL = {
   'state/run-a.json': describeContainer(1, [DIRECTORY_STORE, 'NODE_BACKUP_DIR=/srv/old'], {
     '/backups': '/srv/old',
@@ -203,8 +203,49 @@ test('a volume that a pod has mounted at the moment is used for neither store', 
   }
   const run = describeContainer(1, ['BACKUP_COPY_STORE=file:///copy'], { '/copy': PVC });
   const { env, notes } = await load({ 'state/run-a.json': run, ...mounted });
-  assert.equal(env['BACKUP_COPY_STORE'], undefined);
+  assert.equal(env['BACKUP_COPY_STORE'], '');
   assertMentions(notes, 'BACKUP_COPY_STORE');
+});
+
+test('a subPath is readable only if place.sh has recorded its hostPath', async () => {
+  const subPath = '/var/lib/kubelet/pods/1234/volume-subpaths/data/etcd-upkeep/0';
+  const placeAt = (source: string, env = {}) => ({ [PLACED]: describePlaced(env, { '/backups': source }) });
+  const rows: [source: string, others: Record<string, string>, store?: string][] = [
+    [subPath, placeAt('/srv/data/etcd'), '/srv/data/etcd'],
+    [subPath, { ...TRIAL, ...STATIC_GUARD, ...placeAt('/srv/data/etcd') }, '/srv/data/etcd'],
+    [subPath, placeAt('/var/backups/etcd-upkeep'), '/var/backups/etcd-upkeep'],
+    [subPath, {}],
+    [subPath, runOn('/srv/old')],
+    [subPath, { ...TRIAL, ...STATIC_GUARD, [PLACED]: describePlaced() }],
+    [subPath, placeAt('/srv/old', { NODE_BACKUP_DIR: '/srv/old' })],
+    [PVC, placeAt('/srv/data/etcd')],
+  ];
+  for (const [index, [source, others, store]] of rows.entries())
+    for (const args of [['node'], GUARD]) {
+      const newest = postdate(describeContainer(1, [DIRECTORY_STORE], { '/backups': source }, args));
+      const { env } = await load({ ...others, 'state/run-z.json': newest });
+      assert.equal(isStoreUnmounted(env) ? undefined : env['BACKUP_STORE'], store, `row ${index}`);
+    }
+});
+
+test('the substitute for a PVC is never the second store', async () => {
+  const rows = {
+    'file:///var/backups/etcd-upkeep/': {},
+    '/var/backups/upkeep': { 'var/backups/upkeep/prod/20260101T000000Z-1.db.zst.json': '' },
+    '/srv/old': STATIC_GUARD,
+  };
+  for (const [copy, files] of Object.entries(rows))
+    for (const args of [[], ['list', '--store', copy]]) {
+      const { env } = await load({ ...PVC_RUN, ...files }, [`BACKUP_COPY_STORE=${copy}`], args);
+      assert.deepEqual([env['BACKUP_STORE'], env['BACKUP_COPY_STORE']], ['/var/backups/upkeep-spare', copy]);
+    }
+});
+
+test('a second store that the operator has mounted keeps its retention', async () => {
+  const variables = ['BACKUP_COPY_STORE=file:///copy', 'BACKUP_COPY_KEEP_LAST=30'];
+  const files = { 'state/run-a.json': describeContainer(1, variables, { '/copy': PVC }) };
+  const { env } = await load(files, ['BACKUP_COPY_STORE=/mnt']);
+  assert.partialDeepStrictEqual(env, { BACKUP_COPY_STORE: '/mnt', BACKUP_COPY_KEEP_LAST: '30' });
 });
 
 const SETTINGS = 'var/restore/env';
