@@ -13,6 +13,7 @@ import { estimateKeysWithoutLease } from '../etcd/cluster/leases.ts';
 import { EtcdError, toEtcdError } from '../etcd/errors.ts';
 import type { Store } from '../storage/store.ts';
 import { withAbort } from '../util/async.ts';
+import { formatTime } from '../util/format.ts';
 import type { Run } from './context.ts';
 import type { BackupGuarantee } from './gate.ts';
 import {
@@ -143,7 +144,7 @@ export function warnOfEndedHolds(
         : 'If the cluster shrinks regularly, raise BACKUP_LOSS_THRESHOLD';
     const remedy =
       loss?.keptUntil && decision.first.expiring.includes(name)
-        ? `If you need it, fetch it ${deadline ?? `before ${loss.keptUntil}`}`
+        ? `If you need it, fetch it ${deadline ?? `before ${formatTime(new Date(loss.keptUntil))} UTC`}`
         : 'Retention can delete it now';
     recorder.warnFirst(
       'data-loss-suspected',

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { explainLoss } from '../../../src/backup/loss/advice.ts';
+import { formatTime } from '../../../src/util/format.ts';
 import { SEED } from '../../runner/seed.ts';
 import { liveHalfYear } from '../../simulation/half-year.ts';
 import { simulate } from '../../simulation/history.ts';
@@ -108,7 +109,7 @@ testHistory('a second store that ends its hold later names the first deadline', 
   for (let alarm = 0; alarm < 3; alarm += 1) await raiseFalseAlarm(world);
   world.setState('copy', 'down');
   const { warnings } = await raiseFalseAlarm(world);
-  const deadline = new Date(Date.now() + 3 * DAY_MS).toISOString();
+  const deadline = formatTime(new Date(Date.now() + 3 * DAY_MS));
   assertMentions(JSON.stringify(warnings), deadline);
   world.wait(2 * DAY_MS);
   world.setState('copy', 'up');
