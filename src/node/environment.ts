@@ -232,18 +232,26 @@ function hasUnmountedStore(releases: readonly ReleaseSettings[]): boolean {
     const source = resolveMount(container?.mounts ?? {}, path);
     return container?.env['NODE_BACKUP_DIR'] || source === NODE_STORE ? undefined : source;
   };
-  // kubelet's path for a subPath does not show the kind of volume, but place.sh records that of a hostPath.
-  const placed = releases.find(({ isPlaced, env }) => isPlaced && !env['NODE_BACKUP_DIR']);
   return releases
     .filter(({ time }) => time >= (releases[0]?.time ?? 0))
     .some(({ env, mounts }) => {
       const path = toPath(env['BACKUP_STORE'] ?? '');
       const source = resolveMount(mounts, path) ?? findVolume(path);
-      if (source?.includes('/volume-subpaths/')) return !resolveMount(placed?.mounts ?? {}, path);
+      const volume = /\/volume-subpaths\/([^/]+)/.exec(source ?? '')?.[1];
+      if (volume !== undefined) return !releases.some((one) => hasPlacedVolume(one, volume, path));
       const hasStore = source !== undefined || env['BACKUP_ENABLED'] !== 'false';
       return hasStore && path.startsWith('/') && !isLasting(source);
     });
 }
+
+/** kubelet's path for a subPath shows only the name of its volume. For a PVC, that is the name of the PV. */
+const hasPlacedVolume = (
+  { isPlaced, env, mounts, volumes }: ReleaseSettings,
+  volume: string,
+  path: string,
+): boolean =>
+  Boolean(isPlaced && !env['NODE_BACKUP_DIR'] && resolveMount(mounts, path)) &&
+  (volumes?.includes(volume) ?? !volume.startsWith('pvc-'));
 
 const toPath = (value: string): string =>
   value.startsWith('file:///') && URL.canParse(value) ? fileURLToPath(value) : value;

@@ -18,6 +18,8 @@ export interface ReleaseSettings {
   isGuard: boolean;
   /** True for the files of place.sh. */
   isPlaced?: true;
+  /** The names of the volumes that place.sh has paths for. Charts before 0.5.4 do not record them. */
+  volumes?: string[] | undefined;
   env: Record<string, string | undefined>;
   /** Maps a path in the pod to a path on the node. */
   mounts: Record<string, string>;
@@ -101,7 +103,9 @@ function readContainer(file: string, root: string): ReleaseSettings {
 
 function readPlaced(root: string): ReleaseSettings {
   const file = join(root, PLACED, 'settings.json');
-  const { env, mounts }: Pick<ReleaseSettings, 'env' | 'mounts'> = JSON.parse(readFileSync(file, 'utf8'));
+  const { env, mounts, volumes }: Pick<ReleaseSettings, 'env' | 'mounts' | 'volumes'> = JSON.parse(
+    readFileSync(file, 'utf8'),
+  );
   const { mtime, mtimeMs } = statSync(file);
   const secrets = parseEnv(readIfPresent(join(root, PLACED, 'env')));
   return {
@@ -109,6 +113,7 @@ function readPlaced(root: string): ReleaseSettings {
     time: mtimeMs,
     isGuard: false,
     isPlaced: true,
+    volumes,
     env: { ...env, ...secrets },
     mounts,
   };

@@ -215,6 +215,9 @@ test('a subPath is readable only if place.sh has recorded its hostPath', async (
     [subPath, { ...TRIAL, ...STATIC_GUARD, ...placeAt('/srv/data/etcd') }, '/srv/data/etcd'],
     [subPath, placeAt('/var/backups/etcd-upkeep'), '/var/backups/etcd-upkeep'],
     [subPath, {}],
+    // The store has moved to a subPath of a PVC since.
+    [subPath.replace('data', 'pvc-1234'), placeAt('/srv/data/etcd')],
+    [subPath, { [PLACED]: JSON.stringify({ ...JSON.parse(placeAt('/srv/old')[PLACED]), volumes: ['old'] }) }],
     [subPath, runOn('/srv/old')],
     [subPath, { ...TRIAL, ...STATIC_GUARD, [PLACED]: describePlaced() }],
     [subPath, placeAt('/srv/old', { NODE_BACKUP_DIR: '/srv/old' })],
