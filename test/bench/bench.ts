@@ -17,6 +17,7 @@ import { benchMemory, benchS3Memory } from './memory.ts';
 import { benchIdleCheck } from './idle-probe.ts';
 import { benchReading } from './reading.ts';
 import { bundleCommit } from './job.ts';
+import { benchDiagnosis } from './diagnosis.ts';
 import { benchRestore } from './restore.ts';
 import { type Row, formatTable } from './rows.ts';
 import { parseShaModes, useSha } from './sha.ts';
@@ -65,6 +66,7 @@ const OTHERS: Record<string, (bench: Bench) => Promise<Row[]>> = {
   hourly: benchHourly,
   upload: benchUploads,
   restore: benchRestore,
+  diagnosis: benchDiagnosis,
   'way-back': benchRecovery,
   start: benchStart,
   structure: benchStructure,
