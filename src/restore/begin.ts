@@ -70,11 +70,11 @@ export async function beginRestore(
   const surveyed = await examineOutage(target, isBare ? await addUnlistedPeers(target, known) : known, given);
   const mayAdviseJoin = isBare || !(given.join || ticket || given.replaceHealthy);
   const found = mayAdviseJoin ? await checkForNewerData(target, surveyed, context) : surveyed;
-  const { isBroken, ...remedy } = isBare ? await proposeRemedy(target, found, given, context) : {};
+  const { lostData, ...remedy } = isBare ? await proposeRemedy(target, found, given, context) : {};
   const chosen = { ...given, ...remedy };
-  const diagnosis = { ...found, isHealthy: found.isHealthy && !isBroken };
+  const diagnosis = { ...found, isHealthy: found.isHealthy && !lostData };
   if (chosen.join || ticket) return target.record(await planJoin(target, diagnosis, chosen, context, ticket));
-  if (!given.replaceHealthy) refuseHealthy(diagnosis);
+  if (!chosen.replaceHealthy) refuseHealthy(diagnosis);
   refuseLinkedData(target);
   if (chosen.fromMember) await checkRequirements([], context);
   await prepareWork(target.home);

@@ -1,7 +1,7 @@
 import { open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
-import { readAt, readRange } from '../../backup/unpack.ts';
+import { readAt } from '../../backup/unpack.ts';
 import { SECTOR_BYTES, TRAILER_BYTES } from '../../backup/verify.ts';
 import { openDatabase } from '../../bolt/database.ts';
 import {
@@ -14,7 +14,6 @@ import { describeDamage } from '../../bolt/file/page-index.ts';
 import { createStructureReader } from '../../bolt/structure.ts';
 import { Message } from '../../etcd/grpc/message.ts';
 import { exists, listDirectory } from '../../util/fs.ts';
-import { viewBytes } from '../../util/streams.ts';
 import { isAtLeast } from '../plan/backup.ts';
 import { countPendingEntries } from '../plan/diagnosis.ts';
 import { findSelf } from '../plan/members.ts';
@@ -79,6 +78,7 @@ async function chooseDatabase(snap: string, isHealthy: boolean, signal: AbortSig
 }
 
 const CHECK_ATTEMPTS = 3;
+const CHUNK_BYTES = 2 ** 20;
 
 /**
  * An etcd in a crash loop can write during the check. Damage then counts only if it is found twice. The file is verified again
@@ -86,6 +86,7 @@ const CHECK_ATTEMPTS = 3;
  * @throws NotADatabase
  */
 async function checkStructure(path: string, signal: AbortSignal): Promise<void> {
+  const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
   let previous = '';
   for (let attempt = 0; attempt < CHECK_ATTEMPTS; attempt += 1) {
     await using file = await open(path);
@@ -97,9 +98,10 @@ async function checkStructure(path: string, signal: AbortSignal): Promise<void> 
 
     const reader = createStructureReader();
     reader.take(buildSnapshotMetas(head));
-    for await (const chunk of readRange(file, 2 * pageSize, usedBytes - 2 * pageSize)) {
+    for (let at = 2 * pageSize; at < usedBytes; at += chunk.length) {
       signal.throwIfAborted();
-      reader.take(viewBytes(chunk));
+      const { bytesRead } = await file.read(chunk, 0, Math.min(chunk.length, usedBytes - at), at);
+      reader.take(chunk.subarray(0, bytesRead));
     }
     const checked = reader.check();
     if (checked.kind !== 'damaged') return;

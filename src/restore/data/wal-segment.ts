@@ -1,7 +1,6 @@
 import { mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
-import { readAt } from '../../backup/unpack.ts';
 import { encodeMessage, Message } from '../../etcd/grpc/message.ts';
 
 // The records in one file of etcd's write-ahead log (server/storage/wal). Their format is the same in 3.4 to 3.7.
@@ -17,6 +16,7 @@ export interface WalRecord {
 
 /**
  * Visits the records of a segment. A last record that was not completely written is no damage.
+ * @param visit gets data that is valid only during the call
  * @param firstCrc the result for the previous segment, or 0 if that was not read
  * @returns the CRC with which the next segment begins
  * @throws Error if the segment is damaged
@@ -29,10 +29,13 @@ export async function readSegment(
 ): Promise<number> {
   await using file = await open(path);
   const { size } = await file.stat();
-  let window: Buffer = Buffer.alloc(0);
+  let buffer = Buffer.allocUnsafe(WINDOW_BYTES);
+  let window = buffer.subarray(0, 0);
   let [windowStart, offset, crc] = [0, 0, firstCrc];
   const load = async (end: number): Promise<void> => {
-    [window, windowStart] = [await readAt(file, offset, Math.max(WINDOW_BYTES, end - offset)), offset];
+    if (end - offset > buffer.length) buffer = Buffer.allocUnsafe(end - offset);
+    const { bytesRead } = await file.read(buffer, 0, buffer.length, offset);
+    [window, windowStart] = [buffer.subarray(0, bytesRead), offset];
   };
   while (offset + LENGTH_BYTES <= size) {
     const start = offset + LENGTH_BYTES;

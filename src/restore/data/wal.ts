@@ -183,7 +183,9 @@ export async function copyWalForReplay(
     await readSegment(join(from, 'wal', segment), isLast, (record) => {
       if (record.type === RECORD.snapshot && parseSnapshot(new Message(record.data)).index > start.index)
         return;
-      records.push(record.type === RECORD.metadata ? metadata : record);
+      records.push(
+        record.type === RECORD.metadata ? metadata : { ...record, data: Buffer.from(record.data) },
+      );
     });
     if (isLast) records.push(...removals, { type: RECORD.state, data: state });
     crc = await writeSegment(to, segment, records, crc);

@@ -35,7 +35,7 @@ export function describeOutage(diagnosis: Diagnosis, { own, dataDir, log, fatalL
     !hasData && adviseOnDataDir(dataDir),
     isProbablyNeedless(diagnosis, own) &&
       `Its data looks intact, so a restore probably does not help${peers.length > 0 ? exception : ''}. First check the machine, ` +
-        "the service that starts etcd, and etcd's settings: docs/troubleshooting.md#etcd-does-not-start",
+        "kubelet or etcd's unit, and etcd's settings: docs/troubleshooting.md#etcd-does-not-start",
   ];
   return `${lines.filter(Boolean).join('\n')}\n\n`;
 }

@@ -17,8 +17,11 @@ export interface Sources {
   backups: readonly RestorableBackup[];
 }
 
-/** Chooses the source that loses the least data. A database alone is the least verified one, so it loses every tie. */
-export function chooseSource({ own, best, backups }: Sources): Source {
+/**
+ * Chooses the source that loses the least data. A database alone is the least verified one, so it loses every tie.
+ * @param isStalled whether the running peers have only their databases too
+ */
+export function chooseSource({ own, best, backups }: Sources, isStalled = false): Source {
   const data = typeof own === 'string' || (!own.wal && isOutranked(own, backups)) ? undefined : own;
   const [ownRevision, peerRevision] = [data ? estimateRevision(data) : 0, best?.revision ?? 0];
   const revision = Math.max(ownRevision, peerRevision);
@@ -31,7 +34,7 @@ export function chooseSource({ own, best, backups }: Sources): Source {
       : revision > (newest?.revision ?? 1);
   if (!isNewer) return 'backup';
   if (data?.wal) return ownRevision >= peerRevision ? 'member' : 'peer';
-  return ownRevision > peerRevision ? 'database' : 'peer';
+  return ownRevision > peerRevision || (isStalled && ownRevision === peerRevision) ? 'database' : 'peer';
 }
 
 const isCorrupt = ({ alarms, memberId }: RecoverableData): boolean =>
@@ -43,13 +46,17 @@ const isOutranked = (database: RecoverableData, backups: Sources['backups']): bo
     ({ isProposed, revision }) => isCorrupt(database) || (isProposed && revision >= database.revision),
   );
 
+export const COMPARE_ADVICE =
+  'A stopped member may have newer data. To compare, first run etcd-upkeep restore on its node, and answer no.';
+
 export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
   const state =
     typeof own === 'string'
       ? `cannot be used: ${own}`
       : `has revision ${own.revision}${own.damage ? `, but ${own.damage}` : ''}`;
   const alarm = typeof own !== 'string' && isCorrupt(own) ? ' It has a CORRUPT alarm.' : '';
-  return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.${alarm}\n`;
+  const advice = peers.length > 0 && typeof own === 'string' ? `${COMPARE_ADVICE}\n` : '';
+  return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.${alarm}\n${advice}`;
 }
 
 export function describeProposal(
@@ -74,6 +81,7 @@ export function describeProposal(
 }
 
 /** For the plan of a database alone. */
-export const describeAlternative = (backups: Sources['backups'], now: Date): string | undefined =>
-  backups[0] &&
-  `The alternative is the newest backup: ${backups[0].name}, taken ${formatWhen(backups[0].takenAt, now)}.\n${describeLosses(backups, now)}\n`;
+export const describeAlternative = (backups: Sources['backups'], now: Date): string =>
+  backups[0]
+    ? `The alternative is the newest backup: ${backups[0].name}, taken ${formatWhen(backups[0].takenAt, now)}.\n${describeLosses(backups, now)}\n`
+    : 'No backup was found here. If another node or store has one with a higher revision, restore that backup instead.\n\n';

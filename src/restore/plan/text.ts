@@ -11,6 +11,7 @@ import { listFootprint } from './footprint.ts';
 import { extractAddress, formatInitialCluster, formatMembers, type Peer, toPeer } from './members.ts';
 import { adviseOnDataDir } from './outage.ts';
 import { formatJoinCommand } from './phases.ts';
+import { COMPARE_ADVICE } from './source.ts';
 
 /** The maximum number of names in each list. */
 const MAX_NAMED = 10;
@@ -105,13 +106,11 @@ export function describeRecoveryPlan(
       ...(data.modifiedAt ? [['WRITTEN', formatWhen(data.modifiedAt.toISOString(), now)]] : []),
     ]),
     data.wal
-      ? 'The data is verified and stored as a backup first.'
+      ? 'The data is verified first, and stored as a backup if a store is reachable.'
       : 'A database alone can lack the last writes. Its structure is intact, but it has no checksum, so a damaged value cannot be detected.',
     hasPeers &&
       'Writes that only other members received are lost. If you can start a majority of the members instead, nothing is lost.',
-    hasPeers &&
-      data.damage &&
-      'A stopped member may have newer data. To compare, first run etcd-upkeep restore on its node, and answer no.',
+    hasPeers && data.damage && COMPARE_ADVICE,
     ...describeConsequences(target, diagnosis),
   );
 }

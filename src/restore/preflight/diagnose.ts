@@ -1,8 +1,9 @@
 import { join } from 'node:path';
 import { type CommandContext } from '../../cli/output.ts';
 import { Failure } from '../../errors.ts';
+import { toEtcdError } from '../../etcd/errors.ts';
 import type { RestoreArguments } from '../arguments.ts';
-import { isHealthyCluster, tryWithClient } from '../cluster/client.ts';
+import { isHealthyCluster, tryWithClient, withClient } from '../cluster/client.ts';
 import {
   discoverPeers,
   listenForPeers,
@@ -123,6 +124,28 @@ export async function examineOutage(
   return { ...diagnosis, outage: { own, text } };
 }
 
+const APPLY_TIMEOUT_MS = 5000;
+
+/**
+ * If the WAL is older than the database, etcd takes each new entry for an applied one. Such members still form a quorum, and
+ * etcd 3.5 even reports that it is healthy.
+ */
+export async function isClusterStalled(
+  target: Target,
+  { isHealthy, healthyCluster, outage }: Diagnosis,
+): Promise<boolean> {
+  if (outage || !(isHealthy || healthyCluster)) return false;
+  const own = await findRecoverableData(target, true);
+  if (typeof own === 'string' || own.wal) return false;
+  const urls = [...target.member.clientUrls, ...(healthyCluster ? listClientUrls(healthyCluster) : [])];
+  const timesOut = (url: string): Promise<boolean> =>
+    withClient(target, [url], (client) => client.readState(), APPLY_TIMEOUT_MS).then(
+      () => false,
+      (error: unknown) => toEtcdError(error).code === 'timeout',
+    );
+  return healthyCluster?.problem === undefined && (await Promise.all(urls.map(timesOut))).every(Boolean);
+}
+
 /** The running peers with their revisions, newest first. With `onePerCluster`, only one member of each cluster is probed. */
 export async function readPeerRevisions(
   target: Target,
@@ -139,14 +162,14 @@ export async function readPeerRevisions(
 /** Why this member should leave its cluster even if that is healthy. Undefined if there is no reason. */
 export async function findReasonToLeave(
   target: Target,
-  diagnosis: Pick<Diagnosis, 'own' | 'clusters'>,
+  diagnosis: Pick<Diagnosis, 'own' | 'clusters' | 'outage'>,
 ): Promise<string | undefined> {
-  if (await hasNotice(target, target.member.clientUrls, listRunningPeers(diagnosis)))
+  if (!diagnosis.outage && (await hasNotice(target, target.member.clientUrls, listRunningPeers(diagnosis))))
     return 'another node is being restored';
   for (const cluster of listOtherClusters(diagnosis)) {
     const state = await tryWithClient(target, listClientUrls(cluster), (client) => client.readState());
     if (state !== undefined && state.revision > (diagnosis.own.data?.revision ?? 0))
-      return `the cluster on ${formatMembers(cluster.running)} has replaced this member's cluster`;
+      return `the cluster on ${formatMembers(cluster.running)} has newer data, and this member is not part of it`;
   }
   return undefined;
 }

@@ -12,7 +12,6 @@ import {
 } from '../plan/diagnosis.ts';
 import { listRestorableBackups, type RestorableBackup } from '../backups.ts';
 import type { Target } from '../target.ts';
-import { tryWithClient } from '../cluster/client.ts';
 import type { OwnData } from '../data/member-data.ts';
 import { findRecoverableData } from '../data/recoverable.ts';
 import {
@@ -23,13 +22,14 @@ import {
   type Sources,
 } from '../plan/source.ts';
 import { adviseOnDataDir } from '../plan/outage.ts';
-import { findReasonToLeave, readPeerRevisions } from './diagnose.ts';
+import { findReasonToLeave, isClusterStalled, readPeerRevisions } from './diagnose.ts';
 import { pickFromList } from './pick-backup.ts';
 
 /** The arguments that carry out a remedy. */
-export interface Remedy extends Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which'>> {
-  /** etcd on this node only seems healthy: it has started a new, empty cluster, or it drops writes. */
-  isBroken?: boolean;
+export interface Remedy
+  extends Partial<Pick<RestoreArguments, 'join' | 'fromMember' | 'which' | 'replaceHealthy'>> {
+  /** etcd on this node is healthy only because it has started a new, empty cluster. */
+  lostData?: true;
   /** The member's data, if it was compared with the other sources and is the newest. */
   proposedData?: OwnData;
   /** Why the chosen source may be the wrong one. The plan repeats it before its prompt. */
@@ -47,6 +47,12 @@ export async function proposeRemedy(
   if (replaceHealthy && (diagnosis.isHealthy || findOwnCluster(diagnosis)))
     return pickFromList(target, await listRestorableBackups(context, diagnosis.own.data?.clusterId), context);
 
+  if (await isClusterStalled(target, diagnosis)) {
+    print('etcd has a quorum, but does not apply requests.\n');
+    const remedy = await proposeSource(target, diagnosis, { replaceHealthy: true, isStalled: true }, context);
+    return { ...remedy, replaceHealthy: true };
+  }
+
   const reason = (await findReasonToLeave(target, diagnosis)) ?? findReasonToRejoin(diagnosis);
   if (reason && !diagnosis.newerData) {
     print(`Proposed: --join, because ${reason}.\n\n`);
@@ -58,35 +64,23 @@ export async function proposeRemedy(
     print(
       `etcd on this node is healthy, but its revision is lower than that of its backups: it has lost its data.\n${adviseOnDataDir(target.member.dataDir)}\n`,
     );
-    return { ...(await pickFromList(target, missed, context)), isBroken: true };
+    return { ...(await pickFromList(target, missed, context)), lostData: true };
   }
-  const isBroken = await isDroppingWrites(target, diagnosis);
-  if (!replaceHealthy && !isBroken) refuseHealthy(diagnosis);
-  return { ...(await proposeSource(target, diagnosis, replaceHealthy, context)), isBroken };
-}
-
-const APPLY_TIMEOUT_MS = 3000;
-
-/** If its WAL is older than its database, etcd 3.5 reports that it is healthy, but takes each new entry for an applied one. */
-async function isDroppingWrites(target: Target, { isHealthy, healthyCluster }: Diagnosis): Promise<boolean> {
-  if (!isHealthy || healthyCluster) return false;
-  if (await tryWithClient(target, target.member.clientUrls, (client) => client.readState(), APPLY_TIMEOUT_MS))
-    return false;
-  const own = await findRecoverableData(target, true);
-  return typeof own !== 'string' && own.wal === undefined;
+  if (!replaceHealthy) refuseHealthy(diagnosis);
+  return proposeSource(target, diagnosis, { replaceHealthy }, context);
 }
 
 async function proposeSource(
   target: Target,
   diagnosis: Diagnosis,
-  replaceHealthy: boolean,
+  { replaceHealthy, isStalled = false }: { replaceHealthy: boolean; isStalled?: boolean },
   context: CommandContext,
 ): Promise<Remedy> {
   const { print } = context;
   const own = diagnosis.outage?.own ?? (await findRecoverableData(target));
   print(describeOwnData(diagnosis, own));
   const sources = await gatherSources(target, diagnosis, own, context);
-  const source = chooseSource(sources);
+  const source = chooseSource(sources, isStalled);
   if (source === 'backup') {
     print(diagnosis.outage?.text ?? '');
     return pickFromList(target, sources.backups, context);

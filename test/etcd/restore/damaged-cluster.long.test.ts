@@ -48,3 +48,17 @@ test('a lost terminal stops the new etcd, and the advice keeps the writes of a c
   await restoreOn(node, '--join', '--yes');
   await assertOneCluster(nodes, 'later');
 });
+
+for (const version of ['3.5', '3.6'] as const)
+  test(`with stale WALs, etcd ${version} forms a quorum that applies nothing, and a database replaces it`, async () => {
+    await using stalled = await cutPower({ size: 3, version });
+    await stalled.reset(DAMAGES['WAL stale']);
+    assert.deepEqual(await Promise.all(stalled.nodes.map(judge)), ['stalls', 'stalls', 'stalls']);
+    await using terminal = await confirmOn(stalled.node);
+    const advice = (await terminal.expect(/(?<=waiting: .*)--join .*\n/)).trim().split(' ');
+    await Promise.all(stalled.nodes.slice(1).map((one) => restoreOn(one, ...advice, '--yes')));
+    await terminal.expectExit(0);
+    await restoreOn(stalled.node, '--accept');
+    await assertOneCluster(stalled.nodes, '');
+    assert.equal(await countWrites(stalled.node), WRITES.database);
+  });
