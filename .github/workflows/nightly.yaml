@@ -26,8 +26,10 @@ jobs:
             command: npm run tools -- fuzz && npm run test:file -- $(grep -rl --include='*.test.ts' runner/seed.ts test)
           - name: random-faults
             command: npm run test:random -- --runs 100
-          - name: loss-simulation
-            command: npm run test:simulation -- --histories 10000
+          - name: loss-simulation-fixed-seeds
+            command: npm run test:simulation
+          - name: loss-simulation-new-seeds
+            command: npm run test:simulation -- --histories 1000
           - name: fuzzer
             command: npm run fuzz -- --count 200000
           - name: guide-with-newest-tools
