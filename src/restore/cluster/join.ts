@@ -106,7 +106,7 @@ async function explainRefusal(attempt: () => Promise<string | undefined>): Promi
     if (getSystemCode(error) !== undefined) throw error;
     const refusal = toEtcdError(error);
     if (refusal.code === 'access') throw accessDeniedError('the cluster to join', refusal);
-    return `the cluster has not accepted this member yet (${refusal.message}). etcd adds one learner at a time, and only after all members have been up for 5 s`;
+    return `the cluster has not accepted this member yet (${refusal.message}). etcd adds one learner at a time, and only after all members have been up for 5 s. If this lasts, see docs/troubleshooting.md#a-stuck-learner`;
   }
 }
 
