@@ -17,6 +17,7 @@ import { findRecoverableData } from './data/recoverable.ts';
 import { DATA, nameOldData } from './data/swap.ts';
 import { measureRecovery, unrecoverableError } from './from-member.ts';
 import { checkFree } from '../util/fs.ts';
+import { findFatalLine } from './host/logs.ts';
 import { type Journal, prepareWork, removeTempFiles, removeWork } from './journal.ts';
 import { refuseLinkedData } from './k3s.ts';
 import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
@@ -65,9 +66,16 @@ export async function beginRestore(
 ): Promise<Journal> {
   const ticket = given.ticket === undefined ? undefined : decodeTicket(given.ticket);
   const named = given.host === undefined ? undefined : [parseHost(given.host, target.member)];
+  // Read first: an etcd that starts while the diagnosis listens on the peer port logs that as its error.
+  const fatalLine = await findFatalLine(target);
   const known = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
   const isBare = !hasSource(given) && !given.yes && canPrompt(context);
-  const surveyed = await examineOutage(target, isBare ? await addUnlistedPeers(target, known) : known, given);
+  const surveyed = await examineOutage(
+    target,
+    isBare ? await addUnlistedPeers(target, known) : known,
+    given,
+    fatalLine,
+  );
   const mayAdviseJoin = isBare || !(given.join || ticket || given.replaceHealthy);
   const found = mayAdviseJoin ? await checkForNewerData(target, surveyed, context) : surveyed;
   const { lostData, ...remedy } = isBare ? await proposeRemedy(target, found, given, context) : {};

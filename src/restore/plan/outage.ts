@@ -1,6 +1,6 @@
 import type { OwnData } from '../data/member-data.ts';
 import type { Diagnosis } from './diagnosis.ts';
-import { hasQuorum } from './members.ts';
+import { formatMembers, hasQuorum } from './members.ts';
 
 /** What is known about an etcd that is not running. */
 export interface Outage {
@@ -24,7 +24,9 @@ export const isProbablyNeedless = ({ clusters }: Diagnosis, own: OwnData): boole
 
 /** One message for every cause, to be read before a question. */
 export function describeOutage(diagnosis: Diagnosis, { own, dataDir, log, fatalLine }: Outage): string {
-  const { probe, peers, healthyCluster, hasData } = diagnosis;
+  const { probe, peers, healthyCluster } = diagnosis;
+  // An etcd that fails on an empty directory leaves a database without members.
+  const isEmpty = diagnosis.own.members.length === 0;
   // A member that is behind its leader, as after the rollback of a VM, exits although its files are intact.
   const exception = healthyCluster
     ? ', unless the log shows that this member has lost writes'
@@ -32,7 +34,10 @@ export function describeOutage(diagnosis: Diagnosis, { own, dataDir, log, fatalL
   const lines = [
     `etcd on this node is not running (${probe.detail}). Its log: ${log}`,
     fatalLine && `Its last fatal line: ${fatalLine}`,
-    !hasData && adviseOnDataDir(dataDir),
+    isEmpty && adviseOnDataDir(dataDir),
+    isEmpty &&
+      healthyCluster?.members.length === 1 &&
+      `${formatMembers(healthyCluster.running)} runs alone. If you have not restored it, it may have started empty: run etcd-upkeep restore there first.`,
     isProbablyNeedless(diagnosis, own) &&
       `Its data looks intact, so a restore probably does not help${peers.length > 0 ? exception : ''}. First check the machine, ` +
         "kubelet or etcd's unit, and etcd's settings: docs/troubleshooting.md#etcd-does-not-start",

@@ -105,6 +105,7 @@ export async function examineOutage(
   target: Target,
   diagnosis: Diagnosis,
   { replaceHealthy }: RestoreArguments,
+  earlierLine: string,
 ): Promise<Diagnosis> {
   const { dataDir, unit, isUnprovisioned } = target.member;
   const { failure, detail } = diagnosis.probe;
@@ -119,7 +120,8 @@ export async function examineOutage(
     );
   if (failure !== 'closed') return diagnosis;
 
-  const [fatalLine, own] = [await findFatalLine(target), await findRecoverableData(target)];
+  const fatalLine = earlierLine || (await findFatalLine(target));
+  const own = await findRecoverableData(target);
   const text = describeOutage(diagnosis, { own, dataDir, log: locateLog('etcd', unit), fatalLine });
   return { ...diagnosis, outage: { own, text } };
 }

@@ -1,9 +1,18 @@
 import assert from 'node:assert/strict';
-import { readdir } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { after, test } from 'node:test';
 import { waitUntil } from '../../support/util/wait.ts';
 import { DAMAGES } from './damages.ts';
-import { assertOneCluster, confirmOn, failOn, KEY, readKey, restoreOn, restorePaused } from './operator.ts';
+import {
+  assertOneCluster,
+  confirmOn,
+  failOn,
+  forgetPeers,
+  KEY,
+  readKey,
+  restoreOn,
+  restorePaused,
+} from './operator.ts';
 import { countWrites, cutPower, judge, takeProposal, WRITES } from './power-cut.ts';
 
 // Three members after a power cut.
@@ -62,3 +71,17 @@ for (const version of ['3.5', '3.6'] as const)
     await assertOneCluster(stalled.nodes, '');
     assert.equal(await countWrites(stalled.node), WRITES.database);
   });
+
+test('if all nodes start on an empty directory, a later node names that directory and the first node', async () => {
+  await reset((member) => rm(member, { recursive: true }));
+  await forgetPeers(node);
+  await second.editManifest((text) =>
+    text.replace(/^( *)- --name=.*/m, '$&\n$1- --initial-cluster-state=existing'),
+  );
+  assert.deepEqual([await judge(node), await judge(second)], ['works', 'crashes']);
+  await second.pause();
+  assert.match(
+    await failOn(second, 2, 'not-confirmed', '--join'),
+    /\/var\/log\/pods[^]*\/var\/lib\/etcd.*\ncp-1/,
+  );
+});
