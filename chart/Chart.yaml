@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.3
-appVersion: 0.5.3
+version: 0.5.4
+appVersion: 0.5.4
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -19,39 +19,29 @@ annotations:
   artifacthub.io/prerelease: "false"
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
-    - kind: added
-      description: "`backup.lossApplications: false` (`BACKUP_LOSS_APPLICATIONS`) turns off only the loss alarm's rule for applications."
-    - kind: added
-      description: Commands warn of lines in `/etc/etcd-upkeep.env` that systemd ignores, such as `export NAME=VALUE`.
     - kind: changed
-      description: Argo's Rollouts count as workloads. CertificateSigningRequests and Calico's IPAMHandles are not lasting keys.
+      description: If only the WAL is damaged, `restore` proposes the member's database instead of an older backup. With `--yes`, the default is still `latest`.
     - kind: changed
-      description: If only applications are missing, and the held backup is over a week older than the newest, `restore` has no default.
+      description: If etcd is not running, `restore` quotes its last fatal line, and says whether its data looks intact.
+    - kind: changed
+      description: "`restore --undo` does not wait for an etcd whose data is damaged."
     - kind: fixed
-      description: During a flood of keys, the guard and dry runs slowed down etcd's writes. With over 200 namespaces, the guard could miss the one with most of the keys.
+      description: After a power cut, `restore` could propose `--from-member` for data on which etcd crashes.
     - kind: fixed
-      description: False loss alarms could displace the last good backup, and prevent every compaction. A backup now stays for three days after the limit has ended its hold.
+      description: If the first node did not become ready, its etcd kept restarting, and could become a second cluster.
     - kind: fixed
-      description: After `restore --undo`, `restore` could propose `--join` on a healthy member.
+      description: If the old cluster came back during a restore, the first advice discarded its writes. Replacing it now needs `--replace-healthy`.
     - kind: fixed
-      description: With backups on a PVC, the node script could restore an old backup from the node's disk, or write a new one to the mount point of a pod that had just ended. On a node where only the guard had run, it missed a custom `backup.hostPath`.
+      description: "`restore` took a healthy etcd for a broken one if its certificate had only DNS names, or only `serverAuth`."
     - kind: fixed
-      description: "`recover.sh` binds a recovered PVC to its retained volume, warns of PVCs that are still missing, and names `replace` if it cannot reset an object."
+      description: '`restore` accepted an expired CA, and could say "nothing was changed" after it had stopped etcd.'
     - kind: fixed
-      description: The manual's steps for PVCs, expired certificates and a copied PKI were wrong.
+      description: Argo's Rollouts could hide the loss of other workloads from the loss alarm. As in 0.5.2, replacing many Deployments with Rollouts raises the alarm.
     - kind: fixed
-      description: Errors explain NFS's `root_squash`, a share that has disappeared (`store-unreachable`), and an exceeded disk quota (`store-full`).
-    - kind: fixed
-      description: An S3 server's date in another format failed the request, even in an unused header.
-    - kind: fixed
-      description: On OpenShift, the NetworkPolicy blocked DNS.
-    - kind: fixed
-      description: If the first store refused to delete an ended hold, every other run copied that backup again.
-    - kind: fixed
-      description: "`copy.backups` omitted the copies that are left to later runs."
+      description: The node script failed if the store was a PVC and the second store was the node's default directory, if the store was a `subPath` of a `hostPath`, or if a second store on a PVC had settings of its own.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.3
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.4
       platforms:
         - linux/amd64
         - linux/arm64
