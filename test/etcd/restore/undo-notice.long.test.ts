@@ -97,7 +97,7 @@ test('a notice that the user cannot delete is reported until it is gone', async 
   const target = Object({
     access: { credentials: { username: 'reader', password: 'secret' } },
     pods: new Map(),
-    member: {},
+    member: { clientUrls: [] },
     signal: t.signal,
     note: (text: string) => notes.push(text),
   });
