@@ -31,9 +31,9 @@ export interface RecoverableData extends StoredState {
   memberId: string;
   /** Undefined if only the database can be used. `damage` then has the reason. */
   wal?: Wal;
-  /** When etcd last wrote to that WAL. */
+  /** When etcd last wrote to its WAL, if that can be read. */
   modifiedAt?: Date;
-  /** The snapshot from which etcd can apply that WAL. */
+  /** The snapshot from which etcd can apply the WAL. */
   start?: RaftSnapshot | undefined;
   /** Why etcd cannot run on the files as they are. Undefined if they look intact. */
   damage: string | undefined;

@@ -119,8 +119,9 @@ async function matchWal(
   wal: Wal,
 ): Promise<Pick<RecoverableData, 'wal' | 'modifiedAt' | 'start' | 'damage'>> {
   const { appliedIndex, clusterVersion } = stored;
+  const modifiedAt = (await stat(wal.lastSegment)).mtime;
   if (Math.max(wal.lastIndex, wal.snapshots.at(-1)?.index ?? 0) < appliedIndex)
-    return { damage: 'the WAL is older than the database' };
+    return { damage: 'the WAL is older than the database', modifiedAt };
 
   const usable: RaftSnapshot[] = [];
   // From 3.7 on, the record in the WAL is enough.
@@ -133,7 +134,7 @@ async function matchWal(
   else if (start !== usable.at(-1)) damage = "the database is older than Raft's snapshot";
 
   if (start === undefined && countPendingEntries({ ...stored, wal }) > 0) return { damage };
-  return { wal, start, damage, modifiedAt: (await stat(wal.lastSegment)).mtime };
+  return { wal, start, damage, modifiedAt };
 }
 
 export const locateSnapFile = (directory: string, { term, index }: RaftSnapshot): string =>

@@ -43,7 +43,8 @@ const isCorrupt = ({ alarms, memberId }: RecoverableData): boolean =>
 /** After etcd has started empty, the last good backup has a higher revision than the newest one. */
 const isOutranked = (database: RecoverableData, backups: Sources['backups']): boolean =>
   backups.some(
-    ({ isProposed, revision }) => isCorrupt(database) || (isProposed && revision >= database.revision),
+    ({ isProposed, isBeforeLoss, revision }) =>
+      isCorrupt(database) || (isProposed && isBeforeLoss && revision >= database.revision),
   );
 
 export const COMPARE_ADVICE =

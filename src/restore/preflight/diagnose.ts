@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { type CommandContext } from '../../cli/output.ts';
+import type { CommandContext } from '../../cli/output.ts';
 import { Failure } from '../../errors.ts';
 import { toEtcdError } from '../../etcd/errors.ts';
 import type { RestoreArguments } from '../arguments.ts';
@@ -145,7 +145,11 @@ export async function isClusterStalled(
       () => false,
       (error: unknown) => toEtcdError(error).code === 'timeout',
     );
-  return healthyCluster?.problem === undefined && (await Promise.all(urls.map(timesOut))).every(Boolean);
+  if (healthyCluster?.problem || !(await Promise.all(urls.map(timesOut))).every(Boolean)) return false;
+  // A peer that cannot report its revision may only be overloaded, and have newer data.
+  return (await readPeerRevisions(target, healthyCluster ? [healthyCluster] : [])).every(
+    ({ revision }) => revision > 0,
+  );
 }
 
 /** The running peers with their revisions, newest first. With `onePerCluster`, only one member of each cluster is probed. */

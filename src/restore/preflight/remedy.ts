@@ -1,4 +1,4 @@
-import { type CommandContext } from '../../cli/output.ts';
+import type { CommandContext } from '../../cli/output.ts';
 import { Failure } from '../../errors.ts';
 import { isStoreUnmounted } from '../../repository/unmounted.ts';
 import type { RestoreArguments } from '../arguments.ts';

@@ -170,9 +170,16 @@ testTable(proposeSource, {
   'a database, without a backup': [[DATABASE_ALONE, 0], 'database'],
   'a database as old as a peer': [[DATABASE_ALONE, 100, backupAt(99)], 'peer'],
   'a database as old as the backup': [[DATABASE_ALONE, 0, backupAt(100)], 'backup'],
-  'an emptied database': [[DATABASE_ALONE, 0, backupAt(4), backupAt(350, { isProposed: true })], 'backup'],
+  'an emptied database': [
+    [DATABASE_ALONE, 0, backupAt(4), backupAt(350, { isProposed: true, isBeforeLoss: true })],
+    'backup',
+  ],
   'a database with its own CORRUPT': [[{ ...DATABASE_ALONE, ...corrupt('1') }, 0, backupAt(99)], 'backup'],
   "a database with a peer's CORRUPT": [[{ ...DATABASE_ALONE, ...corrupt('2') }, 0, backupAt(99)], 'database'],
+  'a database whose stale WAL was written after an undone restore': [
+    [{ ...DATABASE_ALONE, modifiedAt: NOW }, 0, backupAt(900, { ...UNDONE, isProposed: true }), backupAt(99)],
+    'database',
+  ],
   'a database of a replaced cluster': [[DATABASE_ALONE, 0, backupAt(900, UNDONE), backupAt(99)], 'backup'],
 });
 
