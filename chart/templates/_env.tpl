@@ -43,6 +43,7 @@ less. The chart's defaults are those of the program.
 {{- if eq (include "etcd-upkeep.storeVolumeKind" .) "hostPath" }}
 {{- $_ := set $variables "NODE_BACKUP_DIR" .Values.backup.hostPath }}
 {{- end }}
+{{- $_ := set $variables "ETCD_UPKEEP_NODE_SUBPATHS" (include "etcd-upkeep.hostSubPaths" .Values) }}
 {{- if .Values.etcd.dataDir }}
 {{- $_ := set $variables "ETCD_DATA_DIR" "/etcd-data" }}
 {{- end }}
@@ -65,6 +66,24 @@ less. The chart's defaults are those of the program.
 {{- /* The guard would refuse the variables of the second store, and needs none of its secrets. */}}
 {{- include "etcd-upkeep.extraEnv" (dict "root" . "except" (ternary "^BACKUP_COPY_" "" $isGuard)) }}
 {{- end }}
+{{- end }}
+
+{{/*
+For the node script: a JSON map from the pod's path to the node's, for each subPath of a hostPath. kubelet hides the source of a
+subPath from the container runtime. Empty if no mount has a subPath. Takes the values.
+*/}}
+{{- define "etcd-upkeep.hostSubPaths" -}}
+{{- $paths := dict }}
+{{- $hasSubPath := false }}
+{{- range $mount := .extraVolumeMounts }}
+{{- $hasSubPath = or $hasSubPath .subPath .subPathExpr }}
+{{- range $.extraVolumes }}
+{{- if and $mount.subPath .hostPath (eq .name $mount.name) }}
+{{- $_ := set $paths $mount.mountPath (printf "%s/%s" .hostPath.path $mount.subPath | clean) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if $hasSubPath }}{{ toJson $paths }}{{ end }}
 {{- end }}
 
 {{/* The variables that have one value each, as a JSON map. Takes the values. */}}

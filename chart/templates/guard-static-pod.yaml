@@ -45,7 +45,7 @@ data:
     {{- include "etcd-upkeep.staticPod" (dict "root" . "directory" $directory "variables" $guardVariables) | nindent 4 }}
   {{- end }}
   node-script.sh: {{ .Files.Get "files/node-script.sh" | quote }}
-  settings.json: {{ dict "env" $env "mounts" $mounts "volumes" (keys $sources | sortAlpha) | toJson | quote }}
+  settings.json: {{ dict "env" $env "mounts" $mounts | toJson | quote }}
   place.sh: |
     # Prepares this control-plane node. Run it as root. Run it again after you upgrade the chart or change a Secret.
     set -eu

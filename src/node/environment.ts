@@ -234,24 +234,28 @@ function hasUnmountedStore(releases: readonly ReleaseSettings[]): boolean {
   };
   return releases
     .filter(({ time }) => time >= (releases[0]?.time ?? 0))
-    .some(({ env, mounts }) => {
+    .some((release) => {
+      const { env, mounts } = release;
       const path = toPath(env['BACKUP_STORE'] ?? '');
       const source = resolveMount(mounts, path) ?? findVolume(path);
-      const volume = /\/volume-subpaths\/([^/]+)/.exec(source ?? '')?.[1];
-      if (volume !== undefined) return !releases.some((one) => hasPlacedVolume(one, volume, path));
+      if (source?.includes('/volume-subpaths/')) return !isSubPathPlaced(release, path, releases);
       const hasStore = source !== undefined || env['BACKUP_ENABLED'] !== 'false';
       return hasStore && path.startsWith('/') && !isLasting(source);
     });
 }
 
-/** kubelet's path for a subPath shows only the name of its volume. For a PVC, that is the name of the PV. */
-const hasPlacedVolume = (
-  { isPlaced, env, mounts, volumes }: ReleaseSettings,
-  volume: string,
+/** Whether place.sh has recorded the directory that a container mounts as a subPath. The store may have moved since. */
+function isSubPathPlaced(
+  { mounts, subPaths }: ReleaseSettings,
   path: string,
-): boolean =>
-  Boolean(isPlaced && !env['NODE_BACKUP_DIR'] && resolveMount(mounts, path)) &&
-  (volumes?.includes(volume) ?? !volume.startsWith('pvc-'));
+  releases: readonly ReleaseSettings[],
+): boolean {
+  const used = releases.find((one) => isLasting(resolveMount(one.mounts, path)));
+  if (!used?.isPlaced) return false;
+  if (subPaths) return resolveMount({ ...mounts, ...subPaths }, path) === resolveMount(used.mounts, path);
+  // With an older chart, only the name of a provisioned PV shows a PVC.
+  return !used.env['NODE_BACKUP_DIR'] && !resolveMount(mounts, path)?.includes('/volume-subpaths/pvc-');
+}
 
 const toPath = (value: string): string =>
   value.startsWith('file:///') && URL.canParse(value) ? fileURLToPath(value) : value;

@@ -18,11 +18,11 @@ export interface ReleaseSettings {
   isGuard: boolean;
   /** True for the files of place.sh. */
   isPlaced?: true;
-  /** The names of the volumes that place.sh has paths for. Charts before 0.5.4 do not record them. */
-  volumes?: string[] | undefined;
   env: Record<string, string | undefined>;
   /** Maps a path in the pod to a path on the node. */
   mounts: Record<string, string>;
+  /** The same for a container's subPaths of a hostPath, whose source kubelet hides. Charts before 0.5.4 do not record them. */
+  subPaths?: Record<string, string>;
 }
 
 /** The part of an OCI runtime spec that is used. CRI-O stores only the spec; containerd wraps it. */
@@ -87,6 +87,7 @@ function readContainer(file: string, root: string): ReleaseSettings {
       source?.startsWith('/') ? [[destination, source]] : [],
     ),
   );
+  const { ETCD_UPKEEP_NODE_SUBPATHS: subPaths, ...variables } = parseVariables(env);
   return {
     origin: `the ${isGuard ? 'guard' : 'run'} of ${formatMinute(created)}`,
     time,
@@ -95,17 +96,16 @@ function readContainer(file: string, root: string): ReleaseSettings {
       // The chart omits the guard's BACKUP_STORE if it has the default value.
       ...('/backups' in mounts && { BACKUP_STORE: 'file:///backups' }),
       ...(envFile && parseEnv(readIfPresent(join(root, envFile)))),
-      ...parseVariables(env),
+      ...variables,
     },
     mounts,
+    ...(subPaths && { subPaths: JSON.parse(subPaths) }),
   };
 }
 
 function readPlaced(root: string): ReleaseSettings {
   const file = join(root, PLACED, 'settings.json');
-  const { env, mounts, volumes }: Pick<ReleaseSettings, 'env' | 'mounts' | 'volumes'> = JSON.parse(
-    readFileSync(file, 'utf8'),
-  );
+  const { env, mounts }: Pick<ReleaseSettings, 'env' | 'mounts'> = JSON.parse(readFileSync(file, 'utf8'));
   const { mtime, mtimeMs } = statSync(file);
   const secrets = parseEnv(readIfPresent(join(root, PLACED, 'env')));
   return {
@@ -113,7 +113,6 @@ function readPlaced(root: string): ReleaseSettings {
     time: mtimeMs,
     isGuard: false,
     isPlaced: true,
-    volumes,
     env: { ...env, ...secrets },
     mounts,
   };

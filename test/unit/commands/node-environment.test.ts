@@ -207,7 +207,7 @@ test('a volume that a pod has mounted at the moment is used for neither store', 
   assertMentions(notes, 'BACKUP_COPY_STORE');
 });
 
-test('a subPath is readable only if place.sh has recorded its hostPath', async () => {
+test('a subPath of an older chart is readable only if place.sh has recorded its hostPath', async () => {
   const subPath = '/var/lib/kubelet/pods/1234/volume-subpaths/data/etcd-upkeep/0';
   const placeAt = (source: string, env = {}) => ({ [PLACED]: describePlaced(env, { '/backups': source }) });
   const rows: [source: string, others: Record<string, string>, store?: string][] = [
@@ -217,7 +217,6 @@ test('a subPath is readable only if place.sh has recorded its hostPath', async (
     [subPath, {}],
     // The store has moved to a subPath of a PVC since.
     [subPath.replace('data', 'pvc-1234'), placeAt('/srv/data/etcd')],
-    [subPath, { [PLACED]: JSON.stringify({ ...JSON.parse(placeAt('/srv/old')[PLACED]), volumes: ['old'] }) }],
     [subPath, runOn('/srv/old')],
     [subPath, { ...TRIAL, ...STATIC_GUARD, [PLACED]: describePlaced() }],
     [subPath, placeAt('/srv/old', { NODE_BACKUP_DIR: '/srv/old' })],
