@@ -79,7 +79,7 @@ subPath from the container runtime. Empty if no mount has a subPath. Takes the v
 {{- $hasSubPath = or $hasSubPath .subPath .subPathExpr }}
 {{- range $.extraVolumes }}
 {{- if and $mount.subPath .hostPath (eq .name $mount.name) }}
-{{- $_ := set $paths $mount.mountPath (printf "%s/%s" .hostPath.path $mount.subPath | clean) }}
+{{- $_ := set $paths (printf "/%s" $mount.mountPath | clean) (printf "%s/%s" .hostPath.path $mount.subPath | clean) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -31,7 +31,7 @@ literals are in settings.json. The guard has no variables of the second store.
 {{- end }}
 {{- $mounts := dict }}
 {{- range $container.volumeMounts }}
-{{- if hasKey $sources .name }}
+{{- if and (hasKey $sources .name) (not .subPathExpr) }}
 {{- $_ := set $mounts .mountPath (printf "%s/%s" (get $sources .name) (.subPath | default "") | clean) }}
 {{- end }}
 {{- end }}

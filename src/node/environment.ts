@@ -232,17 +232,22 @@ function hasUnmountedStore(releases: readonly ReleaseSettings[]): boolean {
     const source = resolveMount(container?.mounts ?? {}, path);
     return container?.env['NODE_BACKUP_DIR'] || source === NODE_STORE ? undefined : source;
   };
-  return releases
-    .filter(({ time }) => time >= (releases[0]?.time ?? 0))
-    .some((release) => {
-      const { env, mounts } = release;
-      const path = toPath(env['BACKUP_STORE'] ?? '');
-      const source = resolveMount(mounts, path) ?? findVolume(path);
-      if (source?.includes('/volume-subpaths/')) return !isSubPathPlaced(release, path, releases);
-      const hasStore = source !== undefined || env['BACKUP_ENABLED'] !== 'false';
-      return hasStore && path.startsWith('/') && !isLasting(source);
-    });
+  return selectCurrent(releases).some((release) => {
+    const { env, mounts } = release;
+    const path = toPath(env['BACKUP_STORE'] ?? '');
+    const source = resolveMount(mounts, path) ?? findVolume(path);
+    if (source?.includes('/volume-subpaths/')) return !isSubPathPlaced(release, path, releases);
+    const hasStore = source !== undefined || env['BACKUP_ENABLED'] !== 'false';
+    return hasStore && path.startsWith('/') && !isLasting(source);
+  });
 }
+
+/** The settings in use, and those of newer guards. */
+const selectCurrent = (releases: readonly ReleaseSettings[]): ReleaseSettings[] =>
+  releases.filter(({ time }) => time >= (releases[0]?.time ?? 0));
+
+const locateStore = ({ env, mounts, subPaths }: ReleaseSettings): string | undefined =>
+  resolveMount({ ...mounts, ...subPaths }, toPath(env['BACKUP_STORE'] ?? ''));
 
 /** Whether place.sh has recorded the directory that a container mounts as a subPath. The store may have moved since. */
 function isSubPathPlaced(
@@ -252,7 +257,10 @@ function isSubPathPlaced(
 ): boolean {
   const used = releases.find((one) => isLasting(resolveMount(one.mounts, path)));
   if (!used?.isPlaced) return false;
-  if (subPaths) return resolveMount({ ...mounts, ...subPaths }, path) === resolveMount(used.mounts, path);
+  if (subPaths)
+    return selectCurrent(releases).every(
+      (one) => one.isStaticPod || locateStore(one) === resolveMount(used.mounts, path),
+    );
   // With an older chart, only the name of a provisioned PV shows a PVC.
   return !used.env['NODE_BACKUP_DIR'] && !resolveMount(mounts, path)?.includes('/volume-subpaths/pvc-');
 }

@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { parseEnv } from 'node:util';
 import { isForCopy } from '../config/stores/copy-environment.ts';
 import { isKnown } from '../config/variables.ts';
@@ -16,6 +16,8 @@ export interface ReleaseSettings {
   time: number;
   /** True for a guard's container, which has neither the second store nor all other settings. */
   isGuard: boolean;
+  /** True for the guard's static pod, which has none of the release's extra volumes. */
+  isStaticPod?: boolean;
   /** True for the files of place.sh. */
   isPlaced?: true;
   env: Record<string, string | undefined>;
@@ -84,7 +86,7 @@ function readContainer(file: string, root: string): ReleaseSettings {
     : created.getTime();
   const mounts = Object.fromEntries(
     (spec.mounts ?? []).flatMap(({ destination, source }) =>
-      source?.startsWith('/') ? [[destination, source]] : [],
+      source?.startsWith('/') ? [[resolve('/', destination), source]] : [],
     ),
   );
   const { ETCD_UPKEEP_NODE_SUBPATHS: subPaths, ...variables } = parseVariables(env);
@@ -92,6 +94,7 @@ function readContainer(file: string, root: string): ReleaseSettings {
     origin: `the ${isGuard ? 'guard' : 'run'} of ${formatMinute(created)}`,
     time,
     isGuard,
+    isStaticPod: args.includes('--every'),
     env: {
       // The chart omits the guard's BACKUP_STORE if it has the default value.
       ...('/backups' in mounts && { BACKUP_STORE: 'file:///backups' }),

@@ -34,6 +34,11 @@ const storeOn = (volume: object, mount: object) => ({
 const backUp = async (job: string): Promise<string> =>
   parseJobLog(await completeJob(plane, job)).report.backup?.name ?? assert.fail();
 
+async function assertRefused(): Promise<void> {
+  for (const command of ['list', 'restore latest --replace-healthy --yes'])
+    assert.match(await run(`etcd-upkeep ${command} || echo "code $?"`), /\[store-not-found\]\ncode 4\n$/);
+}
+
 // kubelet names a PVC's subPath after the PV. This one has the name of the hostPath volume, so both paths look the same.
 await run(`mkdir ${VOLUME}`);
 const [accessModes, size] = [['ReadWriteOnce'], { storage: '1Gi' }];
@@ -73,11 +78,17 @@ for (const [index, [title, options]] of Object.entries(MOVES).entries())
   test(`after a move to ${title}, the old directory is not read`, async () => {
     await upgrade(plane, options);
     await backUp(`moved-${index}`);
-    for (const command of ['list', 'restore latest --replace-healthy --yes'])
-      assert.match(await run(`etcd-upkeep ${command} || echo "code $?"`), /\[store-not-found\]\ncode 4\n$/);
+    await assertRefused();
   });
 
+test('place.sh does not take a subPathExpr for its whole volume', async () => {
+  await upgrade(plane, MOVES['a subPathExpr']);
+  await placeOn(host, programs);
+  await assertRefused();
+});
+
 test('after place.sh has run again, the new directory is restored', async () => {
+  await upgrade(plane, MOVES['another subPath']);
   await placeOn(host, programs);
   await changeAfterBackup(plane);
   await run('etcd-upkeep restore latest --replace-healthy --yes');

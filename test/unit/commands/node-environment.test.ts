@@ -230,6 +230,36 @@ test('a subPath of an older chart is readable only if place.sh has recorded its 
     }
 });
 
+const onSubPath = (day: number, directory: string, env: string[], args = GUARD, mount = '/backups') =>
+  describeContainer(
+    day,
+    [...env, `ETCD_UPKEEP_NODE_SUBPATHS={"/backups":"${directory}"}`],
+    { [mount]: '/var/lib/kubelet/pods/1234/volume-subpaths/data/etcd-upkeep/0' },
+    args,
+  );
+
+test('a subPath is not read if a newer guard has another store, unless that is the static pod', async () => {
+  const rows: [guard: string, isMoved: boolean][] = [
+    [onSubPath(3, '/data/a', []), false],
+    [onSubPath(3, '/data/a', [], GUARD, '/backups/'), false],
+    [onSubPath(1, '/data/b', []), false],
+    [describeContainer(3, [], { '/backups': '/srv/own' }, [...GUARD, '--every', '5m']), false],
+    [onSubPath(3, '/data/b', []), true],
+    [onSubPath(3, '/data/b', [], GUARD, '/backups/'), true],
+    [onSubPath(3, '/data/a', [`${DIRECTORY_STORE}/other`]), true],
+    [describeContainer(3, [], { '/backups': '/data' }, GUARD), true],
+    [describeContainer(3, ['BACKUP_STORE=s3://new'], {}, GUARD), true],
+  ];
+  for (const [index, [guard, isMoved]] of rows.entries()) {
+    const { env } = await load({
+      [PLACED]: describePlaced({}, { '/backups': '/data/a' }),
+      'state/run-a.json': postdate(onSubPath(2, '/data/a', [DIRECTORY_STORE], ['node'])),
+      'state/run-b.json': postdate(guard),
+    });
+    assert.deepEqual([env['BACKUP_STORE'], isStoreUnmounted(env)], ['/data/a', isMoved], `row ${index}`);
+  }
+});
+
 test('the substitute for a PVC is never the second store', async () => {
   const rows = {
     'file:///var/backups/etcd-upkeep/': {},
