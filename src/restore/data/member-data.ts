@@ -1,6 +1,8 @@
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readAt } from '../../backup/unpack.ts';
 import { type Database, openDatabase } from '../../bolt/database.ts';
-import { NotADatabase } from '../../bolt/file/layout.ts';
+import { META_PAGES_BYTES, NotADatabase } from '../../bolt/file/layout.ts';
 import { formatError, formatWarning, withCode } from '../../errors.ts';
 import { type ClusterMember, type MemberState, parseAlarm } from '../../etcd/admin.ts';
 import { Message } from '../../etcd/grpc/message.ts';
@@ -51,15 +53,42 @@ export async function readMemberData(member: string): Promise<DataResult> {
   const known: Pick<StoredState, 'members' | 'alarms'> = { members: [], alarms: [] };
   if (!(await exists(member))) return { ...known, problem: 'there is none' };
   try {
-    await using database = await openDatabase(join(member, 'snap/db'));
-    known.members = await readStoredMembers(database);
-    known.alarms = await readStoredAlarms(database);
-    const state = await readStoredState(database);
+    const state = await readLiveDatabase(join(member, 'snap/db'), async (database) => {
+      known.members = await readStoredMembers(database);
+      known.alarms = await readStoredAlarms(database);
+      return readStoredState(database);
+    });
     const wal = await readWal(member, state.appliedIndex);
     return { ...known, data: { ...state, clusterId: wal.clusterId, memberId: wal.memberId, wal } };
   } catch (error) {
     return { ...known, problem: describeDataError(error) };
   }
+}
+
+const READ_ATTEMPTS = 100;
+
+/**
+ * Reads a database on which etcd may be running. An error counts only if the file has not changed: bbolt reuses the pages of a
+ * transaction as soon as it has committed a later one. The first `attempt` is 1.
+ */
+export async function readLiveDatabase<T>(
+  path: string,
+  read: (database: Database, attempt: number) => Promise<T>,
+): Promise<T> {
+  const readMetaPages = async (): Promise<Buffer> => {
+    await using file = await open(path);
+    return await readAt(file, 0, META_PAGES_BYTES);
+  };
+  for (let attempt = 1; attempt <= READ_ATTEMPTS; attempt += 1) {
+    const before = await readMetaPages();
+    try {
+      await using database = await openDatabase(path);
+      return await read(database, attempt);
+    } catch (error) {
+      if (before.equals(await readMetaPages())) throw error;
+    }
+  }
+  throw new Error('etcd keeps changing its database');
 }
 
 export const describeDataError = (error: unknown): string =>

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { readAt } from '../../backup/unpack.ts';
 import { SECTOR_BYTES, TRAILER_BYTES } from '../../backup/verify.ts';
-import { openDatabase } from '../../bolt/database.ts';
 import {
   buildSnapshotMetas,
   findCurrentMeta,
@@ -21,6 +20,7 @@ import type { Target } from '../target.ts';
 import {
   describeDataError,
   type OwnData,
+  readLiveDatabase,
   readStoredState,
   type RecoverableData,
   type StoredState,
@@ -54,6 +54,9 @@ export async function findRecoverableData(
   return { ...stored, ...log, clusterId: clusterId || undefined, memberId: self.id, damage };
 }
 
+/** A file that changes during all these checks is verified only after etcd has stopped. */
+const CHECK_ATTEMPTS = 3;
+
 /** A follower saves the leader's database as `INDEX.snap.db`, and renames it later. @returns the problem if none can be used */
 async function chooseDatabase(snap: string, isHealthy: boolean, signal: AbortSignal) {
   const received = (await listDirectory(snap).catch(() => [])).filter((name) =>
@@ -64,11 +67,14 @@ async function chooseDatabase(snap: string, isHealthy: boolean, signal: AbortSig
   for (const name of ['db', ...received.toSorted().toReversed()]) {
     const path = join(snap, name);
     try {
-      await using database = await openDatabase(path);
-      const state = await readStoredState(database);
-      if (newest !== undefined && state.appliedIndex <= newest.appliedIndex) continue;
-      if (!isHealthy) await checkStructure(path, signal);
-      newest = { ...state, database: path };
+      const other = newest;
+      newest = await readLiveDatabase(path, async (database, attempt) => {
+        signal.throwIfAborted();
+        const state = await readStoredState(database);
+        if (other !== undefined && state.appliedIndex <= other.appliedIndex) return other;
+        if (!isHealthy && attempt <= CHECK_ATTEMPTS) await checkStructure(path, signal);
+        return { ...state, database: path };
+      });
     } catch (error) {
       signal.throwIfAborted();
       if (name === 'db') damage = describeDataError(error);
@@ -77,39 +83,27 @@ async function chooseDatabase(snap: string, isHealthy: boolean, signal: AbortSig
   return newest ? { ...newest, damage } : String(damage);
 }
 
-const CHECK_ATTEMPTS = 3;
 const CHUNK_BYTES = 2 ** 20;
 
-/**
- * An etcd in a crash loop can write during the check. Damage then counts only if it is found twice. The file is verified again
- * after the stop.
- * @throws NotADatabase
- */
+/** @throws NotADatabase */
 async function checkStructure(path: string, signal: AbortSignal): Promise<void> {
   const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
-  let previous = '';
-  for (let attempt = 0; attempt < CHECK_ATTEMPTS; attempt += 1) {
-    await using file = await open(path);
-    const head = await readAt(file, 0, META_PAGES_BYTES);
-    const { pages, pageSize } = findCurrentMeta(head);
-    const [usedBytes, { size }] = [Number(pages) * pageSize, await file.stat()];
-    if (size < usedBytes || (size % SECTOR_BYTES !== 0 && size !== usedBytes + TRAILER_BYTES))
-      throw new NotADatabase('it is truncated');
+  await using file = await open(path);
+  const head = await readAt(file, 0, META_PAGES_BYTES);
+  const { pages, pageSize } = findCurrentMeta(head);
+  const [usedBytes, { size }] = [Number(pages) * pageSize, await file.stat()];
+  if (size < usedBytes || (size % SECTOR_BYTES !== 0 && size !== usedBytes + TRAILER_BYTES))
+    throw new NotADatabase('it is truncated');
 
-    const reader = createStructureReader();
-    reader.take(buildSnapshotMetas(head));
-    for (let at = 2 * pageSize; at < usedBytes; at += chunk.length) {
-      signal.throwIfAborted();
-      const { bytesRead } = await file.read(chunk, 0, Math.min(chunk.length, usedBytes - at), at);
-      reader.take(chunk.subarray(0, bytesRead));
-    }
-    const checked = reader.check();
-    if (checked.kind !== 'damaged') return;
-    const damage = describeDamage(checked.damage);
-    if (damage === previous || head.equals(await readAt(file, 0, head.length)))
-      throw new NotADatabase(damage);
-    previous = damage;
+  const reader = createStructureReader();
+  reader.take(buildSnapshotMetas(head));
+  for (let at = 2 * pageSize; at < usedBytes; at += chunk.length) {
+    signal.throwIfAborted();
+    const { bytesRead } = await file.read(chunk, 0, Math.min(chunk.length, usedBytes - at), at);
+    reader.take(chunk.subarray(0, bytesRead));
   }
+  const checked = reader.check();
+  if (checked.kind === 'damaged') throw new NotADatabase(describeDamage(checked.damage));
 }
 
 /** etcd applies the WAL from its newest snapshot, which must not be newer than the database. An earlier one works too. */
