@@ -93,6 +93,8 @@ function createLogReader(firstIndex: number, appliedIndex: number) {
   const wal = { clusterId: '', memberId: '', term: 0, lastIndex: Math.max(0, firstIndex - 1) };
   const pending: { index: number; member?: string }[] = [];
   const snapshots: RaftSnapshot[] = [];
+  /** The first entry of each term. */
+  const terms: { index: number; term: number }[] = [];
   let completeAfter = firstIndex;
   return {
     add({ type, data }: WalRecord): void {
@@ -101,23 +103,33 @@ function createLogReader(firstIndex: number, appliedIndex: number) {
       if (type === RECORD.state) wal.term = Math.max(wal.term, Number(message.getUnsigned(1)));
       if (type === RECORD.snapshot) snapshots.push(parseSnapshot(message));
       if (type !== RECORD.entry) return;
-      const index = Number(message.getUnsigned(3));
+      const [term, index] = [Number(message.getUnsigned(2)), Number(message.getUnsigned(3))];
       // A follower skips the entries for which the leader has sent its database.
       if (index > wal.lastIndex + 1) completeAfter = index - 1;
-      wal.term = Math.max(wal.term, Number(message.getUnsigned(2)));
+      wal.term = Math.max(wal.term, term);
       wal.lastIndex = index;
       // A new leader overwrites entries that were never committed.
-      while ((pending.at(-1)?.index ?? -1) >= index) pending.pop();
+      for (const list of [pending, terms]) while ((list.at(-1)?.index ?? -1) >= index) list.pop();
+      if (terms.at(-1)?.term !== term) terms.push({ index, term });
       if (index <= appliedIndex || message.getBytes(4).length === 0) return;
       const changed = message.isTrue(1) ? new Message(message.getBytes(4)).getId(3) : undefined;
       pending.push({ index, ...(changed && { member: changed }) });
     },
-    finish: () => ({
-      ...wal,
-      pendingEntries: pending.length,
-      changedMembers: pending.flatMap((one) => one.member ?? []),
-      snapshots: snapshots.filter(({ index }) => index >= completeAfter),
-    }),
+    finish() {
+      // If a snapshot has a later term than its entry, the leader has sent it, and Raft has discarded the member's own log.
+      for (const { index, term } of snapshots) {
+        if ((terms.findLast((one) => one.index <= index)?.term ?? term) < term)
+          completeAfter = Math.max(completeAfter, index);
+        if ((terms.at(-1)?.term ?? term) < term) wal.lastIndex = Math.min(wal.lastIndex, index);
+      }
+      const kept = pending.filter(({ index }) => index <= wal.lastIndex);
+      return {
+        ...wal,
+        pendingEntries: kept.length,
+        changedMembers: kept.flatMap((one) => one.member ?? []),
+        snapshots: snapshots.filter(({ index }) => index >= completeAfter),
+      };
+    },
   };
 }
 
