@@ -103,8 +103,10 @@ interface RestoreLock {
   whileIdle: <T>(wait: () => Promise<T>) => Promise<T>;
 }
 
-/** The timeout for a takeover. It is long enough for a waiting restore to finish its current poll and to end. */
+/** The timeout for a takeover. It is long enough for a waiting restore to finish its current poll. */
 const TAKEOVER_MS = 8000;
+/** A restore that is ending may first have to stop etcd, which has five minutes for that. */
+const ENDING_MS = 6 * 60_000;
 const POLL_MS = 100;
 
 /**
@@ -119,26 +121,29 @@ async function lockDataDirectory(data: string, shown: string, ending: AbortSigna
   const signal = AbortSignal.any([ending, takeover.signal]);
   let isIdle = false;
   const server = createServer((socket) => {
-    socket.destroy();
     if (isIdle)
       takeover.abort(
         new Failure('locked', 'lock-held', `another etcd-upkeep restore has taken over ${shown}`),
       );
+    socket.on('error', () => undefined).end(signal.aborted ? 'ending' : '');
   }).unref();
   const listen = (): Promise<boolean> =>
     once(server.listen(name), 'listening').then(
       () => true,
       () => false,
     );
+  let endingAt = 0;
   for await (const { elapsedMs } of poll({ pauseMs: POLL_MS, signal: ending })) {
     if (await listen()) break;
-    if (elapsedMs > TAKEOVER_MS)
+    if (elapsedMs > Math.min(endingAt + TAKEOVER_MS, ENDING_MS))
       throw new Failure(
         'locked',
         'lock-held',
         `another restore is in progress in ${shown}: wait until it finishes, or stop it`,
       );
-    connect(name).on('error', () => undefined); // The holder may have ended in the meantime.
+    connect(name)
+      .on('data', () => (endingAt = elapsedMs))
+      .on('error', () => undefined); // The holder may have ended in the meantime.
   }
   return {
     signal,
