@@ -14,6 +14,7 @@ import { isIP, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { callbackify } from 'node:util';
 import { getErrorCode } from '../errors.ts';
+import { PENDING_SOCKET, tieToRequest } from './node-workarounds/pending-socket.ts';
 import { limitTunnelResponse } from './node-workarounds/proxy-tunnel.ts';
 import { findSameNameCas, createTrust, withTrust } from './trust.ts';
 
@@ -74,12 +75,18 @@ function limitSilence(request: ClientRequest, { connectMs, silenceMs }: SilenceL
   const end = (what: string): void => {
     request.destroy(Object.assign(new Error(what), { code: 'ETIMEDOUT' }));
   };
-  request.setTimeout(silenceMs, () => end(`no data for ${silenceMs / 1000} s`));
-  request.once('socket', (socket) => {
+  const endSilence = (): void => end(`no data for ${silenceMs / 1000} s`);
+  const limitConnect = (socket: Socket): void => {
     if (!socket.connecting) return;
     const timer = setTimeout(() => end(`no connection within ${connectMs / 1000} s`), connectMs);
     socket.once('connect', () => clearTimeout(timer));
     request.once('close', () => clearTimeout(timer));
+  };
+  request.setTimeout(silenceMs, endSilence).once('socket', limitConnect);
+  request.on(PENDING_SOCKET, limitConnect).once(PENDING_SOCKET, () => {
+    // Node's own timeout begins only when the request has the socket.
+    const timer = setTimeout(endSilence, silenceMs);
+    for (const event of ['socket', 'close']) request.once(event, () => clearTimeout(timer));
   });
 }
 
@@ -129,25 +136,40 @@ type ConnectionArguments = Parameters<HttpsAgent['createConnection']>;
 /** Node's own agent, with `withTrust`, and with a limit for a proxy's response to CONNECT. */
 class TlsAgent extends HttpsAgent {
   private readonly hasSameNameCas = findSameNameCas(this.options.ca).length > 0;
+  /** The request for which Node is calling `createConnection`. */
+  private request: ClientRequest | undefined;
+
+  override createSocket(request: ClientRequest, ...rest: unknown[]): void {
+    this.request = request;
+    super.createSocket(request, ...rest);
+    this.request = undefined;
+  }
 
   override createConnection(...[options, callback]: ConnectionArguments) {
-    if (callback === undefined || !this.hasSameNameCas) return this.open(options, callback);
+    const { request } = this;
+    if (callback === undefined || !this.hasSameNameCas) return this.open(request, options, callback);
     const { ca } = this.options;
-    callbackify(() => withTrust(ca, (trust) => this.openVerified({ ...options, ...trust })))(callback);
+    callbackify(() => withTrust(ca, (trust) => this.openVerified(request, { ...options, ...trust })))(
+      callback,
+    );
     return undefined;
   }
 
-  private open(...args: ConnectionArguments) {
+  private open(request: ClientRequest | undefined, ...args: ConnectionArguments) {
     const socket = super.createConnection(...args);
-    if (socket instanceof Socket) limitTunnelResponse(socket);
+    if (!(socket instanceof Socket)) return socket;
+    limitTunnelResponse(socket);
+    if (request) tieToRequest(socket, request);
     return socket;
   }
 
   /** Opens a connection, and resolves when the server's certificate is verified. */
-  private openVerified(options: RequestOptions): Promise<Duplex> {
+  private openVerified(request: ClientRequest | undefined, options: RequestOptions): Promise<Duplex> {
     return new Promise((resolve, reject) => {
       // Node calls back only if there is a proxy. Then it also listens for its own TLS connection to the proxy.
-      const socket = this.open(options, (error, tunnel) => (error ? reject(error) : resolve(tunnel)));
+      const socket = this.open(request, options, (error, tunnel) =>
+        error ? reject(error) : resolve(tunnel),
+      );
       if (socket?.listenerCount('secureConnect') !== 0) return;
       socket.once('error', reject).once('secureConnect', () => resolve(socket));
     });
