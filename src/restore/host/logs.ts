@@ -10,6 +10,7 @@ import type { StaticPod } from './static-pods.ts';
 const POD_LOGS = '/var/log/pods';
 const TAIL_BYTES = 2 ** 18;
 const MAX_LINE_LENGTH = 1000;
+const QUERY_TIMEOUT_MS = 10_000;
 /** The fatal lines of logrus, zap, capnslog, klog and the Go runtime. */
 const FATAL = /level=(?:fatal|panic)|"level":"(?:fatal|panic)"| C \| |^F\d{4} |^panic: |^fatal error: /;
 const REJECTED_FLAG =
@@ -49,12 +50,24 @@ async function readPodLog({ node }: Target, { name, container }: StaticPod): Pro
   return tail.toString().replaceAll(/^\S+ std(?:out|err) [FP] /gm, '');
 }
 
-async function readUnitLog({ node, member: { unit = 'etcd' }, signal }: Target): Promise<string> {
-  const state = await node.run(['systemctl', 'show', '--property=ExecMainPID', unit], signal);
-  const pid = /=([1-9]\d*)/.exec(state?.stdout ?? '')?.[1];
+async function readUnitLog(target: Target): Promise<string> {
+  const unit = target.member.unit ?? 'etcd';
+  const state = await querySystemd(target, 'systemctl', 'show', '--property=ExecMainPID', unit);
+  const pid = /=([1-9]\d*)/.exec(state)?.[1];
   if (pid === undefined) return '';
-  return (
-    (await node.run(['journalctl', '--boot', `_PID=${pid}`, '--lines=1000', '--output=cat'], signal))
-      ?.stdout ?? ''
-  );
+  return querySystemd(target, 'journalctl', '--boot', `_PID=${pid}`, '--lines=1000', '--output=cat');
+}
+
+/** The output of systemctl or journalctl. Empty if the program is missing or hangs, as on a failing disk. */
+export async function querySystemd(
+  { node, signal }: Target,
+  ...command: [string, ...string[]]
+): Promise<string> {
+  const timeout = AbortSignal.timeout(QUERY_TIMEOUT_MS);
+  try {
+    return (await node.run(command, AbortSignal.any([signal, timeout])))?.stdout.trim() ?? '';
+  } catch (error) {
+    if (error !== timeout.reason) throw error;
+    return '';
+  }
 }

@@ -1,6 +1,6 @@
 import { poll } from '../../util/async.ts';
 import type { Target } from '../target.ts';
-import { isFatal, quoteLine } from './logs.ts';
+import { isFatal, querySystemd, quoteLine } from './logs.ts';
 
 /** A unit keeps exiting once it has exited this often, over this time. A joining k3s exits until the first server is ready. */
 const MAX_EXITS = 3;
@@ -46,10 +46,9 @@ export function watchUnit(target: Target, unit: string) {
 }
 
 /** Without a working systemctl, the unit has neither failed nor restarted. */
-async function readState({ node, signal }: Target, unit: string) {
+async function readState(target: Target, unit: string) {
   const properties = '--property=ActiveState,Job,NRestarts,ExecMainPID';
-  const result = await node.run(['systemctl', 'show', properties, unit], signal);
-  const text = result?.stdout ?? '';
+  const text = await querySystemd(target, 'systemctl', 'show', properties, unit);
   return {
     restarts: Number(/^NRestarts=(\d+)/m.exec(text)?.[1]),
     pid: /^ExecMainPID=([1-9]\d*)/m.exec(text)?.[1],
@@ -59,20 +58,20 @@ async function readState({ node, signal }: Target, unit: string) {
 }
 
 async function readFatalLine(
-  { node, signal }: Target,
+  target: Target,
   unit: string,
   { pid, hasFailed }: Awaited<ReturnType<typeof readState>>,
   elapsedMs: number,
 ): Promise<string> {
   const seconds = Math.ceil((elapsedMs + START_MS) / 1000);
   const options = [`--since=-${seconds}s`, '--lines=1000', '--output=cat'];
-  const read = async (...matches: string[]): Promise<string> =>
-    (await node.run(['journalctl', ...matches, ...options], signal))?.stdout.trim() ?? '';
+  const read = (...matches: string[]): Promise<string> =>
+    querySystemd(target, 'journalctl', ...matches, ...options);
 
   // journald can lag behind. If it reads a line after its process has exited, it records the PID but not the unit.
   const ofProcess = pid === undefined ? [] : [`_PID=${pid}`];
   if (hasFailed && pid !== undefined)
-    for await (const _ of poll({ timeoutMs: JOURNAL_LAG_MS, pauseMs: 250, signal }))
+    for await (const _ of poll({ timeoutMs: JOURNAL_LAG_MS, pauseMs: 250, signal: target.signal }))
       if ((await read(...ofProcess)) !== '') break;
 
   // Unlike --unit, these fields leave out what systemd says about the unit.
