@@ -9,7 +9,6 @@ import { formatAge } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { describeNodeStore } from './backups.ts';
 import { checkClusterAccess } from './cluster/client.ts';
-import { parseHost } from './cluster/peers.ts';
 import { checkVersion } from './cluster/join.ts';
 import { listReplaced } from './cluster/records.ts';
 import type { MemberSettings } from './data/etcdutl.ts';
@@ -17,7 +16,6 @@ import { findRecoverableData } from './data/recoverable.ts';
 import { DATA, nameOldData } from './data/swap.ts';
 import { measureRecovery, unrecoverableError } from './from-member.ts';
 import { checkFree } from '../util/fs.ts';
-import { findFatalLine } from './host/logs.ts';
 import { type Journal, prepareWork, removeTempFiles, removeWork } from './journal.ts';
 import { refuseLinkedData } from './k3s.ts';
 import { chooseRevision, estimateNewDataBytes, type RestorePlan } from './plan/backup.ts';
@@ -37,21 +35,19 @@ import {
   formatInitialCluster,
   hasQuorum,
   mergePeers,
-  parseInitialCluster,
   toPeer,
 } from './plan/members.ts';
 import { describeBackupPlan, describeJoinPlan, describeRecoveryPlan, listNextSteps } from './plan/text.ts';
 import { checkCertificates } from './preflight/certificates.ts';
 import { checkRequirements, planRestore } from './preflight/checks.ts';
 import {
-  addUnlistedPeers,
   checkForNewerData,
   diagnose,
-  examineOutage,
   findReasonToLeave,
   readPeerRevisions,
   waitForRestoreToBegin,
 } from './preflight/diagnose.ts';
+import { examineCluster, refuseEndedOutage } from './preflight/examine.ts';
 import { planFiles, unpackFiles } from './preflight/files.ts';
 import { proposeRemedy, type Remedy } from './preflight/remedy.ts';
 import { findSnapshotOnNode, selectBackup, type Snapshot } from './source.ts';
@@ -65,22 +61,10 @@ export async function beginRestore(
   context: CommandContext,
 ): Promise<Journal> {
   const ticket = given.ticket === undefined ? undefined : decodeTicket(given.ticket);
-  const named = given.host === undefined ? undefined : [parseHost(given.host, target.member)];
-  // Read first: an etcd that starts while the diagnosis listens on the peer port logs that as its error.
-  const fatalLine = await findFatalLine(target);
-  const known = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
   const isBare = !hasSource(given) && !given.yes && canPrompt(context);
-  const surveyed = await examineOutage(
-    target,
-    isBare ? await addUnlistedPeers(target, known) : known,
-    given,
-    fatalLine,
-  );
-  const mayAdviseJoin = isBare || !(given.join || ticket || given.replaceHealthy);
-  const found = mayAdviseJoin ? await checkForNewerData(target, surveyed, context) : surveyed;
-  const { lostData, ...remedy } = isBare ? await proposeRemedy(target, found, given, context) : {};
-  const chosen = { ...given, ...remedy };
-  const diagnosis = { ...found, isHealthy: found.isHealthy && !lostData };
+  const diagnosis = await examineCluster(target, given, context, { ticket, isBare });
+  const chosen = { ...given, ...(isBare && (await proposeRemedy(target, diagnosis, given, context))) };
+  if (chosen.lostData) diagnosis.isHealthy = false;
   if (chosen.join || ticket) return target.record(await planJoin(target, diagnosis, chosen, context, ticket));
   if (!chosen.replaceHealthy) refuseHealthy(diagnosis);
   refuseLinkedData(target);
@@ -103,7 +87,7 @@ export const hasSource = ({ which, before, join: joins, fromMember, ticket }: Re
 async function planBackup(
   target: Target,
   first: Diagnosis,
-  given: RestoreArguments & Pick<Remedy, 'caveat'>,
+  given: RestoreArguments & Remedy,
   context: CommandContext,
 ): Promise<Journal> {
   const now = new Date();
@@ -132,7 +116,7 @@ async function planBackup(
       (which === 'latest' ? describeOldBackup(target, snapshot, now) : '') +
       (which === 'latest' || given.before ? describeNodeStore(target.node.root, context) : ''),
   );
-  await confirmPlan(target, first, given, context);
+  await confirmPlan(target, diagnosis, given, context, plan.revision);
 
   await unpackFiles(target.node.root, files?.files ?? plan.files);
   const member = createMemberSettings(target, diagnosis, plan.knownIds, now);
@@ -161,7 +145,11 @@ async function diagnoseWithBackupMembers(
 ): Promise<Diagnosis> {
   const all = mergePeers([toPeer(target.member)], plan.members, plan.backupMembers, first.peers);
   if (all.length <= first.peers.length + 1) return first;
-  return { ...(await diagnose(target, all)), isHealthy: first.isHealthy };
+  return {
+    ...(await diagnose(target, all)),
+    ...(first.outage && { outage: first.outage }),
+    isHealthy: first.isHealthy,
+  };
 }
 
 /** The highest revision that a client may have seen. */
@@ -236,7 +224,7 @@ async function planRecovery(
   await checkCertificates(target, now);
   await checkFree(data, await measureRecovery(join(data, DATA), own));
   context.print(describeRecoveryPlan(target, diagnosis, own, new Date()));
-  await confirmPlan(target, diagnosis, given, context);
+  await confirmPlan(target, diagnosis, given, context, own.revision);
   return {
     ...createJournal(diagnosis, `the data of ${target.member.name}`, listNextSteps(target, diagnosis)),
     method: 'from-member',
@@ -284,12 +272,15 @@ async function planJoin(
 /** Prints the reasons to say no last, so that they are next to the question. */
 async function confirmPlan(
   target: Target,
-  { outage }: Diagnosis,
-  { caveat, yes }: RestoreArguments & Remedy,
+  diagnosis: Diagnosis,
+  given: RestoreArguments & Remedy,
   context: CommandContext,
+  sourceRevision = 0,
 ): Promise<void> {
-  context.print((caveat ?? '') + (outage?.text ?? ''));
-  if (!yes) await confirm(context, target);
+  context.print((given.caveat ?? '') + (diagnosis.outage?.text ?? ''));
+  if (given.yes) return;
+  await confirm(context, target);
+  await refuseEndedOutage(target, diagnosis, given, context, sourceRevision);
 }
 
 function createJournal({ hasData, peers }: Diagnosis, backup: string, afterwards: string[]) {

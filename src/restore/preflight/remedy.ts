@@ -91,7 +91,7 @@ async function proposeSource(
   return { fromMember: true, proposedData: sources.own, caveat };
 }
 
-const tryListBackups = ({ own }: Diagnosis, context: CommandContext): Promise<RestorableBackup[]> =>
+export const tryListBackups = ({ own }: Diagnosis, context: CommandContext): Promise<RestorableBackup[]> =>
   listRestorableBackups(context, own.data?.clusterId).catch((error: unknown) => {
     if (!(error instanceof Failure) || context.signal.aborted) throw error;
     if (isStoreUnmounted(context.env)) context.note(error.message);

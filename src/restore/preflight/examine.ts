@@ -1,0 +1,80 @@
+import { join } from 'node:path';
+import type { CommandContext } from '../../cli/output.ts';
+import type { RestoreArguments } from '../arguments.ts';
+import { parseHost } from '../cluster/peers.ts';
+import { readMemberData } from '../data/member-data.ts';
+import { DATA } from '../data/swap.ts';
+import { findFatalLine } from '../host/logs.ts';
+import { type Diagnosis, findOwnCluster, isBehindBackups } from '../plan/diagnosis.ts';
+import { refusalError, unverifiableError } from '../plan/errors.ts';
+import { formatMembers, parseInitialCluster } from '../plan/members.ts';
+import type { Target } from '../target.ts';
+import type { Ticket } from '../ticket.ts';
+import {
+  addUnlistedPeers,
+  checkForNewerData,
+  diagnose,
+  examineOutage,
+  findReasonToLeave,
+  isClusterStalled,
+} from './diagnose.ts';
+import { type Remedy, tryListBackups } from './remedy.ts';
+
+// Examines the cluster before the plan, and again after the prompt.
+
+/** Gathers the facts for a proposal and a plan. @param isBare whether the command will propose the source */
+export async function examineCluster(
+  target: Target,
+  given: RestoreArguments,
+  context: CommandContext,
+  { ticket, isBare }: { ticket: Ticket | undefined; isBare: boolean },
+): Promise<Diagnosis> {
+  const named = given.host === undefined ? undefined : [parseHost(given.host, target.member)];
+  // Read first: an etcd that starts while the diagnosis listens on the peer port logs that as its error.
+  const fatalLine = await findFatalLine(target);
+  let diagnosis = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
+  if (isBare) diagnosis = await addUnlistedPeers(target, diagnosis);
+  diagnosis = await examineOutage(target, diagnosis, given, fatalLine);
+  const mayAdviseJoin = isBare || !(given.join || ticket || given.replaceHealthy);
+  return mayAdviseJoin ? checkForNewerData(target, diagnosis, context) : diagnosis;
+}
+
+/**
+ * etcd can come back while the operator reads the plan.
+ * @param sourceRevision that of the data to restore; 0 for a join
+ * @throws Failure `refused` if the outage has ended since the diagnosis `before`
+ */
+export async function refuseEndedOutage(
+  target: Target,
+  before: Diagnosis,
+  given: RestoreArguments & Remedy,
+  context: CommandContext,
+  sourceRevision: number,
+): Promise<void> {
+  if (before.isHealthy || given.replaceHealthy || given.ticket || target.member.isUnprovisioned) return;
+  // The data is read last, because etcd may create it during the probes.
+  const now = {
+    ...(await diagnose(target, before.peers)),
+    own: await readMemberData(join(target.data, DATA)),
+  };
+  if (now.probe.failure === 'rejected') throw unverifiableError(now.probe.detail);
+
+  const hasStartedEmpty = async (): Promise<boolean> =>
+    given.lostData === true ||
+    (now.own.data?.revision ?? Infinity) < (before.own.data?.revision || sourceRevision) ||
+    (now.own.members.length === 1 &&
+      (given.join || isBehindBackups(now, await tryListBackups(now, context))));
+  const cluster = given.join ? undefined : findOwnCluster(now);
+  let returned: string | undefined;
+  if (now.isHealthy && !(await hasStartedEmpty())) returned = 'etcd on this node';
+  // A peer that runs alone has started empty, or was restored. The phase `wait` reports it.
+  else if (cluster && cluster.members.length > 1 && !cluster.problem)
+    returned = `the cluster on ${formatMembers(cluster.running)}`;
+
+  if (returned === undefined || (await isClusterStalled(target, now))) return;
+  if (given.join && (await findReasonToLeave(target, now)) !== undefined) return;
+  throw refusalError(
+    'restore-cluster-healthy',
+    `${returned} has become healthy, so the plan is outdated. Nothing was changed. For a new diagnosis, run etcd-upkeep restore`,
+  );
+}
