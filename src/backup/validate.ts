@@ -294,8 +294,10 @@ export function groupIntoSeries(
       !disprovesLineage(entry, manifest, newest.manifest.lineage, newest.entry.at)
     )
       continue;
+    // After an undo, two restores have inherited the same backups. Counting those for the later one would look like taking turns.
     const id =
-      [...lineages.values()].find((newer) => isInherited(entry, cluster.id, newer))?.clusterId ?? cluster.id;
+      [...lineages.values()].findLast((newer) => isInherited(entry, cluster.id, newer))?.clusterId ??
+      cluster.id;
     if (lineage) lineages.set(lineage.restoredAt, { ...lineage, clusterId: id });
     if (series.at(-1)?.clusterId !== id)
       series.push({ clusterId: id, newest: entry.name, ...(isOfReplaced && { isStray: true }) });
