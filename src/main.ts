@@ -94,9 +94,9 @@ function exportSettings(settings: NodeJS.ProcessEnv): void {
   for (const [name, value] of Object.entries(settings)) process.env[name] ??= value;
 }
 
-// A reader such as `head` closes the pipe early. Without a listener Node prints a stack trace.
+// A reader such as `head` closes the pipe early, and a terminal can be closed too. Without a listener Node prints a stack trace.
 process.stdout.on('error', (error) => {
-  if (getErrorCode(error) !== 'EPIPE') throw error;
+  if (getErrorCode(error) !== (process.stdout.isTTY ? 'EIO' : 'EPIPE')) throw error;
 });
 
 // A snapshot passes through thousands of short-lived buffers. V8 does not count their memory as young objects, and with
