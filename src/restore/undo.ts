@@ -40,6 +40,7 @@ import {
   needsOldData,
   noOldDataError,
 } from './plan/phases.ts';
+import { describeDataState } from './plan/source.ts';
 import type { Target } from './target.ts';
 
 /** How long a script waits for the same command on the other nodes. */
@@ -75,8 +76,9 @@ export async function undo(
       'Another node has accepted this restore. To accept it here: etcd-upkeep restore --accept\n',
     );
   if (isInUse || (!yes && journal.phase === 'done')) {
-    const old = await readMemberData(join(target.home, journal.oldData));
-    const state = old.data ? `has revision ${old.data.revision}` : `cannot be used: ${old.problem}`;
+    const state = describeDataState(
+      await findRecoverableData(target, false, join(target.home, journal.oldData)),
+    );
     context.print(
       `etcd on this node stops, and goes back to ${journal.oldData}. That data ${state}.\n` +
         'The cluster loses this member. Once a majority has gone back, what was written since the restore is lost.\n',

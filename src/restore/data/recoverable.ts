@@ -34,8 +34,8 @@ import { type RaftSnapshot, scanWal, type Wal, type WalScan } from './wal.ts';
 export async function findRecoverableData(
   { data, member, signal }: Target,
   isHealthy = false,
+  directory = join(data, DATA),
 ): Promise<OwnData> {
-  const directory = join(data, DATA);
   if (!(await exists(directory))) return 'there is none';
   const stored = await chooseDatabase(join(directory, 'snap'), isHealthy, signal);
   if (typeof stored === 'string') return stored;

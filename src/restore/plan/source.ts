@@ -1,7 +1,13 @@
 import { formatWhen } from '../../util/format.ts';
 import type { RestorableBackup } from '../backups.ts';
 import type { OwnData, RecoverableData } from '../data/member-data.ts';
-import { describeLosses, type Diagnosis, estimateRevision, type PeerRevision } from './diagnosis.ts';
+import {
+  countPendingEntries,
+  describeLosses,
+  type Diagnosis,
+  estimateRevision,
+  type PeerRevision,
+} from './diagnosis.ts';
 import { formatMembers } from './members.ts';
 
 // Chooses where the data comes from if there is no healthy cluster to join.
@@ -50,14 +56,22 @@ const isOutranked = (database: RecoverableData, backups: Sources['backups']): bo
 export const COMPARE_ADVICE =
   'A stopped member may have newer data. To compare, first run etcd-upkeep restore on its node, and answer no.';
 
+/** A member can have a low revision and still the most writes, because each WAL entry can be one. */
+export function formatRevision(data: RecoverableData): string {
+  const pending = countPendingEntries(data);
+  return `revision ${data.revision}${pending ? `, and WAL entries: ${pending}` : ''}`;
+}
+
+/** Completes a sentence whose subject is the data. */
+export const describeDataState = (own: OwnData): string =>
+  typeof own === 'string'
+    ? `cannot be used: ${own}`
+    : `has ${formatRevision(own)}${own.damage ? `, but ${own.damage}` : ''}`;
+
 export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
-  const state =
-    typeof own === 'string'
-      ? `cannot be used: ${own}`
-      : `has revision ${own.revision}${own.damage ? `, but ${own.damage}` : ''}`;
   const alarm = typeof own !== 'string' && isCorrupt(own) ? ' It has a CORRUPT alarm.' : '';
   const advice = peers.length > 0 && typeof own === 'string' ? `${COMPARE_ADVICE}\n` : '';
-  return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${state}.${alarm}\n${advice}`;
+  return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${describeDataState(own)}.${alarm}\n${advice}`;
 }
 
 export function describeProposal(

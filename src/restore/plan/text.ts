@@ -6,12 +6,12 @@ import type { ContentDifference } from '../preflight/compare.ts';
 import type { Snapshot } from '../source.ts';
 import type { Target } from '../target.ts';
 import { estimatePeakBytes, type RestorePlan } from './backup.ts';
-import { countPendingEntries, type Diagnosis } from './diagnosis.ts';
+import type { Diagnosis } from './diagnosis.ts';
 import { listFootprint } from './footprint.ts';
 import { extractAddress, formatInitialCluster, formatMembers, type Peer, toPeer } from './members.ts';
 import { adviseOnDataDir } from './outage.ts';
 import { formatJoinCommand } from './phases.ts';
-import { COMPARE_ADVICE } from './source.ts';
+import { COMPARE_ADVICE, formatRevision } from './source.ts';
 
 /** The maximum number of names in each list. */
 const MAX_NAMED = 10;
@@ -95,14 +95,13 @@ export function describeRecoveryPlan(
   data: RecoverableData,
   now: Date,
 ): string {
-  const pending = countPendingEntries(data);
   const source = data.wal
     ? 'the data of this member'
     : `${target.node.toHostPath(data.database)}, without the WAL`;
   const hasPeers = diagnosis.peers.length > 0;
   return formatParagraphs(
     formatRows(target, diagnosis, 'from-member', [
-      ['RECOVERS', `${source}: revision ${data.revision}${pending ? `, and WAL entries: ${pending}` : ''}`],
+      ['RECOVERS', `${source}: ${formatRevision(data)}`],
       ...(data.modifiedAt ? [['WRITTEN', formatWhen(data.modifiedAt.toISOString(), now)]] : []),
     ]),
     data.wal
