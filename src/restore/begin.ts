@@ -1,3 +1,4 @@
+import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { CommandContext } from '../cli/output.ts';
 import { canPrompt, confirm } from '../cli/prompt.ts';
@@ -37,7 +38,14 @@ import {
   mergePeers,
   toPeer,
 } from './plan/members.ts';
-import { describeBackupPlan, describeJoinPlan, describeRecoveryPlan, listNextSteps } from './plan/text.ts';
+import { adviseToCompare } from './plan/source.ts';
+import {
+  describeBackupPlan,
+  describeDataSetAside,
+  describeJoinPlan,
+  describeRecoveryPlan,
+  listNextSteps,
+} from './plan/text.ts';
 import { checkCertificates } from './preflight/certificates.ts';
 import { checkRequirements, planRestore } from './preflight/checks.ts';
 import {
@@ -110,7 +118,7 @@ async function planBackup(
   const revision = chooseRevision(findHighestRevision(target, diagnosis, plan, best), now);
 
   context.print(
-    describeBackupPlan(plan, target, diagnosis, now) +
+    describeBackupPlan(plan, target, diagnosis, now, given.yes || given.accept) +
       (files?.text ?? '') +
       describeSurvivor(diagnosis, best, plan.revision) +
       (which === 'latest' ? describeOldBackup(target, snapshot, now) : '') +
@@ -223,7 +231,7 @@ async function planRecovery(
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
   await checkCertificates(target, now);
   await checkFree(data, await measureRecovery(join(data, DATA), own));
-  context.print(describeRecoveryPlan(target, diagnosis, own, new Date()));
+  context.print(describeRecoveryPlan(target, diagnosis, own, new Date(), given.yes || given.accept));
   await confirmPlan(target, diagnosis, given, context, own.revision);
   return {
     ...createJournal(diagnosis, `the data of ${target.member.name}`, listNextSteps(target, diagnosis)),
@@ -263,10 +271,23 @@ async function planJoin(
   if (diagnosis.healthyCluster !== undefined) await checkClusterAccess(target, diagnosis.healthyCluster);
   await checkFree(data, estimateNewDataBytes(0));
   context.print(describeJoinPlan(target, diagnosis));
-  await confirmPlan(target, diagnosis, given, context);
+  await confirmPlan(
+    target,
+    diagnosis,
+    { ...given, caveat: await describeOldData(target, diagnosis) },
+    context,
+  );
   if (waitsForRestore) await waitForRestoreToBegin(target, diagnosis);
   const backup = ticket?.backup ?? `${member.name} from its peers`;
   return { ...createJournal(diagnosis, backup, []), method: 'join', phase: 'stop', ...fields };
+}
+
+async function describeOldData(target: Target, diagnosis: Diagnosis): Promise<string> {
+  if (!diagnosis.hasData) return '';
+  const own = diagnosis.outage?.own ?? (await findRecoverableData(target, true));
+  // Without a WAL, the database shows when etcd last wrote.
+  const dated = typeof own === 'string' ? own : { modifiedAt: (await stat(own.database)).mtime, ...own };
+  return describeDataSetAside(diagnosis, dated, new Date());
 }
 
 /** Prints the reasons to say no last, so that they are next to the question. */
@@ -279,6 +300,7 @@ async function confirmPlan(
 ): Promise<void> {
   context.print((given.caveat ?? '') + (diagnosis.outage?.text ?? ''));
   if (given.yes) return;
+  if (!given.join && !given.ticket) context.print(adviseToCompare(diagnosis));
   await confirm(context, target);
   await refuseEndedOutage(target, diagnosis, given, context, sourceRevision);
 }

@@ -47,33 +47,42 @@ export async function addMember(target: Target, from: JoinJournal): Promise<Join
   };
   const missing = await waitForPeers(target, from.ticket ? TICKET_WAIT_MS : SCRIPT_WAIT_MS, async () => {
     const { clusters } = await surveyPeers(target, listPeers(journal));
-    return explainRefusal(async () => {
-      const found =
-        plan.findReservedPlace(target.member, clusters) ??
-        plan.chooseCluster(target.member, journal, clusters, await readStates(clusters), own?.revision ?? 0);
-      if (typeof found === 'string') return found;
-      const { cluster, state } = found;
-      await checkVersion(target, cluster);
-      const old = findSelf(target.member, state.members);
-      const { clusterId, revision } = state;
-      const isRejoin = plan.isRejoining(journal, old, clusterId === own?.clusterId && !target.k3s);
-      // Recorded first, so that --undo finds a learner whose response was lost.
-      journal = await target.record({ ...journal, clusterId, revision, isRejoin });
-      if (target.k3s) {
-        if (old !== undefined)
-          await withClient(target, listClientUrls(cluster), (client) => client.removeMember(old.id));
-        target.note(`joining the cluster of ${formatMembers(cluster.running)}`);
-        await prepareJoin(target, target.k3s, cluster);
+    return explainRefusal(
+      plan.adviseOnRefusal(target.member, plan.listJoinable(clusters, journal)),
+      async () => {
+        const found =
+          plan.findReservedPlace(target.member, clusters) ??
+          plan.chooseCluster(
+            target.member,
+            journal,
+            clusters,
+            await readStates(clusters),
+            own?.revision ?? 0,
+          );
+        if (typeof found === 'string') return found;
+        const { cluster, state } = found;
+        await checkVersion(target, cluster);
+        const old = findSelf(target.member, state.members);
+        const { clusterId, revision } = state;
+        const isRejoin = plan.isRejoining(journal, old, clusterId === own?.clusterId && !target.k3s);
+        // Recorded first, so that --undo finds a learner whose response was lost.
+        journal = await target.record({ ...journal, clusterId, revision, isRejoin });
+        if (target.k3s) {
+          if (old !== undefined)
+            await withClient(target, listClientUrls(cluster), (client) => client.removeMember(old.id));
+          target.note(`joining the cluster of ${formatMembers(cluster.running)}`);
+          await prepareJoin(target, target.k3s, cluster);
+          return undefined;
+        }
+        const memberId =
+          hasQuorum(cluster) || old === undefined ? await replaceMember(target, cluster, old) : old.id;
+        const built = join(target.work, NEW);
+        await rm(built, { recursive: true, force: true });
+        await createEmptyWal(built, { clusterId, memberId });
+        await copyOwnership(target, dirname(built));
         return undefined;
-      }
-      const memberId =
-        hasQuorum(cluster) || old === undefined ? await replaceMember(target, cluster, old) : old.id;
-      const built = join(target.work, NEW);
-      await rm(built, { recursive: true, force: true });
-      await createEmptyWal(built, { clusterId, memberId });
-      await copyOwnership(target, dirname(built));
-      return undefined;
-    });
+      },
+    );
   });
   if (missing !== undefined)
     throw new Failure('unreachable', 'restore-not-ready', `this node has not joined a cluster: ${missing}`);
@@ -99,14 +108,17 @@ export async function checkVersion(target: Target, { running: [peer] }: RunningC
 }
 
 /** etcd refuses a change of members while another one settles. @returns its reason, so that the caller can retry */
-async function explainRefusal(attempt: () => Promise<string | undefined>): Promise<string | undefined> {
+async function explainRefusal(
+  advice: string,
+  attempt: () => Promise<string | undefined>,
+): Promise<string | undefined> {
   try {
     return await attempt();
   } catch (error) {
     if (getSystemCode(error) !== undefined) throw error;
     const refusal = toEtcdError(error);
     if (refusal.code === 'access') throw accessDeniedError('the cluster to join', refusal);
-    return `the cluster has not accepted this member yet (${refusal.message}). etcd adds one learner at a time, and only after all members have been up for 5 s. If this lasts, see docs/troubleshooting.md#a-stuck-learner`;
+    return `the cluster has not accepted this member yet (${refusal.message}). etcd adds one learner at a time, and only after all members have been up for 5 s. ${advice}`;
   }
 }
 

@@ -51,9 +51,12 @@ export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, newerD
   if (isHealthy)
     throw refusalError(
       'restore-cluster-healthy',
-      'etcd on this node is healthy: a restore would discard everything that was written since the backup. Nothing was ' +
-        'changed. If its data is wrong or lost, add --replace-healthy. To recover a few objects, see "Recover one object" ' +
-        'in the manual',
+      own.alarms.some(({ type }) => type === 'NOSPACE')
+        ? 'etcd on this node is full (NOSPACE), which needs no restore. Nothing was changed. To free space without losing data, ' +
+            'use etcd-upkeep run: docs/operations.md#a-full-database. Only if its data is wrong or lost, add --replace-healthy'
+        : 'etcd on this node is healthy: a restore would discard everything that was written since the backup. Nothing was ' +
+            'changed. If its data is wrong or lost, add --replace-healthy. To recover a few objects, see "Recover one object" ' +
+            'in the manual',
     );
   if (healthyCluster === undefined) return;
   const { running, problem } = healthyCluster;
@@ -72,13 +75,18 @@ export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, newerD
         `${own.data?.revision}. Nothing was changed. If those members have lost their data, run etcd-upkeep restore ` +
         `--from-member --replace-healthy here. If their data is correct, run ${joinCommand} --replace-healthy`,
     );
+  const finding = problem
+    ? `${describeUnaskedPeers(healthyCluster)}. Nothing was changed. Only if those members are healthy`
+    : `the cluster on ${formatMembers(running)} is healthy, and only this member is not. Nothing was changed. To repair this member without losing data`;
   throw refusalError(
     'restore-join-instead',
-    `the cluster on ${formatMembers(running)} ${problem ? `may be healthy (${problem})` : 'is healthy'}, and only this ` +
-      `member is not. Nothing was changed. To repair this member without losing data, run ${joinCommand}. ` +
-      'To replace the data of the entire cluster, add --replace-healthy',
+    `${finding}, run ${joinCommand}. To replace the data of the entire cluster, add --replace-healthy`,
   );
 }
+
+export const describeUnaskedPeers = ({ running, problem }: RunningCluster): string =>
+  `this node could not ask ${formatMembers(running)} whether they have a quorum (${problem}). First check etcd's log and ` +
+  'the peer certificates on every node: docs/troubleshooting.md#peers-reject-each-other';
 
 /** @throws Failure `refused` if --from-member would discard the newer data of a running member */
 export function refuseNewerPeer(own: Progress, best: PeerRevision | undefined, isForced: boolean): void {

@@ -21,7 +21,11 @@ export const unmovableDataError = ({ program, directory }: { program: string; di
 export const ACCESS_ADVICE =
   "Set ETCDCTL_CERT and ETCDCTL_KEY to a client certificate, ETCDCTL_CACERT to etcd's CA, and ETCDCTL_ENDPOINTS to a name in etcd's certificate";
 
-export const unverifiableError = (detail: string, advice = ACCESS_ADVICE): Failure =>
+/** etcd reads its CAs only at its start. */
+const RESTART_ADVICE =
+  'If the certificate files have changed since etcd started, restart or stop etcd, and run the same command again';
+
+export const unverifiableError = (detail: string, advice = `${ACCESS_ADVICE}. ${RESTART_ADVICE}`): Failure =>
   refusalError(
     'restore-node-misconfigured',
     `etcd's port is open, but the connection fails (${detail}), so its health cannot be checked. Nothing was changed. ${advice}`,

@@ -169,6 +169,18 @@ export function chooseCluster(
   return alarm ? `the cluster of ${formatMembers(best.cluster.running)} has the alarm ${alarm.type}` : best;
 }
 
+/** The next step if etcd keeps refusing a learner. It adds none while a voting member is down, such as this one at an old address. */
+export function adviseOnRefusal(member: LocalMember, clusters: readonly RunningCluster[]): string {
+  const down = clusters.flatMap(({ members, running }) =>
+    listVoters(members).filter((one) => !findSelf(member, [one]) && !running.some(({ id }) => id === one.id)),
+  );
+  const steps = down.map(
+    (one) =>
+      `The member ${formatMembers([one])} does not respond. Start it, or if it is gone from that address for good, run etcdctl member remove ${one.id}`,
+  );
+  return [...new Set(steps)].join('. ') || 'If this lasts, see docs/troubleshooting.md#a-stuck-learner';
+}
+
 /** Whether the cluster had this member before. `old` is its entry in the cluster's list. */
 export function isRejoining(journal: JoinJournal, old: ClusterMember | undefined, hasOwnId: boolean) {
   const wasVoter = old !== undefined && !old.isLearner && old.clientUrls.length > 0;

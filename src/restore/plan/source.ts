@@ -8,7 +8,7 @@ import {
   estimateRevision,
   type PeerRevision,
 } from './diagnosis.ts';
-import { formatMembers } from './members.ts';
+import { formatMembers, isSameMember } from './members.ts';
 
 // Chooses where the data comes from if there is no healthy cluster to join.
 
@@ -53,8 +53,17 @@ const isOutranked = (database: RecoverableData, backups: Sources['backups']): bo
       isCorrupt(database) || (isProposed && isBeforeLoss && revision >= database.revision),
   );
 
-export const COMPARE_ADVICE =
+const COMPARE_ADVICE =
   'A stopped member may have newer data. To compare, first run etcd-upkeep restore on its node, and answer no.';
+
+/** For the first node's question. The data of a stopped peer cannot be seen from here. */
+export function adviseToCompare({ isHealthy, healthyCluster, peers, clusters }: Diagnosis): string {
+  const running = clusters.flatMap((cluster) => cluster.running);
+  const isAnyStopped = peers.some((peer) => !running.some((one) => isSameMember(one, peer)));
+  // A peer that is healthy alone may have started empty.
+  const hasQuorum = isHealthy || (healthyCluster?.members.length ?? 0) > 1;
+  return isAnyStopped && !hasQuorum ? `${COMPARE_ADVICE}\n\n` : '';
+}
 
 /** A member can have a low revision and still the most writes, because each WAL entry can be one. */
 export function formatRevision(data: RecoverableData): string {

@@ -1,17 +1,17 @@
 import { alignColumns, formatBytes, formatCount, formatWhen } from '../../util/format.ts';
-import type { RecoverableData } from '../data/member-data.ts';
+import type { OwnData, RecoverableData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { Journal } from '../journal.ts';
 import type { ContentDifference } from '../preflight/compare.ts';
 import type { Snapshot } from '../source.ts';
 import type { Target } from '../target.ts';
 import { estimatePeakBytes, type RestorePlan } from './backup.ts';
-import type { Diagnosis } from './diagnosis.ts';
+import { describeUnaskedPeers, type Diagnosis } from './diagnosis.ts';
 import { listFootprint } from './footprint.ts';
 import { extractAddress, formatInitialCluster, formatMembers, type Peer, toPeer } from './members.ts';
 import { adviseOnDataDir } from './outage.ts';
 import { formatJoinCommand } from './phases.ts';
-import { COMPARE_ADVICE, formatRevision } from './source.ts';
+import { describeDataState, formatRevision } from './source.ts';
 
 /** The maximum number of names in each list. */
 const MAX_NAMED = 10;
@@ -55,6 +55,7 @@ export function describeBackupPlan(
   target: Target,
   diagnosis: Diagnosis,
   now: Date,
+  isAccepted = false,
 ): string {
   const { snapshot, compared, notCompared, validUntil, members, foreignTokens } = plan;
   const space = `${formatBytes(estimatePeakBytes(snapshot, Boolean(target.k3s)))} in ${target.node.toHostPath(target.home)}`;
@@ -85,7 +86,7 @@ export function describeBackupPlan(
     plan.lostData &&
       `etcd on this node lost its data, and started a new cluster. ${adviseOnDataDir(target.member.dataDir)}`,
     ...plan.files.map(({ path }) => `${path} will be created from the backup.`),
-    ...describeConsequences(target, diagnosis, compared.isKubernetes),
+    ...describeConsequences(target, diagnosis, isAccepted, compared.isKubernetes),
   );
 }
 
@@ -94,11 +95,11 @@ export function describeRecoveryPlan(
   diagnosis: Diagnosis,
   data: RecoverableData,
   now: Date,
+  isAccepted = false,
 ): string {
   const source = data.wal
     ? 'the data of this member'
     : `${target.node.toHostPath(data.database)}, without the WAL`;
-  const hasPeers = diagnosis.peers.length > 0;
   return formatParagraphs(
     formatRows(target, diagnosis, 'from-member', [
       ['RECOVERS', `${source}: ${formatRevision(data)}`],
@@ -107,10 +108,9 @@ export function describeRecoveryPlan(
     data.wal
       ? 'The data is verified first, and stored as a backup if a store is reachable.'
       : 'A database alone can lack the last writes. Its structure is intact, but it has no checksum, so a damaged value cannot be detected.',
-    hasPeers &&
+    diagnosis.peers.length > 0 &&
       'Writes that only other members received are lost. If you can start a majority of the members instead, nothing is lost.',
-    hasPeers && data.damage && COMPARE_ADVICE,
-    ...describeConsequences(target, diagnosis),
+    ...describeConsequences(target, diagnosis, isAccepted),
   );
 }
 
@@ -124,12 +124,34 @@ export const describeJoinPlan = (target: Target, diagnosis: Diagnosis): string =
       `etcd on this node knows no other member, so it may have started empty. ${adviseOnDataDir(target.member.dataDir)}`,
     diagnosis.isHealthy &&
       'etcd on this node is healthy now. It joins only a cluster that replaces the current one.',
+    diagnosis.healthyCluster?.problem !== undefined &&
+      `A join may not help: ${describeUnaskedPeers(diagnosis.healthyCluster)}`,
   );
+
+/** For the plan of a join. A restored cluster has a raised revision, so only the operator can tell which data is newer. */
+export function describeDataSetAside(
+  { isHealthy, healthyCluster }: Diagnosis,
+  own: OwnData,
+  now: Date,
+): string {
+  const data = typeof own === 'string' ? undefined : own;
+  const written = data?.modifiedAt
+    ? ` It was last written ${formatWhen(data.modifiedAt.toISOString(), now)}.`
+    : '';
+  const isReplaced = !isHealthy && healthyCluster?.id !== undefined && healthyCluster.id !== data?.clusterId;
+  const advice =
+    data?.wal && isReplaced
+      ? ' If it has writes that you need and that the restored data lacks, answer no, and run etcd-upkeep restore --from-member ' +
+        '--replace-healthy here. That discards what was written since the restore.'
+      : '';
+  return `The join sets the data of this member aside. That data ${describeDataState(own)}.${written}${advice}\n\n`;
+}
 
 /** What the start of a new cluster means for the other nodes. */
 function describeConsequences(
   { member, pods, k3s }: Target,
   { peers, silent }: Diagnosis,
+  isAccepted: boolean,
   isKubernetes = false,
 ): (string | false)[] {
   const server = pods.get('kube-apiserver');
@@ -149,8 +171,10 @@ function describeConsequences(
       `The API servers of other nodes use this member, so their controllers would act on the restored data at once. First stop them on every other control-plane node:\n\n  ${STOP_CONTROLLERS}\n\n` +
         'restore --accept starts them again. On a node without etcd, move the files back yourself.',
     server !== undefined &&
-      'The controller manager and the scheduler of this node wait for --accept. Kubelets and operators do not: they act on the restored ' +
-        'data as soon as the API server is up, and kubelets stop pods that it does not list.',
+      (isAccepted
+        ? 'The controllers, kubelets and operators act on the restored data as soon as the API server is up, and kubelets stop pods that it does not list.'
+        : 'The controller manager and the scheduler of this node wait for --accept. Kubelets and operators do not: they act on the restored ' +
+          'data as soon as the API server is up, and kubelets stop pods that it does not list.'),
   ];
 }
 
