@@ -65,6 +65,7 @@ export async function readMemberData(member: string): Promise<DataResult> {
   }
 }
 
+/** Enough for a read of a few pages to fall between two commits. */
 const READ_ATTEMPTS = 100;
 
 /**
@@ -74,12 +75,13 @@ const READ_ATTEMPTS = 100;
 export async function readLiveDatabase<T>(
   path: string,
   read: (database: Database, attempt: number) => Promise<T>,
+  attempts = READ_ATTEMPTS,
 ): Promise<T> {
   const readMetaPages = async (): Promise<Buffer> => {
     await using file = await open(path);
     return await readAt(file, 0, META_PAGES_BYTES);
   };
-  for (let attempt = 1; attempt <= READ_ATTEMPTS; attempt += 1) {
+  for (let attempt = 1; attempt <= attempts; attempt += 1) {
     const before = await readMetaPages();
     try {
       await using database = await openDatabase(path);

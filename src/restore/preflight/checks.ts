@@ -2,7 +2,7 @@ import { createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseBackupName } from '../../backup/catalog.ts';
-import { openDatabase } from '../../bolt/database.ts';
+import { type Database, openDatabase } from '../../bolt/database.ts';
 import type { CommandContext } from '../../cli/output.ts';
 import { isTls } from '../../config/etcd.ts';
 import { loadIdentities } from '../../config/settings.ts';
@@ -15,7 +15,12 @@ import { checkFree, exists, readFreeBytes, readIfExists, writeNewFile } from '..
 import type { RestoreArguments } from '../arguments.ts';
 import { tryWithClient } from '../cluster/client.ts';
 import { findEtcdutlProblem } from '../data/etcdutl.ts';
-import { readRemovedMembers, readStoredAlarms, readStoredMembers } from '../data/member-data.ts';
+import {
+  readLiveDatabase,
+  readRemovedMembers,
+  readStoredAlarms,
+  readStoredMembers,
+} from '../data/member-data.ts';
 import { chooseAccess } from '../host/access.ts';
 import { findLockHolder } from '../host/processes.ts';
 import { planToken } from '../k3s.ts';
@@ -52,11 +57,13 @@ export async function planRestore(
   let compared: Compared | undefined;
   let inCurrent: ClusterMember[] = [];
   if (currentFile !== undefined) {
-    try {
-      await using current = await openDatabase(currentFile);
+    const compare = async (current: Database): Promise<Compared> => {
       inCurrent = await readStoredMembers(current);
       knownIds.push(...inCurrent, ...(await readRemovedMembers(current)));
-      compared = await compareContents(backup, current, prefix, signal);
+      return compareContents(backup, current, prefix, signal);
+    };
+    try {
+      compared = await readLiveDatabase(currentFile, compare, 1);
     } catch (error) {
       signal.throwIfAborted();
       // Damaged data is a reason for a restore, and must not prevent it.
