@@ -59,11 +59,15 @@ export async function refuseEndedOutage(
   };
   if (now.probe.failure === 'rejected') throw unverifiableError(now.probe.detail);
 
-  const hasStartedEmpty = async (): Promise<boolean> =>
-    given.lostData === true ||
-    (now.own.data?.revision ?? Infinity) < (before.own.data?.revision || sourceRevision) ||
-    (now.own.members.length === 1 &&
-      (given.join || isBehindBackups(now, await tryListBackups(now, context))));
+  const hasStartedEmpty = async (): Promise<boolean> => {
+    const revision = now.own.data?.revision ?? Infinity;
+    if (given.lostData || revision < (before.own.data?.revision || sourceRevision)) return true;
+    if (now.own.members.length !== 1) return false;
+    if (given.join) return true;
+    // The source alone can mislead: the backup of an undone restore has a higher revision than intact data.
+    const backups = await tryListBackups(now, context);
+    return backups.length > 0 ? isBehindBackups(now, backups) : revision < sourceRevision;
+  };
   const cluster = given.join ? undefined : findOwnCluster(now);
   let returned: string | undefined;
   if (now.isHealthy && !(await hasStartedEmpty())) returned = 'etcd on this node';
@@ -75,6 +79,6 @@ export async function refuseEndedOutage(
   if (given.join && (await findReasonToLeave(target, now)) !== undefined) return;
   throw refusalError(
     'restore-cluster-healthy',
-    `${returned} has become healthy, so the plan is outdated. Nothing was changed. For a new diagnosis, run etcd-upkeep restore`,
+    `${returned} has become healthy, so the plan is outdated. Nothing was changed. Check its data. Only if that is wrong or lost, add --replace-healthy`,
   );
 }
