@@ -11,12 +11,15 @@ declare module 'node:http' {
 /** The event of a request for each socket that is opened for it, but not yet handed to it. */
 export const PENDING_SOCKET = 'pendingSocket';
 
+const abortError = (): Error =>
+  Object.assign(new Error('the request was aborted'), { name: 'AbortError', code: 'ABORT_ERR' });
+
 /**
  * Destroys a socket together with the request that waits for it. Node ignores the abort of a request until the request has its
  * socket. With a proxy, or with `withTrust`, that is only after the TLS handshake, which may never end.
  */
 export function tieToRequest(socket: Socket, request: ClientRequest): void {
-  const end = (error = new Error('the request was aborted')): void => {
+  const end = (error = abortError()): void => {
     if (!request.socket) socket.on('error', () => undefined).destroy(error);
   };
   const destroy = request.destroy.bind(request);
