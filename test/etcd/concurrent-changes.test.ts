@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
+import { ALLOW_ANY_MEMBER_CHANGE } from '../support/etcd/flags.ts';
 import { fill } from '../support/etcd/fill.ts';
 import {
   type ProxiedCluster,
@@ -95,7 +96,7 @@ const CHANGES: Record<string, Change> = {
 describe('a change of the cluster ends the run before its next change', { concurrency: 3 }, () => {
   for (const [what, { options, at, change, step, code, name = '' }] of Object.entries(CHANGES)) {
     test(`the step ${step} is refused if ${what}`, async () => {
-      await using proxied = await startProxiedCluster(options);
+      await using proxied = await startProxiedCluster({ ...options, extraArgs: [ALLOW_ANY_MEMBER_CHANGE] });
       await fill(proxied.cluster, HISTORY);
       beforeFirst(proxied, at, (calledName) => change(proxied, calledName));
       const report = assertRunEnded(await runJob(proxied.env()), 5, 'partial');
@@ -107,7 +108,7 @@ describe('a change of the cluster ends the run before its next change', { concur
   }
 
   test('NOSPACE is not disarmed if a member is added after the last defragmentation', async () => {
-    await using proxied = await startProxiedCluster();
+    await using proxied = await startProxiedCluster({ extraArgs: [ALLOW_ANY_MEMBER_CHANGE] });
     const { cluster } = proxied;
     await setAlarm(cluster, 'NOSPACE');
     proxied.before('Maintenance/Alarm', async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { assertOnlyBackedUp, DEGRADED_SETTINGS } from '../support/etcd/degraded-cluster.ts';
+import { ALLOW_ANY_MEMBER_CHANGE } from '../support/etcd/flags.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { type PeerProxy, startPeerProxy } from '../support/proxies/peer-proxy.ts';
@@ -16,6 +17,7 @@ const peerProxies: PeerProxy[] = [];
 const cluster = stack.use(
   await startCluster({
     size: 3,
+    extraArgs: [ALLOW_ANY_MEMBER_CHANGE],
     advertisePeer: async ({ peerUrl }) => {
       const proxy = stack.use(await startPeerProxy(peerUrl));
       peerProxies.push(proxy);

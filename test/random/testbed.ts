@@ -1,5 +1,6 @@
 import { type CallProxy, startCallProxy } from '../support/proxies/call-proxy.ts';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
+import { ALLOW_ANY_MEMBER_CHANGE } from '../support/etcd/flags.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { callGateway } from '../support/etcd/gateway.ts';
 import type { Member } from '../support/etcd/member.ts';
@@ -71,7 +72,7 @@ export async function startTestbed(shape: Shape, random: Random): Promise<Testbe
     quotaBytes: shape.quotaBytes,
     failPoints: shape.failPoints,
     // With small batches a member can die in the middle of a compaction.
-    extraArgs: shape.failPoints ? ['--compaction-batch-limit=50'] : [],
+    extraArgs: [ALLOW_ANY_MEMBER_CHANGE, ...(shape.failPoints ? ['--compaction-batch-limit=50'] : [])],
     ...(shape.password && { auth: PASSWORD }),
     advertise: async ({ index, clientUrl }) => {
       const proxy = proxies.use(await startTcpProxy(clientUrl));

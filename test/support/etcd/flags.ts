@@ -20,6 +20,9 @@ type Addresses = Pick<
   'name' | 'clientUrl' | 'httpUrl' | 'advertisedUrl' | 'listenPeerUrl' | 'peerUrl' | 'dataDir'
 >;
 
+/** By default, a member can be added only after all others have been connected for five seconds. Not for tests of `restore`. */
+export const ALLOW_ANY_MEMBER_CHANGE = '--strict-reconfig-check=false';
+
 /** The command line of one member. `extra` comes last, so that it wins. */
 export function buildEtcdFlags(version: EtcdVersion, member: Addresses, options: FlagOptions): string[] {
   const { tls } = options;
@@ -38,8 +41,6 @@ export function buildEtcdFlags(version: EtcdVersion, member: Addresses, options:
     `--election-timeout=${options.electionMs}`,
     '--logger=zap',
     '--bcrypt-cost=4', // the default takes 70 ms of CPU for each sign-in
-    // Otherwise a member can be added only after all others have been connected for five seconds.
-    '--strict-reconfig-check=false',
     ...(options.quotaBytes === undefined ? [] : [`--quota-backend-bytes=${options.quotaBytes}`]),
     ...(options.unsafeNoFsync && version !== '3.4' ? ['--unsafe-no-fsync'] : []), // etcd 3.4 lacks this flag
     ...(tls ? tlsFlags(tls) : []),
