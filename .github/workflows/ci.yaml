@@ -38,9 +38,23 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [core, etcd, stores, random, matrix, chart, e2e, image]
+        # A tier, or TIER-PART from test/runner/ci-jobs.ts.
+        job:
+          - core
+          - etcd
+          - etcd-restore
+          - stores
+          - random
+          - matrix
+          - chart
+          - e2e
+          - e2e-k3s
+          - e2e-kubeadm
+          - e2e-kubeadm-more
+          - e2e-restore
+          - image
     env:
-      TIER: ${{ matrix.tier }}
+      JOB: ${{ matrix.job }}
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     permissions:
@@ -63,14 +77,14 @@ jobs:
         uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: .cache/tools
-          key: tools-${{ matrix.tier }}-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Dockerfile', 'test/support/tools/tool-list.ts', 'test/support/tools/build-tool.ts', 'test/support/bolt/maker/*', 'test/support/stores/fuse-folder/*') }}
-          restore-keys: tools-${{ matrix.tier }}-${{ runner.os }}-${{ runner.arch }}-
+          key: tools-${{ matrix.job }}-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Dockerfile', 'test/support/tools/tool-list.ts', 'test/support/tools/build-tool.ts', 'test/support/bolt/maker/*', 'test/support/stores/fuse-folder/*') }}
+          restore-keys: tools-${{ matrix.job }}-${{ runner.os }}-${{ runner.arch }}-
       - run: npm ci
       - run: .github/prepare-runner.sh
       # The tests need root to install packages, build images without a daemon, and run a Kubernetes node.
       - if: steps.tools.outputs.cache-hit != 'true'
         run: |
-          sudo env "PATH=$PATH" npm run tools -- "$TIER"
+          sudo env "PATH=$PATH" npm run tools -- "${JOB%%-*}"
           sudo chown -R "$USER" .cache/tools
       # Saved before the tests, so that the next run has the tools even if a test fails.
       - if: steps.tools.outputs.cache-hit != 'true'
@@ -78,4 +92,4 @@ jobs:
         with:
           path: .cache/tools
           key: ${{ steps.tools.outputs.cache-primary-key }}
-      - run: sudo env "PATH=$PATH" npm run test:file -- "$TIER"
+      - run: sudo env "PATH=$PATH" npm run test:file -- "${JOB%%-*}" --job "$JOB"

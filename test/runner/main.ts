@@ -4,6 +4,7 @@ import { existsSync, globSync, mkdirSync, readFileSync, statSync, writeFileSync 
 import { dirname, join } from 'node:path';
 import { inspect, parseArgs } from 'node:util';
 import { REPOSITORY } from '../support/util/repository.ts';
+import { findCiJob } from './ci-jobs.ts';
 import { isLong, isSlow } from './long-tests.ts';
 import { type Job, Pool } from './pool.ts';
 import { clock, print, showProgress } from './progress.ts';
@@ -19,6 +20,8 @@ const { positionals, values } = parseArgs({
     'test-name-pattern': { type: 'string', multiple: true, default: [] },
     /** Leaves out the long tests. */
     short: { type: 'boolean' },
+    /** Runs only the files of this job on GitHub. */
+    job: { type: 'string' },
     /** Also runs `npm run check`. */
     check: { type: 'boolean' },
     /** Rewrites the snapshots. Without a path, it selects the files that take snapshots. */
@@ -51,6 +54,7 @@ function selectFiles(): string[] {
   });
   return [...new Set(files)]
     .filter((file) => !(values.short && isLong(file)) && (!isSnapshotRun || takesSnapshots(file)))
+    .filter((file) => values.job === undefined || findCiJob(file) === values.job)
     .toSorted((a, b) => readSize(b) - readSize(a));
 }
 

@@ -4,6 +4,7 @@ import { glob, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
+import { findCiJob } from '../../runner/ci-jobs.ts';
 import { LONG_TESTS, SLOW_TESTS } from '../../runner/long-tests.ts';
 import { resolveSnapshotPath } from '../../runner/snapshots.ts';
 import { TIERS } from '../../runner/tiers.ts';
@@ -28,9 +29,12 @@ test('package.json has a command for each tier, and one for all of them', async 
   assert.ok(scripts['test:all'].endsWith(`main.ts --check ${Object.keys(TIERS).join(' ')}`));
 });
 
-test('GitHub runs each tier as a job that no other failure cancels', async () => {
+test('GitHub runs each test file in a job that no other failure cancels', async () => {
   const { jobs } = parse(await readFile(join(REPOSITORY, '.github/workflows/ci.yaml'), 'utf8'));
-  assert.deepEqual(['unit', ...jobs.test.strategy.matrix.tier], Object.keys(TIERS));
+  const files = globSync('test/**/*.test.ts', { cwd: REPOSITORY });
+  assert.deepEqual(new Set(['unit', ...jobs.test.strategy.matrix.job]), new Set(files.map(findCiJob)));
+  // The workflow takes the tier from the job's name.
+  for (const file of files) assert.equal(findCiJob(file)?.split('-')[0], file.split('/')[1]);
   assert.equal(jobs.test.strategy['fail-fast'], false);
 });
 

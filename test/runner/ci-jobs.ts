@@ -1,0 +1,17 @@
+import { matchesGlob } from 'node:path';
+
+/**
+ * The parts of a tier that GitHub runs as jobs of their own, named TIER-PART. The first match counts. Each job, with the first
+ * build of its tools, should take at most half of its timeout on two cores.
+ */
+export const PARTS = {
+  'etcd-restore': 'test/etcd/restore/**',
+  'e2e-k3s': 'test/e2e/k3s*',
+  'e2e-kubeadm': 'test/e2e/kubeadm.long.test.ts',
+  'e2e-kubeadm-more': 'test/e2e/kubeadm-*',
+  'e2e-restore': 'test/e2e/{restore,node-script}*',
+};
+
+/** The job that runs a test file. The job with the tier's name runs all that no part has taken. */
+export const findCiJob = (file: string): string | undefined =>
+  Object.entries(PARTS).find(([, pattern]) => matchesGlob(file, pattern))?.[0] ?? file.split('/')[1];
