@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { LOOKS_INTACT } from '../etcd/restore/power-cut.ts';
+import { read } from '../support/docs/pages.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
+import { createCaFiles } from '../support/tls/ca-files.ts';
 import { createAuthority } from '../support/tls/pki.ts';
 import { etcdctl } from '../support/tools/tools.ts';
 import { assertMentions } from '../support/util/mentions.ts';
@@ -76,6 +78,62 @@ test('after Ctrl+C, etcd stays stopped, and --replace-healthy still replaces the
 
 const client = await authority.client({ name: 'operator' });
 const ACCESS = `ETCDCTL_CACERT=${authority.ca} ETCDCTL_CERT=${client.cert} ETCDCTL_KEY=${client.key}`;
+
+const PKI = '/etc/ssl/etcd';
+const restartAll = () => onAll('systemctl stop etcd').then(() => onAll('systemctl start etcd'));
+
+test('a survivor without a quorum gets its plan, also with two CAs of one name and a journalctl that hangs', async () => {
+  await using folder = await scratchFolder('twins');
+  const [, twins = assert.fail()] = await createCaFiles(folder.path);
+  await first.write('/etc/bundle.pem', `${twins.pem.toString()}${await first.shell(`cat ${PKI}/ca.pem`)}`);
+  await onAll('systemctl stop etcd');
+  await first.shell(`mkdir /run/hang; printf '#!/bin/sh\\nexec sleep 600' >/run/hang/journalctl; chmod +x /run/hang/*
+    systemctl start --no-block etcd`);
+  const env = `${ACCESS} ETCDCTL_CACERT=/etc/bundle.pem PATH=/run/hang:$PATH timeout -s KILL 120`;
+  assertMentions(await restore(first, '--from-member', 2, env), 'RECOVERS', 'not-confirmed');
+  await restartAll();
+});
+
+test("if all nodes have one node's certificate, the first advice ends the outage without a restore", async () => {
+  const { cert, key } = await authority.server({ name: 'renewed', hosts: [first.address, '127.0.0.1'] });
+  await onAll(
+    `systemctl stop etcd; cp -a ${PKI} ${PKI}.saved; cp ${cert} ${PKI}/member.pem; cp ${key} ${PKI}/member-key.pem`,
+  );
+  await onAll('systemctl start --no-block etcd');
+  await onAll(
+    'until journalctl -u etcd | grep -E "rejected connection.*match|x509" >/dev/null; do sleep 0.5; done',
+  );
+  assert.match(await restore(second, '', 5), /#peers-reject-each-other.*--join.*\[restore-join-instead\]/);
+  assertMentions(await restore(second, '--join', 2), '#peers-reject-each-other');
+
+  const [command] = /openssl x509 .* -in/.exec(read('docs/troubleshooting.md')) ?? assert.fail();
+  assertMentions(await second.shell(`${command} ${PKI}/member.pem`), first.address);
+  await onAll(`cp ${PKI}.saved/* ${PKI}; systemctl start etcd`);
+  await assertOneCluster('then');
+});
+
+for (const verb of ['restart', 'stop'])
+  test(`if etcd still trusts another CA than its files, the restore works after the advised ${verb}`, async () => {
+    await using folder = await scratchFolder('other');
+    const other = await createAuthority(folder.path, 'other');
+    const { cert, key } = await other.server({
+      name: 'all',
+      hosts: ['127.0.0.1', ...hosts.map(({ address }) => address)],
+    });
+    await onAll(
+      `cp ${other.ca} ${PKI}/ca.pem; cp ${cert} ${PKI}/member.pem; cp ${key} ${PKI}/member-key.pem`,
+    );
+    await restartAll();
+    await first.etcdctl('put k wrong');
+    await onAll(`cp ${PKI}.saved/* ${PKI}`);
+
+    const args = 'latest --yes --start --replace-healthy';
+    assertMentions(await restore(first, args, 5), 'restore-node-misconfigured', verb);
+    await onAll(`systemctl ${verb} etcd`);
+    const joins = [second, third].map((host) => restore(host, '--join --yes --replace-healthy'));
+    await Promise.all([restore(first, args), ...joins]);
+    await assertOneCluster('then');
+  });
 
 test('a join that the cluster would reject is refused in advance, and works with a client certificate', async () => {
   const { cert, key } = await authority.server({

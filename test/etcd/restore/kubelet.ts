@@ -18,6 +18,7 @@ const BACKOFF_MS = 1000;
 /** What runs for a manifest. */
 interface Pod {
   runs(): boolean;
+  kill?(signal: NodeJS.Signals): void;
   end(signal?: NodeJS.Signals): Promise<void>;
 }
 
@@ -88,6 +89,8 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
     untilRunning,
     /** Ends one, as for a probe that failed, and starts it again. */
     endPod: async (name: string): Promise<void> => pods.get(name)?.end(),
+    /** Suspends etcd, or lets it continue. */
+    signalEtcd: (signal: 'SIGSTOP' | 'SIGCONT'): void => pods.get('etcd')?.kill?.(signal),
     /** Ends all that runs, and does not look at the manifests until `resume`. */
     pause,
     resume: (): void => {
@@ -108,7 +111,11 @@ function startProcess([program = '', ...args]: string[], logFile: string): Pod {
   guardProcess(child);
   return {
     runs: () => child.exitCode === null && child.signalCode === null,
-    end: (signal = 'SIGTERM') => endProcess(child, signal),
+    kill: (signal) => void child.kill(signal),
+    end(signal = 'SIGTERM') {
+      child.kill('SIGCONT');
+      return endProcess(child, signal);
+    },
   };
 }
 

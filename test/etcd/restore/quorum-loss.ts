@@ -22,11 +22,15 @@ export async function failDuringWrites(nodes: readonly FakeNode[]) {
   }
 }
 
-async function writeAndFail(nodes: readonly FakeNode[]) {
+export async function findLeader(nodes: readonly FakeNode[]): Promise<FakeNode> {
   const roles = await Promise.all(
     nodes.map((node) => node.etcdctl('endpoint', 'status', '--write-out=fields')),
   );
-  const survivor = nodes[roles.findIndex(isLeader)] ?? assert.fail('there is no leader');
+  return nodes[roles.findIndex(isLeader)] ?? assert.fail('there is no leader');
+}
+
+async function writeAndFail(nodes: readonly FakeNode[]) {
+  const survivor = await findLeader(nodes);
   const acknowledged = 50;
   for (let index = 0; index < acknowledged; index += 1) {
     const key = Buffer.from(`${PREFIX}${index}`).toString('base64');

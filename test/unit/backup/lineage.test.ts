@@ -105,6 +105,18 @@ test('an earlier cluster ID that a restore brings back does not make latest ambi
   );
 });
 
+test('an undone restore does not make latest ambiguous, but two successors that take turns do', async () => {
+  await using place = await createHourlyStore([]);
+  const restoredAt = new Date(NOW.getTime() - 4.5 * HOUR_MS).toISOString();
+  const undone = { cluster: { ...CLUSTER, id: 'b2' }, lineage: { ...lineage, clusterId: 'b2', restoredAt } };
+  for (const hour of [5, 3]) putBackup(place.folder, hoursAgo(hour), OLD);
+  putBackup(place.folder, hoursAgo(4), undone);
+  for (const hour of [2, 0]) putBackup(place.folder, hoursAgo(hour), { lineage });
+  assert.partialDeepStrictEqual(await findLatestIn(place), { kind: 'found', entry: { name: hoursAgo(0) } });
+  putBackup(place.folder, hoursAgo(1), undone);
+  assert.equal((await findLatestIn(place)).kind, 'several-clusters');
+});
+
 test('a recorded restore explains a lower revision once', () => {
   const previous = buildManifest({
     startedAt: new Date(NOW.getTime() - 3 * HOUR_MS).toISOString(),
