@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.4
-appVersion: 0.5.4
+version: 0.5.5
+appVersion: 0.5.5
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,28 +20,28 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: changed
-      description: If only the WAL is damaged, `restore` proposes the member's database instead of an older backup. With `--yes`, the default is still `latest`.
+      description: If etcd becomes healthy while `restore` waits for your `yes`, the command exits with 5, and changes nothing.
     - kind: changed
-      description: If etcd is not running, `restore` quotes its last fatal line, and says whether its data looks intact.
+      description: The plan of `restore --join` shows the revision and time of the data that it sets aside.
     - kind: changed
-      description: "`restore --undo` does not wait for an etcd whose data is damaged."
+      description: "`restore` has better advice at NOSPACE, if peers reject each other, if a node has a new address, and if etcd still trusts another CA."
     - kind: fixed
-      description: After a power cut, `restore` could propose `--from-member` for data on which etcd crashes.
+      description: "`restore` could call the database of a running etcd damaged, and then offered only a backup."
     - kind: fixed
-      description: If the first node did not become ready, its etcd kept restarting, and could become a second cluster.
+      description: "`restore --from-member` could apply writes of a deposed leader that Raft had discarded."
     - kind: fixed
-      description: If the old cluster came back during a restore, the first advice discarded its writes. Replacing it now needs `--replace-healthy`.
+      description: With two trusted CAs of one name, or through a proxy, a stalled TLS handshake kept a command from ending. So did a `journalctl` that hung.
     - kind: fixed
-      description: "`restore` took a healthy etcd for a broken one if its certificate had only DNS names, or only `serverAuth`."
+      description: If you repeated `restore` after a lost connection, and etcd was slow to stop, both commands ended.
     - kind: fixed
-      description: '`restore` accepted an expired CA, and could say "nothing was changed" after it had stopped etcd.'
+      description: After an undone restore and another restore, `latest` failed with `cluster-ambiguous`.
     - kind: fixed
-      description: Argo's Rollouts could hide the loss of other workloads from the loss alarm. As in 0.5.2, replacing many Deployments with Rollouts raises the alarm.
+      description: "`restore` exited with 1 instead of 129 if its terminal was closed."
     - kind: fixed
-      description: The node script failed if the store was a PVC and the second store was the node's default directory, if the store was a `subPath` of a `hostPath`, or if a second store on a PVC had settings of its own.
+      description: The prompt of `restore --undo` could misjudge the old data.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.4
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.5
       platforms:
         - linux/amd64
         - linux/arm64
