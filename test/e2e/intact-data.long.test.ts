@@ -23,6 +23,9 @@ const STORE = 'BACKUP_STORE=/var/backups/etcd-upkeep CLUSTER_NAME=prod';
 await first.etcdctl('put k then');
 await first.shell(`mkdir -p /var/backups/etcd-upkeep; ${CLIENT_ENV} ${STORE} etcd-upkeep backup`);
 
+const client = await authority.client({ name: 'operator' });
+const ACCESS = `ETCDCTL_CACERT=${authority.ca} ETCDCTL_CERT=${client.cert} ETCDCTL_KEY=${client.key}`;
+
 const onAll = (script: string, some = hosts) => Promise.all(some.map((host) => host.shell(script)));
 const breakSettings = () =>
   onAll('echo ETCD_HEARTBEAT_INTERVAL=9000 >>/etc/etcd.env; systemctl restart etcd || true');
@@ -75,9 +78,6 @@ test('after Ctrl+C, etcd stays stopped, and --replace-healthy still replaces the
   await Promise.all([restore(first, '--yes'), ...joins]);
   await assertOneCluster('then');
 });
-
-const client = await authority.client({ name: 'operator' });
-const ACCESS = `ETCDCTL_CACERT=${authority.ca} ETCDCTL_CERT=${client.cert} ETCDCTL_KEY=${client.key}`;
 
 const PKI = '/etc/ssl/etcd';
 const restartAll = () => onAll('systemctl stop etcd').then(() => onAll('systemctl start etcd'));

@@ -61,7 +61,9 @@ export async function refuseEndedOutage(
 
   const hasStartedEmpty = async (): Promise<boolean> => {
     const revision = now.own.data?.revision ?? Infinity;
-    if (given.lostData || revision < (before.own.data?.revision || sourceRevision)) return true;
+    // In the same Raft term, etcd has not restarted on other data.
+    if (given.lostData && now.own.data?.wal.term === before.own.data?.wal.term) return true;
+    if (revision < (before.own.data?.revision || sourceRevision)) return true;
     if (now.own.members.length !== 1) return false;
     if (given.join) return true;
     // The source alone can mislead: the backup of an undone restore has a higher revision than intact data.
@@ -70,7 +72,8 @@ export async function refuseEndedOutage(
   };
   const cluster = given.join ? undefined : findOwnCluster(now);
   let returned: string | undefined;
-  if (now.isHealthy && !(await hasStartedEmpty())) returned = 'etcd on this node';
+  // From an etcd that has started empty, --from-member would recover nothing.
+  if (now.isHealthy && (given.fromMember || !(await hasStartedEmpty()))) returned = 'etcd on this node';
   // A peer that runs alone has started empty, or was restored. The phase `wait` reports it.
   else if (cluster && cluster.members.length > 1 && !cluster.problem)
     returned = `the cluster on ${formatMembers(cluster.running)}`;

@@ -24,7 +24,7 @@ async function boot(...nodes: FakeNode[]): Promise<void> {
 /** @returns whether the restore has begun to stop the node */
 async function confirmAfter(node: FakeNode, args: string[], event: () => Promise<unknown>): Promise<boolean> {
   await using terminal = await startInteractiveRestore(node, ...args);
-  await terminal.expect(/Type yes:/);
+  while ((await terminal.expect(/\[1\]:|Type yes:/)) === '[1]:') await terminal.answer(/^/, '');
   await event();
   await terminal.answer(/^/, 'yes');
   if ((await terminal.expect(/stopping|\[restore-cluster-healthy\]/)) === 'stopping') {
@@ -78,6 +78,31 @@ test('an etcd that starts empty is replaced, also at its second start', async ()
   assert.equal(await judge(one.node), 'works');
   await one.node.pause();
   assert.ok(await confirmAfter(one.node, ['latest'], () => boot(one.node)));
+});
+
+test('an etcd that runs empty is replaced however much it writes, but not if its data is back', async () => {
+  const { node } = one;
+  const [member, aside] = [join(node.data, 'member'), join(node.root, 'aside')];
+  const write = async () => {
+    for (let count = 0; count < 2 * WRITES.backup; count += 1) await node.etcdctl('put', 'key', 'value');
+  };
+  await one.reset(wipe);
+  await boot(node);
+  assert.ok(await confirmAfter(node, [], write));
+
+  const repair = async () => {
+    await loseDisk(node);
+    await rename(aside, member);
+    await boot(node);
+  };
+  await one.reset(() => rename(member, aside));
+  await boot(node);
+  assert.equal(await confirmAfter(node, [], repair), false);
+});
+
+test('--from-member does not recover a member that was emptied after its plan', async () => {
+  await one.reset();
+  assert.equal(await confirmAfter(one.node, [], () => loseDisk(one.node).then(() => boot(one.node))), false);
 });
 
 test('a snapshot file replaces an etcd that had started empty, if there is no store', async () => {
