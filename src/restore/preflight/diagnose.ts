@@ -175,7 +175,7 @@ export async function findReasonToLeave(
   for (const cluster of listOtherClusters(diagnosis)) {
     const state = await tryWithClient(target, listClientUrls(cluster), (client) => client.readState());
     if (state !== undefined && state.revision > (diagnosis.own.data?.revision ?? 0))
-      return `the cluster on ${formatMembers(cluster.running)} has newer data, and this member is not part of it`;
+      return `the cluster on ${formatMembers(cluster.running)} has a higher revision, as after a restore, and this member is not part of it`;
   }
   return undefined;
 }
