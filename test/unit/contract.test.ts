@@ -58,7 +58,16 @@ test('a fact that is missing fails the contract, and a new one does not', () => 
   assertStillOffered(['list'], ['list', 'list --output wide']);
 });
 
-for (const commit of ['5b24b2d', '3c8ba5e2', '58fc3b3c', '7d4d01f7', '4d534030', '112961fe', '4d324805'])
+for (const commit of [
+  '5b24b2d',
+  '3c8ba5e2',
+  '58fc3b3c',
+  '7d4d01f7',
+  '4d534030',
+  '112961fe',
+  '4d324805',
+  'c90521df',
+])
   describe(`what ${commit} stored still opens`, () => {
     const release = locateRelease(commit);
 
@@ -87,6 +96,15 @@ for (const commit of ['5b24b2d', '3c8ba5e2', '58fc3b3c', '7d4d01f7', '4d534030',
     });
   });
 
+test('replacesQuorum and isDatabaseAlone in a journal of c90521df still open', async () => {
+  await using data = await scratchFolder('data');
+  await cp(join(locateRelease('c90521df'), 'database-journal.json'), join(data.path, 'restore/journal.json'));
+  assert.partialDeepStrictEqual(await readJournal(data.path), {
+    replacesQuorum: false,
+    isDatabaseAlone: true,
+  });
+});
+
 type Listed = { name: string; held?: string; beforeSuspectedLoss?: true; keptBy: string[] };
 const pickHold = ({ name, held, beforeSuspectedLoss, keptBy }: Listed) => [
   name,
@@ -105,6 +123,8 @@ for (const [commit, store, what] of [
   ['112961fe', 'dismissed', 'dismissals'],
   ['4d324805', 'losses', 'loss holds, releases and lineage'],
   ['4d324805', 'dismissed', 'dismissals'],
+  ['c90521df', 'losses', 'loss holds, releases and lineage'],
+  ['c90521df', 'dismissed', 'dismissals'],
 ] as const)
   test(`the ${what} of ${commit} keep their meaning`, async () => {
     const release = locateRelease(commit);
@@ -114,7 +134,7 @@ for (const [commit, store, what] of [
     assert.deepEqual(backups.map(pickHold), stored.map(pickHold));
   });
 
-for (const commit of ['7d4d01f7', '4d534030', '112961fe', '4d324805'])
+for (const commit of ['7d4d01f7', '4d534030', '112961fe', '4d324805', 'c90521df'])
   test(`the loss lists in the manifests of ${commit}, and its node's record, still open completely`, async () => {
     const release = locateRelease(commit);
     const lengths: number[] = [];

@@ -13,6 +13,7 @@ export const RELEASES = [
   '4d534030',
   '112961fe',
   '4d324805',
+  'c90521df',
 ] as const;
 
 /** What a release offers. Each entry of a list is one fact, such as `list -o json: backups[].name is string`. */

@@ -191,7 +191,7 @@ test('every link on every page has a target', () => {
 });
 
 test('every link to a heading of the released manual still has a target', () => {
-  const pages = ['58fc3b3c', '7d4d01f7', '4d534030', '112961fe', '4d324805']
+  const pages = ['58fc3b3c', '7d4d01f7', '4d534030', '112961fe', '4d324805', 'c90521df']
     .flatMap((commit) => read(`test/support/released/${commit}/anchors.txt`).trim().split('\n'))
     .map((line) => line.split(' '));
   const links = pages.flatMap(([page, ...anchors]) => anchors.map((anchor) => `${page}#${anchor}`));
