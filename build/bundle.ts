@@ -43,6 +43,8 @@ export async function bundle(directory: string): Promise<Metafile> {
     format: 'esm',
     platform: 'node',
     target: 'node24',
+    // Node 24 has `using`. In a loop, esbuild's replacement throws the error of one iteration again in all later ones.
+    supported: { using: true },
     external: [NATIVE],
     banner: { js: BANNER },
     plugins: [createBuiltinsPlugin(ROOT), createProtosPlugin(ROOT), DESCRIPTIONS_PLUGIN],

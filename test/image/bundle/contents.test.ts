@@ -159,3 +159,11 @@ test('a run with S3 and metrics loads their packages', async () => {
   for (const name of ['@aws-sdk/client-s3', 'prom-client'])
     assert.ok(packages.includes(`node_modules/${name}`), name);
 });
+
+test("the bundle keeps `using`, because esbuild's replacement breaks a loop that retries", async () => {
+  const lib = dirname(built.main);
+  const names = (await readdir(lib, { recursive: true })).filter((name) => name.endsWith('.js'));
+  const texts = await Promise.all(names.map((name) => readFile(join(lib, name), 'utf8')));
+  assert.ok(texts.some((text) => text.includes('await using database')));
+  assert.ok(!texts.some((text) => text.includes('__callDispose')));
+});
