@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { callGateway } from '../../support/etcd/gateway.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
@@ -45,7 +47,15 @@ async function startAccident(stack: AsyncDisposableStack, keepsId: boolean) {
   await third.etcdctl('put', KEY, 'now');
   await loseDisk(broken);
   await broken.editManifest((text) => text.replace(/--initial-cluster=\S+/, `--initial-cluster=${earlier}`));
+  // With the same IDs, cp-3 takes the empty member over if it is the leader, or campaigns first.
+  await emptied.pause('SIGKILL');
+  await waitUntil(
+    'cp-3 has no leader',
+    async () => !(await callGateway(third.clientUrl, {}, 'maintenance/status')).leader,
+  );
+  third.signalEtcd('SIGSTOP');
   await startEmpty();
+  third.signalEtcd('SIGCONT');
   for (let count = 0; count < 15; count += 1) await emptied.etcdctl('put', 'other', 'new');
   return { nodes, emptied, broken, third, backup };
 }
