@@ -50,7 +50,8 @@ jobs:
           - e2e
           - e2e-k3s
           - e2e-kubeadm
-          - e2e-kubeadm-more
+          - e2e-kubeadm-outages
+          - e2e-kubeadm-stores
           - e2e-restore
           - image
     env:
