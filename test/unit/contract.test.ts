@@ -58,16 +58,7 @@ test('a fact that is missing fails the contract, and a new one does not', () => 
   assertStillOffered(['list'], ['list', 'list --output wide']);
 });
 
-for (const commit of [
-  '5b24b2d',
-  '3c8ba5e2',
-  '58fc3b3c',
-  '7d4d01f7',
-  '4d534030',
-  '112961fe',
-  '4d324805',
-  'c90521df',
-])
+for (const commit of RELEASES.slice(RELEASES.indexOf('5b24b2d')))
   describe(`what ${commit} stored still opens`, () => {
     const release = locateRelease(commit);
 
