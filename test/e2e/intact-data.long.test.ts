@@ -144,7 +144,9 @@ test('a join that the cluster would reject is refused in advance, and works with
   await third.shell(
     `systemctl stop etcd; printf 'ETCD_CERT_FILE=${cert}\\nETCD_KEY_FILE=${key}\\n' >>/etc/etcd.env`,
   );
-  assertMentions(await restore(third, '--join --yes', 5), 'restore-node-misconfigured', 'ETCDCTL_CERT');
+  const refusal = await restore(third, '--join --yes', 5);
+  assertMentions(refusal, 'restore-node-misconfigured', 'ETCDCTL_CERT');
+  assert.doesNotMatch(refusal, /stop etcd/, 'stopping a peer would end the quorum');
   await restore(third, '--join --yes', 0, ACCESS);
 });
 

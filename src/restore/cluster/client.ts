@@ -2,7 +2,7 @@ import { AdminClient } from '../../etcd/admin.ts';
 import { ignoreEtcdError } from '../../etcd/errors.ts';
 import { poll } from '../../util/async.ts';
 import { chooseAccess } from '../host/access.ts';
-import { unverifiableError } from '../plan/errors.ts';
+import { ACCESS_ADVICE, unverifiableError } from '../plan/errors.ts';
 import { probeEtcd } from '../host/health.ts';
 import type { Target } from '../target.ts';
 import { hasQuorum, listClientUrls, type RunningCluster } from '../plan/members.ts';
@@ -71,5 +71,5 @@ export async function checkClusterAccess(target: Target, cluster: RunningCluster
   if (await tryWithClient(target, urls, async () => true)) return;
   const probes = await probeCluster(target, cluster);
   if (probes[0] && probes.every(({ failure }) => failure === 'rejected'))
-    throw unverifiableError(`${urls[0]}: ${probes[0].text}`);
+    throw unverifiableError(`${urls[0]}: ${probes[0].text}`, ACCESS_ADVICE);
 }
