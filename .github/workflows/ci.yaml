@@ -52,6 +52,7 @@ jobs:
           - e2e-kubeadm
           - e2e-kubeadm-outages
           - e2e-kubeadm-stores
+          - e2e-operations
           - e2e-restore
           - image
     env:
