@@ -15,7 +15,7 @@ import { assertMentions } from '../../support/util/mentions.ts';
 import { MIB } from '../../support/util/units.ts';
 import { waitUntil } from '../../support/util/wait.ts';
 import { DAMAGES } from './damages.ts';
-import { startFakeCluster, startFakeNode } from './fake-node.ts';
+import { type FakeNode, startFakeCluster, startFakeNode } from './fake-node.ts';
 import {
   assertOneCluster,
   backUp,
@@ -38,6 +38,17 @@ const succeeds = (work: Promise<unknown>) =>
     () => true,
     () => false,
   );
+
+/** Writes until etcd raises NOSPACE. */
+async function fill(node: FakeNode, bytes: number, nameKey: (index: number) => string): Promise<void> {
+  const value = btoa('x'.repeat(bytes));
+  const put = (key: string) => callGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(key), value } });
+  for (let index = 0; await succeeds(put(nameKey(index))); ) index += 1;
+  await waitUntil('etcd is full', async () => /NOSPACE/.test(await node.etcdctl('alarm', 'list')));
+}
+
+const startRun = (node: FakeNode) =>
+  runCommand(['run'], { ETCDCTL_ENDPOINTS: node.clientUrl, ...buildNodeEnv(node) });
 
 test('after a restore, its undo and --from-member, latest works, and the undone backup can be deleted', async () => {
   await using cut = await cutPower({ size: 3 });
@@ -130,19 +141,43 @@ test('a learner that runs becomes a voting member by the command in the manual',
 
 test('at NOSPACE, restore points to a run, after which etcd accepts writes', async () => {
   await using node = await startFakeNode({ flags: { 'quota-backend-bytes': 16 * MIB } });
-  const body = { key: btoa(KEY), value: btoa('x'.repeat(MIB / 4)) };
-  await waitUntil(
-    'etcd is full',
-    async () => !(await succeeds(callGateway(node.clientUrl, {}, 'kv/put', { body }))),
-  );
+  await fill(node, MIB / 4, () => KEY);
   assertMentions(await failOn(node, 5, 'restore-cluster-healthy'), 'NOSPACE', 'etcd-upkeep run');
-  assertCommandEnded(
-    await runCommand(['run'], { ETCDCTL_ENDPOINTS: node.clientUrl, ...buildNodeEnv(node) }),
-    0,
-  );
+  assertCommandEnded(await startRun(node), 0);
   await node.etcdctl('put', KEY, 'now');
   assert.doesNotMatch(await failOn(node, 5, 'restore-cluster-healthy'), /NOSPACE/);
 });
+
+for (const cause of ['history', 'live data'])
+  test(`if ${cause} fills the restored member again, the steps in the manual let a waiting join finish`, async () => {
+    const quota = 8 * MIB;
+    await using cluster = await startFakeCluster(3, {
+      flags: { 'quota-backend-bytes': quota, 'backend-batch-limit': 1 },
+    });
+    const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    const nameKey = (round: string) => (index: number) =>
+      cause === 'history' ? 'same' : `${round}-${index}`;
+    await first.etcdctl('put', KEY, 'now');
+    await fill(first, 16_000, nameKey('before'));
+    for (const node of cluster.nodes) await node.pause('SIGKILL');
+    await restorePaused(first, '--from-member', '--yes');
+    await fill(first, 16_000, nameKey('after'));
+    await using joining = await confirmOn(second, '--join', '--accept');
+    await resumeWhenStopped(second);
+    await joining.expect(/has the alarm NOSPACE/);
+
+    if (cause === 'live data') {
+      assertMentions(assertCommandEnded(await startRun(first), 5).stdout, 'etcd-still-full');
+      for (const node of [second, third, first])
+        await node.editManifest((text) => text.replace(`bytes=${quota}`, `bytes=${4 * quota}`));
+      await first.endPod('etcd');
+      await waitUntil('etcd has restarted', () => succeeds(first.etcdctl('get', KEY)));
+    }
+    assertCommandEnded(await startRun(first), 0);
+    await joining.expectExit(0);
+    await restorePaused(third, '--join', '--yes');
+    await assertOneCluster(cluster.nodes, 'now');
+  });
 
 test('the prompt of --undo gives a revision only for data that can be recovered', async () => {
   await using cut = await cutPower();
