@@ -100,9 +100,14 @@ test('an etcd that runs empty is replaced however much it writes, but not if its
   assert.equal(await confirmAfter(node, [], repair), false);
 });
 
-test('--from-member does not recover a member that was emptied after its plan', async () => {
+test('--from-member does not recover a member that was emptied after its plan, and a backup then replaces it', async () => {
   await one.reset();
   assert.equal(await confirmAfter(one.node, [], () => loseDisk(one.node).then(() => boot(one.node))), false);
+  await using terminal = await startInteractiveRestore(one.node, '--replace-healthy');
+  await terminal.answer(/\[1\]:/, '');
+  await terminal.answer(/Type yes:/, 'yes');
+  await terminal.expectExit(0);
+  assert.equal(await countWrites(one.node), WRITES.backup);
 });
 
 test('a snapshot file replaces an etcd that had started empty, if there is no store', async () => {
