@@ -10,7 +10,14 @@ import { poll } from './api.ts';
 import { addBallast, BALLAST, installFullRelease, listNames, placeOn, writeBallast } from './full-release.ts';
 import { buildSecret } from './objects.ts';
 import { completeJob, createJob, NAMESPACE, RELEASE } from './release.ts';
-import { checkMembers, createPrograms, getHost, IMAGES, installNodeScript } from './restore-setup.ts';
+import {
+  checkMembers,
+  createPrograms,
+  getHost,
+  IMAGES,
+  installNodeScript,
+  waitForEtcdPod,
+} from './restore-setup.ts';
 import { readRunbook } from './runbook.ts';
 
 /**
@@ -184,6 +191,7 @@ test('if etcd refuses the certificate, a password in /var/restore/env works', as
 });
 
 test('if etcd is killed or hangs during the defragmentation, the row applies, and the command can be repeated', async () => {
+  await waitForEtcdPod(plane);
   await fillWithHistory();
   await Promise.all([expectRow('its response was lost'), interruptDefragmentation('KILL')]);
   await poll('the health check shows only the alarm', () =>

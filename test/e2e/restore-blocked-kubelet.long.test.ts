@@ -2,7 +2,14 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type ControlPlane, startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
-import { backUpAndChange, getHost, IMAGES, installNodeScript, listConfigMaps } from './restore-setup.ts';
+import {
+  backUpAndChange,
+  getHost,
+  IMAGES,
+  installNodeScript,
+  listConfigMaps,
+  waitForEtcdPod,
+} from './restore-setup.ts';
 
 /** kubelet does not stop the pods whose manifests the restore moves away. */
 
@@ -19,7 +26,7 @@ before(async () => {
 after(() => stack.disposeAsync());
 
 test('restore succeeds while kubelet tries to delete the mirror pod of a stopped etcd', async () => {
-  await plane.kubectl('wait', '-n', 'kube-system', '--for=create', 'pod/etcd-cp-1', '--timeout=170s');
+  await waitForEtcdPod(plane);
   await shell(`cd /etc/kubernetes; mkdir stopped-for-restore; mv manifests/etcd.yaml stopped-for-restore
     while pgrep -x etcd; do sleep 1; done; sleep 5`);
   await shell('/usr/local/sbin/etcd-upkeep restore latest --yes');

@@ -81,6 +81,11 @@ export async function installNodeScript(host: Host): Promise<void> {
 export const typeRestore = ({ machine }: Host, ...args: string[]) =>
   openTerminal(machine.inside(['/usr/local/sbin/etcd-upkeep', 'restore', ...args]), plainEnv());
 
+/** kubelet cannot create a mirror pod while the API server is starting or down, and retries only after a minute or more. */
+export async function waitForEtcdPod({ kubectl }: ControlPlane): Promise<void> {
+  await kubectl('wait', '-n', 'kube-system', '--for=create', 'pod/etcd-cp-1', '--timeout=170s');
+}
+
 /** Runs the health check of "Member logs" in docs/troubleshooting.md. */
 export function checkMembers(shell: (script: string) => Promise<string>, goodNode: string): Promise<string> {
   const [, block = ''] =

@@ -28,6 +28,7 @@ import {
   SWAP,
   UNPACK,
   waitForApiServer,
+  waitForEtcdPod,
 } from './restore-setup.ts';
 import { readRunbook, type Runbook } from './runbook.ts';
 
@@ -110,6 +111,7 @@ for (const [name, [cause, fix]] of Object.entries(FAULTS))
   test(`a member without its ${name} fails the run and the health check, until that is fixed`, async () => {
     const shell = (script: string) =>
       getHost(plane).inside('env', `PATH=${programs}:${process.env.PATH}`, 'bash', '-ec', script);
+    await waitForEtcdPod(plane);
     await cause();
     await poll('a leader', () => plane.kubectl('label', 'node', 'cp-1', '--overwrite', `fault=${name}`));
     const known = await countCopies();
