@@ -3,7 +3,6 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { read } from '../../support/docs/pages.ts';
-import { callGateway } from '../../support/etcd/gateway.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
@@ -22,6 +21,7 @@ import {
   buildNodeEnv,
   confirmOn,
   failOn,
+  fillNode,
   KEY,
   loseDisk,
   restoreOn,
@@ -38,14 +38,6 @@ const succeeds = (work: Promise<unknown>) =>
     () => true,
     () => false,
   );
-
-/** Writes until etcd raises NOSPACE. */
-async function fill(node: FakeNode, bytes: number, nameKey: (index: number) => string): Promise<void> {
-  const value = btoa('x'.repeat(bytes));
-  const put = (key: string) => callGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(key), value } });
-  for (let index = 0; await succeeds(put(nameKey(index))); ) index += 1;
-  await waitUntil('etcd is full', async () => /NOSPACE/.test(await node.etcdctl('alarm', 'list')));
-}
 
 const startRun = (node: FakeNode) =>
   runCommand(['run'], { ETCDCTL_ENDPOINTS: node.clientUrl, ...buildNodeEnv(node) });
@@ -141,7 +133,7 @@ test('a learner that runs becomes a voting member by the command in the manual',
 
 test('at NOSPACE, restore points to a run, after which etcd accepts writes', async () => {
   await using node = await startFakeNode({ flags: { 'quota-backend-bytes': 16 * MIB } });
-  await fill(node, MIB / 4, () => KEY);
+  await fillNode(node, MIB / 4, () => KEY);
   assertMentions(await failOn(node, 5, 'restore-cluster-healthy'), 'NOSPACE', 'etcd-upkeep run');
   assertCommandEnded(await startRun(node), 0);
   await node.etcdctl('put', KEY, 'now');
@@ -158,10 +150,10 @@ for (const cause of ['history', 'live data'])
     const nameKey = (round: string) => (index: number) =>
       cause === 'history' ? 'same' : `${round}-${index}`;
     await first.etcdctl('put', KEY, 'now');
-    await fill(first, 16_000, nameKey('before'));
+    await fillNode(first, 16_000, nameKey('before'));
     for (const node of cluster.nodes) await node.pause('SIGKILL');
     await restorePaused(first, '--from-member', '--yes');
-    await fill(first, 16_000, nameKey('after'));
+    await fillNode(first, 16_000, nameKey('after'));
     await using joining = await confirmOn(second, '--join', '--accept');
     await resumeWhenStopped(second);
     await joining.expect(/has the alarm NOSPACE/);

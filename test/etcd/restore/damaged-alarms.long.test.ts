@@ -6,7 +6,7 @@ import { assertMentions } from '../../support/util/mentions.ts';
 import { MIB } from '../../support/util/units.ts';
 import { DAMAGES, PREFIX } from './damages.ts';
 import { type FakeNode, startFakeNode } from './fake-node.ts';
-import { backUp } from './operator.ts';
+import { backUp, fillNode } from './operator.ts';
 import { takeProposal } from './power-cut.ts';
 
 // A member loses its WAL while etcd has an alarm. It has one write that the backup lacks.
@@ -23,12 +23,7 @@ async function recoverWith(alarm: string, raise: (node: FakeNode) => Promise<unk
 }
 
 test('a full database is proposed, and keeps its writes', async () => {
-  const body = { key: btoa('large'), value: btoa('x'.repeat(MIB / 4)) };
-  const result = await recoverWith('NOSPACE', (node) =>
-    assert.rejects(async () => {
-      for (;;) await callGateway(node.clientUrl, {}, 'kv/put', { body });
-    }),
-  );
+  const result = await recoverWith('NOSPACE', (node) => fillNode(node, MIB / 4, () => 'large'));
   assert.partialDeepStrictEqual(result, { source: 'database', writes: 1 });
 });
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Code } from '../../../src/codes.ts';
+import { callGateway } from '../../support/etcd/gateway.ts';
 import { assertCommandEnded, getPrintedCode } from '../../support/process/run-command.ts';
 import { getJobScript, runJob } from '../../support/process/run-job.ts';
 import { plainEnv } from '../../support/process/run-program.ts';
@@ -72,6 +73,20 @@ export async function backUp(node: FakeNode, env: Record<string, string> = {}): 
 export async function saveSnapshot(node: FakeNode, name = 'saved.db'): Promise<string> {
   await node.etcdctl('snapshot', 'save', join(node.root, name));
   return join(node.root, name);
+}
+
+/** Writes values of this size until etcd raises NOSPACE. */
+export async function fillNode(
+  node: FakeNode,
+  bytes: number,
+  nameKey: (index: number) => string,
+): Promise<void> {
+  const value = Buffer.alloc(bytes).toString('base64');
+  await assert.rejects(async () => {
+    for (let index = 0; ; index += 1)
+      await callGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(nameKey(index)), value } });
+  });
+  assert.match(await node.etcdctl('alarm', 'list'), /NOSPACE/);
 }
 
 export const readKey = async (node: FakeNode, key = KEY): Promise<string> =>

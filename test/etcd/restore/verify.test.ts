@@ -4,12 +4,11 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Etcd3 } from 'etcd3';
 import { runJson } from '../../support/process/run-command.ts';
-import { callGateway } from '../../support/etcd/gateway.ts';
 import { freePort } from '../../support/util/free-port.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { MIB } from '../../support/util/units.ts';
 import { waitUntil } from '../../support/util/wait.ts';
-import { type FakeNode, startFakeNode } from './fake-node.ts';
+import { startFakeNode } from './fake-node.ts';
 import { createHost } from './host-files.ts';
 import {
   assertOneCluster,
@@ -17,6 +16,7 @@ import {
   buildNodeEnv,
   CONFIRM_PROMPT,
   failOn,
+  fillNode,
   FORCE,
   KEY,
   loseDisk,
@@ -31,17 +31,6 @@ import { runRestore } from './run-restore.ts';
 
 /** What a restore of one node checks before it reports success. */
 
-async function fillUntilFull(node: FakeNode, nameKey: (index: number) => string): Promise<void> {
-  const value = Buffer.alloc(MIB / 2).toString('base64');
-  const put = (index: number) =>
-    callGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(nameKey(index)), value } }).then(
-      () => true,
-      () => false,
-    );
-  for (let index = 0; await put(index); ) index += 1;
-  assert.match(await node.etcdctl('alarm', 'list'), /NOSPACE/);
-}
-
 // A restore mostly waits.
 describe('the restore of a single member', { concurrency: 3 }, () => {
   test('a backup with NOSPACE is restored without the alarm, or fails if its live data fills the quota', async () => {
@@ -49,11 +38,11 @@ describe('the restore of a single member', { concurrency: 3 }, () => {
       flags: { 'quota-backend-bytes': 8 * MIB, 'backend-batch-limit': 1 },
     });
     await node.etcdctl('put', KEY, 'then');
-    await fillUntilFull(node, () => 'history');
+    await fillNode(node, MIB / 2, () => 'history');
     await restoreOn(node, await saveSnapshot(node), ...FORCE);
     await assertOneCluster([node], 'then');
 
-    await fillUntilFull(node, (index) => `live-${index}`);
+    await fillNode(node, MIB / 2, (index) => `live-${index}`);
     const full = await saveSnapshot(node, 'full.db');
     await node.editManifest((text) => text.replace(`bytes=${8 * MIB}`, `bytes=${MIB}`));
     assertMentions(await failOn(node, 5, 'restore-not-verified', full, ...FORCE), '--quota-backend-bytes');
