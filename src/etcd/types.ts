@@ -68,7 +68,10 @@ export interface Alarm {
 /** etcd's default quota. */
 export const DEFAULT_QUOTA_BYTES = 2 * 2 ** 30;
 
-/** A member's quota. If it cannot be read etcd's default is assumed, which is only shown, and decides nothing. */
+/**
+ * A member's quota. If it cannot be read, etcd's default is assumed. Only `ignoresMaxPause` and `isQuotaAtRisk` decide by
+ * the assumed size, because postponed maintenance could let etcd fill up. No metric or forecast uses it.
+ */
 export type Quota = { kind: 'none' } | { kind: 'known' | 'assumed'; bytes: number };
 
 export interface HashKV {

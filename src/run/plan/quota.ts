@@ -39,7 +39,7 @@ export function listKnownQuotas(cluster: ClusterStatus, setting: QuotaSetting): 
   );
 }
 
-/** The voting members that respond without reporting their quota. An assumed quota decides nothing. */
+/** The voting members that respond without reporting their quota. */
 export function listMembersWithAssumedQuota(cluster: ClusterStatus, setting: QuotaSetting): Member[] {
   return getVoters(cluster).filter(
     (member) => member.status !== undefined && getQuota(member, cluster, setting).kind === 'assumed',
@@ -59,8 +59,9 @@ export function listQuotaWarnings(cluster: ClusterStatus, setting: QuotaSetting)
     ...learners,
     withCode(
       'quota-unknown',
-      `the quota of ${assumed.map(formatMember).join(', ')} could not be read, so no rule uses it. Set QUOTA_BYTES ` +
-        'to the value of --quota-backend-bytes',
+      `the quota of ${assumed.map(formatMember).join(', ')} could not be read, so a run cannot tell how full etcd is. ` +
+        'DEFRAG_MAX_PAUSE and the compaction after a suspected loss assume a quota of 2 GiB. ' +
+        'Set QUOTA_BYTES to the value of --quota-backend-bytes',
     ),
   ];
 }
