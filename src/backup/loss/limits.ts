@@ -5,6 +5,9 @@ import { countLastingKeys } from './measure.ts';
 
 // Bounds the holds and the recorded losses, so that a cluster that shrinks regularly does not fill the stores. Ordinary cleanups
 // trigger the rule for applications, so its alarms have their own limit, and never displace the others.
+// With node disks, each node has its own limit. Of more than eight alarms, some may appear only on their own node.
+// A backup whose hold ends stays for a grace period. A full store, or eight more ended holds, can shorten that period. If the
+// newest manifests do not list the alarm, the backup can be deleted at once.
 // Each function takes the most recent loss first.
 
 const splitByRule = (losses: readonly Loss[]): Loss[][] => [

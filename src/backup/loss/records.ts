@@ -9,7 +9,12 @@ import { getStartTime } from './knowledge.ts';
 import { limitLosses } from './limits.ts';
 
 // With backups on node disks, no run sees all of them. So each node keeps a record of its newest backup in etcd, at
-// etcd-upkeep/nodes/CLUSTER/NODE.
+// etcd-upkeep/nodes/CLUSTER/NODE. A node knows only these records and its own disk, which has limits:
+// - If etcd is down, was wiped or restored again, or accepted no record from the last run, a node can miss a loss or name an
+//   older backup. The node with the right backup then keeps its last one for 90 days, or raises its own alarm.
+// - An undo erases the record of a loss since the restore, so a node that had no run in between deletes its backups as usual.
+// - After a restore with other tools, an earlier alarm can end while its backup stays held.
+// - After two such restores and two wipes, a node can keep the last good backup without an alarm.
 
 /** A node that has not run for this long may have been replaced. The newer records repeat the losses that it has found. */
 const EXPIRY_MS = 30 * DAY_MS;
