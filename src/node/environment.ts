@@ -249,7 +249,11 @@ const selectCurrent = (releases: readonly ReleaseSettings[]): ReleaseSettings[] 
 const locateStore = ({ env, mounts, subPaths }: ReleaseSettings): string | undefined =>
   resolveMount({ ...mounts, ...subPaths }, toPath(env['BACKUP_STORE'] ?? ''));
 
-/** Whether place.sh has recorded the directory that a container mounts as a subPath. The store may have moved since. */
+/**
+ * Whether place.sh has recorded the directory that a container mounts as a subPath. Until then, the store counts as a PVC, as
+ * one with a subPathExpr always does. The store may have moved since. A move can go unnoticed if the node has had no run
+ * since, if it is that of the second store, or if the chart records no subPaths.
+ */
 function isSubPathPlaced(
   { mounts, subPaths }: ReleaseSettings,
   path: string,
