@@ -54,7 +54,9 @@ export async function sampleWrites(
   await connection
     .call(
       async (options) =>
-        requestOnStream(await connection.rpc.watch(options), request, add, 'the watch ended', Infinity),
+        requestOnStream(await connection.rpc.watch(options), request, add, 'the watch ended', {
+          maxMessages: Infinity,
+        }),
       WATCH_MS,
     )
     .catch(ignoreEtcdError);

@@ -167,6 +167,6 @@ export async function readDataChange(
   const request = { create_request: { ...range, prev_kv: true, fragment: true } };
   const notFound = `the watch ended before revision ${to}`;
   return connection.call(async (options) =>
-    requestOnStream(await connection.rpc.watch(options), request, add, notFound, Infinity),
+    requestOnStream(await connection.rpc.watch(options), request, add, notFound, { maxMessages: Infinity }),
   );
 }

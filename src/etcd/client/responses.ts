@@ -54,40 +54,45 @@ const MAX_MESSAGES = 100;
 
 /**
  * Sends one request on a stream, and returns what `read` finds in the responses. `read` returns undefined for a response
- * that does not have it yet.
+ * that does not have it yet. Then it cancels the stream, because etcd never ends a watch.
  * @param notFound the error message if the stream ends, or goes on for too long, without it
+ * @param endTimeoutMs leaves the end of a successful stream to etcd, with this timeout. The result does not wait for it
  */
 export async function requestOnStream<Request, Response, T>(
   stream: IDuplexStream<Request, Response>,
   request: Request,
   read: (response: Response) => T | undefined,
   notFound: string,
-  maxMessages = MAX_MESSAGES,
+  { maxMessages = MAX_MESSAGES, endTimeoutMs }: { maxMessages?: number; endTimeoutMs?: number } = {},
 ): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   let messages = 0;
-  const giveUp = (): void => reject(new EtcdError('other', notFound));
+  function fail(error: unknown): void {
+    reject(error);
+    stream.end();
+    stream.cancel();
+  }
+  const giveUp = (): void => fail(new EtcdError('other', notFound));
   function onResponse(response: Response): void {
     try {
       const found = read(response);
       if (found !== undefined) resolve(found);
     } catch (error) {
-      reject(error);
+      fail(error);
     }
     messages += 1;
     if (messages >= maxMessages) giveUp();
   }
-  stream.on('error', reject); // stays registered, because the cancellation below is an error too
+  stream.on('error', fail); // stays registered, because a cancellation is an error too
   stream.on('end', giveUp);
   stream.on('data', onResponse);
   stream.write(request);
-  try {
-    return await promise;
-  } finally {
-    // Ended first, because etcd3 would take the cancellation of an open stream for a broken connection.
-    stream.end();
-    stream.cancel();
-  }
+  const result = await promise;
+  stream.end();
+  if (endTimeoutMs === undefined) stream.cancel();
+  // This has no effect on a stream that has ended.
+  else setTimeout(() => stream.cancel(), endTimeoutMs).unref();
+  return result;
 }
 
 const RETRIED: ReadonlySet<EtcdErrorCode> = new Set(['unreachable', 'no-leader', 'cancelled']);

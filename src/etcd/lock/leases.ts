@@ -77,6 +77,8 @@ export async function renewLease(
         { ID },
         (response) => (response.ID === ID ? parseInteger(response.TTL, "the lease's TTL") : undefined),
         'the member renewed another lease, or none',
+        // Before 3.7, etcd counts a cancelled renewal as Unavailable, which raises etcdHighNumberOfFailedGRPCRequests.
+        { endTimeoutMs: timeoutMs },
       ),
     timeoutMs,
   );

@@ -32,6 +32,7 @@ import { connectFake, type FakeMember } from '../../support/etcd/fake-connection
 import { HEADER, type Message, type Stream } from '../../support/etcd/fake-etcd.ts';
 import { fakeMember } from '../../support/etcd/cluster-status.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 
 type Call = (connection: Connection) => Promise<unknown>;
 
@@ -256,4 +257,30 @@ test('an unreadable lock key does not count as free', async () => {
   assert.ok(lock.unavailableReason);
   await lock.release();
   assert.deepEqual(member.server.calls, ['KV/Range']);
+});
+
+test('a renewal does not wait for the end of its stream, which is cancelled only at the timeout', async (t) => {
+  let [ended, cancelled] = [0, 0];
+  const neverEnding: Stream = (call) => {
+    call.on('data', () => call.write({ header, ID: '1', TTL: '60' }));
+    call.on('end', () => (ended += 1)).on('cancelled', () => (cancelled += 1));
+  };
+  await using member = await connectFake({ streams: { [KEEP_ALIVE]: neverEnding } });
+  await member.connection.dial();
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  for (let round = 0; round < 5; round += 1) assert.equal(await RENEW(member.connection), 60);
+  assert.equal(cancelled, 0);
+  assert.ok(ended >= 4);
+  t.mock.timers.tick(60_000);
+  t.mock.timers.reset();
+  await waitUntil('no stream is left', () => cancelled === 5);
+});
+
+test('endless responses to a renewal are cancelled before its timeout', async () => {
+  const cancelled = Promise.withResolvers<void>();
+  const flood: Stream = (call) =>
+    endless({ header, ID: '1', TTL: '60' })(call.on('cancelled', cancelled.resolve));
+  await using member = await connectFake({ streams: { [KEEP_ALIVE]: flood } });
+  assert.equal(await renew(3_600_000)(member.connection), 60);
+  await cancelled.promise;
 });
