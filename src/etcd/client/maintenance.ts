@@ -39,8 +39,7 @@ export async function listMembersLinearizable(connection: Connection): Promise<L
   return retryRepeatable(() => listMembersOnce(connection, true));
 }
 
-/** Like `listMembers`, without retries: a learner always refuses it, with the error code of a lost connection. */
-export async function listMembersOnce(connection: Connection, linearizable = false): Promise<ListedMember[]> {
+async function listMembersOnce(connection: Connection, linearizable = false): Promise<ListedMember[]> {
   const response = await connection.call((options) => connection.rpc.listMembers({ linearizable }, options));
   // Checked before the header, which is missing too: that it is a proxy explains more.
   if (response.members.some(({ ID }) => ID === NO_ID)) throw proxyError();

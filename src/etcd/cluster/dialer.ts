@@ -1,7 +1,7 @@
 import { Failure, withCode } from '../../errors.ts';
 import { mapConcurrently } from '../../util/async.ts';
 import { Connection, type EtcdSettings } from '../client/connection.ts';
-import { listMembers, listMembersOnce } from '../client/maintenance.ts';
+import { listMembers } from '../client/maintenance.ts';
 import { readStatus, readStatusOnce, hasLeader } from '../client/status.ts';
 import {
   accessDeniedError,
@@ -120,22 +120,19 @@ async function dialMember(connection: Connection): Promise<Responder | EtcdError
 /** Reads which member this is. @throws EtcdError `no-member` if it is not a member */
 async function identify(connection: Connection): Promise<Responder> {
   const found = await readStatus(connection);
-  const members = await tryListMembers(connection, found);
-  if (members !== undefined) checkMember(members, found.memberId);
-  return { connection, status: found, ...(members && { members }) };
+  // A learner would refuse the member list, and count that as a failed call.
+  if (found.isLearner) return { connection, status: found };
+  const members = await readMemberList(connection);
+  checkMember(members, found.memberId);
+  return { connection, status: found, members };
 }
 
-/** The member list; undefined for a learner, which refuses to give it. */
-async function tryListMembers(
-  connection: Connection,
-  { isLearner }: MemberStatus,
-): Promise<ListedMember[] | undefined> {
+async function readMemberList(connection: Connection): Promise<ListedMember[]> {
   try {
-    return await (isLearner ? listMembersOnce(connection) : listMembers(connection));
+    return await listMembers(connection);
   } catch (error) {
     const { code, errorCode, message } = toEtcdError(error);
     if (code === 'no-member') throw error;
-    if (isLearner) return undefined;
     throw new EtcdError(code, `its member list could not be read: ${message}`, { cause: error, errorCode });
   }
 }
