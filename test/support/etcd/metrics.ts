@@ -4,24 +4,36 @@ import { get as getSecure } from 'node:https';
 import { text } from 'node:stream/consumers';
 import type { Cluster } from './cluster-handle.ts';
 
-/** The value of a metric at each member; 0 if it has none. `pattern` captures the value. */
-export async function readMetric({ members, access: { tls } }: Cluster, pattern: RegExp): Promise<number[]> {
+/** The `/metrics` page of each member. */
+async function scrape({ members, access: { tls } }: Cluster): Promise<string[]> {
   const options = tls && {
     ca: await readFile(tls.ca),
     cert: await readFile(tls.cert),
     key: await readFile(tls.key),
   };
-  const read = async ({ httpUrl }: { httpUrl: string }): Promise<number> => {
+  const read = async ({ httpUrl }: { httpUrl: string }): Promise<string> => {
     const response = await new Promise<IncomingMessage>((resolve, reject) =>
       (tls ? getSecure : getPlain)(`${httpUrl}/metrics`, { ...options, agent: false }, resolve).on(
         'error',
         reject,
       ),
     );
-    return Number(pattern.exec(await text(response))?.[1] ?? 0);
+    return text(response);
   };
   return Promise.all(members.map(read));
 }
+
+/** The value of a metric at each member; 0 if it has none. `pattern` captures the value. */
+export const readMetric = async (cluster: Cluster, pattern: RegExp): Promise<number[]> =>
+  (await scrape(cluster)).map((page) => Number(pattern.exec(page)?.[1] ?? 0));
+
+/** The codes that the etcd mixin's alert etcdHighNumberOfFailedGRPCRequests counts. */
+const FAILED_CALLS =
+  /^grpc_server_handled_total\{grpc_code="(Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded)".* [1-9]\S*$/gm;
+
+/** Each member's series of failed calls, with their counts. */
+export const listFailedCalls = async (cluster: Cluster): Promise<string[][]> =>
+  (await scrape(cluster)).map((page) => page.match(FAILED_CALLS) ?? []);
 
 export const SNAPSHOTS = /^grpc_server_started_total\{grpc_method="Snapshot".* (\S+)$/m;
 export const DEFRAGMENTATIONS = /^grpc_server_started_total\{grpc_method="Defragment".* (\S+)$/m;
