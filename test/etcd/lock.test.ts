@@ -91,6 +91,22 @@ describe('the lock', { concurrency: 3 }, () => {
     assert.equal(countCalls(proxied, 'Maintenance/Defragment'), 0);
   });
 
+  test('the interval of the renewals starts again before a defragmentation', async () => {
+    await using proxied = await startFilled();
+    const counts: number[] = [];
+    // Each delay is half of the interval, so a renewal would be due during the second one.
+    beforeFirst(proxied, 'Maintenance/Snapshot', () => sleep(5000));
+    beforeFirst(proxied, 'Maintenance/Defragment', async () => {
+      counts.push(countCalls(proxied, 'Lease/LeaseKeepAlive'));
+      await sleep(5000);
+      counts.push(countCalls(proxied, 'Lease/LeaseKeepAlive'));
+    });
+    assertSteps(assertRunEnded(await runJob(proxied.env({ LOCK_TTL: '30s' })), 0, 'ok'), {
+      defragment: 'done',
+    });
+    assert.equal(counts[1], counts[0]);
+  });
+
   test('the defragmentation of a single member completes even if it takes longer than the lease of the lock', async () => {
     await using proxied = await startFilled();
     const { cluster } = proxied;

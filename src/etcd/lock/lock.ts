@@ -195,6 +195,8 @@ export class Lock {
     this.roleLock.avoid(memberId);
     // Start with a full lease: a single member cannot renew it until it responds again.
     await this.renew();
+    // A busy leader makes the renewal fail on every member, so the next one comes as late as possible.
+    this.renewal?.refresh();
   }
 
   /** Never throws: what is left behind expires by itself. */
