@@ -120,14 +120,19 @@ export interface Proxies {
   readonly direct: string;
 }
 
-/** Creates agents that use these proxies. The options may include TLS settings. */
+/**
+ * Creates agents that use these proxies. The options may include TLS settings.
+ *
+ * The agents never queue a request, so callers limit their own concurrency. Node keeps an aborted request in the queue, and
+ * would open sockets for it endlessly, because `tieToRequest` destroys each one.
+ */
 export function createAgents(proxies: Proxies | undefined, options: AgentOptions = {}): Agents {
   const proxyEnv = proxies && {
     HTTP_PROXY: proxies.http?.url,
     HTTPS_PROXY: proxies.https?.url,
     NO_PROXY: proxies.direct,
   };
-  const all = { ...options, ...createTrust(options.ca), ...(proxyEnv && { proxyEnv }) };
+  const all = { ...options, maxSockets: Infinity, ...createTrust(options.ca), ...(proxyEnv && { proxyEnv }) };
   return { httpAgent: new HttpAgent(all), httpsAgent: new TlsAgent(all) };
 }
 

@@ -85,9 +85,6 @@ const SILENCE_TIMEOUT_MS = 120_000;
 /** S3 may need minutes to complete a large upload, and sends spaces meanwhile. */
 const REQUEST_TIMEOUT_MS = 600_000;
 
-/** The options of the SDK's own agents. */
-const AGENT = { keepAlive: true, maxSockets: 50 };
-
 /**
  * Creates a client. It finds credentials and endpoint in the SDK's own way: variables, files, web identity, instance. STS
  * is reached through the same agents; requests to this machine (instance metadata, an agent in the pod) never are.
@@ -103,7 +100,7 @@ export function createS3Client(config: S3StoreConfig, requestTimeoutMs = REQUEST
     requestHandler: {
       connectionTimeout: CONNECT_TIMEOUT_MS,
       socketTimeout: SILENCE_TIMEOUT_MS,
-      ...createAgents(access?.proxies, { ...AGENT, ...listTrustedCertificates(access) }),
+      ...createAgents(access?.proxies, { keepAlive: true, ...listTrustedCertificates(access) }),
     },
     // With it the SDK opens a new connection for every part, and `prepare` has checked the permissions already.
     expectContinueHeader: false,
