@@ -16,7 +16,7 @@ import { callbackify } from 'node:util';
 import { getErrorCode } from '../errors.ts';
 import { PENDING_SOCKET, tieToRequest } from './node-workarounds/pending-socket.ts';
 import { limitTunnelResponse } from './node-workarounds/proxy-tunnel.ts';
-import { findSameNameCas, createTrust, withTrust } from './trust.ts';
+import { findSameNameCas, createTrust, toServerName, withTrust } from './trust.ts';
 
 interface HttpRequest {
   /** Defaults to `GET`. */
@@ -160,8 +160,9 @@ class TlsAgent extends HttpsAgent {
     return undefined;
   }
 
-  private open(request: ClientRequest | undefined, ...args: ConnectionArguments) {
-    const socket = super.createConnection(...args);
+  private open(request: ClientRequest | undefined, ...[options, callback]: ConnectionArguments) {
+    const servername = options.servername && toServerName(options.servername);
+    const socket = super.createConnection({ ...options, servername }, callback);
     if (!(socket instanceof Socket)) return socket;
     limitTunnelResponse(socket);
     if (request) tieToRequest(socket, request);

@@ -20,6 +20,9 @@ export const createTrust = (ca: Certificates): Trust => ({
   allowPartialTrustChain: true,
 });
 
+/** The TLS server name for a host name. It must not end in a dot (RFC 6066), or servers in Go refuse the handshake. */
+export const toServerName = (host: string): string => host.replace(/\.$/, '');
+
 /**
  * Opens a TLS connection that trusts these CAs. `open` may be called several times: during a CA rotation, a file may hold
  * two CAs with the same name. Without key identifiers in the certificates, OpenSSL tries only the first, and the

@@ -1,6 +1,7 @@
 import { isIP } from 'node:net';
 import { checkServerIdentity, getCACertificates } from 'node:tls';
 import type { Config } from '../../config/config.ts';
+import { toServerName } from '../../util/trust.ts';
 
 export type TlsSettings = Config['etcd']['tls'];
 
@@ -21,7 +22,7 @@ export function buildTlsOptions(endpoint: string | URL, tls: TlsSettings): TlsOp
     ...(tls?.cert && { cert: tls.cert }),
     ...(tls?.key && { key: tls.key }),
     // An IP address must not be sent as a server name (RFC 6066). The certificate is still checked against it.
-    servername: extractIpAddress(endpoint) ? '' : new URL(endpoint).hostname,
+    servername: extractIpAddress(endpoint) ? '' : toServerName(new URL(endpoint).hostname),
     ...(tls?.aliases && { checkServerIdentity: acceptAliases(tls.aliases) }),
     // Without it NODE_TLS_REJECT_UNAUTHORIZED=0, meant for another server, would count here too.
     rejectUnauthorized: true,
