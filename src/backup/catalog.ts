@@ -26,8 +26,11 @@ export function formatBackupName(backup: {
   encrypted?: boolean;
 }): string {
   const time = backup.at.toISOString().replace(/[-:]|\.\d+/g, '');
-  return `${time}-${backup.revision}.db${backup.compression === 'zstd' ? '.zst' : ''}${backup.encrypted ? '.age' : ''}`;
+  return `${time}-${backup.revision}${formatBackupExtension(backup.compression, backup.encrypted)}`;
 }
+
+export const formatBackupExtension = (compression: Compression, encrypted = false): string =>
+  `.db${compression === 'zstd' ? '.zst' : ''}${encrypted ? '.age' : ''}`;
 
 /** Parses a backup's file name. Undefined if it is another name, or if its date or revision is invalid. */
 export function parseBackupName(name: string): BackupName | undefined {

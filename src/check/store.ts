@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { lstat, rmdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type CatalogEntry, isComplete, readCatalog } from '../backup/catalog.ts';
+import { type CatalogEntry, formatBackupExtension, isComplete, readCatalog } from '../backup/catalog.ts';
 import { keepsAll } from '../backup/retention.ts';
 import { checkSpace } from '../backup/write.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
@@ -34,11 +34,13 @@ export interface StoreTarget {
 }
 
 /** A probe's name has its creation time. With the leading dot, no listing takes it for a backup or a cluster. */
-const PROBE_NAME = /^\.etcd-upkeep-check-(\d+)-[0-9a-f]{8}$/;
+const PROBE_NAME = /^\.etcd-upkeep-check-(\d+)-[0-9a-f]{8}(?:\.db(?:\.zst)?(?:\.age)?)?$/;
 const PROBE_TEXT = 'Written by etcd-upkeep check. You can delete this file.\n';
 
-const createProbeName = (): string =>
-  `.etcd-upkeep-check-${new Date().getTime()}-${randomBytes(4).toString('hex')}`;
+/** It ends like a backup, because the rules of a proxy or a CDN can depend on the file extension. */
+const createProbeName = ({ backup }: Config): string =>
+  `.etcd-upkeep-check-${new Date().getTime()}-${randomBytes(4).toString('hex')}` +
+  formatBackupExtension(backup.compression, backup.recipients.length > 0);
 
 /** Stands for the cluster's directory in a file store if neither CLUSTER_NAME nor etcd names it. */
 const UNKNOWN_CLUSTER = '<cluster>';
@@ -53,7 +55,7 @@ const toFinding = ({ label }: StoreTarget, test: string, error: Failure): Findin
 /** Tests list, write, read and delete with a small probe, then the free space and the retention. */
 export async function checkStore(target: StoreTarget): Promise<Finding[]> {
   const { label, clusterName, timeoutMs, signal } = target;
-  const name = createProbeName();
+  const name = createProbeName(target.config);
   const store = await openStore(target.store, clusterName ?? UNKNOWN_CLUSTER, signal);
   const entries = await attempt(withStoreLimit(timeoutMs, store, readCatalog));
   // Only permissions differ between requests. Any other fault would repeat, and so would its timeout.
@@ -202,7 +204,10 @@ async function explainFailedRemoval(probe: Probe, error: Failure, isWritten: boo
   if (keepsAll({ keep })) return passed(row, `not allowed, and not needed: all backups are kept${stays}`);
   // A bucket does not always show its lock. But a lock cannot apply to an object that does not exist.
   const mayBeLocked = isWritten && probe.store.kind !== 'file';
-  if (mayBeLocked && !((await request(probe, (store) => purge(store, createProbeName()))) instanceof Failure))
+  if (
+    mayBeLocked &&
+    !((await request(probe, (store) => purge(store, createProbeName(probe.config)))) instanceof Failure)
+  )
     return warned(
       row,
       'backup-protected',

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { basename } from 'node:path/posix';
 import { afterEach, test } from 'node:test';
 import { ListObjectVersionsCommand, PutObjectLockConfigurationCommand } from '@aws-sdk/client-s3';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { runInProcess } from '../../support/process/in-process-command.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
@@ -27,10 +28,39 @@ test('check leaves nothing in a bucket, and removes only the old probes of other
   const [old = '', current = ''] = [1000, Date.now()].map(
     (time) => `etcd/prod/.etcd-upkeep-check-${time}-0123abcd`,
   );
-  for (const key of [old, current]) await server.put(key, 'x');
+  const oldProbes = ['', '.db', '.db.zst', '.db.age', '.db.zst.age'].map((extension) => old + extension);
+  for (const key of [...oldProbes, current]) await server.put(key, 'x');
   assert.match(await assertCheck(env, 0), /ok store write.*\nok store read.*\nok store delete/);
   assert.deepEqual([await server.keys(), await server.uploads()], [[current], []]);
 });
+
+const recipient = await identityToRecipient(await generateIdentity());
+for (const [extension, settings] of [
+  ['.zst', {}],
+  ['.db', { BACKUP_COMPRESSION: 'none' }],
+  ['.age', { BACKUP_AGE_RECIPIENTS: recipient }],
+] as const)
+  test(`with backups in ${extension}, check fails like a run if a proxy turns HEAD into GET only for those`, async () => {
+    const own = { ...env, ...settings };
+    const convertHead = (isCached: (key: string) => boolean) =>
+      proxy.fail(({ operation, key }) =>
+        operation === 'HeadObject' && isCached(key) ? { kind: 'method', method: 'GET' } : undefined,
+      );
+    convertHead((key) => key.endsWith(extension));
+    await assertCheck(own, 4, denied('write'));
+    assertRunEnded(await runJob(own), 4, 'failed', 'store-access-denied');
+
+    proxy.reset();
+    convertHead((key) => /\.(zst|db|age)$/.test(key) && !key.endsWith(extension));
+    await assertCheck(own, 0);
+    assertRunEnded(await runJob(own), 0, 'nothing-needed');
+    const listOperations = (name: RegExp) =>
+      proxy.requests.flatMap(({ key, operation }) =>
+        name.test(key) && key.endsWith(extension) ? operation : [],
+      );
+    // The last two remove the probe.
+    assert.deepEqual(listOperations(/-check-/).slice(0, -2), listOperations(/\dZ-/));
+  });
 
 test('a wrong key or bucket exits with 4, or with 5 in the second store', async () => {
   const wrong = 'not/the+secret+key';

@@ -46,6 +46,8 @@ export type Fault =
   | { kind: 'hang' }
   /** That header is not passed on. */
   | { kind: 'without'; header: string }
+  /** The server gets the request with that method. */
+  | { kind: 'method'; method: string }
   /** A response that is not the store's, such as a web page. HEAD gets only its headers. */
   | { kind: 'page'; status?: number; body?: string; headers?: Record<string, string> }
   /** The server's response with another body or other headers. */
@@ -114,7 +116,8 @@ export async function startFaultProxy<Request>(
     forwarded.push(described);
     const headers = { ...incoming.headers };
     if (fault?.kind === 'without') delete headers[fault.header];
-    const { method, url } = incoming;
+    const { method } = fault?.kind === 'method' ? fault : incoming;
+    const { url } = incoming;
     const upstream = request({ host: hostname, port: targetPort, method, path: url, headers, agent });
     const [response] = await Promise.all([waitForResponse(upstream), pipeline(body, upstream)]);
     if (fault?.kind === 'lose-answer') {
