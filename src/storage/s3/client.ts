@@ -25,7 +25,7 @@ import {
 } from '../object-store/service.ts';
 import type { PartLimits } from '../object-store/upload.ts';
 import { addCredentialCheck } from './credentials.ts';
-import { type S3Request, s3TimeoutError, toS3Error } from './errors.ts';
+import { adviseOnEndpointPath, type S3Request, s3TimeoutError, toS3Error } from './errors.ts';
 import { checkResponses, limitResponses } from './responses.ts';
 
 /** How often one request is sent at most. */
@@ -72,6 +72,8 @@ function createRetryStrategy(): NonNullable<S3ClientConfig['retryStrategy']> {
 export interface S3StoreClient extends ObjectClient {
   readonly sdk: S3Client;
   readonly settings: S3ObjectSettings;
+  /** For messages. Undefined for AWS. */
+  readonly endpoint: string | undefined;
   /** How long a request may take until its response arrives, all attempts together. */
   readonly requestTimeoutMs: number;
 }
@@ -111,7 +113,7 @@ export function createS3Client(config: S3StoreConfig, requestTimeoutMs = REQUEST
   limitResponses(sdk);
   checkResponses(sdk);
   sendInChunks(sdk);
-  return { scheme: 's3', sdk, settings: config, requestTimeoutMs };
+  return { scheme: 's3', sdk, settings: config, endpoint: access?.endpoint, requestTimeoutMs };
 }
 
 /** Returns the settings that the client of a second store must not read from the variables of the first one. */
@@ -220,6 +222,7 @@ export const describeBucketRequest = (
 ): S3Request => ({
   ...describeRequest(directory, action, permission),
   resource: `arn:aws:s3:::${directory.bucket}`,
+  firstAdvice: adviseOnEndpointPath(directory.client.endpoint, directory.bucket),
 });
 
 /** Returns the parameters with which a command addresses an object. */
