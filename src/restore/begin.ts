@@ -48,6 +48,7 @@ import {
 } from './plan/text.ts';
 import { checkCertificates } from './preflight/certificates.ts';
 import { checkRequirements, planRestore } from './preflight/checks.ts';
+import { isOnAnotherDisk, refuseChangedDataDirectory } from './preflight/data-directory.ts';
 import {
   checkForNewerData,
   diagnose,
@@ -83,7 +84,9 @@ export async function beginRestore(
       await (chosen.fromMember ? planRecovery : planBackup)(target, diagnosis, chosen, context),
     );
   } catch (error) {
-    await (target.getJournal() === undefined ? removeWork : removeTempFiles)(target.home);
+    // The files on a disk that was mounted meanwhile are not this command's.
+    if (!(await isOnAnotherDisk(target)))
+      await (target.getJournal() === undefined ? removeWork : removeTempFiles)(target.home);
     throw error;
   }
 }
@@ -302,6 +305,7 @@ async function confirmPlan(
   if (given.yes) return;
   if (!given.join && !given.ticket) context.print(adviseToCompare(diagnosis));
   await confirm(context, target);
+  await refuseChangedDataDirectory(target);
   await refuseEndedOutage(target, diagnosis, given, context, sourceRevision);
 }
 

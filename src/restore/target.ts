@@ -17,6 +17,8 @@ export interface Target extends ControlPlane, RestoreLock {
   node: Node;
   /** etcd's data directory, as this process sees it. */
   data: string;
+  /** The device of `data` when the command began. */
+  device: number;
   /** Holds `work` and the old data. It is `data`, or its parent for k3s, whose reset renames `data`. */
   home: string;
   /** The restore's own directory. */
@@ -54,6 +56,7 @@ export async function openTarget(
     ...lock,
     node,
     data,
+    device: (await lstat(data)).dev,
     home,
     work: join(home, WORK),
     getJournal: () => journal,

@@ -41,6 +41,7 @@ import {
   noOldDataError,
 } from './plan/phases.ts';
 import { describeDataState } from './plan/source.ts';
+import { refuseChangedDataDirectory } from './preflight/data-directory.ts';
 import type { Target } from './target.ts';
 
 /** How long a script waits for the same command on the other nodes. */
@@ -84,6 +85,7 @@ export async function undo(
         'The cluster loses this member. Once a majority has gone back, what was written since the restore is lost.\n',
     );
     await confirm(context, target);
+    await refuseChangedDataDirectory(target);
   }
   const result = await undoRestore(target, journal).catch(async (error: unknown) => {
     if (['undo', 'restart'].includes((await readJournal(target.home))?.phase ?? ''))

@@ -54,12 +54,18 @@ export class NoEtcdError extends Failure {
   }
 }
 
-/** @throws Failure `configuration` if the node has no etcd, or if its settings are uncertain or cannot be restored */
-export async function findControlPlane(node: Node): Promise<ControlPlane> {
+/** Reads the manifests or the unit. Unlike `findControlPlane`, it does not compare them with the running etcd. */
+export async function readControlPlane(node: Node): Promise<ControlPlane> {
   const pods = await findStaticPods(node);
   const pod = pods.get('etcd');
   const member = pod === undefined ? await findWithoutPod(node, pods) : await readPodMember(node, pod);
-  if (pod !== undefined && !pods.has('kube-apiserver')) {
+  return { member, pods };
+}
+
+/** @throws Failure `configuration` if the node has no etcd, or if its settings are uncertain or cannot be restored */
+export async function findControlPlane(node: Node): Promise<ControlPlane> {
+  const { member, pods } = await readControlPlane(node);
+  if (pods.has('etcd') && !pods.has('kube-apiserver')) {
     const moved = await findMovedManifests(node, pods);
     if (moved.has('kube-apiserver')) throw movedError(node, moved);
   }
