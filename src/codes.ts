@@ -114,7 +114,7 @@ export const CODE_GROUPS = {
     'drill-not-ready': ['The temporary etcd or API server did not start, or stopped.', 'Read its log, and use an image of the same or a newer version.'],
   },
   restore: {
-    'restore-cluster-healthy': ['A restore would discard the data of a healthy etcd.', 'If etcd is full, [start a run](operations.md#a-full-database). If its data is wrong, add `--replace-healthy`.'],
+    'restore-cluster-healthy': ['A restore would discard the data of a healthy etcd.', 'If etcd is full, [start a run](operations.md#a-full-database). If its data is wrong, [replace the cluster](restore.md#replace-a-healthy-cluster) or [one member](troubleshooting.md#replace-a-member).'],
     'restore-join-instead': ['The other members have a quorum, or could not be asked.', 'Run `restore --join` on the broken node. If they could not be asked, first [check their certificates](troubleshooting.md#peers-reject-each-other).'],
     'restore-other-cluster': ['The backup is of another cluster.', 'Use another backup, or add `--another-cluster`.'],
     'restore-newer-data': ['Another member has newer data, or the running cluster is behind a member or a backup.', 'Restore from the newest data, as the message says.'],

@@ -53,9 +53,9 @@ export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, newerD
       'restore-cluster-healthy',
       own.alarms.some(({ type }) => type === 'NOSPACE')
         ? 'etcd on this node is full (NOSPACE), which needs no restore. Nothing was changed. To free space without losing data, ' +
-            'use etcd-upkeep run: docs/operations.md#a-full-database. Only if its data is wrong or lost, add --replace-healthy'
+            'use etcd-upkeep run: docs/operations.md#a-full-database. Only if its data is wrong or lost, restore a backup with --replace-healthy'
         : 'etcd on this node is healthy: a restore would discard everything that was written since the backup. Nothing was ' +
-            'changed. If its data is wrong or lost, add --replace-healthy. To recover a few objects, see "Recover one object" ' +
+            'changed. If its data is wrong or lost, restore a backup with --replace-healthy. To recover a few objects, see "Recover one object" ' +
             'in the manual',
     );
   if (healthyCluster === undefined) return;

@@ -166,7 +166,10 @@ export function chooseCluster(
     ({ type, memberId }) =>
       members.length === 1 || (type === 'CORRUPT' && others.some(({ id }) => id === memberId)),
   );
-  return alarm ? `the cluster of ${formatMembers(best.cluster.running)} has the alarm ${alarm.type}` : best;
+  if (alarm === undefined) return best;
+  const advice =
+    alarm.type === 'NOSPACE' ? '. If this lasts, see docs/troubleshooting.md#a-join-waits-at-nospace' : '';
+  return `the cluster of ${formatMembers(best.cluster.running)} has the alarm ${alarm.type}${advice}`;
 }
 
 /** The next step if etcd keeps refusing a learner. It adds none while a voting member is down, such as this one at an old address. */

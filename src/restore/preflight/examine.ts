@@ -82,6 +82,15 @@ export async function refuseEndedOutage(
   if (given.join && (await findReasonToLeave(target, now)) !== undefined) return;
   throw refusalError(
     'restore-cluster-healthy',
-    `${returned} has become healthy, so the plan is outdated. Nothing was changed. Check its data. Only if that is wrong or lost, add --replace-healthy`,
+    `${returned} has become healthy, so the plan is outdated. Nothing was changed. ${adviseAfterOutage(given)}`,
   );
+}
+
+/** With --replace-healthy, a join would wait for a restore, and --from-member would recover the wrong data. */
+function adviseAfterOutage(given: RestoreArguments): string {
+  if (given.join)
+    return 'This member is back, so nothing is needed. If its data is wrong, see "Replace a member": docs/troubleshooting.md#replace-a-member';
+  return given.fromMember
+    ? 'It may have started empty. To examine the cluster again, run etcd-upkeep restore without a source'
+    : 'Check its data. Only if that is wrong or lost, add --replace-healthy';
 }

@@ -156,7 +156,7 @@ for (const cause of ['history', 'live data'])
     await fillNode(first, 16_000, nameKey('after'));
     await using joining = await confirmOn(second, '--join', '--accept');
     await resumeWhenStopped(second);
-    await joining.expect(/has the alarm NOSPACE/);
+    await joining.expect(/has the alarm NOSPACE.*troubleshooting.md#a-join-waits-at-nospace/);
 
     if (cause === 'live data') {
       assertMentions(assertCommandEnded(await startRun(first), 5).stdout, 'etcd-still-full');
