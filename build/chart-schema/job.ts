@@ -257,6 +257,7 @@ export const JOB_VALUES: Properties = {
   runOnInstall: is.flag,
   startingDeadlineSeconds: is.tenSeconds,
   activeDeadlineSeconds: describe('Empty: the sum of the timeouts', emptyOr(is.positive)),
+  ttlSecondsAfterFinished: describe('Empty: no TTL', emptyOr(is.int32)),
   backoffLimit: is.int32,
   successfulJobsHistoryLimit: is.int32,
   failedJobsHistoryLimit: is.int32,

@@ -26,6 +26,7 @@ activeDeadlineSeconds: null
 backoffLimit: 3
 successfulJobsHistoryLimit: 3
 failedJobsHistoryLimit: 3
+ttlSecondsAfterFinished: null
 terminationGracePeriodSeconds: 60
 clusterName: ""
 dryRun: false

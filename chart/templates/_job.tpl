@@ -25,6 +25,13 @@ template:
 {{- end }}
 {{- end }}
 
+{{/* The TTL of a scheduled Job, indented for a CronJob. It is not part of jobSpec, because the first Job must not have one. */}}
+{{- define "etcd-upkeep.jobTtl" -}}
+{{- if not (has .Values.ttlSecondsAfterFinished (list nil "")) }}
+      ttlSecondsAfterFinished: {{ include "etcd-upkeep.toInteger" .Values.ttlSecondsAfterFinished }}
+{{- end }}
+{{- end }}
+
 {{/* The pod of a run (component ""), of "backup", "guard" or "test". Arguments: root, component. */}}
 {{- define "etcd-upkeep.runPod" -}}
 {{- with .root }}

@@ -15,5 +15,6 @@ spec:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "backup" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}
     spec:
+      {{- include "etcd-upkeep.jobTtl" . }}
       {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "backup") | nindent 6 }}
 {{- end }}

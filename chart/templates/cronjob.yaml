@@ -10,4 +10,5 @@ spec:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}
     spec:
+      {{- include "etcd-upkeep.jobTtl" . }}
       {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "") | nindent 6 }}

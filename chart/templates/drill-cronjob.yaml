@@ -13,6 +13,7 @@ spec:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "drill" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}
     spec:
+      {{- include "etcd-upkeep.jobTtl" . }}
       backoffLimit: {{ sub $attempts 1 }}
       {{- /* The pods have their own deadline, and stay for inspection. The Job's deadline deletes them. */}}
       activeDeadlineSeconds: {{ add 60 (mul $attempts (int64 .Values.drill.activeDeadlineSeconds)) }}

@@ -221,6 +221,8 @@ export const REFUSED: Mistake[] = [
   [{ backoffLimit: '2147483648' }, '/backoffLimit'],
   [{ successfulJobsHistoryLimit: 2_147_483_648 }, '/successfulJobsHistoryLimit'],
   [{ failedJobsHistoryLimit: -1 }, '/failedJobsHistoryLimit'],
+  [{ ttlSecondsAfterFinished: -1 }, '/ttlSecondsAfterFinished'],
+  [{ ttlSecondsAfterFinished: '24h' }, '/ttlSecondsAfterFinished'],
   [{ startingDeadlineSeconds: -1 }, '/startingDeadlineSeconds'],
   [{ drill: { activeDeadlineSeconds: -1 } }, '/drill/activeDeadlineSeconds'],
   [{ backup: { persistence: { size: -1 } } }, '/backup/persistence/size'],

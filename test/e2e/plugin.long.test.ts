@@ -309,6 +309,8 @@ test('the run of a release with dryRun or without a history does not belong to t
   assert.deepEqual(await readHistory(node), earlier);
   await configure({ failedJobsHistoryLimit: 0, etcd: { endpoints: ['https://127.0.0.1:1'] } });
   assertExit(await plugin.call('run'), 3);
+  await configure({ ttlSecondsAfterFinished: 0, etcd: { endpoints: ['https://127.0.0.1:1'] } });
+  assertExit(await plugin.call('run'), 3);
 });
 
 test('--node replaces the node selection of the release, and must name a node', async () => {
