@@ -1,6 +1,6 @@
 import { findCommand, parseInvocation } from './cli/arguments.ts';
-import type { CommandTable } from './cli/command.ts';
-import { COMMAND_FLAGS, createFlagNamer, readFlagVariables } from './cli/flags.ts';
+import { type CommandTable, loadCommand } from './cli/command.ts';
+import { createFlagNamer, readFlagVariables } from './cli/flags.ts';
 import {
   createEnvironmentRedactor,
   createOutput,
@@ -9,7 +9,7 @@ import {
 } from './cli/output.ts';
 import { createEnvironmentReader, listSecrets } from './config/environment.ts';
 import { extractSecrets } from './config/secrets.ts';
-import { EXIT, formatWarning, toExitCode, withCode } from './errors.ts';
+import { type Diagnostic, EXIT, formatWarning, toExitCode, withCode } from './errors.ts';
 import { checkServiceSettings, findServiceSettings } from './node/service-settings.ts';
 
 /** All commands, in the order of the overview. Each is loaded on demand, so those that need only a store start without gRPC. */
@@ -38,11 +38,21 @@ export const COMMANDS: CommandTable = {
   completion: async () => ({ command: (await import('./commands/completion.ts')).createCommand(COMMANDS) }),
 };
 
-/** Commands that change something, and have no dry run. */
-const WITHOUT_DRY_RUN = new Set(['copy', 'delete', 'release', 'restore']);
-
 /** A pod's log mixes both streams. Output escapes control characters, so no line of standard output starts with this one. */
 const markLines = (text: string): string => text.replaceAll(/[^\n]*\n/g, '\u001E$&');
+
+/** Prints the process's warnings, including those from loading the command, unless the command logs its warnings. */
+async function forwardWarnings(
+  name: string,
+  { onWarning }: ProcessContext,
+  print: (warning: Diagnostic) => void,
+): Promise<void> {
+  const early: Diagnostic[] = [];
+  let listen = (warning: Diagnostic): void => void early.push(warning);
+  onWarning((warning) => listen(warning));
+  listen = (await loadCommand(COMMANDS, name))?.logsWarnings ? () => undefined : print;
+  for (const warning of early) listen(warning);
+}
 
 /** Runs the command that the arguments name, by default `run`. @returns the exit code */
 export async function main(context: ProcessContext): Promise<number> {
@@ -63,9 +73,7 @@ export async function main(context: ProcessContext): Promise<number> {
   given.onCrash(output.printError);
   try {
     const { name, args } = findCommand(COMMANDS, given.args);
-    // A run logs its warnings.
-    if (name !== 'run' && name !== 'backup')
-      given.onWarning((warning) => output.note(formatWarning(warning)));
+    await forwardWarnings(name, given, (warning) => output.note(formatWarning(warning)));
     if (name === 'version') {
       output.print(`${given.version}\n`);
       return EXIT.ok;
@@ -80,15 +88,14 @@ export async function main(context: ProcessContext): Promise<number> {
     // systemd sets INVOCATION_ID, and has read the file for the service.
     const ignored = service || context.env['INVOCATION_ID'] ? await checkServiceSettings() : [];
     for (const warning of [...ignored, ...warnings]) output.warn(withCode('config-suspicious', warning));
-    if (service && COMMAND_FLAGS[name]?.includes('store')) output.note(`settings from ${service.path}`);
-    if (WITHOUT_DRY_RUN.has(name) && createEnvironmentReader(env).read('DRY_RUN'))
+    if (service && command.flags?.includes('store')) output.note(`settings from ${service.path}`);
+    if (command.ignoresDryRun && createEnvironmentReader(env).read('DRY_RUN'))
       output.note(
         formatWarning(
           withCode('config-suspicious', `DRY_RUN is set, but ${name} has no dry run and ignores it`),
         ),
       );
-    // These commands report errors on standard output. There, the others print stored data, which must stay as it is.
-    if (COMMAND_FLAGS[name]?.includes('endpoints') && Object.keys(flagVariables).length > 0) {
+    if (command.reportsErrorsOnStdout && Object.keys(flagVariables).length > 0) {
       redactor = extendRedactor(redactor, nameFlags);
       output = createOutput(given, redactor);
     }

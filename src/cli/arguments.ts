@@ -9,6 +9,7 @@ import {
   type CommandDefinition,
   type CommandLine,
   type CommandTable,
+  loadCommand,
   loadCommands,
   type Options,
   OUTPUT,
@@ -79,15 +80,14 @@ export async function parseInvocation(
       );
     return parseInvocation(table, topic, ['--help']);
   }
-  const load = Object.hasOwn(table, name) ? table[name] : undefined;
-  if (load === undefined)
+  const command = await loadCommand(table, name);
+  if (command === undefined)
     throw new UsageFailure(
       `unknown command ${JSON.stringify(name)}`,
       formatOverview(await loadCommands(table)),
     );
-  const { command } = await load();
   try {
-    const options = getOptions(name, command);
+    const options = getOptions(command);
     const { values, positionals, tokens } = await parseOptions(table, name, args, options);
     if (values.help) return { help: formatHelp(name, command) };
     checkPositionals(name, command, positionals);
@@ -123,7 +123,7 @@ async function parseOptions(table: CommandTable, name: string, given: readonly s
     // Node's second sentence is about arguments that begin with a dash. No command has any.
     if (unknown === undefined) throw new ArgumentError(`${name}: ${formatError(error).split(/\.\s/)[0]}`);
     const [{ suggestForOption }, commands] = await Promise.all([import('./suggest.ts'), loadCommands(table)]);
-    if ([...commands].some(([other, command]) => Object.hasOwn(getOptions(other, command), unknown.name)))
+    if ([...commands.values()].some((command) => Object.hasOwn(getOptions(command), unknown.name)))
       throw new ArgumentError(`${name} has no option --${unknown.name}`);
     const suggestion = suggestForOption(unknown.name, options);
     throw new ArgumentError(

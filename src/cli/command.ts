@@ -1,3 +1,4 @@
+import type { VariableName } from '../config/variables.ts';
 import type { CommandContext, StoreChoice } from './output.ts';
 
 /** An option of a command: the fields that `parseArgs` needs, and those for the help. */
@@ -49,6 +50,14 @@ export interface CommandDefinition<Own extends Options = Options, Arguments = un
   /** The number of positional arguments. The default is none. */
   positionals?: readonly [min: number, max: number];
   options?: Own;
+  /** The flags that override a variable. The command refuses all others, so that none is silently ignored. */
+  flags?: readonly Flag[];
+  /** Set if the command changes something, and has no dry run. DRY_RUN then causes a warning. */
+  ignoresDryRun?: true;
+  /** Set if standard output has errors, which must name a flag instead of its variable. Stored data must stay as it is. */
+  reportsErrorsOnStdout?: true;
+  /** Set if the command logs the warnings of Node and of libraries. Otherwise they go to standard error. */
+  logsWarnings?: true;
   /** The meaning of each exit code, except those that all commands share. */
   exitCodes: Readonly<Record<number, string>>;
   /** The store that is used without `--store`. The default is `first`. */
@@ -67,6 +76,13 @@ export const defineCommand = <const Own extends Options, Arguments>(
 /** Maps the name of each command to a function that loads its file. */
 export type CommandTable = Readonly<Record<string, () => Promise<{ command: CommandDefinition }>>>;
 
+/** Loads the definition of one command. Undefined if there is no such command. */
+export const loadCommand = async (
+  table: CommandTable,
+  name: string,
+): Promise<CommandDefinition | undefined> =>
+  Object.hasOwn(table, name) ? (await table[name]?.())?.command : undefined;
+
 /** Loads the definitions of all commands, and with them all their code. */
 export async function loadCommands(table: CommandTable): Promise<Map<string, CommandDefinition>> {
   const entries = Object.entries(table).map(async ([name, load]) => [name, (await load()).command] as const);
@@ -75,6 +91,30 @@ export async function loadCommands(table: CommandTable): Promise<Map<string, Com
 
 /** A wrong argument. The message is printed with the command's synopsis. */
 export class ArgumentError extends Error {}
+
+// Flags that override a variable. A command does not see them: it reads the variable.
+
+export const FLAGS = {
+  endpoints: {
+    type: 'string',
+    value: 'URLS',
+    variable: 'ETCDCTL_ENDPOINTS',
+    help: 'etcd endpoints, comma-separated',
+  },
+  cacert: { type: 'string', value: 'FILE', variable: 'ETCDCTL_CACERT', help: "etcd's CA certificate" },
+  cert: { type: 'string', value: 'FILE', variable: 'ETCDCTL_CERT', help: 'the client certificate' },
+  key: { type: 'string', value: 'FILE', variable: 'ETCDCTL_KEY', help: "the client's private key" },
+  store: { type: 'string', value: 'URL', variable: 'BACKUP_STORE', help: 'a directory or a bucket' },
+  cluster: { type: 'string', value: 'NAME', variable: 'CLUSTER_NAME', help: "the cluster's name" },
+  'dry-run': { type: 'boolean', variable: 'DRY_RUN', help: 'show the plan, and change nothing' },
+} as const satisfies Record<string, Option & { variable: VariableName }>;
+
+export type Flag = keyof typeof FLAGS;
+
+export const TLS_FLAGS = ['cacert', 'cert', 'key'] as const;
+export const STORE_FLAGS = ['store', 'cluster'] as const;
+export const ETCD_FLAGS = ['endpoints', ...TLS_FLAGS, ...STORE_FLAGS] as const;
+export const RUN_FLAGS = [...ETCD_FLAGS, 'dry-run'] as const;
 
 // Options that several commands share.
 

@@ -25,7 +25,7 @@ export function formatCompletion(shell: Shell, commands: ReadonlyMap<string, Com
       summary: command.summary,
       // The part of the synopsis before the first option.
       ...readCandidates(command.synopsis.split(/(?:^|[\s[])-/)[0] ?? ''),
-      options: Object.entries(getOptions(name, command)).map(describeOption),
+      options: Object.entries(getOptions(command)).map(describeOption),
     }),
   );
   const topics = [...commands.keys(), 'variables', 'codes'];

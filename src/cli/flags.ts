@@ -1,63 +1,27 @@
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { Environment } from '../config/environment.ts';
-import type { VariableName } from '../config/variables.ts';
-import { ArgumentError, type CommandDefinition, HELP, type Option, type Options, OUTPUT } from './command.ts';
+import {
+  ArgumentError,
+  type CommandDefinition,
+  type Flag,
+  FLAGS,
+  HELP,
+  type Options,
+  OUTPUT,
+} from './command.ts';
 import type { StoreChoice } from './output.ts';
 
-// Flags that override a variable. A command does not see them: it reads the variable.
-
-export const FLAGS = {
-  endpoints: {
-    type: 'string',
-    value: 'URLS',
-    variable: 'ETCDCTL_ENDPOINTS',
-    help: 'etcd endpoints, comma-separated',
-  },
-  cacert: { type: 'string', value: 'FILE', variable: 'ETCDCTL_CACERT', help: "etcd's CA certificate" },
-  cert: { type: 'string', value: 'FILE', variable: 'ETCDCTL_CERT', help: 'the client certificate' },
-  key: { type: 'string', value: 'FILE', variable: 'ETCDCTL_KEY', help: "the client's private key" },
-  store: { type: 'string', value: 'URL', variable: 'BACKUP_STORE', help: 'a directory or a bucket' },
-  cluster: { type: 'string', value: 'NAME', variable: 'CLUSTER_NAME', help: "the cluster's name" },
-  'dry-run': { type: 'boolean', variable: 'DRY_RUN', help: 'show the plan, and change nothing' },
-} as const satisfies Record<string, Option & { variable: VariableName }>;
-
-type Flag = keyof typeof FLAGS;
+// Applies the flags that override a variable.
 
 export const isFlag = (name: string): name is Flag => Object.hasOwn(FLAGS, name);
 
-const TLS = ['cacert', 'cert', 'key'] as const;
-const STORE = ['store', 'cluster'] as const;
-const ETCD = ['endpoints', ...TLS, ...STORE] as const;
-const RUN = [...ETCD, 'dry-run'] as const;
-
-/** The flags of each command. It refuses all others, so that none is silently ignored. */
-export const COMMAND_FLAGS: Readonly<Record<string, readonly Flag[]>> = {
-  run: RUN,
-  backup: RUN,
-  guard: RUN,
-  status: ETCD,
-  check: ETCD,
-  drill: ETCD,
-  restore: [...TLS, ...STORE],
-  list: STORE,
-  history: STORE,
-  usage: STORE,
-  verify: STORE,
-  release: STORE,
-  delete: STORE,
-  fetch: STORE,
-  copy: STORE,
-  diff: STORE,
-  fleet: ['store'],
-};
-
 /** Returns all options of a command: its own, its flags, and `--help`. Its own `--store` also accepts `first` and `copy`. */
-export function getOptions(name: string, { options = {} }: CommandDefinition): Options {
-  const flags = (COMMAND_FLAGS[name] ?? [])
+export function getOptions({ options = {}, flags = [] }: CommandDefinition): Options {
+  const shared = flags
     .filter((flag) => !Object.hasOwn(options, flag))
     .map((flag) => [flag, { ...FLAGS[flag], help: `${FLAGS[flag].help} (${FLAGS[flag].variable})` }]);
-  return { ...options, ...Object.fromEntries(flags), help: HELP };
+  return { ...options, ...Object.fromEntries(shared), help: HELP };
 }
 
 /** Splits a command line without knowing the command. It never throws. */

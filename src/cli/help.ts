@@ -2,7 +2,7 @@ import { type Code, CODES, explainCode } from '../codes.ts';
 import { EXIT } from '../errors.ts';
 import { alignColumns } from '../util/format.ts';
 import type { CommandDefinition } from './command.ts';
-import { COMMAND_FLAGS, getOptions } from './flags.ts';
+import { getOptions } from './flags.ts';
 import { formatRows } from './output.ts';
 
 // Formats the help, and holds the parts of it that several commands share.
@@ -63,7 +63,7 @@ export const formatSynopsis = (name: string, { synopsis }: CommandDefinition): s
 
 export function formatHelp(name: string, command: CommandDefinition): string {
   const { summary, exitCodes } = command;
-  const rows = Object.entries(getOptions(name, command)).map(([option, { short, value, choices, help }]) => {
+  const rows = Object.entries(getOptions(command)).map(([option, { short, value, choices, help }]) => {
     const flags = short === undefined ? `--${option}` : `-${short}, --${option}`;
     const values = choices?.join('|') ?? value;
     return [values === undefined ? flags : `${flags} ${values}`, help] as const;
@@ -78,7 +78,7 @@ export function formatHelp(name: string, command: CommandDefinition): string {
     '',
     'Options:',
     ...rows.map(([flag, text]) => `  ${flag.padEnd(width)}${text}`),
-    ...(Object.hasOwn(COMMAND_FLAGS, name) ? ['', 'Options override variables.', VARIABLES_HELP] : []),
+    ...(command.flags ? ['', 'Options override variables.', VARIABLES_HELP] : []),
     '',
     'Exit codes:',
     ...Object.entries({ ...COMMON_EXIT_CODES, ...exitCodes }).map(

@@ -3,8 +3,7 @@ import { toCopyVariableName } from '../config/variables.ts';
 import { isForCopy } from '../config/stores/copy-environment.ts';
 import { REFUSED_VARIABLES } from '../config/near-misses.ts';
 import { isAlmostEqual, isMisspelling, splitName } from '../util/spelling.ts';
-import type { Options } from './command.ts';
-import { FLAGS } from './flags.ts';
+import { FLAGS, type Options } from './command.ts';
 
 /** Flags of etcdctl and etcdutl that have another name here. */
 const RENAMED = new Map([

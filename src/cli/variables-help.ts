@@ -1,7 +1,7 @@
 import { DESCRIPTIONS } from '../config/descriptions.ts';
 import { getVariable, isKnown, OWN_VARIABLES, type VariableName } from '../config/variables.ts';
 import { formatError } from '../errors.ts';
-import { FLAGS } from './flags.ts';
+import { FLAGS } from './command.ts';
 import { formatParagraph } from './output.ts';
 
 const WIDTH = 80;

@@ -1,4 +1,4 @@
-import { defineCommand } from '../cli/command.ts';
+import { defineCommand, RUN_FLAGS } from '../cli/command.ts';
 import { RUN_EXIT_CODES } from '../cli/help.ts';
 import { readConfiguration } from '../config/config.ts';
 import { EXIT } from '../errors.ts';
@@ -18,6 +18,9 @@ LOCK_TTL.
 It reports separately from runs, so that neither hides the other's failures: to
 BACKUP_HEARTBEAT_URL instead of HEARTBEAT_URL, with the metrics
 etcd_upkeep_backup_*, and to NAME.backup.prom if METRICS_TEXTFILE is NAME.prom.`,
+  flags: RUN_FLAGS,
+  reportsErrorsOnStdout: true,
+  logsWarnings: true,
   exitCodes: {
     ...RUN_EXIT_CODES,
     [EXIT.ok]: 'a verified backup was stored',

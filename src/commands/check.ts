@@ -1,6 +1,6 @@
 import type { Finding } from '../check/finding.ts';
 import { checkSetup } from '../check/setup.ts';
-import { defineCommand, OUTPUT } from '../cli/command.ts';
+import { defineCommand, ETCD_FLAGS, OUTPUT } from '../cli/command.ts';
 import { type Columns, formatTable, formatWithCode } from '../cli/output.ts';
 import { EXIT } from '../errors.ts';
 import { pluralize } from '../util/format.ts';
@@ -15,6 +15,8 @@ BACKUP_AGE_IDENTITY_FILE is set, tests that it decrypts the newest backup.
 Changes nothing in etcd. Writes a small probe file to each store, and deletes it
 if the store allows that. Sends no heartbeat or metrics.`,
   options: { notify: { type: 'boolean', help: 'send a test message to NOTIFY_WEBHOOK_URL' }, output: OUTPUT },
+  flags: ETCD_FLAGS,
+  reportsErrorsOnStdout: true,
   exitCodes: {
     [EXIT.ok]: 'no test failed; there may be warnings',
     [EXIT.configuration]:

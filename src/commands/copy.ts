@@ -10,7 +10,7 @@ import {
 } from '../backup/copy.ts';
 import { copyHolds } from '../backup/copy-holds.ts';
 import { toLossHold } from '../backup/loss/advice.ts';
-import { defineCommand, MAX_BACKUP_NAMES, OUTPUT } from '../cli/command.ts';
+import { defineCommand, MAX_BACKUP_NAMES, OUTPUT, STORE_FLAGS } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadLossSettings, loadStoreSettings } from '../config/settings.ts';
@@ -36,6 +36,8 @@ example BACKUP_COPY_AWS_ACCESS_KEY_ID.
 ${STORE_HELP}`,
   positionals: [0, MAX_BACKUP_NAMES],
   options: { output: OUTPUT },
+  flags: STORE_FLAGS,
+  ignoresDryRun: true,
   exitCodes: {
     [EXIT.ok]: 'the backups are in the second store',
     [EXIT.backupFailed]: 'a backup was not copied',

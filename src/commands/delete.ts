@@ -2,7 +2,7 @@ import { isComplete } from '../backup/catalog.ts';
 import { removeBackups } from '../backup/prune.ts';
 import { findSolePeriod } from '../backup/retention.ts';
 import { findLatest } from '../backup/validate.ts';
-import { defineCommand, MAX_BACKUP_NAMES, STORE, YES } from '../cli/command.ts';
+import { defineCommand, MAX_BACKUP_NAMES, STORE, STORE_FLAGS, YES } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import { type Columns, type CommandContext, formatOrDash, formatTable } from '../cli/output.ts';
 import { confirm } from '../cli/prompt.ts';
@@ -26,6 +26,8 @@ If one of several backups cannot be deleted, none is.
 ${STORE_HELP}`,
   positionals: [1, MAX_BACKUP_NAMES],
   options: { yes: YES, store: STORE },
+  flags: STORE_FLAGS,
+  ignoresDryRun: true,
   exitCodes: {
     [EXIT.ok]: 'deleted',
     [EXIT.backupFailed]: 'a backup was not deleted, or the answer was not yes',

@@ -7,7 +7,15 @@ import { type Entry, estimateLeafReaderBytes } from '../bolt/leaves.ts';
 import { getCompactRevision } from '../bolt/structure.ts';
 import { adviseOnObjectPrefix } from '../bolt/usage/prefixes.ts';
 import { OTHER_KEYS } from '../bolt/usage/usage.ts';
-import { ArgumentError, DEFAULT_TOP, defineCommand, OUTPUT, STORE, TOP } from '../cli/command.ts';
+import {
+  ArgumentError,
+  DEFAULT_TOP,
+  defineCommand,
+  OUTPUT,
+  STORE,
+  STORE_FLAGS,
+  TOP,
+} from '../cli/command.ts';
 import { ENCRYPTION_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/help.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadObjectPrefix } from '../config/settings.ts';
@@ -39,6 +47,7 @@ ${ENCRYPTION_HELP}`,
     top: TOP,
     store: STORE,
   },
+  flags: STORE_FLAGS,
   exitCodes: {
     [EXIT.ok]: 'shown',
     [EXIT.configuration]: 'an argument is invalid, or the backups do not share a history',

@@ -3,7 +3,7 @@ import { basename, dirname, resolve } from 'node:path';
 import type { Manifest } from '../backup/manifest.ts';
 import { TRAILER_BYTES } from '../backup/verify.ts';
 import { writeChunks } from '../backup/write.ts';
-import { ArgumentError, defineCommand, OUTPUT, RECEIPT, STORE } from '../cli/command.ts';
+import { ArgumentError, defineCommand, OUTPUT, RECEIPT, STORE, STORE_FLAGS } from '../cli/command.ts';
 import { ENCRYPTION_HELP, FALLBACK_HELP, STORE_HELP } from '../cli/help.ts';
 import { type CommandContext, formatJson, formatRows } from '../cli/output.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
@@ -31,6 +31,7 @@ ${FALLBACK_HELP}
 ${ENCRYPTION_HELP}`,
   positionals: [2, 2],
   options: { output: OUTPUT, receipt: RECEIPT, store: STORE },
+  flags: STORE_FLAGS,
   exitCodes: {
     [EXIT.ok]: 'downloaded',
     [EXIT.backupFailed]: 'the backup cannot be used, or FILE cannot be written',

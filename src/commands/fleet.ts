@@ -36,6 +36,7 @@ Example: etcd-upkeep fleet --max-age 26h --expect prod,staging`,
     output: OUTPUT,
     store: STORE,
   },
+  flags: ['store'],
   exitCodes: {
     [EXIT.ok]: 'shown, and no check failed',
     [EXIT.backupFailed]: 'cannot read the store, or (without --max-age) a cluster',

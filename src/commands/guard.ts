@@ -1,4 +1,4 @@
-import { defineCommand } from '../cli/command.ts';
+import { defineCommand, RUN_FLAGS } from '../cli/command.ts';
 import { RUN_EXIT_CODES } from '../cli/help.ts';
 import { EXIT } from '../errors.ts';
 import { runGuard } from '../guard/loop.ts';
@@ -15,6 +15,8 @@ export const command = defineCommand({
   options: {
     every: { type: 'string', value: 'TIME', help: 'keep checking, and wait TIME between checks' },
   },
+  flags: RUN_FLAGS,
+  reportsErrorsOnStdout: true,
   exitCodes: { [EXIT.ok]: 'no run was needed, or another run is in progress', ...RUN_EXIT_CODES },
   parse: ({ readDuration }) => ({ everyMs: readDuration('every') }),
   run: ({ everyMs }, context) => runGuard(everyMs, context),

@@ -1,4 +1,4 @@
-import { defineCommand, OUTPUT, STORE } from '../cli/command.ts';
+import { defineCommand, OUTPUT, STORE, STORE_FLAGS } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT } from '../errors.ts';
@@ -29,6 +29,7 @@ ${STORE_HELP}`,
     },
     store: STORE,
   },
+  flags: STORE_FLAGS,
   exitCodes: {
     [EXIT.ok]: 'shown, even if there is no backup',
     [EXIT.backupFailed]: 'the store, or every manifest, cannot be read',

@@ -11,7 +11,7 @@ import {
   validateBackup,
   type ValidatedBackup,
 } from '../backup/validate.ts';
-import { defineCommand, OUTPUT, STORE } from '../cli/command.ts';
+import { defineCommand, OUTPUT, STORE, STORE_FLAGS } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import { type Columns, type CommandContext, formatOrDash, formatTable } from '../cli/output.ts';
 import { type KeepPolicy, readKeep } from '../config/config.ts';
@@ -38,6 +38,7 @@ future, ignored, and all (no rule). With none, the next run deletes the backup.
 Its new backup can displace more: a dry run lists them all.
 ${STORE_HELP}`,
   options: { output: { ...OUTPUT, choices: ['table', 'wide', 'json'] }, store: STORE },
+  flags: STORE_FLAGS,
   exitCodes: {
     [EXIT.ok]: 'listed, even if there is no backup',
     [EXIT.backupFailed]: 'the store cannot be read',

@@ -2,7 +2,7 @@ import { toDismissalName, toReleaseName } from '../backup/catalog.ts';
 import type { Loss } from '../backup/loss/formats.ts';
 import { writeMarker } from '../backup/loss/holds.ts';
 import { LOSS_HOLD_REASON } from '../backup/validate.ts';
-import { defineCommand, MAX_BACKUP_NAMES, STORE } from '../cli/command.ts';
+import { defineCommand, MAX_BACKUP_NAMES, STORE, STORE_FLAGS } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
 import { type CommandContext, formatJson } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
@@ -26,6 +26,8 @@ ${STORE_HELP}`,
     },
     store: STORE,
   },
+  flags: STORE_FLAGS,
+  ignoresDryRun: true,
   exitCodes: {
     [EXIT.ok]: 'released, or already released',
     [EXIT.backupFailed]: 'not found, or the store cannot be written',

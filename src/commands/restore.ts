@@ -1,4 +1,13 @@
-import { ArgumentError, type CommandLine, defineCommand, type Options, STORE, YES } from '../cli/command.ts';
+import {
+  ArgumentError,
+  type CommandLine,
+  defineCommand,
+  type Options,
+  STORE,
+  STORE_FLAGS,
+  TLS_FLAGS,
+  YES,
+} from '../cli/command.ts';
 import { ENCRYPTION_HELP, FALLBACK_HELP, STORE_HELP } from '../cli/help.ts';
 import { EXIT } from '../errors.ts';
 import type { RestoreArguments } from '../restore/arguments.ts';
@@ -86,6 +95,8 @@ On a node the default is /var/backups/etcd-upkeep.
 ${ENCRYPTION_HELP}`,
   positionals: [0, 1],
   options: OPTIONS,
+  flags: [...TLS_FLAGS, ...STORE_FLAGS],
+  ignoresDryRun: true,
   exitCodes: {
     [EXIT.ok]: 'done, or waiting for --start or --accept',
     [EXIT.unreachable]: 'etcd, the API server or the cluster to join did not become ready',

@@ -1,4 +1,4 @@
-import { defineCommand } from '../cli/command.ts';
+import { defineCommand, RUN_FLAGS } from '../cli/command.ts';
 import { RUN_EXIT_CODES } from '../cli/help.ts';
 import { readConfiguration } from '../config/config.ts';
 import { EXIT } from '../errors.ts';
@@ -10,6 +10,9 @@ export const command = defineCommand({
   help: `Takes a verified backup, applies retention, compacts the history, and
 defragments the members that need it. An unhealthy cluster is only backed up.
 Start with --dry-run. The log goes to standard output.`,
+  flags: RUN_FLAGS,
+  reportsErrorsOnStdout: true,
+  logsWarnings: true,
   exitCodes: { [EXIT.ok]: 'done, or nothing was needed', ...RUN_EXIT_CODES },
   run: (_, context) => runOnce(readConfiguration(context.env), context),
 });

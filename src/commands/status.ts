@@ -1,4 +1,4 @@
-import { defineCommand, OUTPUT } from '../cli/command.ts';
+import { defineCommand, ETCD_FLAGS, OUTPUT } from '../cli/command.ts';
 import {
   type Columns,
   formatLine,
@@ -29,6 +29,8 @@ export const command = defineCommand({
 A step shows maybe ("conditional": true in JSON) if it depends on how much space
 the compaction frees.`,
   options: { output: OUTPUT },
+  flags: ETCD_FLAGS,
+  reportsErrorsOnStdout: true,
   exitCodes: {
     [EXIT.ok]: 'healthy',
     [EXIT.unreachable]: 'etcd cannot be reached',

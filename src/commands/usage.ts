@@ -15,7 +15,7 @@ import {
   type Usage,
   type UsageFigures,
 } from '../bolt/usage/usage.ts';
-import { DEFAULT_TOP, defineCommand, OUTPUT, STORE, TOP } from '../cli/command.ts';
+import { DEFAULT_TOP, defineCommand, OUTPUT, STORE, STORE_FLAGS, TOP } from '../cli/command.ts';
 import { ENCRYPTION_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/help.ts';
 import { type Columns, type CommandContext, formatParagraph, formatTable } from '../cli/output.ts';
 import { loadObjectPrefix } from '../config/settings.ts';
@@ -43,6 +43,7 @@ ${STORE_HELP}
 ${ENCRYPTION_HELP}`,
   positionals: [0, 1],
   options: { output: OUTPUT, top: TOP, store: STORE },
+  flags: STORE_FLAGS,
   exitCodes: { [EXIT.ok]: 'shown', [EXIT.backupFailed]: UNREADABLE_DATABASE_HELP },
   parse: ({ positionals: [which = 'latest'], readCount, json }) => ({
     which,

@@ -2,7 +2,7 @@ import { MissingKey } from '../backup/codec.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import { readSnapshotFile } from '../backup/snapshot-file.ts';
 import { validateBackup, type ValidatedBackup } from '../backup/validate.ts';
-import { defineCommand, OUTPUT, STORE } from '../cli/command.ts';
+import { defineCommand, OUTPUT, STORE, STORE_FLAGS } from '../cli/command.ts';
 import { ENCRYPTION_HELP, STORE_HELP } from '../cli/help.ts';
 import { type Columns, type CommandContext, formatOrDash, formatRows, formatTable } from '../cli/output.ts';
 import type { Code } from '../codes.ts';
@@ -28,6 +28,7 @@ ${STORE_HELP}
 ${ENCRYPTION_HELP}`,
   positionals: [0, 1],
   options: { output: OUTPUT, store: STORE },
+  flags: STORE_FLAGS,
   exitCodes: {
     [EXIT.ok]: 'all backups are intact',
     [EXIT.backupFailed]: 'a backup was not found, cannot be read, or is damaged',

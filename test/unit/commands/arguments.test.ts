@@ -6,7 +6,6 @@ import packageJson from '../../../package.json' with { type: 'json' };
 import { COMMANDS } from '../../../src/cli.ts';
 import { parseInvocation, findCommand } from '../../../src/cli/arguments.ts';
 import { loadCommands } from '../../../src/cli/command.ts';
-import { COMMAND_FLAGS } from '../../../src/cli/flags.ts';
 import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { formatError } from '../../../src/errors.ts';
 import { locateRelease } from '../../support/contract/contract.ts';
@@ -140,9 +139,9 @@ async function parseLine(line: string, env: Record<string, string> = {}) {
   return { name, ...invocation };
 }
 
-test('every command that reads settings has flags', () => {
+test('every command that reads settings has flags', async () => {
   assert.deepEqual(
-    Object.keys(COMMANDS).filter((name) => !Object.hasOwn(COMMAND_FLAGS, name)),
+    [...(await loadCommands(COMMANDS))].flatMap(([name, { flags }]) => (flags ? [] : name)),
     ['apiserver', 'browse', 'kubeconfig', 'node-script', 'completion'],
   );
 });
