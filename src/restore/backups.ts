@@ -2,7 +2,7 @@ import { join, relative } from 'node:path';
 import { isComplete } from '../backup/catalog.ts';
 import { summarizeLoss, toLossHold } from '../backup/loss/advice.ts';
 import { toFacts } from '../backup/loss/compare.ts';
-import { type Alarm, decideLosses } from '../backup/loss/decide.ts';
+import { type LossAlarm, decideLosses } from '../backup/loss/decide.ts';
 import { type BackupFacts, isApplicationsOnly } from '../backup/loss/formats.ts';
 import { readBothStores, readStoreKnowledge, type Wanted } from '../backup/loss/gather.ts';
 import { compareNames, EMPTY_STORE, isOlder, type StoreKnowledge } from '../backup/loss/knowledge.ts';
@@ -147,7 +147,7 @@ async function readBackups(
 }
 
 /** Also finds a loss that no run has seen, because one of the stores was down. If etcd responds, it adds those of other nodes. */
-async function findAlarms(stores: readonly SearchedStore[], context: CommandContext): Promise<Alarm[]> {
+async function findAlarms(stores: readonly SearchedStore[], context: CommandContext): Promise<LossAlarm[]> {
   const cluster =
     stores.find(({ backups }) => backups)?.backups?.cluster ?? loadStoreSettings(context.env).clusterName;
   const records = cluster === undefined ? [] : await readRecords(cluster, context);

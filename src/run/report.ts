@@ -27,7 +27,7 @@ import { estimatePauseSeconds } from './plan/pause.ts';
 import { mapSteps, REPORTED_STEPS, STEP_NAMES, type StepName } from './plan/steps.ts';
 import type { RunState, StepReport } from './state.ts';
 
-export type Outcome = 'ok' | 'nothing-needed' | 'partial' | 'failed' | 'busy' | 'aborted' | 'dry-run';
+export type RunOutcome = 'ok' | 'nothing-needed' | 'partial' | 'failed' | 'busy' | 'aborted' | 'dry-run';
 
 /** The last log line of a run. JSON leaves out what is undefined. `RunState` explains the fields that come from it. */
 export interface Report extends Facts {
@@ -118,7 +118,7 @@ function findErrorCode({ ended, problems, steps }: RunState): Code | undefined {
   return (problems[0] ?? Object.values(steps).find(isStopped))?.code;
 }
 
-function getOutcome({ dryRun, isBackupOnly, backup, steps, ended }: RunState, exitCode: number): Outcome {
+function getOutcome({ dryRun, isBackupOnly, backup, steps, ended }: RunState, exitCode: number): RunOutcome {
   if (ended instanceof Interrupted) return 'aborted';
   switch (exitCode) {
     case EXIT.ok: {

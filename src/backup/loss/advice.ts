@@ -1,5 +1,5 @@
 import packageJson from '../../../package.json' with { type: 'json' };
-import type { Alarm } from './decide.ts';
+import type { LossAlarm } from './decide.ts';
 
 // What an operator reads about a suspected loss.
 
@@ -41,7 +41,7 @@ export const toLossHold = ({
   newer,
   isRestored,
   fall,
-}: Alarm) => ({
+}: LossAlarm) => ({
   backup,
   isCopy: place === 'copy',
   ...(reason !== undefined && { reason }),

@@ -1,7 +1,7 @@
 import { DAY_MS } from '../../util/async.ts';
 import { type CatalogEntry, hasLossHold, isComplete } from '../catalog.ts';
 import { areRelated } from './compare.ts';
-import { checkLastBackups, compareWithBaseline, type Finding, findNewestWithSameId } from './detect.ts';
+import { checkLastBackups, compareWithBaseline, type LossFinding, findNewestWithSameId } from './detect.ts';
 import type { Loss } from './formats.ts';
 import {
   compareNames,
@@ -23,7 +23,7 @@ export interface LossDecision {
   /** The backup that the cluster was compared with. */
   baseline: string | undefined;
   /** The losses that no operator has released, the most recent first. */
-  alarms: Alarm[];
+  alarms: LossAlarm[];
   /** True if no run has postponed its compaction for one of them yet. The history may still have the deleted keys. */
   compactionWaits: boolean;
   /** True if the previous run has postponed its compaction. Then this one does not, or daily alarms would prevent them all. */
@@ -34,7 +34,7 @@ export interface LossDecision {
   losses: Loss[];
 }
 
-export interface Alarm extends Loss {
+export interface LossAlarm extends Loss {
   /** Where the backup is. `gone`: it should be in the first store, but is not. */
   place: 'first' | 'copy' | 'elsewhere' | 'gone';
   /** What suggests the loss; missing if an earlier run found it. */
@@ -180,7 +180,7 @@ export const toLoss = ({ name, at }: CatalogEntry, hasWaited = true): Loss => ({
 function findNew(
   knowledge: Knowledge,
   recorded: readonly Loss[],
-): { baseline: string | undefined; findings: Finding[] } {
+): { baseline: string | undefined; findings: LossFinding[] } {
   const { current, threshold } = knowledge;
   if (threshold === 0) return { baseline: undefined, findings: [] };
 
@@ -238,9 +238,9 @@ function isReleased({ current }: Knowledge, store: StoreKnowledge, { backup, not
 function toAlarm(
   knowledge: Knowledge,
   loss: Loss,
-  findings: readonly Finding[],
+  findings: readonly LossFinding[],
   all: readonly Loss[],
-): Alarm | undefined {
+): LossAlarm | undefined {
   if (loss.state !== 'open') return undefined;
   const reason = findings.find((finding) => finding.loss.backup === loss.backup)?.reason;
   // The run that finds a loss reports it, even if there is no backup to hold.
@@ -262,7 +262,7 @@ function toAlarm(
 }
 
 /** Undefined if the backup was removed from the only stores that could have it. That ends the alarm. */
-function locate({ first, copy, isCopyUnknown, node }: Knowledge, loss: Loss): Alarm['place'] | undefined {
+function locate({ first, copy, isCopyUnknown, node }: Knowledge, loss: Loss): LossAlarm['place'] | undefined {
   if (hasBackup(first, loss.backup)) return 'first';
   if (hasBackup(copy, loss.backup)) return 'copy';
   if (loss.directory !== undefined || (loss.node !== undefined && loss.node !== node)) return 'elsewhere';

@@ -15,7 +15,7 @@ import { describeMissingKeys, measureFall } from './measure.ts';
 // Finds the losses that no run has recorded yet. There are two comparisons: the cluster with its baseline, and the last
 // backup of each store with the one that followed it.
 
-export interface Finding {
+export interface LossFinding {
   loss: Loss;
   /** What suggests the loss; undefined if it is only possible. */
   reason?: string | undefined;
@@ -31,7 +31,7 @@ export const findNewestWithSameId = (
 export function compareWithBaseline(
   knowledge: Knowledge,
   current: BackupFacts,
-): { baseline?: BackupFacts; finding?: Finding } {
+): { baseline?: BackupFacts; finding?: LossFinding } {
   const { isOtherHistory, node, records = [] } = knowledge;
   const known = listKnownBackups(knowledge);
 
@@ -108,7 +108,7 @@ function selectOwn(backups: readonly BackupFacts[], reference: BackupFacts): Bac
  * a newer backup, nothing looks at this one again.
  * @param recorded the losses that are known already
  */
-export function checkLastBackups(knowledge: Knowledge, recorded: readonly Loss[]): Finding[] {
+export function checkLastBackups(knowledge: Knowledge, recorded: readonly Loss[]): LossFinding[] {
   const { current, first, copy, neighbors = [] } = knowledge;
   const known = [...(current ? [current] : []), ...listKnownBackups(knowledge)];
   const [reference = known[0]] = current ? [current] : first.backups;
@@ -122,7 +122,7 @@ export function checkLastBackups(knowledge: Knowledge, recorded: readonly Loss[]
     ),
   );
 
-  const findings: Finding[] = [];
+  const findings: LossFinding[] = [];
   for (const last of lastBackups.toSorted((a, b) => getStartTime(b) - getStartTime(a))) {
     const next = known.findLast(
       (one) => getStartTime(one) > getStartTime(last) && areRelated(one, reference),
@@ -147,7 +147,7 @@ function checkGap(
   last: BackupFacts,
   next: BackupFacts,
   recorded: readonly Loss[],
-): Finding | undefined {
+): LossFinding | undefined {
   const { node } = knowledge;
   const losses = recorded.filter(
     ({ state, noticedAt }) => state !== 'possible' && Date.parse(noticedAt) > getStartTime(last),

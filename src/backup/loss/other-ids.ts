@@ -1,5 +1,5 @@
 import { areRelated, describeMissingHistory, isRestored, isSuccessorOf } from './compare.ts';
-import { createLoss, type Finding } from './detect.ts';
+import { createLoss, type LossFinding } from './detect.ts';
 import type { BackupFacts, Loss } from './formats.ts';
 import { getStartTime, isOlder, type Knowledge, listKnownBackups } from './knowledge.ts';
 import { describeFallOfTotal, describeMissingKeys } from './measure.ts';
@@ -11,7 +11,7 @@ import { describeFallOfTotal, describeMissingKeys } from './measure.ts';
  * Compares the cluster with the backups that other IDs have taken in each store since its own, and names the newest that shows a loss.
  * @param recorded the losses that are known already
  */
-export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): Finding[] {
+export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): LossFinding[] {
   const { current, first, copy, neighbors = [], node, records = [] } = knowledge;
   // Only the running cluster's records are known.
   const reference = current ?? records[0]?.newest ?? first.backups[0];
@@ -19,7 +19,7 @@ export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): 
   const known = [...(current ? [current] : []), ...listKnownBackups(knowledge)];
   const own = known.filter((backup) => areRelated(backup, reference));
 
-  const check = (last: BackupFacts): Finding[] => {
+  const check = (last: BackupFacts): LossFinding[] => {
     const next = own.findLast((one) => getStartTime(one) > getStartTime(last));
     if (next === undefined) return [];
     if (isRestored(last, next)) return keepIfForgotten(knowledge, last, next);
@@ -47,7 +47,7 @@ export function checkOtherIds(knowledge: Knowledge, recorded: readonly Loss[]): 
  * A wipe erases the ID of a restored cluster, so the next restore cannot record that it replaces it. A later restore can inherit
  * that ID from a backup, and retention would then delete the last backup from before the wipe.
  */
-function keepIfForgotten(knowledge: Knowledge, last: BackupFacts, next: BackupFacts): Finding[] {
+function keepIfForgotten(knowledge: Knowledge, last: BackupFacts, next: BackupFacts): LossFinding[] {
   if (!last.lineage?.predecessors.some((id) => isSuccessorOf(next, id))) return [];
   return [{ loss: { ...createLoss(knowledge, last, next), state: 'possible' } }];
 }

@@ -46,7 +46,7 @@ export async function readCompactionHash(connection: Connection): Promise<HashKV
 }
 
 /** `interrupted`: the snapshot did not arrive intact, so the member's file may not be in its page cache. */
-export type Digest = StreamedDigest | { kind: 'interrupted' };
+export type MemberDigest = StreamedDigest | { kind: 'interrupted' };
 
 /** The backup waits for the comparison, so a stream may take only a minute, or as long as it needs at 10 MiB/s. */
 const computeStreamTimeoutMs = (dbSize: number): number =>
@@ -61,7 +61,7 @@ export async function readDigest(
   connection: Connection,
   identity: Identity,
   { revision, dbSize, limit }: { revision: number; dbSize: number; limit?: AbortSignal | undefined },
-): Promise<Digest> {
+): Promise<MemberDigest> {
   const timeout = AbortSignal.timeout(computeStreamTimeoutMs(dbSize));
   const signal = AbortSignal.any([connection.signal, timeout, ...(limit ? [limit] : [])]);
   try {
@@ -79,7 +79,10 @@ export async function readDigest(
 const CHECKSUM_BYTES = 32;
 
 /** The SHA-256 after the database tells damage on the member from damage in transit. */
-async function digestSnapshot({ chunks, announcedBytes }: SnapshotStream, revision: number): Promise<Digest> {
+async function digestSnapshot(
+  { chunks, announcedBytes }: SnapshotStream,
+  revision: number,
+): Promise<MemberDigest> {
   const reader = createDigestReader(revision);
   const hash = createHash('sha256');
   let checksum = Buffer.alloc(0);

@@ -11,7 +11,7 @@ import {
   type Membership,
   SMALL_DATABASE_BYTES,
 } from '../types.ts';
-import { type Digest, readCompactionHash, readDigest } from './agreement.ts';
+import { type MemberDigest, readCompactionHash, readDigest } from './agreement.ts';
 import { type ClusterClient, toIdentity } from './discover.ts';
 import { compareByHashKV, findLowestRevision } from './hashkv.ts';
 
@@ -78,7 +78,7 @@ export class Comparison {
   /** Whether the result is newer than the inspection's. */
   hasFinished = false;
   readonly #client: ClusterClient;
-  readonly #digests = new Map<string, Digest>();
+  readonly #digests = new Map<string, MemberDigest>();
   readonly #onChange: ((cluster: ClusterStatus) => void) | undefined;
   #cluster: ClusterStatus;
 
@@ -104,14 +104,14 @@ export class Comparison {
     if (!isDeferred(this.#cluster.hashes)) this.#update({ hashes: DEFERRED });
   }
 
-  add({ id }: Member, digest: Digest): void {
+  add({ id }: Member, digest: MemberDigest): void {
     this.#digests.set(id, digest);
     if (digest.kind === 'damaged')
       this.#update({ damaged: { ...this.#cluster.damaged, [id]: digest.damage } });
   }
 
   /** @throws Failure `configuration` if etcd refuses the permission */
-  async stream(member: Member, limit?: AbortSignal): Promise<Digest['kind'] | undefined> {
+  async stream(member: Member, limit?: AbortSignal): Promise<MemberDigest['kind'] | undefined> {
     const connection = this.#client.connections.get(member.id);
     if (connection === undefined) return undefined;
     const options = { revision: this.revision, dbSize: member.status?.dbSize ?? 0, limit };

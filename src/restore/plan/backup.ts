@@ -42,7 +42,7 @@ export interface RestorePlan {
 }
 
 /** The members and the contents of the backup and of the current data. */
-export interface BackupFacts {
+export interface BackupComparison {
   member: LocalMember;
   inBackup: ClusterMember[];
   inCurrent: ClusterMember[];
@@ -67,13 +67,19 @@ export function refuseOldEtcd(name: string, version: string | undefined, local: 
 }
 
 /** Whether the current data is a cluster that a member of the backup started alone, and that nobody uses. */
-export const hasLostData = ({ member, inBackup, inCurrent, compared, notCompared }: BackupFacts): boolean =>
+export const hasLostData = ({
+  member,
+  inBackup,
+  inCurrent,
+  compared,
+  notCompared,
+}: BackupComparison): boolean =>
   notCompared === undefined &&
   inCurrent.length === 1 &&
   [inBackup, inCurrent].every((members) => findSelf(member, members)) &&
   (compared.currentRevision === 0 || (compared.isSameCluster === false && !compared.isInUse));
 
-export function refuseOtherCluster(facts: BackupFacts, name: string, directory: string): void {
+export function refuseOtherCluster(facts: BackupComparison, name: string, directory: string): void {
   if (facts.compared.isSameCluster === false && !hasLostData(facts))
     throw refusalError(
       'restore-other-cluster',
@@ -83,7 +89,7 @@ export function refuseOtherCluster(facts: BackupFacts, name: string, directory: 
 }
 
 /** @throws Failure `configuration` if --initial-cluster lacks this node */
-export function chooseMembers(facts: BackupFacts, { initialCluster, anotherCluster }: RestoreArguments) {
+export function chooseMembers(facts: BackupComparison, { initialCluster, anotherCluster }: RestoreArguments) {
   const { member, inBackup, inCurrent } = facts;
   // The current data knows the members best. kubeadm's --initial-cluster has only those that existed when the node joined.
   const known = listVoters(hasLostData(facts) || inCurrent.length === 0 ? inBackup : inCurrent);

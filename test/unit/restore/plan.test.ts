@@ -184,9 +184,15 @@ testTable(proposeSource, {
 });
 
 const FOREIGN = { isSameCluster: false, isInUse: false, currentRevision: 9 };
-const facts = (fields: Partial<backup.BackupFacts> = {}) =>
-  fake<backup.BackupFacts>({ member: SELF, inBackup: ALL, inCurrent: [ONE], compared: FOREIGN, ...fields });
-const checkOrigin = (fields: Partial<backup.BackupFacts>) =>
+const facts = (fields: Partial<backup.BackupComparison> = {}) =>
+  fake<backup.BackupComparison>({
+    member: SELF,
+    inBackup: ALL,
+    inCurrent: [ONE],
+    compared: FOREIGN,
+    ...fields,
+  });
+const checkOrigin = (fields: Partial<backup.BackupComparison>) =>
   backup.refuseOtherCluster(facts(fields), 'NAME', 'DIR');
 
 testTable(checkOrigin, {
@@ -197,7 +203,7 @@ testTable(checkOrigin, {
   'the same, but not in the backup': [[{ inBackup: [TWO] }], 'restore-other-cluster'],
 });
 
-const chooseMembers = (fields: Partial<backup.BackupFacts>, given: Partial<RestoreArguments>) =>
+const chooseMembers = (fields: Partial<backup.BackupComparison>, given: Partial<RestoreArguments>) =>
   Object.values(backup.chooseMembers(facts(fields), flags(given))).map((all) =>
     all.map(({ name }) => name).join(),
   );

@@ -9,7 +9,7 @@ import { ConfigurationError } from '../../../src/config/environment.ts';
 import { createRedactor, type Redactor } from '../../../src/util/redact.ts';
 import { Failure, type FailureKind, Interrupted, withCode } from '../../../src/errors.ts';
 import { STEP_NAMES } from '../../../src/run/plan/steps.ts';
-import { type Outcome, type Report, buildReport } from '../../../src/run/report.ts';
+import { type RunOutcome, type Report, buildReport } from '../../../src/run/report.ts';
 import { createRunState, type RunState, type StepReport } from '../../../src/run/state.ts';
 import { formatTerminationMessage, writeTerminationMessage } from '../../../src/run/notification.ts';
 import { formatReportTable, RunView } from '../../../src/run/view.ts';
@@ -53,7 +53,7 @@ const backup = {
   readBackSeconds: 1,
 };
 
-const ENDINGS: Record<string, [Partial<RunState>, exitCode: number, Outcome, errorCode?: Code]> = {
+const ENDINGS: Record<string, [Partial<RunState>, exitCode: number, RunOutcome, errorCode?: Code]> = {
   'only a backup': [{ steps: { backup: done, prune: done, compact: skipped } }, 0, 'nothing-needed'],
   'only a backup of an unhealthy cluster': [
     { problems, steps: { backup: done } },
