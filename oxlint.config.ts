@@ -8,7 +8,7 @@ const LAYERS = [
   ['main.ts'],
   ['cli.ts'],
   ['commands'],
-  ['guard', 'check', 'fleet', 'drill', 'history', 'restore', 'node'],
+  ['guard', 'check', 'fleet', 'drill', 'history', 'diff', 'restore', 'node'],
   ['run'],
   ['repository'],
   ['cli', 'sinks'],

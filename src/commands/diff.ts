@@ -20,7 +20,7 @@ import { ENCRYPTION_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/he
 import type { CommandContext } from '../cli/output.ts';
 import { loadObjectPrefix } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';
-import { type ChangedKeys, formatDifference, groupChanges } from '../history/changes.ts';
+import { type ChangedKeys, formatDifference, groupChanges } from '../diff/changes.ts';
 import { type Contents, findContents, type OpenContents } from '../repository/contents.ts';
 import { FILE_HELP } from '../repository/source.ts';
 import { formatWhen } from '../util/format.ts';

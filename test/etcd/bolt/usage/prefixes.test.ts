@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { listGroups, sumFigures } from '../../../../src/bolt/usage/usage.ts';
-import { groupChanges } from '../../../../src/history/changes.ts';
+import { groupChanges } from '../../../../src/diff/changes.ts';
 import { MIB } from '../../../support/util/units.ts';
 import { countRevisions, createCounting } from './revisions.ts';
 
