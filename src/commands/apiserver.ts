@@ -4,7 +4,7 @@ import { withConfigurationError } from '../drill/scratch.ts';
 import { EXIT } from '../errors.ts';
 import { parseEncryptionConfig } from '../kubernetes/encryption.ts';
 import { SERVER_PORT, writeServerFiles } from '../kubernetes/files.ts';
-import { decodeText } from '../util/format.ts';
+import { decodeText } from '../util/encoding.ts';
 
 export const command = defineCommand({
   summary: 'write the files for a temporary API server',

@@ -20,7 +20,7 @@ import { type ListedRepository, openRepository, requireCopyStore } from '../repo
 import { pickBackup } from '../repository/pick.ts';
 import { openStore } from '../storage/open.ts';
 import type { Store } from '../storage/store.ts';
-import { createProgressReporter } from '../util/format.ts';
+import { createProgressReporter } from '../util/progress.ts';
 
 export const command = defineCommand({
   summary: 'copy backups to the second store',

@@ -1,5 +1,5 @@
 import { bech32 } from '@scure/base';
-import { decodeText } from '../util/format.ts';
+import { decodeText } from '../util/encoding.ts';
 import { readSmallFile } from './files.ts';
 import { formatValue } from './secrets.ts';
 

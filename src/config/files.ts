@@ -3,7 +3,7 @@ import { closeSync, constants, fstatSync, openSync, readSync, type Stats, statSy
 import { dirname, resolve } from 'node:path';
 import { formatError, getErrorCode } from '../errors.ts';
 import { ADVISE_SELINUX, compareMode } from '../util/access.ts';
-import { decodeText } from '../util/format.ts';
+import { decodeText } from '../util/encoding.ts';
 import { isKeyMaterial } from './secrets.ts';
 
 /** The limit keeps a wrong path from filling the memory. It is far more than a bundle of all public CAs. */

@@ -6,7 +6,8 @@ import { type Api, NeverReady, openApi, waitForApi } from '../kubernetes/api.ts'
 import { stripObjects } from '../util/json.ts';
 import { readKubeconfig } from '../kubernetes/files.ts';
 import { readRegular, readTail } from '../util/bounded.ts';
-import { decodeText, formatDuration } from '../util/format.ts';
+import { decodeText } from '../util/encoding.ts';
+import { formatDuration } from '../util/format.ts';
 import { object, parseDocument, string, TIME } from '../util/schema.ts';
 
 // Shared by the commands that work on a restored backup in a pod: drill, apiserver, browse, kubeconfig.

@@ -3,7 +3,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { Failure, isBug, formatError } from '../errors.ts';
 import { readRegular } from '../util/bounded.ts';
-import { decodeText } from '../util/format.ts';
+import { decodeText } from '../util/encoding.ts';
 import type { Encryption } from './encryption.ts';
 import { getString } from '../util/json.ts';
 

@@ -4,7 +4,7 @@ import { parseEnv } from 'node:util';
 import { isForCopy } from '../config/stores/copy-environment.ts';
 import { isKnown } from '../config/variables.ts';
 import { Failure } from '../errors.ts';
-import { decodeText } from '../util/format.ts';
+import { decodeText } from '../util/encoding.ts';
 
 // Reads the settings that a node has: those of the chart's releases, and the operator's own.
 

@@ -24,7 +24,7 @@ import type { Config, CopyConfig } from '../../config/config.ts';
 import { type Diagnostic, isBug, toDiagnostic, withCode } from '../../errors.ts';
 import { openStore } from '../../storage/open.ts';
 import { RetainedError } from '../../storage/store.ts';
-import { createProgressReporter } from '../../util/format.ts';
+import { createProgressReporter } from '../../util/progress.ts';
 import type { Run, RunContext } from '../context.ts';
 import { reportLosses, warnOfEndedHolds } from '../loss.ts';
 import { decidePrune } from '../plan/backup.ts';

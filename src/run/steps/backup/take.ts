@@ -19,7 +19,7 @@ import {
 } from '../../../etcd/types.ts';
 import { getQuota } from '../../plan/quota.ts';
 import type { PendingFile } from '../../../storage/store.ts';
-import { createProgressReporter } from '../../../util/format.ts';
+import { createProgressReporter } from '../../../util/progress.ts';
 import { withAbort, createMonotonicClock } from '../../../util/async.ts';
 import type { Run } from '../../context.ts';
 import { createContentsChecker } from './check.ts';
