@@ -18,7 +18,7 @@ import { createPlan, listMemberDecisions, type Plan } from '../run/plan/plan.ts'
 import { type Outcome, predictRun } from '../run/plan/predict.ts';
 import { getQuota } from '../run/plan/quota.ts';
 import { mapPlannedSteps, REPORTED_STEPS } from '../run/plan/steps.ts';
-import { getRole } from '../run/report.ts';
+import { getRole } from '../run/facts.ts';
 import { readCluster } from '../run/steps/inspect.ts';
 import { formatBytes, formatPercent } from '../util/format.ts';
 

@@ -3,7 +3,8 @@ import type { Code } from '../codes.ts';
 import { EXIT } from '../errors.ts';
 import type { Metric, Value } from '../sinks/prometheus.ts';
 import { STEP_NAMES, STEP_STATUSES } from './plan/steps.ts';
-import type { MemberReport, Report, Sizes } from './report.ts';
+import type { MemberReport, Sizes } from './facts.ts';
+import type { Report } from './report.ts';
 
 /** The metrics of a run. A value that the run could not find out is left out, so that the previous one stays. */
 export const RUN_METRICS: readonly Metric<Report>[] = [

@@ -7,7 +7,8 @@ import type { Notification } from '../sinks/notify.ts';
 import { openRegular } from '../util/bounded.ts';
 import { stringifyJson } from '../util/format.ts';
 import { filterAlarms } from './plan/health.ts';
-import { findCause, type Report, splitAdvice } from './report.ts';
+import type { Report } from './report.ts';
+import { findCause, splitAdvice } from './summary.ts';
 
 // The short forms of a report: for a chat, and for kubelet.
 

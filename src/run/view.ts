@@ -14,7 +14,9 @@ import {
 } from '../util/format.ts';
 import type { Screen } from '../util/screen.ts';
 import { STEP_NAMES, STEP_STATUSES } from './plan/steps.ts';
-import { type MemberReport, type Report, type Sizes, splitAdvice } from './report.ts';
+import type { MemberReport, Sizes } from './facts.ts';
+import type { Report } from './report.ts';
+import { splitAdvice } from './summary.ts';
 import type { ObjectsReport, StepReport } from './state.ts';
 
 const NAME_WIDTH = Math.max(...STEP_NAMES.map(({ length }) => length));

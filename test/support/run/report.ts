@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import type { MemberReport, Report } from '../../../src/run/report.ts';
+import type { MemberReport } from '../../../src/run/facts.ts';
+import type { Report } from '../../../src/run/report.ts';
 import type { JobResult } from '../process/run-job.ts';
 
 /** Most tests keep only a few revisions so that they need few writes. The warning about that is not their subject. */

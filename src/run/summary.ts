@@ -1,0 +1,120 @@
+import { formatDiffCommand, summarizeLoss } from '../backup/loss/advice.ts';
+import { EXIT } from '../errors.ts';
+import { blankParentheses, escapeControls, formatBytes, pluralize, shortenText } from '../util/format.ts';
+import { getInvocation, isStopped, type RunFacts } from './facts.ts';
+import { STEP_NAMES, type StepName } from './plan/steps.ts';
+import type { RunState } from './state.ts';
+
+// Describes a run in English.
+
+/** With these limits a summary takes at most 2,800 of the 4,096 bytes of a termination message. */
+const MAX_REASON = 320;
+const MAX_DETAIL = 160;
+
+/**
+ * One sentence with the outcome of a run, its reason, and the number of warnings.
+ * @param report must be redacted already: a secret that is cut short may no longer be recognized
+ */
+export function summarizeRun(report: RunFacts, state: RunState): string {
+  const { dryRun, backupOfOtherRun, plannedSteps = [], conditionalSteps = [] } = state;
+  const { outcome, copy, warnings, suspectedLosses: losses = [] } = report;
+  const cause = findCause(report, dryRun);
+  const reason = cause === undefined ? undefined : toClause(cause, MAX_REASON);
+  const but = reason === undefined ? '' : `, but ${reason}`;
+  const done = describeWork(report);
+  const copyFailure = copy?.status === 'failed' ? copy.reason : undefined;
+  const after = report.backup ? ' after a verified backup' : '';
+  const would = plannedSteps.flatMap((step) => {
+    const verb = step === 'prune' ? 'delete old backups' : VERBS[step]?.[0];
+    return verb === undefined ? [] : `${conditionalSteps.includes(step) ? 'possibly ' : ''}${verb}`;
+  });
+  const result = {
+    ok: `Succeeded: ${done}`,
+    'nothing-needed': backupOfOtherRun ? `Skipped: ${report.steps.lock.reason}` : `Succeeded: ${done}`,
+    'dry-run': `Dry run: nothing was changed; a run would ${joinWords(would) || 'do nothing'}${but}`,
+    partial: `Partly done: ${done}${but}`,
+    busy: `Skipped: ${reason}`,
+    aborted: `Aborted${after}: ${reason}`,
+    failed: `${dryRun ? 'Dry run failed' : 'Failed'}${after}: ${reason}`,
+  }[outcome];
+  const copyClause =
+    copyFailure === undefined
+      ? ''
+      : `, ${reason === undefined ? 'but' : 'and'} the copy failed: ${toClause(copyFailure, MAX_DETAIL)}`;
+  const [loss, ...older] = losses;
+  const diff =
+    loss && !(dryRun && loss.reason) && !loss.isRestored
+      ? ` (see ${formatDiffCommand(loss, getInvocation(state))})`
+      : '';
+  const earlier = older.length === 0 ? '' : `, and after ${pluralize(older.length, 'older held backup')}`;
+  const lossClause = loss ? `; ${summarizeLoss(loss, dryRun)}${diff}${earlier}` : '';
+  // The first warnings are those about the losses. The one about a failed copy has a clause too.
+  const named =
+    warnings[report.warningCodes.indexOf('quota-nearly-full')] ??
+    warnings.find(
+      (_, index) =>
+        index >= losses.length &&
+        !(copyFailure !== undefined && report.warningCodes[index] === 'copy-failed'),
+    );
+  // The log can have warnings that the report lacks, so the summary never says that there were none.
+  const count = warnings.length === 0 ? '' : `; ${pluralize(warnings.length, 'warning')}`;
+  const example =
+    named === undefined ? '' : `${warnings.length > 1 ? ', including' : ''}: ${toClause(named, MAX_DETAIL)}`;
+  return `${result}${copyClause}${lossClause}${count}${example}`.replace(/\.?$/, '.');
+}
+
+const VERBS: Partial<Record<StepName, readonly [present: string, past: string]>> = {
+  backup: ['back up', 'backed up'],
+  compact: ['compact', 'compacted'],
+  defragment: ['defragment', 'defragmented'],
+  disarm: ['disarm NOSPACE', 'disarmed NOSPACE'],
+};
+
+function describeWork({ outcome, steps, backup, copy, deleted = [], reclaimedBytes }: RunFacts): string {
+  const objects = deleted.reduce((sum, { count }) => sum + count, 0);
+  const work = joinWords([
+    ...STEP_NAMES.flatMap((step) => (steps[step].status === 'done' ? (VERBS[step]?.[1] ?? []) : [])),
+    ...(objects > 0 ? [`deleted ${pluralize(objects, 'expendable object')}`] : []),
+    ...(reclaimedBytes > 0 ? [`reclaimed ${formatBytes(reclaimedBytes)}`] : []),
+    ...(copy?.status === 'done' ? ['copied the backup'] : []),
+  ]);
+  if (backup === undefined) return work === '' ? 'took no backup' : `${work} without a backup`;
+  return outcome === 'nothing-needed' ? `${work}, with no other work to do` : work;
+}
+
+/** Why the run did not do all its work, in full; undefined if it did. */
+export function findCause(report: RunFacts, isDryRun = false): string | undefined {
+  const { exitCode, outcome, error, configuration = [], problems } = report;
+  const stopped = Object.entries(report.steps).filter(([, step]) => isStopped(step));
+  const refused = isDryRun ? 'would be refused' : 'was refused';
+  const steps = stopped.map(
+    ([name, { status, reason }]) => `${name} ${status === 'failed' ? status : refused}: ${reason}`,
+  );
+  const [wrong, ...others] = configuration;
+  if (wrong !== undefined) {
+    const more = others.length === 0 ? '' : ` (${configuration.length} problems)`;
+    return `the configuration is not valid${more}: ${wrong.variable} ${wrong.message}`;
+  }
+  if (error !== undefined) {
+    if (exitCode === EXIT.bug) return `unexpected error: ${error}`;
+    const [name, last] = stopped.at(-1) ?? [];
+    if (last?.reason !== error) return error;
+    if (outcome === 'aborted') return `${error} during the ${name} step`;
+    return outcome === 'partial' ? steps.at(-1) : error;
+  }
+  return problems.length > 0 ? `the cluster is unhealthy: ${problems.join('; ')}` : steps[0];
+}
+
+/** Splits an error into its first sentence, and the rest, which by our convention is the next step. A server's text is in parentheses. */
+export function splitAdvice(message: string): [problem: string, advice: string | undefined] {
+  const end = blankParentheses(message).search(/\. [A-Z]/);
+  return end < 0 ? [message, undefined] : [message.slice(0, end), message.slice(end + 2)];
+}
+
+function toClause(message: string, maxLength: number): string {
+  const text = escapeControls(splitAdvice(message)[0].replaceAll('\n', ' ')).replace(/\.$/, '');
+  return shortenText(text, maxLength);
+}
+
+const joinWords = (words: readonly string[]): string =>
+  words.length < 2 ? words.join('') : `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`;
