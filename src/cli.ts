@@ -85,6 +85,7 @@ export async function main(context: ProcessContext): Promise<number> {
     }
     given.onLoaded();
     const { command, env, storeChoice, warnings } = invocation;
+    if (service?.failure && command.flags) throw service.failure;
     // systemd sets INVOCATION_ID, and has read the file for the service.
     const ignored = service || context.env['INVOCATION_ID'] ? await checkServiceSettings() : [];
     for (const warning of [...ignored, ...warnings]) output.warn(withCode('config-suspicious', warning));

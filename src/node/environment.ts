@@ -61,18 +61,22 @@ const CREDENTIALS = ['', 'BACKUP_COPY_'].flatMap((prefix) =>
  * @param state the directory that the script filled
  * @param root where the node's files are mounted
  */
-export function loadNodeEnvironment(state: string, args: readonly string[], root = '/host'): NodeEnvironment {
+export async function loadNodeEnvironment(
+  state: string,
+  args: readonly string[],
+  root = '/host',
+): Promise<NodeEnvironment> {
   const readState = (name: string): string => readFileSync(join(state, name), 'utf8');
   const toContainerPath = (path: string): string => path.replace(IMAGE_DIRECTORY, `$1${root}`);
   const existsOnNode = (path: string): boolean => existsSync(join(root, path));
   const notes: string[] = [];
   const own = overrideVariables(
-    readUserSettings(root, (text) => notes.push(text)),
+    await readUserSettings(root, (text) => notes.push(text)),
     selectSettings(parseVariables(readState('environ').split('\0'))),
   );
   const chosen = { ...own, ...readFlagVariables(args) };
   const releases = refreshCredentials(
-    selectRelease(readReleaseSettings(state, root), chosen['CLUSTER_NAME'], notes),
+    selectRelease(await readReleaseSettings(state, root), chosen['CLUSTER_NAME'], notes),
   );
   const inherited = inheritSettings(releases, existsOnNode, (name, path) => {
     if (!(name in chosen) && name !== 'BACKUP_STORE')

@@ -1,10 +1,11 @@
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseEnv } from 'node:util';
 import { isForCopy } from '../config/stores/copy-environment.ts';
 import { isKnown } from '../config/variables.ts';
 import { Failure } from '../errors.ts';
 import { decodeText } from '../util/encoding.ts';
+import { readSettingsFile } from '../util/fs.ts';
 
 // Reads the settings that a node has: those of the chart's releases, and the operator's own.
 
@@ -38,7 +39,8 @@ interface ContainerSpec {
 
 const PLACED = '/etc/etcd-upkeep-node';
 
-const readIfPresent = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '');
+const readText = async (path: string): Promise<string> => (await readSettingsFile(path)).toString();
+const readIfPresent = async (path: string): Promise<string> => (existsSync(path) ? readText(path) : '');
 
 /** Parses NAME=VALUE entries literally, as ctr and podman do. Other entries are ignored. */
 export const parseVariables = (entries: readonly string[]): Record<string, string> =>
@@ -54,26 +56,20 @@ export const parseVariables = (entries: readonly string[]): Record<string, strin
  * @param state the directory into which the node script copied the container specs
  * @param root where the node's files are mounted
  */
-export function readReleaseSettings(state: string, root: string): ReleaseSettings[] {
-  const readers = readdirSync(state)
+export async function readReleaseSettings(state: string, root: string): Promise<ReleaseSettings[]> {
+  const containers = readdirSync(state)
     .filter((name) => name.startsWith('run-'))
-    .map((name) => () => readContainer(join(state, name), root));
-  return [...readers, () => readPlaced(root)]
-    .flatMap((read) => {
-      try {
-        return [read()];
-      } catch {
-        // place.sh has not run, or kubelet removed the container while the script copied its spec.
-        return [];
-      }
-    })
+    .map((name) => readContainer(join(state, name), root));
+  // A read fails if place.sh has not run, or if kubelet removed the container while the script copied its spec.
+  return (await Promise.allSettled([...containers, readPlaced(root)]))
+    .flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
     .toSorted((a, b) => Number(a.isGuard) - Number(b.isGuard) || b.time - a.time);
 }
 
 const formatMinute = (time: Date): string => `${time.toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 
-function readContainer(file: string, root: string): ReleaseSettings {
-  const container: ContainerSpec = JSON.parse(readFileSync(file, 'utf8'));
+async function readContainer(file: string, root: string): Promise<ReleaseSettings> {
+  const container: ContainerSpec = JSON.parse(await readText(file));
   const spec = container.Spec ?? container;
   const { args = [], env = [] } = spec.process ?? {};
   const created = new Date(container.CreatedAt ?? spec.annotations?.['io.kubernetes.cri-o.Created'] ?? 0);
@@ -98,7 +94,7 @@ function readContainer(file: string, root: string): ReleaseSettings {
     env: {
       // The chart omits the guard's BACKUP_STORE if it has the default value.
       ...('/backups' in mounts && { BACKUP_STORE: 'file:///backups' }),
-      ...(envFile && parseEnv(readIfPresent(join(root, envFile)))),
+      ...(envFile && parseEnv(await readIfPresent(join(root, envFile)))),
       ...variables,
     },
     mounts,
@@ -106,11 +102,11 @@ function readContainer(file: string, root: string): ReleaseSettings {
   };
 }
 
-function readPlaced(root: string): ReleaseSettings {
+async function readPlaced(root: string): Promise<ReleaseSettings> {
   const file = join(root, PLACED, 'settings.json');
-  const { env, mounts }: Pick<ReleaseSettings, 'env' | 'mounts'> = JSON.parse(readFileSync(file, 'utf8'));
+  const { env, mounts }: Pick<ReleaseSettings, 'env' | 'mounts'> = JSON.parse(await readText(file));
   const { mtime, mtimeMs } = statSync(file);
-  const secrets = parseEnv(readIfPresent(join(root, PLACED, 'env')));
+  const secrets = parseEnv(await readIfPresent(join(root, PLACED, 'env')));
   return {
     origin: `${PLACED} of ${formatMinute(mtime)}`,
     time: mtimeMs,
@@ -136,11 +132,14 @@ const FREE_TEXT = /^\s*(ETCDCTL_(USER|PASSWORD)|BACKUP_HOLD)=/;
 /**
  * Reads the operator's settings, as they are typed for a shell, a .env file or YAML. Nothing is expanded.
  * Messages name a line only by its number, because any part of it can be a secret.
- * @throws Failure `configuration` for an unclear line: without it, a restore could use the wrong store
+ * @throws Failure `configuration` for a refused file or an unclear line: without it, a restore could use the wrong store
  */
-export function readUserSettings(root: string, note: (text: string) => void): Record<string, string> {
+export async function readUserSettings(
+  root: string,
+  note: (text: string) => void,
+): Promise<Record<string, string>> {
   const path = join(root, USER_SETTINGS);
-  const lines = existsSync(path) ? decodeText(readFileSync(path)).split(/\r*\n|\r/) : [];
+  const lines = existsSync(path) ? decodeText(await readSettingsFile(path)).split(/\r*\n|\r/) : [];
   const settings: Record<string, string> = {};
   for (const [index, line] of lines.entries()) {
     if (IGNORED.test(line)) continue;

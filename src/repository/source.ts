@@ -1,10 +1,11 @@
-import { lstat, readFile } from 'node:fs/promises';
+import { lstat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseBackupName } from '../backup/catalog.ts';
 import { parseManifest } from '../backup/manifest.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { Failure, getErrorCode } from '../errors.ts';
+import { readRegular } from '../util/bounded.ts';
 import { allowNamedBackup, STORE_UNMOUNTED } from './unmounted.ts';
 
 // Decides whether an argument means a backup in a store or a snapshot file.
@@ -50,7 +51,7 @@ export const unknownSourceError = (which: string): Failure =>
 /** Resolves a path. A backup in a store's directory is read with its manifest, which allows more checks. */
 export async function resolveFile(file: string, context: CommandContext): Promise<Source> {
   const path = resolve(file);
-  if (!(await isInStore(path))) return { kind: 'file', path: file };
+  if (!(await isInStore(path, context.signal))) return { kind: 'file', path: file };
   const directory = dirname(path);
   const store = { BACKUP_STORE: pathToFileURL(dirname(directory)).href, CLUSTER_NAME: basename(directory) };
   return {
@@ -60,9 +61,24 @@ export async function resolveFile(file: string, context: CommandContext): Promis
   };
 }
 
+/** More than a store reads, so that every manifest that a store accepts is found. */
+const MAX_MANIFEST_BYTES = 8 * 2 ** 20;
+const TIMEOUT_SECONDS = 60;
+
 /** Whether the file is a backup with a valid manifest, in the directory of its cluster. */
-async function isInStore(path: string): Promise<boolean> {
+async function isInStore(path: string, signal: AbortSignal): Promise<boolean> {
   if (parseBackupName(basename(path)) === undefined) return false;
-  const manifest = parseManifest(await readFile(`${path}.json`, 'utf8').catch(() => ''));
+  const timeout = AbortSignal.timeout(TIMEOUT_SECONDS * 1000);
+  const limited = AbortSignal.any([signal, timeout]);
+  const text = await readRegular(`${path}.json`, MAX_MANIFEST_BYTES, limited).then(String, () => '');
+  signal.throwIfAborted();
+  // A slow file system must not turn off the manifest's checks.
+  if (timeout.aborted)
+    throw new Failure(
+      'backup',
+      'file-unusable',
+      `${path}.json was not read within ${TIMEOUT_SECONDS} s. Check its file system`,
+    );
+  const manifest = parseManifest(text);
   return manifest.ok && manifest.value.cluster.name === basename(dirname(path));
 }

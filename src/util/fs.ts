@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
-import { lstat, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises';
+import { lstat, open, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { constants as system } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { Failure, getErrorCode } from '../errors.ts';
+import { NotRegular, readRegular, TooManyBytes } from './bounded.ts';
 import { formatBytes } from './format.ts';
 
 /** Returns the code of a failed system call, such as `ENOSPC`; undefined for any other error. */
@@ -80,9 +81,42 @@ export const exists = async (path: string): Promise<boolean> =>
 export const listDirectory = async (directory: string): Promise<string[]> =>
   (await ignoreErrors(['ENOENT'], () => readdir(directory))) ?? [];
 
-/** Reads a text file. Undefined if it does not exist. */
-export const readIfExists = (path: string): Promise<string | undefined> =>
-  ignoreErrors(['ENOENT'], () => readFile(path, 'utf8'));
+/** More than the environment of a process can hold. */
+const MAX_SETTINGS_BYTES = 8 * 2 ** 20;
+const READ_TIMEOUT_SECONDS = 60;
+
+/**
+ * Reads a regular file with a size limit and a timeout. /dev/null is an empty file, because a link to it masks settings.
+ * @throws Failure `configuration` for a pipe, another device, or an exceeded limit; otherwise the errors of `readFile`
+ */
+export async function readSettingsFile(path: string, maxBytes = MAX_SETTINGS_BYTES): Promise<Buffer> {
+  const timeout = AbortSignal.timeout(READ_TIMEOUT_SECONDS * 1000);
+  try {
+    return await readRegular(path, maxBytes, timeout);
+  } catch (error) {
+    if (timeout.aborted)
+      throw unusableFileError(`${path} was not read within ${READ_TIMEOUT_SECONDS} s. Check its file system`);
+    if (error instanceof TooManyBytes)
+      throw unusableFileError(
+        `${path} is larger than ${formatBytes(maxBytes)}. Check that it is the right file`,
+      );
+    if (!(error instanceof NotRegular)) throw error;
+    const stats = await stat(path);
+    if (stats.isDirectory()) throw Object.assign(error, { code: 'EISDIR', syscall: 'read', path });
+    if (stats.isCharacterDevice() && stats.rdev === (await stat('/dev/null')).rdev) return Buffer.alloc(0);
+    throw unusableFileError(`${error.message}. Replace it with a file`);
+  }
+}
+
+const unusableFileError = (message: string): Failure =>
+  new Failure('configuration', 'file-unusable', message);
+
+/** Enough for /proc/net/tcp6 with a million sockets. */
+const MAX_TEXT_BYTES = 256 * 2 ** 20;
+
+/** Reads a text file. Undefined if it does not exist. @throws like `readSettingsFile` */
+export const readIfExists = async (path: string): Promise<string | undefined> =>
+  (await ignoreErrors(['ENOENT'], () => readSettingsFile(path, MAX_TEXT_BYTES)))?.toString();
 
 /** Renames a file, and syncs the directories. */
 export async function move(from: string, to: string): Promise<void> {

@@ -127,8 +127,8 @@ async function install(first: ChartStore, second: ChartStore) {
   return {
     node,
     runPod: () => runJob({ ...mapStores(podEnv, toVolume), ...shared }),
-    runScript(this: void, ...args: string[]) {
-      const { env } = loadNodeEnvironment(toLocalPath('state'), args, node.root);
+    async runScript(this: void, ...args: string[]) {
+      const { env } = await loadNodeEnvironment(toLocalPath('state'), args, node.root);
       return runJob({ ...mapStores(env, toLocalPath), ...shared }, { args });
     },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),

@@ -32,7 +32,7 @@ async function load(files: Record<string, string | Buffer>, exported: string[] =
     await mkdir(dirname(join(root.path, path)), { recursive: true });
     await writeFile(join(root.path, path), text);
   }
-  const { env, notes } = loadNodeEnvironment(join(root.path, 'state'), args, root.path);
+  const { env, notes } = await loadNodeEnvironment(join(root.path, 'state'), args, root.path);
   return { env, notes: notes.join('\n') };
 }
 
