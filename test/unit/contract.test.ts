@@ -20,8 +20,10 @@ import {
   assertStillOffered,
   listCommands,
   listKeys,
+  listReleasesWith,
   locateRelease,
   parseHelp,
+  RELEASED,
   RELEASES,
   readContract,
 } from '../support/contract/contract.ts';
@@ -58,33 +60,32 @@ test('a fact that is missing fails the contract, and a new one does not', () => 
   assertStillOffered(['list'], ['list', 'list --output wide']);
 });
 
-for (const commit of RELEASES.slice(RELEASES.indexOf('5b24b2d')))
-  describe(`what ${commit} stored still opens`, () => {
+for (const commit of listReleasesWith('store'))
+  test(`backups of ${commit} still open, with their holds, releases, rescues and file archives`, async () => {
     const release = locateRelease(commit);
+    const env = { BACKUP_STORE: `file://${release}/store`, BACKUP_AGE_IDENTITY_FILE: RELEASED_IDENTITY };
+    const [listed, verified] = await Promise.all([runJson(['list'], env), runJson(['verify', 'all'], env)]);
+    const backups: { keptBy?: unknown }[] = JSON.parse(await readFile(join(release, 'list.json'), 'utf8'));
+    // What keeps a backup depends on today's date.
+    for (const backup of backups) delete backup.keptBy;
+    assert.partialDeepStrictEqual(listed.backups, backups);
+    assert.deepEqual(
+      verified.backups.map(({ whole }: { whole: boolean }) => whole),
+      backups.map(() => true),
+    );
+  });
 
-    test(`backups of ${commit} still open, with their holds, releases, rescues and file archives`, async () => {
-      const env = { BACKUP_STORE: `file://${release}/store`, BACKUP_AGE_IDENTITY_FILE: RELEASED_IDENTITY };
-      const [listed, verified] = await Promise.all([runJson(['list'], env), runJson(['verify', 'all'], env)]);
-      const backups: { keptBy?: unknown }[] = JSON.parse(await readFile(join(release, 'list.json'), 'utf8'));
-      // What keeps a backup depends on today's date.
-      for (const backup of backups) delete backup.keptBy;
-      assert.partialDeepStrictEqual(listed.backups, backups);
-      assert.deepEqual(
-        verified.backups.map(({ whole }: { whole: boolean }) => whole),
-        backups.map(() => true),
-      );
-    });
-
-    test(`the journal and the ticket of an unfinished restore by ${commit} still open`, async () => {
-      await using data = await scratchFolder('data');
-      await cp(join(release, 'journal.json'), join(data.path, 'restore/journal.json'));
-      const stored = JSON.parse(await readFile(join(release, 'journal.json'), 'utf8'));
-      assert.partialDeepStrictEqual(await readJournal(data.path), stored);
-      assert.partialDeepStrictEqual(
-        decodeTicket(await readFile(join(release, 'ticket.txt'), 'utf8')),
-        stored.ticket,
-      );
-    });
+for (const commit of listReleasesWith('journal.json'))
+  test(`the journal and the ticket of an unfinished restore by ${commit} still open`, async () => {
+    const release = locateRelease(commit);
+    await using data = await scratchFolder('data');
+    await cp(join(release, 'journal.json'), join(data.path, 'restore/journal.json'));
+    const stored = JSON.parse(await readFile(join(release, 'journal.json'), 'utf8'));
+    assert.partialDeepStrictEqual(await readJournal(data.path), stored);
+    assert.partialDeepStrictEqual(
+      decodeTicket(await readFile(join(release, 'ticket.txt'), 'utf8')),
+      stored.ticket,
+    );
   });
 
 test('replacesQuorum and isDatabaseAlone in a journal of c90521df still open', async () => {
@@ -104,39 +105,33 @@ const pickHold = ({ name, held, beforeSuspectedLoss, keptBy }: Listed) => [
   keptBy.includes('ignored'),
 ];
 
-for (const [commit, store, what] of [
-  ['58fc3b3c', 'losses', 'loss holds, releases and lineage'],
-  ['7d4d01f7', 'losses', 'loss holds, releases and lineage'],
-  ['7d4d01f7', 'dismissed', 'dismissals'],
-  ['4d534030', 'losses', 'loss holds, releases and lineage'],
-  ['4d534030', 'dismissed', 'dismissals'],
-  ['112961fe', 'losses', 'loss holds, releases and lineage'],
-  ['112961fe', 'dismissed', 'dismissals'],
-  ['4d324805', 'losses', 'loss holds, releases and lineage'],
-  ['4d324805', 'dismissed', 'dismissals'],
-  ['c90521df', 'losses', 'loss holds, releases and lineage'],
-  ['c90521df', 'dismissed', 'dismissals'],
+for (const [store, what] of [
+  ['losses', 'loss holds, releases and lineage'],
+  ['dismissed', 'dismissals'],
 ] as const)
-  test(`the ${what} of ${commit} keep their meaning`, async () => {
-    const release = locateRelease(commit);
-    const stored: Listed[] = JSON.parse(await readFile(join(release, `${store}.json`), 'utf8'));
-    const { backups } = await runJson(['list'], { BACKUP_STORE: `file://${release}/${store}` });
-    assert.equal(stored.filter(({ held }) => held).length, 2);
-    assert.deepEqual(backups.map(pickHold), stored.map(pickHold));
-  });
+  for (const commit of listReleasesWith(store))
+    test(`the ${what} of ${commit} keep their meaning`, async () => {
+      const release = locateRelease(commit);
+      const stored: Listed[] = JSON.parse(await readFile(join(release, `${store}.json`), 'utf8'));
+      const { backups } = await runJson(['list'], { BACKUP_STORE: `file://${release}/${store}` });
+      assert.equal(stored.filter(({ held }) => held).length, 2);
+      assert.deepEqual(backups.map(pickHold), stored.map(pickHold));
+    });
 
-for (const commit of ['7d4d01f7', '4d534030', '112961fe', '4d324805', 'c90521df'])
-  test(`the loss lists in the manifests of ${commit}, and its node's record, still open completely`, async () => {
-    const release = locateRelease(commit);
-    const lengths: number[] = [];
-    for (const file of globSync(join(release, '{losses,dismissed,other-id,limit}/prod/*.zst.json'))) {
-      const { comparison } = JSON.parse(await readFile(file, 'utf8'));
-      assert.deepEqual(COMPARISON.parse(comparison), comparison);
-      lengths.push(comparison.losses.length);
-    }
-    assert.ok(Math.max(...lengths) >= 2);
+test('the loss lists in all released manifests still open completely', async () => {
+  const lengths: number[] = [];
+  for (const file of globSync(join(RELEASED, '*/*/prod/*.{db,zst,age}.json'))) {
+    const { comparison } = JSON.parse(await readFile(file, 'utf8'));
+    if (comparison === undefined) continue;
+    assert.deepEqual(COMPARISON.parse(comparison), comparison, file);
+    lengths.push(comparison.losses.length);
+  }
+  assert.ok(Math.max(...lengths) >= 2);
+});
 
-    const records = JSON.parse(await readFile(join(release, 'records.json'), 'utf8'));
+for (const commit of listReleasesWith('records.json'))
+  test(`the node's record of ${commit} still opens completely`, async () => {
+    const records = JSON.parse(await readFile(join(locateRelease(commit), 'records.json'), 'utf8'));
     const record = records['etcd-upkeep/nodes/prod/cp-1'];
     assert.deepEqual(parseNodeRecord(JSON.stringify(record)), record);
   });

@@ -1,20 +1,19 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { REPOSITORY } from '../util/repository.ts';
 
-/** The released commits. `record.ts` writes a contract for each. */
-export const RELEASES = [
-  '0d8bcce',
-  '5b24b2d',
-  '3c8ba5e2',
-  '58fc3b3c',
-  '7d4d01f7',
-  '4d534030',
-  '112961fe',
-  '4d324805',
-  'c90521df',
-] as const;
+export const RELEASED = join(REPOSITORY, 'test/support/released');
+
+/** Lists the released commits that have this file or directory. It fails if there is none, so that no test vanishes. */
+export function listReleasesWith(name: string): string[] {
+  const commits = readdirSync(RELEASED).filter((commit) => existsSync(join(RELEASED, commit, name)));
+  assert.ok(commits.length > 0, `no release has ${name}`);
+  return commits.toSorted();
+}
+
+/** The released commits, in alphabetical order. `record.ts` writes a contract for each. */
+export const RELEASES = listReleasesWith('contract.json');
 
 /** What a release offers. Each entry of a list is one fact, such as `list -o json: backups[].name is string`. */
 export interface Contract {
@@ -33,7 +32,7 @@ export interface Contract {
   valuesFiles: Record<string, object>;
 }
 
-export const locateRelease = (commit: string): string => join(REPOSITORY, 'test/support/released', commit);
+export const locateRelease = (commit: string): string => join(RELEASED, commit);
 
 export const readContract = (commit: string): Contract =>
   JSON.parse(readFileSync(join(locateRelease(commit), 'contract.json'), 'utf8'));

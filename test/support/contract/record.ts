@@ -2,6 +2,7 @@ import { existsSync, globSync } from 'node:fs';
 import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse } from 'yaml';
+import { listAnchors } from '../docs/pages.ts';
 import { runJob } from '../process/run-job.ts';
 import { checkOut } from '../util/check-out.ts';
 import { printStatus } from '../util/print.ts';
@@ -35,10 +36,19 @@ const contract: Contract = {
   valuesFiles,
 };
 await writeFile(join(target, 'contract.json'), `${JSON.stringify(contract, undefined, 2)}\n`);
+await writeFile(join(target, 'anchors.txt'), await formatAnchors());
 printStatus(`recorded ${target}`);
 
 async function readValues(file: string): Promise<object> {
   return parse(await readFile(join(root, 'chart', file), 'utf8'));
+}
+
+/** Formats a line for each page of the release's manual, with the anchors of its headings. */
+async function formatAnchors(): Promise<string> {
+  let text = '';
+  for (const page of globSync('docs/*.md', { cwd: root }).toSorted())
+    text += `${[page, ...listAnchors(await readFile(join(root, page), 'utf8'))].join(' ')}\n`;
+  return text;
 }
 
 /** Leaves out facts that depend on timing. */

@@ -10,6 +10,7 @@ import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { type EndSignal, toExitCode, Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
 import { formatCodesPage } from '../../../build/code-docs.ts';
 import packageJson from '../../../package.json' with { type: 'json' };
+import { listReleasesWith } from '../../support/contract/contract.ts';
 import {
   EXAMPLES,
   PAGES,
@@ -191,7 +192,7 @@ test('every link on every page has a target', () => {
 });
 
 test('every link to a heading of the released manual still has a target', () => {
-  const pages = ['58fc3b3c', '7d4d01f7', '4d534030', '112961fe', '4d324805', 'c90521df']
+  const pages = listReleasesWith('anchors.txt')
     .flatMap((commit) => read(`test/support/released/${commit}/anchors.txt`).trim().split('\n'))
     .map((line) => line.split(' '));
   const links = pages.flatMap(([page, ...anchors]) => anchors.map((anchor) => `${page}#${anchor}`));
