@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { globSync } from 'node:fs';
-import { cp, readFile } from 'node:fs/promises';
+import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { parse } from 'yaml';
@@ -27,6 +27,7 @@ import {
   RELEASES,
   readContract,
 } from '../support/contract/contract.ts';
+import { isCovered } from '../support/contract/samples.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
@@ -58,6 +59,24 @@ for (const commit of RELEASES) {
 test('a fact that is missing fails the contract, and a new one does not', () => {
   assert.throws(() => assertStillOffered(['list --output json', 'list'], ['list']), /list --output json$/);
   assertStillOffered(['list'], ['list', 'list --output wide']);
+});
+
+test('a sample of stored data is covered unless it adds a field, a kind of file or a format', async () => {
+  const release = locateRelease('5b24b2d');
+  for (const [suffix, content, expected] of [
+    ['json', { format: 1, name: 'another' }, true],
+    ['json', { format: 1, added: true }, false],
+    ['json', { format: 2 }, false],
+    ['added', {}, false],
+  ] as const) {
+    await using next = await scratchFolder('release');
+    await cp(release, next.path, { recursive: true });
+    await writeFile(
+      join(next.path, `store/prod/20270101T000000Z-1.db.zst.${suffix}`),
+      JSON.stringify(content),
+    );
+    assert.equal(isCovered(next.path, 'store', [release]), expected, JSON.stringify(content));
+  }
 });
 
 for (const commit of listReleasesWith('store'))

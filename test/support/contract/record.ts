@@ -9,8 +9,9 @@ import { printStatus } from '../util/print.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { observeChart } from './chart.ts';
 import { observeCommands } from './commands.ts';
-import { type Contract, listCommands, locateRelease, parseHelp } from './contract.ts';
+import { type Contract, listCommands, locateRelease, parseHelp, RELEASES } from './contract.ts';
 import { observeKubernetes } from './kubernetes.ts';
+import { isCovered, type Sample } from './samples.ts';
 
 // Records the contract of a released commit by running it: node test/support/contract/record.ts COMMIT
 
@@ -57,15 +58,18 @@ async function keepStableFacts(observe: () => Promise<string[]>): Promise<string
   return first.filter((fact) => second.includes(fact) && third.includes(fact));
 }
 
-/** Also keeps the files that the release stored, unless there are some already. */
+/** Also keeps each sample of stored data that adds a kind of file or a field. It never replaces one. */
 async function recordCommands(): Promise<string[]> {
   await using directory = await scratchFolder('contract');
   const facts = await observeCommands(script, directory.path);
-  if (existsSync(join(directory.path, 'journal.json')) && !existsSync(join(target, 'store'))) {
-    await keepStore(directory.path, 'store', 'list.json');
-    await keepStore(directory.path, 'losses', 'losses.json');
-    await keepStore(directory.path, 'dismissed', 'dismissed.json');
+  const isNew = (sample: Sample, file: string = sample): boolean =>
+    !existsSync(join(target, file)) && !isCovered(directory.path, sample, RELEASES.map(locateRelease));
+  if (isNew('store')) await keepStore(directory.path, 'store', 'list.json');
+  if (isNew('losses')) await keepStore(directory.path, 'losses', 'losses.json');
+  if (isNew('dismissed')) await keepStore(directory.path, 'dismissed', 'dismissed.json');
+  if (isNew('records', 'records.json'))
     await cp(join(directory.path, 'records.json'), join(target, 'records.json'));
+  if (isNew('restore', 'journal.json')) {
     const journal = await readFile(join(directory.path, 'journal.json'), 'utf8');
     await writeFile(join(target, 'journal.json'), stripScratchPaths(journal));
     const ticket = Buffer.from(await readFile(join(directory.path, 'ticket.txt'), 'utf8'), 'base64url');
