@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.5
-appVersion: 0.5.5
+version: 0.5.6
+appVersion: 0.5.6
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -19,29 +19,29 @@ annotations:
   artifacthub.io/prerelease: "false"
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
+    - kind: added
+      description: The chart value `ttlSecondsAfterFinished` deletes finished Jobs, which ends `KubeJobFailed`. It is unset by default.
     - kind: changed
-      description: If etcd becomes healthy while `restore` waits for your `yes`, the command exits with 5, and changes nothing.
+      description: If etcd's data directory changes while `restore` waits for your `yes`, the command exits with 5, and changes nothing.
     - kind: changed
-      description: The plan of `restore --join` shows the revision and time of the data that it sets aside.
+      description: "`restore` has better advice after a refused `--from-member` or `--join`, and for a join that waits at NOSPACE."
     - kind: changed
-      description: "`restore` has better advice at NOSPACE, if peers reject each other, if a node has a new address, and if etcd still trusts another CA."
+      description: If an S3 server refuses a listing, the error points out a path in the endpoint.
     - kind: fixed
-      description: "`restore` could call the database of a running etcd damaged, and then offered only a backup."
+      description: A successful run could raise etcd's stock alert `etcdHighNumberOfFailedGRPCRequests`.
     - kind: fixed
-      description: "`restore --from-member` could apply writes of a deposed leader that Raft had discarded."
+      description: "`check` passed behind a proxy that broke only the requests for backups, by their file extension."
     - kind: fixed
-      description: With two trusted CAs of one name, or through a proxy, a stalled TLS handshake kept a command from ending. So did a `journalctl` that hung.
+      description: TLS failed for a host name with a final dot.
     - kind: fixed
-      description: If you repeated `restore` after a lost connection, and etcd was slow to stop, both commands ended.
+      description: If more than 50 requests to S3 were aborted together, the next one hung.
     - kind: fixed
-      description: After an undone restore and another restore, `latest` failed with `cluster-ambiguous`.
+      description: A pipe, a device or a huge file instead of a node's settings or a manifest could block a command.
     - kind: fixed
-      description: "`restore` exited with 1 instead of 129 if its terminal was closed."
-    - kind: fixed
-      description: The prompt of `restore --undo` could misjudge the old data.
+      description: The warning `quota-unknown` said that no rule uses the assumed quota.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.5
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.6
       platforms:
         - linux/amd64
         - linux/arm64
