@@ -222,7 +222,7 @@ export const describeBucketRequest = (
 ): S3Request => ({
   ...describeRequest(directory, action, permission),
   resource: `arn:aws:s3:::${directory.bucket}`,
-  firstAdvice: adviseOnEndpointPath(directory.client.endpoint, directory.bucket),
+  pathAdvice: adviseOnEndpointPath(directory.client.endpoint, directory.bucket),
 });
 
 /** Returns the parameters with which a command addresses an object. */

@@ -19,8 +19,8 @@ import { NotS3Response } from './responses.ts';
 export interface S3Request extends StoreRequest {
   /** The resource on which the permission is needed, as IAM names it. */
   readonly resource: string;
-  /** Comes before the usual advice if the server refuses the request. */
-  readonly firstAdvice?: string | undefined;
+  /** The result of `adviseOnEndpointPath`. */
+  readonly pathAdvice?: string | undefined;
 }
 
 /**
@@ -31,14 +31,24 @@ export function adviseOnEndpointPath(endpoint: string | undefined, bucket: strin
   const segments = URL.parse(endpoint ?? '')?.pathname.split('/') ?? [];
   if (!segments.some(Boolean)) return undefined;
   const finding = segments.includes(bucket) ? `the bucket in its path (/${bucket})` : 'a path';
-  return `The endpoint (AWS_ENDPOINT_URL) has ${finding}: remove that, unless the server needs it before the bucket's name`;
+  return `The endpoint (AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL) has ${finding}: remove that, unless the server needs it before the bucket's name`;
 }
 
-const withFirstAdvice = ({ firstAdvice }: S3Request, [code, why, advice]: Explanation): Explanation => [
-  code,
-  why,
-  firstAdvice && code !== 'unreachable' ? `${firstAdvice}. Otherwise: ${advice}` : advice,
-];
+/** Leaves out errors that name another cause, such as a wrong key or region. */
+function withPathAdvice(
+  { pathAdvice }: S3Request,
+  error: Error,
+  [code, why, advice]: Explanation,
+): Explanation {
+  const isMissing = code === 'not-found' || code === 'no-store';
+  const isExplained =
+    code === 'unreachable' || (explainErrorName(getErrorName(error)) ?? explainRegion(error));
+  return [
+    code,
+    why,
+    pathAdvice && (isMissing || !isExplained) ? `${pathAdvice}. Otherwise: ${advice}` : advice,
+  ];
+}
 
 /**
  * Turns an error of S3, of the network or of the SDK into a `StoreError`. Returns a bug, and what is a `Failure` already,
@@ -49,7 +59,7 @@ export function toS3Error(request: S3Request, error: unknown): unknown {
   // The SDK also throws a TypeError for a response that it cannot parse.
   if (isBug(error) && !('$response' in error)) return error;
   if (error instanceof NotS3Response || isUnreadableSuccess(error)) {
-    const [code, why, advice] = withFirstAdvice(request, NOT_S3);
+    const [code, why, advice] = withPathAdvice(request, error, NOT_S3);
     const reason =
       error instanceof NotS3Response
         ? error.message
@@ -58,7 +68,7 @@ export function toS3Error(request: S3Request, error: unknown): unknown {
   }
   if (error instanceof ProxyFault)
     return requestFailedError(request, ['unreachable', error.message, PROXY_ADVICE], error);
-  const [code, why, advice] = withFirstAdvice(request, explain(request, error));
+  const [code, why, advice] = withPathAdvice(request, error, explain(request, error));
   const storeError = requestFailedError(
     request,
     [isNotImplemented(error) ? 'not-implemented' : code, `${why}${formatS3Details(error)}`, advice],

@@ -39,6 +39,14 @@ test('another path is mentioned, but not shown', async () => {
   assert.doesNotMatch(error, /t0ken/);
 });
 
+test('a wrong key or region is not blamed on the path', async () => {
+  for (const wrong of [{ AWS_ACCESS_KEY_ID: 'unknown' }, { AWS_REGION: 'eu-west-9' }])
+    assert.doesNotMatch(
+      await list(4, { AWS_ENDPOINT_URL_S3: `${proxy.url}/${BUCKET}`, ...wrong }),
+      /AWS_ENDPOINT_URL/,
+    );
+});
+
 test('a gateway can need a path, even the name of the bucket', async () => {
   await using gateway = await startHttpServer((response) =>
     response.end('<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>'),
