@@ -20,7 +20,7 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: The chart value `ttlSecondsAfterFinished` deletes finished Jobs, which ends `KubeJobFailed`. It is unset by default.
+      description: The chart value `ttlSecondsAfterFinished` deletes finished Jobs, so that a future failure does not keep `KubeJobFailed` firing. It is unset by default.
     - kind: changed
       description: If etcd's data directory changes while `restore` waits for your `yes`, the command exits with 5, and changes nothing.
     - kind: changed
@@ -36,7 +36,7 @@ annotations:
     - kind: fixed
       description: If more than 50 requests to S3 were aborted together, the next one hung.
     - kind: fixed
-      description: A pipe, a device or a huge file instead of a node's settings or a manifest could block a command.
+      description: A pipe, a device or a huge file instead of a node's settings or a manifest could block a command. They are no longer read.
     - kind: fixed
       description: The warning `quota-unknown` said that no rule uses the assumed quota.
   artifacthub.io/images: |

@@ -61,7 +61,7 @@ backoffLimit: 3
 successfulJobsHistoryLimit: 3
 # -- Failed Jobs to keep
 failedJobsHistoryLimit: 3
-# -- TTL of finished runs, backups and drills. If empty, only the history limits delete their Jobs. Example: `172800`. See
+# -- TTL of finished runs, backups and drills. If empty, only the history limits delete their Jobs. See
 # docs/monitoring.md for what is lost with a Job.
 ttlSecondsAfterFinished:
 # -- Time for a run to stop
