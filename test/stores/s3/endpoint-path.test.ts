@@ -57,6 +57,12 @@ test('a gateway can need a path, even the name of the bucket', async () => {
   }
 });
 
+test('the path comes before the permission if a policy denies the misread listing', async () => {
+  proxy.fail(injectAt('GetObject', S3_DENIED));
+  const error = await list(4, { AWS_ENDPOINT_URL_S3: `${proxy.url}/${BUCKET}` });
+  assert.match(error, /AWS_ENDPOINT_URL.*s3:ListBucket.*\[store-access-denied\]/);
+});
+
 test('a final slash is no path', async () => {
   proxy.fail(injectAt('ListObjectsV2', S3_DENIED));
   const error = await list(4, { AWS_ENDPOINT_URL_S3: `${proxy.url}/` });
