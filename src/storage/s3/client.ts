@@ -25,7 +25,7 @@ import {
 } from '../object-store/service.ts';
 import type { PartLimits } from '../object-store/upload.ts';
 import { addCredentialCheck } from './credentials.ts';
-import { adviseOnEndpointPath, type S3Request, s3TimeoutError, toS3Error } from './errors.ts';
+import { describeEndpointPath, type S3Request, s3TimeoutError, toS3Error } from './errors.ts';
 import { checkResponses, limitResponses } from './responses.ts';
 
 /** How often one request is sent at most. */
@@ -222,7 +222,7 @@ export const describeBucketRequest = (
 ): S3Request => ({
   ...describeRequest(directory, action, permission),
   resource: `arn:aws:s3:::${directory.bucket}`,
-  pathAdvice: adviseOnEndpointPath(directory.client.endpoint, directory.bucket),
+  endpointPath: describeEndpointPath(directory.client.endpoint, directory.bucket),
 });
 
 /** Returns the parameters with which a command addresses an object. */

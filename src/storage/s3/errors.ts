@@ -19,34 +19,31 @@ import { NotS3Response } from './responses.ts';
 export interface S3Request extends StoreRequest {
   /** The resource on which the permission is needed, as IAM names it. */
   readonly resource: string;
-  /** The result of `adviseOnEndpointPath`. */
-  readonly pathAdvice?: string | undefined;
+  /** The result of `describeEndpointPath`. */
+  readonly endpointPath?: string | undefined;
 }
 
 /**
  * With a wrong path in the endpoint, a server takes a listing for a request on an object. Some gateways need a path, so it is not
  * refused. Only the bucket's name is shown, because the rest can be secret.
  */
-export function adviseOnEndpointPath(endpoint: string | undefined, bucket: string): string | undefined {
+export function describeEndpointPath(endpoint: string | undefined, bucket: string): string | undefined {
   const segments = URL.parse(endpoint ?? '')?.pathname.split('/') ?? [];
   if (!segments.some(Boolean)) return undefined;
-  const finding = segments.includes(bucket) ? `the bucket in its path (/${bucket})` : 'a path';
-  return `The endpoint (AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL) has ${finding}: remove that, unless the server needs it before the bucket's name`;
+  return segments.includes(bucket) ? `/${bucket} in its path` : 'a path';
 }
 
 /** Leaves out errors that name another cause, such as a wrong key or region. */
-function withPathAdvice(
-  { pathAdvice }: S3Request,
-  error: Error,
-  [code, why, advice]: Explanation,
-): Explanation {
+function withPathAdvice({ endpointPath }: S3Request, error: Error, explanation: Explanation): Explanation {
+  const [code, why, advice] = explanation;
   const isMissing = code === 'not-found' || code === 'no-store';
   const isExplained =
     code === 'unreachable' || (explainErrorName(getErrorName(error)) ?? explainRegion(error));
+  if (endpointPath === undefined || (isExplained && !isMissing)) return explanation;
   return [
     code,
-    why,
-    pathAdvice && (isMissing || !isExplained) ? `${pathAdvice}. Otherwise: ${advice}` : advice,
+    `${why}, and the endpoint has ${endpointPath}`,
+    `Most servers need no path: remove it from AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL. If the path is correct: ${advice}`,
   ];
 }
 

@@ -20,7 +20,7 @@ test("the error names the bucket in an endpoint's path, and the endpoint works w
     assertMentions(
       await list(4, { AWS_ENDPOINT_URL_S3: proxy.url + path }),
       'AWS_ENDPOINT_URL',
-      `(/${BUCKET})`,
+      ` /${BUCKET} `,
     );
   await list(0, { AWS_ENDPOINT_URL_S3: proxy.url });
 });
@@ -30,7 +30,7 @@ test('the error of a second store names its own variable', async () => {
     BACKUP_COPY_STORE: `s3://${BUCKET}/copy?forcePathStyle=true`,
     BACKUP_COPY_AWS_ENDPOINT_URL: `${proxy.url}/${BUCKET}`,
   };
-  assertMentions(await list(4, copy, '--store=copy'), 'BACKUP_COPY_AWS_ENDPOINT_URL', `(/${BUCKET})`);
+  assertMentions(await list(4, copy, '--store=copy'), 'BACKUP_COPY_AWS_ENDPOINT_URL', ` /${BUCKET} `);
 });
 
 test('another path is mentioned, but not shown', async () => {
