@@ -91,6 +91,6 @@ function adviseAfterOutage(given: RestoreArguments): string {
   if (given.join)
     return 'This member is back, so nothing is needed. If its data is wrong, see "Replace a member": docs/troubleshooting.md#replace-a-member';
   return given.fromMember
-    ? 'It may have started empty. To examine the cluster again, run etcd-upkeep restore without a source'
+    ? 'It may have started empty. To examine the cluster again, run etcd-upkeep restore without --from-member'
     : 'Check its data. Only if that is wrong or lost, add --replace-healthy';
 }

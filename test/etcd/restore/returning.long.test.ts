@@ -125,7 +125,7 @@ for (const args of [[], ['--from-member']])
   test(`${['restore', ...args].join(' ')} does not recover a member that was emptied after its plan, and its advice restores a backup`, async () => {
     await one.reset();
     const empty = () => loseDisk(one.node).then(() => boot(one.node));
-    const advice = /run etcd-upkeep restore [^-]*\[restore-cluster-healthy\]/;
+    const advice = /run etcd-upkeep restore without --from-member \[restore-cluster-healthy\]/;
     assert.equal(await confirmAfter(one.node, args, empty, advice), false);
     const { source, writes } = await takeProposal(one.node);
     assert.deepEqual([source, writes], ['backup', WRITES.backup]);
