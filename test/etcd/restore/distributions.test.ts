@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
-import { mkdir, rm, symlink } from 'node:fs/promises';
+import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { describeStatefulSet, findDistribution } from '../../../src/restore/distributions.ts';
 import { findK3sServer } from '../../../src/restore/host/k3s-server.ts';
+import { refuseChangedDataDirectory } from '../../../src/restore/preflight/data-directory.ts';
+import { openTarget } from '../../../src/restore/target.ts';
 import { read } from '../../support/docs/pages.ts';
 import { formatInitialCluster } from '../../support/etcd/cluster-layout.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
@@ -138,4 +140,17 @@ test('the steps for a StatefulSet end in one cluster with a higher revision, eve
     assert.equal(await member.etcdctl('get', 'key', 'm', '--print-value-only'), 'then\nshared\n');
     assert.ok((await member.status()).revision > Number(shared.NOW));
   }
+});
+
+// Last, because this process keeps the lock on the directory's inode, which another directory could get.
+test("after the prompt, a server's other data-dir is refused, and its other settings can change", async ({
+  signal,
+}) => {
+  await using node = await createHost({ ...RKE2, [RKE2_CONFIG]: 'node-ip: 127.0.0.1\ndata-dir: /data' });
+  const caller = { signal, note: () => undefined, access: {}, isInteractive: true };
+  const target = await openTarget(node, caller, await findK3sServer(node, 'rke2'));
+  await writeFile(node.toLocalPath(RKE2_CONFIG), 'node-ip: 127.0.0.1\ndata-dir: /data/\ndebug: true');
+  await refuseChangedDataDirectory(target);
+  await writeFile(node.toLocalPath(RKE2_CONFIG), 'node-ip: 127.0.0.1\ndata-dir: /other');
+  await assert.rejects(refuseChangedDataDirectory(target), { errorCode: 'restore-node-misconfigured' });
 });

@@ -168,11 +168,11 @@ for (const [args, hasRestarted] of [
 ] as const)
   test(`${['restore', ...args].join(' ')} changes nothing if a wrong data path was corrected, ${hasRestarted ? 'after' : 'before'} etcd restarts`, async () => {
     const { node } = one;
-    const right = join(node.root, 'var/lib/right');
+    const right = join(node.root, 'var/lib/other');
     await one.reset(() => rename(node.data, right));
     await boot(node);
     const restart = () => node.pause().then(() => boot(node));
-    const correct = () => setDataPath(node, '/var/lib/right').then(hasRestarted ? restart : undefined);
+    const correct = () => setDataPath(node, '/var/lib/other').then(hasRestarted ? restart : undefined);
     assert.equal(await confirmAfter(node, [...args], correct, MISCONFIGURED), false);
     if (!hasRestarted) await restart();
     assert.equal(await countWrites(node), WRITES.all);
