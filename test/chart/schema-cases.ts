@@ -222,7 +222,6 @@ export const REFUSED: Mistake[] = [
   [{ successfulJobsHistoryLimit: 2_147_483_648 }, '/successfulJobsHistoryLimit'],
   [{ failedJobsHistoryLimit: -1 }, '/failedJobsHistoryLimit'],
   [{ ttlSecondsAfterFinished: -1 }, '/ttlSecondsAfterFinished'],
-  [{ ttlSecondsAfterFinished: '24h' }, '/ttlSecondsAfterFinished'],
   [{ startingDeadlineSeconds: -1 }, '/startingDeadlineSeconds'],
   [{ drill: { activeDeadlineSeconds: -1 } }, '/drill/activeDeadlineSeconds'],
   [{ backup: { persistence: { size: -1 } } }, '/backup/persistence/size'],
@@ -306,6 +305,7 @@ export const STRICTER: Mistake[] = [
   // Seconds that a controller cannot add to a time: the deadline would expire at once.
   [{ startingDeadlineSeconds: 9_300_000_000 }, '/startingDeadlineSeconds'],
   [{ activeDeadlineSeconds: 9_300_000_000 }, '/activeDeadlineSeconds'],
+  [{ ttlSecondsAfterFinished: '24h' }, '/ttlSecondsAfterFinished'],
   [{ terminationGracePeriodSeconds: '9300000000' }, '/terminationGracePeriodSeconds'],
   [{ startingDeadlineSeconds: 0 }, '/startingDeadlineSeconds'],
   [{ terminationGracePeriodSeconds: '0' }, '/terminationGracePeriodSeconds'],
