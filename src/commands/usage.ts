@@ -5,6 +5,7 @@ import { USAGE_KEY_BYTES } from '../bolt/usage/columns.ts';
 import { createUsageCounter, getUsageRevision } from '../bolt/usage/counter.ts';
 import { adviseOnObjectPrefix } from '../bolt/usage/prefixes.ts';
 import {
+  EVENTS_ADVICE,
   getTotalBytes,
   isMostlyLeases,
   LEASES_ADVICE,
@@ -22,7 +23,6 @@ import { loadObjectPrefix } from '../config/settings.ts';
 import { EXIT, Failure, isFailure, withCode } from '../errors.ts';
 import { type Contents, findContents } from '../repository/contents.ts';
 import { FILE_HELP } from '../repository/source.ts';
-import { EVENTS_ADVICE } from '../run/report.ts';
 import { formatBytes, formatCount, formatPercent, formatWhen } from '../util/format.ts';
 
 const MAX_TOP = 1000;

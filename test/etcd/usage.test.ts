@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { countBackupObjects, buildReport } from '../../src/run/report.ts';
+import { buildReport } from '../../src/run/report.ts';
+import { countBackupObjects } from '../../src/run/steps/statistics.ts';
 import { createRunState, type RunState } from '../../src/run/state.ts';
 import { formatTerminationMessage } from '../../src/run/notification.ts';
 import { formatReportTable } from '../../src/run/view.ts';

@@ -79,6 +79,11 @@ export const LEASES_ADVICE =
   'a client probably grants leases and does not revoke them. A compaction does not remove them: see etcdctl lease list ' +
   'and etcdctl lease revoke';
 
+/** What to do about Events that fill a database. */
+export const EVENTS_ADVICE =
+  'lower --event-ttl of every kube-apiserver (default 1h), or keep them in another etcd with --etcd-servers-overrides ' +
+  '(with kubeadm, also in the ConfigMap kubeadm-config)';
+
 /** The number of items of each list in a manifest. It must stay small, because there are hundreds of manifests. */
 export const MAX_USAGE_ITEMS = 50;
 

@@ -9,6 +9,7 @@ import {
 } from '../../backup/forecast.ts';
 import { findNewestSeries, groupIntoSeries } from '../../backup/validate.ts';
 import { OPENSHIFT_KUBERNETES_PREFIX, OPENSHIFT_PREFIX } from '../../bolt/usage/prefixes.ts';
+import { EVENTS_ADVICE, OTHER, OTHER_KEYS, type Usage } from '../../bolt/usage/usage.ts';
 import { formatError, isBug } from '../../errors.ts';
 import { KeyReader } from '../../etcd/client/key-reader.ts';
 import { countObjects, type ObjectCounts } from '../../etcd/client/objects.ts';
@@ -17,7 +18,6 @@ import type { Store } from '../../storage/store.ts';
 import { withAbort } from '../../util/async.ts';
 import type { Run } from '../context.ts';
 import { listMembersWithAssumedQuota } from '../plan/quota.ts';
-import { countBackupObjects, EVENTS_ADVICE } from '../report.ts';
 import type { ObjectsReport } from '../state.ts';
 
 const TIMEOUT_MS = 30_000;
@@ -136,5 +136,15 @@ function buildObjectsReport({ byResource, total }: ObjectCounts): ObjectsReport 
     ...(events > total / 2 && {
       note: `${Math.floor((events / total) * 100)} % of all objects are Events: ${EVENTS_ADVICE}`,
     }),
+  };
+}
+
+/** Counts the objects in a backup. A resource that has only history left has none. */
+export function countBackupObjects({ resources }: Pick<Usage, 'resources'>): ObjectCounts {
+  const objects = resources.filter(({ resource, keys }) => resource !== OTHER_KEYS && keys > 0);
+  const named = objects.filter(({ resource }) => resource !== OTHER);
+  return {
+    byResource: new Map(named.map(({ resource, keys }) => [resource, keys])),
+    total: objects.reduce((sum, { keys }) => sum + keys, 0),
   };
 }
