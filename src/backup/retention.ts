@@ -1,4 +1,4 @@
-import type { KeepPolicy } from '../config/config.ts';
+import type { Config, KeepPolicy } from '../config/config.ts';
 import { DAY_MS, HOUR_MS } from '../util/async.ts';
 import { type CatalogEntry, compareNewestFirst } from './catalog.ts';
 import type { StoreDecision } from './loss/decide.ts';
@@ -133,6 +133,17 @@ export const formatRules = (keep: KeepPolicy): string =>
   RULES.filter(({ name }) => keep[name] > 0)
     .map(({ name }) => `BACKUP_KEEP_${name.toUpperCase()}=${keep[name]}`)
     .join(', ');
+
+/** Formats all five rules as variables. Advice must name them all, because setting one changes the defaults of the others. */
+export const formatAllRules = (keep: KeepPolicy, prefix = 'BACKUP_KEEP_'): string =>
+  RULES.map(({ name }) => `${prefix}${name.toUpperCase()}=${keep[name]}`).join(' ');
+
+/** The step that must come before a change of BACKUP_KEEP_*, as the start of a clause. Empty if no second store inherits the change. */
+export const adviseOnInheritance = ({ copy }: Config['backup']): string =>
+  copy?.inheritsRules
+    ? `first keep the second store's rules with ${formatAllRules(copy.keep, 'BACKUP_COPY_KEEP_')} ` +
+      '(in the chart: backup.copy.keepLast and so on), and then '
+    : '';
 
 export const keepsAll = ({ keep }: Pick<Retention, 'keep'>): boolean =>
   RULES.every(({ name }) => keep[name] === 0);

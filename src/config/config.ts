@@ -138,8 +138,15 @@ function readBackup(env: EnvironmentReader) {
     /** Undefined: there is no second store. Its rules and its timeout are those of the first one, unless it has its own. */
     copy: second && {
       ...second,
-      ...readForCopy(env, (copy) => ({ keep: readKeep(copy), timeoutMs: copy.read('BACKUP_TIMEOUT') })),
+      ...readForCopy(env, (copy, { hasOwn }) => ({
+        keep: readKeep(copy),
+        inheritsRules: !hasOwn('BACKUP_KEEP_LAST'),
+        timeoutMs: copy.read('BACKUP_TIMEOUT'),
+      })),
     },
+    /** True if the node script runs without a second store that the schedule may have, as in the repair of a full etcd. */
+    isCopyTurnedOff:
+      env.environment['ETCD_UPKEEP_NODE'] !== undefined && env.environment['BACKUP_COPY_STORE'] === '',
     compression: read('BACKUP_COMPRESSION'),
     checkStructure: read('BACKUP_CHECK_STRUCTURE'),
     recipients: readRecipients(env),

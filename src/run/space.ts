@@ -4,6 +4,7 @@ import { isIntact } from '../backup/intact.ts';
 import type { LossDecision } from '../backup/loss/decide.ts';
 import type { Manifest } from '../backup/manifest.ts';
 import { findOutdated, removeBackups } from '../backup/prune.ts';
+import { adviseOnInheritance } from '../backup/retention.ts';
 import { getHoldReason, isAhead, type OwnRepository, validateInOrder } from '../backup/validate.ts';
 import { computeNeededSpace } from '../backup/write.ts';
 import { type Diagnostic, ignoreStoreFailure, withCode } from '../errors.ts';
@@ -19,6 +20,7 @@ import { findReserve } from './steps/backup/reserve.ts';
 interface Target extends Pick<Run, 'store' | 'config' | 'cluster'> {
   /** A prediction can do without it, but a deletion cannot. */
   losses?: LossDecision | undefined;
+  isRescue?: boolean | undefined;
 }
 
 interface Space {
@@ -92,20 +94,26 @@ async function findSurplus(target: Target, space: Space): Promise<CatalogEntry[]
   return free >= space.needed ? surplus : [];
 }
 
-const adviseOnRules = ({ fitting }: Space): string =>
-  `Enlarge the volume, or set BACKUP_KEEP_LAST=${fitting} and the other BACKUP_KEEP_* to 0 (in the chart: backup.keepLast and so on)`;
+function adviseOnRules({ config: { backup }, isRescue }: Target, { fitting }: Space): string {
+  // The schedule can have a second store that inherits the rules, and that this run does not know.
+  if (fitting === 0 || isRescue || backup.isCopyTurnedOff) return FREE_UP_SPACE;
+  return (
+    `Enlarge the volume, or ${adviseOnInheritance(backup)}set BACKUP_KEEP_LAST=${fitting} and the other BACKUP_KEEP_* to 0 ` +
+    '(in the chart: backup.keepLast and so on)'
+  );
+}
 
 function describeShortage(target: Target, space: Space): string {
   const { free, needed, reserved, fitting } = space;
   const { last, ...others } = target.config.backup.keep;
   // Retention can keep more than its rules, for example after a restore.
   const isFollowed = last > 0 && last <= fitting && Object.values(others).every((count) => count === 0);
-  const canKeepFewer = fitting > 0 && !isFollowed && findNewestTrusted(target, space) !== undefined;
+  const canKeepFewer = !isFollowed && findNewestTrusted(target, space) !== undefined;
   const forEtcd =
     reserved > 0 ? ` (etcd uses this disk, too, and ${formatBytes(reserved)} are reserved for it)` : '';
   return (
     `not enough space in ${target.store.location} for the next backup: ${formatBytes(free)} free, ${formatBytes(needed)} needed${forEtcd}. ` +
-    (canKeepFewer ? adviseOnRules(space) : FREE_UP_SPACE)
+    (canKeepFewer ? adviseOnRules(target, space) : FREE_UP_SPACE)
   );
 }
 
@@ -127,7 +135,7 @@ export async function findSpaceWarning(target: Target): Promise<Diagnostic | und
   return withCode(
     'store-full',
     `${target.store.location} will fill up, and runs will then fail: it can keep ${pluralize(space.fitting, 'backup')}, but the ` +
-      `rules keep ${kept === 0 ? 'all' : `about ${kept}`}. ${space.fitting > 0 ? adviseOnRules(space) : FREE_UP_SPACE}`,
+      `rules keep ${kept === 0 ? 'all' : `about ${kept}`}. ${adviseOnRules(target, space)}`,
   );
 }
 

@@ -141,8 +141,11 @@ const REPORTED_CODES: Record<StoreErrorCode, Code> = {
   other: 'store-failed',
 };
 
-export const FREE_UP_SPACE =
-  'Enlarge the volume, free up space on it, or delete old backups with etcd-upkeep delete';
+export const DELETE_BACKUPS =
+  'delete old backups with etcd-upkeep delete (for the second store, add --store copy)';
+export const FREE_UP_SPACE = `Enlarge the volume, free up space on it, or ${DELETE_BACKUPS}`;
+/** It names no variable: a store does not know whether it is the second one, or whether another store inherits its rules. */
+export const KEEP_FEWER = 'keep fewer backups (see docs/stores.md#keep-fewer-backups)';
 
 /** What an error of a system or a server means for a store. */
 export type Explanation = readonly [code: StoreErrorCode, why: string, advice: string];

@@ -3,7 +3,7 @@ import { readFile, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { createAgeKey } from '../support/backups/age.ts';
-import { CLUSTER_NAME, listBackups } from '../support/backups/dated-store.ts';
+import { CLUSTER_NAME, createDatedStore, listBackups } from '../support/backups/dated-store.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
@@ -26,6 +26,8 @@ await fill(cluster, { keys: 40, valueBytes: 100_000 });
 const dbSize = await waitForStableSize(cluster);
 
 type Env = Record<string, string>;
+
+const SMALL = 'warning store space: store-full';
 
 async function createSmallStore(settings: Env = {}) {
   const stack = new AsyncDisposableStack();
@@ -55,9 +57,30 @@ test('the first run, a dry run and check warn, and with their advice the store n
   await using store = await createSmallStore();
   const advice = readAdvice((await store.succeed()).warnings[0]);
   assert.deepEqual(readAdvice((await store.succeed({ DRY_RUN: 'true' })).warnings[0]), advice);
-  assert.deepEqual(readAdvice(await assertCheck(store.env, 0, 'warning store space: store-full')), advice);
+  assert.deepEqual(readAdvice(await assertCheck(store.env, 0, SMALL)), advice);
   for (let run = 0; run < 5; run += 1) assert.deepEqual((await store.succeed(advice)).warnings, []);
 });
+
+for (const [name, rules] of Object.entries({
+  'the default rules': {},
+  'hourly and daily rules': { BACKUP_KEEP_HOURLY: '24', BACKUP_KEEP_DAILY: '30' },
+  'no rules': { BACKUP_KEEP_LAST: '0' },
+}))
+  test(`with the advice, a second store that inherits ${name} keeps its backups`, async () => {
+    const { store: copies, earlier } = await createDatedStore(cluster, 5, 4, 3, 2, 1);
+    await using store = await createSmallStore({ ...rules, BACKUP_COPY_STORE: copies.path });
+    const [message = ''] = (await store.succeed()).warnings;
+    const [forCopy = ''] = message.split('BACKUP_KEEP_LAST');
+    const own = Object.fromEntries(forCopy.match(/BACKUP_COPY_\w+=\d+/g)?.map((one) => one.split('=')) ?? []);
+    assertMentions(await assertCheck(store.env, 0, SMALL), message);
+    assert.doesNotMatch((await store.succeed(own)).warnings[0] ?? '', /BACKUP_COPY/);
+    const onNode = { BACKUP_COPY_STORE: '', ETCD_UPKEEP_NODE: store.path, ETCD_UPKEEP_NODE_LOADED: 'true' };
+    assert.doesNotMatch(await assertCheck({ ...store.env, ...onNode }, 0, SMALL), /BACKUP_KEEP/);
+
+    for (let run = 0; run < 3; run += 1)
+      assert.deepEqual((await store.succeed({ ...own, ...readAdvice(message) })).warnings, []);
+    assert.deepEqual((await listInOrder(copies)).slice(0, 4), earlier.slice(0, 4));
+  });
 
 test("the error's advice frees a full store of encrypted backups, and keeps the held and the newest one", async () => {
   const { recipient } = await createAgeKey(cluster.folder, 'key');

@@ -91,7 +91,9 @@ describe('COMPACTION_RETENTION as a duration', () => {
 
     const starved = await run({ BACKUP_KEEP_LAST: '1' });
     assert.deepEqual(starved.warningCodes, ['config-suspicious']);
-    assertMentions(starved.warnings[0], 'BACKUP_KEEP_DAILY');
+    const rules = starved.warnings[0]?.match(/BACKUP_KEEP_\w+=\d+/g)?.map((rule) => rule.split('=')) ?? [];
+    assert.equal(rules.length, 5);
+    assert.deepEqual((await run({ ...Object.fromEntries(rules), BACKUP_KEEP_DAILY: '7' })).warnings, []);
   });
 
   for (const isReleased of [false, true]) {

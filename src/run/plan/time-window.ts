@@ -1,3 +1,4 @@
+import { formatAllRules } from '../../backup/retention.ts';
 import type { KeepPolicy } from '../../config/config.ts';
 import { type Diagnostic, withCode } from '../../errors.ts';
 import type { ClockOffset, RevisionMark, Timeline } from '../../etcd/types.ts';
@@ -90,8 +91,8 @@ export function listTimelineWarnings(
     withCode(
       'config-suspicious',
       `at this rate backups are deleted after about ${formatAge(reachMs / 1000)}, but COMPACTION_RETENTION needs one that is ` +
-        `${formatRetention(retentionMs)} old. Nothing is compacted until the database is nearly full. Raise BACKUP_KEEP_DAILY or ` +
-        'BACKUP_KEEP_WEEKLY',
+        `${formatRetention(retentionMs)} old. Nothing is compacted until the database is nearly full. Set all five rules, with a ` +
+        `higher BACKUP_KEEP_DAILY or BACKUP_KEEP_WEEKLY than now: ${formatAllRules(keep)}`,
     ),
   ];
 }

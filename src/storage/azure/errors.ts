@@ -4,7 +4,7 @@ import { CHANGED_WHILE_READ, NAME_TAKEN_ADVICE } from '../object-store/errors.ts
 import type { StoreRequest } from '../object-store/service.ts';
 import type { ErrorExplainer } from '../rest/errors.ts';
 import type { HttpStatusError, RestResponse, ServerError } from '../rest/requests.ts';
-import { type AccessErrorPatterns, type Explanation, findAccessError } from '../store.ts';
+import { type AccessErrorPatterns, type Explanation, findAccessError, KEEP_FEWER } from '../store.ts';
 import { findXmlText } from './xml.ts';
 
 // https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes
@@ -62,11 +62,7 @@ const UNSUPPORTED: Explanation = [
 export const AZURE_REHYDRATE_ADVICE =
   'Rehydrate the backup and its manifest (.json), which can take 15 hours: ' +
   'az storage blob set-tier --tier Cool --account-name ACCOUNT --container-name CONTAINER --name BLOB';
-const FULL: Explanation = [
-  'no-space',
-  'the storage account is full',
-  'Raise its limit, or keep fewer backups (BACKUP_KEEP_*)',
-];
+const FULL: Explanation = ['no-space', 'the storage account is full', `Raise its limit, or ${KEEP_FEWER}`];
 
 /** No other code means `not-found`: a missing manifest decides what is a backup, and a missing blob counts as deleted. */
 export const AZURE_ERROR_CODES: Readonly<Record<string, Explanation>> = {

@@ -2,7 +2,7 @@ import type { Stats } from 'node:fs';
 import { chmod, type FileHandle, lstat, mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { getSystemCode, ignoreErrors, syncDirectory } from '../../util/fs.ts';
-import { type Explanation, FREE_UP_SPACE, StoreError } from '../store.ts';
+import { DELETE_BACKUPS, type Explanation, FREE_UP_SPACE, StoreError } from '../store.ts';
 import { adviseOnDenial } from './access.ts';
 import { runBlocking } from './blocking.ts';
 
@@ -29,11 +29,7 @@ const EXPLANATIONS: Record<string, Explanation> = {
   ],
   EROFS: ['read-only', 'the file system is read-only', 'Mount the volume of the store read-write'],
   ENOSPC: ['no-space', 'no space or no inodes left', FREE_UP_SPACE],
-  EDQUOT: [
-    'no-space',
-    'the disk quota is exceeded',
-    'Free up space, raise the quota, or delete old backups with etcd-upkeep delete',
-  ],
+  EDQUOT: ['no-space', 'the disk quota is exceeded', `Free up space, raise the quota, or ${DELETE_BACKUPS}`],
   EFBIG: ['too-large', 'the file is too large for this file system', 'Use another file system'],
   EIO: [
     'other',

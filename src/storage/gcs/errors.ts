@@ -3,7 +3,7 @@ import { CHANGED_WHILE_READ, NAME_TAKEN_ADVICE, OBJECT_NOT_FOUND } from '../obje
 import type { StoreRequest } from '../object-store/service.ts';
 import type { ErrorExplainer } from '../rest/errors.ts';
 import type { HttpStatusError, RestResponse, ServerError } from '../rest/requests.ts';
-import { type AccessErrorPatterns, type Explanation, findAccessError } from '../store.ts';
+import { type AccessErrorPatterns, type Explanation, findAccessError, KEEP_FEWER } from '../store.ts';
 
 // https://cloud.google.com/storage/docs/json_api/v1/status-codes
 
@@ -110,11 +110,7 @@ const REASONS: Readonly<Record<string, Explanation>> = {
     'A later run deletes it',
   ],
   objectUnderActiveHold: HELD,
-  quotaExceeded: [
-    'no-space',
-    'a quota of the project is exceeded',
-    'Raise it, or keep fewer backups (BACKUP_KEEP_*)',
-  ],
+  quotaExceeded: ['no-space', 'a quota of the project is exceeded', `Raise it, or ${KEEP_FEWER}`],
 };
 
 /** Errors that no permission would fix. Matched against reason and message, because many have the reason `forbidden`. */

@@ -1,5 +1,5 @@
 import { CHANGED_WHILE_READ, NAME_TAKEN_ADVICE, OBJECT_NOT_FOUND } from '../object-store/errors.ts';
-import type { Explanation } from '../store.ts';
+import { type Explanation, KEEP_FEWER } from '../store.ts';
 
 const CREDENTIALS =
   'Check the credentials (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, or the role of the pod)';
@@ -120,7 +120,7 @@ const PATTERNS: readonly (readonly [pattern: RegExp, ...Explanation])[] = [
     /^((Service|XMinioAdminBucket)?QuotaExceeded|XMinioStorageFull|NoSpaceLeftOnDevice|InsufficientCapacity)/,
     'no-space',
     'the server has no space left',
-    "Raise the bucket's quota, or free up space there, including old versions. To need less, keep fewer backups (BACKUP_KEEP_*)",
+    `Raise the bucket's quota, or free up space there, including old versions. To need less, ${KEEP_FEWER}`,
   ],
   [
     /^(KMS\.|KMSInvalid|KMSNotFound)/,

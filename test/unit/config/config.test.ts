@@ -41,6 +41,7 @@ const defaults = {
     hold: undefined,
     node: undefined,
     hostPath: undefined,
+    isCopyTurnedOff: false,
     lossThreshold: 0.5,
     lossApplications: true,
     timeoutMs: 1_800_000,
