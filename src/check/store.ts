@@ -2,7 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { lstat, rmdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type CatalogEntry, formatBackupExtension, isComplete, readCatalog } from '../backup/catalog.ts';
-import { keepsAll } from '../backup/retention.ts';
+import { adviseOnInheritance, keepsAll } from '../backup/retention.ts';
+import { findEncryptionWarning, findPreviousBackup } from '../backup/unencrypted.ts';
 import { checkSpace } from '../backup/write.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
 import type { StoreConfig } from '../config/stores/store.ts';
@@ -63,6 +64,9 @@ export async function checkStore(target: StoreTarget): Promise<Finding[]> {
     return [toFinding(target, 'list', entries), skipped(label, 'write, read and delete were not tested')];
 
   const findings = [describeListing(target, store, entries)];
+  const previous = entries instanceof Failure ? undefined : findPreviousBackup(entries);
+  const warning = findEncryptionWarning(target.config.backup, previous);
+  if (warning !== undefined) findings.push(warned(`${label} encryption`, warning.code, warning.message));
   const risk = await findKubesprayRisk(target.store, target.config.etcd.tls?.cert);
   if (risk !== undefined) findings.push(warned(`${label} location`, risk.code, risk.message));
   const place = await attempt(withStoreLimit(timeoutMs, store, () => findProbePlace(target, store, name)));
@@ -213,8 +217,11 @@ async function explainFailedRemoval(probe: Probe, error: Failure, isWritten: boo
       'backup-protected',
       `allowed, but new files seem to be locked. Keep backups for longer than that lock${stays}`,
     );
-  const rule = label === 'store' ? 'BACKUP_KEEP_LAST' : 'BACKUP_COPY_KEEP_LAST';
-  const message = `${error.message}. To keep all backups instead, set only ${rule}=0${stays}`;
+  const advice =
+    label === 'store'
+      ? `${adviseOnInheritance(probe.config.backup)}set only BACKUP_KEEP_LAST=0`
+      : 'set only BACKUP_COPY_KEEP_LAST=0';
+  const message = `${error.message}. To keep all backups instead, ${advice}${stays}`;
   return label === 'store'
     ? failed(row, error.errorCode, message, EXIT.partial)
     : warned(row, error.errorCode, message);

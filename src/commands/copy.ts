@@ -28,6 +28,7 @@ export const command = defineCommand({
   help: `Copies the backups that are missing from BACKUP_COPY_STORE, newest first, or
 only the named ones, and reads each one back. To resume after an interruption,
 repeat the command. Encrypted backups need no key. No backup is deleted.
+Unlike a run with BACKUP_AGE_RECIPIENTS, it also copies unencrypted backups.
 It copies all cluster IDs in the cluster's directory. With CLUSTER_ID, it copies
 only that one, and exits with 4 if there are others. If nothing is missing, it
 writes and removes a probe file to check that the two stores are distinct.

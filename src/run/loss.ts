@@ -7,6 +7,7 @@ import { listKnownBackups } from '../backup/loss/knowledge.ts';
 import { isRoutine } from '../backup/loss/measure.ts';
 import { writeNodeRecord } from '../backup/loss/records.ts';
 import type { Manifest } from '../backup/manifest.ts';
+import { findEncryptionWarning, findPreviousBackup } from '../backup/unencrypted.ts';
 import { isFailure } from '../errors.ts';
 import type { Connection } from '../etcd/client/connection.ts';
 import { estimateKeysWithoutLease } from '../etcd/cluster/leases.ts';
@@ -79,6 +80,15 @@ export async function assessLosses(
   const newest = hasOtherIds && !config.dryRun ? current.name : undefined;
   recorder?.record({ invocation: { isInKubernetes: config.isInKubernetes, among, newest } });
   if (recorder) reportLosses(recorder, decision, store, second);
+  // Only here are both stores listed before the new backup is published. The first store is empty on a new node, and
+  // after a restore without CLUSTER_NAME.
+  const warning = findEncryptionWarning(
+    config.backup,
+    findPreviousBackup(knowledge.first.listing) ??
+      listKnownBackups(knowledge).find((one) => areRelated(one, current)),
+    findPreviousBackup(knowledge.copy?.listing ?? []),
+  );
+  if (warning) recorder?.warnAndLog(warning.code, warning.message);
   return { knowledge, decision, second };
 }
 

@@ -9,6 +9,7 @@ import type { LossDecision } from '../backup/loss/decide.ts';
 import type { BackupFacts } from '../backup/loss/formats.ts';
 import { selectResources } from '../backup/loss/measure.ts';
 import { findOutdatedInListing, type Outdated } from '../backup/prune.ts';
+import { staysBehind } from '../backup/unencrypted.ts';
 import { validateManifest } from '../backup/validate.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
 import { isFailure } from '../errors.ts';
@@ -238,7 +239,11 @@ export async function previewRetention(
     isDismissed: entry.isDismissed ?? byName.get(entry.name)?.isDismissed,
   }));
   const storedNames = new Set(stored.map(({ name }) => name));
-  const missing = new Set(originals.filter((entry) => isComplete(entry) && !storedNames.has(entry.name)));
+  const missing = new Set(
+    originals.filter(
+      (entry) => isComplete(entry) && !storedNames.has(entry.name) && !staysBehind(entry, config.backup),
+    ),
+  );
   const listing = [...updated, ...missing].filter(({ name }) => name !== own.name);
 
   const outdated = await findOutdatedInListing(

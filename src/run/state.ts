@@ -161,6 +161,8 @@ export interface CopyReport {
   copied: number;
   /** How many backups the second store still lacks. The next run copies them. */
   missing?: number | undefined;
+  /** How many backups are only in the first store because they are not encrypted. They do not count as missing. */
+  unencrypted?: number;
   /** The number of this cluster's backups in the second store. */
   backups?: number | undefined;
   durationMs: number;

@@ -160,7 +160,9 @@ function listDetails(report: Report): string[] {
   const lines = [
     backup &&
       `backup ${backup.node ? `${backup.node}:${backup.hostPath}` : `${backup.store}/${backup.name}`}`,
-    copy?.status === 'done' ? `copy in ${copy.store}` : undefined,
+    copy?.status === 'done'
+      ? `copy in ${copy.store}${copy.unencrypted ? `: ${copy.reason}` : ''}`
+      : undefined,
     leaderTransfer && `${leaderTransfer.to} became the leader, because ${leaderTransfer.reason}`,
     leaderTransfer?.note,
     usage && formatUsageLine(usage),

@@ -19,11 +19,13 @@ import { type BackupKind, classifyBackup, decideRetention } from '../../backup/k
 import type { Manifest } from '../../backup/manifest.ts';
 import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
 import type { Retention } from '../../backup/retention.ts';
+import { staysBehind } from '../../backup/unencrypted.ts';
 import { type OwnRepository, validateBackup, validateInOrder } from '../../backup/validate.ts';
 import type { Config, CopyConfig } from '../../config/config.ts';
 import { type Diagnostic, isBug, toDiagnostic, withCode } from '../../errors.ts';
 import { openStore } from '../../storage/open.ts';
 import { RetainedError } from '../../storage/store.ts';
+import { pluralize } from '../../util/format.ts';
 import { createProgressReporter } from '../../util/progress.ts';
 import type { Run, RunContext } from '../context.ts';
 import { reportLosses, warnOfEndedHolds } from '../loss.ts';
@@ -58,12 +60,13 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
     if (isBug(error)) recorder.recordError(error);
     failure = explainFailure(error, { copy, isLate: timeout.aborted && !context.signal.aborted });
   }
-  const { copied, missing, backups } = progress;
+  const { copied, missing, unencrypted, backups } = progress;
   const store = to.store.location;
   // This run's own backup is the first one.
   const status = copied > 0 ? 'done' : 'failed';
   const older = copied > 1 ? `, and ${copied - 1} that ${copied === 2 ? 'was' : 'were'} missing` : '';
-  const reason = copied > 0 ? `copied and read back${older}` : (failure?.message ?? '');
+  const left = unencrypted ? `; ${pluralize(unencrypted, 'unencrypted backup')} stayed behind` : '';
+  const reason = copied > 0 ? `copied and read back${older}${left}` : (failure?.message ?? '');
   const durationMs = Math.round(performance.now() - began);
   const report: CopyReport = {
     status,
@@ -72,6 +75,7 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
     store,
     copied,
     missing,
+    ...(unencrypted && { unencrypted }),
     backups,
     durationMs,
   };
@@ -94,7 +98,7 @@ interface Task extends Pick<Run, 'config' | 'cluster' | 'log' | 'recorder'> {
   copy: CopyConfig;
 }
 
-type Progress = Pick<CopyReport, 'copied' | 'missing' | 'backups'>;
+type Progress = Pick<CopyReport, 'copied' | 'missing' | 'unencrypted' | 'backups'>;
 
 function explainFailure(error: unknown, { copy, isLate }: { copy: CopyConfig; isLate: boolean }): Diagnostic {
   if (isLate)
@@ -136,8 +140,13 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
   const outdated = await deleteOutdated(task, retention);
   progress.backups = countRemaining(outdated);
 
+  const { copyable = [], behind = [] } = Object.groupBy(originals, (entry) =>
+    staysBehind(entry, config.backup) ? 'behind' : 'copyable',
+  );
+  const copied = new Set(copies.filter(isComplete).map(({ name }) => name));
+  progress.unencrypted = behind.filter(({ name }) => !copied.has(name)).length;
   // A surplus hold that the first store cannot delete would be copied and ended in turns.
-  const current = originals.map((entry) =>
+  const current = copyable.map((entry) =>
     decision.first.surplus.includes(entry.name) ? { ...entry, isBeforeLoss: undefined } : entry,
   );
   const wanted = await findMissing(task, { originals: current, copies }, outdated, retention);
