@@ -2,6 +2,9 @@
 # Runs etcd-upkeep in Docker on a kubeadm control-plane node, with backups in /var/backups/etcd-upkeep.
 # Usage: sh docker-run.sh IMAGE [--dry-run | COMMAND]
 #
+# The chart uses that directory by default. If it is installed, put these arguments before IMAGE, so that a run deletes none
+# of its backups, and encrypts as it does: -e BACKUP_KEEP_LAST=0 -e BACKUP_AGE_RECIPIENTS=age1...
+#
 # It mounts three files instead of their directory, which also contains the CA's private key. They belong to root.
 pki=/etc/kubernetes/pki/etcd
 exec docker run --rm --network host --read-only --cap-drop ALL --user 0 \
