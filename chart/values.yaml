@@ -98,14 +98,15 @@ etcd:
   dialTimeout: 5s
   # -- Timeout of short requests
   commandTimeout: 10s
-  # -- Overrides the reported quota. Example: `8Gi`. If empty, a run uses the quota that each member reports.
+  # -- Overrides the reported quota. Example: `8Gi`. If empty, a run uses the quota that each member reports. Change it
+  # together with etcd's quota.
   quotaBytes: ""
   # -- Make `quotaBytes` a fallback. It then applies only to members that do not report their quota.
   preferReportedQuota: false
   # -- Maximum member count. The chart uses it to calculate `activeDeadlineSeconds`.
   members: 5
-  # -- etcd's data directory on the node. If set, runs check its free space. On kubeadm, it is `/var/lib/etcd`. The mount is
-  # read-only, but the directory contains every Secret of the cluster. Only root can read it.
+  # -- etcd's data directory on the node. If set, a run checks the free space on its own node. On kubeadm, it is `/var/lib/etcd`.
+  # The mount is read-only, but the directory contains every Secret of the cluster. Only root can read it.
   dataDir: ""
   tls:
     # -- Use TLS certificates

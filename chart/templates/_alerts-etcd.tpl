@@ -19,7 +19,8 @@
           The database file of {{ $member }} uses {{ "{{ $value | humanizePercentage }}" }} of its quota
         description: >-
           At 100%, etcd rejects all writes. Start a run manually to compact and defragment. If that frees too little
-          space, delete objects that you do not need, or raise --quota-backend-bytes.
+          space, delete objects that you do not need, or raise --quota-backend-bytes on every member (with kubeadm, also in
+          the ConfigMap kubeadm-config).
     {{- end }}
     {{- end }}
     - alert: EtcdFragmentation

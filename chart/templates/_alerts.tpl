@@ -117,7 +117,8 @@
         summary: >-
           The client certificate of etcd-upkeep for {{ $cluster }} expires at {{ "{{ $value | humanizeTimestamp }}" }}
         description: >-
-          Once it expires, etcd rejects the connection and backups stop. Renew the certificate, then start a run manually.
+          Once it expires, etcd rejects the connection and backups stop. With kubeadm, the certificates of etcd and the API
+          server usually expire on the same day, so renew all of them on each control-plane node. Then start a run manually.
     {{- if .Values.backup.schedule }}
     {{- /* These share no series with the alerts on runs, so that neither hides a failure of the other. */}}
     {{- $minutes := include "etcd-upkeep.noBackupMinutes" . | int64 }}

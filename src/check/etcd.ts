@@ -1,6 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, type ConnectionOptions } from 'node:tls';
+import { RENEW } from '../config/certificates.ts';
 import type { Config } from '../config/config.ts';
 import { type Diagnostic, EXIT, Failure, formatError, listMessages, toExitCode } from '../errors.ts';
 import { readLocalRange } from '../etcd/client/keys.ts';
@@ -15,7 +16,7 @@ import { describeComparison } from '../run/plan/health.ts';
 import { describePause } from '../run/plan/pause.ts';
 import { createPlan } from '../run/plan/plan.ts';
 import { predictRun } from '../run/plan/predict.ts';
-import { findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
+import { adviseOnQuota, findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
 import { readCluster } from '../run/steps/inspect.ts';
 import { DAY_MS } from '../util/async.ts';
 import { LOCK_KEY } from '../util/etcd-keys.ts';
@@ -152,7 +153,7 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
     ];
   if (fullest === undefined) return [skipped('quota', usage)];
   if (fullest.usage < config.defrag.quotaUsage) return [passed('quota', usage)];
-  const advice = 'Start a run to free space, or raise --quota-backend-bytes';
+  const advice = `Start a run to free space, or ${adviseOnQuota(config)}`;
   return [warned('quota', 'quota-nearly-full', `${usage}. ${advice}`)];
 }
 
@@ -216,7 +217,7 @@ async function checkServerCertificate(
     const expiresSoon = end.getTime() - new Date().getTime() < WARNING_MS;
     return [
       expiresSoon
-        ? warned(row, 'certificate-expiring', `${describeExpiry(end)}; renew it`)
+        ? warned(row, 'certificate-expiring', `${describeExpiry(end)}; ${RENEW}`)
         : passed(row, describeExpiry(end)),
     ];
   } catch (error) {

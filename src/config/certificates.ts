@@ -5,6 +5,10 @@ import type { EnvironmentReader } from './environment.ts';
 /** How many days before the expiry a warning is given. Long enough to renew a certificate. */
 const WARNING_DAYS = 14;
 
+/** kubeadm issues a node's certificates together. Renewing only one of them would hide that the others expire too. */
+export const RENEW =
+  'renew it (with kubeadm, renew all on each node: see docs/operations.md#renew-certificates)';
+
 /**
  * Warns if none of the certificates in this variable's file is valid, or not for long. It is not an error, because the server
  * decides by its own clock.
@@ -30,7 +34,9 @@ export function warnAboutValidity(
   // A file may hold an old CA and its successor.
   const end = Math.max(...certificates.map(({ validToDate }) => validToDate.getTime()));
   if (end - now > WARNING_DAYS * DAY_MS) return;
-  warn(`${end < now ? 'expired' : 'expires'} on ${formatMinute(end)}; renew it`);
+  warn(
+    `${end < now ? 'expired' : 'expires'} on ${formatMinute(end)}; ${variable === 'ETCDCTL_CERT' ? RENEW : 'renew it'}`,
+  );
 }
 
 /** When the first certificate of a valid PEM file expires. */

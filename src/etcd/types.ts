@@ -68,6 +68,10 @@ export interface Alarm {
 /** etcd's default quota. */
 export const DEFAULT_QUOTA_BYTES = 2 * 2 ** 30;
 
+/** kubeadm upgrade writes etcd's manifest again from that ConfigMap. A member that loses its larger quota raises NOSPACE. */
+export const RAISE_QUOTA =
+  'raise --quota-backend-bytes on every member (with kubeadm, also in the ConfigMap kubeadm-config)';
+
 /**
  * A member's quota. If it cannot be read, etcd's default is assumed. Only `ignoresMaxPause` and `isQuotaAtRisk` decide by
  * the assumed size, because postponed maintenance could let etcd fill up. No metric or forecast uses it.

@@ -3,6 +3,7 @@ import type { Config, Configuration } from '../config/config.ts';
 import { ConfigurationError } from '../config/environment.ts';
 import { type Diagnostic, EXIT, formatError, toDiagnostic, toExitCode, withCode } from '../errors.ts';
 import type { RoleLock } from '../etcd/lock/role-lock.ts';
+import { RAISE_QUOTA } from '../etcd/types.ts';
 import type { Logger } from '../log.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
@@ -48,8 +49,7 @@ interface CheckOptions {
   mayRunAtNoSpace: boolean;
 }
 
-const MAKE_ROOM =
-  'Delete what is not needed, or raise --quota-backend-bytes. After a new backup, etcd-upkeep usage shows what uses the space.';
+const MAKE_ROOM = `Delete what is not needed, or ${RAISE_QUOTA}. After a new backup, etcd-upkeep usage shows what uses the space.`;
 
 const FIND_CAUSE = 'See whether live data or history has filled it with etcd-upkeep usage.';
 
@@ -184,8 +184,7 @@ async function actAtNoSpace(
     logFinding('info', 'another run is at work', result.reason);
     return QUIET;
   }
-  const advice =
-    "That run's report says what to do: usually, delete what is not needed, or raise --quota-backend-bytes";
+  const advice = `That run's report says what to do: usually, delete what is not needed, or ${RAISE_QUOTA}`;
   logFinding('warn', 'etcd is full, and another run would not help', `${result.reason}. ${advice}`);
   const problem = withCode(
     'etcd-still-full',

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { formatWarning } from '../../errors.ts';
 import { type AdminClient, LONG_CALL_TIMEOUT_MS, type MemberState } from '../../etcd/admin.ts';
 import { AUTH_DISABLED_WARNING, toEtcdError } from '../../etcd/errors.ts';
+import { RAISE_QUOTA } from '../../etcd/types.ts';
 import { pause, poll } from '../../util/async.ts';
 import { readMemberData } from '../data/member-data.ts';
 import { DATA } from '../data/swap.ts';
@@ -60,7 +61,7 @@ export async function verifyMember(target: Target, journal: Journal): Promise<vo
       const { code, message } = toEtcdError(error);
       if (code === 'no-space')
         throw verifyError(
-          'etcd refuses writes, because the data fills its quota even after a defragmentation. Raise --quota-backend-bytes',
+          `etcd refuses writes, because the data fills its quota even after a defragmentation: ${RAISE_QUOTA}`,
         );
       if (code !== 'access' && attempt < ATTEMPTS) await pause(1000, signal);
       else if (code === 'access' || code === 'unreachable')

@@ -6,7 +6,7 @@ import { META_PAGES_BYTES, NotADatabase } from '../../bolt/file/layout.ts';
 import { formatError, formatWarning, withCode } from '../../errors.ts';
 import { type ClusterMember, type MemberState, parseAlarm } from '../../etcd/admin.ts';
 import { Message } from '../../etcd/grpc/message.ts';
-import type { Alarm } from '../../etcd/types.ts';
+import { type Alarm, RAISE_QUOTA } from '../../etcd/types.ts';
 import { exists } from '../../util/fs.ts';
 import { compareNames, parseMembers } from '../plan/members.ts';
 import { type RaftSnapshot, readWal, type Wal, type WalIdentity } from './wal.ts';
@@ -116,9 +116,7 @@ export async function warnOfAlarms(snapshot: string, note: (text: string) => voi
   await using database = await openDatabase(snapshot);
   const names = new Set((await readStoredAlarms(database)).map(({ type }) => type));
   if (names.size === 0) return;
-  const quota = names.has('NOSPACE')
-    ? '. If NOSPACE returns, compact and defragment, or raise --quota-backend-bytes'
-    : '';
+  const quota = names.has('NOSPACE') ? `. If NOSPACE returns, compact and defragment, or ${RAISE_QUOTA}` : '';
   const message =
     `the snapshot has the alarm ${[...names].join(' and ')}, so the restored etcd refuses writes. ` +
     `After it starts, run: etcdctl alarm disarm${quota}`;

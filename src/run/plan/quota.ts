@@ -8,6 +8,7 @@ import {
   type Member,
   type MemberStatus,
   type Quota,
+  RAISE_QUOTA,
 } from '../../etcd/types.ts';
 import { formatMebibytes, formatPercent } from '../../util/format.ts';
 import { type Decision, type Policy, proceed, refuse, refuseUnhealthy, skip } from './decision.ts';
@@ -54,6 +55,8 @@ export function listQuotaWarnings(cluster: ClusterStatus, setting: QuotaSetting)
       `learner ${formatQuotaUsage(full)}, and at 100 % its NOSPACE alarm blocks all writes. ${adviseOnLearner(full.member)}`,
     ),
   );
+  const conflict = describeQuotaConflict(cluster.members, cluster, setting);
+  if (conflict !== undefined) return [...learners, withCode('config-suspicious', conflict)];
   if (assumed.length === 0) return learners;
   return [
     ...learners,
@@ -65,6 +68,35 @@ export function listQuotaWarnings(cluster: ClusterStatus, setting: QuotaSetting)
     ),
   ];
 }
+
+const QUOTA_SETTING = 'QUOTA_BYTES (etcd.quotaBytes in the chart)';
+
+/** Says what to do if one of these members reports another quota than the setting, for example after the quota was raised. */
+export function describeQuotaConflict(
+  members: readonly Member[],
+  { quotas }: Quotas,
+  { quotaBytes }: QuotaSetting,
+): string | undefined {
+  if (quotaBytes === undefined) return undefined;
+  const reports = members.flatMap((member) => {
+    const quota = quotas[member.id];
+    if (quota?.kind === 'none') return `${formatMember(member)} has no quota`;
+    return quota?.kind === 'known' && quota.bytes !== quotaBytes
+      ? `${formatMember(member)} reports ${quota.bytes}`
+      : [];
+  });
+  if (reports.length === 0) return undefined;
+  return (
+    `${QUOTA_SETTING} sets the quota to ${quotaBytes} bytes, but ${reports.join(', ')}. ` +
+    "Set QUOTA_BYTES to an empty value, or to etcd's quota"
+  );
+}
+
+/** The advice to raise etcd's quota. Runs do not see the new one while a setting replaces it. */
+export const adviseOnQuota = ({ quotaBytes, etcd }: Pick<Config, 'quotaBytes' | 'etcd'>): string =>
+  (quotaBytes ?? etcd.quotaFallbackBytes) === undefined
+    ? RAISE_QUOTA
+    : `${RAISE_QUOTA} and ${QUOTA_SETTING} with it`;
 
 /** The learners whose file takes at least this part of their quota. */
 const findFullLearners = (cluster: ClusterStatus, setting: QuotaSetting, minUsage: number): FullestMember[] =>

@@ -14,7 +14,7 @@ import type { Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
 import { findDiskProblem } from '../plan/defragment.ts';
 import { filterAlarms } from '../plan/health.ts';
-import { computeExcessBytes, MAX_USAGE_TO_DISARM } from '../plan/quota.ts';
+import { adviseOnQuota, computeExcessBytes, MAX_USAGE_TO_DISARM } from '../plan/quota.ts';
 
 /** Limits the rounds of deletion. Each round deletes the excess that the previous one left. */
 const MAX_ROUNDS = 10;
@@ -102,7 +102,7 @@ function findObstacle(
   if (blocker !== undefined) return `NOSPACE would stay, because ${blocker}`;
   if (usage === undefined)
     return config.backup.checkStructure
-      ? 'the backup could not measure their size. Delete objects yourself, or raise --quota-backend-bytes'
+      ? `the backup could not measure their size. Delete objects yourself, or ${adviseOnQuota(config)}`
       : 'their size is unknown, because BACKUP_CHECK_STRUCTURE is false. Set it to true';
   const { keys, liveBytes } = sumExpendable(usage, config.guard.expendable);
   const available = liveBytes + keys * MIN_KEY_BYTES;

@@ -15,7 +15,9 @@ import { type Decision, skip } from '../plan/decision.ts';
 import { filterAlarms } from '../plan/health.ts';
 import {
   adviseOnLearner,
+  adviseOnQuota,
   decideDisarm,
+  describeQuotaConflict,
   findFullestMember,
   formatQuotaUsage,
   getQuota,
@@ -71,11 +73,16 @@ function refuseWhileFull(now: ClusterStatus, { cluster, config }: Run, guarantee
     if (before !== undefined && status.dbSize > 2 * before.dbSize) advice = WRITTEN_MEANWHILE;
     if (!isTooFullToDisarm(status.dbSizeInUse, quota))
       advice = `A defragmentation frees ${formatMebibytes(free)}: see why the defragment step did not`;
+    advice += `. The file has to shrink by ${formatMebibytes(excess)}, to below 90 % of the quota`;
+    const conflict = describeQuotaConflict([member], now, config);
+    // Only the setting is in the way, so nothing has to be deleted or raised.
+    if (conflict && !isTooFullToDisarm(status.dbSize, now.quotas[member.id] ?? quota))
+      advice = `${conflict}. ${adviseOnHistory(config, guarantee, excess) ?? 'Then run again'}`;
     throw new Failure(
       'refused',
       'etcd-still-full',
       `NOSPACE was not disarmed: the database of ${formatMember(member)} still uses ${status.dbSize} of ${quota.bytes} bytes. The ` +
-        `cluster refuses writes. ${advice}. The file has to shrink by ${formatMebibytes(excess)}, to below 90 % of the quota`,
+        `cluster refuses writes. ${advice}`,
     );
   }
 }
@@ -86,17 +93,30 @@ const WRITTEN_MEANWHILE = 'Most of it was written during this run: run again';
  * What frees space, by what this run's backup was seen to hold.
  * @param excess the bytes by which the file has to shrink
  */
-function adviseOnSpace({ compaction }: Run['config'], guarantee: BackupGuarantee, excess = Infinity): string {
-  const usage = guarantee.kind === 'verified' ? guarantee.manifest.usage : undefined;
-  if (usage !== undefined && isMostlyLeases(usage))
-    return `It has ${usage.leases?.count} leases: ${LEASES_ADVICE}`;
-  const values = usage?.total;
-  if (values === undefined)
-    return 'Run again to free its history, delete what is not needed, or raise --quota-backend-bytes';
+function adviseOnSpace(config: Run['config'], guarantee: BackupGuarantee, excess = Infinity): string {
+  const usage = getUsage(guarantee);
+  if (usage === undefined)
+    return `Run again to free its history, delete what is not needed, or ${adviseOnQuota(config)}`;
+  if (isMostlyLeases(usage)) return `It has ${usage.leases?.count} leases: ${LEASES_ADVICE}`;
+  return (
+    adviseOnHistory(config, guarantee, excess) ?? `Delete what is not needed, or ${adviseOnQuota(config)}`
+  );
+}
+
+const getUsage = (guarantee: BackupGuarantee) =>
+  guarantee.kind === 'verified' ? guarantee.manifest.usage : undefined;
+
+/** Undefined unless history is what fills the database. */
+function adviseOnHistory(
+  { compaction }: Run['config'],
+  guarantee: BackupGuarantee,
+  excess: number,
+): string | undefined {
+  const values = getUsage(guarantee)?.total;
+  if (values === undefined) return undefined;
   // Unless a setting keeps it, the history in the backup has been compacted since.
   const isKept = !compaction.enabled || !compaction.shortenWhenFull;
-  if (values.historyBytes <= values.liveBytes && !(isKept && values.historyBytes > excess))
-    return 'Delete what is not needed, or raise --quota-backend-bytes';
+  if (values.historyBytes <= values.liveBytes && !(isKept && values.historyBytes > excess)) return undefined;
   const history = `${formatMebibytes(values.historyBytes)} of ${formatMebibytes(getTotalBytes(values))} in values`;
   const shorten = compaction.shortenWhenFull ? '' : ' or set COMPACTION_SHORTEN_WHEN_FULL=true';
   const remedy = compaction.enabled ? `lower COMPACTION_RETENTION${shorten}` : 'set COMPACTION_ENABLED=true';

@@ -44,6 +44,8 @@ export interface StartOptions {
   version?: EtcdVersion;
   /** If false, returns as soon as the process runs. For a member that cannot become healthy. */
   wait?: boolean;
+  /** More flags for this start. Of a repeated flag, etcd takes the last. */
+  extraArgs?: string[];
 }
 
 export interface Member extends Omit<MemberSpec, 'flags' | 'etcdctl' | 'access'> {
@@ -81,7 +83,10 @@ export function createMember(spec: MemberSpec): Member {
     const binary = await (failUrl === undefined ? etcdBinary(version) : failingEtcd());
     const env = plainEnv(failUrl === undefined ? {} : { GOFAIL_HTTP: new URL(failUrl).host });
     const logFile = openSync(spec.logFile, 'a');
-    child = spawn(binary, spec.flags(version), { stdio: ['ignore', logFile, logFile], env });
+    child = spawn(binary, [...spec.flags(version), ...(options.extraArgs ?? [])], {
+      stdio: ['ignore', logFile, logFile],
+      env,
+    });
     closeSync(logFile);
     guardProcess(child);
     if (options.wait ?? true) await waitHealthy();
