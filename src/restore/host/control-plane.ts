@@ -6,7 +6,7 @@ import type { Target } from '../target.ts';
 import { exists } from '../../util/fs.ts';
 import { removeContainers } from './containers.ts';
 import type { ControlPlane } from './find-control-plane.ts';
-import { checkApiServerHealth, checkEtcdHealth, type Health } from './health.ts';
+import { checkEtcdHealth, type Health, watchApiServer } from './health.ts';
 import { findFatalLine, locateLog } from './logs.ts';
 import type { Node } from './paths.ts';
 import { findLockHolder, isBoundTo, listListeners, type SocketAddress } from './processes.ts';
@@ -225,7 +225,7 @@ export async function startApiServer(target: Target, advice = RETRY_ADVICE): Pro
   const server = pods.get('kube-apiserver');
   if (server === undefined) return;
   await moveBack(node, server.file);
-  await waitFor(target, 'kube-apiserver', advice, () => checkApiServerHealth(server, signal));
+  await waitFor(target, 'kube-apiserver', advice, watchApiServer(server, signal));
 }
 
 /** Starts the static pods of the control plane that are still stopped, and does not wait for them. */

@@ -126,13 +126,27 @@ export function getApiServerUrl(pod: StaticPod): string {
   return `https://${toConnectHost(host)}:${port}`;
 }
 
-/** Checks whether this node's API server is ready. One that refuses anonymous requests counts as ready. */
-export async function checkApiServerHealth(pod: StaticPod, signal: AbortSignal): Promise<Health> {
-  // Like kubelet's probe, this does not verify the certificate: kubeadm does not issue it for the loopback address.
-  const { status, text } = await probeEndpoint(
-    `${getApiServerUrl(pod)}/readyz`,
-    { rejectUnauthorized: false },
-    signal,
-  );
-  return { isHealthy: [200, 401, 403].includes(status), detail: text };
+/** A starting API server answers 403 until it has read its RBAC rules, which usually takes under a second. */
+const FORBIDDEN_MS = 15_000;
+
+/**
+ * Watches this node's API server. One that refuses anonymous requests counts as ready, because its state cannot be read.
+ * @returns a function to poll
+ */
+export function watchApiServer(pod: StaticPod, signal: AbortSignal): () => Promise<Health> {
+  const url = `${getApiServerUrl(pod)}/readyz`;
+  let forbiddenSince: number | undefined;
+  return async () => {
+    // Like kubelet's probe, this does not verify the certificate: kubeadm does not issue it for the loopback address.
+    const { status, text } = await probeEndpoint(url, { rejectUnauthorized: false }, signal);
+    const now = performance.now();
+    forbiddenSince = status === 403 ? (forbiddenSince ?? now) : undefined;
+    const isForbidden = now - (forbiddenSince ?? now) >= FORBIDDEN_MS;
+    // The response has a line for each of about 40 checks.
+    const failed = text.match(/^\[-].*/gm)?.join(', ') ?? text;
+    return {
+      isHealthy: status === 200 || status === 401 || isForbidden,
+      detail: status === 0 ? text : `/readyz answers ${status}: ${failed}`,
+    };
+  };
 }

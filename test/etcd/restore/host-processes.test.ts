@@ -7,7 +7,7 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { findControlPlane } from '../../../src/restore/host/find-control-plane.ts';
-import { checkApiServerHealth, checkEtcdHealth } from '../../../src/restore/host/health.ts';
+import { checkEtcdHealth, watchApiServer } from '../../../src/restore/host/health.ts';
 import { isInUse } from '../../../src/restore/cluster/verify.ts';
 import { findLockHolder } from '../../../src/restore/host/processes.ts';
 import { findRunningComponents } from '../../../src/restore/host/control-plane.ts';
@@ -136,7 +136,7 @@ test('etcd and the API server are probed over IPv6, and an etcd on other data th
     '::1',
     createHttpsServer(tls, (_, response) => response.end('ok')),
   );
-  assert.ok((await checkApiServerHealth(pods.get('kube-apiserver') ?? assert.fail(), signal)).isHealthy);
+  assert.ok((await watchApiServer(pods.get('kube-apiserver') ?? assert.fail(), signal)()).isHealthy);
 
   await findControlPlane(node);
   await writeHostFiles(node.root, { '/etc/etcd/config': formatConfig(() => '/elsewhere') });

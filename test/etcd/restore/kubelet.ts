@@ -15,6 +15,9 @@ const POLL_MS = 50;
 /** Keeps an etcd that crashes at its start from using a whole CPU. */
 const BACKOFF_MS = 1000;
 
+type Respond = () => [status: number, body: string];
+const READY: Respond = () => [200, 'ok'];
+
 /** What runs for a manifest. */
 interface Pod {
   runs(): boolean;
@@ -35,6 +38,7 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
   let isActive = false;
   let syncing = Promise.resolve();
   let nextStart = 0;
+  let respond = READY;
   const running = (): string[] => [...pods].flatMap(([name, pod]) => (pod.runs() ? [name] : [])).toSorted();
 
   async function start(name: string): Promise<void> {
@@ -42,7 +46,7 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
     const [, ...args]: string[] = manifest.spec.containers[0].command;
     const own = args.map((arg) => arg.replace(/=(\/(?:var|etc)\/)/, `=${root}$1`));
     if (name !== 'etcd') {
-      pods.set(name, await startServer(own));
+      pods.set(name, await startServer(own, () => respond()));
       return;
     }
     if (performance.now() < nextStart) return;
@@ -89,6 +93,10 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
     untilRunning,
     /** Ends one, as for a probe that failed, and starts it again. */
     endPod: async (name: string): Promise<void> => pods.get(name)?.end(),
+    /** Sets the responses of the API server. */
+    answerReadyz: (answer: Respond): void => {
+      respond = answer;
+    },
     /** Suspends etcd, or lets it continue. */
     signalEtcd: (signal: 'SIGSTOP' | 'SIGCONT'): void => pods.get('etcd')?.kill?.(signal),
     /** Ends all that runs, and does not look at the manifests until `resume`. */
@@ -119,14 +127,17 @@ function startProcess([program = '', ...args]: string[], logFile: string): Pod {
   };
 }
 
-async function startServer(args: string[]): Promise<Pod> {
+async function startServer(args: string[], respond: Respond): Promise<Pod> {
   const flag = (name: string): string =>
     args.find((arg) => arg.startsWith(`--${name}=`))?.slice(name.length + 3) ?? '';
   const tls = {
     cert: await readFile(flag('tls-cert-file')),
     key: await readFile(flag('tls-private-key-file')),
   };
-  const server = createServer(tls, (_, response) => response.end('ok'));
+  const server = createServer(tls, (_, response) => {
+    const [status, body] = respond();
+    response.writeHead(status).end(body);
+  });
   server.listen(Number(flag('secure-port')), '127.0.0.1');
   await once(server, 'listening');
   return {

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { startFakeCluster } from './fake-node.ts';
+import {
+  assertOneCluster,
+  assertRunsOn,
+  FORCE,
+  KEY,
+  loseDisk,
+  restoreOn,
+  restorePaused,
+  startSavedNode,
+} from './operator.ts';
+
+// The responses of a starting API server. kubeadm-advice.long.test.ts has real ones, and one that never becomes ready.
+
+const FAILED = '[+]ping ok\n[-]informer-sync failed: reason withheld\nreadyz check failed';
+
+/** Answers with each status for that many requests, and then with `last`. `rest` has the statuses that were not requested. */
+function answerInOrder(steps: [status: number, count: number][], last: number) {
+  const rest = steps.flatMap(([status, count]) => Array.from({ length: count }, () => status));
+  let requests = 0;
+  return {
+    rest,
+    countRequests: () => requests,
+    answer: (): [number, string] => {
+      requests += 1;
+      return [rest.shift() ?? last, FAILED];
+    },
+  };
+}
+
+test('a restore waits through 403 and 500, and reports the failed check meanwhile', async () => {
+  await using node = await startSavedNode();
+  // A request every 250 ms at most, so the first reminder comes during the 500s.
+  const server = answerInOrder(
+    [
+      [403, 2],
+      [500, 44],
+      [403, 2],
+    ],
+    200,
+  );
+  node.answerReadyz(server.answer);
+  const output = await restoreOn(node, node.file, ...FORCE);
+  assert.deepEqual(server.rest, []);
+  assertMentions(output, '500', 'informer-sync');
+  assert.doesNotMatch(output, /ping ok/);
+  await assertRunsOn(node, 'then');
+});
+
+test('a join waits through 403 and 500', async () => {
+  await using cluster = await startFakeCluster(3);
+  await cluster.node(0).etcdctl('put', KEY, 'now');
+  await loseDisk(cluster.node(2));
+  await cluster.node(0).untilHealthy();
+  const server = answerInOrder(
+    [
+      [403, 2],
+      [500, 4],
+    ],
+    200,
+  );
+  cluster.node(2).answerReadyz(server.answer);
+  await restorePaused(cluster.node(2), '--join', '--yes');
+  assert.deepEqual(server.rest, []);
+  await assertOneCluster(cluster.nodes, 'now');
+});
+
+for (const status of [401, 403])
+  test(`a restore succeeds if the API server always answers ${status}`, async () => {
+    await using node = await startSavedNode();
+    const server = answerInOrder([], status);
+    node.answerReadyz(server.answer);
+    await restoreOn(node, node.file, ...FORCE);
+    assert.equal(server.countRequests() === 1, status === 401);
+    await assertRunsOn(node, 'then');
+  });
