@@ -86,3 +86,22 @@ for (const provider of ['aescbc', 'aesgcm', 'secretbox']) {
     assertMentions((await plan(file, 5)).stderr, `${provider}:key1`, '[restore-keys-missing]');
   });
 }
+
+test('the plan warns of a missing key of ConfigMaps, until the key is added or the objects are gone', async () => {
+  const keys = buildEncryptionConfig('aesgcm').replace('"secrets"', '"configmaps"');
+  await onNode('keys', keys);
+  const path = join(node.root, 'etc/kubernetes/keys');
+  await using api = await startApiServer({ etcd, extraArgs: [`--encryption-provider-config=${path}`] });
+  await api.kubectl('create', 'configmap', 'settings');
+  const file = await snapshot('configmaps.db');
+  await etcd.etcdctl('del', '--prefix', '/registry/configmaps/');
+  const withoutObjects = await snapshot('deleted.db');
+
+  for (const other of [buildEncryptionConfig('aescbc'), keys.replace('"configmaps"', '"secrets"')]) {
+    await onNode('keys', other);
+    assertMentions((await plan(file, 2)).stdout, 'configmaps (aesgcm:key1)');
+    assert.doesNotMatch((await plan(withoutObjects, 2)).stdout, /aesgcm/);
+  }
+  await onNode('keys', keys);
+  assert.doesNotMatch((await plan(file, 2)).stdout, /aesgcm/);
+});

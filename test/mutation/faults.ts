@@ -355,7 +355,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'restore-accepts-wrong-encryption-key',
     file: 'src/restore/plan/encryption-keys.ts',
-    find: 'canDecrypt(secret, value) !== false',
+    find: 'canDecrypt(secret, one) !== false',
     replace: 'true',
     tests: ['test/unit/restore/plan.test.ts'],
   },

@@ -25,6 +25,8 @@ export interface RestorePlan {
   compared: Compared;
   /** Why the backup could not be compared with the current data. */
   notCompared?: string;
+  /** Which resources the API server has no encryption key for. */
+  keyWarning?: string;
   /** Secrets with tokens that the API server will refuse. */
   foreignTokens: string[];
   /** When the first certificate of the control plane expires. */
@@ -61,7 +63,7 @@ export function refuseOldEtcd(name: string, version: string | undefined, local: 
   if (local === undefined || major === undefined || isAtLeast(local, Number(major), Number(minor))) return;
   throw refusalError(
     'restore-version-mismatch',
-    `etcd on this node is ${local}, and ${name} was taken from ${version}: an older etcd does not start on newer ` +
+    `etcd on this node is ${local}, and ${name} is from a cluster of version ${major}.${minor}: an older etcd does not start on newer ` +
       `data. Nothing was changed. Upgrade it to ${major}.${minor}, and run the same command again`,
   );
 }

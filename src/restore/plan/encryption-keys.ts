@@ -3,7 +3,7 @@ import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
 import { parse } from 'yaml';
 import { detectEncryption } from '../../kubernetes/encryption.ts';
 import { getAt, getList, getString } from '../../util/json.ts';
-import type { EncryptedSecrets, EncryptedValue } from '../preflight/compare.ts';
+import type { EncryptedValue } from '../preflight/encrypted-values.ts';
 import { refusalError } from './errors.ts';
 
 const GCM_NONCE_BYTES = 12;
@@ -55,37 +55,79 @@ function decryptGcm(secret: Buffer, bytes: Buffer, path: string): Buffer {
   return Buffer.concat([cipher.update(bytes.subarray(GCM_NONCE_BYTES, -GCM_TAG_BYTES)), cipher.final()]);
 }
 
+const ADD_KEY =
+  'Add the key from the time of the backup to the encryption configuration on every control-plane node';
+
 /**
- * Checks that the API server has each key that the backup's Secrets are encrypted with, by decrypting one Secret per key.
+ * Checks that the API server has each key that the backup's objects are encrypted with, by decrypting one value per resource
+ * and key.
  * @param config the content of its --encryption-provider-config, which is at `path`
- * @throws Failure `refused` if a key is missing, or has another secret
+ * @returns a warning if objects cannot be read. They may be unused, so that is no reason to refuse
+ * @throws Failure `refused` if a key of Secrets is missing, or has another secret
  */
-export function refuseMissingKeys(used: EncryptedSecrets, path: string | undefined, config: string): void {
-  const known = parseKeys(config);
-  const missing = [...used].flatMap(([name, value]) =>
-    known.get(name)?.some((secret) => canDecrypt(secret, value) !== false) ? [] : [name],
-  );
-  if (missing.length === 0) return;
-  throw refusalError(
-    'restore-keys-missing',
-    `the backup has Secrets that are encrypted with the key ${missing.join(', ')}, which ` +
-      `${path ?? 'the API server, without --encryption-provider-config,'} does not have, or has with a different secret: no Secret ` +
-      'could be read. Nothing was changed. Add the key from the time of the backup to the file, and run the same command again',
+export function checkEncryptionKeys(
+  used: readonly EncryptedValue[],
+  path: string | undefined,
+  config: string,
+): string | undefined {
+  const keys = parseKeys(config);
+  const findKeys = (one: EncryptedValue): Key[] =>
+    keys.filter(({ name, secret }) => name === one.keyName && canDecrypt(secret, one) !== false);
+  const file = path ?? 'the API server, without --encryption-provider-config,';
+
+  const missing = used.filter((one) => one.resource === 'secrets' && findKeys(one).length === 0);
+  if (missing.length > 0)
+    throw refusalError(
+      'restore-keys-missing',
+      `the backup has Secrets that are encrypted with the key ${missing.map(({ keyName }) => keyName).join(', ')}, which ${file} ` +
+        `does not have, or has with a different secret: no Secret could be read. Nothing was changed. ${ADD_KEY}, and run the same command again`,
+    );
+
+  const unreadable = used
+    .filter((one) => !findKeys(one).some(({ resources }) => resources.some((name) => covers(name, one))))
+    .map(({ resource, keyName }) => `${resource} (${keyName})`);
+  if (unreadable.length === 0) return undefined;
+  return (
+    `Warning: the API server cannot read these resources of the backup, and may not become ready, because ${file} lacks their ` +
+    `keys: ${unreadable.join(', ')}. ${ADD_KEY}, before its API server starts.`
   );
 }
 
-/** Returns all secrets for each `provider:name`: entries for other resources can have keys of the same name. */
-function parseKeys(text: string): Map<string, Buffer[]> {
-  const keys = new Map<string, Buffer[]>();
-  const add = (name: string, secret: string): void => {
-    keys.set(name, [...(keys.get(name) ?? []), Buffer.from(secret, 'base64')]);
-  };
-  for (const resource of getList(parse(text, { merge: true, logLevel: 'error' }), 'resources'))
-    for (const provider of getList(resource, 'providers')) {
-      for (const kind of DECRYPTERS.keys())
-        for (const key of getList(provider, kind, 'keys'))
-          add(`${kind}:${getString(key, 'name')}`, getString(key, 'secret'));
-      if (getAt(provider, 'kms') !== undefined) add(`kms:${getString(provider, 'kms', 'name')}`, '');
-    }
-  return keys;
+/** Whether a name in `resources` can mean the value's resource. etcd's keys lack the group of built-in resources, so it is ignored. */
+const covers = (name: string, { resource }: EncryptedValue): boolean =>
+  ['*', resource.split('.')[0]].includes(name.split('.')[0]);
+
+interface Key {
+  /** `provider:name`. Entries for other resources can have keys of the same name. */
+  name: string;
+  secret: Buffer;
+  resources: string[];
+}
+
+function parseKeys(text: string): Key[] {
+  return getList(tryParseYaml(text), 'resources').flatMap((entry) => {
+    const resources = getList(entry, 'resources').map(String);
+    const toKey = (name: string, secret = ''): Key => ({
+      name,
+      secret: Buffer.from(secret, 'base64'),
+      resources,
+    });
+    return getList(entry, 'providers').flatMap((provider) => [
+      ...[...DECRYPTERS.keys()].flatMap((kind) =>
+        getList(provider, kind, 'keys').map((key) =>
+          toKey(`${kind}:${getString(key, 'name')}`, getString(key, 'secret')),
+        ),
+      ),
+      ...(getAt(provider, 'kms') === undefined ? [] : [toKey(`kms:${getString(provider, 'kms', 'name')}`)]),
+    ]);
+  });
+}
+
+/** A file that is not YAML has no keys. The parser's error is dropped, because it quotes the line. */
+function tryParseYaml(text: string): unknown {
+  try {
+    return parse(text, { merge: true, logLevel: 'error' });
+  } catch {
+    return undefined;
+  }
 }

@@ -83,6 +83,7 @@ export function describeBackupPlan(
       `Nothing can be created until these webhooks from the backup respond: ${shorten(compared.requiredWebhooks)}`,
     foreignTokens.length > 0 &&
       `Secrets with tokens that the API server will refuse, because it has a different service account key (sa.pub): ${shorten(foreignTokens)}`,
+    plan.keyWarning,
     plan.lostData &&
       `etcd on this node lost its data, and started a new cluster. ${adviseOnDataDir(target.member.dataDir)}`,
     ...plan.files.map(({ path }) => `${path} will be created from the backup.`),
@@ -221,6 +222,11 @@ const shorten = (names: readonly string[]): string =>
     ? names.join(', ')
     : `${names.slice(0, MAX_NAMED).join(', ')} and ${formatCount(names.length - MAX_NAMED)} more`;
 
+/** A run with the backup's settings could delete backups, stop encrypting, or use an old store. */
+export const REAPPLY_RELEASE =
+  "If you have changed etcd-upkeep's Helm values or Secrets since the backup, apply them again now: the restore has reverted " +
+  'them, and the CronJobs can start a run with the old ones.';
+
 /** The steps that are left to the operator after a new cluster has started. */
 export function listNextSteps(
   { member, pods, k3s }: Target,
@@ -255,6 +261,7 @@ export function listNextSteps(
     oldVolumes && `These volumes are listed again, but their data may be gone: ${oldVolumes}`,
     newNodes && `These nodes joined since, and register again when kubelet restarts: ${newNodes}`,
     oldNodes && `These nodes were not in the replaced data, and are listed again: ${oldNodes}`,
+    plan?.compared.isKubernetes && REAPPLY_RELEASE,
     'Take a backup.',
     plan?.snapshot.name.endsWith('.age') && 'If you copied the age key to this node, remove that copy.',
   ].flatMap((step) => step || []);
@@ -262,7 +269,9 @@ export function listNextSteps(
 
 /** kubeadm refuses a directory with data unless it is told to ignore that. */
 const describeSetUp = ({ name, peerUrls }: LocalMember): string =>
-  'Point the control-plane endpoint to this machine. Then run the following command, and add the flags of the original installation, such as ' +
-  '--control-plane-endpoint. With --config, set nodeRegistration.name and localAPIEndpoint.advertiseAddress instead of the last two flags: ' +
+  'Point the control-plane endpoint to this machine. Then run the following command with --config and the original ClusterConfiguration, ' +
+  'because kubeadm overwrites the restored one, and has no flags for encryption at rest, OIDC or the quota. In that file, set ' +
+  'nodeRegistration.name and localAPIEndpoint.advertiseAddress of an InitConfiguration instead of the last two flags. Without such a ' +
+  'file, add the flags of the original installation, such as --control-plane-endpoint: ' +
   `kubeadm init --ignore-preflight-errors=DirAvailable--var-lib-etcd --node-name=${name} ` +
   `--apiserver-advertise-address=${extractAddress(peerUrls)}`;

@@ -1,5 +1,5 @@
 import { createPublicKey, type KeyObject, verify } from 'node:crypto';
-import { readFile, rm, stat } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseBackupName } from '../../backup/catalog.ts';
 import { type Database, openDatabase } from '../../bolt/database.ts';
@@ -26,7 +26,7 @@ import { findLockHolder } from '../host/processes.ts';
 import { planToken } from '../k3s.ts';
 import * as plan from '../plan/backup.ts';
 import { estimateNewDataBytes } from '../plan/backup.ts';
-import { refuseMissingKeys } from '../plan/encryption-keys.ts';
+import { checkEncryptionKeys } from '../plan/encryption-keys.ts';
 import type { Snapshot } from '../source.ts';
 import type { Target } from '../target.ts';
 import { checkCertificates } from './certificates.ts';
@@ -40,7 +40,6 @@ export async function planRestore(
   startedAt: Date,
 ): Promise<plan.RestorePlan> {
   const { data, work, member, pods, k3s, signal, node } = target;
-  plan.refuseOldEtcd(snapshot.name, snapshot.backup?.etcdVersion, member.version);
   const validUntil = await checkCertificates(target, startedAt);
   await checkFree(data, plan.estimatePeakBytes(snapshot, Boolean(k3s)));
   const file = await snapshot.fetch(`${work}/snapshot.db`, signal);
@@ -48,9 +47,9 @@ export async function planRestore(
   const server = pods.get('kube-apiserver');
   const prefix = `${server?.getFlag('etcd-prefix') ?? '/registry'}/`;
   await using backup = await openDatabase(file);
-  // A file has no manifest, so its version is known only now.
+  // The data's format follows the cluster's version. During an upgrade, the member in the manifest is newer.
   const version = (await backup.readBucket('cluster')).get('clusterVersion')?.toString();
-  plan.refuseOldEtcd(snapshot.name, version, member.version);
+  plan.refuseOldEtcd(snapshot.name, version ?? snapshot.backup?.etcdVersion, member.version);
   const inBackup = await readStoredMembers(backup);
   const knownIds = [...inBackup, ...(await readRemovedMembers(backup))];
   let notCompared: string | undefined;
@@ -75,12 +74,7 @@ export async function planRestore(
   const files = k3s ? await planToken(node, k3s, snapshot, compared.bootstrapKeys) : [];
   const facts = { member, inBackup, inCurrent, compared, notCompared };
   if (!given.anotherCluster) plan.refuseOtherCluster(facts, snapshot.name, node.toHostPath(data));
-  if (server !== undefined && compared.encryptedSecrets.size > 0) {
-    const path = server.getFlag('encryption-provider-config');
-    const config =
-      path === undefined ? '' : await readFile(node.toLocalPath(server.toHostPath(path)), 'utf8');
-    refuseMissingKeys(compared.encryptedSecrets, path, config);
-  }
+  const keyWarning = await checkKeys(target, compared);
   return {
     snapshot,
     file,
@@ -89,12 +83,23 @@ export async function planRestore(
     compared,
     ...(notCompared !== undefined && { notCompared }),
     ...(validUntil !== undefined && { validUntil }),
+    ...(keyWarning !== undefined && { keyWarning }),
     foreignTokens: await findForeignTokens(target, compared.tokens),
     ...plan.chooseMembers(facts, given),
     knownIds,
     files,
     lostData: plan.hasLostData(facts),
   };
+}
+
+/** Applies `checkEncryptionKeys` to this node's API server. A file that cannot be read has no keys. */
+async function checkKeys({ node, pods }: Target, { encrypted }: Compared): Promise<string | undefined> {
+  const server = pods.get('kube-apiserver');
+  if (server === undefined || encrypted.length === 0) return undefined;
+  const path = server.getFlag('encryption-provider-config');
+  const config =
+    path && (await readIfExists(node.toLocalPath(server.toHostPath(path))).catch(() => undefined));
+  return checkEncryptionKeys(encrypted, path, config ?? '');
 }
 
 /**

@@ -1,10 +1,10 @@
 import type { Database, Revision } from '../../bolt/database.ts';
 import { createKeyIds, createMemoryBudget, isIgnoredKey } from '../../bolt/keys.ts';
 import { Failure } from '../../errors.ts';
-import { detectEncryption } from '../../kubernetes/encryption.ts';
 import { parseResource } from '../../util/etcd-keys.ts';
 import { getString, tryParseJson } from '../../util/json.ts';
 import { readBytesField, readFields } from '../../util/protobuf.ts';
+import { createSampler, type EncryptedValue } from './encrypted-values.ts';
 
 /** What the restore does to an object: it disappears, comes back, or returns to an older state. */
 type Fate = 'gone' | 'back' | 'older';
@@ -21,22 +21,13 @@ export interface ContentDifference {
   named: Map<string, Record<'gone' | 'back', string[]>>;
 }
 
-/** A value that kube-apiserver encrypted, and its key in etcd. */
-export interface EncryptedValue {
-  path: string;
-  value: Buffer;
-}
-
-/** One encrypted Secret for each key, which is named as `provider:name`. */
-export type EncryptedSecrets = ReadonlyMap<string, EncryptedValue>;
-
 export interface Compared {
   /** Undefined if there is no current data to compare with. */
   difference?: ContentDifference;
   /** Admission webhooks in the backup with `failurePolicy: Fail`. */
   requiredWebhooks: string[];
-  /** One Secret of the backup for each encryption key in use. */
-  encryptedSecrets: EncryptedSecrets;
+  /** One value of the backup for each resource and each encryption key that its objects use. */
+  encrypted: EncryptedValue[];
   /** The service account tokens in the backup, by the names of their Secrets. */
   tokens: Map<string, string>;
   /** Whether the backup has objects of Kubernetes. */
@@ -81,8 +72,8 @@ export async function compareContents(
 ): Promise<Compared> {
   const keys = createKeyIndex(Buffer.from(prefix));
   const webhooks = new Map<number, { main: number; value: Buffer }>();
-  const secrets = new Map<number, { main: number; key: string | undefined; token: string | undefined }>();
-  const samples = new Map<string, EncryptedValue & { main: number }>();
+  const secrets = new Map<number, { main: number; token: string | undefined }>();
+  const samples = createSampler(keys.maxKeys);
   const uids: (string | undefined)[] = [];
   const bootstrapKeys = new Map<number, string>();
   let currentRevision = 0;
@@ -93,14 +84,9 @@ export async function compareContents(
     const { key, value, main } = revision;
     if (side === BACKUP && WEBHOOKS.includes(keys.getResource(id)) && main >= (webhooks.get(id)?.main ?? 0))
       webhooks.set(id, { main, value: Buffer.from(value) });
-    if (side === BACKUP && keys.getResource(id) === 'secrets' && main >= (secrets.get(id)?.main ?? 0)) {
-      const encryption = detectEncryption(value);
-      const name = encryption && `${encryption.provider}:${encryption.key}`;
-      secrets.set(id, { main, key: name, token: readToken(value) });
-      // Keeps the newest Secret: an encryption key may have been replaced by another with the same name.
-      if (name !== undefined && main >= (samples.get(name)?.main ?? 0))
-        samples.set(name, { main, path: key.toString(), value: Buffer.from(value) });
-    }
+    if (side === BACKUP && keys.getResource(id) === 'secrets' && main >= (secrets.get(id)?.main ?? 0))
+      secrets.set(id, { main, token: readToken(value) });
+    if (side === BACKUP && keys.isNewest(side, id, main)) samples.add(id, keys.getResource(id), revision);
     if (keys.getResource(id) === OTHER_KEYS && key.toString().startsWith('/bootstrap/'))
       bootstrapKeys.set(id, key.toString());
     if (keys.getResource(id) === 'namespaces' && key.toString() === `${prefix}namespaces/kube-system`)
@@ -116,7 +102,6 @@ export async function compareContents(
   ];
   const isOtherKind = hasNamespaces ? !hadNamespaces : hadNamespaces && keys.has(CURRENT, ['events']);
   const live = [...secrets].filter(([id]) => keys.exists(BACKUP, id));
-  const used = new Set(live.map(([, { key }]) => key));
   return {
     ...(current !== undefined && { difference: keys.computeDifference() }),
     requiredWebhooks: [...webhooks]
@@ -129,7 +114,7 @@ export async function compareContents(
     ...(isOtherKind && { isSameCluster: false }),
     isKubernetes: keys.hasObjects(BACKUP),
     bootstrapKeys: [...bootstrapKeys].flatMap(([id, key]) => (keys.exists(BACKUP, id) ? key : [])),
-    encryptedSecrets: new Map([...samples].filter(([name]) => used.has(name))),
+    encrypted: samples.listUsed().filter(({ resource }) => resource !== OTHER_KEYS),
     tokens: new Map(
       live.flatMap(([id, { token }]) => (token === undefined ? [] : [[keys.getName(id), token]])),
     ),
@@ -170,8 +155,10 @@ function createKeyIndex(prefix: Buffer) {
   }
 
   return {
+    maxKeys: ids.maxKeys,
     getResource,
     exists,
+    isNewest: (side: Side, id: number, main: number): boolean => newest[side][id] === main,
     getName: (id: number): string => names.get(id) ?? '',
     /** @returns the key's ID, or -1 if it is not compared */
     add(side: Side, { key, main, isTombstone }: Revision): number {

@@ -2,8 +2,21 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { openDatabase } from '../../../src/bolt/database.ts';
-import { startFakeCluster } from './fake-node.ts';
-import { assertOneCluster, KEY, loseDisk, restorePaused } from './operator.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { waitUntil } from '../../support/util/wait.ts';
+import { startFakeCluster, startFakeNode } from './fake-node.ts';
+import {
+  assertOneCluster,
+  assertRunsOn,
+  backUp,
+  failOn,
+  FORCE,
+  KEY,
+  loseDisk,
+  restoreOn,
+  restorePaused,
+} from './operator.ts';
 import { failDuringWrites } from './quorum-loss.ts';
 
 /** `--from-member` and `--join` write WAL records, which each version of etcd has to accept. */
@@ -49,4 +62,25 @@ test('a member of etcd 3.5.16 that joined as a learner is recovered with its las
     ...lost.map((node) => restorePaused(node, '--join', '--yes')),
   ]);
   await assertOneCluster(cluster.nodes, 'now');
+});
+
+test('a backup of a 3.6 member restores on 3.5 until the cluster has finished its upgrade', async () => {
+  await using node = await startFakeNode({ version: '3.5' });
+  await using cluster = await startCluster({ size: 3, version: '3.5' });
+  const [old = assert.fail(), ...upgraded] = cluster.members;
+  await cluster.etcdctl('put', KEY, 'then');
+  for (const member of upgraded) await cluster.restart(member, '3.6');
+  await cluster.moveLeaderTo(old); // a follower serves the backup
+  const flags = ['--another-cluster', ...FORCE];
+
+  assertMentions(await restoreOn(node, await backUp(node, cluster.env), ...flags), 'with etcd 3.6');
+  await assertRunsOn(node, 'then');
+
+  await cluster.restart(old, '3.6');
+  for (const { clientUrl } of cluster.members)
+    await waitUntil('the cluster has upgraded', async () =>
+      (await (await fetch(`${clientUrl}/version`)).text()).includes('"etcdcluster":"3.6'),
+    );
+  await failOn(node, 5, 'restore-version-mismatch', await backUp(node, cluster.env), ...flags);
+  await assertRunsOn(node, 'then');
 });

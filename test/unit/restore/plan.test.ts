@@ -6,7 +6,7 @@ import type { MemberState } from '../../../src/etcd/admin.ts';
 import type { RestoreArguments } from '../../../src/restore/arguments.ts';
 import type { JoinJournal, RestoreJournal } from '../../../src/restore/journal.ts';
 import * as backup from '../../../src/restore/plan/backup.ts';
-import { refuseMissingKeys } from '../../../src/restore/plan/encryption-keys.ts';
+import { checkEncryptionKeys } from '../../../src/restore/plan/encryption-keys.ts';
 import * as diagnosis from '../../../src/restore/plan/diagnosis.ts';
 import * as join from '../../../src/restore/plan/join.ts';
 import { REPLAY_CLUSTER_ID, type RunningCluster } from '../../../src/restore/plan/members.ts';
@@ -240,8 +240,13 @@ testTable(backup.chooseRevision, {
   'a clock that is far behind': [[2 * +NOW, NOW], 2 * +NOW + 1e9],
 });
 
-/** Checks a Secret that is encrypted with the key `one`, whose secret consists of ones. */
-function checkKeys(path: string | undefined, ...keys: [name: string, byte: number][]): void {
+type Keys = [name: string, byte: number][];
+
+/**
+ * Checks a value that is encrypted with the key `one`, whose secret consists of ones.
+ * @returns whether there is a warning
+ */
+function checkKeys(resource: string, config: string | Record<string, Keys> | undefined): boolean {
   const iv = Buffer.alloc(16);
   const cipher = createCipheriv('aes-256-cbc', Buffer.alloc(32, 1), iv);
   const value = Buffer.concat([
@@ -250,18 +255,34 @@ function checkKeys(path: string | undefined, ...keys: [name: string, byte: numbe
     cipher.update('k8s\0'),
     cipher.final(),
   ]);
-  const aescbc = {
-    keys: keys.map(([name, byte]) => ({ name, secret: Buffer.alloc(32, byte).toString('base64') })),
+  const toEntry = ([name, keys]: [string, Keys]) => {
+    const aescbc = {
+      keys: keys.map(([key, byte]) => ({ name: key, secret: Buffer.alloc(32, byte).toString('base64') })),
+    };
+    return { resources: [name], providers: [{ aescbc }] };
   };
-  const config = path === undefined ? '' : JSON.stringify({ resources: [{ providers: [{ aescbc }] }] });
-  refuseMissingKeys(new Map([['aescbc:one', { path: '/registry/secrets/a/b', value }]]), path, config);
+  const text =
+    typeof config === 'object' ? JSON.stringify({ resources: Object.entries(config).map(toEntry) }) : config;
+  const used = [{ resource, keyName: 'aescbc:one', path: `/registry/${resource}/a/b`, value }];
+  return checkEncryptionKeys(used, text && 'FILE', text ?? '') !== undefined;
 }
 
+const RIGHT: Keys = [['one', 1]];
+
 testTable(checkKeys, {
-  'one of two secrets with that name': [['FILE', ['one', 2], ['one', 1]], undefined],
-  'another secret': [['FILE', ['one', 2]], 'restore-keys-missing'],
-  'another name': [['FILE', ['two', 1]], 'restore-keys-missing'],
-  'no configuration': [[undefined], 'restore-keys-missing'],
+  'one of two secrets with that name': [['secrets', { secrets: [['one', 2], ...RIGHT] }], false],
+  'another secret': [['secrets', { secrets: [['one', 2]] }], 'restore-keys-missing'],
+  'another name': [['secrets', { secrets: [['two', 1]] }], 'restore-keys-missing'],
+  'no configuration': [['secrets', undefined], 'restore-keys-missing'],
+  "the key of Secrets only in another resource's entry": [['secrets', { configmaps: RIGHT }], true],
+  'ConfigMaps with their key': [['configmaps', { configmaps: RIGHT }], false],
+  'ConfigMaps with another secret': [['configmaps', { configmaps: [['one', 2]] }], true],
+  'ConfigMaps that are no longer listed': [['configmaps', { secrets: RIGHT }], true],
+  'ConfigMaps without a configuration': [['configmaps', undefined], true],
+  'ConfigMaps with a file that is not YAML': [['configmaps', 'a: b: c'], true],
+  'a wildcard': [['configmaps', { '*.*': RIGHT }], false],
+  'a built-in resource of a group': [['deployments', { 'deployments.apps': RIGHT }], false],
+  'a custom resource': [['pandas.example.com', { 'pandas.example.com': RIGHT }], false],
 });
 
 const joins = (waitsForRestore: boolean, fields: Partial<JoinJournal> = {}) => ({
