@@ -76,7 +76,11 @@ export async function loadNodeEnvironment(
   );
   const chosen = { ...own, ...readFlagVariables(args) };
   const releases = refreshCredentials(
-    selectRelease(await readReleaseSettings(state, root), chosen['CLUSTER_NAME'], notes),
+    selectRelease(
+      await readReleaseSettings(state, root, (text) => notes.push(text)),
+      chosen['CLUSTER_NAME'],
+      notes,
+    ),
   );
   const inherited = inheritSettings(releases, existsOnNode, (name, path) => {
     if (!(name in chosen) && name !== 'BACKUP_STORE')

@@ -55,13 +55,22 @@ export const parseVariables = (entries: readonly string[]): Record<string, strin
  * Reads all settings that the node has: the newest first, but those of a guard last.
  * @param state the directory into which the node script copied the container specs
  * @param root where the node's files are mounted
+ * @param note reports a file that was refused. The other sources still count, because this can be an outage
  */
-export async function readReleaseSettings(state: string, root: string): Promise<ReleaseSettings[]> {
+export async function readReleaseSettings(
+  state: string,
+  root: string,
+  note: (text: string) => void,
+): Promise<ReleaseSettings[]> {
   const containers = readdirSync(state)
     .filter((name) => name.startsWith('run-'))
     .map((name) => readContainer(join(state, name), root));
-  // A read fails if place.sh has not run, or if kubelet removed the container while the script copied its spec.
-  return (await Promise.allSettled([...containers, readPlaced(root)]))
+  const results = await Promise.allSettled([...containers, readPlaced(root)]);
+  // Any other error means that place.sh has not run, or that kubelet removed the container while the script copied its spec.
+  for (const result of results)
+    if (result.status === 'rejected' && result.reason instanceof Failure)
+      note(`settings of the release are ignored: ${result.reason.message}`);
+  return results
     .flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
     .toSorted((a, b) => Number(a.isGuard) - Number(b.isGuard) || b.time - a.time);
 }

@@ -5,7 +5,7 @@ import { parseBackupName } from '../backup/catalog.ts';
 import { parseManifest } from '../backup/manifest.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { Failure, getErrorCode } from '../errors.ts';
-import { readRegular } from '../util/bounded.ts';
+import { readSmallFile } from '../util/fs.ts';
 import { allowNamedBackup, STORE_UNMOUNTED } from './unmounted.ts';
 
 // Decides whether an argument means a backup in a store or a snapshot file.
@@ -61,24 +61,15 @@ export async function resolveFile(file: string, context: CommandContext): Promis
   };
 }
 
-/** More than a store reads, so that every manifest that a store accepts is found. */
-const MAX_MANIFEST_BYTES = 8 * 2 ** 20;
-const TIMEOUT_SECONDS = 60;
-
 /** Whether the file is a backup with a valid manifest, in the directory of its cluster. */
 async function isInStore(path: string, signal: AbortSignal): Promise<boolean> {
   if (parseBackupName(basename(path)) === undefined) return false;
-  const timeout = AbortSignal.timeout(TIMEOUT_SECONDS * 1000);
-  const limited = AbortSignal.any([signal, timeout]);
-  const text = await readRegular(`${path}.json`, MAX_MANIFEST_BYTES, limited).then(String, () => '');
-  signal.throwIfAborted();
-  // A slow file system must not turn off the manifest's checks.
-  if (timeout.aborted)
-    throw new Failure(
-      'backup',
-      'file-unusable',
-      `${path}.json was not read within ${TIMEOUT_SECONDS} s. Check its file system`,
-    );
+  const text = await readSmallFile(`${path}.json`, signal).then(String, (error: unknown) => {
+    signal.throwIfAborted();
+    // A slow file system must not turn off the manifest's checks.
+    if (error instanceof Failure) throw new Failure('backup', error.errorCode, error.message);
+    return '';
+  });
   const manifest = parseManifest(text);
   return manifest.ok && manifest.value.cluster.name === basename(dirname(path));
 }

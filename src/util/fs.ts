@@ -81,21 +81,33 @@ export const exists = async (path: string): Promise<boolean> =>
 export const listDirectory = async (directory: string): Promise<string[]> =>
   (await ignoreErrors(['ENOENT'], () => readdir(directory))) ?? [];
 
-/** More than the environment of a process can hold. */
+/** More than the environment of a process can hold, and than the largest manifest that a store accepts. */
 const MAX_SETTINGS_BYTES = 8 * 2 ** 20;
 const READ_TIMEOUT_SECONDS = 60;
 
+/** Reads a regular file with a size limit and a timeout. @throws Failure `configuration` on a timeout; like `readRegular` */
+export async function readSmallFile(
+  path: string,
+  signal?: AbortSignal,
+  maxBytes = MAX_SETTINGS_BYTES,
+): Promise<Buffer> {
+  const timeout = AbortSignal.timeout(READ_TIMEOUT_SECONDS * 1000);
+  try {
+    return await readRegular(path, maxBytes, signal ? AbortSignal.any([signal, timeout]) : timeout);
+  } catch (error) {
+    if (!timeout.aborted) throw error;
+    throw unusableFileError(`${path} was not read within ${READ_TIMEOUT_SECONDS} s. Check its file system`);
+  }
+}
+
 /**
- * Reads a regular file with a size limit and a timeout. /dev/null is an empty file, because a link to it masks settings.
+ * Like `readSmallFile`, with errors for the operator. /dev/null is an empty file, because a link to it masks settings.
  * @throws Failure `configuration` for a pipe, another device, or an exceeded limit; otherwise the errors of `readFile`
  */
 export async function readSettingsFile(path: string, maxBytes = MAX_SETTINGS_BYTES): Promise<Buffer> {
-  const timeout = AbortSignal.timeout(READ_TIMEOUT_SECONDS * 1000);
   try {
-    return await readRegular(path, maxBytes, timeout);
+    return await readSmallFile(path, undefined, maxBytes);
   } catch (error) {
-    if (timeout.aborted)
-      throw unusableFileError(`${path} was not read within ${READ_TIMEOUT_SECONDS} s. Check its file system`);
     if (error instanceof TooManyBytes)
       throw unusableFileError(
         `${path} is larger than ${formatBytes(maxBytes)}. Check that it is the right file`,

@@ -9,6 +9,7 @@ import { PLAIN, RELEASED_STORE } from '../../support/backups/released-store.ts';
 import { listFields } from '../../support/contract/contract.ts';
 import { runInProcess } from '../../support/process/in-process-command.ts';
 import { runProgram } from '../../support/process/run-program.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { MIB } from '../../support/util/units.ts';
 
@@ -63,10 +64,12 @@ for (const [kind, create] of Object.entries(REFUSED)) {
     assert.equal((await findServiceSettings({}, path))?.failure?.errorCode, UNUSABLE.errorCode);
   });
 
-  test(`a release's settings are skipped if one of their files is ${kind}`, async (t) => {
+  test(`a release's settings are skipped with a note if one of their files is ${kind}`, async (t) => {
     for (const file of Object.keys(RELEASE_FILES)) {
-      const { root } = await createNode(t, file, create);
-      const found = await readReleaseSettings(root, root);
+      const { root, path } = await createNode(t, file, create);
+      const notes: string[] = [];
+      const found = await readReleaseSettings(root, root, (text) => notes.push(text));
+      assertMentions(notes.join(), path);
       assert.deepEqual(
         found.map(({ isGuard }) => isGuard),
         [file.startsWith(PLACED)],
@@ -81,6 +84,12 @@ for (const [kind, create] of Object.entries(REFUSED)) {
       await verifyByPath(rm),
     ));
 }
+
+test('a node without place.sh, or with the spec of a removed container, gets no note', async (t) => {
+  const { root } = await createNode(t, 'run-2', (path) => writeFile(path, ''));
+  await rm(join(root, PLACED), { recursive: true });
+  assert.equal((await readReleaseSettings(root, root, assert.fail)).length, 1);
+});
 
 test('a manifest of almost 1 MiB is used', async () =>
   assert.notDeepEqual(
