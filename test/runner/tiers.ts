@@ -91,6 +91,7 @@ export const TIERS = {
     alone: [
       'k3s-pause.long',
       'k3s-several.long',
+      'kubeadm-advice.long',
       'kubeadm-node-disks.long',
       'kubeadm-pause.long',
       'kubeadm-power-cut.long',
