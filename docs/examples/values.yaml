@@ -19,8 +19,12 @@ etcd:
     - https://127.0.0.1:2379 # keep this line: it still works after the nodes are replaced
     # With several control-plane nodes, add one line for each member. A run then also works if etcd on its own node is down.
     # - https://10.0.0.1:2379
-  # etcd's data directory on the nodes. A run checks its free space before it defragments.
+  # etcd's data directory on the nodes. A run checks its free space only on its own node, so also alert on full disks.
   dataDir: /var/lib/etcd
+
+# By default, a defragmentation pauses a member for as long as it takes. Writes fail after 7 seconds (docs/pauses.md).
+# defrag:
+#   maxPause: 7s
 
 backup:
   # Most S3 servers other than AWS need s3://my-bucket/etcd?forcePathStyle=true

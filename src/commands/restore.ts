@@ -103,7 +103,7 @@ ${ENCRYPTION_HELP}`,
     [EXIT.backupFailed]: 'the backup cannot be used, not enough space, or the answer was not yes',
     [EXIT.partial]: 'refused as unsafe, a step failed, or the result could not be verified',
     [EXIT.locked]: 'another restore is in progress, or has taken over',
-    129: 'ended by SIGHUP, as when its terminal is closed',
+    129: 'SIGHUP (closed terminal). Under the node script, work in progress continues',
   },
   // In a disaster, the first store may be gone.
   defaultStore: 'first-or-copy',

@@ -26,7 +26,7 @@ import { refuseForceNewCluster } from './plan/diagnosis.ts';
 import { refusalError, stepError } from './plan/errors.ts';
 import { isSameMember, listOthers, type Peer, toPeer } from './plan/members.ts';
 import { formatJoinCommand, listPeers, refuseReturnedCluster } from './plan/phases.ts';
-import { formatNames } from './plan/text.ts';
+import { formatNames, REAPPLY_RELEASE } from './plan/text.ts';
 import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
 import { reportProgress } from './progress.ts';
 import { adviseOnNode, selectBackup, useNodeStore } from './source.ts';
@@ -183,7 +183,7 @@ async function describeResult(target: Target, journal: Journal): Promise<string>
         ]
       : [];
   if (journal.phase === 'look')
-    return `${describeCheck(target)}
+    return `${describeCheck(target)}${journal.method === 'backup' && target.pods.has('kube-apiserver') ? `\n${REAPPLY_RELEASE}` : ''}
 If the data is correct, run this here, and on each other node that asks for it: etcd-upkeep restore --accept
 ${joinStep.map((step) => `${step}\nA node that joins after you have accepted needs no --accept.\n`).join('')}If the data is wrong, run this on every restored node: etcd-upkeep restore --undo. Then you can restore another backup.
 `;

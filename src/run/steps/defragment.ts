@@ -286,7 +286,7 @@ function explainNoResponse({ error, ms }: DefragmentationResult): string {
 /** etcd writes the new database beside the old one and leaves it there if the disk is full (etcd#18810). */
 const SECOND_COPY =
   'A second copy (db.tmp.*) may fill the disk, in member/snap of its data directory. Remove it when no ' +
-  'defragmentation is running, and free as much space as the database has in use';
+  'defragmentation is running, and free as much space as the database has in use, plus 15 %';
 
 /** etcd reports a defragmentation that failed as `other`. Any other code here means a lost response. */
 function explainUnchangedSize({ code, message }: EtcdError, after: MemberStatus): string {
