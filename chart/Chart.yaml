@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.6
-appVersion: 0.5.6
+version: 0.5.7
+appVersion: 0.5.7
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -19,29 +19,25 @@ annotations:
   artifacthub.io/prerelease: "false"
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
-    - kind: added
-      description: The chart value `ttlSecondsAfterFinished` deletes finished Jobs, so that a future failure does not keep `KubeJobFailed` firing. It is unset by default.
     - kind: changed
-      description: If etcd's data directory changes while `restore` waits for your `yes`, the command exits with 5, and changes nothing.
+      description: With recipients, a run copies no unencrypted backup to the second store. The report counts them in `copy.unencrypted`.
     - kind: changed
-      description: "`restore` has better advice after a refused `--from-member` or `--join`, and for a join that waits at NOSPACE."
+      description: Runs and `check` warn if the previous backup was encrypted and no recipients are set, and if `QUOTA_BYTES` differs from a reported quota.
     - kind: changed
-      description: If an S3 server refuses a listing, the error points out a path in the endpoint.
+      description: The plan of `restore` warns if an encryption key of ConfigMaps or another resource is missing.
     - kind: fixed
-      description: A successful run could raise etcd's stock alert `etcdHighNumberOfFailedGRPCRequests`.
+      description: "`restore` reported success before the API server was ready, even if it never became ready."
     - kind: fixed
-      description: "`check` passed behind a proxy that broke only the requests for backups, by their file extension."
+      description: "`restore` refused the backup of an upgraded member on the cluster's older version of etcd."
     - kind: fixed
-      description: TLS failed for a host name with a final dot.
+      description: The advice for `store-full` also lowered the rules of the second store, and a run with the k3s example deleted the chart's backups.
     - kind: fixed
-      description: If more than 50 requests to S3 were aborted together, the next one hung.
+      description: The advice on quotas, certificates and encryption keys left out `kubeadm upgrade` or the other nodes.
     - kind: fixed
-      description: A pipe, a device or a huge file instead of a node's settings or a manifest could block a command. They are no longer read.
-    - kind: fixed
-      description: The warning `quota-unknown` said that no rule uses the assumed quota.
+      description: The node script ignored a refused file of the release's settings without a message.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.6
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.7
       platforms:
         - linux/amd64
         - linux/arm64
