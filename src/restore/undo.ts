@@ -161,7 +161,10 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
     const advice = 'If the old data is damaged, restore another backup: etcd-upkeep restore NAME';
     await startEtcd(target, undefined, advice);
     await withdrawNotice(target, target.member.clientUrls);
-    await startApiServer(target, advice);
+    await startApiServer(
+      target,
+      'etcd runs on the old data again. Fix the cause, restart the API server, and then restart every kubelet',
+    );
   }
   await removeWork(home);
   if (isRemoved) return { restored, state: 'removed' };

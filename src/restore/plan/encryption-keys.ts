@@ -73,7 +73,8 @@ export function checkEncryptionKeys(
   const keys = parseKeys(config);
   const findKeys = (one: EncryptedValue): Key[] =>
     keys.filter(({ name, secret }) => name === one.keyName && canDecrypt(secret, one) !== false);
-  const file = path ?? 'the API server, without --encryption-provider-config,';
+  let file = path ?? 'the API server, without --encryption-provider-config,';
+  if (path !== undefined && keys.length === 0) file += ' (unreadable, not YAML, or without keys)';
 
   const missing = used.filter((one) => one.resource === 'secrets' && findKeys(one).length === 0);
   if (missing.length > 0)
