@@ -24,7 +24,8 @@ export function findEncryptionWarning(
   return withCode(
     'config-suspicious',
     `new backups are not encrypted, but ${encrypted.name} was. Unless that is intended, set BACKUP_AGE_RECIPIENTS ` +
-      '(backup.ageRecipients in the chart) again, take a backup, and delete the unencrypted ones since then from each store',
+      '(backup.ageRecipients in the chart) again, take a backup, and delete the unencrypted ones since then. In a second store, ' +
+      'also delete older unencrypted ones, which runs without recipients copy there',
   );
 }
 

@@ -167,7 +167,8 @@ async function previewPrune(
     preview(first, backup),
     copy && openStore(copy.config, clusterName, signal).then((store) => preview(store, copy, first)),
   ]);
-  return ofCopy ? { ...own, reason: `${own.reason}. Second store: ${ofCopy.reason}` } : own;
+  if (!copy || !ofCopy) return own;
+  return { ...own, reason: `${own.reason}. Second store: ${copy.withCopyNames(ofCopy.reason)}` };
 }
 
 interface Rules {

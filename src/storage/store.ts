@@ -142,7 +142,7 @@ const REPORTED_CODES: Record<StoreErrorCode, Code> = {
 };
 
 export const DELETE_BACKUPS =
-  'delete old backups with etcd-upkeep delete (for the second store, add --store copy)';
+  'delete old backups with etcd-upkeep delete (for the second store, see docs/stores.md#keep-fewer-backups)';
 export const FREE_UP_SPACE = `Enlarge the volume, free up space on it, or ${DELETE_BACKUPS}`;
 /** It names no variable: a store does not know whether it is the second one, or whether another store inherits its rules. */
 export const KEEP_FEWER = 'keep fewer backups (see docs/stores.md#keep-fewer-backups)';

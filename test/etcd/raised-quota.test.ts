@@ -20,21 +20,21 @@ async function startFullCluster(options: ClusterOptions = {}) {
   await fillUntilFull(cluster, { keys: 400, valueBytes: 65_536 });
   return Object.assign(cluster, {
     run: (env: Record<string, string>) => runInNewStore({ ...cluster.env, ...env }),
-    async setQuota(bytes: number): Promise<void> {
-      await cluster.member(0).stop();
-      await cluster.member(0).start({ extraArgs: [`--quota-backend-bytes=${bytes}`] });
+    async setQuota(bytes: number, member = cluster.member(0)): Promise<void> {
+      await member.stop();
+      await member.start({ extraArgs: [`--quota-backend-bytes=${bytes}`] });
     },
   });
 }
 
 const SETTING = { QUOTA_BYTES: String(OLD) };
 
-for (const [version, quota, QUOTA_BYTES] of [
-  ['3.6', RAISED, ''],
-  ['3.5', RAISED, String(RAISED)],
-  ['3.6', -1, ''],
+for (const [version, quota] of [
+  ['3.6', RAISED],
+  ['3.5', RAISED],
+  ['3.6', -1],
 ] as const)
-  test(`etcd ${version} reports the quota ${quota}: the refusal names the setting, and "${QUOTA_BYTES}" ends NOSPACE`, async () => {
+  test(`etcd ${version} reports the quota ${quota}: the refusal names the setting, and an empty value ends NOSPACE`, async () => {
     await using cluster = await startFullCluster({ version });
     const before = assertRunEnded(await cluster.run(SETTING), 5, 'partial', 'etcd-still-full');
     assertMentions(before.error, '--quota-backend-bytes', 'kubeadm-config', ...NAMES);
@@ -47,14 +47,27 @@ for (const [version, quota, QUOTA_BYTES] of [
     assert.doesNotMatch(error ?? '', /--quota-backend-bytes|Delete/);
     assertMentions(warnings[warningCodes.indexOf('config-suspicious')], ...NAMES, ...values);
 
-    const { store, ...repaired } = await cluster.run({ QUOTA_BYTES });
+    const { store, ...repaired } = await cluster.run({ QUOTA_BYTES: '' });
     assertSteps(assertRunEnded(repaired, 0, 'ok'), { disarm: 'done' });
     await cluster.etcdctl('put', 'key', 'value');
     const env = { ...cluster.env, BACKUP_STORE: store };
-    await assertCheck({ ...env, QUOTA_BYTES }, 0);
+    if (quota > 0) await assertCheck({ ...env, QUOTA_BYTES: String(quota) }, 0);
     await assertCheck({ ...env, QUOTA_BYTES: '1Gi' }, 0, 'warning cluster: config-suspicious');
     await assertCheck({ ...env, QUOTA_BYTES: '1Gi', QUOTA_PREFER_REPORTED: 'true' }, 0);
   });
+
+test('with an empty value, NOSPACE stays until the quota of every member is raised', async () => {
+  await using cluster = await startFullCluster({ size: 3 });
+  const env = { QUOTA_BYTES: '', DEFRAG_WAIT: '0s' };
+  await cluster.setQuota(RAISED);
+  assertMentions(
+    assertRunEnded(await cluster.run(env), 5, 'partial', 'etcd-still-full').error,
+    'every member',
+  );
+  for (const member of cluster.members.slice(1)) await cluster.setQuota(RAISED, member);
+  assertRunEnded(await cluster.run(env), 0, 'ok');
+  await cluster.etcdctl('put', 'key', 'value');
+});
 
 for (const QUOTA_PREFER_REPORTED of ['false', 'true'])
   test(`a member reports no quota, QUOTA_PREFER_REPORTED=${QUOTA_PREFER_REPORTED}: the advice is to raise both`, async () => {

@@ -82,6 +82,21 @@ for (const [name, rules] of Object.entries({
     assert.deepEqual((await listInOrder(copies)).slice(0, 4), earlier.slice(0, 4));
   });
 
+test("the manual's steps end the failures of a full second store, and the first store keeps its backups", async () => {
+  await using first = await scratchFolder('store');
+  await using copies = await createSmallStore();
+  const env = { BACKUP_STORE: first.path, BACKUP_COPY_STORE: copies.path };
+  for (let run = 0; run < 4; run += 1) await copies.succeed(env);
+  assertMentions((await copies.succeed(env)).copy?.reason, 'docs/stores.md#keep-fewer-backups');
+
+  const lowered = { ...env, BACKUP_COPY_KEEP_LAST: '2' };
+  const [oldest = ''] = await listInOrder(copies);
+  const args = ['delete', oldest, '--store', 'copy', '--yes'];
+  assertCommandEnded(await runCommand(args, { ...copies.env, ...lowered }), 0);
+  for (let run = 0; run < 2; run += 1) assert.deepEqual((await copies.succeed(lowered)).warnings, []);
+  assert.deepEqual([(await listBackups(first)).length, (await listBackups(copies)).length], [7, 2]);
+});
+
 test("the error's advice frees a full store of encrypted backups, and keeps the held and the newest one", async () => {
   const { recipient } = await createAgeKey(cluster.folder, 'key');
   await using store = await createSmallStore({ BACKUP_AGE_RECIPIENTS: recipient });

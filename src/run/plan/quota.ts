@@ -88,7 +88,7 @@ export function describeQuotaConflict(
   if (reports.length === 0) return undefined;
   return (
     `${QUOTA_SETTING} sets the quota to ${quotaBytes} bytes, but ${reports.join(', ')}. ` +
-    "Set QUOTA_BYTES to an empty value, or to etcd's quota"
+    'Set QUOTA_BYTES to an empty value, so that runs use the quota of each member'
   );
 }
 

@@ -54,6 +54,25 @@ test('check, a dry run and one run warn if the recipients are gone, and the advi
   );
 });
 
+test('after one run without recipients, the advice leaves no unencrypted copy, and none returns', async () => {
+  const { store } = await createDatedStore(cluster, 2, 1);
+  await using copies = await scratchFolder('copies');
+  const env = { ...ENCRYPTED, BACKUP_COPY_STORE: copies.path };
+  const listUnencrypted = async () => (await listBackups(copies)).filter((name) => !name.endsWith('.age'));
+  await run(store, env);
+  assertMentions((await run(store, { ...env, BACKUP_AGE_RECIPIENTS: '' })).warnings[0], 'second store');
+  await run(store, env);
+  const copied = await listUnencrypted();
+  assert.equal(copied.length, 3);
+  for (const name of copied)
+    assertCommandEnded(
+      await runCommand(['delete', name, '--store', 'copy', '--yes'], buildEnv(store, env)),
+      0,
+    );
+  await run(store, env);
+  assert.deepEqual(await listUnencrypted(), []);
+});
+
 test('a run warns once if only the second store, or only another node, has the encrypted backup', async () => {
   await using first = await scratchFolder('store');
   await using copies = await scratchFolder('copies');
@@ -95,7 +114,9 @@ test('backups that stay behind displace no encrypted backup in the second store,
   const copied = (await run(store, env)).backup?.name ?? '';
   const missing = (await run(store, ENCRYPTED)).backup?.name ?? '';
   for (let count = 0; count < 2; count += 1) await run(store);
-  assert.ok(!(await run(store, { ...env, DRY_RUN: 'true' })).steps.prune.reason.includes(copied));
+  const { reason } = (await run(store, { ...env, DRY_RUN: 'true' })).steps.prune;
+  assertMentions(reason, 'BACKUP_COPY_KEEP_LAST=3');
+  assert.ok(!reason.includes(copied));
   const own = (await run(store, env)).backup?.name ?? '';
   assert.deepEqual((await listBackups(copies)).toSorted(), [copied, missing, own].toSorted());
 });
