@@ -3,6 +3,7 @@ import { basename } from 'node:path/posix';
 import { afterEach, test } from 'node:test';
 import { ListObjectVersionsCommand, PutObjectLockConfigurationCommand } from '@aws-sdk/client-s3';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { loadConfig } from '../../../src/config/config.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { runInProcess } from '../../support/process/in-process-command.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
@@ -127,6 +128,16 @@ test('a store that may not delete fails only if retention needs that, and its pr
   assert.equal((await server.keys()).length, 2);
   const { stdout } = await runInProcess(['list', '-o', 'json'], { ...env, CLUSTER_NAME: '' });
   assert.deepEqual(JSON.parse(stdout), { backups: [] });
+});
+
+test('the advice to keep all backups leaves the rules of a second store as they are', async () => {
+  proxy.fail(injectAt('DeleteObject', S3_DENIED));
+  const withCopy = { ...env, BACKUP_COPY_STORE: `${cluster.folder}/copies` };
+  const text = await assertCheck(withCopy, 5, denied('delete'));
+  const rules = text.match(/BACKUP_\w*KEEP_\w+=\d+/g)?.map((rule) => rule.split('=')) ?? [];
+  const followed = { ...withCopy, ...Object.fromEntries(rules) };
+  await assertCheck(followed, 0);
+  assert.deepEqual(loadConfig(followed).backup.copy?.keep, loadConfig(withCopy).backup.copy?.keep);
 });
 
 test('a store that hangs times out', async () => {
