@@ -91,8 +91,11 @@ test('the plan warns of a missing key of ConfigMaps, until the key is added or t
   const keys = buildEncryptionConfig('aesgcm').replace('"secrets"', '"configmaps"');
   await onNode('keys', keys);
   const path = join(node.root, 'etc/kubernetes/keys');
-  await using api = await startApiServer({ etcd, extraArgs: [`--encryption-provider-config=${path}`] });
-  await api.kubectl('create', 'configmap', 'settings');
+  {
+    // A running API server would recreate its own ConfigMaps.
+    await using api = await startApiServer({ etcd, extraArgs: [`--encryption-provider-config=${path}`] });
+    await api.kubectl('create', 'configmap', 'settings');
+  }
   const file = await snapshot('configmaps.db');
   await etcd.etcdctl('del', '--prefix', '/registry/configmaps/');
   const withoutObjects = await snapshot('deleted.db');
