@@ -29,6 +29,6 @@ export function findEncryptionWarning(
   );
 }
 
-/** Whether a run leaves this backup out of the second store: whoever sets recipients expects no readable Secret there. */
+/** Whether a run does not copy this backup. With recipients, operators expect no readable Secret in the second store. */
 export const staysBehind = ({ encrypted }: CatalogEntry, { recipients }: Settings): boolean =>
   recipients.length > 0 && !encrypted;

@@ -34,7 +34,7 @@ export function parseEncryptionConfig(text: string): Encryption {
 const toObject = (value: unknown): object => (typeof value === 'object' && value !== null ? value : {});
 
 /** Parses YAML, and drops the parser's errors and warnings: they quote the line, which may contain a key. */
-function parseYaml(text: string): unknown {
+export function parseYaml(text: string): unknown {
   try {
     // The API server supports merge keys (`<<`).
     return parse(text, { merge: true, logLevel: 'error' });

@@ -1,7 +1,6 @@
 import { createDecipheriv } from 'node:crypto';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
-import { parse } from 'yaml';
-import { detectEncryption } from '../../kubernetes/encryption.ts';
+import { detectEncryption, parseYaml } from '../../kubernetes/encryption.ts';
 import { getAt, getList, getString } from '../../util/json.ts';
 import type { EncryptedValue } from '../preflight/encrypted-values.ts';
 import { refusalError } from './errors.ts';
@@ -124,10 +123,10 @@ function parseKeys(text: string): Key[] {
   });
 }
 
-/** A file that is not YAML has no keys. The parser's error is dropped, because it quotes the line. */
+/** A file that is not YAML has no keys. */
 function tryParseYaml(text: string): unknown {
   try {
-    return parse(text, { merge: true, logLevel: 'error' });
+    return parseYaml(text);
   } catch {
     return undefined;
   }
