@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { createAgeKey } from '../support/backups/age.ts';
 import { CLUSTER_NAME, createDatedStore, listBackups } from '../support/backups/dated-store.ts';
+import { setAlarm } from '../support/etcd/alarm.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
@@ -95,6 +96,18 @@ test("the manual's steps end the failures of a full second store, and the first 
   assertCommandEnded(await runCommand(args, { ...copies.env, ...lowered }), 0);
   for (let run = 0; run < 2; run += 1) assert.deepEqual((await copies.succeed(lowered)).warnings, []);
   assert.deepEqual([(await listBackups(first)).length, (await listBackups(copies)).length], [7, 2]);
+});
+
+test("the guard's run does not advise on rules, because it does not know the second store", async () => {
+  await using store = await createSmallStore();
+  await store.takeBackups(1); // only a scheduled backup shows the size
+  await setAlarm(cluster, 'NOSPACE');
+  const { warnings, warningCodes } = getReport(
+    assertCommandEnded(await runJob(store.env, { args: ['guard'] }), 0),
+  );
+  const advice = warnings[warningCodes.indexOf('store-full')];
+  assertMentions(advice, 'etcd-upkeep delete');
+  assert.doesNotMatch(advice ?? '', /BACKUP_KEEP/);
 });
 
 test("the error's advice frees a full store of encrypted backups, and keeps the held and the newest one", async () => {
