@@ -97,6 +97,12 @@ export class Failure extends ExplainedError {
 export const isFailure = (error: unknown, kind: FailureKind): error is Failure =>
   error instanceof Failure && error.kind === kind;
 
+/** Changes the message of a failed or refused step. Returns any other error as it is. */
+export const rewordStepFailure = (error: unknown, reword: (message: string) => string): unknown =>
+  error instanceof Failure && (error.kind === 'step' || error.kind === 'refused')
+    ? new Failure(error.kind, error.errorCode, reword(error.message), { cause: error })
+    : error;
+
 /** The reason of the abort signal when a signal ends the run. */
 export class Interrupted extends Failure {
   readonly signal: EndSignal;

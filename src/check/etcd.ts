@@ -14,7 +14,7 @@ import { computeDiskReserve } from '../run/plan/defragment.ts';
 import { filterAlarms } from '../run/plan/health.ts';
 import { describeComparison } from '../run/plan/health.ts';
 import { describePause } from '../run/plan/pause.ts';
-import { createPlan } from '../run/plan/plan.ts';
+import { createPlan, listAllWarnings } from '../run/plan/plan.ts';
 import { predictRun } from '../run/plan/predict.ts';
 import { adviseOnQuota, findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
 import { readCluster } from '../run/steps/inspect.ts';
@@ -106,7 +106,9 @@ function checkPlan(cluster: ClusterStatus, config: Config): Finding[] {
     ...plan.problems
       .filter(isOfCluster)
       .map(({ code, message }) => failed('cluster', code, message, EXIT.partial)),
-    ...plan.warnings.filter(isOfCluster).map(({ code, message }) => warned('cluster', code, message)),
+    ...listAllWarnings(plan)
+      .filter(isOfCluster)
+      .map(({ code, message }) => warned('cluster', code, message)),
   ];
   if (plan.problems.length === 0) {
     const { id, members, revision } = cluster;

@@ -14,7 +14,7 @@ import { discover } from '../etcd/cluster/discover.ts';
 import type { ClusterStatus, Member, Quota } from '../etcd/types.ts';
 import { describeComparison, formatMemberById, summarizeComparison } from '../run/plan/health.ts';
 import { describePause, estimatePauseSeconds } from '../run/plan/pause.ts';
-import { createPlan, listMemberDecisions, type Plan } from '../run/plan/plan.ts';
+import { createPlan, listAllWarnings, listMemberDecisions, type Plan } from '../run/plan/plan.ts';
 import { type Outcome, predictRun } from '../run/plan/predict.ts';
 import { getQuota } from '../run/plan/quota.ts';
 import { mapPlannedSteps, REPORTED_STEPS } from '../run/plan/steps.ts';
@@ -70,7 +70,7 @@ export function buildStatusReport(cluster: ClusterStatus, plan: Plan, config: Co
     /** If there is any problem, a run backs up and changes nothing. */
     problems: listMessages(plan.problems),
     problemCodes: listCodes(plan.problems),
-    ...toWarningFields(plan.warnings),
+    ...toWarningFields(listAllWarnings(plan)),
   };
 }
 

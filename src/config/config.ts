@@ -221,10 +221,15 @@ function checkCombinations(
   if (!backup.enabled && backup.hold !== undefined)
     report('BACKUP_HOLD', 'is set, but BACKUP_ENABLED is false: without a backup there is nothing to hold');
   const { retention } = compaction;
-  if (compaction.enabled && typeof retention === 'number' && retention < MIN_PLAUSIBLE_REVISIONS) {
+  if (
+    compaction.enabled &&
+    typeof retention === 'number' &&
+    retention > 0 &&
+    retention < MIN_PLAUSIBLE_REVISIONS
+  ) {
     warn(
       `COMPACTION_RETENTION=${retention} means ${retention} revisions, not hours as in etcd's --auto-compaction-retention. ` +
-        `For a duration, add its unit: ${retention || 1}h`,
+        `For a duration, add its unit: ${retention}h`,
     );
   }
   if (compaction.enabled && !backup.enabled && typeof retention !== 'number') {

@@ -30,7 +30,7 @@ import { decidePrune } from './plan/backup.ts';
 import { isQuotaAtRisk, KEEPS_HISTORY } from './plan/compact.ts';
 import { type Decision, proceed, skip } from './plan/decision.ts';
 import { filterAlarms } from './plan/health.ts';
-import { createPlan, listMemberDecisions } from './plan/plan.ts';
+import { createPlan, listAllWarnings, listMemberDecisions } from './plan/plan.ts';
 import { predictRun } from './plan/predict.ts';
 import type { RunRecorder } from './recorder.ts';
 
@@ -40,7 +40,7 @@ export async function previewRun(config: Config, context: RunContext, inspected:
   const { cluster } = inspected;
   const plan = createPlan(cluster, config);
   const { lock, steps } = predictRun(cluster, plan, config);
-  recorder.recordPlan(cluster, { ...plan, steps }, config);
+  recorder.recordPlan(cluster, { ...plan, steps, warnings: listAllWarnings(plan) }, config);
   // Each member keeps its own reason, even if the step is skipped.
   for (const { member, code, reason } of listMemberDecisions(plan))
     recorder.recordMember(member.id, { defragmented: false, code, reason });

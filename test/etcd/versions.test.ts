@@ -49,6 +49,11 @@ test('etcd 3.5.4 is backed up and compacted but not defragmented, exit 5, until 
   assert.ok(((await sizesOf(cluster))[0] ?? 0) >= before);
   await readSingleBackup(store.path);
 
+  assertMentions(refused.steps.defragment.reason, 'DEFRAG_ENABLED=false');
+  const disabled = assertRunEnded(await runJob({ ...env, DEFRAG_ENABLED: 'false' }), 0, 'ok');
+  assert.ok(!disabled.warningCodes.includes('etcd-version-unsafe'));
+  assert.ok(((await sizesOf(cluster))[0] ?? 0) >= before);
+
   const allowed = await runJob({ ...env, DEFRAG_ALLOW_KNOWN_BAD_VERSIONS: 'true' });
   const report = assertRunEnded(allowed, 0, 'ok');
   assertSteps(report, { defragment: 'done' });

@@ -1,3 +1,4 @@
+import { OWN_VARIABLES } from '../../config/variables.ts';
 import { type Diagnostic, withCode } from '../../errors.ts';
 import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
 import { formatAge, pluralize } from '../../util/format.ts';
@@ -211,6 +212,8 @@ export function listCompactionWarnings(cluster: ClusterStatus, policy: Policy): 
     return [withCode('retention-adjusted', explainShortenedDuration(window, retention.ms))];
   if (kept <= own)
     return isDuration ? listTimelineWarnings(cluster.timeline, retention.ms, policy.backup.keep) : [];
+  // A busy cluster exceeds the default every night, and nobody has asked for less history.
+  if (retention === Number(OWN_VARIABLES.COMPACTION_RETENTION.default)) return [];
   return [
     withCode(
       'retention-adjusted',

@@ -44,7 +44,8 @@ export function decideDefragmentation(
   if (bad.length > 0 && !defrag.allowKnownBadVersions) {
     return refuse(
       'etcd-version-unsafe',
-      `${bad.join('; ')}. Upgrade etcd, or accept the risk with DEFRAG_ALLOW_KNOWN_BAD_VERSIONS=true`,
+      `${bad.join('; ')}. Upgrade etcd, or accept the risk with DEFRAG_ALLOW_KNOWN_BAD_VERSIONS=true. ` +
+        'To only back up and compact, set DEFRAG_ENABLED=false: the database file then never shrinks',
     );
   }
   const outage = alone ? '. The only voting member is unavailable during defragmentation' : '';
@@ -64,7 +65,9 @@ function explainDowngrade({ members, downgrade }: ClusterStatus): string | undef
 
 /** Warnings for a run that defragments members. */
 export function listDefragmentationWarnings(cluster: ClusterStatus): Diagnostic[] {
-  const versions = new Set(getVoters(cluster).map(getVersion));
+  const voters = getVoters(cluster);
+  // A single voting member always leads, so it receives no snapshot.
+  const versions = new Set(voters.length > 1 ? voters.map(getVersion) : []);
   return [
     ...listKnownBadVersions(cluster).map((why) => `${why}; DEFRAG_ALLOW_KNOWN_BAD_VERSIONS accepts the risk`),
     ...[...versions].flatMap((version) => explainDefragRisk(version) ?? []),

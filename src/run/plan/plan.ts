@@ -20,6 +20,8 @@ export interface Plan {
   /** What is wrong with the cluster; with any problem it is only backed up. */
   problems: readonly Diagnostic[];
   warnings: readonly Diagnostic[];
+  /** Known bugs of etcd's version. A run warns of them only if it defragments a member. */
+  defragRisks: readonly Diagnostic[];
   steps: Readonly<Record<PlannedStep, Decision>>;
   /** The members that can serve the snapshot, the best first; empty if there is nothing to back up, or if no voting member responds. */
   sources: readonly BackupSource[];
@@ -50,9 +52,9 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
       ...listHealthWarnings(cluster),
       ...listQuotaWarnings(cluster, policy),
       ...(hasWindowWarnings ? listCompactionWarnings(cluster, policy) : []),
-      ...(steps.defragment.do ? listDefragmentationWarnings(cluster) : []),
       ...listDeadlineWarnings(cluster, policy),
     ],
+    defragRisks: steps.defragment.do ? listDefragmentationWarnings(cluster) : [],
     steps,
     sources: steps.backup.do ? rankBackupSources(cluster) : [],
     window: toReportedWindow(cluster, policy, window, start),
@@ -60,6 +62,12 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
     members: decideMembers(cluster, policy),
   };
 }
+
+/** The warnings for `status`, `check` and a dry run, which also describe later runs. */
+export const listAllWarnings = ({ warnings, defragRisks }: Plan): Diagnostic[] => [
+  ...warnings,
+  ...defragRisks,
+];
 
 /** Adds up the run's own timeouts. Only one member can overrun: its defragmentation is waited for three times as long. */
 function listDeadlineWarnings(

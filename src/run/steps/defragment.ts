@@ -1,5 +1,5 @@
 import type { Code } from '../../codes.ts';
-import { type Diagnostic, Failure, listMessages, withCode } from '../../errors.ts';
+import { type Diagnostic, Failure, listMessages, rewordStepFailure, withCode } from '../../errors.ts';
 import type { Connection, Permit } from '../../etcd/client/connection.ts';
 import {
   awaitNoSnapshotStream,
@@ -18,7 +18,7 @@ import {
   type Pause,
   SMALL_DATABASE_BYTES,
 } from '../../etcd/types.ts';
-import { formatMebibytes } from '../../util/format.ts';
+import { formatMebibytes, pluralize } from '../../util/format.ts';
 import { extendRun, type Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
 import { refuse, skip } from '../plan/decision.ts';
@@ -54,7 +54,7 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
     if (pauses.length > 0) return { status: 'done', reason };
     return tooLong ? skip(tooLong.code, tooLong.message) : skip('step-not-needed', NO_THRESHOLD);
   } catch (error) {
-    return throwStopped(error);
+    return throwStopped(run, error);
   }
 }
 
@@ -67,12 +67,15 @@ async function recordPauses({ client, cluster, config }: Run, pauses: readonly P
   if (connection) await writePauses(connection, [...useful.toReversed(), ...(cluster.pauses ?? [])]);
 }
 
-/** Adds to a failure of this step that it stopped there. */
-function throwStopped(error: unknown): never {
+/** Adds to a failure of this step how far it got. */
+function throwStopped({ cluster, recorder }: Run, error: unknown): never {
   const kind = error instanceof Failure ? error.kind : 'step';
   if (kind !== 'step' && kind !== 'refused') throw error;
   const { errorCode, message } = error instanceof Failure ? error : toEtcdError(error);
-  throw new Failure(kind, errorCode, `${message}. No other member was defragmented`, { cause: error });
+  const done = cluster.members.filter(({ id }) => recorder.state.members.get(id)?.defragmented);
+  const names = done.length > 0 ? ` (${done.map(({ name }) => name).join(', ')})` : '';
+  const progress = `The run stopped after completing the defragmentation of ${done.length} of ${pluralize(cluster.members.length, 'member')}${names}`;
+  throw new Failure(kind, errorCode, `${message}. ${progress}`, { cause: error });
 }
 
 /** The members that are worth it, and why others that are must be left alone. One full disk does not stop the others. */
@@ -118,7 +121,7 @@ async function defragmentAll(input: Defragmentation, picked: readonly Member[]) 
       if (pause !== undefined) pauses.push(pause);
       tooLong ??= findExcess(`${formatMember(next)} paused for`, pause?.ms ?? 0, config);
     } catch (error) {
-      throw withMember(next, error);
+      throw rewordStepFailure(error, (message) => `${formatMember(next)}: ${message}`);
     }
     waiting = waiting.filter((member) => member !== next);
 
@@ -130,14 +133,6 @@ async function defragmentAll(input: Defragmentation, picked: readonly Member[]) 
     waiting = waiting.filter((member) => !spared.includes(member));
   }
   return { pauses, tooLong };
-}
-
-/** Adds to a failure of this step which member it was. */
-function withMember(member: Member, error: unknown): unknown {
-  if (!(error instanceof Failure) || (error.kind !== 'step' && error.kind !== 'refused')) return error;
-  return new Failure(error.kind, error.errorCode, `${formatMember(member)}: ${error.message}`, {
-    cause: error,
-  });
 }
 
 /**
@@ -182,7 +177,7 @@ const ENDED_MEANWHILE =
   'the run has ended, but the member is still defragmenting. It responds again when it is done';
 
 async function defragmentNow(
-  { client, config, gate, lock, log, recorder, signal }: Defragmentation,
+  { client, config, gate, lock, log, plan, recorder, signal }: Defragmentation,
   permit: Permit,
   connection: Connection,
   member: Member,
@@ -193,6 +188,8 @@ async function defragmentNow(
   await lock.avoid(member.id);
   // The lease may have expired before it was renewed, and another run may defragment another member.
   await lock.ensure();
+  for (const { code, message } of plan.defragRisks)
+    if (!listMessages(recorder.state.warnings).includes(message)) recorder.warnAndLog(code, message);
   log.info({ member: name, bytes: before?.dbSize, bytesInUse: before?.dbSizeInUse }, 'member defragmenting');
   recorder.recordMember(member.id, { defragmented: false, code: 'interrupted', reason: ENDED_MEANWHILE });
   try {

@@ -37,7 +37,7 @@ const WINDOWS: Record<string, [ClusterStatus, Environment, window: number, from:
   'with a retention of 0': [clusterWith(), keep(0), 0, OWN],
   'if kube-apiserver keeps less': [clusterWith(kept(1_000)), {}, 10_000, OWN],
   'if kube-apiserver keeps the same': [clusterWith(kept(10_000)), {}, 10_000, OWN],
-  'if kube-apiserver keeps one more': [clusterWith(kept(10_001)), {}, 10_001, KUBERNETES, true],
+  'if kube-apiserver keeps one more': [clusterWith(kept(10_001)), {}, 10_001, KUBERNETES],
   'with kube-apiserver and a retention of 0': [clusterWith(kept(1_000)), keep(0), 1_000, KUBERNETES, true],
   'if kube-apiserver ran long ago': [
     clusterWith({ ...kept(900), revision: 9e5 }),
@@ -46,7 +46,7 @@ const WINDOWS: Record<string, [ClusterStatus, Environment, window: number, from:
     KUBERNETES,
     true,
   ],
-  'if kube-apiserver has only begun': [clusterWith(kept(45_000)), {}, 45_000, KUBERNETES, true],
+  'if kube-apiserver has only begun': [clusterWith(kept(45_000)), {}, 45_000, KUBERNETES],
   'below DEFRAG_QUOTA_USAGE': [filled(0.799), {}, 10_000, OWN],
   'at DEFRAG_QUOTA_USAGE': [filled(0.8), {}, 1_000, NEARLY_FULL],
   'at another DEFRAG_QUOTA_USAGE': [filled(0.5), { DEFRAG_QUOTA_USAGE: '0.5' }, 1_000, NEARLY_FULL],
@@ -63,7 +63,7 @@ const WINDOWS: Record<string, [ClusterStatus, Environment, window: number, from:
   'at NOSPACE with an unreadable compact_rev_key': [full(UNREADABLE), {}, 100, 'NOSPACE', true],
   'at a NOSPACE alarm that only has to be disarmed': [full({}, 0.3), {}, 10_000, OWN],
   'at NOSPACE without shrinking': [full(), NO_SHRINK, 10_000, OWN],
-  'without shrinking if kube-apiserver keeps more': [full(kept(15_000)), NO_SHRINK, 15_000, KUBERNETES, true],
+  'without shrinking if kube-apiserver keeps more': [full(kept(15_000)), NO_SHRINK, 15_000, KUBERNETES],
   'at NOSPACE without a backup of the history': [full(), NO_BACKUP, 10_000, OWN],
 };
 
@@ -79,7 +79,7 @@ for (const [name, [cluster, env, window, windowFrom, warns]] of Object.entries(W
 
 test('the warnings about an adjusted window', (t) =>
   t.assert.snapshot(
-    [clusterWith(kept(15_000)), full()].map((cluster) => listAdjustments(plan(cluster).warnings)),
+    [clusterWith(kept(15_000)), full()].map((cluster) => listAdjustments(plan(cluster, keep(5000)).warnings)),
   ));
 
 test('a disabled compaction has a window, but no warning about it', () => {

@@ -60,11 +60,13 @@ test('a risky version causes one warning, a bad one another for each member, but
     plan(running('3.5.3'), { DEFRAG_ENABLED: 'false' }),
     plan(running('3.6.4', '3.6.4')),
     plan(running('3.4.23')),
+    plan(withLearner('3.4.23', '3.4.23')),
+    plan(running('3.4.23', '3.4.23')),
     plan(running('3.5.3', '3.5.3'), RISK),
-  ].map((planned) => planned.warnings);
+  ].map((planned) => planned.defragRisks);
   assert.deepEqual(
     warnings.map(({ length }) => length),
-    [0, 0, 1, 1, 3],
+    [0, 0, 1, 0, 0, 1, 3],
   );
   assert.deepEqual(new Set(listCodes(warnings.flat())), new Set(['etcd-version-unsafe']));
   t.assert.snapshot(listMessages(warnings.flat()));
