@@ -69,7 +69,7 @@ export function collectFacts(state: RunState, finishedAt: Date) {
       ...loss,
       nextSteps: listNextSteps(loss, getInvocation(state)),
     })),
-    compaction: state.compaction,
+    compaction: state.compaction && { ...state.compaction, to: state.compaction.to ?? state.compactedTo },
     deleted: state.deleted,
     members,
     leaderTransfer: state.leaderTransfer,

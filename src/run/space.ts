@@ -173,5 +173,6 @@ export async function makeRoom(run: Run): Promise<string | undefined> {
   const keepReleases = config.backup.copy !== undefined;
   const { removed, failures } = await removeBackups(store, surplus, { keepReleases });
   for (const name of removed) log.info({ backupName: name }, 'old backup deleted');
+  run.recorder.record({ deletedForRoom: removed.length });
   return failures[0] && `${store.location} is full: ${failures[0].error.message}`;
 }

@@ -51,6 +51,10 @@ export interface StepResults {
   /** How to write the commands in the advice on a suspected loss. */
   invocation?: Invocation;
   compaction?: CompactionReport;
+  /** The last revision for which etcd has confirmed a compaction by this run. */
+  compactedTo?: number;
+  /** The number of old backups that were deleted before the backup, because the store was full. */
+  deletedForRoom?: number;
   /** The objects that were deleted because live data filled the quota. */
   deleted?: readonly DeletedObjects[];
   leaderTransfer?: LeaderTransfer;

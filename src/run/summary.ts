@@ -18,12 +18,14 @@ const MAX_DETAIL = 160;
 export function summarizeRun(report: RunFacts, state: RunState): string {
   const { dryRun, backupOfOtherRun, plannedSteps = [], conditionalSteps = [] } = state;
   const { outcome, copy, warnings, suspectedLosses: losses = [] } = report;
-  const cause = findCause(report, dryRun);
+  const unfinished = describeUnfinished(report, state);
+  const cause = findCause(report, dryRun, unfinished);
   const reason = cause === undefined ? undefined : toClause(cause, MAX_REASON);
   const but = reason === undefined ? '' : `, but ${reason}`;
-  const done = describeWork(report);
+  const done = describeWork(report, unfinished);
   const copyFailure = copy?.status === 'failed' ? copy.reason : undefined;
   const after = report.backup ? ' after a verified backup' : '';
+  const soFar = joinWords(Object.values(unfinished));
   const would = plannedSteps.flatMap((step) => {
     const verb = step === 'prune' ? 'delete old backups' : VERBS[step]?.[0];
     return verb === undefined ? [] : `${conditionalSteps.includes(step) ? 'possibly ' : ''}${verb}`;
@@ -34,7 +36,7 @@ export function summarizeRun(report: RunFacts, state: RunState): string {
     'dry-run': `Dry run: nothing was changed; a run would ${joinWords(would) || 'do nothing'}${but}`,
     partial: `Partly done: ${done}${but}`,
     busy: `Skipped: ${reason}`,
-    aborted: `Aborted${after}: ${reason}`,
+    aborted: `Aborted${after}: ${reason}${soFar && `; it had ${soFar}`}`,
     failed: `${dryRun ? 'Dry run failed' : 'Failed'}${after}: ${reason}`,
   }[outcome];
   const copyClause =
@@ -48,12 +50,13 @@ export function summarizeRun(report: RunFacts, state: RunState): string {
       : '';
   const earlier = older.length === 0 ? '' : `, and after ${pluralize(older.length, 'older held backup')}`;
   const lossClause = loss ? `; ${summarizeLoss(loss, dryRun)}${diff}${earlier}` : '';
-  // The first warnings are those about the losses. The one about a failed copy has a clause too.
+  // The first warnings are those about the losses. The one about a failed copy has a clause too, and a disarmed NOSPACE is over.
   const named =
     warnings[report.warningCodes.indexOf('quota-nearly-full')] ??
     warnings.find(
       (_, index) =>
         index >= losses.length &&
+        !(report.steps.disarm.status === 'done' && report.warningCodes[index] === 'etcd-nospace') &&
         !(copyFailure !== undefined && report.warningCodes[index] === 'copy-failed'),
     );
   // The log can have warnings that the report lacks, so the summary never says that there were none.
@@ -70,10 +73,26 @@ const VERBS: Partial<Record<StepName, readonly [present: string, past: string]>>
   disarm: ['disarm NOSPACE', 'disarmed NOSPACE'],
 };
 
-function describeWork({ outcome, steps, backup, copy, deleted = [], reclaimedBytes }: RunFacts): string {
+type Unfinished = Record<string, string>;
+
+/** What each failed or refused step had already changed, by the step's name. */
+function describeUnfinished({ steps, members }: RunFacts, { compactedTo }: RunState): Unfinished {
+  const count = members.filter(({ defragmented }) => defragmented).length;
+  return {
+    ...(isStopped(steps.compact) &&
+      compactedTo !== undefined && { compact: `compacted to revision ${compactedTo}` }),
+    ...(isStopped(steps.defragment) &&
+      count > 0 && { defragment: `defragmented ${count} of ${pluralize(members.length, 'member')}` }),
+  };
+}
+
+function describeWork(report: RunFacts, unfinished: Unfinished): string {
+  const { outcome, steps, backup, copy, deleted = [], reclaimedBytes } = report;
   const objects = deleted.reduce((sum, { count }) => sum + count, 0);
   const work = joinWords([
-    ...STEP_NAMES.flatMap((step) => (steps[step].status === 'done' ? (VERBS[step]?.[1] ?? []) : [])),
+    ...STEP_NAMES.flatMap(
+      (step) => (steps[step].status === 'done' ? VERBS[step]?.[1] : unfinished[step]) ?? [],
+    ),
     ...(objects > 0 ? [`deleted ${pluralize(objects, 'expendable object')}`] : []),
     ...(reclaimedBytes > 0 ? [`reclaimed ${formatBytes(reclaimedBytes)}`] : []),
     ...(copy?.status === 'done' ? ['copied the backup'] : []),
@@ -83,12 +102,17 @@ function describeWork({ outcome, steps, backup, copy, deleted = [], reclaimedByt
 }
 
 /** Why the run did not do all its work, in full; undefined if it did. */
-export function findCause(report: RunFacts, isDryRun = false): string | undefined {
+export function findCause(
+  report: RunFacts,
+  isDryRun = false,
+  unfinished: Unfinished = {},
+): string | undefined {
   const { exitCode, outcome, error, configuration = [], problems } = report;
   const stopped = Object.entries(report.steps).filter(([, step]) => isStopped(step));
   const refused = isDryRun ? 'would be refused' : 'was refused';
   const steps = stopped.map(
-    ([name, { status, reason }]) => `${name} ${status === 'failed' ? status : refused}: ${reason}`,
+    ([name, { status, reason }]) =>
+      `${name} ${status === 'failed' ? status : name in unfinished ? 'did not finish' : refused}: ${reason}`,
   );
   const [wrong, ...others] = configuration;
   if (wrong !== undefined) {

@@ -122,7 +122,8 @@ test("the error's advice frees a full store of encrypted backups, and keeps the 
   await assertCheck({ ...store.env, ...advice }, 0);
   await store.succeed({ ...advice, DRY_RUN: 'true' });
   assert.deepEqual(await listInOrder(store), before);
-  const { backup, warnings } = await store.succeed(advice);
+  const { backup, warnings, steps } = await store.succeed(advice);
+  assertMentions(steps.backup.reason, '2 old backups');
   assert.deepEqual([await listInOrder(store), warnings], [[before[0], before[3], backup?.name], []]);
 });
 

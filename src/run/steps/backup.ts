@@ -16,7 +16,7 @@ import { accessDeniedError, EtcdError } from '../../etcd/errors.ts';
 import { formatMember, type Member } from '../../etcd/types.ts';
 import { isStoreError } from '../../storage/store.ts';
 import { pause, withAbort } from '../../util/async.ts';
-import { toMegabytesPerSecond } from '../../util/format.ts';
+import { pluralize, toMegabytesPerSecond } from '../../util/format.ts';
 import { extendRun, type Run } from '../context.ts';
 import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
 import type { BackupSource } from '../plan/backup.ts';
@@ -73,10 +73,16 @@ export async function backUp(run: Run): Promise<BackupResult> {
   const compared = run.comparison.hasFinished ? [describeComparison(run.cluster)] : [];
   return {
     status: 'done',
-    reason: [`${what}, verified`, ...compared, ...doubts, ...notes].join('; '),
+    reason: [`${what}, verified`, ...compared, ...doubts, ...notes, ...describeRoom(run)].join('; '),
     guarantee: backup,
     losses,
   };
+}
+
+/** The prune step does not count the backups that this step has deleted. */
+function describeRoom({ recorder }: Run): string[] {
+  const count = recorder.state.deletedForRoom ?? 0;
+  return count > 0 ? [`${pluralize(count, 'old backup')} deleted first to make room`] : [];
 }
 
 /** Where a backup is on this node. In a pod, only NODE_BACKUP_DIR shows that the store is a directory of the node. */
@@ -126,11 +132,12 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
       ? withCode('backup-timeout', `it took longer than BACKUP_TIMEOUT (${timeoutMs / 1000} s)`)
       : toDiagnostic(error, 'store-failed');
     const why = code === 'store-full' ? (shortage ?? message) : message;
+    const changes = ['Nothing was changed in the cluster', ...describeRoom(run)].join('; ');
     throw new Failure(
       'backup',
       // What is missing here is the store's directory or the unfinished upload, not a backup.
       code === 'backup-not-found' ? 'store-failed' : code,
-      `the backup of ${formatMember(best.member)} to ${run.store.location} failed: ${firstFailure}${why}. Nothing was changed in the cluster`,
+      `the backup of ${formatMember(best.member)} to ${run.store.location} failed: ${firstFailure}${why}. ${changes}`,
       { cause: error },
     );
   }

@@ -63,25 +63,31 @@ export async function deleteExpendable(
   const progress: Progress = { listers, covered: guarantee.manifest.revision, deleted: new Map() };
   if (await hasWrites(run, progress.covered, cluster)) return explain(WRITTEN_AFTER_BACKUP);
 
-  for (let round = 0; round < MAX_ROUNDS; round += 1) {
-    const excess = computeExcessBytes(cluster, config);
-    if (excess === 0 || !(await deleteOldest(run, guarantee, gate, excess, progress).catch(throwStepFailure)))
-      break;
-    await recorder.runStep('compact', async () => {
-      await refuseWrites(run, progress, await gate.waitUntilSafe());
-      const to = progress.covered;
-      await compact(run, gate, to);
-      const from = run.cluster.compactRevision;
-      recorder.record({ compaction: { from, to, target: to, window: 0, windowFrom: 'NOSPACE' } });
-      return { status: 'done', reason: `compacted to ${to}, to free the space of the deleted objects` };
-    });
-    cluster = await readSizes();
+  try {
+    for (let round = 0; round < MAX_ROUNDS; round += 1) {
+      const excess = computeExcessBytes(cluster, config);
+      if (
+        excess === 0 ||
+        !(await deleteOldest(run, guarantee, gate, excess, progress).catch(throwStepFailure))
+      )
+        break;
+      await recorder.runStep('compact', async () => {
+        await refuseWrites(run, progress, await gate.waitUntilSafe());
+        const to = progress.covered;
+        await compact(run, gate, to);
+        const from = run.cluster.compactRevision;
+        recorder.record({ compaction: { from, to, target: to, window: 0, windowFrom: 'NOSPACE' } });
+        return { status: 'done', reason: `compacted to ${to}, to free the space of the deleted objects` };
+      });
+      cluster = await readSizes();
+    }
+  } finally {
+    for (const [resource, count] of progress.deleted)
+      recorder.warn(
+        'objects-deleted',
+        `${count} ${resource} were deleted to free space (GUARD_EXPENDABLE); ${guarantee.manifest.name} contains them`,
+      );
   }
-  for (const [resource, count] of progress.deleted)
-    recorder.warn(
-      'objects-deleted',
-      `${count} ${resource} were deleted to free space (GUARD_EXPENDABLE); ${guarantee.manifest.name} contains them`,
-    );
 }
 
 /** The least that a key takes in the file besides its value: its name, its revisions and its entry in a page. */

@@ -122,7 +122,7 @@ describe('live data that fills the quota', () => {
     const { cluster } = proxied;
     const secrets = await listKeys(proxied, SECRETS);
     const events = await listKeys(proxied, EVENTS);
-    const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'events' });
+    const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'events', COMPACTION_RETENTION: '0' });
     const report = assertRunEnded(await runJob(env, { args }), 0, 'ok');
     assertSteps(report, { backup: 'done', defragment: 'done', disarm: 'done' });
     const left = await listKeys(proxied, EVENTS);
@@ -141,6 +141,22 @@ describe('live data that fills the quota', () => {
     );
     assert.deepEqual(await listKeys(proxied, SECRETS), secrets);
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
+    // The summary does not quote the alarm that the run has ended.
+    assert.ok(!report.summary.includes(report.warnings[report.warningCodes.indexOf('etcd-nospace')] ?? ''));
+  });
+
+  test('deleted objects are reported even if their compaction fails', async () => {
+    await using proxied = await startFullOfEvents();
+    const { length } = await listKeys(proxied, EVENTS);
+    const countDeleted = async () => length - (await listKeys(proxied, EVENTS)).length;
+    proxied.before('KV/Compact', async () => ((await countDeleted()) > 0 ? 'cut' : undefined));
+    const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_EXPENDABLE: 'events' });
+    const { warnings, warningCodes, backup } = assertRunEnded(await runJob(env, { args }), 5, 'partial');
+    assertMentions(
+      warnings[warningCodes.indexOf('objects-deleted')],
+      await countDeleted(),
+      String(backup?.name),
+    );
   });
 
   test('no expendable object is deleted if the cluster was unhealthy and its history was not compacted', async () => {
