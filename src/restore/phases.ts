@@ -10,6 +10,7 @@ import {
 import { addMember, promoteMember } from './cluster/join.ts';
 import { announceRestore, findWritableClusters, waitForOldCluster } from './cluster/old-cluster.ts';
 import { waitForPeers } from './cluster/peers.ts';
+import { watchStragglers } from './cluster/stragglers.ts';
 import { verifyMember } from './cluster/verify.ts';
 import { buildData, findEtcdutlProblem } from './data/etcdutl.ts';
 import { copyOwnership, swapData } from './data/swap.ts';
@@ -56,6 +57,8 @@ interface PhaseOptions {
   waitMs: number;
   /** Whether to continue past `look`. */
   accept: boolean;
+  /** Whether to continue past an API server that has not become ready. */
+  acceptsUnready: boolean;
 }
 
 /**
@@ -128,7 +131,10 @@ async function runPhase(
       if (firstNode?.revision) await tryDeleteRestoredLock(target, firstNode.revision);
       if (firstNode?.origin) await tryRecordLineage(target, firstNode.origin);
       if (target.pods.has('kube-apiserver')) note('starting the API server');
-      return startApiServer(target);
+      return startApiServer(target, {
+        findBlocker: watchStragglers(target, journal),
+        acceptsUnready: options.acceptsUnready,
+      });
     case 'look':
       if (!member.isUnprovisioned) await requireHealth(target);
       await startAll(target);

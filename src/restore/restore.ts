@@ -12,6 +12,7 @@ import { beginRestore, hasSource } from './begin.ts';
 import { clearPaused } from './cluster/records.ts';
 import { announceRestore, findWritableClusters } from './cluster/old-cluster.ts';
 import { SCRIPT_WAIT_MS } from './cluster/peers.ts';
+import { watchStragglers } from './cluster/stragglers.ts';
 import { readMemberData } from './data/member-data.ts';
 import { DATA, describeReplacedData } from './data/swap.ts';
 import { findDistribution, handOver, needsNodeSteps } from './distributions.ts';
@@ -94,6 +95,8 @@ async function restoreNode(given: RestoreArguments, caller: CommandContext): Pro
     start: given.start || isInteractive || journal.ticket === undefined,
     waitMs: given.start && hasSource(given) ? SCRIPT_WAIT_MS : START_WAIT_MS,
     accept: given.accept || given.yes,
+    // A command that begins or starts a restore can have --accept too, and scripts repeat it.
+    acceptsUnready: given.accept && !given.start && !hasSource(given),
   }).catch((error: unknown) => {
     // If another cluster runs, the error's own advice must come first.
     if (toDiagnostic(error).code !== 'restore-second-cluster')
@@ -183,7 +186,7 @@ async function describeResult(target: Target, journal: Journal): Promise<string>
         ]
       : [];
   if (journal.phase === 'look')
-    return `${describeCheck(target)}${journal.method === 'backup' && target.pods.has('kube-apiserver') ? `\n${REAPPLY_RELEASE}` : ''}
+    return `${await describeCheck(target, journal)}${journal.method === 'backup' && target.pods.has('kube-apiserver') ? `\n${REAPPLY_RELEASE}` : ''}
 If the data is correct, run this here, and on each other node that asks for it: etcd-upkeep restore --accept
 ${joinStep.map((step) => `${step}\nA node that joins after you have accepted needs no --accept.\n`).join('')}If the data is wrong, run this on every restored node: etcd-upkeep restore --undo. Then you can restore another backup.
 `;
@@ -208,8 +211,8 @@ ${joinStep.map((step) => `${step}\nA node that joins after you have accepted nee
   return `${done}\n${kept}${replaced}${keptKeys}${steps && `\nYour next steps:\n${steps}`}`;
 }
 
-function describeCheck({ pods }: Target): string {
-  const server = pods.get('kube-apiserver');
+async function describeCheck(target: Target, journal: Journal): Promise<string> {
+  const server = target.pods.get('kube-apiserver');
   if (server === undefined)
     return 'etcd runs on the restored data, and its clients can use it. Check the data.\n';
 
@@ -217,8 +220,11 @@ function describeCheck({ pods }: Target): string {
   const host = server.getFlag('advertise-address');
   const own =
     host && ` --server https://${isIPv6(host) ? `[${host}]` : host}:${readBindAddress(server).port}`;
+  const blocker = await watchStragglers(target, journal)();
   return (
-    'etcd and the API server run on the restored data. The controllers of this node are still stopped. Check the data:\n\n' +
+    (blocker === undefined
+      ? 'etcd and the API server run on the restored data. The controllers of this node are still stopped. Check the data:\n\n'
+      : `etcd runs on the restored data. The API server is not ready yet: ${blocker}\nThe controllers of this node are still stopped. After that join, check the data:\n\n`) +
     `  kubectl --kubeconfig /etc/kubernetes/admin.conf${own ?? ''} get nodes,pods --all-namespaces\n`
   );
 }

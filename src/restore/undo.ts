@@ -7,6 +7,7 @@ import { clearPaused, isAcceptedElsewhere } from './cluster/records.ts';
 import { leaveCluster } from './cluster/join.ts';
 import { withdrawNotice } from './cluster/old-cluster.ts';
 import { surveyPeers, waitForPeers } from './cluster/peers.ts';
+import { watchStragglers } from './cluster/stragglers.ts';
 import { readMemberData } from './data/member-data.ts';
 import { findRecoverableData } from './data/recoverable.ts';
 import {
@@ -161,10 +162,11 @@ async function undoRestore(target: Target, from: Journal): Promise<UndoResult> {
     const advice = 'If the old data is damaged, restore another backup: etcd-upkeep restore NAME';
     await startEtcd(target, undefined, advice);
     await withdrawNotice(target, target.member.clientUrls);
-    await startApiServer(
-      target,
-      'etcd runs on the old data again. Fix the cause, restart the API server, and then restart every kubelet',
-    );
+    await startApiServer(target, {
+      findBlocker: watchStragglers(target, journal, 'etcd-upkeep restore --undo'),
+      advice:
+        'etcd runs on the old data again. Fix the cause, restart the API server, and then restart every kubelet',
+    });
   }
   await removeWork(home);
   if (isRemoved) return { restored, state: 'removed' };

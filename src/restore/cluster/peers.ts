@@ -176,7 +176,7 @@ export async function discoverPeers(target: Target, inData: readonly Peer[]): Pr
     : listOthers(member, await listenForPeers(target));
 }
 
-function readConfiguredPeers({ initialCluster }: LocalMember): Peer[] {
+export function readConfiguredPeers({ initialCluster }: LocalMember): Peer[] {
   try {
     return parseInitialCluster(initialCluster);
   } catch {

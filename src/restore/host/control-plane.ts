@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { Failure, formatError } from '../../errors.ts';
+import { Failure, formatError, formatWarning, withCode } from '../../errors.ts';
 import { poll } from '../../util/async.ts';
 import { ACCESS_ADVICE, stepError } from '../plan/errors.ts';
 import type { Target } from '../target.ts';
@@ -213,19 +213,51 @@ export async function launchEtcd({ node, member, pods, data, signal, note }: Tar
   if (result?.code !== 0) note(`now start etcd, in another terminal: systemctl start ${member.unit}`);
 }
 
-/** Starts the API server, if this node has one, and waits until it is ready. */
-export async function startApiServer(target: Target, advice = RETRY_ADVICE): Promise<void> {
-  const { node, member, pods, k3s, signal } = target;
+const ACCEPT_ADVICE = `${RETRY_ADVICE}. To finish anyway, and start the controllers, run etcd-upkeep restore --accept`;
+const OVERRIDES_ADVICE =
+  'Only the etcd of --etcd-servers-overrides fails, and this command does not change it. Repair that etcd, or remove the flag';
+/** How long --accept still waits, in case the operator has just restarted the API server. */
+const ACCEPT_MS = 20_000;
+
+interface ApiServerWait {
+  /** Returns what other nodes have to do before the API server can become ready. */
+  findBlocker: () => Promise<string | undefined>;
+  /** Whether to finish without an API server that an earlier command has started. */
+  acceptsUnready?: boolean;
+  advice?: string;
+}
+
+/** Starts the API server, if this node has one, and waits until it is ready. If waiting cannot help, it warns instead. */
+export async function startApiServer(
+  target: Target,
+  { findBlocker, acceptsUnready, advice }: ApiServerWait,
+): Promise<void> {
+  const { node, member, pods, k3s, note, signal, whileIdle } = target;
   // The unit becomes active when its API server is ready.
   if (k3s)
-    return waitFor(target, k3s.program, advice, async () => {
+    return waitFor(target, k3s.program, advice ?? RETRY_ADVICE, async () => {
       const state = (await node.run(['systemctl', 'is-active', `${member.unit}`], signal))?.stdout.trim();
       return { isHealthy: state === 'active', detail: `its unit is ${state}` };
     });
   const server = pods.get('kube-apiserver');
   if (server === undefined) return;
+  const isAccepted = acceptsUnready && (await exists(join(node.manifests, server.file)));
+  const acceptAt = isAccepted ? performance.now() + ACCEPT_MS : Infinity;
   await moveBack(node, server.file);
-  await waitFor(target, 'kube-apiserver', advice, watchApiServer(server, signal));
+  const probe = watchApiServer(server, signal);
+  await waitFor(target, 'kube-apiserver', advice ?? ACCEPT_ADVICE, async () => {
+    let excuse = await findBlocker();
+    if (excuse === undefined) {
+      // A probe can take longer than another restore waits to take over.
+      const health = await whileIdle(probe);
+      if (health.failsOnlyOverrides) excuse = `${health.detail}. ${OVERRIDES_ADVICE}`;
+      else if (health.isHealthy || performance.now() < acceptAt) return health;
+      else
+        excuse = `${health.detail}. Continuing because of --accept. Check its log (${locateLog('kube-apiserver', undefined)})`;
+    }
+    note(formatWarning(withCode('restore-not-ready', `the API server is not ready yet: ${excuse}`)));
+    return { isHealthy: true, detail: excuse };
+  });
 }
 
 /** Starts the static pods of the control plane that are still stopped, and does not wait for them. */

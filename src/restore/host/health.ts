@@ -60,13 +60,18 @@ export async function sendGet(url: string, tls: Tls, { timeoutMs, maxBytes, ...r
 }
 
 /** Requests a health endpoint. */
-export async function probeEndpoint(url: string, tls: Tls, signal: AbortSignal): Promise<Probe> {
+export async function probeEndpoint(
+  url: string,
+  tls: Tls,
+  signal: AbortSignal,
+  timeoutMs = TIMEOUT_MS,
+): Promise<Probe> {
   try {
-    return await sendGet(url, tls, { timeoutMs: TIMEOUT_MS, maxBytes: MAX_BYTES, signal });
+    return await sendGet(url, tls, { timeoutMs, maxBytes: MAX_BYTES, signal });
   } catch (error) {
     signal.throwIfAborted();
     if (error instanceof Error && error.name === 'AbortError')
-      return { status: 0, text: `no response within ${TIMEOUT_MS / 1000} s`, failure: 'timeout' };
+      return { status: 0, text: `no response within ${timeoutMs / 1000} s`, failure: 'timeout' };
     const text = stripBoilerplate(formatError(error));
     return { status: 0, text, failure: isConnectError(error) ? 'closed' : 'rejected' };
   }
@@ -128,25 +133,38 @@ export function getApiServerUrl(pod: StaticPod): string {
 
 /** A starting API server answers 403 until it has read its RBAC rules, which usually takes under a second. */
 const FORBIDDEN_MS = 15_000;
+/** As in kubeadm's probe. /readyz waits up to 4 s for each etcd that has no quorum. */
+const READYZ_TIMEOUT_MS = 15_000;
+
+interface ApiServerHealth extends Health {
+  /** Whether only the etcd of --etcd-servers-overrides fails its checks. A restore does not repair that one. */
+  failsOnlyOverrides: boolean;
+}
 
 /**
  * Watches this node's API server. One that refuses anonymous requests counts as ready, because its state cannot be read.
  * @returns a function to poll
  */
-export function watchApiServer(pod: StaticPod, signal: AbortSignal): () => Promise<Health> {
+export function watchApiServer(pod: StaticPod, signal: AbortSignal): () => Promise<ApiServerHealth> {
   const url = `${getApiServerUrl(pod)}/readyz`;
   let forbiddenSince: number | undefined;
   return async () => {
     // Like kubelet's probe, this does not verify the certificate: kubeadm does not issue it for the loopback address.
-    const { status, text } = await probeEndpoint(url, { rejectUnauthorized: false }, signal);
+    const { status, text } = await probeEndpoint(
+      url,
+      { rejectUnauthorized: false },
+      signal,
+      READYZ_TIMEOUT_MS,
+    );
     const now = performance.now();
     forbiddenSince = status === 403 ? (forbiddenSince ?? now) : undefined;
     const isForbidden = now - (forbiddenSince ?? now) >= FORBIDDEN_MS;
     // The response has a line for each of about 40 checks.
-    const failed = text.match(/^\[-].*/gm)?.join(', ') ?? text;
+    const failed = text.match(/^\[-].*/gm);
     return {
       isHealthy: status === 200 || status === 401 || isForbidden,
-      detail: status === 0 ? text : `/readyz answers ${status}: ${failed}`,
+      detail: status === 0 ? text : `/readyz answers ${status}: ${failed?.join(', ') ?? text}`,
+      failsOnlyOverrides: failed?.every((line) => line.startsWith('[-]etcd-override-')) ?? false,
     };
   };
 }

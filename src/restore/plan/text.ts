@@ -4,6 +4,7 @@ import type { LocalMember } from '../host/member.ts';
 import type { Journal } from '../journal.ts';
 import type { ContentDifference } from '../preflight/compare.ts';
 import type { Snapshot } from '../source.ts';
+import type { StaticPod } from '../host/static-pods.ts';
 import type { Target } from '../target.ts';
 import { estimatePeakBytes, type RestorePlan } from './backup.ts';
 import { describeUnaskedPeers, type Diagnosis } from './diagnosis.ts';
@@ -148,6 +149,10 @@ export function describeDataSetAside(
   return `The join sets the data of this member aside. That data ${describeDataState(own)}.${written}${advice}\n\n`;
 }
 
+/** Whether an API server also uses the members on other nodes, as on Kubespray. */
+export const usesSeveralMembers = ({ getFlag }: StaticPod): boolean =>
+  (getFlag('etcd-servers') ?? '').includes(',');
+
 /** What the start of a new cluster means for the other nodes. */
 function describeConsequences(
   { member, pods, k3s }: Target,
@@ -156,9 +161,8 @@ function describeConsequences(
   isKubernetes = false,
 ): (string | false)[] {
   const server = pods.get('kube-apiserver');
-  // On Kubespray, each API server lists all members.
   const servesOtherNodes = server
-    ? peers.length > 0 && (server.getFlag('etcd-servers') ?? '').includes(',')
+    ? peers.length > 0 && usesSeveralMembers(server)
     : isKubernetes && !k3s && !member.isUnprovisioned;
   return [
     peers.length > 0 &&

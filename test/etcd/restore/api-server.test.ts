@@ -13,7 +13,7 @@ import {
   startSavedNode,
 } from './operator.ts';
 
-// The responses of a starting API server. kubeadm-advice.long.test.ts has real ones, and one that never becomes ready.
+// The responses of a starting API server. api-server.long.test.ts has real ones, and one that never becomes ready.
 
 const FAILED = '[+]ping ok\n[-]informer-sync failed: reason withheld\nreadyz check failed';
 

@@ -26,8 +26,8 @@ interface Pod {
 }
 
 /**
- * Does what kubelet does with static pods: what has a manifest runs, and nothing else. etcd is a real one; the others
- * listen at their ports, and say that they are ready.
+ * Does what kubelet does with static pods: what has a manifest runs, and nothing else. etcd is a real one, and so is an
+ * API server whose command is a path. The others listen at their ports, and say that they are ready.
  */
 export function startKubelet(root: string, manifests: string, etcd: { program: string; data: string }) {
   const ending = new AbortController();
@@ -43,8 +43,14 @@ export function startKubelet(root: string, manifests: string, etcd: { program: s
 
   async function start(name: string): Promise<void> {
     const manifest = parse(await readFile(join(manifests, `${name}.yaml`), 'utf8'));
-    const [, ...args]: string[] = manifest.spec.containers[0].command;
+    const [program = '', ...args]: string[] = manifest.spec.containers[0].command;
     const own = args.map((arg) => arg.replace(/=(\/(?:var|etc)\/)/, `=${root}$1`));
+    if (program.startsWith('/') && name === 'kube-apiserver') {
+      const server = startProcess([program, ...own], join(root, 'kube-apiserver.log'));
+      // Without etcd, it would take a minute to shut down.
+      pods.set(name, { ...server, end: () => server.end('SIGKILL') });
+      return;
+    }
     if (name !== 'etcd') {
       pods.set(name, await startServer(own, () => respond()));
       return;

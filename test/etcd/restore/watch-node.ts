@@ -20,7 +20,7 @@ export async function watchNode(root: string, args: string[]) {
     root,
     directories: ['/'],
     // One test starts etcd on other data.
-    ignored: ['/etcd.log', '/var/lib/other'],
+    ignored: ['/etcd.log', '/kube-apiserver.log', '/var/lib/other'],
     listMounts: () => listMountPoints(process.pid, [root]),
     listBystanders: async () => (bystander.signalCode === null ? ['sleep'] : []),
   });
