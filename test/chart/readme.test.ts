@@ -4,7 +4,9 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import { CHART } from '../support/kubernetes/chart.ts';
+import { OWN_VARIABLES } from '../../src/config/variables.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { CHART, getCronJob, getEnv, getPod, render } from '../support/kubernetes/chart.ts';
 import { read } from '../support/docs/pages.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { helmDocs } from '../support/tools/tools.ts';
@@ -39,3 +41,38 @@ test('Chart.yaml has the changes of its version, and an icon that exists', () =>
   const [, path = ''] = icon.split('https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/main/');
   assert.ok(existsSync(join(REPOSITORY, path)) && path.endsWith('.svg'), icon);
 });
+
+test("the main README's settings have the defaults of the chart and the job, and it stays short", async () => {
+  const readme = read('README.md');
+  assert.ok(Buffer.byteLength(readme) < 9000);
+  const [, , when = '', ...rows] = /^\| Setting [^]*?(?=\n\n)/m.exec(readme)?.[0].split('\n') ?? [];
+  const manifests = await render();
+  const { schedule, timeZone } = getCronJob(manifests).spec;
+  assert.match(`${schedule} ${timeZone}`, /^\d+ [1-4] \* \* \* Etc\/UTC$/);
+  assertMentions(when, '`schedule`', '01:00', '05:00', 'UTC');
+
+  assert.ok(rows.length > 5);
+  const variables: Record<string, object> = OWN_VARIABLES;
+  const [env, chart] = [getEnv(manifests), parse(read('chart/values.yaml'))];
+  for (const row of rows) {
+    const [values = [], names = [], defaults = []] = row.split('|').slice(2).map(listNames);
+    for (const [index, name] of names.entries()) {
+      const value = values[index]?.split('.').reduce((parent, key) => parent[key], chart);
+      const shown = defaults[index];
+      if (values[index]?.includes('hostPath')) {
+        assert.equal(value, `${defaults.at(-1)}/${shown}`);
+        assert.ok(env[name] && JSON.stringify(getPod(manifests).volumes).includes(value), name);
+        continue;
+      }
+      assert.partialDeepStrictEqual(variables[name], { default: shown }, name);
+      // An empty value leaves the default to the job.
+      assert.deepEqual([String(value) || shown, env[name] ?? shown], [shown, shown], name);
+    }
+  }
+});
+
+/** The code spans of a cell. One that starts with a dot or an underscore replaces the last part of the first. */
+function listNames(cell: string): string[] {
+  const spans = Array.from(cell.matchAll(/`([^`]+)`/g), ([, span = '']) => span);
+  return spans.map((span) => (/^[._]/.test(span) ? `${spans[0]}`.replace(/[._][^._]+$/, span) : span));
+}

@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { read } from '../support/docs/pages.ts';
+import { findCommands, read } from '../support/docs/pages.ts';
 import { startNode } from '../support/kubernetes/node.ts';
 import { ACCESS_KEY, BUCKET, SECRET_KEY, startS3 } from '../support/stores/s3-server.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { IMAGE } from './images.ts';
 import { openShell } from './plugin.ts';
+import { waitForJob } from './release.ts';
 
 /** Types the commands of docs/install.md. The image is already on the node. The tests build on each other. */
 
@@ -18,24 +19,21 @@ const s3 = stack.use(await startS3({ host: node.address }));
 const folder = await node.makeFolder('checkout');
 const type = await openShell(node, folder);
 
-const GUIDE = read('docs/install.md');
+const GUIDE = 'docs/install.md';
 const [, tag] = IMAGE.split(':');
 
-/** The first block or inline code of the guide that begins with these words. */
-function findCommands(start: string): string {
-  const found = GUIDE.split(/```sh\n|`+/).find((part) => part.startsWith(start));
-  return found ?? assert.fail(`the guide has no ${start}`);
-}
+/** Waits for a Job that the guide has created. */
+const assertCompletes = async (job: string) => assert.equal((await waitForJob(node, job)).type, 'Complete');
 
 test('the installation guide ends with a backup that the new key decrypts', async (t) => {
   t.diagnostic(await type('age --version; helm version --short; kubectl version --client'));
   await type(
-    findCommands('kubectl -n kube-system create secret')
+    findCommands(GUIDE, 'kubectl -n kube-system create secret')
       .replace('=ID', `=${ACCESS_KEY}`)
       .replace('=KEY', `=${SECRET_KEY}`),
   );
-  const [recipient = ''] = /age1\w+/.exec(await type(`${findCommands('age-keygen')} 2>&1`)) ?? [];
-  await type(findCommands('cp docs/examples/values.yaml'));
+  const [recipient = ''] = /age1\w+/.exec(await type(`${findCommands(GUIDE, 'age-keygen')} 2>&1`)) ?? [];
+  await type(findCommands(GUIDE, 'cp docs/examples/values.yaml'));
 
   const file = join(folder, 'etcd-upkeep.yaml');
   const values = (await readFile(file, 'utf8'))
@@ -47,14 +45,16 @@ test('the installation guide ends with a backup that the new key decrypts', asyn
     .replace('age1...', recipient);
   await writeFile(file, values);
 
-  await type(findCommands('helm install etcd-upkeep'));
-  assert.doesNotMatch(await type(findCommands('helm upgrade etcd-upkeep')), /WARNING/);
+  await type(findCommands(GUIDE, 'helm install etcd-upkeep'));
+  await assertCompletes('dry-run');
+  assert.doesNotMatch(await type(findCommands(GUIDE, 'helm upgrade etcd-upkeep')), /WARNING/);
+  await assertCompletes('first-run');
   assertMentions(await type('kubectl etcd-upkeep verify latest --identity backup-key.txt'), '.db.zst.age');
 });
 
 test('the commands to uninstall leave no pod of helm test', async () => {
   await type('helm test etcd-upkeep -n kube-system --logs');
-  await type(findCommands('helm uninstall'));
+  await type(findCommands(GUIDE, 'helm uninstall'));
   assert.equal(await type('kubectl get pods -A -l app.kubernetes.io/component=test -o name'), '');
 });
 
@@ -68,9 +68,11 @@ test('the recipes for kind and minikube work on the test node, with its paths in
   await writeFile(join(folder, 'minikube.yaml'), preset);
 
   for (const tool of ['kind load', 'minikube image load']) {
-    const [, install = '', run = ''] = findCommands(tool).split('\n');
+    const [, install = '', run = ''] = findCommands(GUIDE, tool).split('\n');
     await type(`${install.replace('chart/presets/', '')} --set image.tag=${tag}`);
+    await type('kubectl -n kube-system wait --for=delete job/first-run --timeout=2m');
     await type(run);
-    await type(findCommands('helm uninstall'));
+    await assertCompletes('first-run');
+    await type(findCommands(GUIDE, 'helm uninstall'));
   }
 });

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { REPOSITORY } from '../util/repository.ts';
@@ -18,6 +19,14 @@ export const REFERRING_FILES = globSync(
 ).concat(EXAMPLES);
 
 export const read = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8');
+
+/** The first block or inline code of a page that begins with these words. */
+export function findCommands(page: string, start: string): string {
+  const found = read(page)
+    .split(/```(?:sh|console)\n|`+/)
+    .find((part) => part.startsWith(start));
+  return found ?? assert.fail(`${page} has no ${start}`);
+}
 
 /** Removes code blocks, in which `#` starts a comment and brackets are not links. */
 const stripCodeBlocks = (text: string): string => text.replaceAll(/^ *```[^]*?^ *```$/gm, '');
