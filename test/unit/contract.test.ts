@@ -18,6 +18,7 @@ import { RELEASED_IDENTITY } from '../support/backups/released-store.ts';
 import { CHART } from '../support/kubernetes/chart.ts';
 import {
   assertStillOffered,
+  formatContract,
   listCommands,
   listKeys,
   listReleasesWith,
@@ -59,6 +60,28 @@ for (const commit of RELEASES) {
 test('a fact that is missing fails the contract, and a new one does not', () => {
   assert.throws(() => assertStillOffered(['list --output json', 'list'], ['list']), /list --output json$/);
   assertStillOffered(['list'], ['list', 'list --output wide']);
+});
+
+test('a recorded contract has only its difference from the previous one', () => {
+  const contract = readContract('5b24b2d');
+  const next = {
+    ...contract,
+    help: [...contract.help, 'new'],
+    values: { ...contract.values, suspend: null },
+  };
+  assert.equal(
+    formatContract(next, '5b24b2d'),
+    'after 5b24b2d\n- values ["suspend",false]\n+ help new\n+ values ["suspend",null]\n',
+  );
+});
+
+test('each release has its own defaults, even if a later one changed them', () => {
+  for (const [commit, moveLeader] of [
+    ['0d8bcce', true],
+    ['5b24b2d', true],
+    ['3c8ba5e2', ''],
+  ] as const)
+    assert.partialDeepStrictEqual(readContract(commit).values, { defrag: { moveLeader } });
 });
 
 test('a sample of stored data is covered unless it adds a field, a kind of file or a format', async () => {

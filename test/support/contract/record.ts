@@ -9,14 +9,24 @@ import { printStatus } from '../util/print.ts';
 import { scratchFolder } from '../util/scratch-folder.ts';
 import { observeChart } from './chart.ts';
 import { observeCommands } from './commands.ts';
-import { type Contract, listCommands, locateRelease, parseHelp, RELEASES } from './contract.ts';
+import {
+  type Contract,
+  formatContract,
+  listCommands,
+  locateRelease,
+  parseHelp,
+  RELEASES,
+} from './contract.ts';
 import { observeKubernetes } from './kubernetes.ts';
 import { isCovered, type Sample } from './samples.ts';
 
-// Records the contract of a released commit by running it: node test/support/contract/record.ts COMMIT
+// Records the contract of a released commit by running it: node test/support/contract/record.ts COMMIT PREVIOUS
 
-const [commit] = process.argv.slice(2);
-if (commit === undefined) throw new Error('give the commit of a release');
+const [commit = '', previous = ''] = process.argv.slice(2);
+if (commit === previous || !RELEASES.includes(previous))
+  throw new Error(
+    `give the commit of a release, and that of the previous one: one of ${RELEASES.join(', ')}`,
+  );
 await using checkout = await scratchFolder('release');
 const root = checkout.path;
 const script = join(root, 'src/main.ts');
@@ -33,23 +43,23 @@ const contract: Contract = {
   commands: await keepStableFacts(recordCommands),
   kubernetes: await keepStableFacts(() => observeKubernetes(script)),
   chart: await observeChart(join(root, 'chart'), valuesFiles),
+  anchors: await readAnchors(),
   values: await readValues('values.yaml'),
   valuesFiles,
 };
-await writeFile(join(target, 'contract.json'), `${JSON.stringify(contract, undefined, 2)}\n`);
-await writeFile(join(target, 'anchors.txt'), await formatAnchors());
+await writeFile(join(target, 'contract.txt'), formatContract(contract, previous));
 printStatus(`recorded ${target}`);
 
 async function readValues(file: string): Promise<object> {
   return parse(await readFile(join(root, 'chart', file), 'utf8'));
 }
 
-/** Formats a line for each page of the release's manual, with the anchors of its headings. */
-async function formatAnchors(): Promise<string> {
-  let text = '';
+async function readAnchors(): Promise<string[]> {
+  const links: string[] = [];
   for (const page of globSync('docs/*.md', { cwd: root }).toSorted())
-    text += `${[page, ...listAnchors(await readFile(join(root, page), 'utf8'))].join(' ')}\n`;
-  return text;
+    for (const anchor of listAnchors(await readFile(join(root, page), 'utf8')))
+      links.push(`${page}#${anchor}`);
+  return links;
 }
 
 /** Leaves out facts that depend on timing. */

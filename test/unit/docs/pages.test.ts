@@ -10,7 +10,7 @@ import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { type EndSignal, toExitCode, Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
 import { formatCodesPage } from '../../../build/code-docs.ts';
 import packageJson from '../../../package.json' with { type: 'json' };
-import { listReleasesWith } from '../../support/contract/contract.ts';
+import { RELEASES, readContract } from '../../support/contract/contract.ts';
 import {
   EXAMPLES,
   PAGES,
@@ -192,10 +192,8 @@ test('every link on every page has a target', () => {
 });
 
 test('every link to a heading of the released manual still has a target', () => {
-  const pages = listReleasesWith('anchors.txt')
-    .flatMap((commit) => read(`test/support/released/${commit}/anchors.txt`).trim().split('\n'))
-    .map((line) => line.split(' '));
-  const links = pages.flatMap(([page, ...anchors]) => anchors.map((anchor) => `${page}#${anchor}`));
+  const links = sortUnique(RELEASES.flatMap((commit) => readContract(commit).anchors));
+  assert.ok(links.length > 0);
   assert.deepEqual(findProblems('README.md', links), []);
 });
 
