@@ -57,6 +57,9 @@ for (const commit of RELEASES) {
   });
 }
 
+test('a contract would record every command', () =>
+  assert.deepEqual(listCommands(formatOverview(commands)), Object.keys(COMMANDS)));
+
 test('a fact that is missing fails the contract, and a new one does not', () => {
   assert.throws(() => assertStillOffered(['list --output json', 'list'], ['list']), /list --output json$/);
   assertStillOffered(['list'], ['list', 'list --output wide']);

@@ -130,7 +130,7 @@ export const listKeys = (values: object, prefix = ''): string[] =>
 
 /** The commands in the overview of the help. */
 export const listCommands = (overview: string): string[] =>
-  Array.from(overview.matchAll(/^ {2}([a-z]+) {2}/gm), ([, name = '']) => name);
+  Array.from(overview.matchAll(/^ {2}([a-z][a-z-]*) {2}/gm), ([, name = '']) => name);
 
 /** The flags, formats and exit codes in the help of a command. */
 export function parseHelp(command: string, help: string): string[] {
