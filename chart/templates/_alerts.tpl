@@ -51,8 +51,9 @@
         ) == 5
       annotations:
         summary: >-
-          The last run of etcd-upkeep on {{ $cluster }} took a backup, but did not finish
+          The last run of etcd-upkeep on {{ $cluster }} did not finish
         description: >-
+          A backup exists, unless backups are disabled.
           The cluster is unhealthy, or a later step was refused or failed. The report's problems and steps fields give
           the cause. etcd-upkeep help {{ `{{ or $labels.code "CODE" }}` }} prints the remedy. Fix the cause, then start a run manually.
     - alert: EtcdUpkeepDataLoss

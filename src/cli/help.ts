@@ -19,7 +19,7 @@ const VARIABLES_HELP = 'etcd-upkeep help variables lists the environment variabl
 export const RUN_EXIT_CODES = {
   [EXIT.unreachable]: 'etcd cannot be reached',
   [EXIT.backupFailed]: 'the backup failed',
-  [EXIT.partial]: 'backed up, but a later step was refused or failed',
+  [EXIT.partial]: 'a step after the backup was refused or failed',
   [EXIT.locked]: 'another run holds the lock',
 };
 
