@@ -131,7 +131,7 @@ const RESERVED_POD_FIELDS = {
   serviceAccountName: 'set it with serviceAccount.name',
   serviceAccount: 'set it with serviceAccount.name',
   automountServiceAccountToken: 'the pods do not use the Kubernetes API, so no token is mounted',
-  enableServiceLinks: 'a Service named etcdctl would set variables that a run reads',
+  enableServiceLinks: 'the pods do not use the variables of Services',
   hostNetwork: 'set it with hostNetwork; a drill never uses the host network',
   dnsPolicy: 'set it with dnsPolicy',
   dnsConfig: 'set it with dnsConfig',

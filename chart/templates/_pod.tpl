@@ -3,7 +3,7 @@
 {{- define "etcd-upkeep.commonPodSpec" -}}
 serviceAccountName: {{ include "etcd-upkeep.serviceAccountName" . | quote }}
 automountServiceAccountToken: false
-{{- /* A Service named etcdctl would set ETCDCTL_PORT, which a run refuses as an unknown variable. */}}
+{{- /* The pods do not use the variables that Kubernetes sets for each Service. */}}
 enableServiceLinks: false
 {{- with .Values.dnsPolicy }}
 dnsPolicy: {{ . | quote }}
