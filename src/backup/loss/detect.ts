@@ -141,7 +141,13 @@ function selectLast(backups: readonly BackupFacts[], reference: BackupFacts): Ba
   return end < 0 ? candidates : candidates.slice(0, end + 1);
 }
 
-/** Decides whether data was lost between a store's last backup and the next one that is known. */
+/**
+ * Decides whether data was lost between a store's last backup and the next one that is known. For example, with node disks:
+ * - Monday: cp-1 takes backup A.
+ * - Tuesday: cp-2 takes B (`last`). Then etcd starts empty, and loses the nodes' records.
+ * - Wednesday: cp-1 takes C (`next`). It cannot see B, so its alarm names A.
+ * - Thursday: cp-2 runs. B is newer than A and also precedes that loss, so this function returns a loss for B.
+ */
 function checkGap(
   knowledge: Knowledge,
   last: BackupFacts,

@@ -80,7 +80,6 @@ const FACTS = z.pipe(
   }),
 );
 
-export type LossComparison = z.infer<typeof COMPARISON>;
 export const COMPARISON = object({
   baseline: optional(BACKUP),
   /** Set if the last run has postponed its compaction, so that the next one must not. */
