@@ -68,6 +68,10 @@ describe('live data that fills the quota', () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: EVENTS, keys: 20, valueBytes: 1000 });
     await fillToQuota(proxied);
+    // On a busy machine etcd leaves free pages, and a defragmentation alone would be enough. So fill these, too.
+    await proxied.cluster.etcdctl('defrag');
+    await proxied.cluster.etcdctl('alarm', 'disarm');
+    await fillToQuota(proxied);
     const env = {
       COMPACTION_SHORTEN_WHEN_FULL: 'false',
       COMPACTION_RETENTION: '10000',
