@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.7
-appVersion: 0.5.7
+version: 0.5.8
+appVersion: 0.5.8
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,24 +20,22 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: changed
-      description: With recipients, a run copies no unencrypted backup to the second store. The report counts them in `copy.unencrypted`.
+      description: If the API server does not become ready, `restore --accept` finishes the restore or the join with a warning.
     - kind: changed
-      description: Runs and `check` warn if the previous backup was encrypted and no recipients are set, and if `QUOTA_BYTES` differs from a reported quota.
+      description: A run warns of an etcd version's defragmentation bugs only if it defragments. `status`, `check` and a dry run still warn.
     - kind: changed
-      description: The plan of `restore` warns if an encryption key of ConfigMaps or another resource is missing.
+      description: The refusal to defragment a known bad version also offers `DEFRAG_ENABLED=false`.
     - kind: fixed
-      description: "`restore` reported success before the API server was ready, even if it never became ready."
+      description: A restore, a join or an undo exited with 3 if `--etcd-servers` listed a member without a quorum, or if the etcd of `--etcd-servers-overrides` had none.
     - kind: fixed
-      description: "`restore` refused the backup of an upgraded member on the cluster's older version of etcd."
+      description: If a compaction, a defragmentation or a deletion stopped halfway, the summary or the warnings omitted what it had changed.
     - kind: fixed
-      description: The advice for `store-full` also lowered the rules of the second store, and a run with the k3s example deleted the chart's backups.
+      description: The report omitted backups that were deleted to make room, and the summary quoted a NOSPACE alarm that the run had disarmed.
     - kind: fixed
-      description: The advice on quotas, certificates and encryption keys left out `kubeadm upgrade` or the other nodes.
-    - kind: fixed
-      description: The node script ignored a refused file of the release's settings without a message.
+      description: Runs warned needlessly about a leader's snapshot on a single member, about `COMPACTION_RETENTION=0`, and if kube-apiserver kept more than the default window.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.7
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.8
       platforms:
         - linux/amd64
         - linux/arm64
