@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, beforeEach, test } from 'node:test';
+import { splitAdvice } from '../../src/run/summary.ts';
 import { recoverAndFill } from '../support/etcd/fragmented-members.ts';
 import { hasHistoryAt } from '../support/etcd/read-keys.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
@@ -41,7 +42,7 @@ for (const [count, event] of [
     assertMentions(report.summary, `${count} of 3`);
     if (event === 'a signal arrives') return;
     assertSteps(report, { defragment: ['refused', 'member-unreachable'] });
-    assertMentions(report.steps.defragment.reason, '2 of 3', ...listDone());
+    assertMentions(splitAdvice(report.steps.defragment.reason)[0], '2 of 3', ...listDone());
   });
 
 test('if a member stops during the compaction, the report has the revision at which the history starts', async (t) => {
@@ -56,5 +57,6 @@ test('if a member stops during the compaction, the report has the revision at wh
   const to = report.compaction?.to ?? assert.fail();
   await recoverAndFill(proxied);
   assert.deepEqual([await hasHistoryAt(cluster, to - 1), await hasHistoryAt(cluster, to)], [false, true]);
-  for (const text of [report.summary, report.steps.compact.reason]) assertMentions(text, `revision ${to}`);
+  for (const text of [report.summary, splitAdvice(report.steps.compact.reason)[0]])
+    assertMentions(text, `revision ${to}`);
 });

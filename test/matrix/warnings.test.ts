@@ -5,7 +5,6 @@ import { fill, fillRevisions } from '../support/etcd/fill.ts';
 import { hasHistoryAt } from '../support/etcd/read-keys.ts';
 import { assertCommandEnded, runCommand } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
-import { getReport } from '../support/run/report.ts';
 import { LOW_THRESHOLDS } from '../support/run/settings.ts';
 
 // A warning that a healthy cluster gets every night teaches operators to ignore warnings.
@@ -15,7 +14,7 @@ const buildEnv = ({ env, folder }: Cluster) => ({ ...env, BACKUP_STORE: `${folde
 /** Runs the job. @returns the codes of its warnings, which must be the same in the log and in the report */
 async function listWarnings(cluster: Cluster, env: Record<string, string> = {}) {
   const result = assertCommandEnded(await runJob({ ...buildEnv(cluster), ...env }), 0);
-  const { warningCodes } = getReport(result);
+  const warningCodes = result.report?.warningCodes;
   const first = result.lines.findIndex(({ msg }) => msg === 'member defragmenting');
   const logged = result.lines.slice(0, first).filter(({ level }) => level === 'warn');
   assert.deepEqual(

@@ -109,7 +109,7 @@ export async function compactEveryMember(run: Run, gate: Gate, target: number): 
     if (compactedTo === undefined) throw error;
     throw rewordStepFailure(
       error,
-      (message) => `${message}. The run had already compacted to revision ${compactedTo}`,
+      (message) => `stopped after compacting to revision ${compactedTo}: ${message}`,
     );
   }
   for (const { member, byThisRun } of compacted.values()) {

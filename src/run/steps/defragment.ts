@@ -67,15 +67,16 @@ async function recordPauses({ client, cluster, config }: Run, pauses: readonly P
   if (connection) await writePauses(connection, [...useful.toReversed(), ...(cluster.pauses ?? [])]);
 }
 
-/** Adds to a failure of this step how far it got. */
+/** Adds to a failure of this step how far it got. That comes first, because notifications show later sentences as advice. */
 function throwStopped({ cluster, recorder }: Run, error: unknown): never {
   const kind = error instanceof Failure ? error.kind : 'step';
   if (kind !== 'step' && kind !== 'refused') throw error;
   const { errorCode, message } = error instanceof Failure ? error : toEtcdError(error);
   const done = cluster.members.filter(({ id }) => recorder.state.members.get(id)?.defragmented);
-  const names = done.length > 0 ? ` (${done.map(({ name }) => name).join(', ')})` : '';
-  const progress = `The run stopped after completing the defragmentation of ${done.length} of ${pluralize(cluster.members.length, 'member')}${names}`;
-  throw new Failure(kind, errorCode, `${message}. ${progress}`, { cause: error });
+  const count = `${done.length} of ${pluralize(cluster.members.length, 'member')}`;
+  const names = done.map(({ name }) => name).join(', ');
+  const progress = done.length > 0 ? `stopped after defragmenting ${names} (${count}): ` : '';
+  throw new Failure(kind, errorCode, `${progress}${message}`, { cause: error });
 }
 
 /** The members that are worth it, and why others that are must be left alone. One full disk does not stop the others. */
