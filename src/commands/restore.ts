@@ -86,7 +86,8 @@ terminal and without arguments, it queries the other members and proposes the
 recovery that loses the least data. Restore one node, check the data, and run
 restore --accept. Run restore --join on the others: one that joins earlier also
 needs --accept. It shows a plan and prompts for confirmation. The old data is
-kept. To resume after an interruption, repeat the command.
+kept. To resume after an interruption, repeat the command. If the API server
+has not become ready, restore --accept finishes anyway.
 With --into, it restores into an empty directory on any machine.
 FILE is a snapshot or a copy of member/snap/db: plain, gzip, zip, zstd or age.
 ${STORE_HELP}

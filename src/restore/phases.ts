@@ -41,6 +41,7 @@ import {
   refuseReturnedCluster,
   writableClusterError,
 } from './plan/phases.ts';
+import { usesSeveralMembers } from './plan/text.ts';
 import type { Target } from './target.ts';
 
 /** A journal of format 1 restores all members at once. */
@@ -100,6 +101,12 @@ async function runPhase(
 ): Promise<Journal | void> {
   const { member, k3s, note } = target;
   const firstNode = journal.method === 'join' ? undefined : journal;
+  const server = target.pods.get('kube-apiserver');
+  const awaitApiServer = (): Promise<void> =>
+    startApiServer(target, {
+      findBlocker: watchStragglers(target, journal),
+      acceptsUnready: options.acceptsUnready,
+    });
   switch (journal.phase) {
     case 'stop':
       note(describeStop(target));
@@ -130,13 +137,12 @@ async function runPhase(
       await verifyMember(target, journal);
       if (firstNode?.revision) await tryDeleteRestoredLock(target, firstNode.revision);
       if (firstNode?.origin) await tryRecordLineage(target, firstNode.origin);
-      if (target.pods.has('kube-apiserver')) note('starting the API server');
-      return startApiServer(target, {
-        findBlocker: watchStragglers(target, journal),
-        acceptsUnready: options.acceptsUnready,
-      });
+      if (server) note('starting the API server');
+      return awaitApiServer();
     case 'look':
       if (!member.isUnprovisioned) await requireHealth(target);
+      // The earlier command may not have waited, because other nodes had yet to join.
+      if (firstPhase === 'look' && server && usesSeveralMembers(server)) await awaitApiServer();
       await startAll(target);
       return member.isUnprovisioned ? undefined : markAccepted(target);
     case 'clean':

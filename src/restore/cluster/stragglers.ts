@@ -29,7 +29,14 @@ export function watchStragglers(
     const others = (await surveyPeers(target, peers)).clusters.filter(
       (one) => one.id && one.id !== clusterId && !hasQuorum(one),
     );
-    const names = formatNames(mergePeers(...others.map(({ running }) => running)));
+    const urls = server.getFlag('etcd-servers')?.split(',') ?? [];
+    // A complete list can have other host names than the members advertise.
+    const listed = others.flatMap(({ members, running }) =>
+      running.filter(
+        ({ clientUrls }) => urls.length >= members.length || clientUrls.some((url) => urls.includes(url)),
+      ),
+    );
+    const names = formatNames(mergePeers(listed));
     if (names === '') return undefined;
     return `its --etcd-servers includes ${names}, where etcd still runs on other data. First run this on ${names}: ${command}`;
   };

@@ -116,7 +116,7 @@ describe('a real API server', { concurrency: 2 }, () => {
     await assertServed('configmap/then');
     for (const node of cluster.nodes) {
       assert.deepEqual(node.running(), ['etcd', 'kube-apiserver']);
-      await restoreOn(node, '--accept');
+      assert.doesNotMatch(await restoreOn(node, '--accept'), NOT_READY);
       await node.untilRunning(...STATIC_PODS);
     }
 

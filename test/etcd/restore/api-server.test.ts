@@ -1,15 +1,19 @@
 import assert from 'node:assert/strict';
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
   assertRunsOn,
+  confirmOn,
   FORCE,
   KEY,
   loseDisk,
   restoreOn,
   restorePaused,
+  saveSnapshot,
   startSavedNode,
 } from './operator.ts';
 
@@ -66,6 +70,30 @@ test('a join waits through 403 and 500', async () => {
   await restorePaused(cluster.node(2), '--join', '--yes');
   assert.deepEqual(server.rest, []);
   await assertOneCluster(cluster.nodes, 'now');
+});
+
+test('only an old member that the API server lists ends the wait, and --accept then checks the API server', async () => {
+  await using cluster = await startFakeCluster(3);
+  const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+  for (const [node, other] of [
+    [first, third],
+    [second, first],
+  ] as const) {
+    const path = join(node.manifests, 'kube-apiserver.yaml');
+    const flag = `--etcd-servers=${node.clientUrl},${other.clientUrl}`;
+    await writeFile(
+      path,
+      (await readFile(path, 'utf8')).replace(/^( +- )--bind-address.*/m, `$&\n$1${flag}`),
+    );
+  }
+  first.answerReadyz(() => [500, FAILED]);
+  await first.etcdctl('put', KEY, 'then');
+  await using restore = await confirmOn(first, await saveSnapshot(first), '--replace-healthy');
+  assert.doesNotMatch(await restoreOn(second, '--join', ...FORCE), /restore-not-ready/);
+  assert.match(await restore.expectExit(0), /cp-3.*restore-not-ready/);
+  await restoreOn(third, '--join', '--yes');
+  assert.match(await restoreOn(first, '--accept'), /informer-sync.*restore-not-ready/);
+  await assertOneCluster(cluster.nodes, 'then');
 });
 
 for (const status of [401, 403])
