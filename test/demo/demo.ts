@@ -53,7 +53,7 @@ async function runOnce(command: 'backup' | 'run'): Promise<Report> {
   const env = {
     ...cluster.env,
     CLUSTER_NAME: 'demo',
-    BACKUP_STORE: `file://${STORE}`,
+    BACKUP_STORE: STORE,
     BACKUP_KEEP_LAST: '1',
     COMPACTION_RETENTION: String(KEPT_REVISIONS),
     DEFRAG_WAIT: '1s',
@@ -83,6 +83,6 @@ function formatSummary({ summary, steps, members, reclaimedBytes }: Report, file
     '',
     `The backup: ${relative(process.cwd(), file)}`,
     'Next, see what is in it:',
-    `  BACKUP_STORE=file://${STORE} npm --silent start -- usage`,
+    `  BACKUP_STORE="${STORE}" npm --silent start -- usage`,
   ].join('\n');
 }

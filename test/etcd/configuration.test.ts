@@ -129,7 +129,7 @@ test('LOG_LEVEL=silent prints nothing, and the exit code and the termination mes
 
 test('on a terminal the run prints plain text and ends with a table of the members', async () => {
   await mkdir(join(folder.path, 'terminal'));
-  const command = `stty cols 160; "${process.execPath}" ${getJobScript()}; echo "code $?"`;
+  const command = `stty cols 160; "${process.execPath}" "${getJobScript()}"; echo "code $?"`;
   const text = await runProgram('script', ['-qec', command, '/dev/null'], {
     cwd: REPOSITORY,
     env: plainEnv({

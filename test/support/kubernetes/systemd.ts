@@ -55,7 +55,7 @@ export async function bootHost(
   async function finishBoot(): Promise<void> {
     await write('/usr/local/bin/etcd-upkeep', `#!/bin/sh\nexec /usr/local/bin/node ${script} "$@"\n`);
     await shell(
-      `cd /usr/local/bin; ln -s ${await etcdutl()} etcdutl; touch node; mount --bind ${process.execPath} node`,
+      `cd /usr/local/bin; ln -s '${await etcdutl()}' etcdutl; touch node; mount --bind '${process.execPath}' node`,
     );
     await waitUntil(`${name} has booted`, () =>
       shell('systemctl is-active basic.target').then(Boolean, () => false),

@@ -132,8 +132,8 @@ test('an unknown command exits with 2, and prints the overview only on standard 
 
 const STORE = join(locateRelease('5b24b2d'), 'store');
 
-async function parseLine(line: string, env: Record<string, string> = {}) {
-  const { name, args } = findCommand(COMMANDS, line.split(' '));
+async function parseLine(line: string, env: Record<string, string> = {}, ...paths: string[]) {
+  const { name, args } = findCommand(COMMANDS, [...line.split(' '), ...paths]);
   const invocation = await parseInvocation(COMMANDS, name, args, env);
   assert.ok('command' in invocation);
   return { name, ...invocation };
@@ -252,7 +252,7 @@ test('--store selects one store, and the second one is not a fallback for it', a
   assert.equal(await fetch('b', '--store', empty.path), 4);
   assert.equal(await fetch('c'), 0);
   assert.equal(await fetch('d', '--store', `./${relative('.', STORE)}`), 0);
-  assert.equal((await parseLine(`list --store ${STORE}`, env)).storeChoice, 'copy');
+  assert.equal((await parseLine('list --store', env, STORE)).storeChoice, 'copy');
   assert.equal((await parseLine('run --store /other', env)).env['BACKUP_COPY_STORE'], STORE);
 });
 
