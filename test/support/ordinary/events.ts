@@ -12,6 +12,8 @@ export const toPrefix = (group: string): string =>
 class LiveCluster extends Model {
   readonly #cluster: OrdinaryCluster;
   readonly #turns = new Map<string, number>();
+  /** The live keys below each prefix that is rewritten. Searching for them every minute is slow. */
+  readonly #keys = new Map<string, string[]>();
   #minutes = 0;
 
   constructor(cluster: OrdinaryCluster) {
@@ -24,10 +26,18 @@ class LiveCluster extends Model {
     this.wait(10);
   }
 
+  override write(key: string, bytes?: number): void {
+    const { size } = this.live;
+    super.write(key, bytes);
+    if (this.live.size === size) return;
+    for (const prefix of this.#keys.keys()) if (key.startsWith(prefix)) this.#keys.delete(prefix);
+  }
+
   create(namespace: string, objects: Objects): void {
-    for (const [group, [count, bytes]] of Object.entries(objects))
-      for (let index = 0; index < count; index += 1)
-        this.write(`${toPrefix(group)}${namespace}/${this.revision}`, bytes);
+    for (const [group, [count, bytes]] of Object.entries(objects)) {
+      const prefix = `${toPrefix(group)}${namespace}/`;
+      for (let index = 0; index < count; index += 1) this.write(`${prefix}${this.revision}`, bytes);
+    }
   }
 
   /** Deletes the namespaces whose names begin with this. */
@@ -37,11 +47,12 @@ class LiveCluster extends Model {
 
   /** Writes the keys below a prefix in turn. */
   rewrite(prefix: string, writes: number): void {
-    const keys = [...this.live.values()].filter(({ key }) => key.startsWith(prefix));
+    const keys = this.#keys.get(prefix) ?? [...this.live.keys()].filter((key) => key.startsWith(prefix));
+    this.#keys.set(prefix, keys);
     const first = this.#turns.get(prefix) ?? 0;
     this.#turns.set(prefix, first + writes);
     for (let turn = first; turn < first + writes; turn += 1) {
-      const one = keys[turn % keys.length];
+      const one = this.live.get(keys[turn % keys.length] ?? '');
       if (one) this.write(one.key, one.bytes);
     }
   }

@@ -73,7 +73,7 @@ export class Model {
     const kept = this.writes.filter(({ until }) => until > this.compactRevision);
     const resources = sumBy(kept, toResource).map(([resource, figures]) => ({ resource, ...figures }));
     const prefixes = sumBy(
-      kept.filter(({ key }) => toResource(key) === OTHER_KEYS && key.includes('/')),
+      kept.filter(({ key }) => !key.startsWith('/registry/') && key.includes('/')),
       (key) => `${key.split('/', 3).join('/')}/`,
     ).map(([prefix, figures]) => ({ prefix, ...figures }));
     const total = sumFigures(resources);
@@ -90,8 +90,15 @@ export class Model {
   }
 }
 
-const toResource = (key: string): string =>
-  key.startsWith('/registry/') ? parseResource(Buffer.from(key.slice('/registry/'.length))).name : OTHER_KEYS;
+const resourcesByPath = new Map<string, string>();
+
+function toResource(key: string): string {
+  if (!key.startsWith('/registry/')) return OTHER_KEYS;
+  const path = key.slice('/registry/'.length, key.lastIndexOf('/'));
+  const name = resourcesByPath.get(path) ?? parseResource(Buffer.from(path)).name;
+  resourcesByPath.set(path, name);
+  return name;
+}
 
 const toFigures = ({ bytes = 0, until }: Write) =>
   until === Infinity
