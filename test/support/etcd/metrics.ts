@@ -25,7 +25,10 @@ async function scrape({ members, access: { tls } }: Cluster): Promise<string[]> 
 
 /** The value of a metric at each member; 0 if it has none. `pattern` captures the value. */
 export const readMetric = async (cluster: Cluster, pattern: RegExp): Promise<number[]> =>
-  (await scrape(cluster)).map((page) => Number(pattern.exec(page)?.[1] ?? 0));
+  findValues(await scrape(cluster), pattern);
+
+const findValues = (pages: string[], pattern: RegExp) =>
+  pages.map((page) => Number(pattern.exec(page)?.[1] ?? 0));
 
 /** The codes that the etcd mixin's alert etcdHighNumberOfFailedGRPCRequests counts. */
 const FAILED_CALLS =
@@ -43,7 +46,8 @@ export const SENT_BYTES = /^etcd_network_client_grpc_sent_bytes_total (\S+)$/m;
 
 /** Returns the work's result, and by how much each member's counters have risen meanwhile. */
 export async function countDuring<T>(cluster: Cluster, patterns: readonly RegExp[], work: () => Promise<T>) {
-  const readAll = () => Promise.all(patterns.map((pattern) => readMetric(cluster, pattern)));
+  const readAll = () =>
+    scrape(cluster).then((pages) => patterns.map((pattern) => findValues(pages, pattern)));
   const before = await readAll();
   const result = await work();
   const counts = (await readAll()).map((values, metric) =>
