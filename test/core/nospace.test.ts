@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fillUntilFull } from '../support/etcd/fill.ts';
 import { QUOTA_RULE_ONLY, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
-import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertUnlocked } from '../support/run/lock.ts';
@@ -24,31 +22,6 @@ test('at NOSPACE a run compacts, defragments and disarms the alarm, and writes w
   assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
   assert.deepEqual((await readSingleBackup(proxied.store)).manifest.problems, []);
   await assertUnlocked(cluster);
-});
-
-test('with the defaults, a run at NOSPACE also compacts history within COMPACTION_RETENTION', async () => {
-  await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
-  const { cluster } = proxied;
-  const write = () => fillUntilFull(cluster, { keys: 1, valueBytes: 32_768, overwrites: 600 });
-  await write();
-  // On a busy machine etcd leaves free pages, and a defragmentation alone would be enough. So fill these, too.
-  await cluster.etcdctl('defrag');
-  await cluster.etcdctl('alarm', 'disarm');
-  await write();
-  const defaults = { ...cluster.env, BACKUP_STORE: `file://${proxied.store}` };
-
-  const off = await runJob({ ...defaults, COMPACTION_SHORTEN_WHEN_FULL: 'false' });
-  const full = assertRunEnded(off, 5, 'partial');
-  assertSteps(full, { compact: ['skipped', 'step-not-needed'], disarm: ['refused', 'etcd-still-full'] });
-  assertMentions(full.error, 'COMPACTION_SHORTEN_WHEN_FULL=true');
-  await assert.rejects(cluster.etcdctl('put', 'a', 'b'), /database space exceeded/);
-
-  const report = assertRunEnded(await runJob(defaults), 0, 'ok');
-  assertSteps(report, { compact: 'done', defragment: 'done', disarm: 'done' });
-  assert.deepEqual([report.compaction?.window, report.compaction?.windowFrom], [100, 'NOSPACE']);
-  assert.ok(report.warningCodes.includes('retention-adjusted'));
-  assert.ok((getMember(report, 'm0').after?.dbSize ?? QUOTA) < QUOTA / 2);
-  assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
 });
 
 test('live data that fills the quota keeps the alarm on, exit code 5, and the report says what to do', async () => {

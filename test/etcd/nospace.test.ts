@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
-import { fill } from '../support/etcd/fill.ts';
+import { fill, fillUntilFull } from '../support/etcd/fill.ts';
 import { QUOTA_RULE_ONLY, fillToQuota, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
 import { listLoggedMembers, hasMessage } from '../support/run/log-lines.ts';
 import { startProxiedCluster, beforeFirst } from '../support/proxies/proxied-cluster.ts';
@@ -191,3 +191,28 @@ describe('NOSPACE', () => {
 
 /** Before 3.6.6 only `/metrics` reports the quota, and this moves it away from the client URL. */
 const untoldQuota: ClusterOptions = { version: '3.5', httpElsewhere: true };
+
+test('with the defaults, a run at NOSPACE also compacts history within COMPACTION_RETENTION', async () => {
+  await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
+  const { cluster } = proxied;
+  const write = () => fillUntilFull(cluster, { keys: 1, valueBytes: 32_768, overwrites: 600 });
+  await write();
+  // On a busy machine etcd leaves free pages, and a defragmentation alone would be enough. So fill these, too.
+  await cluster.etcdctl('defrag');
+  await cluster.etcdctl('alarm', 'disarm');
+  await write();
+  const defaults = { ...cluster.env, BACKUP_STORE: `file://${proxied.store}` };
+
+  const off = await runJob({ ...defaults, COMPACTION_SHORTEN_WHEN_FULL: 'false' });
+  const full = assertRunEnded(off, 5, 'partial');
+  assertSteps(full, { compact: ['skipped', 'step-not-needed'], disarm: ['refused', 'etcd-still-full'] });
+  assertMentions(full.error, 'COMPACTION_SHORTEN_WHEN_FULL=true');
+  await assert.rejects(cluster.etcdctl('put', 'a', 'b'), /database space exceeded/);
+
+  const report = assertRunEnded(await runJob(defaults), 0, 'ok');
+  assertSteps(report, { compact: 'done', defragment: 'done', disarm: 'done' });
+  assert.deepEqual([report.compaction?.window, report.compaction?.windowFrom], [100, 'NOSPACE']);
+  assert.ok(report.warningCodes.includes('retention-adjusted'));
+  assert.ok((getMember(report, 'm0').after?.dbSize ?? QUOTA) < QUOTA / 2);
+  assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
+});

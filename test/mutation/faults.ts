@@ -54,14 +54,14 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/etcd/cluster/consistency.ts',
     find: 'known.length === hashes.length && ',
     replace: '',
-    tests: ['test/core/comparison.test.ts'],
+    tests: ['test/etcd/comparison.test.ts'],
   },
   {
     name: 'comparison-hashes-damaged-member',
     file: 'src/etcd/cluster/consistency.ts',
     find: 'damaged?.[id] === undefined',
     replace: 'id',
-    tests: ['test/core/comparison.test.ts'],
+    tests: ['test/etcd/comparison.test.ts'],
   },
   {
     name: 'comparison-trusts-old-hashes',
@@ -82,14 +82,14 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/etcd/lock/lock.ts',
     find: 'list(LOCK_ROLE_PREFIX)).length > 0',
     replace: 'list(PAUSE_ROLE_PREFIX)).length > 0',
-    tests: ['test/core/comparison.test.ts'],
+    tests: ['test/etcd/comparison.test.ts'],
   },
   {
     name: 'gate-accepts-old-hashes',
     file: 'src/run/gate.ts',
     find: '!isCurrent(run.cluster.hashes)',
     replace: 'false',
-    tests: ['test/core/comparison.test.ts'],
+    tests: ['test/etcd/comparison.test.ts'],
   },
   {
     name: 'backup-publishes-outvoted-source',

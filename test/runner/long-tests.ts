@@ -25,7 +25,7 @@ export const SLOW_TESTS = [
   'test/{e2e,matrix,random}/**',
   'test/image/image.test.ts',
   'test/etcd/restore/**',
-  'test/etcd/{defragment-three-members,data-loss}.test.ts',
+  'test/etcd/{comparison,defragment-three-members,data-loss}.test.ts',
   'test/stores/{copy/run,run/s3,run/s3-faults,s3/refused}.test.ts',
   'test/core/{comparison,nospace}.test.ts',
 ];
