@@ -3,15 +3,15 @@ import { randomBytes } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { setImmediate as setImmediately, setTimeout as wait } from 'node:timers/promises';
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import { decode, encode } from '../../../src/backup/codec.ts';
+import { decode, encode } from '../../src/backup/codec.ts';
 import {
   viewBytes,
   type Chunks,
   copyBytes,
   type BorrowedChunk,
   toBorrowedChunk,
-} from '../../../src/util/streams.ts';
-import { neverAbort } from '../../support/stores/file-store.ts';
+} from '../../src/util/streams.ts';
+import { neverAbort } from '../support/stores/file-store.ts';
 import {
   splitInTwo,
   flipBit,
@@ -19,8 +19,8 @@ import {
   splitRandomly,
   toStream,
   sampleOffsets,
-} from '../../support/util/chunks.ts';
-import { MIB } from '../../support/util/units.ts';
+} from '../support/util/chunks.ts';
+import { MIB } from '../support/util/units.ts';
 import {
   type Codec,
   FORMATS,
@@ -31,7 +31,7 @@ import {
   CODECS,
   drain,
   backupFailure,
-} from './formats.ts';
+} from '../unit/backup/formats.ts';
 
 /** Yields the bytes in two alternating buffers, which is the least that the stores and the snapshot stream guarantee. */
 async function* overwriting(bytes: Buffer, size: number): AsyncGenerator<BorrowedChunk, void> {
