@@ -12,6 +12,19 @@ export const assertNoViolation = ({ judge, trace }: World, title = ''): void =>
 export const NODE_DISKS = { hasNodeDisks: true, hasCopy: false };
 export const ONE_STORE = { hasNodeDisks: false, hasCopy: false };
 export const TWO_STORES = { hasNodeDisks: false, hasCopy: true };
+export const LAYOUTS = {
+  'one store': ONE_STORE,
+  'two stores': TWO_STORES,
+  'node disks': NODE_DISKS,
+  'node disks and a second store': { hasNodeDisks: true, hasCopy: true },
+};
+
+export async function raiseFalseAlarm(world: World, previews?: number) {
+  world.openPreviews(previews);
+  const { name: held } = await world.run('cp-1');
+  world.closePreviews();
+  return { held, ...(await world.run('cp-1')) };
+}
 
 export async function runForDays(world: World, node: string, days: number): Promise<void> {
   for (let day = 0; day < days; day += 1) {

@@ -7,12 +7,11 @@ import { examineMember } from '../../src/guard/examine.ts';
 import { buildManifest } from '../support/backups/sample-manifest.ts';
 import { CLUSTERS } from '../support/ordinary/clusters.ts';
 import { connectToModel } from '../support/ordinary/connection.ts';
-import { FILL_EVENTS, judge, LOSS_EVENTS, playFill, playLoss, toPrefix } from '../support/ordinary/events.ts';
+import { FILL_EVENTS, LOSS_EVENTS, playFill, playLoss, toPrefix } from '../support/ordinary/events.ts';
 import { EVENT_BYTES, toGuardFacts } from '../support/ordinary/facts.ts';
 import type { Model } from '../support/ordinary/model.ts';
-import { MIB } from '../support/util/units.ts';
 
-// Every event on every ordinary cluster. test/etcd/guard/ordinary-clusters.long.test.ts repeats some on real etcd.
+// Every loss on every ordinary cluster. test/matrix/ordinary-clusters.test.ts has every event that fills one.
 
 const toBackup = ({ usage, ...counts }: Model['backup'] = assert.fail('no backup')) =>
   toFacts(buildManifest({ ...counts, usage: truncateUsage(usage) }));
@@ -26,29 +25,6 @@ for (const [name, cluster] of Object.entries(CLUSTERS)) {
       const { before, after } = playLoss(cluster, event);
       const reason = describeLoss(toBackup(before.backup), toBackup(after.describe()), { threshold: 0.5 });
       assert.equal(reason !== undefined, event.isLoss, reason);
-    });
-
-  for (const [title, event] of Object.entries(FILL_EVENTS))
-    test(`${name}: the guard is right about ${title}`, async () => {
-      const mistakes: string[] = [];
-      for (const phase of [0, 2, 4]) {
-        const { etcd, needed } = playFill(cluster, event, EVENT_BYTES, phase);
-        const { gain, ...facts } = toGuardFacts(etcd);
-        const { connection, cost } = connectToModel(etcd);
-        // With backups on node disks, the guard's node may have none.
-        for (const past of [facts.past, undefined]) {
-          const { cause, reason } = await examineMember({ ...facts, past, connection, now, onError });
-          const mistake = judge(needed, cause, gain);
-          // Only a backup shows the size of deleted keys, so the guard takes one.
-          const needsBackup = !past && !cause && (cluster.isPlain || needed === 'no order');
-          if (mistake && !needsBackup)
-            mistakes.push(
-              `minute ${phase}, ${past?.name ?? 'no backup'}: ${mistake}: ${reason}; ${cause?.filledBy}`,
-            );
-        }
-        assert.ok(cost.maxLoadedBytes < 80 * MIB);
-      }
-      assert.deepEqual(mistakes, []);
     });
 }
 

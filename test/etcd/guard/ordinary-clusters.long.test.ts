@@ -13,7 +13,7 @@ import { getReport } from '../../support/run/report.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 
-// Some cells of test/unit/ordinary-clusters.test.ts, on real etcd with default values.
+// Some cells of test/{unit,matrix}/ordinary-clusters.test.ts, on real etcd with default values.
 
 const pick = <T>(table: Record<string, T>, name: string): T => table[name] ?? assert.fail(name);
 const backUp = async (env: Record<string, string>) =>

@@ -2,15 +2,14 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { explainLoss } from '../../../src/backup/loss/advice.ts';
 import { formatTime } from '../../../src/util/format.ts';
-import { SEED } from '../../runner/seed.ts';
-import { liveHalfYear } from '../../simulation/half-year.ts';
 import { simulate } from '../../simulation/history.ts';
 import {
   assertNoViolation,
   followAdvice,
-  listNames,
+  LAYOUTS,
   NODE_DISKS,
   ONE_STORE,
+  raiseFalseAlarm,
   runForDays,
   testHistory,
   TWO_STORES,
@@ -19,43 +18,10 @@ import { NODES, World } from '../../simulation/world.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { DAY_MS } from '../../support/util/units.ts';
 
-// What a false alarm costs if nobody releases it.
-
-async function raiseFalseAlarm(world: World, previews?: number) {
-  world.openPreviews(previews);
-  const { name: held } = await world.run('cp-1');
-  world.closePreviews();
-  return { held, ...(await world.run('cp-1')) };
-}
-
-const LAYOUTS = {
-  'one store': ONE_STORE,
-  'two stores': TWO_STORES,
-  'node disks': NODE_DISKS,
-  'node disks and a second store': { hasNodeDisks: true, hasCopy: true },
-};
+// What a false alarm costs if nobody releases it. test/matrix/long-histories.test.ts follows that for months.
 
 for (const [title, layout] of Object.entries(LAYOUTS))
   describe(title, () => {
-    test('weekly false alarms neither displace the last good backup nor pile up, and can be released', async () => {
-      const { world, stored, lastGood } = await liveHalfYear(layout, SEED);
-      assert.ok(stored.includes(lastGood));
-      assert.ok(
-        world.alarms.length <= (layout.hasNodeDisks ? 16 : 6) &&
-          stored.length <= (layout.hasNodeDisks ? 65 : 17),
-        stored.join(),
-      );
-      // The shared list is bounded, so only its own node may report an old alarm.
-      const released: string[] = [];
-      for (const node of NODES) {
-        released.push(...listNames(await world.run(node)));
-        await followAdvice(world);
-      }
-      assert.deepEqual(released, [...new Set(released)]);
-      for (const node of [...NODES, ...NODES]) assert.deepEqual(listNames(await world.run(node)), []);
-      assertNoViolation(world);
-    });
-
     testHistory('a backup stays for three days after the limit has ended its hold', layout, async (world) => {
       await raiseFalseAlarm(world);
       const { held } = await raiseFalseAlarm(world);
@@ -136,26 +102,6 @@ test("a hold that no manifest lists gets its three days only on a node's disk, a
     );
   }
 });
-
-for (const [locked, other, hasNodeDisks] of [
-  ['copy', 'cp-1', false],
-  ['copy', 'cp-1', true],
-  ['cp-1', 'copy', false],
-] as const)
-  test(`holds that ${locked} cannot delete keep nothing in ${other}${hasNodeDisks ? ', a node disk' : ''}`, async () => {
-    const world = new World({ hasNodeDisks, hasCopy: true });
-    world.disk(locked).state = 'append-only';
-    const names: string[] = [];
-    for (let week = 0; week < 35; week += 1) {
-      world.wait(7 * DAY_MS);
-      names.push((await raiseFalseAlarm(world)).held);
-    }
-    const listKept = () => names.filter((name) => world.has(other, name));
-    await runForDays(world, 'cp-1', 2);
-    assert.deepEqual(listKept(), [names[0], ...names.slice(-3)]);
-    await runForDays(world, 'cp-1', 2);
-    assert.deepEqual(listKept(), [names[0], ...names.slice(-2)]);
-  });
 
 testHistory(
   'a gradual decline does not make the backup of an old false alarm the default',

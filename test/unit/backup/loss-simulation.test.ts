@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listNextSteps } from '../../../src/backup/loss/advice.ts';
-import { SEED } from '../../runner/seed.ts';
-import { simulate } from '../../simulation/history.ts';
 import { isAccepted } from '../../simulation/known.ts';
 import {
   assertNoViolation,
@@ -18,9 +16,7 @@ import { World } from '../../simulation/world.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { DAY_MS } from '../../support/util/units.ts';
 
-// `npm run test:simulation` runs many more histories. test/etcd/last-good-backup.test.ts has the named ones on a real etcd.
-
-const HISTORIES = 60;
+// test/matrix/long-histories.test.ts has random histories. test/etcd/last-good-backup.test.ts has the named ones on a real etcd.
 
 test('a fixed seed must violate exactly its known rules, and a new seed must lose no backup', () => {
   for (const [seed, rules, expected] of [
@@ -34,16 +30,6 @@ test('a fixed seed must violate exactly its known rules, and a new seed must los
     [1e9, ['hold'], false],
   ] as const)
     assert.equal(isAccepted(seed, new Set(rules)), expected, `${seed}: ${rules.join()}`);
-});
-
-test('random histories have no unexpected violation', async () => {
-  let losses = 0;
-  for (let seed = SEED; seed < SEED + HISTORIES; seed += 1) {
-    const world = await simulate(seed);
-    assert.ok(isAccepted(seed, world.judge.violations), [`seed ${seed}`, ...world.trace].join('\n'));
-    losses += world.judge.lossCount;
-  }
-  assert.ok(losses > HISTORIES / 3, `only ${losses} losses`);
 });
 
 testHistory('the last good backup is on another node', NODE_DISKS, async (world) => {

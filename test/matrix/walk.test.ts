@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KeyReader } from '../../../src/etcd/client/key-reader.ts';
-import { createPageReader, type ReadPage, toRange } from '../../../src/etcd/client/keys.ts';
-import { findLargestNamespace } from '../../../src/etcd/client/objects.ts';
-import { countGroups, createLister, listPages } from '../../../src/etcd/client/walk.ts';
-import { EtcdError } from '../../../src/etcd/errors.ts';
-import { examineMember } from '../../../src/guard/examine.ts';
-import { connectToModel } from '../../support/ordinary/connection.ts';
-import { toGuardFacts } from '../../support/ordinary/facts.ts';
-import { createFlood } from '../../support/ordinary/floods.ts';
-import { Model } from '../../support/ordinary/model.ts';
-import { createRandom } from '../../support/util/random.ts';
+import { KeyReader } from '../../src/etcd/client/key-reader.ts';
+import { createPageReader, type ReadPage, toRange } from '../../src/etcd/client/keys.ts';
+import { findLargestNamespace } from '../../src/etcd/client/objects.ts';
+import { countGroups, createLister, listPages } from '../../src/etcd/client/walk.ts';
+import { EtcdError } from '../../src/etcd/errors.ts';
+import { examineMember } from '../../src/guard/examine.ts';
+import { connectToModel } from '../support/ordinary/connection.ts';
+import { toGuardFacts } from '../support/ordinary/facts.ts';
+import { createFlood } from '../support/ordinary/floods.ts';
+import { Model } from '../support/ordinary/model.ts';
+import { createRandom } from '../support/util/random.ts';
 
 const SEED = Number(process.env.TEST_SEED ?? 0);
 const listSeeds = (length: number) => Array.from({ length }, (_, index) => SEED + index);
