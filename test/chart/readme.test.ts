@@ -71,8 +71,8 @@ test("the main README's settings have the defaults of the chart and the job, and
   }
 });
 
-/** The code spans of a cell. One that starts with a dot or an underscore replaces the last part of the first. */
+/** The code spans of a cell. One that starts with a dot replaces the last part of the first. */
 function listNames(cell: string): string[] {
   const spans = Array.from(cell.matchAll(/`([^`]+)`/g), ([, span = '']) => span);
-  return spans.map((span) => (/^[._]/.test(span) ? `${spans[0]}`.replace(/[._][^._]+$/, span) : span));
+  return spans.map((span) => (span.startsWith('.') ? `${spans[0]}`.replace(/\.\w+$/, span) : span));
 }

@@ -38,7 +38,7 @@ export function watchStragglers(
     );
     const names = formatNames(mergePeers(listed));
     if (names === '') return undefined;
-    return `its --etcd-servers includes ${names}, where etcd still runs on other data. First run this on ${names}: ${command}`;
+    return `its --etcd-servers includes ${names}, where etcd still runs on other data. It cannot become ready until you run this on ${names}: ${command}`;
   };
 }
 

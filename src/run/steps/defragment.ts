@@ -175,7 +175,7 @@ async function defragmentWhenReady(
 
 /** The reason in the report unless a later one replaces it. */
 const ENDED_MEANWHILE =
-  'the run has ended, but the member is still defragmenting. It responds again when it is done';
+  'the run has ended, but the member may still be defragmenting. If it does not respond again, check its log';
 
 async function defragmentNow(
   { client, config, gate, lock, log, plan, recorder, signal }: Defragmentation,
