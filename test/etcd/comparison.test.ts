@@ -9,12 +9,16 @@ import { setAlarm } from '../support/etcd/alarm.ts';
 import { compactEveryMember, compactLikeApiServer } from '../support/etcd/compaction.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { respondWithSnapshot } from '../support/etcd/snapshot-frames.ts';
+import { runInProcess } from '../support/process/in-process-command.ts';
+import { assertCommandEnded } from '../support/process/run-command.ts';
 import { beforeFirst } from '../support/proxies/proxied-cluster.ts';
 import { assertSteps } from '../support/run/assertions.ts';
 import {
   assertCompared,
   assertUnchanged,
+  changeValue,
   cluster,
+  DEFAULTS,
   DEFRAGMENTS,
   EACH,
   NONE,
@@ -146,6 +150,19 @@ test("with kube-apiserver's hashes, only a run that changes etcd transfers more 
   // kube-apiserver has compacted further than this window.
   await assertCompared('run', { COMPACTION_RETENTION: '30' }, 'compaction', ONE, NONE);
   assertSteps(await assertCompared('run', DEFRAGMENTS, 'snapshots', EACH, NONE), { defragment: 'done' });
+});
+
+test("kube-apiserver's hashes expire, also if another client goes on compacting", async (t) => {
+  await compactLikeApiServer(cluster);
+  {
+    await using _ = await changeValue(cluster.member(0));
+    t.mock.timers.enable({ apis: ['Date'], now: Date.now() + 7 * 60_000 });
+    const { stdout } = assertCommandEnded(await runInProcess(['status', '-o', 'json'], DEFAULTS), 5);
+    t.mock.timers.reset();
+    assert.equal(JSON.parse(stdout).consistency, 'mismatch');
+  }
+  await compactEveryMember(cluster, (await put('/registry/a', 'z')) - 1);
+  await assertCompared('status', {}, 'snapshots', EACH, NONE);
 });
 
 test('a run that finds work only after its backup compares the current data first', async () => {

@@ -68,14 +68,14 @@ export const FAULTS: readonly Fault[] = [
     file: 'src/etcd/cluster/agreement.ts',
     find: '> MAX_COMPACTION_AGE_MS',
     replace: '> Infinity',
-    tests: ['test/core/comparison.test.ts'],
+    tests: ['test/etcd/comparison.test.ts'],
   },
   {
     name: 'comparison-trusts-any-compaction',
     file: 'src/etcd/cluster/agreement.ts',
     find: ' || key.value !== last',
     replace: '',
-    tests: ['test/core/comparison.test.ts'],
+    tests: ['test/etcd/comparison.test.ts'],
   },
   {
     name: 'comparison-misses-role-lock',
