@@ -123,7 +123,8 @@ test("the error's advice frees a full store of encrypted backups, and keeps the 
   await store.succeed({ ...advice, DRY_RUN: 'true' });
   assert.deepEqual(await listInOrder(store), before);
   const { backup, warnings, steps } = await store.succeed(advice);
-  assertMentions(steps.backup.reason, '2 old backups');
+  assertMentions(steps.backup.reason, '1 old backup');
+  assertMentions(steps.prune.reason, '1 backup');
   assert.deepEqual([await listInOrder(store), warnings], [[before[0], before[3], backup?.name], []]);
 });
 
