@@ -84,6 +84,7 @@ const CLOCK = object({
   id: STRING,
   offsetMs: integer(Number.MIN_SAFE_INTEGER),
 });
+export const CLOCKS = z.readonly(list(CLOCK, MAX_CLOCKS));
 
 const FIELDS = object({
   /** Another format may give the same names another meaning. */
@@ -135,8 +136,8 @@ const FIELDS = object({
   usage: optional(USAGE),
   /** The lock that the run held; missing if it had none. */
   lock: optional(object({ id: STRING, revision: COUNT })),
-  /** Shows later runs whether a clock has jumped since; missing unless COMPACTION_RETENTION is a duration. */
-  clocks: optional(z.readonly(list(CLOCK, MAX_CLOCKS))),
+  /** Shows earlier versions whether a clock has jumped since; missing unless COMPACTION_RETENTION is a duration. */
+  clocks: optional(CLOCKS),
   node: optional(STRING),
   /** Why the backup is kept until it is released; missing if it is not held. */
   hold: optional(STRING),

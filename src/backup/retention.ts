@@ -134,14 +134,14 @@ export const formatRules = (keep: KeepPolicy): string =>
     .map(({ name }) => `BACKUP_KEEP_${name.toUpperCase()}=${keep[name]}`)
     .join(', ');
 
-/** Formats all five rules as variables. Advice must name them all, because setting one changes the defaults of the others. */
-export const formatAllRules = (keep: KeepPolicy, prefix = 'BACKUP_KEEP_'): string =>
-  RULES.map(({ name }) => `${prefix}${name.toUpperCase()}=${keep[name]}`).join(' ');
+/** Advice must name all five rules, because setting one changes the defaults of the others. */
+const formatCopyRules = (keep: KeepPolicy): string =>
+  RULES.map(({ name }) => `BACKUP_COPY_KEEP_${name.toUpperCase()}=${keep[name]}`).join(' ');
 
 /** The step that must come before a change of BACKUP_KEEP_*, as the start of a clause. Empty if no second store inherits the change. */
 export const adviseOnInheritance = ({ copy }: Config['backup']): string =>
   copy?.inheritsRules
-    ? `first keep the second store's rules with ${formatAllRules(copy.keep, 'BACKUP_COPY_KEEP_')} ` +
+    ? `first keep the second store's rules with ${formatCopyRules(copy.keep)} ` +
       '(in the chart: backup.copy.keepLast and so on), and then '
     : '';
 

@@ -232,12 +232,6 @@ function checkCombinations(
         `For a duration, add its unit: ${retention}h`,
     );
   }
-  if (compaction.enabled && !backup.enabled && typeof retention !== 'number') {
-    report(
-      'COMPACTION_RETENTION',
-      'is a duration, but BACKUP_ENABLED is false: only backups show how old a revision is. Set a number of revisions, or enable backups',
-    );
-  }
   if (!backup.enabled && !backup.skipConfirmed && (compaction.enabled || defrag.enabled)) {
     report(
       'BACKUP_ENABLED',

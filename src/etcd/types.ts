@@ -148,16 +148,16 @@ export interface RevisionMark {
   ageMs: number;
 }
 
-/** What earlier backups show about the age of a cluster's revisions. */
+/** What is known about the age of a cluster's revisions. */
 export interface Timeline {
   /** The time to which the ages refer, in milliseconds since 1970. */
   at: number;
   clocks: readonly ClockOffset[];
-  /** The marks that are not compacted yet, oldest first. */
+  /** Some of the marks that are not compacted yet, oldest first. */
   marks: readonly RevisionMark[];
-  /** Whether the history starts after the newest backup, which shows that another client compacts. */
+  /** Whether the history starts after the newest mark, which shows that another client compacts. */
   isOvertaken?: boolean;
-  /** Why the backups could not be read. */
+  /** Why the marks could not be read. */
   problem?: string;
 }
 

@@ -19,6 +19,7 @@ import { inspectCluster, readCluster, recordFinalSizes } from './steps/inspect.t
 import { lockCluster } from './steps/lock.ts';
 import { prune } from './steps/prune.ts';
 import { collectStatistics } from './steps/statistics.ts';
+import { writeMark } from './timeline.ts';
 
 /** Runs the job. Its results and errors go to the recorder. */
 export async function runJob(config: Config, context: RunContext): Promise<void> {
@@ -65,6 +66,7 @@ async function runSteps(run: Run): Promise<void> {
   await recorder.runUnreported('compare', () => compareBeforeBackup(run));
   const { guarantee, losses } = await recorder.runStep('backup', () => backUp(run));
   const isAnnounced = await announceBackup(run, guarantee);
+  const isMarked = await writeMark(run);
   await recorder.tryPlanned('prune', run.plan.steps.prune, () => prune(run, guarantee, losses));
   await warnOfSmallStore({ ...run, losses });
   await recorder.runUnreported('statistics', () => collectStatistics(run));
@@ -81,4 +83,5 @@ async function runSteps(run: Run): Promise<void> {
   );
   await recorder.runPlanned('disarm', await decideDisarmNow(run), () => disarm(run, gate('disarm')));
   if (!isAnnounced) await announceBackup(run, guarantee); // NOSPACE may be disarmed now.
+  if (!isMarked) await writeMark(run);
 }

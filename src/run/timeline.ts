@@ -1,89 +1,104 @@
 import { readFile } from 'node:fs/promises';
-import { type CatalogEntry, isComplete, readCatalog } from '../backup/catalog.ts';
-import type { Manifest } from '../backup/manifest.ts';
-import { validateInOrder } from '../backup/validate.ts';
+import { CLOCKS } from '../backup/manifest.ts';
 import type { Config } from '../config/config.ts';
-import { formatError, isBug } from '../errors.ts';
+import type { Connection } from '../etcd/client/connection.ts';
+import { readLocalRange } from '../etcd/client/keys.ts';
 import { readMemberClock } from '../etcd/client/status.ts';
 import type { ClusterClient } from '../etcd/cluster/discover.ts';
-import { isBackupOfHolder } from '../etcd/lock/holder.ts';
-import { readLockHolderAt } from '../etcd/lock/lock.ts';
+import { tryEachVoter } from '../etcd/cluster/members.ts';
+import { EtcdError, toEtcdError } from '../etcd/errors.ts';
 import type { ClockOffset, ClusterStatus, RevisionMark, Timeline } from '../etcd/types.ts';
-import { openStore } from '../storage/open.ts';
-import { withAbort } from '../util/async.ts';
-import { computeAgeMs, orderMarks } from './plan/time-window.ts';
+import { withTimeout } from '../util/async.ts';
+import { TIMELINE_KEY } from '../util/etcd-keys.ts';
+import { object, oneOf, parseDocument, TIME } from '../util/schema.ts';
+import type { Run } from './context.ts';
+import { computeAgeMs, orderMarks, searchMarks } from './plan/time-window.ts';
+
+// etcd does not record when a revision was written. If COMPACTION_RETENTION is a duration, each run and each `backup` writes
+// the time to one key. That key's versions are the marks: they last as long as the history, and a restore replaces both.
 
 const TIMEOUT_MS = 30_000;
-/** How many manifests are read on each side of the retention's limit. */
-const MAX_MANIFESTS = 50;
+const MARK = object({ format: oneOf(1), at: TIME, clocks: CLOCKS });
 
-/**
- * Adds what earlier backups show about the age of revisions, if COMPACTION_RETENTION is a duration. Writes nothing. If the
- * store cannot be read, no revision is known to be old.
- */
+/** Adds the age of revisions, if COMPACTION_RETENTION is a duration. Writes nothing. After an error, no revision is known to be old. */
 export async function addTimeline(
   cluster: ClusterStatus,
   client: ClusterClient,
-  config: Config,
+  { compaction: { enabled, retention } }: Config,
   signal: AbortSignal,
 ): Promise<ClusterStatus> {
-  const { retention } = config.compaction;
   if (typeof retention === 'number') return cluster;
   const empty: Timeline = { clocks: await readClocks(client), at: Date.now(), marks: [] };
-  if (!config.compaction.enabled || !config.backup.enabled) return { ...cluster, timeline: empty };
-  // The backup of a cluster without a quorum must not wait for reads that need one.
+  if (!enabled) return { ...cluster, timeline: empty };
+  // The backup of a cluster without a quorum must not wait for a sign-in, which needs one.
   if (cluster.leaderId === undefined)
     return { ...cluster, timeline: { ...empty, problem: 'the cluster has no leader' } };
-  const timeout = AbortSignal.timeout(TIMEOUT_MS);
-  const limited = AbortSignal.any([signal, timeout]);
+
+  const read = (limit: AbortSignal): Promise<Timeline> =>
+    tryEachVoter(client, undefined, async (connection) => {
+      const { compactRevision = 0, revision } = cluster;
+      const newest = await readMark(connection, 0, empty);
+      const range = { from: compactRevision, to: Math.min(revision, newest?.revision ?? 0) };
+      const marks = await searchMarks(range, retention.ms, (at) => {
+        limit.throwIfAborted();
+        return readMark(connection, at, empty);
+      });
+      const isOvertaken = newest !== undefined && newest.revision < compactRevision;
+      return { ...empty, marks: orderMarks(marks), isOvertaken };
+    });
+  const timeoutError = (): Error => new EtcdError('timeout', `it took longer than ${TIMEOUT_MS / 1000} s`);
+  const timeline = await withTimeout(TIMEOUT_MS, timeoutError, read, signal).catch((error: unknown) => ({
+    ...empty,
+    problem: `${TIMELINE_KEY} could not be read: ${toEtcdError(error).message}`,
+  }));
+  return { ...cluster, timeline };
+}
+
+/** Reads the version that the key had at a revision; the current one for 0. A value that cannot be parsed has the age -Infinity. */
+async function readMark(
+  connection: Connection,
+  at: number,
+  now: Timeline,
+): Promise<RevisionMark | undefined> {
   try {
-    const name = config.clusterName ?? client.id;
-    const store = await openStore(config.backup.store, name, limited);
-    const { compactRevision = 0, revision } = cluster;
-    const complete = (await readCatalog(store)).filter(isComplete);
-    const isRecent = ({ at }: CatalogEntry): boolean => empty.at - at.getTime() < retention.ms;
-    const readable = complete.filter(
-      (entry) => entry.revision >= compactRevision && entry.revision <= revision,
-    );
-    const entries = [
-      ...readable.filter(isRecent).slice(-MAX_MANIFESTS),
-      ...readable.filter((entry) => !isRecent(entry)).slice(0, MAX_MANIFESTS),
-    ];
-    const manifests: Manifest[] = [];
-    for await (const backup of validateInOrder({ store, cluster: name, clusterId: client.id }, entries))
-      if (backup.ok) manifests.push(backup.manifest);
-    limited.throwIfAborted();
-    const marks = orderMarks(await withAbort(listMarks(client, manifests, empty), limited));
-    const isOvertaken = (complete[0]?.revision ?? Infinity) < compactRevision;
-    return { ...cluster, timeline: { ...empty, marks, isOvertaken } };
+    const request = { key: Buffer.from(TIMELINE_KEY), revision: String(at) };
+    const [version] = (await readLocalRange(connection, request)).kvs;
+    if (version === undefined) return undefined;
+    const mark = parseDocument(MARK, String(version.value));
+    return {
+      revision: Number(version.mod_revision),
+      ageMs: mark.ok ? computeAgeMs(mark.value, now) : -Infinity,
+    };
   } catch (error) {
-    signal.throwIfAborted();
-    if (!timeout.aborted && isBug(error)) throw error;
-    const problem = timeout.aborted
-      ? `reading the backups took longer than ${TIMEOUT_MS / 1000} s`
-      : formatError(error);
-    return { ...cluster, timeline: { ...empty, problem } };
+    if (toEtcdError(error).code === 'compacted') return undefined; // by another client, meanwhile
+    throw error;
   }
 }
 
 /**
- * Lists the marks of the backups that belong to the cluster's current history. A restored or recreated cluster can have the
- * same ID and use the same revisions again. But only the history of a backup has the lock of that backup's run.
+ * Records the time of the current revision, if COMPACTION_RETENTION is a duration. Call it after the backup, which must not wait for it.
+ * @returns false if etcd refused the write because of NOSPACE
  */
-async function listMarks(
-  client: ClusterClient,
-  manifests: Manifest[],
-  now: Timeline,
-): Promise<RevisionMark[]> {
-  const marks: RevisionMark[] = [];
-  for (const manifest of manifests) {
-    // A follower may have served the backup's revision before it had the lock's key.
-    const holder = await readLockHolderAt(client, Math.max(manifest.revision, manifest.lock?.revision ?? 0));
-    // Not the backup's revision: a snapshot from between the two also has the lock, and continues with other writes.
-    if (holder !== undefined && isBackupOfHolder(manifest, holder))
-      marks.push({ revision: holder.revision, ageMs: computeAgeMs(manifest, now) });
+export async function writeMark({ client, cluster, recorder }: Run): Promise<boolean> {
+  if (cluster.timeline === undefined || cluster.leaderId === undefined || client.unsupported !== undefined)
+    return true;
+  const clocks = await readClocks(client);
+  try {
+    await tryEachVoter(client, undefined, (connection) =>
+      connection.call((options) => {
+        const mark = { format: 1, at: new Date().toISOString(), clocks };
+        return connection.rpc.putMark(Buffer.from(JSON.stringify(mark)), options);
+      }),
+    );
+  } catch (error) {
+    const { code, message } = toEtcdError(error);
+    if (code === 'no-space') return false;
+    recorder.warn(
+      'retention-adjusted',
+      `${TIMELINE_KEY} could not be written, so a later run keeps more than COMPACTION_RETENTION: ${message}`,
+    );
   }
-  return marks;
+  return true;
 }
 
 /** Compares the wall clock with this machine's uptime, which never jumps, and with the clocks of the members. */

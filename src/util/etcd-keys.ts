@@ -101,6 +101,8 @@ export const LOCK_KEY = 'etcd-upkeep/lock';
 export const RESTORE_PREFIX = 'etcd-upkeep/restore';
 /** How long the recent defragmentations took. */
 export const PAUSES_KEY = 'etcd-upkeep/pauses';
+/** Its versions show when revisions were written. */
+export const TIMELINE_KEY = 'etcd-upkeep/timeline';
 /** The records of the nodes that keep backups on their disks. */
 export const NODES_PREFIX = 'etcd-upkeep/nodes/';
 

@@ -6,7 +6,7 @@ import type { OwnRole } from '../client/unguarded.ts';
 import type { ClusterClient } from '../cluster/discover.ts';
 import { tryEachVoter } from '../cluster/members.ts';
 import { accessDeniedError, EtcdError, type EtcdErrorCode, toEtcdError } from '../errors.ts';
-import type { LockHolder, LockIdentity } from './holder.ts';
+import type { LockIdentity } from './holder.ts';
 import {
   createLockKey,
   grantLease,
@@ -44,20 +44,6 @@ export async function isRunInProgress(client: ClusterClient): Promise<boolean> {
   if ((await tryEachVoter(client, undefined, (connection) => readLockKey(connection))) !== undefined)
     return true;
   return (await new Roles(client).list(LOCK_ROLE_PREFIX)).length > 0;
-}
-
-/** Reads which run held the lock's key at a revision; undefined if none did, or if the history lacks that revision. */
-export async function readLockHolderAt(client: ClusterClient, at: number): Promise<LockHolder | undefined> {
-  try {
-    const key = await tryEachVoter(client, undefined, (connection) => readLockKey(connection, at));
-    return key?.leaseId === undefined
-      ? undefined
-      : { id: key.leaseId, revision: key.revision, value: key.value };
-  } catch (error) {
-    const reason = toEtcdError(error);
-    if (reason.code === 'compacted' || reason.code === 'future-revision') return undefined;
-    throw reason;
-  }
 }
 
 /** Whether the history has the revision at which a run took this lock, but not the lock. False if that cannot be read. */

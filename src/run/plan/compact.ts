@@ -210,8 +210,7 @@ export function listCompactionWarnings(cluster: ClusterStatus, policy: Policy): 
   const own = countRetainedRevisions(cluster, policy);
   if (isDuration && window < Math.min(own, cluster.revision - (cluster.compactRevision ?? 0)))
     return [withCode('retention-adjusted', explainShortenedDuration(window, retention.ms))];
-  if (kept <= own)
-    return isDuration ? listTimelineWarnings(cluster.timeline, retention.ms, policy.backup.keep) : [];
+  if (kept <= own) return listTimelineWarnings(cluster.timeline);
   // A busy cluster exceeds the default every night, and nobody has asked for less history.
   if (retention === Number(OWN_VARIABLES.COMPACTION_RETENTION.default)) return [];
   return [

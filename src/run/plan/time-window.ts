@@ -1,9 +1,7 @@
-import { formatAllRules } from '../../backup/retention.ts';
-import type { KeepPolicy } from '../../config/config.ts';
 import { type Diagnostic, withCode } from '../../errors.ts';
 import type { ClockOffset, RevisionMark, Timeline } from '../../etcd/types.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../util/async.ts';
-import { formatAge, formatMinute } from '../../util/format.ts';
+import { formatMinute } from '../../util/format.ts';
 
 // Translates a COMPACTION_RETENTION that is a duration into a revision. Only marks count: nothing is interpolated.
 
@@ -11,11 +9,11 @@ import { formatAge, formatMinute } from '../../util/format.ts';
 const CLOCK_TOLERANCE_MS = 2_000;
 
 /**
- * Computes how long ago a backup ended, by the clock that measures the least time. A clock that has jumped forward then cannot
+ * Computes how long ago a mark was written, by the clock that measures the least time. A clock that has jumped forward then cannot
  * make it look older.
  */
 export function computeAgeMs(
-  { finishedAt, clocks = [] }: { finishedAt: string; clocks?: readonly ClockOffset[] },
+  { at, clocks }: { at: string; clocks: readonly ClockOffset[] },
   now: Pick<Timeline, 'at' | 'clocks'>,
 ): number {
   const drifts = now.clocks.flatMap(({ kind, id, offsetMs }) => {
@@ -23,7 +21,39 @@ export function computeAgeMs(
     // Two wall clocks should agree, but the uptime of another boot means nothing.
     return earlier === undefined && kind === 'boot' ? [] : offsetMs - (earlier ?? 0);
   });
-  return now.at - Date.parse(finishedAt) + Math.min(0, ...drifts.filter((ms) => ms < -CLOCK_TOLERANCE_MS));
+  return now.at - Date.parse(at) + Math.min(0, ...drifts.filter((ms) => ms < -CLOCK_TOLERANCE_MS));
+}
+
+/** The search reads this many marks across the history, and this many in a row below its result. */
+const SAMPLES = 50;
+
+/**
+ * Reads the marks around the first one that is younger than the retention, with at most 2 * SAMPLES + log2(revisions) reads.
+ * A binary search alone would trust a mark whose clock was behind, without seeing the younger ones before it.
+ * @param read returns the newest mark at or below a revision
+ */
+export async function searchMarks(
+  { from, to }: { from: number; to: number },
+  retentionMs: number,
+  read: (revision: number) => Promise<RevisionMark | undefined>,
+): Promise<RevisionMark[]> {
+  const marks: (RevisionMark | undefined)[] = [];
+  const maxStep = Math.ceil((to - from) / SAMPLES);
+  let [low, high] = [from, to];
+  while (low < high) {
+    const revision = low + Math.min(maxStep, Math.ceil((high - low) / 2));
+    const mark = await read(revision);
+    marks.push(mark);
+    if (mark && mark.revision >= from && mark.ageMs >= 0 && mark.ageMs < retentionMs)
+      high = mark.revision - 1;
+    else low = revision;
+  }
+  for (let count = 0; count < SAMPLES && high >= Math.max(1, from); count += 1) {
+    const mark = await read(high);
+    marks.push(mark);
+    high = (mark?.revision ?? 0) - 1;
+  }
+  return marks.flatMap((mark) => (mark && mark.revision >= from ? mark : []));
 }
 
 /** Sorts marks by revision. A revision cannot be older than a lower one, whatever a clock said. */
@@ -48,7 +78,7 @@ export const findExpiredMark = (
 export const getKeptSeconds = (timeline: Timeline | undefined, start: number): number =>
   Math.floor((timeline?.marks.find(({ revision }) => revision >= start)?.ageMs ?? 0) / 1000);
 
-/** Computes when the next mark expires. Without a mark, that is the backup of this run. */
+/** Computes when the next mark expires. Without a mark, that is the one of this run. */
 export function computeDueAt({ at, marks }: Timeline, retentionMs: number): Date {
   const ageMs = marks.find((mark) => mark.ageMs < retentionMs)?.ageMs ?? 0;
   return new Date(Math.ceil((at + retentionMs - ageMs) / MINUTE_MS) * MINUTE_MS);
@@ -67,47 +97,13 @@ export function explainNothingExpired(timeline: Timeline | undefined, retentionM
     return `nothing to do: no revision is known to be older than ${retention}`;
   const dueAt = formatMinute(computeDueAt(timeline, retentionMs));
   const unless = timeline.isOvertaken
-    ? ", unless kube-apiserver or etcd's auto-compaction does so first: the history starts after the last backup"
+    ? ", unless kube-apiserver or etcd's auto-compaction does so first: the history starts after the last run"
     : '';
-  return `nothing to do: no backup shows a revision that is older than ${retention} yet. The first run after ${dueAt} UTC compacts${unless}`;
+  return `nothing to do: no revision is known to be older than ${retention} yet. The first run after ${dueAt} UTC compacts${unless}`;
 }
 
-export function listTimelineWarnings(
-  timeline: Timeline | undefined,
-  retentionMs: number,
-  keep: KeepPolicy,
-): Diagnostic[] {
-  if (timeline === undefined || findExpiredMark(timeline, retentionMs) !== undefined) return [];
-  if (timeline.problem !== undefined)
-    return [
-      withCode(
-        'retention-adjusted',
-        `the age of revisions is unknown, so COMPACTION_RETENTION keeps them all: ${timeline.problem}`,
-      ),
-    ];
-  const reachMs = estimateReachMs(timeline.marks, keep);
-  if (reachMs >= retentionMs) return [];
-  return [
-    withCode(
-      'config-suspicious',
-      `at this rate backups are deleted after about ${formatAge(reachMs / 1000)}, but COMPACTION_RETENTION needs one that is ` +
-        `${formatRetention(retentionMs)} old. Nothing is compacted until the database is nearly full. Set all five rules, with a ` +
-        `higher BACKUP_KEEP_DAILY or BACKUP_KEEP_WEEKLY than now: ${formatAllRules(keep)}`,
-    ),
-  ];
-}
-
-/** Estimates the age at which the rules delete the oldest backup, from the longest interval between backups. */
-function estimateReachMs(marks: readonly RevisionMark[], keep: KeepPolicy): number {
-  if (marks.length === 0) return Infinity;
-  const intervalMs = Math.max(...marks.map(({ ageMs }, index) => ageMs - (marks[index + 1]?.ageMs ?? 0)));
-  const rules = [
-    [keep.last, 0],
-    [keep.hourly, HOUR_MS],
-    [keep.daily, DAY_MS],
-    [keep.weekly, 7 * DAY_MS],
-    [keep.monthly, 30 * DAY_MS],
-  ] as const;
-  // If all rules are 0, every backup is kept.
-  return Math.max(...rules.map(([count, periodMs]) => count * Math.max(periodMs, intervalMs))) || Infinity;
+export function listTimelineWarnings(timeline: Timeline | undefined): Diagnostic[] {
+  if (timeline?.problem === undefined) return [];
+  const message = `the age of revisions is unknown, so COMPACTION_RETENTION keeps them all: ${timeline.problem}`;
+  return [withCode('retention-adjusted', message)];
 }

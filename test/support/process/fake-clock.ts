@@ -11,6 +11,11 @@ export async function shiftClock(days: number): Promise<Record<string, string>> 
   return { ...(await getFaketimeEnv()), FAKETIME: `${days < 0 ? '' : '+'}${days}d` };
 }
 
+/** Like `shiftClock`, but the uptime moves too, as if the time had passed. The members' clocks must be hidden (`httpElsewhere`). */
+export async function passTime(hours: number): Promise<Record<string, string>> {
+  return { ...(await getFaketimeEnv()), FAKETIME: `+${hours}h`, FAKETIME_DONT_FAKE_MONOTONIC: '0' };
+}
+
 /** A clock that is correct until it is set. */
 export interface SettableClock extends AsyncDisposable {
   /** The variables that make a program use this clock. */

@@ -1,14 +1,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Environment } from '../../../../src/config/environment.ts';
-import type { ClusterStatus, ClockOffset } from '../../../../src/etcd/types.ts';
+import type { ClusterStatus, ClockOffset, RevisionMark } from '../../../../src/etcd/types.ts';
 import { formatDiagnostic, listMessages, type Diagnostic } from '../../../../src/errors.ts';
 import { loadConfig } from '../../../../src/config/config.ts';
-import { computeAgeMs, orderMarks, formatRetention } from '../../../../src/run/plan/time-window.ts';
+import {
+  computeAgeMs,
+  findExpiredMark,
+  formatRetention,
+  orderMarks,
+  searchMarks,
+} from '../../../../src/run/plan/time-window.ts';
 import { fakeMember, fakeThreeMembers, toMemberId } from '../../../support/etcd/cluster-status.ts';
 import { MIB } from '../../../support/util/units.ts';
 import { assertDecisions, NO_BACKUP, plan, raiseAlarms } from './decisions.ts';
 import { assertMentions } from '../../../support/util/mentions.ts';
+import { createRandom } from '../../../support/util/random.ts';
 
 const QUOTA = 1000 * MIB;
 const [OWN, KUBERNETES, NEARLY_FULL] = ['COMPACTION_RETENTION', 'kube-apiserver', 'DEFRAG_QUOTA_USAGE'];
@@ -105,7 +112,7 @@ test('only history outside of a known window is compacted', (t) => {
 const HOUR = 3_600_000;
 const NOW = Date.parse('2026-03-10T02:00:00Z');
 
-/** A cluster at revision 50,000 with one backup a day and 5,000 writes between two. */
+/** A cluster at revision 50,000 with one mark a day and 5,000 writes between two. */
 function withDailyMarks(days: number, more: Partial<ClusterStatus> = {}): ClusterStatus {
   const marks = Array.from({ length: days }, (_, day) => ({
     revision: 45_000 - 5000 * day,
@@ -129,13 +136,13 @@ for (const [retention, target, keptHours] of [
   ['3d', 35_000, 72],
   ['73h', undefined, 72],
 ] as const) {
-  test(`with three daily backups a retention of ${retention} keeps ${keptHours} hours`, () => {
+  test(`with three daily marks a retention of ${retention} keeps ${keptHours} hours`, () => {
     const { compactTarget, window, warnings } = planFor(withDailyMarks(3), retention);
     assert.deepEqual([compactTarget, window.keptSeconds, warnings], [target, keptHours * 3600, []]);
   });
 }
 
-test('a duration that no backup has reached yet names the time at which the oldest one will', () => {
+test('a duration that no mark has reached yet names the time at which the oldest one will', () => {
   const { steps, window } = planFor(withDailyMarks(3), '7d');
   assertMentions(steps.compact.reason, '2026-03-14 02:00 UTC');
   assert.equal(window.nextAt, '2026-03-14T02:00:00.000Z');
@@ -158,15 +165,74 @@ test('a duration that keeps everything reports the revisions that exist', () => 
   assert.equal(planFor(withDailyMarks(0, { compactRevision: 49_000 }), '1h').window.window, 1000);
 });
 
-const warn = (env: object) => planFor(withDailyMarks(3), '7d', env).warnings.map(formatDiagnostic).join();
-
-test('rules that delete every backup before it reaches the duration give a warning', () => {
-  assertMentions(warn({ BACKUP_KEEP_LAST: '3' }), '3d', '7d', '[config-suspicious]');
-  assert.equal(warn({ BACKUP_KEEP_LAST: '3', BACKUP_KEEP_WEEKLY: '2' }), '');
-  assert.equal(warn({ BACKUP_KEEP_LAST: '0' }), '');
+test('a duration needs no backups', () => {
+  for (const env of [NO_BACKUP, { BACKUP_KEEP_LAST: '1' }]) {
+    const { compactTarget, warnings } = planFor(withDailyMarks(3), '3d', env);
+    assert.deepEqual([compactTarget, warnings], [35_000, []]);
+  }
 });
 
-test('a store that cannot be read keeps the history, with a warning', () => {
+/** Searches marks, which are sorted by revision, as etcd returns a key's versions. */
+async function search(marks: RevisionMark[], from: number, retentionMs: number) {
+  let reads = 0;
+  const found = await searchMarks({ from, to: marks.at(-1)?.revision ?? 0 }, retentionMs, async (at) => {
+    assert.ok(at >= Math.max(1, from));
+    reads += 1;
+    return marks.findLast(({ revision }) => revision <= at);
+  });
+  return { reads, ...summarize(found, retentionMs) };
+}
+
+function summarize(all: RevisionMark[], retentionMs: number) {
+  const marks = orderMarks(all);
+  const next = marks.find(({ ageMs }) => ageMs < retentionMs)?.revision;
+  return { target: findExpiredMark({ at: NOW, clocks: [], marks }, retentionMs)?.revision, next };
+}
+
+/** One mark every five minutes, with bursts of writes. */
+function generateMarks(count: number, { below }: ReturnType<typeof createRandom>): RevisionMark[] {
+  let revision = 0;
+  return Array.from({ length: count }, (_, index) => ({
+    revision: (revision += 1 + below(10 ** below(7))),
+    ageMs: ((count - index) * HOUR) / 12,
+  }));
+}
+
+test('the search finds the same marks as reading all, with at most 140 reads for 90 days', async () => {
+  const random = createRandom(1);
+  for (const count of [0, 1, 2, 3, 40, 300, 90 * 288])
+    for (let round = 0; round < 12; round += 1) {
+      const marks = generateMarks(count, random);
+      const from = round % 2 === 0 ? 0 : (marks[random.below(count)]?.revision ?? 0) + random.below(2);
+      const retentionMs = ((1 + random.below(count + 2)) * HOUR) / 12;
+      const { reads, ...found } = await search(marks, from, retentionMs);
+      const readable = marks.filter(({ revision }) => revision >= from);
+      assert.deepEqual(found, summarize(readable, retentionMs));
+      assert.ok(reads <= 140, `${reads} reads`);
+    }
+});
+
+for (const [what, ageMs, isExact] of [
+  ['whose clock was a year behind', 8760 * HOUR, false],
+  ['from the future', -HOUR, true],
+  ['that cannot be parsed', -Infinity, true],
+] as const)
+  test(`marks ${what} do not make the search remove younger history`, async () => {
+    const random = createRandom(2);
+    for (let round = 0; round < 200; round += 1) {
+      const marks = generateMarks(1000, random);
+      const expired = 100 + random.below(500);
+      const right = marks[expired - 1]?.revision ?? 0;
+      const retentionMs = marks[expired - 1]?.ageMs ?? 0;
+      // A few right after the first young mark, or any number further on.
+      const [first, count] = round % 2 === 0 ? [1, random.below(48)] : [150, random.below(1000)];
+      for (const mark of marks.slice(expired + first, expired + first + count)) mark.ageMs = ageMs;
+      const { target = 0 } = await search(marks, 0, retentionMs);
+      assert.ok(isExact ? target === right : target > 0 && target <= right, `${target} of ${right}`);
+    }
+  });
+
+test('a timeline that cannot be read keeps the history, with a warning', () => {
   const timeline = { at: NOW, clocks: [], marks: [], problem: 'access denied' };
   const { steps, warnings } = planFor(fakeThreeMembers([], { timeline }), '1h');
   assert.equal(steps.compact.do, false);
@@ -201,9 +267,9 @@ for (const [what, then, now, hours] of [
   ["a member's clock is always wrong", [member(-23)], [member(-23)], 24],
   ["a member's clock has jumped forward", [member(0)], [member(50)], 24],
 ] as const) {
-  test(`a backup that is dated a day ago is ${hours} hours old if ${what}`, () => {
-    const backup = { finishedAt: '2026-03-09T02:00:00Z', clocks: then };
-    assert.equal(computeAgeMs(backup, { at: NOW, clocks: now }), hours * HOUR);
+  test(`a mark that is dated a day ago is ${hours} hours old if ${what}`, () => {
+    const mark = { at: '2026-03-09T02:00:00Z', clocks: then };
+    assert.equal(computeAgeMs(mark, { at: NOW, clocks: now }), hours * HOUR);
   });
 }
 
@@ -213,11 +279,11 @@ test('a bare retention below 100 counts revisions, with a warning that names the
   assertMentions(warnings.map(formatDiagnostic).join(), '24h', '[config-suspicious]');
 });
 
-test('a duration is refused without backups, and if it is zero or has an unknown unit', () => {
+test('a duration is refused if it is zero or has an unknown unit', () => {
   const invalid = ['0s', '10k', '1w', '-1h', '10M', '1.5'].map((COMPACTION_RETENTION) => ({
     COMPACTION_RETENTION,
   }));
-  for (const env of [{ ...NO_BACKUP, COMPACTION_RETENTION: '1h' }, ...invalid])
+  for (const env of invalid)
     assert.throws(() => loadConfig(env), { errorCode: 'config-invalid', message: /COMPACTION_RETENTION/ });
 });
 
