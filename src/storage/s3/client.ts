@@ -196,13 +196,22 @@ export async function sendCommand<Input extends ServiceInputTypes, Output extend
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), requestTimeoutMs);
   const abortSignal = AbortSignal.any([signal, timeout.signal]);
+  // Only the SDK knows whether it puts the bucket into the host name.
+  let host: string | undefined;
+  command.middlewareStack.add(
+    (next) => (args) => {
+      if (!sdk.config.forcePathStyle) host = Object(args.request).hostname;
+      return next(args);
+    },
+    { step: 'build' },
+  );
   try {
     // `withAbort`, because the SDK checks the signal only after its pause before another attempt.
     return await withAbort(sdk.send(command, { abortSignal }), abortSignal);
   } catch (error) {
     signal.throwIfAborted();
     if (timeout.signal.aborted) throw s3TimeoutError(request, requestTimeoutMs);
-    throw toS3Error(request, error);
+    throw toS3Error({ ...request, host }, error);
   } finally {
     clearTimeout(timer);
   }

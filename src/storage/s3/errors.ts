@@ -21,6 +21,8 @@ export interface S3Request extends StoreRequest {
   readonly resource: string;
   /** The result of `describeEndpointPath`. */
   readonly endpointPath?: string | undefined;
+  /** The host that the request was sent to, unless forcePathStyle is set. */
+  readonly host?: string | undefined;
 }
 
 /**
@@ -33,13 +35,24 @@ export function describeEndpointPath(endpoint: string | undefined, bucket: strin
   return segments.includes(bucket) ? `/${bucket} in its path` : 'a path';
 }
 
+const hasBucketInHost = ({ target }: S3Request, host: string): boolean =>
+  host.startsWith(`${target.split('/')[2]}.`) && !host.includes('.amazonaws.');
+
+const PATH_STYLE_ADVICE =
+  "To omit the bucket's name from the host name, add forcePathStyle=true to BACKUP_STORE";
+
 /** Leaves out errors that name another cause, such as a wrong key or region. */
-function withPathAdvice({ endpointPath }: S3Request, error: Error, explanation: Explanation): Explanation {
-  const [code, why, advice] = explanation;
+function withPathAdvice(request: S3Request, error: Error, explanation: Explanation): Explanation {
+  const { endpointPath, host = '' } = request;
+  const [code, why, usual] = explanation;
   const isMissing = code === 'not-found' || code === 'no-store';
   const isExplained =
     code === 'unreachable' || (explainErrorName(getErrorName(error)) ?? explainRegion(error));
-  if (endpointPath === undefined || (isExplained && !isMissing)) return explanation;
+  if (isExplained && !isMissing) return explanation;
+  // With wildcard DNS, the request reaches a server that ignores the bucket in the host name.
+  const advice =
+    code === 'not-a-store' && hasBucketInHost(request, host) ? `${usual}. ${PATH_STYLE_ADVICE}` : usual;
+  if (endpointPath === undefined) return [code, why, advice];
   return [
     code,
     `${why}, and the endpoint has ${endpointPath}`,
@@ -129,11 +142,10 @@ function explain(request: S3Request, error: Error): Explanation {
   );
 }
 
-function explainUnresolved({ target }: S3Request, error: Error): Explanation {
+function explainUnresolved(request: S3Request, error: Error): Explanation {
   const host = 'hostname' in error ? String(error.hostname) : '';
   const advice = [adviseOnServiceName(error) ?? 'Check AWS_ENDPOINT_URL_S3, AWS_REGION and DNS'];
-  if (host.startsWith(`${target.split('/')[2]}.`) && !host.includes('.amazonaws.'))
-    advice.push("To omit the bucket's name from the host name, add forcePathStyle=true to BACKUP_STORE");
+  if (hasBucketInHost(request, host)) advice.push(PATH_STYLE_ADVICE);
   return ['unreachable', "the server's host name cannot be resolved", advice.join('. ')];
 }
 

@@ -200,4 +200,20 @@ describe('MinIO', { skip: spawnSync('micromamba', ['--version']).status !== 0 &&
       assert.doesNotMatch(stdout + stderr, /\*\*\*/);
     }
   });
+
+  test('with wildcard DNS and without forcePathStyle, the advice names it, and following it works', async () => {
+    const env = await createBucket('wildcard');
+    const nodeArgs = ['--import=./test/support/process/loopback-dns.ts'];
+    const byName = {
+      ...env,
+      AWS_ENDPOINT_URL_S3: env.AWS_ENDPOINT_URL_S3?.replace('127.0.0.1', 's3.test') ?? '',
+    };
+    for (const command of ['check', 'run', 'list']) {
+      const options = { args: [command], nodeArgs };
+      const failed = await runJob({ ...byName, BACKUP_STORE: 's3://wildcard/etcd' }, options);
+      assert.notEqual(failed.code, 0);
+      assertMentions(failed.stdout + failed.stderr, 'forcePathStyle=true');
+      assertCommandEnded(await runJob(byName, options), 0);
+    }
+  });
 });
