@@ -10,6 +10,7 @@ import { type ClusterClient, discover } from '../etcd/cluster/discover.ts';
 import { readMembers } from '../etcd/cluster/members.ts';
 import { accessDeniedError, toEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../etcd/types.ts';
+import { explainDisabledDefrag, listSettingAdvice } from '../run/plan/advice.ts';
 import { computeDiskReserve } from '../run/plan/defragment.ts';
 import { filterAlarms } from '../run/plan/health.ts';
 import { describeComparison } from '../run/plan/health.ts';
@@ -149,15 +150,21 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
   const fullest = findFullestMember(cluster, config);
   const usage = fullest ? formatQuotaUsage(fullest) : 'no member reports a quota';
   // As in `status`, the alarm counts even if a run would disarm it.
-  if (filterAlarms(cluster, 'NOSPACE').length > 0)
-    return [
-      failed('quota', 'etcd-nospace', `NOSPACE is active: ${usage}. Start a run to free space`, EXIT.partial),
-    ];
+  if (filterAlarms(cluster, 'NOSPACE').length > 0) {
+    const message = `NOSPACE is active: ${usage}. ${adviseOnRun(cluster, config)}`;
+    return [failed('quota', 'etcd-nospace', message, EXIT.partial)];
+  }
   if (fullest === undefined) return [skipped('quota', usage)];
   if (fullest.usage < config.defrag.quotaUsage) return [passed('quota', usage)];
-  const advice = `Start a run to free space, or ${adviseOnQuota(config)}`;
+  const advice = `${adviseOnRun(cluster, config)}, or ${adviseOnQuota(config)}`;
   return [warned('quota', 'quota-nearly-full', `${usage}. ${advice}`)];
 }
+
+const adviseOnRun = (cluster: ClusterStatus, config: Config): string =>
+  [
+    explainDisabledDefrag(cluster, config)?.reason ?? 'Start a run to free space',
+    ...listSettingAdvice(cluster, config),
+  ].join('. ');
 
 function checkDisk(cluster: ClusterStatus): Finding[] {
   const { disk } = cluster;

@@ -1,4 +1,6 @@
+import type { Config } from '../config/config.ts';
 import type { RewrittenKey } from '../etcd/recent-writes.ts';
+import { formatUsageCommand } from '../run/plan/quota.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
 import { escapeControls, formatBytes, pluralize } from '../util/format.ts';
 import type { Space } from './estimate.ts';
@@ -31,10 +33,11 @@ export const STOP_WRITER =
   'Stop the client that writes these keys, and delete no objects. kube-apiserver then compacts the history within ten ' +
   'minutes. Without Kubernetes, start a run with COMPACTION_RETENTION=0.';
 
-export const MEASURE =
-  'Before you delete objects or stop a client, start a run, and see what uses the space with etcd-upkeep usage.';
+const BEFORE_ACTING = 'Before you delete objects or stop a client';
+export const MEASURE = `${BEFORE_ACTING}, start a run, and see what uses the space with etcd-upkeep usage.`;
 
-export function findCause(space: Space, top: TopResource | undefined, objectPrefix: string): Cause {
+export function findCause(space: Space, top: TopResource | undefined, config: Config): Cause {
+  const { backup, objectPrefix } = config;
   const { free, live, overwritten, deleted, unexplained, busiest } = space;
   const file = free + live + overwritten + deleted + unexplained;
   const rewrittenKeys = busiest
@@ -85,7 +88,9 @@ export function findCause(space: Space, top: TopResource | undefined, objectPref
     filledBy: sentences.filter(Boolean).join('. '),
     historyBytes,
     rewrittenKeys,
-    nextStep: MEASURE,
+    nextStep: backup.enabled
+      ? MEASURE
+      : `${BEFORE_ACTING}, see what uses the space with ${formatUsageCommand(config)}.`,
   };
 }
 

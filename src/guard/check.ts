@@ -5,7 +5,7 @@ import { type Diagnostic, EXIT, formatError, toDiagnostic, toExitCode, withCode 
 import type { RoleLock } from '../etcd/lock/role-lock.ts';
 import { RAISE_QUOTA } from '../etcd/types.ts';
 import type { Logger } from '../log.ts';
-import type { FullestMember } from '../run/plan/quota.ts';
+import { formatUsageCommand, type FullestMember } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
 import type { Notification } from '../sinks/notify.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
@@ -49,9 +49,11 @@ interface CheckOptions {
   mayRunAtNoSpace: boolean;
 }
 
-const MAKE_ROOM = `Delete what is not needed, or ${RAISE_QUOTA}. After a new backup, etcd-upkeep usage shows what uses the space.`;
-
-const FIND_CAUSE = 'See whether live data or history has filled it with etcd-upkeep usage.';
+const adviseOnRoom = (config: Config): string =>
+  `Delete what is not needed, or ${RAISE_QUOTA}. ` +
+  (config.backup.enabled
+    ? 'After a new backup, etcd-upkeep usage shows what uses the space.'
+    : `See what uses the space with ${formatUsageCommand(config)}.`);
 
 const QUIET: CheckResult = { kind: 'quiet', exitCode: EXIT.ok };
 /** The exit code is that of the run that could not help. */
@@ -139,15 +141,16 @@ async function actNearQuota(
   configuration: Ready,
   options: CheckOptions,
 ): Promise<CheckResult> {
+  const { config } = configuration;
   const { context, log, logFinding } = options;
   const { assessRescue } = await import('./assess.ts');
   const { kind, reason, filledBy, nextStep, isWriteLoop } = await assessRescue(
-    configuration.config,
+    config,
     fullest,
     log,
     context.signal,
   );
-  if (kind === 'run') return toOutcome('run', await rescue(configuration, options, reason));
+  if (kind === 'run') return toOutcome('run', await rescue(configuration, options, reason), config);
   if (kind === 'quiet') {
     logFinding('info', 'no run is needed', reason);
     return QUIET;
@@ -157,13 +160,15 @@ async function actNearQuota(
     return { kind: 'assessed', exitCode: EXIT.ok };
   }
   const cause = filledBy === undefined ? '' : `. Filled by: ${filledBy}`;
-  const problem = withCode(
-    'quota-nearly-full',
-    `etcd is nearly full, and a run would not help: ${reason}${cause}`,
-  );
+  const verdict = config.defrag.enabled ? 'a run would not help' : 'the guard starts no run';
+  const problem = withCode('quota-nearly-full', `etcd is nearly full, and ${verdict}: ${reason}${cause}`);
   // A write loop is another problem, and is not held back as a repeat.
   const key = isWriteLoop ? 'nearly-full history' : 'nearly-full';
-  return { kind: 'assessed', exitCode: EXIT.ok, notice: createNotice(key, problem, nextStep ?? MAKE_ROOM) };
+  return {
+    kind: 'assessed',
+    exitCode: EXIT.ok,
+    notice: createNotice(key, problem, nextStep ?? adviseOnRoom(config)),
+  };
 }
 
 async function actAtNoSpace(
@@ -174,23 +179,26 @@ async function actAtNoSpace(
   const { config } = configuration;
   const { context, log, logFinding } = options;
   if (!options.mayRunAtNoSpace) return STILL_FULL;
-  if (config.dryRun) return toOutcome('run', await rescue(configuration, options, reason));
+  if (config.dryRun) return toOutcome('run', await rescue(configuration, options, reason), config);
   const { rescueFullCluster } = await import('./nospace.ts');
   const result = await rescueFullCluster(config, { ...context, log }, (lock) =>
     rescue(configuration, options, reason, lock),
   );
-  if (result.kind === 'ran') return toOutcome('run-at-nospace', result.report);
+  if (result.kind === 'ran') return toOutcome('run-at-nospace', result.report, config);
   if (result.kind === 'busy') {
     logFinding('info', 'another run is at work', result.reason);
     return QUIET;
   }
-  const advice = `That run's report says what to do: usually, delete what is not needed, or ${RAISE_QUOTA}`;
+  const settings = result.advice?.join('. ');
+  const advice =
+    settings || `That run's report says what to do: usually, delete what is not needed, or ${RAISE_QUOTA}`;
+  const nextStep = settings ? `${settings}. That run's report says what else to do.` : adviseOnRoom(config);
   logFinding('warn', 'etcd is full, and another run would not help', `${result.reason}. ${advice}`);
   const problem = withCode(
     'etcd-still-full',
     `etcd is full, and another run would not help: ${result.reason}`,
   );
-  return { ...STILL_FULL, notice: createNotice('still-full', problem, MAKE_ROOM, EXIT.partial) };
+  return { ...STILL_FULL, notice: createNotice('still-full', problem, nextStep, EXIT.partial) };
 }
 
 /** Starts a run like a scheduled one, with its own report. */
@@ -206,7 +214,7 @@ async function rescue(
 }
 
 /** If another run has taken the lock first, that one does the work. */
-async function toOutcome(kind: CheckResult['kind'], report: Report): Promise<CheckResult> {
+async function toOutcome(kind: CheckResult['kind'], report: Report, config: Config): Promise<CheckResult> {
   const { outcome, exitCode, deleted = [], suspectedLosses = [] } = report;
   if (outcome === 'busy') return QUIET;
   const { toNotification } = await import('../run/notification.ts');
@@ -222,10 +230,11 @@ async function toOutcome(kind: CheckResult['kind'], report: Report): Promise<Che
       : [kind, exitCode, deleted.length > 0, ...lost, ...staysNearlyFull].join(' ');
   const why = isAtNoSpace ? 'etcd was full (NOSPACE)' : 'etcd was nearly full';
   const message = `${why}, so the guard started a rescue. ${summary}`;
+  const findCause = `See whether live data or history has filled it with ${formatUsageCommand(config)}.`;
   return {
     kind,
     exitCode,
-    notice: { key, summary: message, nextStep: nextStep ?? FIND_CAUSE, codes, report: short },
+    notice: { key, summary: message, nextStep: nextStep ?? findCause, codes, report: short },
   };
 }
 

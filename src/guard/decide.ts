@@ -68,6 +68,8 @@ interface Assessment {
   sinceRescueMs?: number | undefined;
   /** Whether no client has written since that run. */
   isUnchanged?: boolean;
+  /** What a run would do, if a setting turns the defragmentation off. */
+  disabledDefrag?: string | undefined;
 }
 
 /** Whether a run helps a cluster that is above `GUARD_QUOTA_USAGE`. */
@@ -75,10 +77,11 @@ export function decideRescue(
   cluster: ClusterStatus,
   policy: GuardPolicy,
   problems: readonly Diagnostic[],
-  { fullest, estimate, sinceRescueMs = Infinity, isUnchanged = false }: Assessment,
+  { fullest, estimate, sinceRescueMs = Infinity, isUnchanged = false, disabledDefrag }: Assessment,
 ): RescueDecision {
   const { minPauseMs } = policy.guard;
   if (sinceRescueMs < minPauseMs && fullest.usage < URGENT_USAGE) return toPauseDecision(sinceRescueMs);
+  if (disabledDefrag !== undefined && problems.length === 0) return { kind: 'warn', reason: disabledDefrag };
   if (getVoters(cluster).length === 1) {
     const reason =
       'the only member would not respond during a defragmentation, so this waits for the next scheduled run';

@@ -91,6 +91,8 @@ export interface Space {
   busiest: RewrittenKey[];
   /** What a compaction and a defragmentation would free. */
   reclaimable: number;
+  /** The same, without space that nothing explains. */
+  surelyReclaimable: number;
 }
 
 /** Pages are half full at worst, so what was sampled may take this many times an estimate with the usual overhead. */
@@ -147,6 +149,7 @@ export function estimateSpace(evidence: Evidence): Space {
       .filter(({ writes }) => writes > 0)
       .toSorted((a, b) => b.bytes - a.bytes),
     reclaimable: Math.round(free + removable + Math.max(0, perhapsRemovable)),
+    surelyReclaimable: Math.round(free + removable),
   };
 }
 

@@ -4,8 +4,8 @@ import type { Connection } from '../etcd/client/connection.ts';
 import { KeyReader } from '../etcd/client/key-reader.ts';
 import { getPrefixEnd } from '../etcd/client/keys.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
-import { computeWindow } from '../run/plan/compact.ts';
-import { findProblems } from '../run/plan/health.ts';
+import { explainDisabledDefrag, listSettingAdvice } from '../run/plan/advice.ts';
+import { createPlan, type Plan } from '../run/plan/plan.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
 import { OWN_PREFIX } from '../util/etcd-keys.ts';
 import { type Cause, findCause } from './cause.ts';
@@ -43,13 +43,21 @@ export async function examineMember(examination: Examination): Promise<RescueDec
     (await hasOnlyOwnWrites(reader, past?.rescueRevision).catch(
       leaveOut('the writes since the last rescue'),
     )) ?? false;
+  const plan = createPlan(cluster, config);
+  const disabledDefrag = explainDisabledDefrag(cluster, config)?.reason;
   const decide = (estimate: Estimate): RescueDecision =>
-    decideRescue(cluster, config, findProblems(cluster), { fullest, estimate, sinceRescueMs, isUnchanged });
+    decideRescue(cluster, config, plan.problems, {
+      fullest,
+      estimate,
+      sinceRescueMs,
+      isUnchanged,
+      disabledDefrag,
+    });
   const free = Math.max(0, status.dbSize - status.dbSizeInUse);
   const unsampled = decide({ bytes: free, includesHistory: true, basis: FREE_PAGES });
   if (unsampled.kind !== 'warn') return unsampled;
 
-  const revisions = planRevisions(cluster, config);
+  const revisions = planRevisions(cluster, plan);
   const census = await takeCensus(reader, objectPrefix, past, onError).catch(
     leaveOut('the counts and the sample'),
   );
@@ -67,9 +75,11 @@ export async function examineMember(examination: Examination): Promise<RescueDec
     sample: sample ?? { groups: new Map(), busiest: [], bytesPerRevision: 0 },
   });
   const keepsAll = revisions.target === revisions.compactRevision;
+  // A run on a guess is worth it once, because its backup measures the history. Without backups, every check would guess again.
+  const mayGuess = config.backup.enabled;
   const decision = decide({
-    bytes: space.reclaimable,
-    includesHistory: keepsAll || isKubernetes || past?.usage !== undefined,
+    bytes: mayGuess ? space.reclaimable : space.surelyReclaimable,
+    includesHistory: !mayGuess || keepsAll || isKubernetes || past?.usage !== undefined,
     basis: keepsAll
       ? `${FREE_PAGES}: a run would keep all of the history`
       : `${past?.usage ? `${past.name} and ` : ''}a sample of the keys`,
@@ -77,13 +87,14 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   if (decision.kind !== 'warn') return decision;
 
   const top = census && (await findTopResource(census, space.liveByGroup, fullest, past, now));
-  return { ...decision, cause: findCause(space, top, objectPrefix) };
+  const cause = findCause(space, top, config);
+  if (cause.nextStep !== undefined)
+    for (const advice of listSettingAdvice(cluster, config)) cause.nextStep += ` ${advice}.`;
+  return { ...decision, cause };
 }
 
-function planRevisions(cluster: ClusterStatus, config: Config): Revisions {
-  const { revision, compactRevision = 0 } = cluster;
-  const compacts = config.compaction.enabled && config.backup.enabled;
-  const target = compacts ? revision - computeWindow(cluster, config).window : 0;
+function planRevisions({ revision, compactRevision = 0 }: ClusterStatus, plan: Plan): Revisions {
+  const target = plan.steps.compact.do ? (plan.compactTarget ?? 0) : 0;
   return { revision, compactRevision, target: Math.max(compactRevision, target) };
 }
 

@@ -8,6 +8,7 @@ import { tryEachVoter } from '../etcd/cluster/members.ts';
 import { PAUSE_ROLE_PREFIX, RoleLock, Roles } from '../etcd/lock/role-lock.ts';
 import { type ClusterStatus, type DataChange, getVoters } from '../etcd/types.ts';
 import type { RunContext } from '../run/context.ts';
+import { listSettingAdvice } from '../run/plan/advice.ts';
 import type { Decision } from '../run/plan/decision.ts';
 import { findDiskProblem } from '../run/plan/defragment.ts';
 import { filterAlarms } from '../run/plan/health.ts';
@@ -22,7 +23,10 @@ import { formatDuration, formatMebibytes } from '../util/format.ts';
 
 type Context = Pick<RunContext, 'holder' | 'log' | 'signal'>;
 
-type NoSpaceResult = { kind: 'ran'; report: Report } | { kind: 'wait' | 'busy'; reason: string };
+type NoSpaceResult =
+  | { kind: 'ran'; report: Report }
+  /** `advice`: the result of `listSettingAdvice`. */
+  | { kind: 'wait' | 'busy'; reason: string; advice?: string[] };
 
 /**
  * Starts a run on a cluster at NOSPACE, unless another run is in progress, or the last one has shown that it cannot help.
@@ -80,7 +84,8 @@ async function decideOnCluster(
   const notableBytes = findNotableBytes(cluster, config);
   const range = { from: pause.revision, to: cluster.revision, maxBytes: notableBytes };
   const change = await tryEachVoter(client, undefined, (connection) => readDataChange(connection, range));
-  return decideRepeat(pause, change, { notableBytes, now: readClock() });
+  const decision = decideRepeat(pause, change, { notableBytes, now: readClock() });
+  return decision.kind === 'wait' ? { ...decision, advice: listSettingAdvice(cluster, config) } : decision;
 }
 
 /** Lists the recorded pauses, the newest first. */
@@ -213,7 +218,7 @@ function findNotableBytes(cluster: ClusterStatus, config: Config): number {
 }
 
 /** `attempts`: how many runs in a row will not have helped if this one does not. */
-type RepeatDecision = { kind: 'run'; attempts: number } | { kind: 'wait'; reason: string };
+type RepeatDecision = { kind: 'run'; attempts: number } | { kind: 'wait'; reason: string; advice?: string[] };
 
 /**
  * Writes and large deletions start a run at once. Keys that expire with their lease do not, until they add up: Events do that all

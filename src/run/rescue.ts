@@ -1,7 +1,7 @@
 import type { Config } from '../config/config.ts';
 import { formatPercent } from '../util/format.ts';
 import type { RunContext } from './context.ts';
-import { findFullestMember, formatQuotaUsage } from './plan/quota.ts';
+import { findFullestMember, formatQuotaUsage, formatUsageCommand } from './plan/quota.ts';
 
 /** A rescue can succeed and still free too little. Call this after the final sizes were recorded. */
 export function warnIfStillFull(config: Config, { isRescue, recorder }: RunContext): void {
@@ -14,6 +14,6 @@ export function warnIfStillFull(config: Config, { isRescue, recorder }: RunConte
   recorder.warn(
     'quota-nearly-full',
     `etcd is still nearly full: ${formatQuotaUsage(fullest)}, and GUARD_QUOTA_USAGE is ${formatPercent(quotaUsage)}. ` +
-      'See what uses the space with etcd-upkeep usage',
+      `See what uses the space with ${formatUsageCommand(config)}`,
   );
 }

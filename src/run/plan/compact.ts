@@ -194,7 +194,7 @@ function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
   return isNearlyFull ? 'nearly-full' : 'has-room';
 }
 
-const getKubeApiserverWindow = ({ compactRevKey: key }: ClusterStatus): number =>
+export const getKubeApiserverWindow = ({ compactRevKey: key }: ClusterStatus): number =>
   key.kind === 'known' ? key.modRevision - key.value : 0;
 
 export function listCompactionWarnings(cluster: ClusterStatus, policy: Policy): Diagnostic[] {

@@ -98,6 +98,10 @@ export const adviseOnQuota = ({ quotaBytes, etcd }: Pick<Config, 'quotaBytes' | 
     ? RAISE_QUOTA
     : `${RAISE_QUOTA} and ${QUOTA_SETTING} with it`;
 
+/** How to see what uses the space. `usage` reads a backup or a file. */
+export const formatUsageCommand = ({ backup }: Pick<Policy, 'backup'>): string =>
+  backup.enabled ? 'etcd-upkeep usage' : 'etcdctl snapshot save FILE and etcd-upkeep usage FILE';
+
 /** The learners whose file takes at least this part of their quota. */
 const findFullLearners = (cluster: ClusterStatus, setting: QuotaSetting, minUsage: number): FullestMember[] =>
   listUsages(

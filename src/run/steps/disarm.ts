@@ -10,6 +10,7 @@ import { pause } from '../../util/async.ts';
 import { formatMebibytes } from '../../util/format.ts';
 import type { Run } from '../context.ts';
 import type { BackupGuarantee, Gate } from '../gate.ts';
+import { adviseOnKeptHistory } from '../plan/advice.ts';
 import { hasRoom } from '../plan/compact.ts';
 import { type Decision, skip } from '../plan/decision.ts';
 import { filterAlarms } from '../plan/health.ts';
@@ -55,7 +56,7 @@ export async function disarm(run: Run, gate: Gate): Promise<StepResult> {
   if (fullest !== undefined && !hasRoom(cluster, run.config))
     run.recorder.warn(
       'quota-nearly-full',
-      `NOSPACE may come back soon: ${formatQuotaUsage(fullest)}. ${adviseOnSpace(run.config, guarantee)}`,
+      `NOSPACE may come back soon: ${formatQuotaUsage(fullest)}. ${adviseOnSpace(cluster, run.config, guarantee)}`,
     );
   return { status: 'done', reason: 'NOSPACE disarmed, and a write works' };
 }
@@ -69,7 +70,7 @@ function refuseWhileFull(now: ClusterStatus, { cluster, config }: Run, guarantee
     const free = status.dbSize - status.dbSizeInUse;
     const before = cluster.members.find(({ id }) => id === member.id)?.status;
     const excess = status.dbSize - MAX_USAGE_TO_DISARM * quota.bytes;
-    let advice = adviseOnSpace(config, guarantee, excess);
+    let advice = adviseOnSpace(now, config, guarantee, excess);
     if (before !== undefined && status.dbSize > 2 * before.dbSize) advice = WRITTEN_MEANWHILE;
     if (!isTooFullToDisarm(status.dbSizeInUse, quota))
       advice = `A defragmentation frees ${formatMebibytes(free)}: see why the defragment step did not`;
@@ -93,11 +94,17 @@ const WRITTEN_MEANWHILE = 'Most of it was written during this run: run again';
  * What frees space, by what this run's backup was seen to hold.
  * @param excess the bytes by which the file has to shrink
  */
-function adviseOnSpace(config: Run['config'], guarantee: BackupGuarantee, excess = Infinity): string {
+function adviseOnSpace(
+  cluster: ClusterStatus,
+  config: Run['config'],
+  guarantee: BackupGuarantee,
+  excess = Infinity,
+): string {
   const usage = getUsage(guarantee);
-  if (usage === undefined)
-    return `Run again to free its history, delete what is not needed, or ${adviseOnQuota(config)}`;
-  if (isMostlyLeases(usage)) return `It has ${usage.leases?.count} leases: ${LEASES_ADVICE}`;
+  if (usage && isMostlyLeases(usage)) return `It has ${usage.leases?.count} leases: ${LEASES_ADVICE}`;
+  // Without a measurement, removing the history comes first: it shows whether anything has to be deleted.
+  const kept = usage === undefined && adviseOnKeptHistory(cluster, config);
+  if (kept) return `Do not delete anything yet. ${kept}`;
   return (
     adviseOnHistory(config, guarantee, excess) ?? `Delete what is not needed, or ${adviseOnQuota(config)}`
   );
@@ -144,7 +151,7 @@ async function disarmMembers(
     if (isWritable && learner === undefined) return;
     const advice =
       learner === undefined
-        ? `${adviseOnSpace(config, guarantee)}${adviseOnQuotas(listMembersWithAssumedQuota(permit.cluster, config))}`
+        ? `${adviseOnSpace(permit.cluster, config, guarantee)}${adviseOnQuotas(listMembersWithAssumedQuota(permit.cluster, config))}`
         : `Learner ${formatMember(learner)} is full. ${adviseOnLearner(learner)}`;
     throw new Failure(
       'step',

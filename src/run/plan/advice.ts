@@ -1,0 +1,58 @@
+import type { ClusterStatus } from '../../etcd/types.ts';
+import { pluralize } from '../../util/format.ts';
+import { getKubeApiserverWindow } from './compact.ts';
+import type { Policy } from './decision.ts';
+import { filterAlarms } from './health.ts';
+import { createPlan } from './plan.ts';
+import { predictRun } from './predict.ts';
+
+// Names the settings that keep a run from freeing a full database, for the advice of a run, `check` and the guard.
+
+/** Says which setting keeps the history of a full database, and how to remove it; undefined if none does. */
+export function adviseOnKeptHistory(
+  cluster: ClusterStatus,
+  { backup, compaction }: Policy,
+): string | undefined {
+  const { enabled, retention, shortenWhenFull } = compaction;
+  const off = [
+    ...(backup.enabled ? [] : ['BACKUP_ENABLED']),
+    ...(shortenWhenFull ? [] : ['COMPACTION_SHORTEN_WHEN_FULL']),
+  ];
+  const kept = getKubeApiserverWindow(cluster);
+  const keepsRetention = off.length > 0 && (typeof retention !== 'number' || retention > kept);
+  if (!enabled) {
+    const settings = `COMPACTION_ENABLED=true${keepsRetention ? ' COMPACTION_RETENTION=0' : ''}`;
+    return formatAdvice('all of the history', 'COMPACTION_ENABLED', settings);
+  }
+  if (off[0] === undefined) return undefined;
+  if (keepsRetention) return formatAdvice('all of COMPACTION_RETENTION', off[0], 'COMPACTION_RETENTION=0');
+  if (kept === 0 || filterAlarms(cluster, 'NOSPACE').length === 0) return undefined;
+  const settings = off.map((variable) => `${variable}=true`).join(' ');
+  return formatAdvice(`the ${pluralize(kept, 'revision')} that kube-apiserver keeps`, off[0], settings);
+}
+
+const formatAdvice = (history: string, variable: string, settings: string): string =>
+  `A run keeps ${history}, because ${variable} is false. To remove that history, start a run with ${settings}`;
+
+/** Says what a run would do if a setting turns the defragmentation off; undefined if none does. */
+export function explainDisabledDefrag(
+  cluster: ClusterStatus,
+  policy: Policy,
+): { reason: string; remedy: string } | undefined {
+  const plan = createPlan(cluster, policy);
+  if (plan.steps.defragment.code !== 'step-disabled') return undefined;
+  const variable = policy.defrag.enabled ? 'DEFRAG_SINGLE_MEMBER' : 'DEFRAG_ENABLED';
+  const effect = predictRun(cluster, plan, policy).steps.compact.do
+    ? 'compact, so that etcd can reuse the pages, but not shrink the file'
+    : 'neither compact nor shrink the file';
+  return {
+    reason: `${variable} is false: a run would ${effect}`,
+    remedy: `To shrink the file, start a run with ${variable}=true`,
+  };
+}
+
+/** The sentences for all settings that keep a run from freeing space. Empty with default values. */
+export const listSettingAdvice = (cluster: ClusterStatus, policy: Policy): string[] =>
+  [adviseOnKeptHistory(cluster, policy), explainDisabledDefrag(cluster, policy)?.remedy].filter(
+    (advice) => advice !== undefined,
+  );
