@@ -1,5 +1,12 @@
 import type { Code } from '../../codes.ts';
-import { type Diagnostic, Failure, listMessages, rewordStepFailure, withCode } from '../../errors.ts';
+import {
+  type Diagnostic,
+  Failure,
+  isFailure,
+  listMessages,
+  rewordStepFailure,
+  withCode,
+} from '../../errors.ts';
 import type { Connection, Permit } from '../../etcd/client/connection.ts';
 import {
   awaitNoSnapshotStream,
@@ -18,7 +25,7 @@ import {
   type Pause,
   SMALL_DATABASE_BYTES,
 } from '../../etcd/types.ts';
-import { formatMebibytes, pluralize } from '../../util/format.ts';
+import { formatMebibytes } from '../../util/format.ts';
 import { extendRun, type Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
 import { refuse, skip } from '../plan/decision.ts';
@@ -49,12 +56,13 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
     if (tooLong) run.recorder.warnAndLog(tooLong.code, tooLong.message);
     await recordPauses(run, pauses);
 
+    if (refused[0]) return refuse(refused[0].code, listMessages(refused).join('; '));
     const reason = `${pauses.length} of ${cluster.members.length} members defragmented`;
-    if (refused[0]) return refuse(refused[0].code, `${listMessages(refused).join('; ')}; ${reason}`);
     if (pauses.length > 0) return { status: 'done', reason };
     return tooLong ? skip(tooLong.code, tooLong.message) : skip('step-not-needed', NO_THRESHOLD);
   } catch (error) {
-    return throwStopped(run, error);
+    const { errorCode, message } = toEtcdError(error); // throws a Failure again
+    throw new Failure('step', errorCode, message, { cause: error });
   }
 }
 
@@ -65,18 +73,6 @@ async function recordPauses({ client, cluster, config }: Run, pauses: readonly P
   );
   const connection = client.connections.get(useful[0]?.memberId ?? '');
   if (connection) await writePauses(connection, [...useful.toReversed(), ...(cluster.pauses ?? [])]);
-}
-
-/** Adds to a failure of this step how far it got. That comes first, because notifications show later sentences as advice. */
-function throwStopped({ cluster, recorder }: Run, error: unknown): never {
-  const kind = error instanceof Failure ? error.kind : 'step';
-  if (kind !== 'step' && kind !== 'refused') throw error;
-  const { errorCode, message } = error instanceof Failure ? error : toEtcdError(error);
-  const done = cluster.members.filter(({ id }) => recorder.state.members.get(id)?.defragmented);
-  const count = `${done.length} of ${pluralize(cluster.members.length, 'member')}`;
-  const names = done.map(({ name }) => name).join(', ');
-  const progress = done.length > 0 ? `stopped after defragmenting ${names} (${count}): ` : '';
-  throw new Failure(kind, errorCode, `${progress}${message}`, { cause: error });
 }
 
 /** The members that are worth it, and why others that are must be left alone. One full disk does not stop the others. */
@@ -122,6 +118,8 @@ async function defragmentAll(input: Defragmentation, picked: readonly Member[]) 
       if (pause !== undefined) pauses.push(pause);
       tooLong ??= findExcess(`${formatMember(next)} paused for`, pause?.ms ?? 0, config);
     } catch (error) {
+      // A refusal after the member's defragmentation is about the cluster.
+      if (isFailure(error, 'refused') && recorder.state.members.get(next.id)?.defragmented) throw error;
       throw rewordStepFailure(error, (message) => `${formatMember(next)}: ${message}`);
     }
     waiting = waiting.filter((member) => member !== next);

@@ -73,7 +73,7 @@ export async function allocateAddress(layout: ClusterLayout, index: number): Pro
   const listenPeerUrl = `${scheme}://${host}:${await freePort()}`;
   return {
     index,
-    name: `m${index}`,
+    name: layout.options.nameMember?.(index) ?? `m${index}`,
     clientUrl,
     httpUrl,
     advertisedUrl: (await layout.options.advertise?.({ index, clientUrl })) ?? clientUrl,
@@ -124,6 +124,8 @@ export interface ClusterOptions {
   size?: number;
   /** One for all members or one for each; 3.6 by default. Minor versions side by side must be neighbours. */
   version?: EtcdVersion | EtcdVersion[];
+  /** Returns a member's name; m0, m1 and so on by default. */
+  nameMember?: (index: number) => string;
   /** If true, clients and peers must present a certificate. */
   tls?: boolean;
   /** The local address that the members listen on and advertise; 127.0.0.1 by default. */
