@@ -1,6 +1,6 @@
 import type { LossDecision } from '../../backup/loss/decide.ts';
 import type { Code } from '../../codes.ts';
-import { Failure, listMessages, rewordStepFailure } from '../../errors.ts';
+import { Failure, listMessages } from '../../errors.ts';
 import { readCompactRevision } from '../../etcd/client/maintenance.ts';
 import type { Permit } from '../../etcd/client/connection.ts';
 import { compactPhysically } from '../../etcd/cluster/changes.ts';
@@ -92,25 +92,16 @@ function findNewestCompactable(guarantee: BackupGuarantee, { revision }: Cluster
  */
 export async function compactEveryMember(run: Run, gate: Gate, target: number): Promise<boolean> {
   const compacted = new Map<string, { member: Member; byThisRun: boolean }>();
-  try {
-    for (const revision of [target - 2, target - 1, target].filter((it) => it > 0)) {
-      const permit = await gate.requestPermit();
-      for (const member of getVoters(permit.cluster)) {
-        run.recorder.showProgress(`compacting ${member.name} to revision ${revision}`);
-        const before = compacted.get(member.id)?.byThisRun === true;
-        const isNew = await compactMember(run, permit, member, revision);
-        compacted.set(member.id, { member, byThisRun: isNew || before });
-        // Raft passes one member's compaction on to the others, even if this step fails later.
-        if (isNew) run.recorder.record({ compactedTo: revision });
-      }
+  for (const revision of [target - 2, target - 1, target].filter((it) => it > 0)) {
+    const permit = await gate.requestPermit();
+    for (const member of getVoters(permit.cluster)) {
+      run.recorder.showProgress(`compacting ${member.name} to revision ${revision}`);
+      const before = compacted.get(member.id)?.byThisRun === true;
+      const isNew = await compactMember(run, permit, member, revision);
+      compacted.set(member.id, { member, byThisRun: isNew || before });
+      // Raft passes one member's compaction on to the others, even if this step fails later.
+      if (isNew) run.recorder.record({ compactedTo: revision });
     }
-  } catch (error) {
-    const { compactedTo } = run.recorder.state;
-    if (compactedTo === undefined) throw error;
-    throw rewordStepFailure(
-      error,
-      (message) => `stopped after compacting to revision ${compactedTo}: ${message}`,
-    );
   }
   for (const { member, byThisRun } of compacted.values()) {
     run.log.info(
