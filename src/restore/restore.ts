@@ -16,6 +16,7 @@ import { watchStragglers } from './cluster/stragglers.ts';
 import { readMemberData } from './data/member-data.ts';
 import { DATA, describeReplacedData } from './data/swap.ts';
 import { findDistribution, handOver, needsNodeSteps } from './distributions.ts';
+import { watchApiServer } from './host/health.ts';
 import { findK3sServer } from './host/k3s-server.ts';
 import { openNode } from './host/paths.ts';
 import { readBindAddress } from './host/static-pods.ts';
@@ -220,11 +221,13 @@ async function describeCheck(target: Target, journal: Journal): Promise<string> 
   const host = server.getFlag('advertise-address');
   const own =
     host && ` --server https://${isIPv6(host) ? `[${host}]` : host}:${readBindAddress(server).port}`;
-  const blocker = await watchStragglers(target, journal)();
+  const { isHealthy, detail } = await target.whileIdle(watchApiServer(server, target.signal));
+  const blocker = isHealthy ? undefined : await target.whileIdle(watchStragglers(target, journal));
+  const state = isHealthy
+    ? 'etcd and the API server run on the restored data. '
+    : `etcd runs on the restored data, but the probe of the API server fails: ${detail}${blocker ? `. ${blocker}` : ''}\n`;
   return (
-    (blocker === undefined
-      ? 'etcd and the API server run on the restored data. The controllers of this node are still stopped. Check the data:\n\n'
-      : `etcd runs on the restored data. The API server is not ready yet: ${blocker}\nThe controllers of this node are still stopped. After that join, check the data:\n\n`) +
+    `${state}The controllers of this node are still stopped. ${blocker ? 'After that join, check' : 'Check'} the data:\n\n` +
     `  kubectl --kubeconfig /etc/kubernetes/admin.conf${own ?? ''} get nodes,pods --all-namespaces\n`
   );
 }

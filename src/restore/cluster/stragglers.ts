@@ -7,11 +7,12 @@ import { hasQuorum, mergePeers, type Peer, toPeer } from '../plan/members.ts';
 import { formatJoinCommand, listPeers } from '../plan/phases.ts';
 import { formatNames, usesSeveralMembers } from '../plan/text.ts';
 import type { Target } from '../target.ts';
+import { tryWithClient } from './client.ts';
 import { readConfiguredPeers, surveyPeers } from './peers.ts';
 
 /**
- * Watches for members that this node's API server uses, but that still run in another cluster, without a quorum. Its
- * requests to them hang, so waiting for it is pointless. It does not use a member that is stopped.
+ * Watches for members that this node's API server uses, but that still serve clients in another cluster, without a quorum. Its
+ * requests to them hang, so waiting for it is pointless. A member that has started without a quorum responds only to peers.
  * @param command what the operator has to run on their nodes
  * @returns a function to poll. It returns the problem and its remedy, if there is such a member
  */
@@ -36,9 +37,14 @@ export function watchStragglers(
         ({ clientUrls }) => urls.length >= members.length || clientUrls.some((url) => urls.includes(url)),
       ),
     );
-    const names = formatNames(mergePeers(listed));
+    // Like the API server, this sends no password: etcd needs a quorum to check one.
+    const client = { ...target, access: { ...target.access, credentials: undefined } };
+    const serving = await Promise.all(
+      listed.map((one) => tryWithClient(client, one.clientUrls, async () => one)),
+    );
+    const names = formatNames(mergePeers(serving.filter((one) => one !== undefined)));
     if (names === '') return undefined;
-    return `its --etcd-servers includes ${names}, where etcd still runs on other data. It cannot become ready until you run this on ${names}: ${command}`;
+    return `Its --etcd-servers includes ${names}, where etcd still serves other data. Next, run this on ${names}: ${command}`;
   };
 }
 

@@ -216,6 +216,7 @@ export async function launchEtcd({ node, member, pods, data, signal, note }: Tar
 const ACCEPT_ADVICE = `${RETRY_ADVICE}. To finish anyway, and start the controllers, run etcd-upkeep restore --accept`;
 const OVERRIDES_ADVICE =
   'Only the etcd of --etcd-servers-overrides fails, and this command does not change it. Repair that etcd, or remove the flag';
+const ACCEPTED_ADVICE = `Continuing because of --accept. Check its log (${locateLog('kube-apiserver', undefined)})`;
 /** How long --accept still waits, in case the operator has just restarted the API server. */
 const ACCEPT_MS = 20_000;
 
@@ -246,17 +247,16 @@ export async function startApiServer(
   await moveBack(node, server.file);
   const probe = watchApiServer(server, signal);
   await waitFor(target, 'kube-apiserver', advice ?? ACCEPT_ADVICE, async () => {
-    let excuse = await findBlocker();
-    if (excuse === undefined) {
-      // A probe can take longer than another restore waits to take over.
-      const health = await whileIdle(probe);
-      if (health.failsOnlyOverrides) excuse = `${health.detail}. ${OVERRIDES_ADVICE}`;
-      else if (health.isHealthy || performance.now() < acceptAt) return health;
-      else
-        excuse = `${health.detail}. Continuing because of --accept. Check its log (${locateLog('kube-apiserver', undefined)})`;
-    }
-    note(formatWarning(withCode('restore-not-ready', `the API server is not ready yet: ${excuse}`)));
-    return { isHealthy: true, detail: excuse };
+    // A probe can take longer than another restore waits to take over.
+    const health = await whileIdle(probe);
+    if (health.isHealthy) return health;
+    let excuse = await whileIdle(findBlocker);
+    if (health.failsOnlyOverrides) excuse ??= OVERRIDES_ADVICE;
+    if (performance.now() >= acceptAt) excuse ??= ACCEPTED_ADVICE;
+    if (excuse === undefined) return health;
+    const warning = `the API server is not ready yet: ${health.detail}. ${excuse}`;
+    note(formatWarning(withCode('restore-not-ready', warning)));
+    return { ...health, isHealthy: true };
   });
 }
 
