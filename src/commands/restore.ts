@@ -87,7 +87,7 @@ recovery that loses the least data. Restore one node, check the data, and run
 restore --accept. Run restore --join on the others: one that joins earlier also
 needs --accept. It shows a plan and prompts for confirmation. The old data is
 kept. To resume after an interruption, repeat the command. If the API server
-has not become ready, restore --accept finishes anyway.
+has not become ready, restore --accept finishes anyway, except on k3s and RKE2.
 With --into, it restores into an empty directory on any machine.
 FILE is a snapshot or a copy of member/snap/db: plain, gzip, zip, zstd or age.
 ${STORE_HELP}
