@@ -40,15 +40,6 @@ const backupRules = [
     'backup.schedule',
     'empty if backup.enabled is false',
   ),
-  rule(
-    {
-      'backup.enabled': off,
-      'compaction.enabled?': notOff,
-      'compaction.retention': matchString(re`[a-zA-Z]`),
-    },
-    'compaction.retention',
-    'a number of revisions if backup.enabled is false: only backups show how old a revision is',
-  ),
   ...['backup.store', 'backup.copy.store'].map((store) =>
     rule(
       {

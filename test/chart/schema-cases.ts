@@ -63,10 +63,6 @@ export const INVALID: Mistake[] = [
   [{ retention: 3 }, '/'],
   [{ etcd: { auth: { password: 'x' } } }, '/etcd/auth'],
   [{ backup: { enabled: false }, defrag: { enabled: false } }, '/backup/skipConfirmed'],
-  [
-    { backup: { enabled: false, skipConfirmed: true }, compaction: { retention: '1h' } },
-    '/compaction/retention',
-  ],
   [{ backup: { enabled: false }, compaction: { enabled: false } }, '/backup/skipConfirmed'],
   [{ backup: { store: 's3://bucket' } }, '/clusterName'],
   [{ backup: { store: 'azblob://backups', azure: { account: 'acme' } } }, '/clusterName'],
