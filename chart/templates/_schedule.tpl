@@ -245,6 +245,10 @@ three times the timeout, then ends the step.
 {{- /* A single member is not compared. The default deadlines keep that time as a reserve. */}}
 {{- $longestBackup := add $backup (ternary $comparison 0 (gt $members 1)) }}
 {{- $longestLock := max $seconds.lockWait (ternary 0 $longestBackup (empty .Values.backup.schedule)) }}
+{{- /* They also keep the time of a step that is off. */}}
+{{- $unused := 0 }}
+{{- if not .Values.compaction.enabled }}{{ $unused = mul $members (get $seconds "compaction.timeout") }}{{ end }}
+{{- if not .Values.defrag.enabled }}{{ $unused = add $unused (mul $members (add $defrag (get $seconds "defrag.wait"))) (mul 2 $defrag) }}{{ end }}
 {{- /* A longer deadline is rejected for a pod. It overflows in the Job controller, which then ends the Job immediately. */}}
 {{- $maximum := 2147483647 }}
 {{- $run := min $maximum (add (mul (add1 .Values.backoffLimit) (add $preflight $backup)) $unretried) }}
@@ -256,7 +260,7 @@ three times the timeout, then ends the step.
   "run" $run
   "backup" (min $run (add $preflight $comparison $backup $copy))
   "browse" (min $maximum (add .Values.drill.activeDeadlineSeconds (get $seconds "browse.ttl")))
-  "longestRun" (add $longestLock $longestBackup $afterBackup)
+  "longestRun" (sub (add $longestLock $longestBackup $afterBackup) $unused)
   "hasComparison" (gt $longestBackup $backup)
 ) }}
 {{- end }}

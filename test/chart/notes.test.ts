@@ -21,6 +21,11 @@ const kubernetes = { image: 'kube-apiserver:v1.36.3', startupTimeout: '1 hour' }
 const prometheusRule = { enabled: true };
 const serviceAccount = { annotations: { 'iam.gke.io/gcp-service-account': 'etcd@project' } };
 const guard = { schedule: '*/15 * * * *' };
+const setEnv = (name: string, value: string) => ({ extraEnv: [{ name, value }] });
+const fromSecret = (name: string) => ({
+  extraEnv: [{ name, valueFrom: { secretKeyRef: { name: 'settings', key: name } } }],
+});
+const BACKUP_ONLY = { compaction: { enabled: false }, defrag: { enabled: false } };
 
 /** The values, and for each expected warning a name that it mentions. */
 const CASES: [values: object, ...warnings: string[]][] = [
@@ -55,6 +60,16 @@ const CASES: [values: object, ...warnings: string[]][] = [
   [{ image: { tag: '0.1.0' } }, 'image.tag'],
   [{ image: { tag: 'latest' } }],
   [{ etcd: { endpoints: ['https://10.0.0.1:2379'] } }, '127.0.0.1'],
+  [{ ...BACKUP_ONLY, activeDeadlineSeconds: 5400 }],
+  [{ ...BACKUP_ONLY, activeDeadlineSeconds: 5399 }, '5400'],
+  [{ defrag: { enabled: false } }],
+  [{ backup: { enabled: false, skipConfirmed: true }, compaction: { retention: '72h' } }],
+  [{ ...fromSecret('BACKUP_STORE'), backup: { schedule: '@hourly' } }],
+  [fromSecret('BACKUP_COPY_STORE')],
+  [{ ...fromSecret('ETCDCTL_ENDPOINTS'), ...PINNED, hostNetwork: false }],
+  [{ prometheusRule, ...setEnv('METRICS_TEXTFILE', '/metrics/etcd.prom') }],
+  [setEnv('COMPACTION_RETENTION', '72h'), 'compaction.retention'],
+  [fromSecret('BACKUP_ENABLED'), 'backup.enabled'],
 ];
 
 const listMissing = (from: string, to: string, sign: string) =>
@@ -89,6 +104,7 @@ const ADVICE: [values: object, part: string, ...flags: string[]][] = [
   [{ etcd: { endpoints: ['https://10.0.0.1:2379'] } }, 'etcd.endpoints'],
   [{ backup: { schedule: '@hourly', keepLast: 14 } }, 'earlier days'],
   [{ dryRun: true }, 'dryRun', '--set=dryRun=false'],
+  [setEnv('DEFRAG_ENABLED', 'false'), 'extraEnv', '--set=extraEnv=null', '--set=defrag.enabled=false'],
   [REMOTE, 'any node', '--set=nodeSelector.etcd=here'],
   [
     { ...SECRET, etcd: { tls: SECRET.etcd.tls } },
@@ -119,7 +135,6 @@ test('advice that is followed disappears from the notes, and causes no warning',
 
 const RISKS = ['backup.ageRecipients', 'heartbeat.existingSecret', 'defrag.maxPause'] as const;
 const [ENCRYPTION, ALERTS, PAUSE] = RISKS;
-const setEnv = (name: string, value: string) => ({ extraEnv: [{ name, value }] });
 const RECIPIENT = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p';
 
 /** The values, and the risks that no longer apply with them. */
@@ -161,6 +176,19 @@ test('the notes do not advise keeping more after the advice for store-full was f
   });
   assert.doesNotMatch(notes, /keepDaily/);
   assert.deepEqual(notes.match(/(?<=^Keep +)\d+ \w+,?/gm), ['3 last', '3 last']);
+});
+
+test('the notes name the volume of the store only if the runs use it', async () => {
+  const cases: [values: object, isUsed: boolean][] = [
+    [fromSecret('BACKUP_STORE'), false],
+    [{ ...fromSecret('BACKUP_STORE'), backup: { persistence: { enabled: true } } }, false],
+    [setEnv('BACKUP_STORE', 's3://bucket'), false],
+    [setEnv('BACKUP_STORE', '/backups/production'), true],
+  ];
+  for (const [values, isUsed] of cases) {
+    const { notes } = await install(values);
+    assert.equal(/\/var\/backups|etcd-upkeep-backups/.test(notes), isUsed, notes);
+  }
 });
 
 test('a deadline that can interrupt a run is accepted', async () => {
