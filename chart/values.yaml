@@ -302,10 +302,11 @@ backup:
 compaction:
   # -- Remove old revisions
   enabled: true
-  # -- Revisions or duration to keep. Example: `72h`. A run keeps at least as much as kube-apiserver does, unless NOSPACE is
-  # active (see `shortenWhenFull`).
+  # -- Revisions or duration to keep. Example: `72h`. A duration counts from the first run or backup, and a run can keep more,
+  # by the time between two of those. A run keeps at least as much as kube-apiserver does, unless NOSPACE is active (see
+  # `shortenWhenFull`).
   retention: 10000
-  # -- Keep less if etcd is nearly full. See docs/configuration.md.
+  # -- Keep less if etcd is nearly full. Requires backups. See docs/configuration.md.
   shortenWhenFull: true
   # -- Timeout per member
   timeout: 10m
@@ -317,7 +318,9 @@ defrag:
   minFragmentation: 0.45
   # -- Minimum file size for that rule
   minDbSize: 100Mi
-  # -- Quota usage threshold. A number from 0 to 1. At least `minReclaim` must also be unused.
+  # -- Quota usage from which a run defragments, and cuts `compaction.retention` to 1,000 revisions. A number from 0 to 1. To
+  # defragment, at least `minReclaim` must also be unused. The cut requires backups and `compaction.shortenWhenFull`, but not
+  # `defrag.enabled`. A run keeps more if kube-apiserver does.
   quotaUsage: 0.8
   # -- Minimum reclaimable space for that rule
   minReclaim: 32Mi
@@ -336,7 +339,8 @@ defrag:
   allowKnownBadVersions: false
 
 guard:
-  # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Requires `compaction` or `defrag`.
+  # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Requires `compaction` or `defrag`, and only
+  # warns without `defrag`.
   enabled: true
   # -- Cron schedule of the checks. If empty, every ten minutes. As a rough estimate, Kubernetes writes 120 kB to etcd for each
   # check, depending on its version and your values. Compaction removes nearly all of it. Each check mounts the PVC, if there is
@@ -469,9 +473,10 @@ prometheusRule:
     enabled: true
     # -- Cover all clusters. By default, the alerts cover only `clusterName`, if it is set.
     allClusters: false
-    # -- Time without a successful run
+    # -- Time without a successful run. 26 stands for the longest gap in `schedule` plus two hours, and at least 26.
     noSuccessHours: 26
-    # -- Minimum backup size ratio. The alert fires if a backup has less than this fraction (0 to 1) of the previous day's data.
+    # -- Minimum backup size ratio. The alert fires if a backup has less than this fraction (0 to 1) of the previous run's size,
+    # or etcd of the previous day's objects.
     shrunkTo: 0.5
     # -- Warning period for certificate expiry. The alert fires this many days before the client certificate expires.
     certificateDays: 14
@@ -491,12 +496,13 @@ prometheusRule:
       warning: 0.75
       critical: 0.85
     # -- Fragmentation thresholds. The alert fires if more than `ratio` (0 to 1) of the file is unused, and the file is larger
-    # than `minBytes`.
+    # than `minBytes`. The defaults rise to `defrag.minFragmentation` and `defrag.minDbSize`.
     fragmentation:
       ratio: 0.6
       minBytes: 524288000
     # -- Compaction thresholds. The alert fires after `hours` without a compaction, if there are more than `minRevisions` old
-    # revisions.
+    # revisions, and more than `compaction.retention`. With the default `hours` and `for`, it also waits until `schedule` and
+    # `compaction.retention` make a compaction due.
     compaction:
       hours: 26
       minRevisions: 100000

@@ -3,7 +3,7 @@ Alerts on the CronJobs, from the metrics of kube-state-metrics: they need no Pus
 the guard also succeeds when there is nothing to do.
 */}}
 {{- define "etcd-upkeep.jobAlerts" -}}
-{{- $hours := int64 .Values.prometheusRule.runs.noSuccessHours }}
+{{- $hours := include "etcd-upkeep.noSuccessHours" . }}
 {{- $names := .Derived.names }}
 {{- $name := include "etcd-upkeep.fullname" . }}
 - name: etcd-upkeep-jobs
@@ -14,7 +14,7 @@ the guard also succeeds when there is nothing to do.
         summary: >-
           No Job of the CronJob {{ $name }} has succeeded for {{ $hours }} hours
         description: >-
-          There may be no recent backup. Check that the CronJob is not suspended and creates Jobs, and read the last
+          There may be no recent {{ ternary "backup" "maintenance" .Values.backup.enabled }}. Check that the CronJob is not suspended and creates Jobs, and read the last
           pod's termination message. Fix the cause, then start a run manually.
     - alert: EtcdUpkeepJobFailed
       # After a failed Job of the guard, the alert fires until a run succeeds or the Job is deleted.
@@ -24,7 +24,7 @@ the guard also succeeds when there is nothing to do.
         summary: >-
           A Job of the CronJob {{ "{{ $labels.owner_name }}" }} failed, and no run has succeeded since
         description: >-
-          The Job took no backup, or did not finish the maintenance. The pod's termination message and log give the
+          The Job {{ if .Values.backup.enabled }}took no backup, or {{ end }}did not finish the maintenance. The pod's termination message and log give the
           cause. Fix it, then start a run manually.
     {{- if .Values.backup.schedule }}
     {{- $minutes := include "etcd-upkeep.noBackupMinutes" . }}
@@ -70,12 +70,14 @@ the guard also succeeds when there is nothing to do.
           cause. Fix it, then start a drill manually.
     {{- end }}
     {{- if .Values.dryRun }}
+    {{- /* This does not follow the schedule, so that it can fire before a weekly run is lost. */}}
+    {{- $hours := int64 .Values.prometheusRule.runs.noSuccessHours }}
     - alert: EtcdUpkeepDryRun
       expr: max by (cluster, namespace) (kube_cronjob_created{{ printf "{namespace=%q,cronjob=%q}" .Release.Namespace $name }})
       for: {{ $hours }}h
       annotations:
         summary: >-
-          The CronJob {{ $name }} has taken no backup for {{ $hours }} hours, because dryRun is true
+          The CronJob {{ $name }} has had dryRun set to true for {{ $hours }} hours
         description: >-
           A dry run succeeds, but it takes no backup and frees no space. To start real runs, set dryRun to false.
     {{- end }}

@@ -3,7 +3,7 @@
 {{/* With a textfile, each node has the metrics of its own runs, so only the newest count. */}}
 {{- define "etcd-upkeep.runAlerts" -}}
 {{- $runs := .Values.prometheusRule.runs }}
-{{- $hours := int64 $runs.noSuccessHours }}
+{{- $hours := include "etcd-upkeep.noSuccessHours" . | int64 }}
 {{- $shrunkTo := include "etcd-upkeep.formatValue" $runs.shrunkTo }}
 {{- $factor := include "etcd-upkeep.formatValue" $runs.slow.factor }}
 {{- $selector := include "etcd-upkeep.clusterSelector" . }}
@@ -21,7 +21,7 @@
         summary: >-
           No run of etcd-upkeep on {{ $cluster }} has succeeded in the last {{ $hours }} hours
         description: >-
-          There may be no recent backup. Check that the CronJob is not suspended and creates Jobs, and read the last
+          There may be no recent {{ ternary "backup" "maintenance" .Values.backup.enabled }}. Check that the CronJob is not suspended and creates Jobs, and read the last
           run's report. Fix the cause, then start a run manually.
     - alert: EtcdUpkeepNotSeen
       expr: absent(etcd_upkeep_last_run_timestamp_seconds{{ $selector }})
@@ -42,7 +42,7 @@
         summary: >-
           The last run of etcd-upkeep on {{ $cluster }} failed with exit code {{ "{{ $value }}" }}
         description: >-
-          The run took no backup, or was interrupted. The pod's termination message gives the cause.
+          The run {{ ternary "took no backup" "failed early" .Values.backup.enabled }}, or was interrupted. The pod's termination message gives the cause.
           etcd-upkeep help {{ `{{ or $labels.code "CODE" }}` }} prints the remedy. Fix the cause, then start a run manually.
     - alert: EtcdUpkeepRunPartial
       expr: |-
@@ -72,20 +72,29 @@
           Most lasting keys or applications are gone, or the history went backwards. The last backup from before is held. etcd-upkeep list names
           it, and the diff command that shows what is gone. Restore or recover what you need, then release the backup.
     - alert: EtcdUpkeepBackupShrank
-      # Compared with the smallest file of a member before and after the previous day's run, so that a defragmentation
-      # does not look like data loss. Events are excluded because their number fluctuates.
+      # A new backup is compared with the smallest file that was reported five minutes earlier, by the previous run.
+      # So a run's defragmentation does not look like data loss. max_over_time keeps the result for a day.
+      # Events are excluded because their number fluctuates.
       expr: |-
-        etcd_upkeep_backup_raw_bytes{{ $selector }}
-          < {{ $shrunkTo }} * min without (member, when) (etcd_upkeep_member_db_size_bytes{{ $selector }} offset 1d)
+        max_over_time((
+          etcd_upkeep_backup_raw_bytes{{ $selector }}
+            < on (cluster) group_left ()
+          {{ $shrunkTo }} * min by (cluster) (last_over_time(etcd_upkeep_member_db_size_bytes{{ $selector }}[1h] offset 5m))
+        )[1d:5m])
         or
         sum without (resource) (etcd_upkeep_objects{{ include "etcd-upkeep.addMatcher" (dict "selector" $selector "matcher" "resource!=\"events\"") }})
           < {{ $shrunkTo }} * sum without (resource) (etcd_upkeep_objects{{ include "etcd-upkeep.addMatcher" (dict "selector" $selector "matcher" "resource!=\"events\"") }} offset 1d)
       annotations:
         summary: >-
-          The last backup of {{ $cluster }} has less than {{ include "etcd-upkeep.formatValue" (mulf 100 $runs.shrunkTo) }}% of the previous day's data
+          The etcd of {{ $cluster }} shrank to less than {{ include "etcd-upkeep.formatValue" (mulf 100 $runs.shrunkTo) }}% of its objects or size
         description: >-
-          Many objects were deleted, or the run backed up a different or restored etcd. etcd-upkeep diff lists the deleted
-          keys. If etcd-upkeep list shows no held backup from before, fetch one before retention deletes it.
+          Many objects were deleted, the run used a different or restored etcd, or another tool defragmented etcd.
+          {{- if .Values.backup.enabled }}
+          etcd-upkeep diff lists the deleted keys. If etcd-upkeep list shows no held backup from before, fetch one before
+          retention deletes it.
+          {{- else }}
+          If data is missing, keep the earlier backups of your own backup tool.
+          {{- end }}
     - alert: EtcdUpkeepRunSlow
       expr: |-
         (
@@ -118,7 +127,7 @@
         summary: >-
           The client certificate of etcd-upkeep for {{ $cluster }} expires at {{ "{{ $value | humanizeTimestamp }}" }}
         description: >-
-          Once it expires, etcd rejects the connection and backups stop. With kubeadm, the certificates of etcd and the API
+          Once it expires, etcd rejects the connection and every run fails. With kubeadm, the certificates of etcd and the API
           server usually expire on the same day, so renew all of them on each control-plane node. Then start a run manually.
     {{- if .Values.backup.schedule }}
     {{- /* These share no series with the alerts on runs, so that neither hides a failure of the other. */}}
@@ -200,6 +209,26 @@
           Either there are no checks, or their metrics do not arrive. Check that the guard's pods start, and that their log
           has no warning about a failed request.
     {{- end }}
+{{- end }}
+
+{{/*
+Within how many hours the next run must have ended: the schedule's longest gap, at least a day, and two hours for the run and for
+daylight saving time. A schedule that starts less than once a year counts as daily, because its Jobs are created from outside.
+*/}}
+{{- define "etcd-upkeep.nextRunHours" -}}
+{{- $gap := divf (include "etcd-upkeep.longestGapMinutes" .Derived.schedules.run) 60 | ceil | int64 }}
+{{- if gt $gap (mul 366 24) }}{{ $gap = 24 }}{{ end }}
+{{- add 2 (max 24 $gap) }}
+{{- end }}
+
+{{/* After how many hours the last run is too old. The default counts as not set, because --reuse-values passes it too. */}}
+{{- define "etcd-upkeep.noSuccessHours" -}}
+{{- $hours := int64 .Values.prometheusRule.runs.noSuccessHours }}
+{{- if eq $hours (int64 .Derived.defaults.prometheusRule.runs.noSuccessHours) }}
+{{- include "etcd-upkeep.nextRunHours" . }}
+{{- else }}
+{{- $hours }}
+{{- end }}
 {{- end }}
 
 {{/*

@@ -50,6 +50,23 @@ const runs = (before: number, after: number, next: number): Series => ({
   [run('member_db_size_bytes', ',member="m",when="before"')]: steps([before, DAY], [next, DAY]),
   [run('member_db_size_bytes', ',member="m",when="after"')]: steps([after, DAY], [next, DAY]),
 });
+/** The sizes of a run every six hours, each before and after it. */
+const sixHourly = (...sizes: [before: number, after: number][]): Series => {
+  const series = (index: 0 | 1) => steps(...sizes.map((pair): [number, number] => [pair[index], 6 * HOUR]));
+  return {
+    [run('backup_raw_bytes')]: series(0),
+    [run('member_db_size_bytes', ',member="m",when="before"')]: series(0),
+    [run('member_db_size_bytes', ',member="m",when="after"')]: series(1),
+  };
+};
+const LARGE: [number, number] = [1000, 1000];
+const SMALL: [number, number] = [300, 300];
+/** The textfile of a node whose runs report these sizes. */
+const sizesOnNode = (node: string, before: string, after = before): Series => ({
+  [run('backup_raw_bytes', `,instance="${node}"`)]: before,
+  [run('member_db_size_bytes', `,instance="${node}",member="m",when="before"`)]: before,
+  [run('member_db_size_bytes', `,instance="${node}",member="m",when="after"`)]: after,
+});
 const durations = (usually: number, lately: number): Series => ({
   [run('run_duration_seconds')]: steps([usually, 7 * DAY], [lately, DAY]),
   [ended()]: steps([3600, 7 * DAY], [7 * 86_400, DAY]),
@@ -226,6 +243,27 @@ export const CASES: Record<string, Record<string, Case>> = {
       warning(A),
     ),
     'not for what a defragmentation gave back': quiet(runs(1000, 300, 310), '30h'),
+    'not when one of several runs of a day defragmented': quiet(
+      sixHourly(LARGE, LARGE, LARGE, [1000, 300], SMALL),
+      '26h',
+    ),
+    'when it halves between two runs of a day': fires(
+      sixHourly(LARGE, LARGE, LARGE, LARGE, SMALL),
+      '26h',
+      warning(A),
+    ),
+    'not when a run on another node defragmented': quiet(
+      {
+        ...sizesOnNode('n1', steps([1000, 2 * DAY], [300, DAY])),
+        ...sizesOnNode('n2', always(1000), steps([1000, DAY], [300, 2 * DAY])),
+      },
+      '54h',
+    ),
+    'when it halves on one of two nodes': fires(
+      { ...sizesOnNode('n1', steps([1000, 2 * DAY], [300, DAY])), ...sizesOnNode('n2', always(1000)) },
+      '54h',
+      warning({ ...A, instance: 'n1' }),
+    ),
     'not when a run failed, which keeps the figures': quiet(runs(1000, 1000, 1000), '30h'),
     'not when Events are gone': quiet(
       {

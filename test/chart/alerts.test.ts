@@ -6,6 +6,7 @@ import { render } from '../support/kubernetes/chart.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import type { EtcdVersion } from '../support/tools/tools.ts';
+import { renderEach } from './batch-render.ts';
 import { CASES, endedOnNode } from './alert-cases.ts';
 import { assertAlerts, checkRules, ALL_ALERTS, type Rules, renderRules, listRules } from './rules.ts';
 
@@ -119,6 +120,79 @@ test('the threshold for missing checks follows guard.schedule, or noCheckMinutes
   }
 });
 
+/** Renders one alert for each of these values. */
+async function renderAlert(name: string, rows: { prometheusRule?: object }[]) {
+  const rendered = await renderEach(
+    rows.map((values) => ({ ...values, prometheusRule: { ...values.prometheusRule, enabled: true } })),
+  );
+  return rendered.map((manifests) => {
+    const spec: Rules = Object(manifests.find(({ kind }) => kind === 'PrometheusRule')).spec;
+    return listRules(spec).find(({ alert }) => alert === name) ?? assert.fail(name);
+  });
+}
+
+test('the threshold for missing runs follows the schedule, unless noSuccessHours is changed', async () => {
+  const cases: [schedule: string, hours: number, noSuccessHours?: number | string][] = [
+    ['@hourly', 26],
+    ['@every 24h', 26],
+    ['@every 24h30m', 27],
+    [' @weekly ', 170],
+    ['0 3,15 * * MON-fri', 62],
+    ['@yearly', 8786],
+    ['0 0 31 2 *', 26],
+    ['0 0 29 2 *', 26],
+    ['@weekly', 170, '26'],
+    ['@weekly', 25, 25],
+    ['0 0 31 2 *', 200, 200],
+  ];
+  const found = await renderAlert(
+    'EtcdUpkeepNotSeen',
+    cases.map(([schedule, , noSuccessHours]) => ({ schedule, prometheusRule: { runs: { noSuccessHours } } })),
+  );
+  assert.deepEqual(
+    found.map((rule) => rule.for),
+    cases.map(([, hours]) => `${hours}h`),
+  );
+});
+
+test('EtcdNotCompacted waits for a due compaction, unless its times are changed or runs do not compact', async () => {
+  const compaction = { retention: '3 days' };
+  const cases: [values: object, wait: string][] = [
+    [{ compaction }, '124h'],
+    [{ compaction: { retention: '10000' } }, '15m'],
+    [{ compaction: { ...compaction, enabled: false }, schedule: '@weekly' }, '15m'],
+    [{ compaction, prometheusRule: { etcd: { compaction: { hours: 100 } } } }, '15m'],
+    [{ compaction, prometheusRule: { alerts: { EtcdNotCompacted: { for: '2d' } } } }, '2d'],
+  ];
+  const found = await renderAlert(
+    'EtcdNotCompacted',
+    cases.map(([values]) => values),
+  );
+  assert.deepEqual(
+    found.map((rule) => rule.for),
+    cases.map(([, wait]) => wait),
+  );
+});
+
+test('the default thresholds of EtcdFragmentation rise with those of the run', async () => {
+  const defrag = { minFragmentation: '80%', minDbSize: '1.5 GiB' };
+  const cases: [values: object, thresholds: string][] = [
+    [{ defrag }, '0.8 1610612736'],
+    [{ defrag: { minFragmentation: 0, minDbSize: '' } }, '0.6 524288000'],
+    [{ defrag: { minDbSize: 2e9 } }, '0.6 2000000000'],
+    [{ defrag: { ...defrag, enabled: false } }, '0.6 524288000'],
+    [{ defrag, prometheusRule: { etcd: { fragmentation: { ratio: 0.7, minBytes: 5 } } } }, '0.7 5'],
+  ];
+  const found = await renderAlert(
+    'EtcdFragmentation',
+    cases.map(([values]) => values),
+  );
+  assert.deepEqual(
+    found.map(({ expr }) => expr.match(/(?<= > )[\d.]+/g)?.join(' ')),
+    cases.map(([, thresholds]) => thresholds),
+  );
+});
+
 test('Prometheus accepts the rules, with and without a cluster name', async () => {
   await checkRules(rules);
   const prometheusRule = { runs: { shrunkTo: 1, slow: { factor: 2 } } };
@@ -151,7 +225,7 @@ test('the alert thresholds and the etcd job label reach the rules', async () => 
     /\[100h\].*> 50 \* 3600.*https:\/\/wiki\.example\.com\/etcd#etcdup/,
   );
   assert.match(text('EtcdUpkeepNotSeen'), /"for":"50h"/);
-  assert.match(text('EtcdUpkeepBackupShrank'), /< 0\.8 \* .* 80%/);
+  assert.match(text('EtcdUpkeepBackupShrank'), / 0\.8 \* min.* < 0\.8 \* .* 80%/);
   assert.match(text('EtcdUpkeepRunSlow'), /> 5 \* .* > 1200 \+ /);
   assert.match(text('EtcdQuotaUsage'), /kube-etcd\|etcd-events.* > 0\.\d/);
   assert.deepEqual(
@@ -173,7 +247,7 @@ test('alert thresholds are rendered as numbers that Prometheus reads', async () 
   };
   const exact = await renderRules({ values: { prometheusRule } });
   const text = JSON.stringify(listRules(exact).map(({ expr, annotations }) => [expr, annotations]));
-  assert.match(text, /< 0\.00001 \* min.* 0\.001%/);
+  assert.match(text, / 0\.00001 \* min.* 0\.001%/);
   assert.match(text, /> 10\.5 \* quantile.*"summary":"[^"]* 10\.5 /);
   assert.match(text, / > 0\.5".* > 0\.00005\\nand\\n.* > 500000000000"/);
   await checkRules(exact);

@@ -53,10 +53,7 @@ export interface Case {
  * on another. Throws with promtool's output if other alerts fire than expected.
  */
 export async function assertAlerts(rules: Rules, alertname: string, ...cases: Case[]): Promise<void> {
-  await using folder = await scratchFolder('rules');
-  const write = (name: string, what: object) => writeFile(join(folder.path, name), JSON.stringify(what));
   const own = listRules(rules).filter(({ alert }) => alert === alertname);
-  await write('rules.json', { groups: [{ name: alertname, rules: own }] });
   const expr = `ALERTS{alertstate="firing", alertname="${alertname}"}`;
   const toSample = (labels: object) => {
     const all = { alertname, alertstate: 'firing', ...labels };
@@ -64,12 +61,42 @@ export async function assertAlerts(rules: Rules, alertname: string, ...cases: Ca
   };
   const tests = cases.map(({ name, series, at, firing }) => ({
     name,
-    interval: '5m',
-    input_series: Object.entries(series).map(([labels, values]) => ({ series: labels, values })),
+    input_series: toInputSeries(series),
     promql_expr_test: [{ expr, eval_time: at, exp_samples: firing.map(toSample) }],
   }));
-  await write('test.json', { rule_files: ['rules.json'], evaluation_interval: '5m', tests });
-  await runProgram(await promtool(), ['test', 'rules', join(folder.path, 'test.json')]);
+  await testRules(own, '5m', tests);
+}
+
+/** For series with one value an hour: asserts the names of all alerts that have fired by each given hour. */
+export async function assertFiredBy(
+  rules: Rule[],
+  series: Series,
+  ...expected: [hour: number, alerts: string[]][]
+): Promise<void> {
+  const checks = expected.map(([hour, alerts]) => ({
+    expr: `group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[${hour + 1}h]))`,
+    eval_time: `${hour}h`,
+    exp_samples: alerts.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 })),
+  }));
+  await testRules(rules, '1h', [{ input_series: toInputSeries(series), promql_expr_test: checks }]);
+}
+
+const toInputSeries = (series: Series) =>
+  Object.entries(series).map(([labels, values]) => ({ series: labels, values }));
+
+/** Runs `promtool test rules`, with samples and evaluations at the given interval. */
+async function testRules(rules: Rule[], interval: string, tests: object[]): Promise<void> {
+  await using folder = await scratchFolder('rules');
+  const write = (name: string, what: object) => writeFile(join(folder.path, name), JSON.stringify(what));
+  await write('rules.json', { groups: [{ name: 'tested', rules }] });
+  await write('test.json', {
+    rule_files: ['rules.json'],
+    evaluation_interval: interval,
+    tests: tests.map((one) => ({ ...one, interval })),
+  });
+  await runProgram(await promtool(), ['test', 'rules', join(folder.path, 'test.json')], {
+    timeoutMs: 300_000,
+  });
 }
 
 /** Runs `promtool check rules`. */
