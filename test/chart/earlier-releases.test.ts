@@ -13,6 +13,7 @@ import {
 import { apply } from '../support/kubernetes/pods.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import type { HelmVersion } from '../support/tools/tools.ts';
+import { listRules } from './rules.ts';
 import {
   formatKindAndName,
   createNamespaces,
@@ -86,6 +87,18 @@ for (const [version, how, args, leftOut] of [
     assert.deepEqual({ ...getEnv(now), ...variables }, { ...getEnv(now), ...leftOut });
   });
 }
+
+test('the alerts follow the schedule although --reuse-values passes the earlier default thresholds', async () => {
+  const release = await newRelease('4.3', 'alerts');
+  await release.install(RELEASED, '--set=schedule=@weekly,prometheusRule.enabled=true');
+  await release.upgrade('--reuse-values');
+  const found = (await release.objects()).find(({ kind }) => kind === 'PrometheusRule');
+  const waits = listRules(Object(found?.spec)).filter((rule) => rule.for === '170h');
+  assert.deepEqual(
+    waits.map(({ alert }) => alert),
+    ['EtcdUpkeepNotSeen', 'EtcdNotCompacted'],
+  );
+});
 
 test('a PVC whose name was truncated without a hash stays in use', async () => {
   const claim = `${NAME}-etcd-u-backups`;
