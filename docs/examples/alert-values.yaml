@@ -18,7 +18,7 @@ prometheusRule:
     noSuccessMinutes: 180
   etcd:
     compaction:
-      # Raise this if EtcdNotCompacted fires for an etcd that no kube-apiserver compacts.
+      # How many old revisions EtcdNotCompacted tolerates.
       minRevisions: 500000
 
   alerts:

@@ -1,7 +1,7 @@
 import type { Redactor } from '../util/redact.ts';
 import { collectFacts, type RunFacts } from './facts.ts';
 import type { RunState } from './state.ts';
-import { summarizeRun } from './summary.ts';
+import { addProgress, summarizeRun } from './summary.ts';
 
 /** The last log line of a run. JSON leaves out what is undefined. `RunState` explains the fields that come from it. */
 export interface Report extends RunFacts {
@@ -15,5 +15,5 @@ export function buildReport(
   redact: Redactor['data'] = (it) => it,
 ): Report {
   const facts = redact(collectFacts(state, finishedAt));
-  return { summary: summarizeRun(facts, state), ...facts };
+  return { summary: summarizeRun(facts, state), ...facts, steps: addProgress(facts, state) };
 }

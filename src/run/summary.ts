@@ -86,6 +86,16 @@ function describeUnfinished({ steps, members }: RunFacts, { compactedTo }: RunSt
   };
 }
 
+/** The steps, with the progress of a stopped one in its reason. The summary is built without it, because it lists that work itself. */
+export function addProgress(report: RunFacts, state: RunState): RunFacts['steps'] {
+  const unfinished = describeUnfinished(report, state);
+  const steps = { ...report.steps };
+  for (const name of STEP_NAMES)
+    if (name in unfinished)
+      steps[name] = { ...steps[name], reason: `${unfinished[name]}, but ${steps[name].reason}` };
+  return steps;
+}
+
 function describeWork(report: RunFacts, unfinished: Unfinished): string {
   const { outcome, steps, backup, copy, deleted = [], reclaimedBytes } = report;
   const objects = deleted.reduce((sum, { count }) => sum + count, 0);

@@ -48,7 +48,8 @@ for (const [count, event] of [
       count === 2 ? assertRunEnded(result, 5, 'partial') : assertRunEnded(result, 143, 'aborted');
     t.diagnostic(`${report.summary}\n${report.steps.defragment.reason}`);
     assert.equal((await countDefragmentations()) - before, count);
-    assert.equal(countMentions(report.summary, `${count} of 3`), 1);
+    for (const text of [report.summary, report.steps.defragment.reason])
+      assert.equal(countMentions(text, `${count} of 3`), 1);
     if (event === 'a signal arrives') return;
     assertSteps(report, { defragment: ['refused', 'member-unreachable'] });
     // A chat message has brackets in addresses, so that they do not become links.
@@ -72,5 +73,6 @@ test('if a member stops during the compaction, the report has the revision at wh
   const to = report.compaction?.to ?? assert.fail();
   await recoverAndFill(proxied);
   assert.deepEqual([await hasHistoryAt(cluster, to - 1), await hasHistoryAt(cluster, to)], [false, true]);
-  assert.equal(countMentions(report.summary, `revision ${to}`), 1);
+  for (const text of [report.summary, report.steps.compact.reason])
+    assert.equal(countMentions(text, `revision ${to}`), 1);
 });
