@@ -31,6 +31,9 @@ const ROWS: Record<string, Row> = {
   '1h with hourly backups': { windowHours: 1, nights: 3, intervalHours: 1 },
 };
 
+/** Each run starts a little early. So a mark that is about as old as the window is too young, as it usually is with a real schedule. */
+const EARLY = 0.99;
+
 const canRead = (cluster: Cluster, revision = 0): Promise<boolean> =>
   cluster.etcdctl('get', 'key', `--rev=${revision}`).then(
     () => true,
@@ -54,13 +57,12 @@ for (const [name, { windowHours, nights, env, intervalHours = 24 }] of Object.en
       await fillRevisions(cluster, 5);
       const args = hour % 24 === 0 ? [] : ['backup'];
       before.set(hour, await readRevision(cluster));
-      const report = getReport(await runJob({ ...settings, ...(await passTime(hour)) }, { args }));
+      const report = getReport(await runJob({ ...settings, ...(await passTime(hour * EARLY)) }, { args }));
       assert.equal(report.exitCode, 0, report.summary);
       after.set(hour, await readRevision(cluster));
       if (report.warnings.length > 0) wrong.push(`hour ${hour}: ${report.warningCodes.join()}`);
       if (args.length > 0) continue;
-      // All of these runs start a little later than the one before, so the oldest mark has just expired.
-      const start = hour - windowHours;
+      const start = hour - windowHours - intervalHours;
       if (!(await canRead(cluster, after.get(start) ?? 1))) wrong.push(`hour ${hour}: keeps too little`);
       if (start >= 0 && (await canRead(cluster, before.get(start))))
         wrong.push(`hour ${hour}: keeps too much`);

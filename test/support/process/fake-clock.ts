@@ -13,7 +13,11 @@ export async function shiftClock(days: number): Promise<Record<string, string>> 
 
 /** Like `shiftClock`, but the uptime moves too, as if the time had passed. The members' clocks must be hidden (`httpElsewhere`). */
 export async function passTime(hours: number): Promise<Record<string, string>> {
-  return { ...(await getFaketimeEnv()), FAKETIME: `+${hours}h`, FAKETIME_DONT_FAKE_MONOTONIC: '0' };
+  return {
+    ...(await getFaketimeEnv()),
+    FAKETIME: `+${Math.round(hours * 3600)}`,
+    FAKETIME_DONT_FAKE_MONOTONIC: '0',
+  };
 }
 
 /** A clock that is correct until it is set. */
