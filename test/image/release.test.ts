@@ -26,11 +26,11 @@ const CHANGELOG = `# Changelog
 
 - The new thing.
 
-## [0.0.9] - 2026-01-01
+## Upgrade steps
 
-- An old thing.
-
-[0.0.9]: https://github.com/etcd-upkeep/etcd-upkeep/releases/tag/v0.0.9
+| Version | If | Then |
+|---|---|---|
+| VERSION | You use the old thing | Use the new one |
 `;
 const PLUGIN = 'bin/kubectl-etcd_upkeep';
 const KREW = 'krew/etcd-upkeep.yaml';
@@ -63,7 +63,7 @@ const EXAMPLE = 'docs/examples/mentions.tf';
 const release = await scratchFolder('release');
 after(() => release[Symbol.asyncDispose]());
 for (const name of COPIED) await cp(join(REPOSITORY, name), join(release.path, name), { recursive: true });
-await writeFile(join(release.path, 'CHANGELOG.md'), CHANGELOG.replace('VERSION', version));
+await writeFile(join(release.path, 'CHANGELOG.md'), CHANGELOG.replaceAll('VERSION', version));
 await mkdir(dirname(join(release.path, EXAMPLE)), { recursive: true });
 await writeFile(join(release.path, EXAMPLE), MENTIONS.join('\n').replaceAll('VERSION', version));
 const check = (tag: string) => runProgram(join(release.path, '.ci/check-release'), [tag]);
@@ -188,8 +188,9 @@ test('check-release refuses a mistake in any one file, and a tag that is not a v
   );
 });
 
-test('npm version sets the version in all files that name it', async () => {
+test('npm version sets the version in all files that name it, except the changelog', async () => {
   await runProgram('npm', ['version', '98.7.6-rc.1'], { cwd: release.path });
+  assertMentions(await readFile(join(release.path, 'CHANGELOG.md'), 'utf8'), `| ${version} |`);
   await using _ = await edit('CHANGELOG.md', `[${version}]`, '[98.7.6-rc.1]');
   assert.match(await check('v98.7.6-rc.1'), /The new thing/);
   await runProgram('npm', ['version', version], { cwd: release.path });
