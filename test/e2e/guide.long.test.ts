@@ -46,9 +46,10 @@ test('the installation guide ends with a backup that the new key decrypts', asyn
   await writeFile(file, values);
 
   await type(findCommands(GUIDE, 'helm install etcd-upkeep'));
-  await assertCompletes('dry-run');
+  const readResult = findCommands(GUIDE, 'kubectl -n kube-system wait');
+  assertMentions(await type(readResult), '"outcome":"dry-run"', '"exitCode":0');
   assert.doesNotMatch(await type(findCommands(GUIDE, 'helm upgrade etcd-upkeep')), /WARNING/);
-  await assertCompletes('first-run');
+  assertMentions(await type(readResult.replaceAll('dry-run', 'first-run')), '"exitCode":0', '.db.zst.age');
   assertMentions(await type('kubectl etcd-upkeep verify latest --identity backup-key.txt'), '.db.zst.age');
 });
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readdir } from 'node:fs/promises';
+import { chmod, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { readSingleBackup } from '../support/backups/stored-backup.ts';
@@ -12,11 +12,14 @@ import { REPOSITORY } from '../support/util/repository.ts';
 import { IMAGE } from './images.ts';
 import { openShell } from './plugin.ts';
 
-/** Types the commands of the README. Only the image and etcd's address are replaced. */
+/** Types the commands of the README, and those for a failed run. Only the image, etcd's address and Job names are replaced. */
+
+const ONE_RETRY = { spec: { jobTemplate: { spec: { backoffLimit: 1 } } } };
+const DENIED = 'store-access-denied';
 
 const parseResult = (output: string) => JSON.parse(output.slice(output.indexOf('{')));
 
-test('helm and plain kubectl install the chart, start a run, and show its result, also if it fails', async (t) => {
+test('helm and plain kubectl install the chart, start a run, and lead from a failed run to a good one', async (t) => {
   await using node = await startNode();
   const type = await openShell(node, await node.makeFolder('checkout'));
   const [repository, tag] = IMAGE.split(':');
@@ -30,12 +33,32 @@ test('helm and plain kubectl install the chart, start a run, and show its result
   t.diagnostic(output);
   const { summary, backup } = parseResult(output);
   assertMentions(read('README.md'), summary.slice(0, -1));
-  assert.equal((await readSingleBackup(join(node.backups, 'etcd-upkeep'))).manifest.name, backup);
+  const store = join(node.backups, 'etcd-upkeep');
+  assert.equal((await readSingleBackup(store)).manifest.name, backup);
   assertMentions(await type(findCommands('README.md', 'kubectl -n kube-system logs')), backup);
 
-  await type('kubectl -n kube-system set env cronjob/etcd-upkeep COMPACTION_RETENTION=wrong');
-  const failed = await type(findCommands('docs/operations.md', 'kubectl -n kube-system create job'));
-  assert.equal(parseResult(failed).exitCode, 2);
+  // The pod has no capabilities, so the mode also applies to root. One retry gives the Job a second pod.
+  await chmod(store, 0o000);
+  await type(`kubectl -n kube-system patch cronjob etcd-upkeep -p '${JSON.stringify(ONE_RETRY)}'`);
+  const startRun = findCommands('docs/operations.md', 'kubectl -n kube-system create job');
+  assertMentions(await type(startRun), '"exitCode":4');
+
+  const follow = (start: string, end = '') =>
+    type(findCommands('docs/troubleshooting.md', start).replace('JOB', 'manual-1') + end);
+  // For a moment, the status is FailureTarget.
+  assert.match(await follow('kubectl -n kube-system get jobs'), /^manual-1 +Fail/m);
+  const attempts = (await follow('kubectl -n kube-system get pods')).trim().split('\n');
+  assert.deepEqual(
+    attempts.map((attempt) => parseResult(attempt).errorCode),
+    [DENIED, DENIED],
+  );
+  assertMentions(read('docs/codes.md'), `| \`${DENIED}\` |`);
+  assertMentions(await follow('kubectl -n kube-system logs'), DENIED);
+  assertMentions(await follow('helm test', ' || echo "code $?"'), DENIED, 'code 1');
+
+  await chmod(store, 0o700);
+  await follow('helm test');
+  assert.equal(parseResult(await type(startRun.replaceAll('manual-1', 'manual-2'))).exitCode, 0);
 });
 
 test('against a plain etcd, the dry run changes nothing, and the next command takes a backup', async () => {

@@ -36,7 +36,7 @@ afterEach(() => node.kubectl('-n', NAMESPACE, 'delete', 'jobs', '--all', '--casc
 const setSecret = (name: string, data: Record<string, string>) =>
   apply(node, buildSecret(NAMESPACE, name, data));
 
-test('the four steps lead from a failed run to a good one', async () => {
+test("the plugin's commands lead from a failed run to a good one", async () => {
   await setSecret('first-store', { ...release.first.secret, AWS_SECRET_ACCESS_KEY: 'revoked-key' });
   assert.equal((await runJob(node, 'failed')).type, 'Failed');
   assert.equal(release.webhook.take().length, 1);

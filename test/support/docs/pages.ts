@@ -23,7 +23,7 @@ export const read = (path: string): string => readFileSync(join(REPOSITORY, path
 /** The first block or inline code of a page that begins with these words. */
 export function findCommands(page: string, start: string): string {
   const found = read(page)
-    .split(/```(?:sh|console)\n|`+/)
+    .split(/```(?:sh|console)\n *|`+/)
     .find((part) => part.startsWith(start));
   return found ?? assert.fail(`${page} has no ${start}`);
 }
