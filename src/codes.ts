@@ -128,7 +128,7 @@ export const CODE_GROUPS = {
     'restore-needs-root': ["Only root can restore a node's etcd.", 'Use sudo, or run the image with `--user 0`.'],
     'restore-needs-etcdutl': ['etcdutl is missing or too old.', 'Install it, or use the image.'],
     'restore-step-failed': ['A step of the restore failed. The old data is kept.', 'Fix the cause and repeat the command, or run `restore --undo`.'],
-    'restore-not-ready': ['etcd or the API server did not become ready, or no cluster was found to join.', 'Read its log, and fix the cause. Repeat the command only if it has failed, or [finish without the API server](restore.md#if-the-api-server-does-not-become-ready).'],
+    'restore-not-ready': ['etcd or the API server did not become ready, or no cluster was found to join. If it is only a warning, the command has continued without a ready API server.', 'Read its log, and fix the cause. Repeat the command only if it has failed, or [finish without the API server](restore.md#if-the-api-server-does-not-become-ready).'],
     'restore-not-verified': ['The restored etcd does not match the backup.', 'Run `restore --undo`, and use another backup.'],
     'restore-second-cluster': ['Other nodes run a writable cluster, so starting etcd here would make two.', 'To keep that cluster, run `restore --undo` here. To replace it, follow the message.'],
   },
