@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.8
-appVersion: 0.5.8
+version: 0.5.9
+appVersion: 0.5.9
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,22 +20,26 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: changed
-      description: If the API server does not become ready, `restore --accept` finishes the restore or the join with a warning.
-    - kind: changed
-      description: A run warns of an etcd version's defragmentation bugs only if it defragments. `status`, `check` and a dry run still warn.
-    - kind: changed
-      description: The refusal to defragment a known bad version also offers `DEFRAG_ENABLED=false`.
+      description: If `COMPACTION_RETENTION` is a duration, runs and backups record the time in the key `etcd-upkeep/timeline`. The window no longer depends on the store, and works with backups off.
     - kind: fixed
-      description: A restore, a join or an undo exited with 3 if `--etcd-servers` listed a member without a quorum, or if the etcd of `--etcd-servers-overrides` had none.
+      description: With a duration such as `30d` or `7d`, runs compacted rarely or never.
     - kind: fixed
-      description: If a compaction, a defragmentation or a deletion stopped halfway, the summary or the warnings omitted what it had changed.
+      description: The alerts on missing runs and `EtcdNotCompacted` fired with a weekly schedule or a large window, and `EtcdFragmentation` with raised `defrag` thresholds.
     - kind: fixed
-      description: The report omitted backups that were deleted to make room, and the summary quoted a NOSPACE alarm that the run had disarmed.
+      description: "`EtcdUpkeepBackupShrank` fired after a defragmentation if runs were more frequent than daily."
     - kind: fixed
-      description: Runs warned needlessly about a leader's snapshot on a single member, about `COMPACTION_RETENTION=0`, and if kube-apiserver kept more than the default window.
+      description: With backups off, the guard started no run to free history.
+    - kind: fixed
+      description: Advice, alert descriptions and the install notes ignored steps that are off. The notes also ignored a store in `extraEnv`.
+    - kind: fixed
+      description: With wildcard DNS, the error of an S3 server did not name `forcePathStyle=true`.
+    - kind: fixed
+      description: A restore did not wait for the API server if a member had started without a quorum, and a repeated `restore` did not probe it.
+    - kind: fixed
+      description: With long node names, the summary of a stopped defragmentation lost its cause.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.8
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.9
       platforms:
         - linux/amd64
         - linux/arm64
