@@ -221,11 +221,13 @@ async function describeCheck(target: Target, journal: Journal): Promise<string> 
   const host = server.getFlag('advertise-address');
   const own =
     host && ` --server https://${isIPv6(host) ? `[${host}]` : host}:${readBindAddress(server).port}`;
-  const { isHealthy, detail } = await target.whileIdle(watchApiServer(server, target.signal));
-  const blocker = isHealthy ? undefined : await target.whileIdle(watchStragglers(target, journal));
-  const state = isHealthy
+  const { isHealthy, isRefused, detail } = await target.whileIdle(watchApiServer(server, target.signal));
+  const isReady = isHealthy && !isRefused;
+  const blocker = isReady ? undefined : await target.whileIdle(watchStragglers(target, journal));
+  const result = isRefused ? 'refuses anonymous requests, so it is not checked' : 'is not ready';
+  const state = isReady
     ? 'etcd and the API server run on the restored data. '
-    : `etcd runs on the restored data, but the probe of the API server fails: ${detail}${blocker ? `. ${blocker}` : ''}\n`;
+    : `etcd runs on the restored data. The API server ${result}: ${detail}${blocker ? `. ${blocker}` : ''}\n`;
   return (
     `${state}The controllers of this node are still stopped. ${blocker ? 'After that join, check' : 'Check'} the data:\n\n` +
     `  kubectl --kubeconfig /etc/kubernetes/admin.conf${own ?? ''} get nodes,pods --all-namespaces\n`

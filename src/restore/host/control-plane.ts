@@ -249,12 +249,12 @@ export async function startApiServer(
   await waitFor(target, 'kube-apiserver', advice ?? ACCEPT_ADVICE, async () => {
     // A probe can take longer than another restore waits to take over.
     const health = await whileIdle(probe);
-    if (health.isHealthy) return health;
+    if (health.isHealthy && !health.isRefused) return health;
     let excuse = await whileIdle(findBlocker);
     if (health.failsOnlyOverrides) excuse ??= OVERRIDES_ADVICE;
-    if (performance.now() >= acceptAt) excuse ??= ACCEPTED_ADVICE;
+    if (!health.isHealthy && performance.now() >= acceptAt) excuse ??= ACCEPTED_ADVICE;
     if (excuse === undefined) return health;
-    const warning = `the API server is not ready yet: ${health.detail}. ${excuse}`;
+    const warning = `the API server ${health.isRefused ? 'may not be ready' : 'is not ready yet'}: ${health.detail}. ${excuse}`;
     note(formatWarning(withCode('restore-not-ready', warning)));
     return { ...health, isHealthy: true };
   });

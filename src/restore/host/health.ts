@@ -139,6 +139,8 @@ const READYZ_TIMEOUT_MS = 15_000;
 interface ApiServerHealth extends Health {
   /** Whether only the etcd of --etcd-servers-overrides fails its checks. A restore does not repair that one. */
   failsOnlyOverrides: boolean;
+  /** Whether it has refused the anonymous probe, which then says nothing about its state. */
+  isRefused: boolean;
 }
 
 /**
@@ -165,6 +167,7 @@ export function watchApiServer(pod: StaticPod, signal: AbortSignal): () => Promi
       isHealthy: status === 200 || status === 401 || isForbidden,
       detail: status === 0 ? text : `/readyz answers ${status}: ${failed?.join(', ') ?? text}`,
       failsOnlyOverrides: failed?.every((line) => line.startsWith('[-]etcd-override-')) ?? false,
+      isRefused: status === 401 || status === 403,
     };
   };
 }

@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { assertMentions } from '../../support/util/mentions.ts';
-import { startFakeCluster } from './fake-node.ts';
+import { type FakeNode, startFakeCluster } from './fake-node.ts';
 import {
   assertOneCluster,
   assertRunsOn,
@@ -72,20 +72,18 @@ test('a join waits through 403 and 500', async () => {
   await assertOneCluster(cluster.nodes, 'now');
 });
 
+/** Sets the --etcd-servers of a node's API server. */
+async function listMembers({ manifests }: FakeNode, members: FakeNode[]): Promise<void> {
+  const path = join(manifests, 'kube-apiserver.yaml');
+  const flag = `--etcd-servers=${members.map(({ clientUrl }) => clientUrl).join()}`;
+  await writeFile(path, (await readFile(path, 'utf8')).replace(/^( +- )--bind-address.*/m, `$&\n$1${flag}`));
+}
+
 test('only an old member that the API server lists ends the wait, and --accept then checks the API server', async () => {
   await using cluster = await startFakeCluster(3);
   const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
-  for (const [node, other] of [
-    [first, third],
-    [second, first],
-  ] as const) {
-    const path = join(node.manifests, 'kube-apiserver.yaml');
-    const flag = `--etcd-servers=${node.clientUrl},${other.clientUrl}`;
-    await writeFile(
-      path,
-      (await readFile(path, 'utf8')).replace(/^( +- )--bind-address.*/m, `$&\n$1${flag}`),
-    );
-  }
+  await listMembers(first, [first, third]);
+  await listMembers(second, [second, first]);
   first.answerReadyz(() => [500, FAILED]);
   await first.etcdctl('put', KEY, 'then');
   await using restore = await confirmOn(first, await saveSnapshot(first), '--replace-healthy');
@@ -94,6 +92,19 @@ test('only an old member that the API server lists ends the wait, and --accept t
   await restoreOn(third, '--join', '--yes');
   assert.match(await restoreOn(first, '--accept'), /informer-sync.*restore-not-ready/);
   await assertOneCluster(cluster.nodes, 'then');
+});
+
+test('an API server that refuses the probe does not hide an old member that it lists', async () => {
+  await using cluster = await startFakeCluster(3);
+  const first = cluster.node(0);
+  await listMembers(first, cluster.nodes);
+  first.answerReadyz(() => [401, 'Unauthorized']);
+  const file = await saveSnapshot(first);
+  await cluster.node(1).pause('SIGKILL');
+  await using restore = await confirmOn(first, file, '--replace-healthy');
+  await restore.expectExit(0);
+  assert.match(await restoreOn(first), /401.*cp-3/);
+  assert.match(await restoreOn(first, '--accept'), /401.*cp-3.*restore-not-ready/);
 });
 
 for (const status of [401, 403])
