@@ -72,14 +72,19 @@
           Most lasting keys or applications are gone, or the history went backwards. The last backup from before is held. etcd-upkeep list names
           it, and the diff command that shows what is gone. Restore or recover what you need, then release the backup.
     - alert: EtcdUpkeepBackupShrank
-      # A new backup is compared with the smallest file that was reported five minutes earlier, by the previous run.
+      # A new backup is compared with the smallest file of the previous run, which was the newest five minutes earlier.
       # So a run's defragmentation does not look like data loss. max_over_time keeps the result for a day.
       # Events are excluded because their number fluctuates.
       expr: |-
+        {{- $earlier := printf "last_over_time(etcd_upkeep_last_run_timestamp_seconds%s[1h] offset 5m)" $selector }}
         max_over_time((
-          etcd_upkeep_backup_raw_bytes{{ $selector }}
-            < on (cluster) group_left ()
-          {{ $shrunkTo }} * min by (cluster) (last_over_time(etcd_upkeep_member_db_size_bytes{{ $selector }}[1h] offset 5m))
+          (
+            {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_backup_raw_bytes%s" $selector) "selector" $selector) | nindent 12 }}
+          ) < on (cluster) group_left () {{ $shrunkTo }} * min by (cluster) (
+            last_over_time(etcd_upkeep_member_db_size_bytes{{ $selector }}[1h] offset 5m)
+            and ignoring (member, when)
+            {{ $earlier }} == on (cluster) group_left () max by (cluster) ({{ $earlier }})
+          )
         )[1d:5m])
         or
         sum without (resource) (etcd_upkeep_objects{{ include "etcd-upkeep.addMatcher" (dict "selector" $selector "matcher" "resource!=\"events\"") }})

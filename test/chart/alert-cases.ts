@@ -46,6 +46,7 @@ const exited = (value: number): Series => ({ [code()]: always(value), [ended()]:
 const reported = (metric: string, value: number): Series => ({ ...exited(0), [run(metric)]: always(value) });
 /** The database sizes of a first run, and the raw sizes of its backup and of the next. */
 const runs = (before: number, after: number, next: number): Series => ({
+  [ended()]: steps([0, DAY], [86_400, DAY]),
   [run('backup_raw_bytes')]: steps([before, DAY], [next, DAY]),
   [run('member_db_size_bytes', ',member="m",when="before"')]: steps([before, DAY], [next, DAY]),
   [run('member_db_size_bytes', ',member="m",when="after"')]: steps([after, DAY], [next, DAY]),
@@ -54,6 +55,7 @@ const runs = (before: number, after: number, next: number): Series => ({
 const sixHourly = (...sizes: [before: number, after: number][]): Series => {
   const series = (index: 0 | 1) => steps(...sizes.map((pair): [number, number] => [pair[index], 6 * HOUR]));
   return {
+    [ended()]: steps(...sizes.map((_, index): [number, number] => [index * 21_600, 6 * HOUR])),
     [run('backup_raw_bytes')]: series(0),
     [run('member_db_size_bytes', ',member="m",when="before"')]: series(0),
     [run('member_db_size_bytes', ',member="m",when="after"')]: series(1),
@@ -61,12 +63,23 @@ const sixHourly = (...sizes: [before: number, after: number][]): Series => {
 };
 const LARGE: [number, number] = [1000, 1000];
 const SMALL: [number, number] = [300, 300];
-/** The textfile of a node whose runs report these sizes. */
-const sizesOnNode = (node: string, before: string, after = before): Series => ({
-  [run('backup_raw_bytes', `,instance="${node}"`)]: before,
-  [run('member_db_size_bytes', `,instance="${node}",member="m",when="before"`)]: before,
-  [run('member_db_size_bytes', `,instance="${node}",member="m",when="after"`)]: after,
-});
+/** The textfiles of nodes, with one run a day. Each run has its node, and the sizes before and after it. */
+function runsOnNodes(...days: [node: string, before: number, after?: number][]): Series {
+  const series: Series = {};
+  for (const node of new Set(days.map(([name]) => name))) {
+    const newest = days.map((_, day) => days.findLastIndex(([name], index) => name === node && index <= day));
+    const hold = (getValue: (day: number) => number | undefined): string =>
+      steps(...newest.map((day): [number | string, number] => [day < 0 ? '_' : (getValue(day) ?? 0), DAY]));
+    const labels = `,instance="${node}"`;
+    series[ended(labels)] = hold((day) => day * 86_400);
+    series[run('backup_raw_bytes', labels)] = hold((day) => days[day]?.[1]);
+    series[run('member_db_size_bytes', `${labels},member="m",when="before"`)] = hold((day) => days[day]?.[1]);
+    series[run('member_db_size_bytes', `${labels},member="m",when="after"`)] = hold(
+      (day) => days[day]?.[2] ?? days[day]?.[1],
+    );
+  }
+  return series;
+}
 const durations = (usually: number, lately: number): Series => ({
   [run('run_duration_seconds')]: steps([usually, 7 * DAY], [lately, DAY]),
   [ended()]: steps([3600, 7 * DAY], [7 * 86_400, DAY]),
@@ -253,17 +266,20 @@ export const CASES: Record<string, Record<string, Case>> = {
       warning(A),
     ),
     'not when a run on another node defragmented': quiet(
-      {
-        ...sizesOnNode('n1', steps([1000, 2 * DAY], [300, DAY])),
-        ...sizesOnNode('n2', always(1000), steps([1000, DAY], [300, 2 * DAY])),
-      },
+      runsOnNodes(['n1', 1000], ['n2', 1000, 300], ['n1', 300]),
       '54h',
     ),
-    'when it halves on one of two nodes': fires(
-      { ...sizesOnNode('n1', steps([1000, 2 * DAY], [300, DAY])), ...sizesOnNode('n2', always(1000)) },
+    'when it halves since a run on another node': fires(
+      runsOnNodes(['n1', 1000], ['n2', 1000], ['n1', 300]),
       '54h',
       warning({ ...A, instance: 'n1' }),
     ),
+    'also if another node has an old, small backup': fires(
+      runsOnNodes(['n2', 20], ['n1', 1000], ['n1', 300]),
+      '54h',
+      warning({ ...A, instance: 'n1' }),
+    ),
+    'not for that old backup': quiet(runsOnNodes(['n2', 20], ['n1', 1000], ['n1', 1000]), '54h'),
     'not when a run failed, which keeps the figures': quiet(runs(1000, 1000, 1000), '30h'),
     'not when Events are gone': quiet(
       {
