@@ -192,7 +192,9 @@ async function actAtNoSpace(
   const settings = result.advice?.join('. ');
   const advice =
     settings || `That run's report says what to do: usually, delete what is not needed, or ${RAISE_QUOTA}`;
-  const nextStep = settings ? `${settings}. That run's report says what else to do.` : adviseOnRoom(config);
+  const nextStep = settings
+    ? `${settings}. If that does not help, delete what is not needed, or ${RAISE_QUOTA}.`
+    : adviseOnRoom(config);
   logFinding('warn', 'etcd is full, and another run would not help', `${result.reason}. ${advice}`);
   const problem = withCode(
     'etcd-still-full',

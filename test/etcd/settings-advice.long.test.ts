@@ -99,9 +99,8 @@ describe('history has caused NOSPACE', () => {
       await it.guard();
       if (await isWritable(it.cluster)) return assert.deepEqual(expected, {});
 
-      const { hasRun, text } = await it.guard();
-      assert.equal(hasRun, false);
-      assert.doesNotMatch(text, /Delete what/);
+      const { hasRun, stdout } = await it.guard();
+      assert.deepEqual([hasRun, findSettings(stdout)], [false, expected]);
       const { error, exitCode } = await it.run();
       assert.equal(exitCode, 5);
       assert.doesNotMatch(error ?? '', /Delete what/);

@@ -32,7 +32,7 @@ export function adviseOnKeptHistory(
 }
 
 const formatAdvice = (history: string, variable: string, settings: string): string =>
-  `A run keeps ${history}, because ${variable} is false. To remove that history, start a run with ${settings}`;
+  `A run keeps ${history}, because ${variable} is false. Unless you know that live data fills etcd, start a run with ${settings}`;
 
 /** Says what a run would do if a setting turns the defragmentation off; undefined if none does. */
 export function explainDisabledDefrag(
