@@ -20,8 +20,7 @@
         summary: >-
           The database file of {{ $member }} uses {{ "{{ $value | humanizePercentage }}" }} of its quota
         description: >-
-          At 100%, etcd rejects all writes. Start a run manually to compact and defragment.
-          {{- if not $freesSpace }} First set both compaction.enabled and defrag.enabled to true.{{ end }} If that frees too little
+          At 100%, etcd rejects all writes. {{ if not $freesSpace }}Set both compaction.enabled and defrag.enabled to true. {{ end }}Start a run manually to compact and defragment. If that frees too little
           space, delete objects that you do not need, or raise --quota-backend-bytes on every member (with kubeadm, also in
           the ConfigMap kubeadm-config).
     {{- end }}

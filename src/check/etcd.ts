@@ -16,7 +16,7 @@ import { filterAlarms } from '../run/plan/health.ts';
 import { describeComparison } from '../run/plan/health.ts';
 import { describePause } from '../run/plan/pause.ts';
 import { createPlan, listAllWarnings } from '../run/plan/plan.ts';
-import { predictRun } from '../run/plan/predict.ts';
+import { expectsChange, predictRun } from '../run/plan/predict.ts';
 import { adviseOnQuota, findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
 import { readCluster } from '../run/steps/inspect.ts';
 import { DAY_MS } from '../util/async.ts';
@@ -160,11 +160,13 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
   return [warned('quota', 'quota-nearly-full', `${usage}. ${advice}`)];
 }
 
-const adviseOnRun = (cluster: ClusterStatus, config: Config): string =>
-  [
-    explainDisabledDefrag(cluster, config)?.reason ?? 'Start a run to free space',
-    ...listSettingAdvice(cluster, config),
-  ].join('. ');
+function adviseOnRun(cluster: ClusterStatus, config: Config): string {
+  const advice = listSettingAdvice(cluster, config);
+  const mayHelp = advice.length === 0 || expectsChange(cluster, createPlan(cluster, config), config);
+  const start =
+    explainDisabledDefrag(cluster, config)?.reason ?? (mayHelp ? 'Start a run to free space' : []);
+  return [start, advice].flat().join('. ');
+}
 
 function checkDisk(cluster: ClusterStatus): Finding[] {
   const { disk } = cluster;

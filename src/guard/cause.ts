@@ -33,11 +33,11 @@ export const STOP_WRITER =
   'Stop the client that writes these keys, and delete no objects. kube-apiserver then compacts the history within ten ' +
   'minutes. Without Kubernetes, start a run with COMPACTION_RETENTION=0.';
 
-const BEFORE_ACTING = 'Before you delete objects or stop a client';
-export const MEASURE = `${BEFORE_ACTING}, start a run, and see what uses the space with etcd-upkeep usage.`;
+const adviseOnMeasuring = (config: Config): string =>
+  `Before you delete objects or stop a client, start a run, and see what uses the space with ${formatUsageCommand(config)}.`;
 
 export function findCause(space: Space, top: TopResource | undefined, config: Config): Cause {
-  const { backup, objectPrefix } = config;
+  const { objectPrefix } = config;
   const { free, live, overwritten, deleted, unexplained, busiest } = space;
   const file = free + live + overwritten + deleted + unexplained;
   const rewrittenKeys = busiest
@@ -88,9 +88,7 @@ export function findCause(space: Space, top: TopResource | undefined, config: Co
     filledBy: sentences.filter(Boolean).join('. '),
     historyBytes,
     rewrittenKeys,
-    nextStep: backup.enabled
-      ? MEASURE
-      : `${BEFORE_ACTING}, see what uses the space with ${formatUsageCommand(config)}.`,
+    nextStep: adviseOnMeasuring(config),
   };
 }
 

@@ -91,8 +91,8 @@ export interface Space {
   busiest: RewrittenKey[];
   /** What a compaction and a defragmentation would free. */
   reclaimable: number;
-  /** The same, without space that nothing explains. */
-  surelyReclaimable: number;
+  /** The same, but with unexplained space only as far as the latest writes would account for it. */
+  sampledReclaimable: number;
 }
 
 /** Pages are half full at worst, so what was sampled may take this many times an estimate with the usual overhead. */
@@ -132,6 +132,7 @@ export function estimateSpace(evidence: Evidence): Space {
     isKubernetes || target === compactRevision ? (target - compactRevision) * MAX_VALUE_BYTES : Infinity,
   );
 
+  const rewritten = sample.bytesPerRevision * (target - compactRevision);
   const free = Math.max(0, status.dbSize - status.dbSizeInUse);
   return {
     free,
@@ -149,7 +150,9 @@ export function estimateSpace(evidence: Evidence): Space {
       .filter(({ writes }) => writes > 0)
       .toSorted((a, b) => b.bytes - a.bytes),
     reclaimable: Math.round(free + removable + Math.max(0, perhapsRemovable)),
-    surelyReclaimable: Math.round(free + removable),
+    sampledReclaimable: Math.round(
+      free + removable + Math.max(0, Math.min(perhapsRemovable, rewritten - removable)),
+    ),
   };
 }
 

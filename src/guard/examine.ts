@@ -78,7 +78,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   // A run on a guess is worth it once, because its backup measures the history. Without backups, every check would guess again.
   const mayGuess = config.backup.enabled;
   const decision = decide({
-    bytes: mayGuess ? space.reclaimable : space.surelyReclaimable,
+    bytes: mayGuess ? space.reclaimable : space.sampledReclaimable,
     includesHistory: !mayGuess || keepsAll || isKubernetes || past?.usage !== undefined,
     basis: keepsAll
       ? `${FREE_PAGES}: a run would keep all of the history`

@@ -12,6 +12,7 @@ import { withTimeout } from '../util/async.ts';
 import { TIMELINE_KEY } from '../util/etcd-keys.ts';
 import { object, oneOf, parseDocument, TIME } from '../util/schema.ts';
 import type { Run } from './context.ts';
+import { filterAlarms } from './plan/health.ts';
 import { computeAgeMs, orderMarks, searchMarks } from './plan/time-window.ts';
 
 // etcd does not record when a revision was written. If COMPACTION_RETENTION is a duration, each run and each `backup` writes
@@ -43,6 +44,8 @@ export async function addTimeline(
         limit.throwIfAborted();
         return readMark(connection, at, empty);
       });
+      if (marks.length === 0 && filterAlarms(cluster, 'NOSPACE').length > 0)
+        return { ...empty, problem: 'the history has no mark, and none can be written at NOSPACE' };
       const isOvertaken = newest !== undefined && newest.revision < compactRevision;
       return { ...empty, marks: orderMarks(marks), isOvertaken };
     });

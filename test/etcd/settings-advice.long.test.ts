@@ -104,7 +104,7 @@ describe('history has caused NOSPACE', () => {
       const { error, exitCode } = await it.run();
       assert.equal(exitCode, 5);
       assert.doesNotMatch(error ?? '', /Delete what/);
-      assert.partialDeepStrictEqual(expected, findSettings(error));
+      assert.deepEqual(findSettings(error), expected);
       assert.equal((await it.run(expected)).exitCode, 0);
       assert.ok(await isWritable(it.cluster));
     });
@@ -139,6 +139,17 @@ describe('without backups', () => {
       assert.ok((await waitForStableSize(it.cluster)) < size / 2);
     });
 
+  test('the guard frees the history of many more keys than it samples', async () => {
+    await using it = await setUp(
+      { ...env, COMPACTION_RETENTION: '100', DEFRAG_MIN_RECLAIM: '16Mi' },
+      { size: 3 },
+    );
+    await fill(it.cluster, { prefix: '/app/', keys: 10_000, valueBytes: 500, overwrites: 7 });
+    const size = await it.setUsage(0.84);
+    assert.ok((await it.guard()).hasRun);
+    assert.ok((await waitForStableSize(it.cluster)) < size / 2);
+  });
+
   const LIVE_DATA: Record<string, (cluster: Cluster) => Promise<void>> = {
     'many small objects': (cluster) => fill(cluster, { keys: 20_000, valueBytes: 1000 }),
     'a few large objects': (cluster) => fill(cluster, { keys: 16, valueBytes: 1_500_000 }),
@@ -151,6 +162,8 @@ describe('without backups', () => {
     test(`the guard starts no run for ${name}, at any check, and its advice measures them`, async () => {
       await using it = await setUp(env, { size: 3 });
       await write(it.cluster);
+      // The first writes after large values leave free pages, which are worth a run.
+      await fillRevisions(it.cluster, 100, { keys: 5 });
       for (const member of it.cluster.members) await member.etcdctl('defrag');
       await it.setUsage(0.84);
       let advice = '';
@@ -170,8 +183,8 @@ describe('without backups', () => {
     await using it = await setUp(NO_BACKUPS, { quotaBytes: 16 * MIB });
     await fillUntilFull(it.cluster, { keys: 2000, valueBytes: 65_536 });
     const settings = findSettings((await it.run()).error);
-    const { error } = await it.run(settings);
-    assert.match(error ?? '', /Delete what/);
+    for (const more of [settings, {}]) assert.match((await it.run(more)).error ?? '', /Delete what/);
+    assert.deepEqual(findSettings((await it.check()).message), {});
     await deleteAll(it.cluster);
     assert.equal((await it.run(settings)).exitCode, 0);
   });

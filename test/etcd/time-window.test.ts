@@ -235,6 +235,14 @@ describe('COMPACTION_RETENTION as a duration', () => {
     assert.deepEqual([report.steps.backup.status, countCalls(proxied, 'KV/Put')], ['done', 0]);
   });
 
+  test('at NOSPACE without a mark, a run promises no later compaction', async () => {
+    await using proxied = await startFullCluster();
+    const { compaction } = getReport(
+      await runJob(proxied.env({ ...NO_BACKUPS, ...SECOND, DRY_RUN: 'true' })),
+    );
+    assert.deepEqual([compaction?.windowFrom, compaction?.nextAt], ['COMPACTION_RETENTION', undefined]);
+  });
+
   test('at NOSPACE a duration is shortened like a number of revisions, and the mark follows the disarm', async () => {
     await using proxied = await startFullCluster();
     const report = assertRunEnded(

@@ -13,6 +13,7 @@ export function adviseOnKeptHistory(
   cluster: ClusterStatus,
   { backup, compaction }: Policy,
 ): string | undefined {
+  if (cluster.revision === cluster.compactRevision) return undefined;
   const { enabled, retention, shortenWhenFull } = compaction;
   const off = [
     ...(backup.enabled ? [] : ['BACKUP_ENABLED']),
@@ -32,7 +33,7 @@ export function adviseOnKeptHistory(
 }
 
 const formatAdvice = (history: string, variable: string, settings: string): string =>
-  `A run keeps ${history}, because ${variable} is false. Unless you know that live data fills etcd, start a run with ${settings}`;
+  `A run keeps ${history}, because ${variable} is false. If a run frees too little, and history may be the cause, start one with ${settings}`;
 
 /** Says what a run would do if a setting turns the defragmentation off; undefined if none does. */
 export function explainDisabledDefrag(

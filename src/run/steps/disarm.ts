@@ -10,7 +10,7 @@ import { pause } from '../../util/async.ts';
 import { formatMebibytes } from '../../util/format.ts';
 import type { Run } from '../context.ts';
 import type { BackupGuarantee, Gate } from '../gate.ts';
-import { adviseOnKeptHistory } from '../plan/advice.ts';
+import { adviseOnKeptHistory, explainDisabledDefrag } from '../plan/advice.ts';
 import { hasRoom } from '../plan/compact.ts';
 import { type Decision, skip } from '../plan/decision.ts';
 import { filterAlarms } from '../plan/health.ts';
@@ -74,6 +74,8 @@ function refuseWhileFull(now: ClusterStatus, { cluster, config }: Run, guarantee
     if (before !== undefined && status.dbSize > 2 * before.dbSize) advice = WRITTEN_MEANWHILE;
     if (!isTooFullToDisarm(status.dbSizeInUse, quota))
       advice = `A defragmentation frees ${formatMebibytes(free)}: see why the defragment step did not`;
+    const disabled = explainDisabledDefrag(now, config);
+    if (disabled) advice += `. ${disabled.remedy}`;
     advice += `. The file has to shrink by ${formatMebibytes(excess)}, to below 90 % of the quota`;
     const conflict = describeQuotaConflict([member], now, config);
     // Only the setting is in the way, so nothing has to be deleted or raised.

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { MEASURE } from '../../../src/guard/cause.ts';
 import { runJson } from '../../support/process/run-command.ts';
 import { getReport } from '../../support/run/report.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
@@ -140,6 +139,6 @@ test('the warning, its metrics and its notification are sent if the search for t
     args: ['guard'],
   });
   assert.deepEqual([code, isSampling], [0, true], stdout);
-  assertMentions(webhook.take()[0]?.text, 'quota-nearly-full', MEASURE);
+  assertMentions(webhook.take()[0]?.text, 'quota-nearly-full', 'etcd-upkeep usage');
   assert.match(await readFile(METRICS_TEXTFILE, 'utf8'), /^etcd_upkeep_guard_quota_usage_ratio{.*} 0\.8/m);
 });
