@@ -160,7 +160,9 @@ async function actNearQuota(
     return { kind: 'assessed', exitCode: EXIT.ok };
   }
   const cause = filledBy === undefined ? '' : `. Filled by: ${filledBy}`;
-  const verdict = config.defrag.enabled ? 'a run would not help' : 'the guard starts no run';
+  // A run may help if a step is off: it can still compact, and without backups the estimate is a minimum.
+  const verdict =
+    config.defrag.enabled && config.backup.enabled ? 'a run would not help' : 'the guard starts no run';
   const problem = withCode('quota-nearly-full', `etcd is nearly full, and ${verdict}: ${reason}${cause}`);
   // A write loop is another problem, and is not held back as a repeat.
   const key = isWriteLoop ? 'nearly-full history' : 'nearly-full';

@@ -91,7 +91,7 @@ export interface Space {
   busiest: RewrittenKey[];
   /** What a compaction and a defragmentation would free. */
   reclaimable: number;
-  /** The same, but with unexplained space only as far as the latest writes would account for it. */
+  /** The same, without space that nothing explains. */
   sampledReclaimable: number;
 }
 
@@ -132,7 +132,6 @@ export function estimateSpace(evidence: Evidence): Space {
     isKubernetes || target === compactRevision ? (target - compactRevision) * MAX_VALUE_BYTES : Infinity,
   );
 
-  const rewritten = sample.bytesPerRevision * (target - compactRevision);
   const free = Math.max(0, status.dbSize - status.dbSizeInUse);
   return {
     free,
@@ -150,9 +149,7 @@ export function estimateSpace(evidence: Evidence): Space {
       .filter(({ writes }) => writes > 0)
       .toSorted((a, b) => b.bytes - a.bytes),
     reclaimable: Math.round(free + removable + Math.max(0, perhapsRemovable)),
-    sampledReclaimable: Math.round(
-      free + removable + Math.max(0, Math.min(perhapsRemovable, rewritten - removable)),
-    ),
+    sampledReclaimable: Math.round(free + removable),
   };
 }
 

@@ -139,17 +139,6 @@ describe('without backups', () => {
       assert.ok((await waitForStableSize(it.cluster)) < size / 2);
     });
 
-  test('the guard frees the history of many more keys than it samples', async () => {
-    await using it = await setUp(
-      { ...env, COMPACTION_RETENTION: '100', DEFRAG_MIN_RECLAIM: '16Mi' },
-      { size: 3 },
-    );
-    await fill(it.cluster, { prefix: '/app/', keys: 10_000, valueBytes: 500, overwrites: 7 });
-    const size = await it.setUsage(0.84);
-    assert.ok((await it.guard()).hasRun);
-    assert.ok((await waitForStableSize(it.cluster)) < size / 2);
-  });
-
   const LIVE_DATA: Record<string, (cluster: Cluster) => Promise<void>> = {
     'many small objects': (cluster) => fill(cluster, { keys: 20_000, valueBytes: 1000 }),
     'a few large objects': (cluster) => fill(cluster, { keys: 16, valueBytes: 1_500_000 }),
@@ -168,7 +157,8 @@ describe('without backups', () => {
       await it.setUsage(0.84);
       let advice = '';
       for (let check = 0; check < 3; check += 1) {
-        await fillRevisions(it.cluster, 700, { keys: 5 });
+        await fillRevisions(it.cluster, 2000, { keys: 5 });
+        await fill(it.cluster, { prefix: '/busy/', keys: 1, valueBytes: 100_000 });
         const { hasRun, text, stdout } = await it.guard();
         assert.equal(hasRun, false, stdout);
         advice ||= text;
