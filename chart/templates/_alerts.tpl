@@ -76,10 +76,12 @@
       # So a run's defragmentation does not look like data loss. max_over_time keeps the result for a day.
       # Events are excluded because their number fluctuates.
       expr: |-
-        {{- $earlier := printf "last_over_time(etcd_upkeep_last_run_timestamp_seconds%s[1h] offset 5m)" $selector }}
+        {{- /* Only successful runs count, because a failed one keeps its node's old sizes. */}}
+        {{- $succeeded := "etcd_upkeep_last_success_timestamp_seconds" }}
+        {{- $earlier := printf "last_over_time(%s%s[1h] offset 5m)" $succeeded $selector }}
         max_over_time((
           (
-            {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_backup_raw_bytes%s" $selector) "selector" $selector) | nindent 12 }}
+            {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_backup_raw_bytes%s" $selector) "selector" $selector "timestamp" $succeeded) | nindent 12 }}
           ) < on (cluster) group_left () {{ $shrunkTo }} * min by (cluster) (
             last_over_time(etcd_upkeep_member_db_size_bytes{{ $selector }}[1h] offset 5m)
             and ignoring (member, when)

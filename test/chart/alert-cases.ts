@@ -46,7 +46,7 @@ const exited = (value: number): Series => ({ [code()]: always(value), [ended()]:
 const reported = (metric: string, value: number): Series => ({ ...exited(0), [run(metric)]: always(value) });
 /** The database sizes of a first run, and the raw sizes of its backup and of the next. */
 const runs = (before: number, after: number, next: number): Series => ({
-  [ended()]: steps([0, DAY], [86_400, DAY]),
+  [success()]: steps([0, DAY], [86_400, DAY]),
   [run('backup_raw_bytes')]: steps([before, DAY], [next, DAY]),
   [run('member_db_size_bytes', ',member="m",when="before"')]: steps([before, DAY], [next, DAY]),
   [run('member_db_size_bytes', ',member="m",when="after"')]: steps([after, DAY], [next, DAY]),
@@ -55,7 +55,7 @@ const runs = (before: number, after: number, next: number): Series => ({
 const sixHourly = (...sizes: [before: number, after: number][]): Series => {
   const series = (index: 0 | 1) => steps(...sizes.map((pair): [number, number] => [pair[index], 6 * HOUR]));
   return {
-    [ended()]: steps(...sizes.map((_, index): [number, number] => [index * 21_600, 6 * HOUR])),
+    [success()]: steps(...sizes.map((_, index): [number, number] => [index * 21_600, 6 * HOUR])),
     [run('backup_raw_bytes')]: series(0),
     [run('member_db_size_bytes', ',member="m",when="before"')]: series(0),
     [run('member_db_size_bytes', ',member="m",when="after"')]: series(1),
@@ -71,7 +71,7 @@ function runsOnNodes(...days: [node: string, before: number, after?: number][]):
     const hold = (getValue: (day: number) => number | undefined): string =>
       steps(...newest.map((day): [number | string, number] => [day < 0 ? '_' : (getValue(day) ?? 0), DAY]));
     const labels = `,instance="${node}"`;
-    series[ended(labels)] = hold((day) => day * 86_400);
+    series[success(labels)] = hold((day) => day * 86_400);
     series[run('backup_raw_bytes', labels)] = hold((day) => days[day]?.[1]);
     series[run('member_db_size_bytes', `${labels},member="m",when="before"`)] = hold((day) => days[day]?.[1]);
     series[run('member_db_size_bytes', `${labels},member="m",when="after"`)] = hold(
@@ -278,6 +278,13 @@ export const CASES: Record<string, Record<string, Case>> = {
       runsOnNodes(['n2', 20], ['n1', 1000], ['n1', 300]),
       '54h',
       warning({ ...A, instance: 'n1' }),
+    ),
+    'not when a run fails on that node': quiet(
+      {
+        ...runsOnNodes(['n2', 20], ['n1', 1000], ['n1', 1000]),
+        [ended(',instance="n2"')]: steps([0, 2 * DAY], [180_000, DAY]),
+      },
+      '54h',
     ),
     'not for that old backup': quiet(runsOnNodes(['n2', 20], ['n1', 1000], ['n1', 1000]), '54h'),
     'not when a run failed, which keeps the figures': quiet(runs(1000, 1000, 1000), '30h'),
