@@ -224,7 +224,7 @@ async function describeCheck(target: Target, journal: Journal): Promise<string> 
   const { isHealthy, isRefused, detail } = await target.whileIdle(watchApiServer(server, target.signal));
   const isReady = isHealthy && !isRefused;
   const blocker = isReady ? undefined : await target.whileIdle(watchStragglers(target, journal));
-  const result = isRefused ? 'refuses anonymous requests, so it is not checked' : 'is not ready';
+  const result = isRefused ? 'has refused the probe, so it is not checked' : 'is not ready';
   const state = isReady
     ? 'etcd and the API server run on the restored data. '
     : `etcd runs on the restored data. The API server ${result}: ${detail}${blocker ? `. ${blocker}` : ''}\n`;
