@@ -318,9 +318,10 @@ defrag:
   minFragmentation: 0.45
   # -- Minimum file size for that rule
   minDbSize: 100Mi
-  # -- Quota usage from which a run defragments, and cuts `compaction.retention` to 1,000 revisions. A number from 0 to 1. To
-  # defragment, at least `minReclaim` must also be unused. The cut requires backups and `compaction.shortenWhenFull`, but not
-  # `defrag.enabled`. A run keeps more if kube-apiserver does.
+  # -- Quota usage from which a run defragments, and can cut `compaction.retention` to 1,000 revisions. A number from 0 to 1, where
+  # 0 means always. If the file has reached this usage and `minReclaim` is unused, a run defragments regardless of `maxPause`.
+  # The run also cuts the history if live data and history together fill over half of the quota, or reach this usage. The cut
+  # requires backups and `compaction.shortenWhenFull`, but not `defrag.enabled`. A run keeps more if kube-apiserver does.
   quotaUsage: 0.8
   # -- Minimum reclaimable space for that rule
   minReclaim: 32Mi
@@ -346,9 +347,10 @@ guard:
   # check, depending on its version and your values. Compaction removes nearly all of it. Each check mounts the PVC, if there is
   # one. If that is slow or costs money, check less often.
   schedule: ""
-  # -- Quota usage that starts a run. A number from 0 to 1. Defaults to `defrag.quotaUsage`.
+  # -- Quota usage that starts a run. A number from 0 to 1, where 0 means always. Defaults to `defrag.quotaUsage`. With 0.5, the
+  # guard returns free pages from 50 %, but `compaction.retention` and `defrag.maxPause` hold until `defrag.quotaUsage` or NOSPACE.
   quotaUsage: ""
-  # -- Minimum time between its runs below 90 % of the quota
+  # -- Minimum time between the guard's runs. It applies only while the file is below 90 % of the quota.
   minPause: 30m
   # -- Resources that the guard may delete. If etcd is full, the guard deletes their oldest objects. Example: `[events]`.
   expendable: []

@@ -13,7 +13,12 @@ import { SCHEMES } from './stores/store.ts';
 import { checkUnknownVariables } from './near-misses.ts';
 
 /** The configuration of a run. Names that end in `Ms` are milliseconds, those that end in `Bytes` are bytes. */
-export type Config = ReturnType<typeof readAll>;
+export type Config = ReturnType<typeof readAll> & {
+  defrag: {
+    /** GUARD_QUOTA_USAGE, if the guard has started the run and that threshold is the lower one. */
+    rescueUsage?: number;
+  };
+};
 
 /** What a run needs to report how it ended, even if the rest of its configuration is wrong. */
 type ReportingConfig = ReturnType<typeof readReporting>;

@@ -25,6 +25,8 @@ export interface CheckResult {
     | 'run' // A run was started below the quota.
     | 'run-at-nospace';
   exitCode: number;
+  /** The quota usage of the fullest member at the probe, if the check got that far. */
+  usage?: number | undefined;
   notice?: Notice;
 }
 
@@ -44,7 +46,7 @@ interface CheckOptions {
   /** Logs a warning about the settings or the cluster. */
   logWarning: (warning: Diagnostic) => void;
   /** Whether to open the store if a database is above GUARD_QUOTA_USAGE. */
-  mayAssess: boolean;
+  mayAssess: (usage: number) => boolean;
   /** Whether to start a run at NOSPACE; false for a while after a backup has failed. */
   mayRunAtNoSpace: boolean;
 }
@@ -76,7 +78,9 @@ export async function checkAndAct(
   if (warning !== undefined) options.logWarning(warning);
   const warnings = [...config.warnings, ...(warning === undefined ? [] : [warning])];
   const configuration = { ...given, config: toRescueConfig({ ...config, warnings }) };
-  return { ...(await act(decideOnProbe(probe, config), configuration, options)), clusterId: probe.clusterId };
+  const decision = decideOnProbe(probe, config);
+  const usage = decision.kind === 'full' ? undefined : decision.fullest?.usage;
+  return { ...(await act(decision, configuration, options)), usage, clusterId: probe.clusterId };
 }
 
 /** A misspelled name in GUARD_EXPENDABLE would otherwise show only when the cluster is full. @returns a warning */
@@ -130,7 +134,9 @@ async function act(
     case 'full':
       return actAtNoSpace(decision.reason, configuration, options);
     case 'assess':
-      return options.mayAssess ? actNearQuota(decision.fullest, configuration, options) : QUIET;
+      return options.mayAssess(decision.fullest.usage)
+        ? actNearQuota(decision.fullest, configuration, options)
+        : QUIET;
     default:
       return decision satisfies never;
   }
@@ -235,10 +241,14 @@ async function toOutcome(kind: CheckResult['kind'], report: Report, config: Conf
   const why = isAtNoSpace ? 'etcd was full (NOSPACE)' : 'etcd was nearly full';
   const message = `${why}, so the guard started a rescue. ${summary}`;
   const findCause = `See whether live data or history has filled it with ${formatUsageCommand(config)}.`;
+  // The summary has only the first sentence of that warning.
+  const warning = isAtNoSpace ? undefined : report.warnings[report.warningCodes.indexOf('quota-nearly-full')];
+  const { splitAdvice } = await import('../run/summary.ts');
+  const [, advice = findCause] = splitAdvice(warning ?? '');
   return {
     kind,
     exitCode,
-    notice: { key, summary: message, nextStep: nextStep ?? findCause, codes, report: short },
+    notice: { key, summary: message, nextStep: nextStep ?? advice, codes, report: short },
   };
 }
 

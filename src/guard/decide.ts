@@ -2,7 +2,7 @@ import type { Config } from '../config/config.ts';
 import { type Diagnostic, listMessages } from '../errors.ts';
 import { type ClusterStatus, getVoters } from '../etcd/types.ts';
 import type { Policy } from '../run/plan/decision.ts';
-import { decideDefragmentation } from '../run/plan/defragment.ts';
+import { decideDefragmentation, decideMembers } from '../run/plan/defragment.ts';
 import { filterAlarms, formatMemberById } from '../run/plan/health.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
@@ -57,7 +57,7 @@ export interface Estimate {
 }
 
 /** Above this part of the quota a run does not wait for GUARD_MIN_PAUSE. */
-const URGENT_USAGE = 0.9;
+export const URGENT_USAGE = 0.9;
 
 export type RescueDecision = { kind: 'run' | 'pause' | 'warn'; reason: string };
 
@@ -94,6 +94,8 @@ export function decideRescue(
   if (isUnchanged)
     return { kind: 'warn', reason: 'no client has written since the last run that the guard started' };
   const { bytes, includesHistory, basis } = estimate;
+  const tooLong = explainLongPause(cluster, policy, fullest, bytes);
+  if (tooLong !== undefined) return { kind: 'warn', reason: tooLong };
   const minBytes = policy.defrag.minReclaimBytes;
   const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis})`;
   if (bytes >= minBytes) return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
@@ -107,17 +109,38 @@ export function decideRescue(
   };
 }
 
+/** Why DEFRAG_MAX_PAUSE would prevent every defragmentation, even after the compaction; undefined if it would not. */
+function explainLongPause(
+  cluster: ClusterStatus,
+  policy: Policy,
+  { status: { dbSize, dbSizeInUse } }: FullestMember,
+  reclaimableBytes: number,
+): string | undefined {
+  const history = Math.max(0, reclaimableBytes - (dbSize - dbSizeInUse));
+  const members = cluster.members.map((member) =>
+    member.status
+      ? {
+          ...member,
+          status: { ...member.status, dbSizeInUse: Math.max(0, member.status.dbSizeInUse - history) },
+        }
+      : member,
+  );
+  const decisions = decideMembers({ ...cluster, members }, policy).map(({ decision }) => decision);
+  if (decisions.some((decision) => decision.do)) return undefined;
+  return decisions.find(({ code }) => code === 'defrag-pause-too-long')?.reason;
+}
+
 const toPauseDecision = (sinceRescueMs: number): RescueDecision => ({
   kind: 'pause',
   reason: `the last run that the guard started was ${formatDuration(sinceRescueMs / 1000)} ago (GUARD_MIN_PAUSE)`,
 });
 
-/** The configuration of a run that `guard` starts: it defragments from GUARD_QUOTA_USAGE on. */
+/** The configuration of a run that `guard` starts: it defragments from GUARD_QUOTA_USAGE on, within the same limits. */
 export const toRescueConfig = (config: Config): Config => ({
   ...config,
   defrag: {
     ...config.defrag,
-    quotaUsage: Math.min(config.defrag.quotaUsage, config.guard.quotaUsage),
+    ...(config.guard.quotaUsage < config.defrag.quotaUsage && { rescueUsage: config.guard.quotaUsage }),
   },
   // A run that is already in progress does what this one would.
   lock: { ...config.lock, waitMs: 0 },

@@ -1,10 +1,11 @@
 import { type CommandContext, createEnvironmentRedactor } from '../cli/output.ts';
 import { type Configuration, readConfiguration } from '../config/config.ts';
-import { type Diagnostic, EXIT, formatError, isBug, toExitCode } from '../errors.ts';
+import { type Diagnostic, formatError, isBug, toExitCode } from '../errors.ts';
 import { createLog, type Logger, logWarning } from '../log.ts';
 import { HOUR_MS, pause } from '../util/async.ts';
 import { collectGarbage } from '../util/node-workarounds/garbage.ts';
-import { checkAndAct, type CheckResult, type LogFinding, type Notice, toErrorNotice } from './check.ts';
+import { Backoff, isRun } from './backoff.ts';
+import { checkAndAct, type LogFinding, type Notice, toErrorNotice } from './check.ts';
 import { sendCheck } from './metrics.ts';
 import type { GuardNotifier } from './notifier.ts';
 
@@ -12,10 +13,6 @@ import type { GuardNotifier } from './notifier.ts';
 const REPEAT_LOG_MS = HOUR_MS;
 /** How often the metrics of a check are sent if they have not changed. */
 const REPEAT_METRICS_MS = 5 * 60_000;
-/** How often in GUARD_MIN_PAUSE to open the store while a database is above GUARD_QUOTA_USAGE and no run starts. */
-const ASSESSMENTS_PER_PAUSE = 6;
-/** The pause after a run that did not help. After each further one it is twice as long, up to GUARD_MIN_PAUSE. */
-const FIRST_PAUSE_MS = 60_000;
 
 /**
  * Checks once or, with `everyMs`, until a signal ends the process. Each check reads the variables and their files again:
@@ -58,7 +55,6 @@ function createCheck(log: Logger, isLoop: boolean) {
     if (isNew(warning.message)) logWarning(log, warning);
   };
   const backoff = new Backoff();
-  let assessedAt = Number.NEGATIVE_INFINITY;
   let clusterId: string | undefined;
   let notifier: GuardNotifier | undefined;
 
@@ -75,12 +71,11 @@ function createCheck(log: Logger, isLoop: boolean) {
         log,
         logFinding,
         logWarning: logNewWarning,
-        mayAssess: !backoff.isActive && performance.now() - assessedAt >= minPauseMs / ASSESSMENTS_PER_PAUSE,
+        mayAssess: (usage) => backoff.mayAssess(usage, minPauseMs),
         mayRunAtNoSpace: !backoff.blocksNoSpace,
       });
       ({ clusterId, notice } = result);
       isOk = result.kind !== 'unknown-quota';
-      if (result.kind === 'assessed') assessedAt = performance.now();
       if (isRun(result)) isNewFinding = detectChanges(REPEAT_LOG_MS); // log the first finding after a run, even if it is a repeat
       backoff.record(result, minPauseMs);
       return result.exitCode;
@@ -100,39 +95,6 @@ function createCheck(log: Logger, isLoop: boolean) {
       }
     }
   };
-}
-
-const isRun = ({ kind }: CheckResult): boolean => kind === 'run' || kind === 'run-at-nospace';
-
-/**
- * Delays the next run after one that failed or had to be repeated at once. Checks continue meanwhile. At NOSPACE it applies only
- * after a run without a backup: etcd has the record of all others.
- */
-export class Backoff {
-  private uselessRuns = 0;
-  private until = 0;
-  private hasJustRun = false;
-  private hadBackup = true;
-
-  get isActive(): boolean {
-    return performance.now() < this.until;
-  }
-
-  get blocksNoSpace(): boolean {
-    return this.isActive && !this.hadBackup;
-  }
-
-  record(outcome: CheckResult, maxPauseMs: number): void {
-    if (this.isActive && !isRun(outcome)) return;
-    // The member has exited since the probe, as a full k3s does twice a minute. The run has cost nothing.
-    if (outcome.kind === 'run-at-nospace' && outcome.exitCode === EXIT.unreachable) return;
-    const isUseless = isRun(outcome) && (outcome.exitCode !== EXIT.ok || this.hasJustRun);
-    this.uselessRuns = isUseless ? this.uselessRuns + 1 : 0;
-    this.hasJustRun = isRun(outcome);
-    this.hadBackup = outcome.exitCode === EXIT.ok || outcome.exitCode === EXIT.partial;
-    const pauseMs = isUseless ? Math.min(maxPauseMs, FIRST_PAUSE_MS * 2 ** (this.uselessRuns - 1)) : 0;
-    this.until = performance.now() + pauseMs;
-  }
 }
 
 /** Returns a function that says whether a value differs from the last one, or was last reported `repeatMs` ago. */

@@ -27,7 +27,7 @@ import { type Run, type RunContext, toRepository } from './context.ts';
 import { withLimit } from './knowledge.ts';
 import { assessLosses } from './loss.ts';
 import { decidePrune } from './plan/backup.ts';
-import { isQuotaAtRisk, KEEPS_HISTORY } from './plan/compact.ts';
+import { canCompactionWait, KEEPS_HISTORY } from './plan/compact.ts';
 import { type Decision, proceed, skip } from './plan/decision.ts';
 import { filterAlarms } from './plan/health.ts';
 import { createPlan, listAllWarnings, listMemberDecisions } from './plan/plan.ts';
@@ -53,7 +53,7 @@ export async function previewRun(config: Config, context: RunContext, inspected:
     config.backup.enabled ? previewPrune(config, context, cluster, lost) : undefined,
   ]);
   const waits =
-    steps.compact.do && losses?.compactionWaits && !context.isRescue && !isQuotaAtRisk(cluster, config);
+    steps.compact.do && losses?.compactionWaits && canCompactionWait(cluster, config, context.isRescue);
   const compact = waits ? skip('data-loss-suspected', KEEPS_HISTORY) : steps.compact;
   recorder.recordDryRun({ ...plan, steps: { ...steps, prune, compact } }, lock);
 }

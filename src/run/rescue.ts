@@ -1,6 +1,7 @@
 import type { Config } from '../config/config.ts';
 import { formatPercent } from '../util/format.ts';
 import type { RunContext } from './context.ts';
+import { listSettingAdvice } from './plan/advice.ts';
 import { findFullestMember, formatQuotaUsage, formatUsageCommand } from './plan/quota.ts';
 
 /** A rescue can succeed and still free too little. Call this after the final sizes were recorded. */
@@ -8,12 +9,17 @@ export function warnIfStillFull(config: Config, { isRescue, recorder }: RunConte
   const { clusterStatus, membersAfter: members, steps } = recorder.state;
   // At NOSPACE, the disarm step says how full the database is.
   if (!isRescue || !clusterStatus || !members || steps.disarm?.status !== 'skipped') return;
-  const fullest = findFullestMember({ ...clusterStatus, members }, config);
+  const cluster = { ...clusterStatus, members };
+  const fullest = findFullestMember(cluster, config);
   const { quotaUsage } = config.guard;
   if (fullest === undefined || fullest.usage < quotaUsage) return;
+  const advice = [
+    `See what uses the space with ${formatUsageCommand(config)}`,
+    ...listSettingAdvice(cluster, config),
+  ];
   recorder.warn(
     'quota-nearly-full',
     `etcd is still nearly full: ${formatQuotaUsage(fullest)}, and GUARD_QUOTA_USAGE is ${formatPercent(quotaUsage)}. ` +
-      `See what uses the space with ${formatUsageCommand(config)}`,
+      advice.join('. '),
   );
 }

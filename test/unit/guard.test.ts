@@ -4,9 +4,9 @@ import { describe, test, type TestContext } from 'node:test';
 import { findUsualCause } from '../../src/guard/top-resource.ts';
 import type { Environment } from '../../src/config/environment.ts';
 import type { ClusterStatus, Quota } from '../../src/etcd/types.ts';
-import { decideRescue, decideOnProbe } from '../../src/guard/decide.ts';
+import { decideRescue, decideOnProbe, toRescueConfig } from '../../src/guard/decide.ts';
 import { estimateSpace, type PastBackup } from '../../src/guard/estimate.ts';
-import { Backoff } from '../../src/guard/loop.ts';
+import { Backoff } from '../../src/guard/backoff.ts';
 import { findFullestMember } from '../../src/run/plan/quota.ts';
 import { findProblems } from '../../src/run/plan/health.ts';
 import { formatBackupName } from '../../src/backup/catalog.ts';
@@ -175,4 +175,66 @@ test('at NOSPACE, a failed backup delays the next run, but a member that has jus
     return backoff.blocksNoSpace;
   });
   assert.deepEqual(delays, [true, false]);
+});
+
+/** The minutes at which a loop that checks each minute assesses the cluster. */
+function listAssessments(
+  t: TestContext,
+  { pauseMs = 6 * HOUR, minutes = 16, failsRuns = false },
+  getUsage: (minute: number) => number,
+): number[] {
+  let now = 0;
+  t.mock.method(performance, 'now', () => now);
+  const backoff = new Backoff();
+  return [...Array(minutes).keys()].filter((minute) => {
+    now = minute * 60_000;
+    const usage = getUsage(minute);
+    const assesses = usage >= 0.8 && backoff.mayAssess(usage, pauseMs);
+    if (assesses && failsRuns) backoff.record({ kind: 'run', exitCode: 4, usage }, pauseMs);
+    else backoff.record({ kind: assesses ? 'assessed' : 'quiet', exitCode: 0, usage }, pauseMs);
+    return assesses;
+  });
+}
+
+test('a loop assesses at least every five minutes, and once more each time that the usage passes 90 %', (t) => {
+  for (const pauseMs of [loadPolicy().guard.minPauseMs, 6 * HOUR]) {
+    for (const usage of [0.82, 0.95])
+      assert.deepEqual(
+        listAssessments(t, { pauseMs }, () => usage),
+        [0, 5, 10, 15],
+      );
+    assert.deepEqual(
+      listAssessments(t, { pauseMs }, (minute) => (minute < 2 ? 0.82 : 0.9)),
+      [0, 2, 7, 12],
+    );
+    assert.deepEqual(
+      listAssessments(t, { pauseMs }, (minute) => (minute === 1 ? 0.3 : 0.9)),
+      [0, 2, 7, 12],
+    );
+  }
+});
+
+test('after failed runs, a long GUARD_MIN_PAUSE delays the next one only below 90 %', (t) => {
+  const failing = { minutes: 130, failsRuns: true };
+  assert.deepEqual(
+    listAssessments(t, failing, () => 0.82),
+    [0, 1, 3, 7, 15, 31, 63, 127],
+  );
+  assert.deepEqual(
+    listAssessments(t, failing, () => 0.95),
+    [0, 1, 3, 7, 15, 31, 61, 91, 121],
+  );
+});
+
+test('DEFRAG_MAX_PAUSE prevents a rescue only if the data after the compaction would exceed it', () => {
+  const policy = toRescueConfig(loadPolicy({ GUARD_QUOTA_USAGE: '0.5', DEFRAG_MAX_PAUSE: '3s' }));
+  const decide = (cluster: ClusterStatus, mib: number) =>
+    decideRescue(cluster, policy, [], {
+      fullest: getFullest(cluster),
+      estimate: { bytes: mib * MIB, includesHistory: true, basis: 'x' },
+    }).kind;
+  assert.deepEqual(
+    [decide(filled(0.57), 200), decide(filled(0.57), 300), decide(filled(0.8), 200)],
+    ['warn', 'run', 'run'],
+  );
 });

@@ -1,6 +1,6 @@
 import type { ClusterStatus } from '../../etcd/types.ts';
 import { pluralize } from '../../util/format.ts';
-import { getKubeApiserverWindow } from './compact.ts';
+import { explainLaterShortening, getKubeApiserverWindow } from './compact.ts';
 import type { Policy } from './decision.ts';
 import { filterAlarms } from './health.ts';
 import { createPlan } from './plan.ts';
@@ -54,6 +54,8 @@ export function explainDisabledDefrag(
 
 /** The sentences for all settings that keep a run from freeing space. Empty with default values. */
 export const listSettingAdvice = (cluster: ClusterStatus, policy: Policy): string[] =>
-  [adviseOnKeptHistory(cluster, policy), explainDisabledDefrag(cluster, policy)?.remedy].filter(
-    (advice) => advice !== undefined,
-  );
+  [
+    adviseOnKeptHistory(cluster, policy),
+    explainLaterShortening(cluster, policy),
+    explainDisabledDefrag(cluster, policy)?.remedy,
+  ].filter((advice) => advice !== undefined);

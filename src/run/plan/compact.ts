@@ -1,9 +1,9 @@
 import { OWN_VARIABLES } from '../../config/variables.ts';
 import { type Diagnostic, withCode } from '../../errors.ts';
 import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
-import { formatAge, pluralize } from '../../util/format.ts';
+import { formatAge, formatPercent, pluralize } from '../../util/format.ts';
 import { filterAlarms } from './health.ts';
-import { isTooFullToDisarm, getQuota } from './quota.ts';
+import { findFullestMember, isTooFullToDisarm, getQuota } from './quota.ts';
 import { type Decision, proceed, type Policy, refuse, refuseUnhealthy, skip } from './decision.ts';
 import {
   computeDueAt,
@@ -99,8 +99,12 @@ export const decideCompactionNow = (
 export const KEEPS_HISTORY =
   'data loss is suspected, and the history may still have the deleted keys. The next run compacts';
 
-/** Whether a compaction cannot wait for the next run. */
-export const isQuotaAtRisk = (cluster: ClusterStatus, policy: Policy): boolean =>
+/** Whether a compaction can wait for the next run after a suspected loss. */
+export const canCompactionWait = (cluster: ClusterStatus, policy: Policy, isRescue: boolean): boolean =>
+  !isQuotaAtRisk(cluster, policy) && !(isRescue && isNearlyFull(cluster, policy));
+
+/** Whether NOSPACE is active, or the bytes in use have reached DEFRAG_QUOTA_USAGE. */
+const isQuotaAtRisk = (cluster: ClusterStatus, policy: Policy): boolean =>
   filterAlarms(cluster, 'NOSPACE').length > 0 ||
   getVoters(cluster).some((member) => {
     const quota = getQuota(member, cluster, policy);
@@ -174,9 +178,12 @@ export const explainShrunkWindow = (planned: number, window: number): string =>
 /** How full the fullest voting member is, as far as that shortens the window. */
 type Fullness = 'full' | 'nearly-full' | 'has-room';
 
+/** Without a backup, the history would be lost. */
+const allowsShortening = ({ backup, compaction }: Policy): boolean =>
+  compaction.shortenWhenFull && backup.enabled;
+
 function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
-  // Without a backup, the history would be lost.
-  if (!policy.compaction.shortenWhenFull || !policy.backup.enabled) return 'has-room';
+  if (!allowsShortening(policy)) return 'has-room';
   const databases = getVoters(cluster).flatMap((member) =>
     member.status
       ? [{ id: member.id, dbSize: member.status.dbSize, quota: getQuota(member, cluster, policy) }]
@@ -188,10 +195,31 @@ function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
     quota.kind === 'assumed' ? alarmed.has(id) : isTooFullToDisarm(dbSize, quota),
   );
   if (alarmed.size > 0 && isFull) return 'full';
-  const isNearlyFull = databases.some(
-    ({ dbSize, quota }) => quota.kind === 'known' && dbSize >= policy.defrag.quotaUsage * quota.bytes,
+  return isNearlyFull(cluster, policy) ? 'nearly-full' : 'has-room';
+}
+
+/** Free pages are no reason to remove history. The guard's lower threshold is one only while etcd refuses writes. */
+function isNearlyFull(cluster: ClusterStatus, policy: Policy): boolean {
+  const { quotaUsage, rescueUsage = quotaUsage } = policy.defrag;
+  const minUsage = filterAlarms(cluster, 'NOSPACE').length > 0 ? rescueUsage : quotaUsage;
+  const fullest = findFullestMember(cluster, policy);
+  if (fullest === undefined || fullest.usage < minUsage) return false;
+  return isQuotaAtRisk(cluster, policy) || !hasRoom(cluster, policy);
+}
+
+/** Says at which usage a run will shorten the window; undefined if a file has reached that usage, or if no run would. */
+export function explainLaterShortening(cluster: ClusterStatus, policy: Policy): string | undefined {
+  const { enabled, retention } = policy.compaction;
+  const { quotaUsage } = policy.defrag;
+  const shortened = Math.max(NEARLY_FULL_WINDOW, getKubeApiserverWindow(cluster));
+  const isLonger = typeof retention !== 'number' || retention > shortened;
+  const { usage = Infinity } = findFullestMember(cluster, policy) ?? {};
+  const isBelow = usage < quotaUsage && filterAlarms(cluster, 'NOSPACE').length === 0;
+  if (!enabled || !allowsShortening(policy) || !isLonger || !isBelow) return undefined;
+  return (
+    `A run keeps all of COMPACTION_RETENTION until a file reaches ${formatPercent(quotaUsage)} of the quota ` +
+    `(DEFRAG_QUOTA_USAGE), and can then shorten the window to ${pluralize(shortened, 'revision')}`
   );
-  return isNearlyFull ? 'nearly-full' : 'has-room';
 }
 
 export const getKubeApiserverWindow = ({ compactRevKey: key }: ClusterStatus): number =>

@@ -153,8 +153,10 @@ function applyQuotaRule(dbSize: number, reclaimable: number, quota: Quota, defra
   // A warning of the plan names the members whose quota is unknown.
   if (quota.kind !== 'known') return { reached: false };
   const ratio = dbSize / quota.bytes;
-  if (ratio < defrag.quotaUsage) return { reached: false };
-  const used = `${formatPercent(ratio)} of the quota used (threshold ${formatPercent(defrag.quotaUsage)}, DEFRAG_QUOTA_USAGE)`;
+  const minUsage = defrag.rescueUsage ?? defrag.quotaUsage;
+  if (ratio < minUsage) return { reached: false };
+  const variable = defrag.rescueUsage === undefined ? 'DEFRAG_QUOTA_USAGE' : 'GUARD_QUOTA_USAGE';
+  const used = `${formatPercent(ratio)} of the quota used (threshold ${formatPercent(minUsage)}, ${variable})`;
   if (reclaimable >= defrag.minReclaimBytes) return { reached: true, text: used };
   const threshold = `threshold ${formatMebibytes(defrag.minReclaimBytes)}, DEFRAG_MIN_RECLAIM`;
   return { reached: false, text: `only ${formatMebibytes(reclaimable)} can be reclaimed (${threshold})` };

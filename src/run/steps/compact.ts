@@ -11,13 +11,13 @@ import { type ClusterStatus, formatMember, getVoters, isCurrent, type Member } f
 import type { Run } from '../context.ts';
 import type { BackupGuarantee, Gate } from '../gate.ts';
 import {
+  canCompactionWait,
   computeTarget,
   computeWindow,
   describeKept,
   explainNothingToCompact,
   explainShrunkWindow,
   hasRoom,
-  isQuotaAtRisk,
   KEEPS_HISTORY,
   listCompactionWarnings,
   mayShrinkWindow,
@@ -37,7 +37,7 @@ export async function compact(run: Run, gate: Gate, losses: LossDecision | undef
   const { cluster, config, plan, recorder } = run;
   // The database may have filled up, or an operator may have made room, since the plan was made.
   const current = await gate.waitUntilSafe();
-  if (losses?.compactionWaits && !run.isRescue && !isQuotaAtRisk(current, config))
+  if (losses?.compactionWaits && canCompactionWait(current, config, run.isRescue))
     return skip('data-loss-suspected', KEEPS_HISTORY);
   const planned = computeWindow(current, config);
   for (const warning of listCompactionWarnings(current, config))

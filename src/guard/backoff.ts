@@ -1,0 +1,63 @@
+import { EXIT } from '../errors.ts';
+import { MINUTE_MS } from '../util/async.ts';
+import type { CheckResult } from './check.ts';
+import { URGENT_USAGE } from './decide.ts';
+
+/** How often in GUARD_MIN_PAUSE to open the store while a database is above GUARD_QUOTA_USAGE and no run starts. */
+const ASSESSMENTS_PER_PAUSE = 6;
+/** The pause after a run that did not help. After each further one it is twice as long, up to GUARD_MIN_PAUSE. */
+const FIRST_PAUSE_MS = 60_000;
+/** The default of GUARD_MIN_PAUSE. A longer pause delays only runs below `URGENT_USAGE`. */
+const DEFAULT_PAUSE_MS = 30 * MINUTE_MS;
+
+export const isRun = ({ kind }: CheckResult): boolean => kind === 'run' || kind === 'run-at-nospace';
+
+/**
+ * Delays the next assessment after one that started no run, and the next run after one that failed or had to be repeated at once.
+ * Checks continue meanwhile. At NOSPACE it applies only after a run without a backup: etcd has the record of all others.
+ */
+export class Backoff {
+  private uselessRuns = 0;
+  private until = 0;
+  private hasJustRun = false;
+  private hadBackup = true;
+  private ranAt = -Infinity;
+  private assessedAt = -Infinity;
+  /** Whether there was an assessment since the usage passed `URGENT_USAGE`. */
+  private isUrgencyAssessed = false;
+
+  get isActive(): boolean {
+    return performance.now() < this.until;
+  }
+
+  get blocksNoSpace(): boolean {
+    return this.isActive && !this.hadBackup;
+  }
+
+  mayAssess(usage: number, minPauseMs: number): boolean {
+    const now = performance.now();
+    const isUrgent = usage >= URGENT_USAGE;
+    if (isUrgent && !this.isUrgencyAssessed) return true;
+    if (this.isActive && (!isUrgent || now - this.ranAt < DEFAULT_PAUSE_MS)) return false;
+    return now - this.assessedAt >= Math.min(minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
+  }
+
+  record(outcome: CheckResult, maxPauseMs: number): void {
+    const { kind, usage = Infinity } = outcome;
+    if (usage < URGENT_USAGE) this.isUrgencyAssessed = false;
+    else if (kind === 'assessed' || isRun(outcome)) this.isUrgencyAssessed = true;
+    if (kind === 'assessed') this.assessedAt = performance.now();
+    if (kind === 'run') this.assessedAt = -Infinity;
+    if (isRun(outcome)) this.ranAt = performance.now();
+
+    if (this.isActive && !isRun(outcome)) return;
+    // The member has exited since the probe, as a full k3s does twice a minute. The run has cost nothing.
+    if (kind === 'run-at-nospace' && outcome.exitCode === EXIT.unreachable) return;
+    const isUseless = isRun(outcome) && (outcome.exitCode !== EXIT.ok || this.hasJustRun);
+    this.uselessRuns = isUseless ? this.uselessRuns + 1 : 0;
+    this.hasJustRun = isRun(outcome);
+    this.hadBackup = outcome.exitCode === EXIT.ok || outcome.exitCode === EXIT.partial;
+    const pauseMs = isUseless ? Math.min(maxPauseMs, FIRST_PAUSE_MS * 2 ** (this.uselessRuns - 1)) : 0;
+    this.until = performance.now() + pauseMs;
+  }
+}
