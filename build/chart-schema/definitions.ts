@@ -175,24 +175,17 @@ const duration = define(
 export const wait = define(
   'wait',
   'A duration up to 24h: 90s, 10m, 1h30m. 0: do not wait',
-  nullable(['string', 'integer'], {
-    minimum: 0,
-    maximum: 0,
-    ...acceptOnly(
-      { anyOf: [{ const: '0' }, duration] },
-      'a duration with units, up to 24h, for example 90s or 10m; or 0',
-    ),
-  }),
+  acceptOnly(
+    { anyOf: [{ enum: [0, '0'] }, nullable('string', { allOf: [duration] })] },
+    'a duration with units, up to 24h, for example 90s or 10m; or 0',
+  ),
 );
 export const timeout = define(
   'timeout',
   'A duration above 0, up to 24h: 90s, 10m, 1h30m',
-  nullable(
-    'string',
-    acceptOnly(
-      { allOf: [duration, { pattern: '[1-9]' }] },
-      'a duration with units, above 0 and up to 24h, for example 90s, 10m or 1h30m',
-    ),
+  acceptOnly(
+    nullable('string', { allOf: [duration, { pattern: '[1-9]' }] }),
+    'a duration with units, above 0 and up to 24h, for example 90s, 10m or 1h30m',
   ),
 );
 

@@ -271,7 +271,10 @@ export const JOB_VALUES: Properties = {
   logFormat: emptyOr(is.keyword(['json', 'text'])),
   lockTtl: describe(
     '1s to 1h in whole seconds',
-    explainedString(padded(UP_TO_AN_HOUR), '1s to 1h in whole seconds, for example 60s or 5m'),
+    acceptOnly(
+      string(padded(UP_TO_AN_HOUR)),
+      'a duration with units, from 1s to 1h in whole seconds, for example 60s or 5m',
+    ),
   ),
   lockWait: is.wait,
   consistencyCheck: is.flag,

@@ -1,7 +1,7 @@
 /** The keywords of JSON Schema (draft 7) that the chart uses, and helpers for their usual combinations. */
 
 type Type = 'array' | 'boolean' | 'integer' | 'null' | 'number' | 'object' | 'string';
-type Scalar = string | boolean | null;
+type Scalar = string | number | boolean | null;
 export type Properties = Record<string, Schema>;
 
 export interface Schema {
