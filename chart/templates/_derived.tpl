@@ -23,6 +23,14 @@
 {{- $_ := set .Derived "hasFirstJob" (all $values.runOnInstall .Release.IsInstall (not $values.suspend)) }}
 {{- /* An affinity between pods does not choose nodes. */}}
 {{- $_ := set .Derived "hasNodeSelection" (any $values.nodeSelector $values.affinity.nodeAffinity) }}
+{{- /* Workers also match a selection that has only preferences, or only asks for an operating system or a CPU architecture. */}}
+{{- $labels := keys $values.nodeSelector }}
+{{- range dig "nodeAffinity" "requiredDuringSchedulingIgnoredDuringExecution" "nodeSelectorTerms" list $values.affinity }}
+{{- range concat (.matchExpressions | default list) (.matchFields | default list) }}{{ $labels = append $labels .key }}{{ end }}
+{{- end }}
+{{- $_ := set .Derived "allowsAnyNode" (without $labels "kubernetes.io/os" "kubernetes.io/arch" "beta.kubernetes.io/os" "beta.kubernetes.io/arch" | empty) }}
+{{- $tls := $values.etcd.tls }}
+{{- $_ := set .Derived "hasNodeCertificates" (all $tls.enabled (not $tls.existingSecret) (or $tls.hostPath.cert (not (or $tls.ca.existingSecret $tls.ca.existingConfigMap)))) }}
 {{- $names := dict }}
 {{- range list "backup" "guard" "drill" "browse" }}
 {{- $_ := set $names . (include "etcd-upkeep.objectName" (dict "root" $ "suffix" (printf "-%s" .) "maxLength" 52)) }}

@@ -80,12 +80,16 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- $controlPlane := "node-role.kubernetes.io/control-plane" }}
 {{- $affinity := deepCopy $values.affinity }}
 {{- $tolerations := $values.tolerations }}
-{{- $pinned := and .needsControlPlane (not .root.Derived.hasNodeSelection) }}
-{{- if $pinned }}
 {{- /* Exists: the label's value is "" on kubeadm, "true" on k3s and RKE2. */}}
 {{- $term := dict "matchExpressions" (list (dict "key" $controlPlane "operator" "Exists")) }}
+{{- if and .needsControlPlane (not .root.Derived.hasNodeSelection) }}
 {{- $required := dict "nodeSelectorTerms" (list $term) }}
 {{- $_ := set $affinity "nodeAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" $required) }}
+{{- else if and .needsControlPlane .root.Derived.allowsAnyNode }}
+{{- /* Not required: someone whose nodes lack the label may rely on such a selection. */}}
+{{- $key := "preferredDuringSchedulingIgnoredDuringExecution" }}
+{{- $preferred := append (dig "nodeAffinity" $key list $affinity) (dict "weight" 100 "preference" $term) }}
+{{- $_ := set $affinity "nodeAffinity" (set ($affinity.nodeAffinity | default dict) $key $preferred) }}
 {{- end }}
 {{- if and (eq (include "etcd-upkeep.storeVolumeKind" .root) "claim") (not $affinity.podAffinity) }}
 {{- /* A ReadWriteOnce volume is on one node at a time. Not required: a pod on a dead node would block all others. */}}
@@ -93,10 +97,10 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- $term := dict "weight" 100 "podAffinityTerm" (dict "labelSelector" $selector "topologyKey" "kubernetes.io/hostname") }}
 {{- $_ := set $affinity "podAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $term)) }}
 {{- end }}
-{{- /* Tolerations of other taints must not keep the pod away from the control plane. */}}
+{{- /* Tolerations of other taints must not keep the pod away from the control plane. kubeadm's taint has no value. */}}
 {{- $tolerated := false }}
 {{- range $tolerations }}
-{{- if and (has (default "" .key) (list "" $controlPlane)) (has (default "" .effect) (list "" "NoSchedule")) }}{{ $tolerated = true }}{{ end }}
+{{- if and (has (default "" .key) (list "" $controlPlane)) (not .value) (has (default "" .effect) (list "" "NoSchedule")) }}{{ $tolerated = true }}{{ end }}
 {{- end }}
 {{- if and .toleratesControlPlane (not $tolerated) }}
 {{- $own := dict "key" $controlPlane "operator" "Exists" "effect" "NoSchedule" }}

@@ -76,6 +76,24 @@ const APART = {
   },
 };
 
+const ARM = { 'kubernetes.io/arch': 'arm64' };
+const ON_ARM = {
+  requiredDuringSchedulingIgnoredDuringExecution: {
+    nodeSelectorTerms: [
+      { matchExpressions: [{ key: 'kubernetes.io/arch', operator: 'In', values: ['arm64'] }] },
+    ],
+  },
+};
+const prefer = (...keys: string[]) => ({
+  nodeAffinity: {
+    preferredDuringSchedulingIgnoredDuringExecution: keys.map((key) => ({
+      weight: 100,
+      preference: { matchExpressions: [{ key, operator: 'Exists' }] },
+    })),
+  },
+});
+const WITH_VALUE = [{ key: ROLE, value: 'true', effect: 'NoSchedule' }];
+
 /** Values -> the nodes of the run, and those of the drill if they differ. */
 const NODES: Record<string, [values: object, run: object, drill?: object]> = {
   'by default: the control plane, whatever the value of its label': [
@@ -129,7 +147,32 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
   ],
   'another operating system, if there is an image for it': [
     { nodeSelector: { 'kubernetes.io/os': 'plan9' } },
-    { nodeSelector: { 'kubernetes.io/os': 'plan9' }, tolerations: TOLERATED },
+    { nodeSelector: { 'kubernetes.io/os': 'plan9' }, tolerations: TOLERATED, affinity: prefer(ROLE) },
+  ],
+  'with only a CPU architecture, the run prefers the control plane, and a drill from a bucket does not': [
+    { ...BUCKET, nodeSelector: ARM },
+    { nodeSelector: { ...LINUX, ...ARM }, tolerations: TOLERATED, affinity: prefer(ROLE) },
+    { nodeSelector: { ...LINUX, ...ARM }, tolerations: TOLERATED },
+  ],
+  'an affinity that requires only a CPU architecture also gets that preference': [
+    { affinity: { nodeAffinity: ON_ARM } },
+    {
+      ...ANYWHERE,
+      tolerations: TOLERATED,
+      affinity: { nodeAffinity: { ...ON_ARM, ...prefer(ROLE).nodeAffinity } },
+    },
+  ],
+  "the control plane is added to the operator's preferences": [
+    { affinity: prefer('ssd') },
+    { ...ANYWHERE, tolerations: TOLERATED, affinity: prefer('ssd', ROLE) },
+  ],
+  'a toleration with a value does not cover the taint of kubeadm': [
+    { tolerations: WITH_VALUE },
+    { ...ANYWHERE, ...ON_CONTROL_PLANE, tolerations: [...WITH_VALUE, ...TOLERATED] },
+  ],
+  'a toleration without a value covers the taint of kubeadm': [
+    { tolerations: [{ key: ROLE }] },
+    { ...ANYWHERE, ...ON_CONTROL_PLANE, tolerations: [{ key: ROLE }] },
   ],
   'a drill reads a claim from anywhere, and its volume may be on the control plane, where the run is': [
     CLAIM,

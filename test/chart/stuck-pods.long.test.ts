@@ -199,3 +199,29 @@ test('later checks leave an unfinished one alone, and move to another node if it
   await addNode(api, 'cp-2');
   await waitUntil('a check on the other node', async () => (await listOn('cp-2')).length > 0);
 });
+
+test('runs reach the tainted control plane beside two larger workers', async () => {
+  await using cluster = await startKubernetes();
+  const { api } = cluster;
+  const labels = { 'kubernetes.io/os': 'linux', 'kubernetes.io/arch': 'amd64' };
+  const status = { capacity: { cpu: '64', memory: '256Gi', pods: '110' } };
+  for (const name of ['worker-1', 'worker-2'])
+    await apply(api, { apiVersion: 'v1', kind: 'Node', metadata: { name, labels }, status });
+  await api.kubectl('label', 'node/cp-1', 'kubernetes.io/arch=amd64');
+  await api.kubectl('taint', 'node/cp-1', `${CONTROL_PLANE}:NoSchedule`);
+  const preference = { matchExpressions: [{ key: 'ssd', operator: 'Exists' }] };
+  const nodeAffinity = { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 50, preference }] };
+  const rows = [
+    ...Object.entries(labels).map(([key, value]) => ({ nodeSelector: { [key]: value } })),
+    { affinity: { nodeAffinity } },
+    { tolerations: [{ key: CONTROL_PLANE, value: 'true', effect: 'NoSchedule' }] },
+  ];
+  const jobs = await Promise.all(
+    rows.map(async (values, index) => buildJob(getCronJob(await render({ values })), `run-${index}`)),
+  );
+  const pods = await schedule(api, 'run', ...jobs);
+  assert.deepEqual(
+    pods.map(({ spec }) => spec.nodeName),
+    rows.map(() => 'cp-1'),
+  );
+});
