@@ -59,7 +59,7 @@ activeDeadlineSeconds:
 backoffLimit: 3
 # -- Successful Jobs to keep
 successfulJobsHistoryLimit: 3
-# -- Failed Jobs to keep
+# -- Failed Jobs to keep. The alerts on failed Jobs need at least 1.
 failedJobsHistoryLimit: 3
 # -- TTL of finished runs, backups and drills. If empty, only the history limits delete their Jobs. See
 # docs/monitoring.md for what is lost with a Job.
@@ -157,7 +157,7 @@ backup:
     # -- Key of the URL
     secretKey: url
   # -- URL of the store. One of `file:///directory`, `s3://bucket/prefix`, `gs://bucket/prefix` and `azblob://container/prefix`.
-  # See docs/stores.md.
+  # A directory is a path inside the pod. To choose the directory on the node, set `hostPath` instead. See docs/stores.md.
   store: file:///backups
   # -- Node directory for `file://`. Each node has only the backups of its own runs. To use another volume, such as NFS, set
   # this to `""` and mount the volume at `/backups` with `extraVolumes` and `extraVolumeMounts`. The pod needs write access to
@@ -169,7 +169,7 @@ backup:
     enabled: false
     # -- Existing PVC to use. If empty, the chart creates one.
     existingClaim: ""
-    # -- Storage class. If empty, the cluster's default class is used. `-` means no class.
+    # -- Storage class. If empty, the cluster's default class is used. `-` means no class. Requires `enabled`.
     storageClass: ""
     # -- PVC access modes
     accessModes:
@@ -353,6 +353,7 @@ guard:
   # -- Minimum time between the guard's runs. It applies only while the file is below 90 % of the quota.
   minPause: 30m
   # -- Resources that the guard may delete. If etcd is full, the guard deletes their oldest objects. Example: `[events]`.
+  # Requires `backup.checkStructure` and `compaction.shortenWhenFull`. On this cluster's own etcd, it also requires `staticPod.enabled`.
   expendable: []
   # -- Successful checks to keep. Each one takes up space in etcd.
   successfulJobsHistoryLimit: 1
@@ -720,12 +721,14 @@ dnsConfig: {}
 hostAliases: []
 # -- Additional pod spec fields. Example: `runtimeClassName`.
 extraPodSpec: {}
-# -- Node selector
+# -- Node selector that replaces the default of control-plane nodes. Select only nodes that have etcd's certificates. If it has
+# only `kubernetes.io/arch` or `kubernetes.io/os`, pods with `hostNetwork` still prefer the control plane, but can run elsewhere.
 nodeSelector: {}
 # -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours
 # covers it.
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
+# If `nodeAffinity` has only preferences, the control plane is no longer required, and becomes one more preference (weight 100).
 # With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`.
 affinity: {}
 # -- Pod priority class. With the default, a run can preempt other pods on a full node. If empty, no class is set. Drill and

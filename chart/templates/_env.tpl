@@ -41,7 +41,14 @@ less. The chart's defaults are those of the program.
 {{- $_ := set $variables "ACTIVE_DEADLINE_SECONDS" .Derived.deadlines.run }}
 {{- end }}
 {{- if eq (include "etcd-upkeep.storeVolumeKind" .) "hostPath" }}
+{{- /* A directory in extraEnv can be below the mount of backup.hostPath, or on another volume. */}}
+{{- $mount := printf "%s/" (trimSuffix "/" .Values.backup.store) }}
+{{- $store := get .Derived.extraEnv "BACKUP_STORE" | include "etcd-upkeep.normalizeStoreUrl" | printf "%s/" }}
+{{- if not (hasPrefix "file:" $store) }}
 {{- $_ := set $variables "NODE_BACKUP_DIR" .Values.backup.hostPath }}
+{{- else if hasPrefix $mount $store }}
+{{- $_ := set $variables "NODE_BACKUP_DIR" (printf "%s/%s" .Values.backup.hostPath (trimPrefix $mount $store) | clean) }}
+{{- end }}
 {{- end }}
 {{- $_ := set $variables "ETCD_UPKEEP_NODE_SUBPATHS" (include "etcd-upkeep.hostSubPaths" .Values) }}
 {{- if .Values.etcd.dataDir }}

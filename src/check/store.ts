@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { lstat, rmdir } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { type CatalogEntry, formatBackupExtension, isComplete, readCatalog } from '../backup/catalog.ts';
 import { adviseOnInheritance, keepsAll } from '../backup/retention.ts';
 import { findEncryptionWarning, findPreviousBackup } from '../backup/unencrypted.ts';
@@ -87,7 +87,13 @@ function describeListing(target: StoreTarget, store: Store, entries: CatalogEntr
   if (entries instanceof Failure) return toFinding(target, 'list', entries);
   const row = `${target.label} list`;
   if (target.clusterName === undefined) return skipped(row, "the cluster's name is unknown");
-  return passed(row, `${pluralize(entries.filter(isComplete).length, 'backup')} in ${store.location}`);
+  const { node, hostPath } = target.config.backup;
+  const isOnNode = target.label === 'store' && node !== undefined && hostPath !== undefined;
+  const onNode = isOnNode ? `, which is ${join(hostPath, target.clusterName)} on the node ${node}` : '';
+  return passed(
+    row,
+    `${pluralize(entries.filter(isComplete).length, 'backup')} in ${store.location}${onNode}`,
+  );
 }
 
 /** Where the probe is written, and the path that messages show for it. */

@@ -100,6 +100,7 @@ const ADVICE: [values: object, part: string, ...flags: string[]][] = [
   [{}, 'choose one node'],
   [{}, 'several control-plane nodes'],
   [{}, 'data directory'],
+  [{ nodeSelector: { 'kubernetes.io/arch': 'arm64' } }, 'require the control plane'],
   [{ image: { tag: '0.1.0' } }, 'image.tag'],
   [{ etcd: { endpoints: ['https://10.0.0.1:2379'] } }, 'etcd.endpoints'],
   [{ backup: { schedule: '@hourly', keepLast: 14 } }, 'earlier days'],
