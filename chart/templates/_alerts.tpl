@@ -82,6 +82,8 @@
         max_over_time((
           (
             {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_backup_raw_bytes%s" $selector) "selector" $selector "timestamp" $succeeded) | nindent 12 }}
+            {{- /* While the exporter of the newest run's node is away, an old run on another node looks like the newest. */}}
+            and time() - {{ $succeeded }}{{ $selector }} < 3600
           ) < on (cluster) group_left () {{ $shrunkTo }} * min by (cluster) (
             last_over_time(etcd_upkeep_member_db_size_bytes{{ $selector }}[1h] offset 5m)
             and ignoring (member, when)

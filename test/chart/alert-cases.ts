@@ -286,6 +286,15 @@ export const CASES: Record<string, Record<string, Case>> = {
       },
       '54h',
     ),
+    'not when the node of the newest run is removed': quiet(
+      Object.fromEntries(
+        Object.entries(runsOnNodes(['n2', 40], ['n1', 100])).map(([name, values]) => [
+          name,
+          name.includes('n1') ? `${values} stale` : `${values} ${values}`,
+        ]),
+      ),
+      '54h',
+    ),
     'not for that old backup': quiet(runsOnNodes(['n2', 20], ['n1', 1000], ['n1', 1000]), '54h'),
     'not when a run failed, which keeps the figures': quiet(runs(1000, 1000, 1000), '30h'),
     'not when Events are gone': quiet(

@@ -81,6 +81,16 @@ export async function assertFiredBy(
   await testRules(rules, '1h', [{ input_series: toInputSeries(series), promql_expr_test: checks }]);
 }
 
+/** Asserts that no alert has fired by the end, which is a Prometheus duration. */
+export async function assertSilent(rules: Rule[], series: Series, end: string): Promise<void> {
+  const check = {
+    expr: `count_over_time(ALERTS{alertstate="firing"}[${end}])`,
+    eval_time: end,
+    exp_samples: [],
+  };
+  await testRules(rules, '5m', [{ input_series: toInputSeries(series), promql_expr_test: [check] }]);
+}
+
 const toInputSeries = (series: Series) =>
   Object.entries(series).map(([labels, values]) => ({ series: labels, values }));
 
