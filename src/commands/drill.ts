@@ -17,7 +17,7 @@ import { notifyOfDrill, pushDrill } from '../drill/sinks.ts';
 import { type ApiServer, readReceipt } from '../drill/scratch.ts';
 import { markDone, watchDrill } from '../drill/watchdog.ts';
 import { EXIT, toExitCode } from '../errors.ts';
-import { openRepository } from '../repository/open.ts';
+import { openForReading } from '../repository/open.ts';
 import { locateBackup } from '../repository/pick.ts';
 
 export const command = defineCommand({
@@ -117,7 +117,7 @@ async function compareAndReport(
 }
 
 async function readOriginal(which: string, context: CommandContext): Promise<OriginalBackup> {
-  const first = await openRepository(loadStoreSettings(context.env), context);
+  const first = await openForReading(loadStoreSettings(context.env), context);
   const { repository, entry } = await locateBackup(first, which, context.note);
   return { manifest: await readManifest(repository, entry) };
 }

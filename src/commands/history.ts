@@ -5,7 +5,7 @@ import { EXIT } from '../errors.ts';
 import { formatHistoryTable, formatShown } from '../history/table.ts';
 import { renderEmptyPage, renderPage } from '../history/html/page.ts';
 import { type History, MAX_RUNS, readHistory } from '../history/runs.ts';
-import { findRepository } from '../repository/open.ts';
+import { findRepository, noteCopyStore } from '../repository/open.ts';
 
 const DEFAULT_RUNS = 30;
 
@@ -43,6 +43,7 @@ ${STORE_HELP}`,
       found.kind === 'repository' ? await readHistory(found.repository, last, now.getTime()) : found.why;
     if (typeof history === 'string') {
       note(history);
+      noteCopyStore(context);
       if (format === 'json') print(addOldName({ runs: [] }));
       if (format === 'html') print(renderEmptyPage(history));
       return EXIT.ok;

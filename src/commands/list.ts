@@ -20,7 +20,7 @@ import { loadStoreSettings } from '../config/settings.ts';
 import { readForCopy } from '../config/stores/copy-environment.ts';
 import { EXIT, formatDiagnostic, withCode } from '../errors.ts';
 import { readRecordedLosses, warnOfLoss } from '../repository/losses.ts';
-import { findRepository } from '../repository/open.ts';
+import { findRepository, noteCopyStore } from '../repository/open.ts';
 import { explainSeveralClusters } from '../repository/pick.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
 import { type Store, StoreError } from '../storage/store.ts';
@@ -62,6 +62,7 @@ async function listBackups(
   const found = await findRepository(settings, context);
   if (found.kind === 'nothing') {
     note(found.why);
+    noteCopyStore(context);
     if (json) print({ backups: [] });
     return EXIT.ok;
   }

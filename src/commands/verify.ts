@@ -9,7 +9,7 @@ import type { Code } from '../codes.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
 import { type Diagnostic, EXIT, Failure, isFailure, toDiagnostic, withCode } from '../errors.ts';
 import { type BackupReadContext, toSnapshotFile, verifyBackup } from '../repository/contents.ts';
-import { openRepository } from '../repository/open.ts';
+import { openForReading } from '../repository/open.ts';
 import { locateBackup } from '../repository/pick.ts';
 import { FILE_HELP, resolveSource } from '../repository/source.ts';
 import { isStoreError } from '../storage/store.ts';
@@ -105,7 +105,7 @@ async function verifyFile(name: string, json: boolean, context: CommandContext):
 async function verifyBackups(which: string, json: boolean, context: CommandContext): Promise<number> {
   const { env, print, note } = context;
   const settings = loadRecoverySettings(env);
-  const first = await openRepository(settings, context);
+  const first = await openForReading(settings, context, which === 'latest');
   const isAll = which === 'all';
   const located = isAll ? undefined : await locateBackup(first, which, note);
   const repository = located?.repository ?? first;

@@ -11,7 +11,7 @@ import { createProgressReporter } from '../util/progress.ts';
 import { viewBytes } from '../util/streams.ts';
 import { STRUCTURE_NOT_CHECKED } from '../backup/verify.ts';
 import { readBackup } from '../backup/read.ts';
-import { type ListedRepository, openRepository } from './open.ts';
+import { type ListedRepository, openForReading } from './open.ts';
 import { pickManifest, unusableBackupError } from './pick.ts';
 import { resolveSource } from './source.ts';
 
@@ -39,7 +39,7 @@ export async function findContents(which: string, commandContext: CommandContext
   if (source.kind === 'file') return { name: source.path, open: () => openFile(source.path, commandContext) };
   const { context } = source;
   const settings = loadRecoverySettings(context.env);
-  const first = await openRepository(settings, context);
+  const first = await openForReading(settings, context);
   const { repository, entry, manifest } = await pickManifest(first, source.which, context.note);
   return {
     name: manifest.name,

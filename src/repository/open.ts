@@ -216,6 +216,45 @@ async function findClusters(
   return clusters;
 }
 
+/** Points to the second store, for a command that has found nothing in the first one. */
+export function noteCopyStore({ env, note, storeChoice = 'first' }: Caller): void {
+  if (storeChoice === 'first' && env.BACKUP_COPY_STORE)
+    note('the second store may have backups: try again with --store copy');
+}
+
+/**
+ * Like `openRepository`, for commands that only read. If the first store is empty, as on a replaced node, it opens the second
+ * one. A first store that fails remains an error.
+ */
+export async function openForReading(
+  settings: StoreSettings,
+  caller: Caller,
+  mayUseCopy = true,
+): Promise<ListedRepository> {
+  const first = await findRepository(settings, caller);
+  if (first.kind === 'repository') return first.repository;
+  if (!mayUseCopy) noteCopyStore(caller);
+  else if (caller.storeChoice !== 'copy' && caller.env.BACKUP_COPY_STORE) {
+    try {
+      const second = await withStoreTimeout((timeout) =>
+        openRepository(settings, {
+          ...caller,
+          storeChoice: 'copy',
+          signal: AbortSignal.any([caller.signal, timeout]),
+        }),
+      );
+      caller.note(
+        `the backup is read from the second store, ${second.store.location}, because the first store has none`,
+      );
+      return second;
+    } catch (error) {
+      if (!isFailure(error, 'backup') && !isFailure(error, 'configuration')) throw error;
+      caller.note(`the second store cannot be used: ${error.message}`);
+    }
+  }
+  throw new Failure('backup', 'backup-not-found', first.why);
+}
+
 /** Like `findRepository`, but throws a Failure `backup` if there is no backup. */
 export async function openRepository(settings: StoreSettings, caller: Caller): Promise<ListedRepository> {
   const found = await findRepository(settings, caller);

@@ -150,7 +150,6 @@ describe('with two directories', () => {
     const file = join(second.path, 'snapshot.db');
     const { stderr } = assertCommandEnded(await runCommand(['fetch', 'latest', file], env), 0);
     t.assert.snapshot(normalize(stderr));
-    await assertCommandRefused(['verify'], env, 4, 'backup-not-found');
     const { BACKUP_COPY_STORE: _, ...alone } = env;
     await assertCommandRefused(
       ['fetch', 'latest', `${file}.2`],
@@ -187,6 +186,39 @@ describe('with two directories', () => {
     );
     await writeFile(inSecond(`${ENCRYPTED}.json`), '{');
     assert.equal((await runJson(['fetch', 'latest', `${file}.1`], env)).manifest.name, ZSTD);
+  });
+
+  test('if the first store is empty, commands that read latest use the second one, and no other command does', async () => {
+    await copy();
+    await rm(inFirst(''), { recursive: true });
+    for (const given of [env, { ...env, CLUSTER_NAME: 'prod' }])
+      for (const args of [['verify', 'latest'], ['usage'], ['diff', PLAIN, 'latest']])
+        assertMentions(assertCommandEnded(await runCommand(args, given), 0).stderr, inSecond(''));
+    const drill = await runCommand(['drill'], {
+      ...env,
+      ETCDCTL_ENDPOINTS: 'http://127.0.0.1:9',
+      ETCDCTL_DIAL_TIMEOUT: '1s',
+    });
+    assertMentions(assertCommandEnded(drill, 3).stderr, inSecond(''));
+    for (const command of ['list', 'history'])
+      assertMentions(assertCommandEnded(await runCommand([command], env), 0).stderr, '--store copy');
+    for (const which of ['all', PLAIN])
+      await assertCommandRefused(['verify', which], env, 4, 'backup-not-found', '--store copy');
+    for (const args of [
+      ['verify', '--store', 'first'],
+      ['copy', 'latest'],
+      ['release', PLAIN],
+      ['delete', PLAIN],
+    ])
+      await assertCommandRefused(args, env, 4, 'backup-not-found');
+  });
+
+  test('verify still fails if the first store cannot be read, or if it is empty and the second one is invalid', async () => {
+    await copy();
+    await assertCommandRefused(['verify'], { ...env, BACKUP_STORE: inFirst(PLAIN) }, 4, 'store-not-found');
+    await rm(inFirst(''), { recursive: true });
+    const invalid = { ...env, BACKUP_COPY_STORE: 'ftp://host' };
+    await assertCommandRefused(['verify'], invalid, 4, 'backup-not-found', 'BACKUP_COPY_STORE');
   });
 
   test('latest comes from the first store, with a warning, if the second one cannot be read', async () => {
