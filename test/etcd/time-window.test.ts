@@ -84,11 +84,13 @@ describe('COMPACTION_RETENTION as a duration', () => {
     const status = await runJson(['status'], { ...it.env, ...SECOND });
     assertMentions(status.steps.compact.reason, ` ${before - (revision ?? 0)} `);
     assert.equal((await run({ ...SECOND, DRY_RUN: 'true' })).compaction?.target, revision);
-    for (const command of ['check', 'guard'])
-      await runJob(
+    for (const command of ['check', 'guard']) {
+      const { code, stdout } = await runJob(
         { ...it.env, ...SECOND, GUARD_QUOTA_USAGE: '0.01', QUOTA_BYTES: '1Mi' },
         { args: [command] },
       );
+      assert.equal(code, 0, stdout);
+    }
     assert.equal(await readRevision(cluster), before);
 
     const third = await run({ ...SECOND, ...NO_BACKUPS });

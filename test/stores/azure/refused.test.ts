@@ -24,7 +24,7 @@ test('a missing Azure container is reported', async (t) => {
 });
 
 for (const [headers, until] of [
-  [{ 'x-ms-immutability-policy-until-date': 'Thu, 01 May 2031 00:00:00 GMT' }, '2031-05-01T00:00:00Z'],
+  [{ 'x-ms-immutability-policy-until-date': 'Thu, 01 May 2131 00:00:00 GMT' }, '2131-05-01T00:00:00Z'],
   [{ 'x-ms-legal-hold': 'true' }, undefined],
   [{}, undefined],
 ] as const) {

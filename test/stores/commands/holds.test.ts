@@ -190,13 +190,13 @@ describe('delete', () => {
         Key: `etcd/prod/${OLDER}`,
         Body: 'xxxxx',
         ObjectLockMode: 'COMPLIANCE',
-        ObjectLockRetainUntilDate: new Date('2031-05-01T00:00:00Z'),
+        ObjectLockRetainUntilDate: new Date('2131-05-01T00:00:00Z'),
         ChecksumAlgorithm: 'CRC32',
       }),
     );
     const result = assertCommandEnded(await runCommand(['delete', '--yes', OLDER, OLDEST], place.env), 4);
     assert.equal(getPrintedCode(result), 'backup-protected');
-    assertMentions(result.stderr, OLDER, '2031-05-01');
+    assertMentions(result.stderr, OLDER, '2131-05-01');
     assert.deepEqual(await place.files(), toFiles(NEWEST, SECOND, HELD, OLDER));
   });
 });

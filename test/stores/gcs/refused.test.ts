@@ -25,7 +25,7 @@ test('a missing bucket in Google Cloud Storage is reported', async (t) => {
 });
 
 for (const [fields, until] of [
-  [{ retentionExpirationTime: '2031-05-01T00:00:00Z' }, '2031-05-01T00:00:00Z'],
+  [{ retentionExpirationTime: '2131-05-01T00:00:00Z' }, '2131-05-01T00:00:00Z'],
   [{ temporaryHold: true }, undefined],
 ] as const) {
   test(`Google Cloud Storage refuses to remove a retained object: ${JSON.stringify(fields)}`, async (t) => {

@@ -76,7 +76,7 @@ test("a bucket's retention is not a failure: the run reports how many backups it
   await using locking = await startS3({ objectLock: true });
   const run = (BACKUP_STORE: string) =>
     runJob(env({ ...small.env, ...locking.env(), ...BACKUP_ONLY, BACKUP_KEEP_LAST: '1', BACKUP_STORE }));
-  const locked = `${S3_STORE}&objectLockMode=COMPLIANCE&objectLockUntil=2031-05-01T00:00:00Z`;
+  const locked = `${S3_STORE}&objectLockMode=COMPLIANCE&objectLockUntil=2131-05-01T00:00:00Z`;
   assertRunEnded(await run(S3_STORE), 0, 'nothing-needed');
   const first = assertRunEnded(await run(locked), 0, 'nothing-needed');
   const result = await run(locked);

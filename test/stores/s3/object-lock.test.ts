@@ -77,7 +77,7 @@ test('the tags and the object lock of an S3 store apply to single-request and mu
 
 for (const mode of ['GOVERNANCE', 'COMPLIANCE']) {
   test(`a bucket with object lock in mode ${mode} retains an object`, async (t) => {
-    const until = '2031-05-01T00:00:00Z';
+    const until = '2131-05-01T00:00:00Z';
     await server.open({ query: `&objectLockMode=${mode}&objectLockUntil=${until}` }).writeText(mode, 'text');
     await assertRetained(t, store.remove(mode), until);
     assert.equal(await store.readText(mode), 'text');

@@ -24,9 +24,6 @@ async function scrape({ members, access: { tls } }: Cluster): Promise<string[]> 
 }
 
 /** The value of a metric at each member; 0 if it has none. `pattern` captures the value. */
-export const readMetric = async (cluster: Cluster, pattern: RegExp): Promise<number[]> =>
-  findValues(await scrape(cluster), pattern);
-
 const findValues = (pages: string[], pattern: RegExp) =>
   pages.map((page) => Number(pattern.exec(page)?.[1] ?? 0));
 

@@ -178,8 +178,8 @@ describe('an S3 store', () => {
     assert.equal(storageClass, 'STANDARD_IA');
     assert.deepEqual(objectLock, { mode: 'GOVERNANCE', days: 30 });
     assert.deepEqual(tags, { team: 'infra', 'made by': 'etcd+upkeep' });
-    const until = parseS3Store('s3://bucket?objectLockMode=COMPLIANCE&objectLockUntil=2031-05-01T00:00:00Z');
-    assert.deepEqual(until.objectLock, { mode: 'COMPLIANCE', until: new Date('2031-05-01T00:00:00Z') });
+    const until = parseS3Store('s3://bucket?objectLockMode=COMPLIANCE&objectLockUntil=2131-05-01T00:00:00Z');
+    assert.deepEqual(until.objectLock, { mode: 'COMPLIANCE', until: new Date('2131-05-01T00:00:00Z') });
   });
 
   const wrong = [
@@ -213,8 +213,8 @@ describe('an S3 store', () => {
     's3://bucket?objectLockMode=GOVERNANCE&objectLockDays=1e3',
     's3://bucket?objectLockMode=GOVERNANCE&objectLockDays=99999',
     's3://bucket?objectLockMode=GOVERNANCE&objectLockUntil=tomorrow',
-    's3://bucket?objectLockMode=GOVERNANCE&objectLockUntil=2031-13-01T00:00:00Z',
-    's3://bucket?objectLockMode=GOVERNANCE&objectLockDays=1&objectLockUntil=2031-01-01T00:00:00Z',
+    's3://bucket?objectLockMode=GOVERNANCE&objectLockUntil=2131-13-01T00:00:00Z',
+    's3://bucket?objectLockMode=GOVERNANCE&objectLockDays=1&objectLockUntil=2131-01-01T00:00:00Z',
     `s3://bucket?${Array.from({ length: 11 }, (_, index) => `tag.t${index}=x`).join('&')}`,
   ];
 
