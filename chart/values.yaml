@@ -219,7 +219,8 @@ backup:
     secretKey: ""
   # -- `zstd` or `none`
   compression: zstd
-  # -- Check the database structure. The check also measures what uses the space.
+  # -- Check the database structure. The check also measures what uses the space, so `false` turns off `lossApplications`
+  # and `guard.expendable` too.
   checkStructure: true
   # -- Suspect a loss of data if more than this fraction of the lasting keys or applications is gone. The previous backup is then held. 0 turns the check off.
   lossThreshold: 0.5
@@ -228,7 +229,8 @@ backup:
   # -- age public keys for encryption. Either all are post-quantum (`age1pq1...`), or all are classic (`age1...`).
   ageRecipients: []
   # -- Node paths to store with each backup. Requires `ageRecipients`. On kubeadm, list `/etc/kubernetes/pki` and the directory of
-  # the encryption configuration.
+  # the encryption configuration. The pod then runs as root, and cannot read backups that user 65532 has written to a PVC. If a run
+  # fails for that reason, its error names the fix.
   files: []
   # A backup is kept if any rule selects it (docs/backups.md). 0 disables a rule. Helm's install notes show the result.
   #   nothing set       7 last, 7 daily, 4 weekly
@@ -302,8 +304,8 @@ backup:
 compaction:
   # -- Remove old revisions
   enabled: true
-  # -- Revisions or duration to keep. Example: `72h`. A duration counts from the first run or backup, and a run can keep more,
-  # by the time between two of those. A run keeps at least as much as kube-apiserver does, unless NOSPACE is active (see
+  # -- Revisions or duration to keep. Example: `72h`. With `72h` and daily runs, runs compact nothing for the first three days,
+  # and then keep three to four days. A run keeps at least as much as kube-apiserver does, unless NOSPACE is active (see
   # `shortenWhenFull`).
   retention: 10000
   # -- Keep less if etcd is nearly full. Requires backups. See docs/configuration.md.
@@ -440,7 +442,8 @@ metrics:
   # -- Pushgateway URL. Example: `http://pushgateway.monitoring.svc:9091`.
   pushgatewayUrl: ""
   textfile:
-    # -- Write metrics for node_exporter. The file is on the node of the run.
+    # -- Write metrics for node_exporter. The file is on the node of the run. With `hostPath`, the pod runs as root, and cannot read
+    # backups that user 65532 has written to a PVC. If a run fails for that reason, its error names the fix.
     enabled: false
     # -- Textfile directory. node_exporter's `--collector.textfile.directory`. If empty, mount your own volume at `/textfile`.
     hostPath: /var/lib/node_exporter/textfile_collector
@@ -476,10 +479,11 @@ prometheusRule:
     enabled: true
     # -- Cover all clusters. By default, the alerts cover only `clusterName`, if it is set.
     allClusters: false
-    # -- Time without a successful run. 26 stands for the longest gap in `schedule` plus two hours, and at least 26.
+    # -- Hours without a successful run before the alerts fire. If you leave this at 26 and runs are more than a day apart, the chart
+    # uses the longest gap plus two hours, for example 170 for weekly runs. Any other number is used as it is.
     noSuccessHours: 26
-    # -- Minimum backup size ratio. The alert fires if a backup has less than this fraction (0 to 1) of the previous run's size,
-    # or etcd of the previous day's objects.
+    # -- Minimum backup size ratio. A fraction from 0 to 1. With 0.5, the alert fires if a backup is less than half as large as the
+    # database was at the previous run, or if etcd has fewer than half as many objects as a day earlier.
     shrunkTo: 0.5
     # -- Warning period for certificate expiry. The alert fires this many days before the client certificate expires.
     certificateDays: 14
@@ -504,8 +508,8 @@ prometheusRule:
       ratio: 0.6
       minBytes: 524288000
     # -- Compaction thresholds. The alert fires after `hours` without a compaction, if there are more than `minRevisions` old
-    # revisions, and more than `compaction.retention`. With the default `hours` and `for`, it also waits until `schedule` and
-    # `compaction.retention` make a compaction due.
+    # revisions, and more than `compaction.retention`. With rare runs or a long retention, the chart makes the alert wait longer,
+    # unless you change `hours` or the alert's `for`. docs/monitoring.md has examples.
     compaction:
       hours: 26
       minRevisions: 100000

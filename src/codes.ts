@@ -80,7 +80,7 @@ export const CODE_GROUPS = {
     'analysis-skipped': ['An analysis timed out, or needs over 128 MiB of memory.', 'None. Checksums still verify the backup.'],
     'members-not-compared': ["The members' data could not be compared. A run continues, and also compacts and defragments.", "Check the network and the members' disks, and repeat the command. If it repeats, see [If the comparison fails](consistency.md#if-the-comparison-fails)."],
     'defrag-pause-too-long': ['A member would pause, or has paused, for longer than `DEFRAG_MAX_PAUSE`.', 'Raise the limit for a run at a quiet time. See [Limit the pause](pauses.md#limit-the-pause).'],
-    'retention-adjusted': ['The compaction keeps more or less history than `COMPACTION_RETENTION`.', 'None. See [Nearly full databases](configuration.md#nearly-full-databases).'],
+    'retention-adjusted': ['The compaction keeps more or less history than `COMPACTION_RETENTION`.', 'If the key `etcd-upkeep/timeline` could not be read or written, fix the cause in the message: [a duration](configuration.md#time-based-retention) compacts nothing new without that key. Otherwise none: see [Nearly full databases](configuration.md#nearly-full-databases).'],
     'quota-unknown': ['A member does not report its quota.', 'Set `etcd.quotaBytes`.'],
     'quota-nearly-full': ['A database is close to its quota.', 'See [Prevention](operations.md#prevention).'],
     'objects-deleted': ['The guard deleted `GUARD_EXPENDABLE` objects to end NOSPACE.', 'None. The rescue backup has them.'],

@@ -113,7 +113,7 @@ export function computeForecast(
   const unknown = (why: string): Forecast => ({ kind: 'unknown', why, ...basis });
   if (quotaBytes === undefined) return unknown('the quota is unknown');
   if (first === undefined || last === undefined || basis.runs < MIN_RUNS)
-    return unknown(`it needs ${MIN_RUNS} backups, and has ${basis.runs}`);
+    return unknown(`it needs ${MIN_RUNS} backups from the last ${MAX_DAYS} days, and has ${basis.runs}`);
   if (last.at - first.at < MIN_DAYS * DAY_MS) return unknown(`the backups cover less than ${MIN_DAYS} days`);
   const slopes = computeSlopes(selectDaily(counted));
   if (slopes.length < MIN_SLOPES) return unknown(`the backups are from fewer than ${MIN_DAYS} complete days`);

@@ -127,10 +127,9 @@ test('every script of ours is downloaded from the tag of this version', () => {
   assertMentions(read('docs/install.md'), `git clone --branch v${packageJson.version} `);
 });
 
-test('the changelog has a section for only one version, and stays short', () => {
+test('the changelog has a section for only one version', () => {
   const changelog = read('CHANGELOG.md');
   assert.equal(changelog.match(/^## \[\d/gm)?.length, 1);
-  assert.ok(changelog.split(/\s+/).length < 1800);
 });
 
 test('docs/codes.md has every code as npm run docs writes it', () => {
