@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.9
-appVersion: 0.5.9
+version: 0.5.10
+appVersion: 0.5.10
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,26 +20,30 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: changed
-      description: If `COMPACTION_RETENTION` is a duration, runs and backups record the time in the key `etcd-upkeep/timeline`. The window no longer depends on the store, and works with backups off.
+      description: Helm's notes warn if backups do not go to the share or directory that `backup.store` names, and if a value has no effect. `check` names the store's directory on the node.
     - kind: fixed
-      description: With a duration such as `30d` or `7d`, runs compacted rarely or never.
+      description: A run cut the retention window to 1,000 revisions if the file was near the quota, even if most of the file was free pages.
     - kind: fixed
-      description: The alerts on missing runs and `EtcdNotCompacted` fired with a weekly schedule or a large window, and `EtcdFragmentation` with raised `defrag` thresholds.
+      description: A lower `GUARD_QUOTA_USAGE` also cut the window earlier, overrode `DEFRAG_MAX_PAUSE`, and removed the history after a suspected loss.
     - kind: fixed
-      description: "`EtcdUpkeepBackupShrank` fired after a defragmentation if runs were more frequent than daily."
+      description: With a long `GUARD_MIN_PAUSE`, `guard --every` reacted late when the file passed 90 % of the quota.
     - kind: fixed
-      description: With backups off, the guard started no run to free history.
+      description: The warning `etcd is still nearly full` did not name the setting that keeps the history.
     - kind: fixed
-      description: Advice, alert descriptions and the install notes ignored steps that are off. The notes also ignored a store in `extraEnv`.
+      description: With a `nodeSelector` for only the CPU architecture or operating system, or a `nodeAffinity` with only preferences, runs were scheduled on workers. They now prefer the control plane.
     - kind: fixed
-      description: With wildcard DNS, the error of an S3 server did not name `forcePathStyle=true`.
+      description: A toleration for the control-plane key with a `value` replaced the chart's toleration, although kubeadm's taint has no value.
     - kind: fixed
-      description: A restore did not wait for the API server if a member had started without a quorum, and a repeated `restore` did not probe it.
+      description: With a daily `backup.schedule`, the notes announced deletions that do not happen.
     - kind: fixed
-      description: With long node names, the summary of a stopped defragmentation lost its cause.
+      description: Helm's error for a duration without a unit did not ask for one.
+    - kind: fixed
+      description: With `metrics.textfile`, `EtcdUpkeepBackupShrank` fired for a day after a node was rebooted or removed.
+    - kind: fixed
+      description: If the first store was empty, `verify latest`, `usage`, `diff` and `drill` did not search the second store.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.9
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.10
       platforms:
         - linux/amd64
         - linux/arm64

@@ -157,7 +157,8 @@ until grep -qs '"msg"' /run/log; do sleep 0.2; done; command=$(cat /run/etcd-upk
 });
 
 test('the node script warns of a newer image, and its advice selects that image', async () => {
-  const [older, newer] = ['0.0.9', '10.0.0'].map((version) => `localhost/etcd-upkeep:${version}`);
+  // As text, 0.5.9 would sort after 0.5.10.
+  const [older, newer] = ['0.5.9', '10.0.0'].map((version) => `localhost/etcd-upkeep:${version}`);
   const tagAndList = (name = '') => run(`ctr -n k8s.io images tag ${IMAGE} ${name}; etcd-upkeep list`);
   assert.doesNotMatch(await tagAndList(older), /ETCD_UPKEEP_IMAGE/);
   const [advice] = /export ETCD_UPKEEP_IMAGE=.*/.exec(await tagAndList(newer)) ?? assert.fail();
