@@ -92,11 +92,11 @@ test('no preset or example has a hidden store or a value without effect', async 
   const examples = ['', 'alert-', 'gcs-federation-', 'monitoring-'].map((name) =>
     join(REPOSITORY, `docs/examples/${name}values.yaml`),
   );
+  // One example has a placeholder for the key.
+  const withKey = { backup: { ageRecipients: [`age1${'q'.repeat(58)}`] }, drill: { ageIdentity: SECRET } };
   for (const file of new Set([...(await listValuesFiles()), ...(await listPresetFiles()), ...examples]))
     assert.doesNotMatch(
-      (
-        await listWarnings({ backup: { ageRecipients: [`age1${'q'.repeat(58)}`] } }, [`--values=${file}`])
-      ).join(),
+      (await listWarnings(withKey, [`--values=${file}`])).join(),
       /backup\.hostPath|no effect/,
       file,
     );

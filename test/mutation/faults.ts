@@ -309,7 +309,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'window-shrinks-without-backup',
     file: 'src/run/plan/compact.ts',
-    find: ' || !policy.backup.enabled',
+    find: ' && backup.enabled',
     replace: '',
     tests: ['test/unit/run/plan/compaction.test.ts'],
   },
