@@ -59,7 +59,12 @@ export interface Estimate {
 /** Above this part of the quota a run does not wait for GUARD_MIN_PAUSE. */
 export const URGENT_USAGE = 0.9;
 
-export type RescueDecision = { kind: 'run' | 'pause' | 'warn'; reason: string };
+export interface RescueDecision {
+  kind: 'run' | 'pause' | 'warn';
+  reason: string;
+  /** The remedy, if it does not depend on what fills the database. */
+  nextStep?: string;
+}
 
 interface Assessment {
   fullest: FullestMember;
@@ -95,7 +100,7 @@ export function decideRescue(
     return { kind: 'warn', reason: 'no client has written since the last run that the guard started' };
   const { bytes, includesHistory, basis } = estimate;
   const tooLong = explainLongPause(cluster, policy, fullest, bytes);
-  if (tooLong !== undefined) return { kind: 'warn', reason: tooLong };
+  if (tooLong !== undefined) return { kind: 'warn', reason: tooLong, nextStep: adviseOnPause(policy) };
   const minBytes = policy.defrag.minReclaimBytes;
   const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis})`;
   if (bytes >= minBytes) return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
@@ -109,7 +114,7 @@ export function decideRescue(
   };
 }
 
-/** Why DEFRAG_MAX_PAUSE would prevent every defragmentation, even after the compaction; undefined if it would not. */
+/** Why DEFRAG_MAX_PAUSE makes a run useless, by the sizes after its compaction; undefined if it does not. */
 function explainLongPause(
   cluster: ClusterStatus,
   policy: Policy,
@@ -117,6 +122,8 @@ function explainLongPause(
   reclaimableBytes: number,
 ): string | undefined {
   const history = Math.max(0, reclaimableBytes - (dbSize - dbSizeInUse));
+  // Unless kube-apiserver compacts, a compaction alone is worth a run: etcd reuses the pages, and the file stops growing.
+  if (history > policy.defrag.minReclaimBytes && cluster.compactRevKey.kind !== 'known') return undefined;
   const members = cluster.members.map((member) =>
     member.status
       ? {
@@ -129,6 +136,10 @@ function explainLongPause(
   if (decisions.some((decision) => decision.do)) return undefined;
   return decisions.find(({ code }) => code === 'defrag-pause-too-long')?.reason;
 }
+
+const adviseOnPause = ({ defrag }: Policy): string =>
+  'To shrink the file now, raise DEFRAG_MAX_PAUSE for the guard. Otherwise the guard defragments when the file reaches ' +
+  `${formatPercent(defrag.quotaUsage)} of the quota (DEFRAG_QUOTA_USAGE).`;
 
 const toPauseDecision = (sinceRescueMs: number): RescueDecision => ({
   kind: 'pause',

@@ -226,10 +226,10 @@ test('after failed runs, a long GUARD_MIN_PAUSE delays the next one only below 9
   );
 });
 
-test('DEFRAG_MAX_PAUSE prevents a rescue only if the data after the compaction would exceed it', () => {
+test('with kube-apiserver, DEFRAG_MAX_PAUSE prevents a rescue only if the data after the compaction would exceed it', () => {
   const policy = toRescueConfig(loadPolicy({ GUARD_QUOTA_USAGE: '0.5', DEFRAG_MAX_PAUSE: '3s' }));
   const decide = (cluster: ClusterStatus, mib: number) =>
-    decideRescue(cluster, policy, [], {
+    decideRescue({ ...cluster, compactRevKey: { kind: 'known', value: 1, modRevision: 2 } }, policy, [], {
       fullest: getFullest(cluster),
       estimate: { bytes: mib * MIB, includesHistory: true, basis: 'x' },
     }).kind;

@@ -218,7 +218,7 @@ export function explainLaterShortening(cluster: ClusterStatus, policy: Policy): 
   if (!enabled || !allowsShortening(policy) || !isLonger || !isBelow) return undefined;
   return (
     `A run keeps all of COMPACTION_RETENTION until a file reaches ${formatPercent(quotaUsage)} of the quota ` +
-    `(DEFRAG_QUOTA_USAGE), and can then shorten the window to ${pluralize(shortened, 'revision')}`
+    `(DEFRAG_QUOTA_USAGE), and can then shorten the window to ${pluralize(shortened, 'revision')}. If you need that history, raise the quota`
   );
 }
 

@@ -143,9 +143,22 @@ describe('a file at 57 % of the quota, with GUARD_QUOTA_USAGE=0.5', { concurrenc
       );
       const { effect, text } = await it.call('guard');
       assert.deepEqual(effect, UNTOUCHED);
-      assertMentions(text, 'DEFRAG_MAX_PAUSE');
+      assertMentions(text, ...Object.keys(lifted));
+      assert.doesNotMatch(text ?? '', /COMPACTION_RETENTION/);
       assert.deepEqual((await it.call('guard', lifted)).effect, KEPT_AND_FREED);
     });
+
+  test('if DEFRAG_MAX_PAUSE would be exceeded, one run still compacts the history beyond the window', async () => {
+    const limits = { DEFRAG_MAX_PAUSE: '1ms', GUARD_MIN_PAUSE: '0s', COMPACTION_RETENTION: '1500' };
+    await using it = await setUp({ usage: 0.57, history: 20 }, { ...EARLY_GUARD, ...limits });
+    const { compaction, steps } = getReport(await it.call('guard'));
+    assert.deepEqual(
+      [steps.compact.status, compaction?.window, steps.defragment.code],
+      ['done', 1500, 'defrag-pause-too-long'],
+    );
+    await fillRevisions(it.cluster, 10);
+    assert.equal((await it.call('guard')).effect.hasRun, false);
+  });
 
   test('after a suspected loss, the rescue keeps the history, and the next run compacts', async () => {
     await using it = await setUp({ usage: 0.57, free: 20 }, { ...EARLY_GUARD, COMPACTION_RETENTION: '10' });
