@@ -31,6 +31,8 @@
 {{- $_ := set .Derived "allowsAnyNode" (without $labels "kubernetes.io/os" "kubernetes.io/arch" "beta.kubernetes.io/os" "beta.kubernetes.io/arch" | empty) }}
 {{- $tls := $values.etcd.tls }}
 {{- $_ := set .Derived "hasNodeCertificates" (all $tls.enabled (not $tls.existingSecret) (or $tls.hostPath.cert (not (or $tls.ca.existingSecret $tls.ca.existingConfigMap)))) }}
+{{- $isLocal := dig "ETCDCTL_ENDPOINTS" (join "," $values.etcd.endpoints) $extraEnv | regexMatch "127[.]0[.]0[.]1|localhost|\\[::1]|//[$][(]" }}
+{{- $_ := set .Derived "usesNodeEtcd" (any .Derived.hasNodeCertificates (and $values.hostNetwork $isLocal) $values.etcd.dataDir) }}
 {{- $names := dict }}
 {{- range list "backup" "guard" "drill" "browse" }}
 {{- $_ := set $names . (include "etcd-upkeep.objectName" (dict "root" $ "suffix" (printf "-%s" .) "maxLength" 52)) }}

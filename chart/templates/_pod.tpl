@@ -85,8 +85,8 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- if and .needsControlPlane (not .root.Derived.hasNodeSelection) }}
 {{- $required := dict "nodeSelectorTerms" (list $term) }}
 {{- $_ := set $affinity "nodeAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" $required) }}
-{{- else if and .needsControlPlane .root.Derived.allowsAnyNode }}
-{{- /* Not required: someone whose nodes lack the label may rely on such a selection. */}}
+{{- else if and .needsControlPlane .root.Derived.allowsAnyNode (or .root.Derived.usesNodeEtcd $values.backup.files) }}
+{{- /* Not required: someone whose nodes lack the label may rely on such a selection. Runs that work on any node do not move. */}}
 {{- $key := "preferredDuringSchedulingIgnoredDuringExecution" }}
 {{- $preferred := append (dig "nodeAffinity" $key list $affinity) (dict "weight" 100 "preference" $term) }}
 {{- $_ := set $affinity "nodeAffinity" (set ($affinity.nodeAffinity | default dict) $key $preferred) }}

@@ -24,7 +24,7 @@
 
 WARNING: Backups go to {{ $hostPath }} on the node's disk, NOT to the volume {{ $volume }}: backup.hostPath is mounted over {{ $directory }}.
 Existing backups stay on the node. To store new ones on that volume: --set backup.hostPath=""
-{{- else if not (or $isChosen (eq $directory $hostPath) (regexMatch "^/backups(/|$)" $directory)) }}
+{{- else if not (or $isChosen (eq $directory $hostPath "/backups")) }}
 
 WARNING: Backups go to {{ $hostPath }} on the node's disk, NOT to the node's {{ $directory }}: backup.store is only the path inside the pod.
 If you intend that, remove backup.store. Otherwise, existing backups stay where they are, and this stores new ones in {{ $directory }}:
@@ -60,10 +60,9 @@ If you intend that, remove backup.store. Otherwise, existing backups stay where 
 {{- if .Values.guard.expendable }}
 {{- /* Kubernetes can still start the guard's Jobs if another etcd is full, such as one for Events on another port. kOps uses 4001. */}}
 {{- $endpoints := dig "ETCDCTL_ENDPOINTS" (join "," .Values.etcd.endpoints) $extraEnv }}
-{{- $isLocal := and .Values.hostNetwork (regexMatch "127[.]0[.]0[.]1|localhost|\\[::1]" $endpoints) }}
-{{- $isOwnEtcd := and (or $isLocal .Derived.hasNodeCertificates) (regexMatch ":(2379|4001)\\b" $endpoints) }}
+{{- $isOwnEtcd := and .Derived.usesNodeEtcd (regexMatch ":(2379|4001)\\b" $endpoints) }}
 {{- if and $isOwnEtcd (not .Values.guard.staticPod.enabled) }}
-{{- $lines = append $lines "guard.expendable has no effect, because no Job can start while this cluster's etcd is full. Set guard.staticPod.enabled to true." }}
+{{- $lines = append $lines "On this cluster's own etcd, guard.expendable has no effect, because no Job can start while etcd is full. Set guard.staticPod.enabled to true." }}
 {{- end }}
 {{- if not (or $backup.checkStructure (hasKey $extraEnv "BACKUP_CHECK_STRUCTURE")) }}
 {{- $lines = append $lines "guard.expendable has no effect, because backups do not measure the objects. Set backup.checkStructure to true." }}
@@ -96,7 +95,9 @@ WARNING: {{ . }}
 {{- $backups = add $backups (div (mul 1440 $.last) $gap) }}
 {{- $hours = add $hours (div (mul 1440 $.last) (max 60 $gap)) }}
 {{- else }}
-{{- $days := divf $.last (divf $gap 1440 | ceil) | ceil }}
+{{- /* A schedule with a gap of less than a week, such as Monday to Friday, can start on consecutive days. */}}
+{{- $gapDays := divf $gap 1440 | ceil }}
+{{- $days := divf $.last (ternary 1 $gapDays (lt $gapDays 7.0)) | ceil }}
 {{- $backups = add $backups (mul $days (len $times.hours) (len $times.minutes)) }}
 {{- range $times.hours }}{{ if not (has . $dailyHours) }}{{ $hours = add $hours $days }}{{ end }}{{ end }}
 {{- if $times.isDaily }}{{ $dailyHours = $times.hours }}{{ end }}

@@ -166,6 +166,14 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
     { affinity: prefer('ssd') },
     { ...ANYWHERE, tolerations: TOLERATED, affinity: prefer('ssd', ROLE) },
   ],
+  'runs that need nothing of their node stay where they are, with their backups': [
+    { nodeSelector: LINUX, etcd: { ...ELSEWHERE.etcd, endpoints: ['https://10.0.0.1:2379'] } },
+    { ...ANYWHERE, tolerations: TOLERATED },
+  ],
+  'a local endpoint needs the control plane, also with certificates from a Secret': [
+    { nodeSelector: LINUX, etcd: ELSEWHERE.etcd },
+    { ...ANYWHERE, tolerations: TOLERATED, affinity: prefer(ROLE) },
+  ],
   'a toleration with a value does not cover the taint of kubeadm': [
     { tolerations: WITH_VALUE },
     { ...ANYWHERE, ...ON_CONTROL_PLANE, tolerations: [...WITH_VALUE, ...TOLERATED] },

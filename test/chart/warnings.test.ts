@@ -30,7 +30,7 @@ const WEEKLY = '0 4 * * 0';
 /** Values with one warning, and the setting that it names, which ends it. */
 const MISTAKES: [values: object, setting: string][] = [
   [{ backup: { store: '/mnt/nas/etcd' } }, 'backup.hostPath=/mnt/nas/etcd'],
-  [{ backup: { store: 'file:///backups2/' } }, 'backup.hostPath=/backups2'],
+  [{ backup: { store: 'file:///backups/etcd/' } }, 'backup.hostPath=/backups/etcd'],
   [{ ...NFS, backup: { store: 'file:///nas/etcd' } }, 'backup.hostPath='],
   [{ ...NFS, backup: { store: '/nas/etcd', hostPath: '/nas/etcd' } }, 'backup.hostPath='],
   [{ backup: { s3: SECRET } }, 'backup.store=s3://backups'],
@@ -49,13 +49,13 @@ const MISTAKES: [values: object, setting: string][] = [
   [{ prometheusRule: JOB_ALERTS, failedJobsHistoryLimit: '0' }, 'failedJobsHistoryLimit=1'],
   [{ schedule: WEEKLY, backup: { schedule: '30 2 * * *', keepLast: 30 } }, 'backup.keepDaily=30'],
   [{ backup: { schedule: '30 */6 * * *', keepLast: 7 } }, 'backup.keepDaily=7'],
-  [{ backup: { schedule: '30 * * * 1-5', keepLast: 3 } }, 'backup.keepDaily=3'],
+  [{ backup: { schedule: '30 9-17 * * 1-5', keepLast: 5 } }, 'backup.keepDaily=5'],
   [{ backup: { schedule: '30 12 * * *', keepLast: 3, keepHourly: 0 } }, 'backup.keepDaily=3'],
 ];
 
 const CORRECT: object[] = [
   { backup: { store: '/var/backups/etcd-upkeep/' } },
-  { backup: { store: '/backups/etcd' } },
+  { backup: { store: '/backups/' } },
   { backup: { store: '/data', hostPath: '/mnt/disk' } },
   { backup: { store: '/data', persistence: { enabled: true } } },
   { ...NFS, backup: { copy: { store: '/nas/etcd' } } },
