@@ -102,6 +102,8 @@ export async function loadNodeEnvironment(
     ...(existsOnNode(AGE_KEY) && { BACKUP_AGE_IDENTITY_FILE: AGE_KEY }),
   };
   const combined = overrideVariables({ ...defaults, ...inherited }, own);
+  // It is the directory of the release's store, which messages must not name for another store.
+  if (chosen['BACKUP_STORE']) delete combined['NODE_BACKUP_DIR'];
   const isUnmounted = !own['BACKUP_STORE'] && hasUnmountedStore(releases);
   if (isUnmounted && areStoresEqual(combined)) combined['BACKUP_STORE'] = SPARE_STORE;
   if (isUnmounted && !chosen['BACKUP_STORE']) {

@@ -231,7 +231,10 @@ export async function openForReading(
   caller: Caller,
   mayUseCopy = true,
 ): Promise<ListedRepository> {
-  const first = await findRepository(settings, caller);
+  const first = await findRepository(settings, caller).catch((error: unknown) => {
+    if (isFailure(error, 'backup')) noteCopyStore(caller);
+    throw error;
+  });
   if (first.kind === 'repository') return first.repository;
   if (!mayUseCopy) noteCopyStore(caller);
   else if (caller.storeChoice !== 'copy' && caller.env.BACKUP_COPY_STORE) {

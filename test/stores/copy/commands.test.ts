@@ -215,7 +215,13 @@ describe('with two directories', () => {
 
   test('verify still fails if the first store cannot be read, or if it is empty and the second one is invalid', async () => {
     await copy();
-    await assertCommandRefused(['verify'], { ...env, BACKUP_STORE: inFirst(PLAIN) }, 4, 'store-not-found');
+    await assertCommandRefused(
+      ['verify'],
+      { ...env, BACKUP_STORE: inFirst(PLAIN) },
+      4,
+      'store-not-found',
+      '--store copy',
+    );
     await rm(inFirst(''), { recursive: true });
     const invalid = { ...env, BACKUP_COPY_STORE: 'ftp://host' };
     await assertCommandRefused(['verify'], invalid, 4, 'backup-not-found', 'BACKUP_COPY_STORE');

@@ -177,6 +177,14 @@ test('a store on a PVC is unmounted, whichever other store the node knows, until
     }
 });
 
+test("messages name the release's directory only for the release's store", async () => {
+  const loaded = [await load(TRIAL), await load(TRIAL, ['BACKUP_STORE=/mnt'])];
+  assert.deepEqual(
+    loaded.map(({ env }) => env['NODE_BACKUP_DIR']),
+    ['/srv/old', undefined],
+  );
+});
+
 const runOn = (source: string) => ({
   'state/run-e.json': describeContainer(5, [DIRECTORY_STORE], { '/backups': source }),
 });
