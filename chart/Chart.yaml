@@ -20,11 +20,11 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: changed
-      description: Helm's notes warn if backups do not go to the share or directory that `backup.store` names, and if a value has no effect. `check` names the store's directory on the node.
+      description: Helm's notes warn if backups do not go to the share or directory that `backup.store` names, and about several values that have no effect without another value. `check` names the store's directory on the node.
     - kind: fixed
       description: A run cut the retention window to 1,000 revisions if the file was near the quota, even if most of the file was free pages.
     - kind: fixed
-      description: A lower `GUARD_QUOTA_USAGE` also cut the window earlier, overrode `DEFRAG_MAX_PAUSE`, and removed the history after a suspected loss.
+      description: A lower `GUARD_QUOTA_USAGE` also cut the window earlier, overrode `DEFRAG_MAX_PAUSE`, and compacted in the run that found a suspected loss.
     - kind: fixed
       description: With a long `GUARD_MIN_PAUSE`, `guard --every` reacted late when the file passed 90 % of the quota.
     - kind: fixed

@@ -223,6 +223,7 @@ backup:
   # and `guard.expendable` too.
   checkStructure: true
   # -- Suspect a loss of data if more than this fraction of the lasting keys or applications is gone. The previous backup is then held. 0 turns the check off.
+  # Lasting keys exclude short-lived objects such as Events and Pods. See docs/data-loss.md.
   lossThreshold: 0.5
   # -- Also suspect a loss of data if many applications are gone, although most lasting keys remain. Turn it off if you delete applications routinely.
   lossApplications: true
@@ -322,7 +323,7 @@ defrag:
   minDbSize: 100Mi
   # -- Quota usage from which a run defragments, and can cut `compaction.retention` to 1,000 revisions. A number from 0 to 1, where
   # 0 means always. If the file has reached this usage and `minReclaim` is unused, a run defragments regardless of `maxPause`.
-  # The run also cuts the history if live data and history together fill over half of the quota, or reach this usage. The cut
+  # Free pages alone cause no cut: with 0.8, the file must fill 80 % of the quota, and its pages in use over 50 %. The cut
   # requires backups and `compaction.shortenWhenFull`, but not `defrag.enabled`. A run keeps more if kube-apiserver does.
   quotaUsage: 0.8
   # -- Minimum reclaimable space for that rule
@@ -503,7 +504,8 @@ prometheusRule:
       warning: 0.75
       critical: 0.85
     # -- Fragmentation thresholds. The alert fires if more than `ratio` (0 to 1) of the file is unused, and the file is larger
-    # than `minBytes`. The defaults rise to `defrag.minFragmentation` and `defrag.minDbSize`.
+    # than `minBytes`. If you leave these defaults, and `defrag.minFragmentation` or `defrag.minDbSize` is higher, the alert uses
+    # the higher value.
     fragmentation:
       ratio: 0.6
       minBytes: 524288000
@@ -726,13 +728,15 @@ hostAliases: []
 # -- Additional pod spec fields. Example: `runtimeClassName`.
 extraPodSpec: {}
 # -- Node selector that replaces the default of control-plane nodes. Select only nodes that have etcd's certificates. If it has
-# only `kubernetes.io/arch` or `kubernetes.io/os`, pods with `hostNetwork` still prefer the control plane, but can run elsewhere.
+# only `kubernetes.io/arch` or `kubernetes.io/os`, pods with `hostNetwork` that use the node's etcd or certificates still prefer
+# the control plane, but can run elsewhere.
 nodeSelector: {}
 # -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours
 # covers it.
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
-# If `nodeAffinity` has only preferences, the control plane is no longer required, and becomes one more preference (weight 100).
+# If `nodeAffinity` has only preferences, the control plane is no longer required. Pods that use the node's etcd or certificates
+# then prefer it, with a weight of 100.
 # With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`.
 affinity: {}
 # -- Pod priority class. With the default, a run can preempt other pods on a full node. If empty, no class is set. Drill and
