@@ -30,7 +30,7 @@ annotations:
     - kind: fixed
       description: The warning `etcd is still nearly full` did not name the setting that keeps the history.
     - kind: fixed
-      description: With a `nodeSelector` for only the CPU architecture or operating system, or a `nodeAffinity` with only preferences, runs were scheduled on workers. They now prefer the control plane.
+      description: With a `nodeSelector` for only the CPU architecture or operating system, or a `nodeAffinity` with only preferences, runs were scheduled on workers. They now prefer the control plane if they have `hostNetwork`, and use the node's etcd, certificates or `backup.files`.
     - kind: fixed
       description: A toleration for the control-plane key with a `value` replaced the chart's toleration, although kubeadm's taint has no value.
     - kind: fixed

@@ -323,7 +323,7 @@ defrag:
   minDbSize: 100Mi
   # -- Quota usage from which a run defragments, and can cut `compaction.retention` to 1,000 revisions. A number from 0 to 1, where
   # 0 means always. If the file has reached this usage and `minReclaim` is unused, a run defragments regardless of `maxPause`.
-  # Free pages alone cause no cut: with 0.8, the file must fill 80 % of the quota, and its pages in use over 50 %. The cut
+  # Without NOSPACE, free pages alone cause no cut: with 0.8, the file must fill 80 % of the quota, and its pages in use over 50 %. The cut
   # requires backups and `compaction.shortenWhenFull`, but not `defrag.enabled`. A run keeps more if kube-apiserver does.
   quotaUsage: 0.8
   # -- Minimum reclaimable space for that rule
@@ -728,14 +728,14 @@ hostAliases: []
 # -- Additional pod spec fields. Example: `runtimeClassName`.
 extraPodSpec: {}
 # -- Node selector that replaces the default of control-plane nodes. Select only nodes that have etcd's certificates. If it has
-# only `kubernetes.io/arch` or `kubernetes.io/os`, pods with `hostNetwork` that use the node's etcd or certificates still prefer
+# only `kubernetes.io/arch` or `kubernetes.io/os`, pods with `hostNetwork` that use the node's etcd, certificates or `backup.files` still prefer
 # the control plane, but can run elsewhere.
 nodeSelector: {}
 # -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours
 # covers it.
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
-# If `nodeAffinity` has only preferences, the control plane is no longer required. Pods that use the node's etcd or certificates
+# If `nodeAffinity` has only preferences, the control plane is no longer required. Pods that use the node's etcd, certificates or `backup.files`
 # then prefer it, with a weight of 100.
 # With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`.
 affinity: {}

@@ -121,9 +121,11 @@ function explainLongPause(
   { status: { dbSize, dbSizeInUse } }: FullestMember,
   reclaimableBytes: number,
 ): string | undefined {
-  const history = Math.max(0, reclaimableBytes - (dbSize - dbSizeInUse));
-  // Unless kube-apiserver compacts, a compaction alone is worth a run: etcd reuses the pages, and the file stops growing.
-  if (history > policy.defrag.minReclaimBytes && cluster.compactRevKey.kind !== 'known') return undefined;
+  const free = dbSize - dbSizeInUse;
+  const history = Math.max(0, reclaimableBytes - free);
+  // Unless kube-apiserver compacts, a compaction alone is worth a run when the free pages run low: the file then stops growing.
+  const isWorthCompacting = history > Math.max(free, policy.defrag.minReclaimBytes);
+  if (isWorthCompacting && cluster.compactRevKey.kind !== 'known') return undefined;
   const members = cluster.members.map((member) =>
     member.status
       ? {

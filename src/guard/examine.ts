@@ -88,7 +88,8 @@ export async function examineMember(examination: Examination): Promise<RescueDec
 
   const top = census && (await findTopResource(census, space.liveByGroup, fullest, past, now));
   const cause = findCause(space, top, config);
-  if (decision.nextStep !== undefined) cause.nextStep = decision.nextStep;
+  if (decision.nextStep !== undefined)
+    cause.nextStep = cause.isWriteLoop ? `${decision.nextStep} ${cause.nextStep}` : decision.nextStep;
   else if (cause.nextStep !== undefined)
     for (const advice of listSettingAdvice(cluster, config)) cause.nextStep += ` ${advice}.`;
   return { ...decision, cause };

@@ -208,7 +208,7 @@ test('runs reach the tainted control plane beside two larger workers', async () 
   for (const name of ['worker-1', 'worker-2'])
     await apply(api, { apiVersion: 'v1', kind: 'Node', metadata: { name, labels }, status });
   await api.kubectl('label', 'node/cp-1', 'kubernetes.io/arch=amd64');
-  await api.kubectl('taint', 'node/cp-1', `${CONTROL_PLANE}:NoSchedule`);
+  await api.kubectl('taint', 'node', 'cp-1', `${CONTROL_PLANE}:NoSchedule`);
   const preference = { matchExpressions: [{ key: 'ssd', operator: 'Exists' }] };
   const nodeAffinity = { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 50, preference }] };
   const rows = [

@@ -37,8 +37,12 @@ test('guard names the prefix that fills a database, and starts a run after its k
 
   await cluster.etcdctl('del', '--prefix', BINLOG);
   await fillRevisions(cluster, 1100, { prefix: 'by-dev/kv/', keys: 1 });
-  const { code, stdout } = await runJob(env, { args: ['guard'] });
+  // The deletion looks like a loss, and the file is below DEFRAG_QUOTA_USAGE, so the first rescue keeps the history.
+  const first = await runJob(env, { args: ['guard'] });
+  assert.match(first.stdout, /\b1[4-9]\.\d MiB/, 'the estimate of what a run can free');
+  assert.partialDeepStrictEqual(first.report?.steps, { compact: { code: 'data-loss-suspected' } });
+  await fillRevisions(cluster, 10, { prefix: 'by-dev/kv/', keys: 1 });
+  const { code, stdout } = await runJob({ ...env, GUARD_MIN_PAUSE: '0s' }, { args: ['guard'] });
   assert.equal(code, 0, stdout);
-  assert.match(stdout, /\b1[4-9]\.\d MiB/, 'the estimate of what a run can free');
   for (const { dbSize } of await cluster.status()) assert.ok(dbSize < 4 * MIB, stdout);
 });

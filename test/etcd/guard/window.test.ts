@@ -156,8 +156,8 @@ describe('a file at 57 % of the quota, with GUARD_QUOTA_USAGE=0.5', { concurrenc
       [steps.compact.status, compaction?.window, steps.defragment.code],
       ['done', 1500, 'defrag-pause-too-long'],
     );
-    await fillRevisions(it.cluster, 10);
-    assert.equal((await it.call('guard')).effect.hasRun, false);
+    await fill(it.cluster, { prefix: '/busy/', keys: 1, valueBytes: 6660, overwrites: 300 });
+    assert.equal((await it.call('guard', { DEFRAG_MIN_RECLAIM: '1Mi' })).effect.hasRun, false);
   });
 
   test('after a suspected loss, the rescue keeps the history, and the next run compacts', async () => {
