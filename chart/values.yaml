@@ -322,7 +322,7 @@ defrag:
   # -- Minimum file size for that rule
   minDbSize: 100Mi
   # -- Quota usage from which a run defragments, and can cut `compaction.retention` to 1,000 revisions. A number from 0 to 1, where
-  # 0 means always. If the file has reached this usage and `minReclaim` is unused, a run defragments regardless of `maxPause`.
+  # 0 means always. If the file has reached this usage and has at least `minReclaim` of free pages, a run defragments regardless of `maxPause`.
   # Without NOSPACE, free pages alone cause no cut: with 0.8, the file must fill 80 % of the quota, and its pages in use over 50 %. The cut
   # requires backups and `compaction.shortenWhenFull`, but not `defrag.enabled`. A run keeps more if kube-apiserver does.
   quotaUsage: 0.8
@@ -351,9 +351,11 @@ guard:
   # one. If that is slow or costs money, check less often.
   schedule: ""
   # -- Quota usage that starts a run. A number from 0 to 1, where 0 means always. Defaults to `defrag.quotaUsage`. With 0.5, the
-  # guard returns free pages from 50 %, but `compaction.retention` and `defrag.maxPause` hold until `defrag.quotaUsage` or NOSPACE.
+  # guard compacts and defragments when the file fills 50 % of the quota. It still respects `compaction.retention` and
+  # `defrag.maxPause`, until the file reaches `defrag.quotaUsage` or NOSPACE is active.
   quotaUsage: ""
-  # -- Minimum time between the guard's runs. It applies only while the file is below 90 % of the quota.
+  # -- Minimum time between the guard's runs. It applies only while the file is below 90 % of the quota. If `quotaUsage` is
+  # lower than `defrag.quotaUsage`, a run from below `defrag.quotaUsage` no longer counts once the file has reached that usage.
   minPause: 30m
   # -- Resources that the guard may delete. If etcd is full, the guard deletes their oldest objects. Example: `[events]`.
   # Requires `backup.checkStructure` and `compaction.shortenWhenFull`. On this cluster's own etcd, it also requires `staticPod.enabled`.

@@ -10,7 +10,7 @@ import { type Log, logWarning } from '../log.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember } from '../run/plan/quota.ts';
 import { addTimeline } from '../run/timeline.ts';
 import { openStore } from '../storage/open.ts';
-import { explainBelowThreshold, type RescueDecision } from './decide.ts';
+import { explainBelowThreshold, hasPassedDefragUsage, type RescueDecision } from './decide.ts';
 import type { PastBackup } from './estimate.ts';
 import { examineMember } from './examine.ts';
 import { sendWarning } from './metrics.ts';
@@ -51,7 +51,7 @@ export async function assessRescue(
   const now = new Date();
   const since = new Date(now.getTime() - config.guard.minPauseMs);
   const limited = AbortSignal.any([signal, AbortSignal.timeout(STORE_TIMEOUT_MS)]);
-  const { newest, lastRescue } = await readLastRescue(config, client.id, since, limited).catch(
+  const { newest, lastRescue } = await readLastRescue(config, client.id, since, fullest, limited).catch(
     (error: unknown): LastRescue => {
       signal.throwIfAborted();
       // A store that does not respond is no reason to leave a full cluster alone.
@@ -93,7 +93,7 @@ export async function assessRescue(
 
 interface LastRescue {
   newest: PastBackup | undefined;
-  /** When the last run that `guard` started made its backup. */
+  /** When the last rescue that counts for GUARD_MIN_PAUSE made its backup. */
   lastRescue: Date | undefined;
 }
 
@@ -105,11 +105,13 @@ const MAX_READ = 24;
  * @throws StoreError
  */
 export async function readLastRescue(
-  { backup, clusterName }: Config,
+  config: Config,
   clusterId: string,
   since: Date,
+  { usage, quotaBytes }: FullestMember,
   signal: AbortSignal,
 ): Promise<LastRescue> {
+  const { backup, clusterName } = config;
   const past: LastRescue = { newest: undefined, lastRescue: undefined };
   if (!backup.enabled) return past;
   const cluster = clusterName ?? clusterId;
@@ -123,7 +125,9 @@ export async function readLastRescue(
     const isOld = validated.entry.at < since;
     if (validated.ok) {
       past.newest ??= toPastBackup(validated.manifest);
-      if (validated.manifest.rescue) past.lastRescue ??= new Date(validated.manifest.finishedAt);
+      const { rescue, raw, finishedAt } = validated.manifest;
+      if (rescue && !hasPassedDefragUsage(config, raw.size / quotaBytes, usage))
+        past.lastRescue ??= new Date(finishedAt);
     }
     if (past.newest !== undefined && (isOld || past.lastRescue !== undefined)) break;
   }

@@ -1,7 +1,8 @@
+import type { Config } from '../config/config.ts';
 import { EXIT } from '../errors.ts';
 import { MINUTE_MS } from '../util/async.ts';
 import type { CheckResult } from './check.ts';
-import { URGENT_USAGE } from './decide.ts';
+import { hasPassedDefragUsage, URGENT_USAGE } from './decide.ts';
 
 /** How often in GUARD_MIN_PAUSE to open the store while a database is above GUARD_QUOTA_USAGE and no run starts. */
 const ASSESSMENTS_PER_PAUSE = 6;
@@ -23,8 +24,8 @@ export class Backoff {
   private hadBackup = true;
   private ranAt = -Infinity;
   private assessedAt = -Infinity;
-  /** Whether there was an assessment since the usage passed `URGENT_USAGE`. */
-  private isUrgencyAssessed = false;
+  /** The lowest usage since the last assessment. */
+  private lowestUsage = 0;
 
   get isActive(): boolean {
     return performance.now() < this.until;
@@ -34,18 +35,19 @@ export class Backoff {
     return this.isActive && !this.hadBackup;
   }
 
-  mayAssess(usage: number, minPauseMs: number): boolean {
+  mayAssess(usage: number, config: Config): boolean {
+    const { minPauseMs } = config.guard;
     const now = performance.now();
     const isUrgent = usage >= URGENT_USAGE;
-    if (isUrgent && !this.isUrgencyAssessed) return true;
+    if (isUrgent && this.lowestUsage < URGENT_USAGE) return true;
+    if (hasPassedDefragUsage(config, this.lowestUsage, usage)) return true;
     if (this.isActive && (!isUrgent || now - this.ranAt < DEFAULT_PAUSE_MS)) return false;
     return now - this.assessedAt >= Math.min(minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
   }
 
   record(outcome: CheckResult, maxPauseMs: number): void {
     const { kind, usage = Infinity } = outcome;
-    if (usage < URGENT_USAGE) this.isUrgencyAssessed = false;
-    else if (kind === 'assessed' || isRun(outcome)) this.isUrgencyAssessed = true;
+    if (kind === 'assessed' || isRun(outcome) || usage < this.lowestUsage) this.lowestUsage = usage;
     if (kind === 'assessed') this.assessedAt = performance.now();
     if (kind === 'run') this.assessedAt = -Infinity;
     if (isRun(outcome)) this.ranAt = performance.now();

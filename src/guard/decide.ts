@@ -59,6 +59,13 @@ export interface Estimate {
 /** Above this part of the quota a run does not wait for GUARD_MIN_PAUSE. */
 export const URGENT_USAGE = 0.9;
 
+/**
+ * Whether the usage has passed DEFRAG_QUOTA_USAGE since a lower GUARD_QUOTA_USAGE made the guard act. What it did then must delay
+ * nothing, because only now can a run shorten the window, and ignore DEFRAG_MAX_PAUSE.
+ */
+export const hasPassedDefragUsage = ({ guard, defrag }: GuardPolicy, before: number, now: number): boolean =>
+  guard.quotaUsage < defrag.quotaUsage && before < defrag.quotaUsage && now >= defrag.quotaUsage;
+
 export interface RescueDecision {
   kind: 'run' | 'pause' | 'warn';
   reason: string;

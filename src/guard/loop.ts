@@ -71,7 +71,7 @@ function createCheck(log: Logger, isLoop: boolean) {
         log,
         logFinding,
         logWarning: logNewWarning,
-        mayAssess: (usage) => backoff.mayAssess(usage, minPauseMs),
+        mayAssess: (usage) => backoff.mayAssess(usage, configuration.config),
         mayRunAtNoSpace: !backoff.blocksNoSpace,
       });
       ({ clusterId, notice } = result);

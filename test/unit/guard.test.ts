@@ -163,7 +163,13 @@ test('a backup that is dated in the future is neither the newest one nor the las
   await putBackup(place.store, nameAt(now - 2 * HOUR));
   const config = loadPolicy({ BACKUP_STORE: `file://${dirname(place.folder)}`, CLUSTER_NAME: CLUSTER.name });
   const signal = new AbortController().signal;
-  const found = await readLastRescue(config, CLUSTER.id, new Date(now - HOUR), signal);
+  const found = await readLastRescue(
+    config,
+    CLUSTER.id,
+    new Date(now - HOUR),
+    getFullest(filled(0.85)),
+    signal,
+  );
   assert.equal(found.newest?.name, nameAt(now - 2 * HOUR));
   assert.equal(found.lastRescue, undefined);
 });
@@ -180,16 +186,17 @@ test('at NOSPACE, a failed backup delays the next run, but a member that has jus
 /** The minutes at which a loop that checks each minute assesses the cluster. */
 function listAssessments(
   t: TestContext,
-  { pauseMs = 6 * HOUR, minutes = 16, failsRuns = false },
+  { pauseMs = 6 * HOUR, minutes = 16, failsRuns = false, threshold = 0.8 },
   getUsage: (minute: number) => number,
 ): number[] {
   let now = 0;
   t.mock.method(performance, 'now', () => now);
   const backoff = new Backoff();
+  const config = loadPolicy({ GUARD_MIN_PAUSE: `${pauseMs}ms`, GUARD_QUOTA_USAGE: String(threshold) });
   return [...Array(minutes).keys()].filter((minute) => {
     now = minute * 60_000;
     const usage = getUsage(minute);
-    const assesses = usage >= 0.8 && backoff.mayAssess(usage, pauseMs);
+    const assesses = usage >= threshold && backoff.mayAssess(usage, config);
     if (assesses && failsRuns) backoff.record({ kind: 'run', exitCode: 4, usage }, pauseMs);
     else backoff.record({ kind: assesses ? 'assessed' : 'quiet', exitCode: 0, usage }, pauseMs);
     return assesses;
@@ -212,6 +219,13 @@ test('a loop assesses at least every five minutes, and once more each time that 
       [0, 2, 7, 12],
     );
   }
+});
+
+test('only with a lower threshold, a loop assesses once more when the usage passes DEFRAG_QUOTA_USAGE', (t) => {
+  const list = (threshold: number) =>
+    listAssessments(t, { threshold }, (minute) => (minute === 1 ? 0.6 : 0.82));
+  assert.deepEqual(list(0.5), [0, 2, 7, 12]);
+  assert.deepEqual(list(0.8), [0, 5, 10, 15]);
 });
 
 test('after failed runs, a long GUARD_MIN_PAUSE delays the next one only below 90 %', (t) => {
