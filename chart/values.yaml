@@ -738,7 +738,7 @@ nodeSelector: {}
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
 # If `nodeAffinity` has only preferences, the control plane is no longer required. Pods that use the node's etcd, certificates or `backup.files`
-# then prefer it, with a weight of 100.
+# then prefer it, with twice the sum of your weights, and at most 100. Above a sum of 50, a worker that you prefer is more likely to win.
 # With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`.
 affinity: {}
 # -- Pod priority class. With the default, a run can preempt other pods on a full node. If empty, no class is set. Drill and

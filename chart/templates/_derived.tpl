@@ -25,7 +25,9 @@
 {{- $_ := set .Derived "hasNodeSelection" (any $values.nodeSelector $values.affinity.nodeAffinity) }}
 {{- /* Workers also match a selection that has only preferences, or only asks for an operating system or a CPU architecture. */}}
 {{- $labels := keys $values.nodeSelector }}
-{{- range dig "nodeAffinity" "requiredDuringSchedulingIgnoredDuringExecution" "nodeSelectorTerms" list $values.affinity }}
+{{- $required := dig "nodeAffinity" "requiredDuringSchedulingIgnoredDuringExecution" dict $values.affinity | default dict }}
+{{- $_ := set .Derived "requiredNodeTerms" ($required.nodeSelectorTerms | default list) }}
+{{- range .Derived.requiredNodeTerms }}
 {{- range concat (.matchExpressions | default list) (.matchFields | default list) }}{{ $labels = append $labels .key }}{{ end }}
 {{- end }}
 {{- $_ := set .Derived "allowsAnyNode" (without $labels "kubernetes.io/os" "kubernetes.io/arch" "beta.kubernetes.io/os" "beta.kubernetes.io/arch" | empty) }}

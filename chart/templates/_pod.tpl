@@ -88,7 +88,11 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- else if and .needsControlPlane .root.Derived.allowsAnyNode (or .root.Derived.usesNodeEtcd $values.backup.files) }}
 {{- /* Not required: someone whose nodes lack the label may rely on such a selection. Runs that work on any node do not move. */}}
 {{- $key := "preferredDuringSchedulingIgnoredDuringExecution" }}
-{{- $preferred := append (dig "nodeAffinity" $key list $affinity) (dict "weight" 100 "preference" $term) }}
+{{- $preferred := dig "nodeAffinity" $key list $affinity | default list }}
+{{- /* The scheduler scales the weights to the best node's sum. Ours must beat the others, but leave them a share that counts. */}}
+{{- $sum := 0 }}
+{{- range $preferred }}{{ $sum = add $sum .weight }}{{ end }}
+{{- $preferred = append $preferred (dict "weight" (mul 2 $sum | default 100 | min 100) "preference" $term) }}
 {{- $_ := set $affinity "nodeAffinity" (set ($affinity.nodeAffinity | default dict) $key $preferred) }}
 {{- end }}
 {{- if and (eq (include "etcd-upkeep.storeVolumeKind" .root) "claim") (not $affinity.podAffinity) }}

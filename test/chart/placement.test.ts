@@ -145,6 +145,18 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
     { nodeSelector: { disk: null }, affinity: {}, tolerations: [] },
     { ...ANYWHERE, ...ON_CONTROL_PLANE },
   ],
+  'an empty string is no node affinity': [
+    { affinity: { nodeAffinity: '' } },
+    { ...ANYWHERE, ...ON_CONTROL_PLANE },
+  ],
+  'an empty list is no node affinity': [
+    { affinity: { nodeAffinity: [] } },
+    { ...ANYWHERE, ...ON_CONTROL_PLANE },
+  ],
+  'an empty string is no list of preferences': [
+    { affinity: { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: '' } } },
+    { ...ANYWHERE, tolerations: TOLERATED, affinity: prefer(ROLE) },
+  ],
   'another operating system, if there is an image for it': [
     { nodeSelector: { 'kubernetes.io/os': 'plan9' } },
     { nodeSelector: { 'kubernetes.io/os': 'plan9' }, tolerations: TOLERATED, affinity: prefer(ROLE) },
@@ -242,6 +254,20 @@ for (const [index, [what, [, run, drill = run]]] of Object.entries(NODES).entrie
     assert.equal(pods.drill['hostNetwork'], false);
   });
 }
+
+test("the control plane has twice the weight of the operator's preferences, and at most 100", async () => {
+  const key = 'preferredDuringSchedulingIgnoredDuringExecution';
+  const [term] = prefer('ssd').nodeAffinity[key];
+  const results = await renderEach(
+    [[1], [10, 5], [30, 30], []].map((weights) =>
+      withDrill({ affinity: { nodeAffinity: { [key]: weights.map((weight) => ({ ...term, weight })) } } }),
+    ),
+  );
+  assert.deepEqual(
+    results.map((manifests) => Object(getPods(manifests).run.affinity).nodeAffinity[key].at(-1).weight),
+    [2, 30, 100, 100],
+  );
+});
 
 const ROOT = { runAsUser: 0, runAsGroup: 0 };
 const OWN = { runAsNonRoot: true, runAsUser: 65_532, runAsGroup: 65_532, fsGroup: 65_532 };

@@ -200,6 +200,26 @@ test('later checks leave an unfinished one alone, and move to another node if it
   await waitUntil('a check on the other node', async () => (await listOn('cp-2')).length > 0);
 });
 
+function preferSsd(weight: number) {
+  const preference = { matchExpressions: [{ key: 'ssd', operator: 'Exists' }] };
+  return {
+    affinity: { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight, preference }] } },
+  };
+}
+
+test('runs stay on the control-plane node that a weight of 1 prefers, although it has more load', async () => {
+  await using cluster = await startKubernetes(110, preferSsd(1));
+  const { api, manifests } = cluster;
+  await schedule(api, 'application', buildApplication('300m'));
+  await api.kubectl('label', 'node/cp-1', 'ssd=');
+  for (const name of ['cp-2', 'cp-3']) await addNode(api, name);
+  const jobs = ['run-1', 'run-2'].map((name) => buildJob(getCronJob(manifests), name));
+  assert.deepEqual(
+    (await schedule(api, 'run', ...jobs)).map(({ spec }) => spec.nodeName),
+    ['cp-1', 'cp-1'],
+  );
+});
+
 test('runs reach the tainted control plane beside two larger workers', async () => {
   await using cluster = await startKubernetes();
   const { api } = cluster;
@@ -209,11 +229,10 @@ test('runs reach the tainted control plane beside two larger workers', async () 
     await apply(api, { apiVersion: 'v1', kind: 'Node', metadata: { name, labels }, status });
   await api.kubectl('label', 'node/cp-1', 'kubernetes.io/arch=amd64');
   await api.kubectl('taint', 'node', 'cp-1', `${CONTROL_PLANE}:NoSchedule`);
-  const preference = { matchExpressions: [{ key: 'ssd', operator: 'Exists' }] };
-  const nodeAffinity = { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 50, preference }] };
+  await api.kubectl('label', 'node/worker-1', 'ssd=');
   const rows = [
     ...Object.entries(labels).map(([key, value]) => ({ nodeSelector: { [key]: value } })),
-    { affinity: { nodeAffinity } },
+    ...[1, 50].map(preferSsd),
     { tolerations: [{ key: CONTROL_PLANE, value: 'true', effect: 'NoSchedule' }] },
   ];
   const jobs = await Promise.all(
