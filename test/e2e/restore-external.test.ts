@@ -8,12 +8,13 @@ import { type ControlPlane, startControlPlane } from '../support/kubernetes/cont
 import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { createAuthority } from '../support/tls/pki.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { startEtcdHosts } from './etcd-hosts.ts';
+import { CLIENT_ENV, startEtcdHosts } from './etcd-hosts.ts';
 import {
   AFTER,
   assertControllersWork,
   backUpAndChange,
   BUILD,
+  CHECK,
   copyUnpacked,
   createPrograms,
   findNewestBackup,
@@ -73,6 +74,7 @@ test('the runbook restores three external members together, and then Kubernetes'
   for (const member of members) await member.inside('systemctl', 'start', '--no-block', 'etcd');
   await runbook.follow(controlPlane, START);
   await waitForApiServer(plane);
+  await onMembers(CHECK, (script) => `export ${CLIENT_ENV}\n${script}`);
 
   assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
   const now = await readRevisions(plane);

@@ -8,7 +8,7 @@ import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
 import type { Host } from '../support/kubernetes/network.ts';
 import { plainEnv } from '../support/process/run-program.ts';
 import { openTerminal } from '../support/process/terminal.ts';
-import { age, etcdutl, kubernetes } from '../support/tools/tools.ts';
+import { age, etcdctl, etcdutl, kubernetes } from '../support/tools/tools.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { getText, poll } from './api.ts';
@@ -33,6 +33,8 @@ export const BUILD = 'Build the new data';
 export const STOP = 'Stop Kubernetes';
 export const SWAP = 'Swap the data';
 export const START = 'Start Kubernetes';
+export const CHECK = 'Check the result';
+export const DISARM = 'Disarm NOSPACE';
 /** The prompts, by what they ask for: a default in brackets, and the word to type. */
 export const BACKUP_PROMPT = /\[[^\]\n]+\]:/;
 export const CONFIRM_PROMPT = /\byes:/;
@@ -44,6 +46,7 @@ export async function createPrograms(stack: AsyncDisposableStack): Promise<strin
   const { path: folder } = stack.use(await scratchFolder('programs'));
   await symlink(await kubernetes('kubectl'), join(folder, 'kubectl'));
   await writeProgram(join(folder, 'etcdutl'), `exec ${await etcdutl()} "$@"\n`);
+  await symlink(await etcdctl(), join(folder, 'etcdctl'));
   const plugin = join(REPOSITORY, 'bin/kubectl-etcd_upkeep');
   await writeProgram(
     join(folder, basename(plugin)),

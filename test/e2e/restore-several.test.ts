@@ -15,6 +15,7 @@ import {
   assertThreeEqualMembers,
   BUILD,
   changeAfterBackup,
+  CHECK,
   checkMembers,
   copyUnpacked,
   createPrograms,
@@ -86,6 +87,7 @@ test('after the restore, every node serves the same objects and the members hold
     );
   }
   await assertThreeEqualMembers(plane);
+  for (const host of plane.hosts) await runbook.follow(host, CHECK);
 });
 
 test('controllers resume, and the next backup is complete', async () => {

@@ -17,8 +17,10 @@ import {
   assertControllersWork,
   backUpAndChange,
   BUILD,
+  CHECK,
   createConfigMap,
   createPrograms,
+  DISARM,
   findNewestBackup,
   getHost,
   IMAGES,
@@ -104,7 +106,9 @@ test('the runbook restores the backup, and stops nothing until the new data is b
   await unpack(backup);
   await follow(BUILD);
   assert.equal(await controlPlanePids(), pids, 'nothing was stopped so far');
+  await assertNotRestored();
   await swap();
+  await follow(CHECK);
 });
 
 test('after the restore, objects created since the backup are gone, and deleted objects are back', async () => {
@@ -151,7 +155,9 @@ test('the runbook rolls back to the previous data, and revisions still only incr
   const now = await readRevisions(plane);
   await unpack((await host.inside('sh', '-c', 'ls /var/lib/etcd/member-before-restore-*/snap/db')).trim());
   await follow(BUILD, (script) => script.replace('snapshot restore', '$& --skip-hash-check'));
+  await assertNotRestored();
   await swap();
+  await follow(CHECK);
   assert.deepEqual(await listConfigMaps(plane), ['kept', 'made-later']);
   assert.ok((await readRevisions(plane)).etcd > now.etcd);
   await waitUntil('the informer was told', () => informer.expired === 2 && informer.names.has('made-later'));
@@ -189,12 +195,59 @@ test('the runbook also restores a node whose disk is empty', async () => {
   assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept', 'made-after']);
 });
 
+test('if another hostPath is mounted at --data-dir, the check fails for the wrong directory, and the runbook finds the right one', async () => {
+  await reconfigureEtcd(`cp -a /var/lib/etcd /var/restore/moved
+    sed -i 's| path: /var/lib/etcd$| path: /var/restore/moved|' etcd.yaml`);
+  await unpack(backup);
+  await follow(BUILD, (script) => script.replace(/^DATA=$/m, 'DATA=/var/lib/etcd'));
+  await swap();
+  await assertNotRestored();
+
+  await unpack(backup);
+  await follow(BUILD);
+  await swap();
+  await follow(CHECK);
+  assert.deepEqual(await listConfigMaps(plane), ['deleted-later', 'kept']);
+});
+
+for (const [cause, key] of Object.entries({ history: 'same', 'live data': 'key-$((++count))' }))
+  test(`after the restore of a database that ${cause} has filled, the check fails until its remedy is followed`, async () => {
+    await setQuota(32e6);
+    const fill = `count=0; while etcdctl put ${key} < <(head -c 500000 /dev/urandom); do :; done
+      etcdctl snapshot save /var/restore/full.db`;
+    await follow(DISARM, (script) => script.replace(/^etcdctl defrag[^]*disarm$/m, () => fill));
+    await unpack('/var/restore/full.db');
+    await follow(BUILD);
+    await swap();
+    await assert.rejects(follow(CHECK), /database space exceeded/);
+    if (cause === 'live data') await setQuota(64e6);
+    await follow(DISARM);
+    await follow(CHECK);
+    await createConfigMap(plane, cause.replace(' ', '-'));
+  });
+
 test('the tests have run every command of the runbook, except the first and the third (see restore-command.test.ts)', () => {
-  assert.deepEqual(runbook.headings(), [AFTER, UNPACK, BUILD, STOP, SWAP, START]);
+  assert.deepEqual(runbook.headings(), [AFTER, UNPACK, BUILD, STOP, SWAP, START, CHECK, DISARM]);
 });
 
 const follow = (heading: string, edit?: (script: string) => string) =>
   runbook.follow(host, heading, edit && { edit });
+
+const assertNotRestored = () => assert.rejects(follow(CHECK), /failed \(1\)[^]*NOT RESTORED[^"]*$/);
+
+/** Stops the control plane, runs a script that can edit `etcd.yaml`, and starts the control plane. */
+async function reconfigureEtcd(script: string): Promise<void> {
+  await follow(STOP);
+  const prepare = 'while pgrep -x etcd; do sleep 1; done; cd /etc/kubernetes/stopped-for-restore';
+  await host.inside('sh', '-ec', `${prepare}; ${script}`);
+  await follow(START);
+  await waitForApiServer(plane);
+}
+
+const setQuota = (bytes: number) =>
+  reconfigureEtcd(
+    `sed -i '/--quota-backend/d; /--data-dir/{p;s/--.*/--quota-backend-bytes=${bytes}/}' etcd.yaml`,
+  );
 
 const withFullDisk = (script: string) => `mount -t tmpfs -o size=64k tmpfs /var/lib/etcd\n${script}`;
 
