@@ -14,7 +14,7 @@ export const CODE_GROUPS = {
   connection: {
     'config-invalid': ['A variable is invalid or missing.', 'Correct the variables that the message names, and test with `check`.'],
     'etcd-unreachable': ['No endpoint of etcd responds.', 'Check that etcd is running and that the pod has `hostNetwork`.'],
-    'etcd-ca-untrusted': ["No CA in `ETCDCTL_CACERT` signed etcd's certificate.", "Use etcd's own CA (kubeadm: `pki/etcd/ca.crt`)."],
+    'etcd-ca-untrusted': ["No CA in `ETCDCTL_CACERT` signed etcd's certificate, or that certificate has the same subject as its CA.", "Use [etcd's own CA](troubleshooting.md#an-untrusted-certificate) (kubeadm: `pki/etcd/ca.crt`)."],
     'etcd-server-cert-invalid': ["etcd's certificate is expired, not for servers, or for another name.", 'Use an endpoint that is in the certificate, or renew it.'],
     'etcd-client-cert-rejected': ['The client certificate is missing, expired, or from a CA that etcd does not trust.', "Use a valid client certificate from etcd's CA."],
     'etcd-endpoint-unusable': ['An endpoint is a proxy, a learner, a member of another cluster, or has the wrong scheme or port.', "Check the scheme and the port, and use [the voting members' own URLs](configuration.md#a-proxy-in-front-of-etcd). During a restore, [join the remaining nodes](restore.md#join-the-other-nodes) first."],
@@ -56,7 +56,7 @@ export const CODE_GROUPS = {
     'member-of-other-cluster': ['A member lost its data and started a new cluster.', `[Replace it]${REPLACE}.`],
     'etcd-version-unsafe': ['This version of etcd is too old, or can lose data in a defragmentation.', 'Upgrade etcd. Backups still work. `DEFRAG_ENABLED=false` skips the defragmentation, so the file never shrinks.'],
     'etcd-upgrade-unfinished': ['The members run different minor versions, or a downgrade is enabled.', 'Finish or cancel the upgrade or downgrade.'],
-    'etcd-disk-unknown': ['The free space of `ETCD_DATA_DIR` cannot be read.', "Set `etcd.dataDir` to etcd's `--data-dir`, or unset it."],
+    'etcd-disk-unknown': ['The free space of `ETCD_DATA_DIR` cannot be read.', "Set `etcd.dataDir` to etcd's [data directory](concepts.md) on the node, or unset it."],
     'defrag-failed': ['A defragmentation failed, or its result is unknown.', `Check whether [kubelet killed etcd]${LONG_DEFRAGMENTATION}, and [for a leftover file](troubleshooting.md#not-enough-disk-space).`],
     'member-slow': ['A compaction or defragmentation took too long.', 'Check the disk, or raise `COMPACTION_TIMEOUT` or `DEFRAG_TIMEOUT`.'],
     'member-busy': ['Another program is reading a snapshot, or the leadership did not move.', 'Retry, or change the schedule.'],

@@ -123,15 +123,29 @@ export const formatEndpointErrors = (failed: readonly EndpointError[]): string =
 
 /** The failure if no endpoint responded. The first error whose cause is known decides the code and the advice. */
 export function noEndpointError(failed: readonly EndpointError[]): Failure {
-  const code = failed
-    .map(({ error }) => error.errorCode)
-    .find((one) => one !== 'member-unreachable' && one !== 'etcd-request-failed');
-  const advice = code
-    ? explainCode(code).remedy.replace(/\.$/, '')
+  const known = failed
+    .map(({ error }) => error)
+    .find(({ errorCode }) => errorCode !== 'member-unreachable' && errorCode !== 'etcd-request-failed');
+  const advice = known
+    ? adviseOnEndpoint(known)
     : 'Check that etcd is running and the endpoints are correct. With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY';
   const message = `no endpoint in ETCDCTL_ENDPOINTS responded: ${formatEndpointErrors(failed)}. ${advice}`;
-  return new Failure('unreachable', code ?? 'etcd-unreachable', message);
+  return new Failure('unreachable', known?.errorCode ?? 'etcd-unreachable', message);
 }
+
+/** OpenSSL also says this of a certificate that has its CA's subject and no authority key identifier. Go accepts that one. */
+const SELF_SIGNED = /self.signed certificate(?! in)/;
+const SELF_SIGNED_CAUSES = 'its certificate is self-signed, or has the same subject as its CA';
+const SELF_SIGNED_PAGE = 'docs/troubleshooting.md#an-untrusted-certificate';
+
+const adviseOnEndpoint = ({ errorCode, message }: EtcdError): string =>
+  SELF_SIGNED.test(message)
+    ? `Add each member's own certificate to the file in ETCDCTL_CACERT: see ${SELF_SIGNED_PAGE}`
+    : explainCode(errorCode).remedy.replace(/\.$/, '');
+
+/** Explains that error for a restore, which also uses other CA files than ETCDCTL_CACERT. Other errors stay as they are. */
+export const explainSelfSigned = (text: string): string =>
+  SELF_SIGNED.test(text) ? `${SELF_SIGNED_CAUSES}: first follow ${SELF_SIGNED_PAGE}` : text;
 
 export const AUTH_DISABLED_WARNING = withCode(
   'etcd-auth-disabled',
@@ -272,6 +286,7 @@ export function stripBoilerplate(text: string): string {
  * at. Only for the report: gRPC passes on the errors of Node and OpenSSL as mere text, so no decision may depend on them.
  */
 const EXPLANATIONS: readonly [RegExp, Code, string?][] = [
+  [SELF_SIGNED, 'etcd-ca-untrusted', SELF_SIGNED_CAUSES],
   [
     /unable to (?:verify the first|get (?:local )?issuer) certificate|self.signed certificate|certificate signature failure/,
     'etcd-ca-untrusted',

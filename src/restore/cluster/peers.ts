@@ -3,6 +3,7 @@ import { createServer as createHttpsServer } from 'node:https';
 import { isIPv6 } from 'node:net';
 import { formatError, getErrorCode } from '../../errors.ts';
 import type { ClusterMember } from '../../etcd/admin.ts';
+import { explainSelfSigned } from '../../etcd/errors.ts';
 import { getAt } from '../../util/json.ts';
 import { pause, poll } from '../../util/async.ts';
 import {
@@ -91,7 +92,8 @@ async function requestMembers(target: Target, url: string, mayRetry = true): Pro
     target.signal.throwIfAborted();
     const code = getErrorCode(error) ?? '';
     const state = code === 'ECONNREFUSED' ? 'stopped' : SILENT.includes(code) ? 'silent' : 'unknown';
-    if (state !== 'unknown' || !mayRetry) return { state, reason: `${url}: ${formatError(error)}` };
+    if (state !== 'unknown' || !mayRetry)
+      return { state, reason: `${url}: ${explainSelfSigned(formatError(error))}` };
     await pause(EXIT_MS, target.signal);
     return requestMembers(target, url, false);
   }

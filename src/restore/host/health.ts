@@ -1,6 +1,6 @@
 import { formatError } from '../../errors.ts';
 import { buildTlsOptions, type TlsSettings } from '../../etcd/client/tls.ts';
-import { stripBoilerplate } from '../../etcd/errors.ts';
+import { explainSelfSigned, stripBoilerplate } from '../../etcd/errors.ts';
 import { pause } from '../../util/async.ts';
 import { readBounded } from '../../util/bounded.ts';
 import { createAgents, isConnectError, sendRequest } from '../../util/http.ts';
@@ -72,7 +72,7 @@ export async function probeEndpoint(
     signal.throwIfAborted();
     if (error instanceof Error && error.name === 'AbortError')
       return { status: 0, text: `no response within ${timeoutMs / 1000} s`, failure: 'timeout' };
-    const text = stripBoilerplate(formatError(error));
+    const text = explainSelfSigned(stripBoilerplate(formatError(error)));
     return { status: 0, text, failure: isConnectError(error) ? 'closed' : 'rejected' };
   }
 }

@@ -205,7 +205,7 @@ export const computeDiskReserve = ({ status }: Member): number =>
 /** Why the member's disk may be too full for a defragmentation; undefined if it is not, or if no check was requested. */
 export function findDiskProblem(member: Member, { disk, isDiskUnknown }: Sizing): string | undefined {
   if (isDiskUnknown)
-    return "the free space of ETCD_DATA_DIR could not be checked: set it to etcd's --data-dir on this node, or unset it";
+    return "the free space of ETCD_DATA_DIR could not be checked: set it to etcd's data directory on this node, or unset it";
   const reserve = computeDiskReserve(member);
   if (disk === undefined || (disk.memberId ?? member.id) !== member.id || disk.free >= reserve)
     return undefined;

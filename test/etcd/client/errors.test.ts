@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
+import { appendFile, readFile } from 'node:fs/promises';
 import { after, describe, test } from 'node:test';
 import { createServer } from 'node:tls';
 import { ServerCredentials, status } from '@grpc/grpc-js';
@@ -152,6 +152,18 @@ describe('connection errors', () => {
 
   test('a certificate from an unknown CA is unreachable, and the error names the variable', async () => {
     await using server = await secureServer(await authority.server({ name: 'server' }));
+    const url = `https://127.0.0.1:${server.port}`;
+    assertUnreachable(
+      await catchFromBoth(url, await trusting(stranger, client)),
+      'etcd-ca-untrusted',
+      'ETCDCTL_CACERT',
+    );
+  });
+
+  test('the error also names that variable if the server sends its self-signed CA', async () => {
+    const pair = await authority.server({ name: 'chain' });
+    await appendFile(pair.cert, `\n${await readFile(authority.ca, 'utf8')}`);
+    await using server = await secureServer(pair);
     const url = `https://127.0.0.1:${server.port}`;
     assertUnreachable(
       await catchFromBoth(url, await trusting(stranger, client)),

@@ -27,7 +27,7 @@ for (const isLoop of [false, true])
     const check = () => runJob(env, { args: ['guard'] });
 
     await growTo(0.58);
-    assert.equal((await check()).report?.compaction?.window, 10_000);
+    assert.partialDeepStrictEqual((await check()).report, { compaction: { window: 10_000 } });
     await growTo(0.64);
     assert.equal((await check()).report, undefined);
     await using loop = isLoop ? await startJob(env, { args: ['guard', '--every', '5s'] }) : undefined;

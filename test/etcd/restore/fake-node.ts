@@ -40,16 +40,29 @@ export interface NodeOptions {
   /** The address of etcd. Default 127.0.0.1. */
   host?: string;
   flags?: Record<string, string | number | boolean>;
+  /** Issues a node's certificate for clients and peers. The files are copied to `ETCD_TLS`. */
+  issue?: (name: string) => Promise<typeof ETCD_TLS>;
 }
 
 export const STATIC_PODS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'];
 /** How long a container has to get ready. */
 const PROBE_SECONDS = 1;
 const PKI = '/etc/kubernetes/pki';
+export const ETCD_TLS = { ca: `${PKI}/etcd-ca.crt`, cert: `${PKI}/etcd.crt`, key: `${PKI}/etcd.key` };
+const TLS_FLAGS = Object.fromEntries(
+  ['', 'peer-'].flatMap((prefix) => [
+    [`${prefix}trusted-ca-file`, ETCD_TLS.ca],
+    [`${prefix}cert-file`, ETCD_TLS.cert],
+    [`${prefix}key-file`, ETCD_TLS.key],
+  ]),
+);
+
+const formatUrl = ({ issue, host = '127.0.0.1' }: NodeOptions, port: number): string =>
+  `${issue ? 'https' : 'http'}://${host}:${port}`;
 
 export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode> {
   await using stack = new AsyncDisposableStack();
-  const { name = 'cp-1', version = '3.6', host = '127.0.0.1' } = options;
+  const { name = 'cp-1', version = '3.6' } = options;
   const root = stack.use(await scratchFolder('node')).path;
   const manifests = join(root, 'etc/kubernetes/manifests');
   const data = join(root, 'var/lib/etcd');
@@ -65,8 +78,12 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
     [key, 'apiserver.key'],
   ] as const)
     await copyFile(from, join(root, PKI, to));
-  const client = `http://${host}:${await freePort()}`;
-  const peer = `http://${host}:${options.peerPort ?? (await freePort())}`;
+  const tls = await options.issue?.(name);
+  if (tls)
+    for (const file of ['ca', 'cert', 'key'] as const) await copyFile(tls[file], join(root, ETCD_TLS[file]));
+  const env = plainEnv(tls && { ETCDCTL_CACERT: tls.ca, ETCDCTL_CERT: tls.cert, ETCDCTL_KEY: tls.key });
+  const client = formatUrl(options, await freePort());
+  const peer = formatUrl(options, options.peerPort ?? (await freePort()));
   const flags = {
     name,
     'data-dir': '/var/lib/etcd',
@@ -78,6 +95,7 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
     'heartbeat-interval': 50,
     'election-timeout': 500,
     'unsafe-no-fsync': true,
+    ...(tls && TLS_FLAGS),
     ...options.flags,
   };
   for (const pod of STATIC_PODS) {
@@ -94,7 +112,7 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
   const kubelet = startKubelet(root, manifests, { program: await etcdBinary(version), data });
   stack.use(kubelet);
   const run = async (...args: string[]): Promise<string> =>
-    runProgram(await etcdctl(), [`--endpoints=${client}`, ...args], { env: plainEnv() });
+    runProgram(await etcdctl(), [`--endpoints=${client}`, ...args], { env });
   const untilHealthy = (): Promise<void> =>
     waitUntil(`${name} is healthy`, () => run('endpoint', 'health').then(Boolean, () => false));
   kubelet.resume();
@@ -124,8 +142,7 @@ export async function startFakeNode(options: NodeOptions = {}): Promise<FakeNode
 export async function startFakeCluster(size: number, options: NodeOptions = {}) {
   await using stack = new AsyncDisposableStack();
   const ports = await Promise.all(Array.from({ length: size }, freePort));
-  const host = options.host ?? '127.0.0.1';
-  const initialCluster = ports.map((port, index) => `cp-${index + 1}=http://${host}:${port}`).join(',');
+  const initialCluster = ports.map((port, index) => `cp-${index + 1}=${formatUrl(options, port)}`).join(',');
   const nodes = await Promise.all(
     ports.map(async (peerPort, index) =>
       stack.use(await startFakeNode({ ...options, name: `cp-${index + 1}`, peerPort, initialCluster })),
