@@ -51,7 +51,7 @@ timeZone: Etc/UTC
 suspend: false
 # -- Start a run on installation. That run also binds the PVC. The next upgrade deletes its Job.
 runOnInstall: false
-# -- How late a run may start
+# -- How late a run may start. If the cluster is off for longer after a run is due, Kubernetes skips that run without an Event.
 startingDeadlineSeconds: 7200
 # -- Deadline of a run's Job. It includes all retries. If empty, the chart adds up the timeouts.
 activeDeadlineSeconds:
@@ -105,7 +105,8 @@ etcd:
   preferReportedQuota: false
   # -- Maximum member count. The chart uses it to calculate `activeDeadlineSeconds`.
   members: 5
-  # -- etcd's data directory on the node. If set, a run checks the free space on its own node. On kubeadm, it is `/var/lib/etcd`.
+  # -- etcd's data directory on the node. If set, a run checks the free space on its own node. On kubeadm, it is the
+  # `hostPath` of the data volume in `etcd.yaml`, by default `/var/lib/etcd`.
   # The mount is read-only, but the directory contains every Secret of the cluster. Only root can read it.
   dataDir: ""
   tls:
@@ -734,7 +735,8 @@ extraPodSpec: {}
 # the control plane, but can run elsewhere.
 nodeSelector: {}
 # -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours
-# covers it.
+# covers it. Name each taint by its `key`. `operator: Exists` without a key also tolerates `node.kubernetes.io/unreachable`, so a
+# run can be scheduled on a node that is down, and then blocks all later runs.
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
 # If `nodeAffinity` has only preferences, the control plane is no longer required. Pods that use the node's etcd, certificates or `backup.files`

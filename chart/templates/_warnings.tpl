@@ -32,6 +32,21 @@ If you intend that, remove backup.store. Otherwise, existing backups stay where 
 {{- end }}
 {{- end }}
 
+{{/*
+Warns of each toleration that matches the NoSchedule taint of an unreachable node, which has no value. The node's NoExecute
+taint does not keep a pod away, because Kubernetes adds a toleration for that one.
+*/}}
+{{- define "etcd-upkeep.deadNodeWarnings" }}
+{{- range .Values.tolerations }}
+{{- if and (has (default "" .key) (list "" "node.kubernetes.io/unreachable")) (not .value) (has (default "" .effect) (list "" "NoSchedule")) }}
+
+WARNING: The toleration {{ toJson . }} lets Kubernetes schedule a run on a node that is down.
+That run takes no backup, and blocks all later runs. Instead, list the keys of all taints that your healthy nodes have. For example, on kubeadm:
+  --set-json 'tolerations=[{"key":"node-role.kubernetes.io/control-plane","operator":"Exists"}]'
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* One line for each value that has no effect without another one. */}}
 {{- define "etcd-upkeep.ineffectiveValueWarnings" }}
 {{- $lines := list }}

@@ -2,10 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { type ApiServer, startApiServer } from '../support/kubernetes/apiserver.ts';
-import { type CronJob, getCronJob, render } from '../support/kubernetes/chart.ts';
+import { CHART, type CronJob, getCronJob, render, runHelm } from '../support/kubernetes/chart.ts';
 import { startControllers } from '../support/kubernetes/controllers.ts';
 import { CONTROL_PLANE } from '../support/kubernetes/kubeadm.ts';
 import { apply } from '../support/kubernetes/pods.ts';
+import { DAY_MS } from '../support/util/units.ts';
 import { waitUntil } from '../support/util/wait.ts';
 
 /** The chart's pods with a real scheduler and real controllers. The nodes have no kubelet, so no pod ever starts. */
@@ -243,4 +244,63 @@ test('runs reach the tainted control plane beside two larger workers', async () 
     pods.map(({ spec }) => spec.nodeName),
     rows.map(() => 'cp-1'),
   );
+});
+
+test('the notes warn of exactly the tolerations that put a run on an unreachable node, and their advice avoids that node', async () => {
+  await using cluster = await startKubernetes();
+  const { api } = cluster;
+  const key = 'node.kubernetes.io/unreachable';
+  await api.kubectl(
+    'taint',
+    'node',
+    'cp-1',
+    `${CONTROL_PLANE}:NoSchedule`,
+    `${key}:NoSchedule`,
+    `${key}:NoExecute`,
+  );
+  let runs = 0;
+  async function install(tolerations: object[]) {
+    const [values, name] = [{ tolerations }, `run-${(runs += 1)}`];
+    const notes = await runHelm(['install', 'etcd-upkeep', CHART, '--dry-run=client'], { values });
+    const [pod] = await schedule(api, `${name}-`, buildJob(getCronJob(await render({ values })), name));
+    await api.kubectl('delete', 'job', name, `--namespace=${namespace}`);
+    return { advice: /^WARNING[^]*'tolerations=(.*)'/m.exec(notes)?.[1], node: pod?.spec.nodeName };
+  }
+
+  const operator = 'Exists';
+  for (const match of [
+    { operator },
+    { key, operator },
+    { key },
+    { key, value: 'true' },
+    { key: 'node.kubernetes.io/not-ready', operator },
+  ])
+    for (const effect of [undefined, 'NoSchedule', 'PreferNoSchedule', 'NoExecute']) {
+      const { advice, node } = await install([{ ...match, effect }]);
+      assert.equal(advice !== undefined, node === 'cp-1', JSON.stringify({ ...match, effect }));
+    }
+
+  const advised = JSON.parse((await install([{ operator }])).advice ?? assert.fail());
+  assert.deepEqual(await install(advised), { advice: undefined, node: undefined });
+  await addNode(api, 'cp-2');
+  await api.kubectl('taint', 'node', 'cp-2', `${CONTROL_PLANE}:NoSchedule`);
+  assert.equal((await install(advised)).node, 'cp-2');
+});
+
+test('a run that was due four hours ago starts only with the startingDeadlineSeconds of the manual', async () => {
+  await using cluster = await startKubernetes();
+  const { api } = cluster;
+  const kubectl = (...args: string[]) => api.kubectl(`--namespace=${namespace}`, ...args);
+  const due = new Date(Date.now() - DAY_MS / 6);
+  const daily = { schedule: `${due.getUTCMinutes()} ${due.getUTCHours()} * * *`, timeZone: 'Etc/UTC' };
+  const status = { lastScheduleTime: new Date(due.getTime() - DAY_MS) };
+  for (const [name, more] of Object.entries({ default: {}, raised: { startingDeadlineSeconds: 86_400 } })) {
+    await apply(api, {
+      ...getCronJob(await render({ values: { ...daily, ...more } })),
+      metadata: { name, namespace },
+    });
+    await kubectl('patch', 'cronjob', name, '--subresource=status', `--patch=${JSON.stringify({ status })}`);
+  }
+  await waitUntil('the missed run has a pod', async () => (await listPods(api, 'raised')).length > 0);
+  assert.doesNotMatch(await kubectl('get', 'jobs,events', '--output=name'), /\/default/);
 });

@@ -84,11 +84,20 @@ for (const [values, setting] of MISTAKES)
     assert.deepEqual(await listWarnings(values, [`--set=${setting}`]), []);
   });
 
+test('each toleration of dead nodes has a warning', async () => {
+  const tolerations = [
+    { operator: 'Exists' },
+    { key: 'dedicated' },
+    { key: 'node.kubernetes.io/unreachable' },
+  ];
+  assert.equal((await listWarnings({ tolerations })).length, 2);
+});
+
 test('correct values have no warning', async () => {
   for (const values of CORRECT) assert.deepEqual(await listWarnings(values), [], JSON.stringify(values));
 });
 
-test('no preset or example has a hidden store or a value without effect', async () => {
+test('no preset or example has a hidden store, a value without effect or a toleration of dead nodes', async () => {
   const examples = ['', 'alert-', 'gcs-federation-', 'monitoring-'].map((name) =>
     join(REPOSITORY, `docs/examples/${name}values.yaml`),
   );
@@ -97,7 +106,7 @@ test('no preset or example has a hidden store or a value without effect', async 
   for (const file of new Set([...(await listValuesFiles()), ...(await listPresetFiles()), ...examples]))
     assert.doesNotMatch(
       (await listWarnings(withKey, [`--values=${file}`])).join(),
-      /backup\.hostPath|no effect/,
+      /backup\.hostPath|no effect|'tolerations=/,
       file,
     );
 });
