@@ -2,7 +2,9 @@
 #   helm upgrade etcd-upkeep ./chart -n kube-system --reset-then-reuse-values -f monitoring-values.yaml
 #
 # To verify the setup, query Prometheus after the next run:
-#   etcd_upkeep_build_info    if it is missing, read `warnings` in the run's report
+#   etcd_upkeep_build_info{cluster="production"}
+#                             if it is missing, see docs/monitoring.md#etcdupkeepnotseen. Use your clusterName.
+#                             Without one, or with prometheusRule.runs.allClusters, omit the label
 #   kube_cronjob_created      if it is missing, install kube-state-metrics
 #   etcd_server_has_leader    if it is missing, see docs/monitoring.md#etcds-own-metrics
 

@@ -1,5 +1,5 @@
 import { test } from 'node:test';
-import { assertSilent, listRules, renderRules, type Series } from './rules.ts';
+import { assertAlerts, assertSilent, listRules, renderRules, type Series } from './rules.ts';
 
 /** The alerts on run metrics over a healthy week, with a textfile on each node. There is a sample every five minutes. */
 
@@ -7,7 +7,7 @@ const [HOUR, DAY] = [12, 288];
 const MIB = 2 ** 20;
 const NODES = ['cp-1', 'cp-2', 'cp-3'];
 /** The node of each day's run, and the MiB of the database before and after that run. */
-const RUNS = [
+const RUNS: [node: string, before: number, after: number][] = [
   ['cp-2', 40, 40],
   ['cp-1', 100, 100],
   ['cp-1', 100, 100],
@@ -15,9 +15,9 @@ const RUNS = [
   ['cp-1', 300, 100],
   ['cp-1', 100, 100],
   ['cp-2', 110, 110],
-] as const;
+];
 
-function simulateWeek(isAway: (node: string, step: number) => boolean): Series {
+function simulateWeek(isAway: (node: string, step: number) => boolean, runs = RUNS): Series {
   const latest = new Map<string, { node: string; value: number }>();
   const samples: Record<string, string[]> = {};
   for (let step = 0; step < 7 * DAY; step += 1) {
@@ -34,7 +34,7 @@ function simulateWeek(isAway: (node: string, step: number) => boolean): Series {
       suspected_losses: 0,
       copy_success: 1,
     };
-    const run = RUNS[step / DAY];
+    const run = runs[step / DAY];
     if (run) {
       const [node, before, after] = run;
       write(node, {
@@ -76,3 +76,13 @@ for (const [duration, length] of Object.entries({ 'a minute': 1, 'two hours': 2 
         simulateWeek((node, step) => node === 'cp-1' && step >= DAY && (step - start) % DAY < length),
         '7d',
       ));
+
+test('a real shrink fires although an exporter is away for two hours each day', () =>
+  assertAlerts({ groups: [{ name: 'runs', rules }] }, 'EtcdUpkeepBackupShrank', {
+    series: simulateWeek(
+      (node, step) => node === 'cp-1' && step >= DAY && (step - 9 * HOUR) % DAY < 2 * HOUR,
+      RUNS.with(6, ['cp-2', 10, 10]),
+    ),
+    at: '6d10h',
+    firing: [{ cluster: 'a', instance: 'cp-2', severity: 'warning' }],
+  }));

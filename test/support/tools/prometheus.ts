@@ -10,6 +10,8 @@ export interface PrometheusOptions {
   jobs: Record<string, string>;
   /** The content of a rules file. */
   rules?: object;
+  /** Labels of the targets, which replace those of the metrics. */
+  labels?: Record<string, string>;
 }
 
 export interface Sample {
@@ -35,7 +37,7 @@ export interface Prometheus extends AsyncDisposable {
 
 const INTERVAL = '200ms';
 
-export async function startPrometheus({ jobs, rules }: PrometheusOptions): Promise<Prometheus> {
+export async function startPrometheus({ jobs, rules, labels }: PrometheusOptions): Promise<Prometheus> {
   const scratch = await scratchFolder('prometheus');
   const address = `127.0.0.1:${await freePort()}`;
   const config = {
@@ -43,8 +45,8 @@ export async function startPrometheus({ jobs, rules }: PrometheusOptions): Promi
     ...(rules && { rule_files: ['rules.json'] }),
     scrape_configs: Object.entries(jobs).map(([name, url]) => ({
       job_name: name,
-      honor_labels: true,
-      static_configs: [{ targets: [new URL(url).host] }],
+      honor_labels: labels === undefined,
+      static_configs: [{ targets: [new URL(url).host], labels }],
     })),
   };
   // JSON is YAML too.
