@@ -147,8 +147,8 @@ function explainLongPause(
 }
 
 const adviseOnPause = ({ defrag }: Policy): string =>
-  'To shrink the file now, raise DEFRAG_MAX_PAUSE for the guard. Otherwise the guard defragments when the file reaches ' +
-  `${formatPercent(defrag.quotaUsage)} of the quota (DEFRAG_QUOTA_USAGE).`;
+  'To shrink the file now, raise DEFRAG_MAX_PAUSE (in the chart, defrag.maxPause, which also applies to scheduled runs). ' +
+  `Otherwise the guard defragments when the file reaches ${formatPercent(defrag.quotaUsage)} of the quota (DEFRAG_QUOTA_USAGE).`;
 
 const toPauseDecision = (sinceRescueMs: number): RescueDecision => ({
   kind: 'pause',
