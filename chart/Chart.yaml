@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.10
-appVersion: 0.5.10
+version: 0.5.11
+appVersion: 0.5.11
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,30 +20,26 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: changed
-      description: Helm's notes warn if backups do not go to the share or directory that `backup.store` names, and about several values that have no effect without another value. `check` names the store's directory on the node.
+      description: Helm's notes warn of tolerations that let Kubernetes schedule a run on a node that is down.
+    - kind: changed
+      description: The restore by hand checks its result with `etcdctl`, and has the remedy for a backup that was taken at NOSPACE.
     - kind: fixed
-      description: A run cut the retention window to 1,000 revisions if the file was near the quota, even if most of the file was free pages.
+      description: With a lower `GUARD_QUOTA_USAGE`, an early run delayed the run at `DEFRAG_QUOTA_USAGE`, so a write loop could cause NOSPACE.
     - kind: fixed
-      description: A lower `GUARD_QUOTA_USAGE` also cut the window earlier, overrode `DEFRAG_MAX_PAUSE`, and compacted in the run that found a suspected loss.
+      description: The chart's preference for the control plane made node preferences with small weights ineffective.
     - kind: fixed
-      description: With a long `GUARD_MIN_PAUSE`, `guard --every` reacted late when the file passed 90 % of the quota.
+      description: The chart failed to render if `affinity.nodeAffinity` was an empty string or list.
     - kind: fixed
-      description: The warning `etcd is still nearly full` did not name the setting that keeps the history.
+      description: The restore by hand restored nothing if `etcd.yaml` mounted another `hostPath` at `--data-dir`.
     - kind: fixed
-      description: With a `nodeSelector` for only the CPU architecture or operating system, or a `nodeAffinity` with only preferences, runs were scheduled on workers. They now prefer the control plane if they have `hostNetwork`, and use the node's etcd, certificates or `backup.files`.
+      description: If etcd's certificate had the same subject as its CA, the error said that the CA had not signed it.
     - kind: fixed
-      description: A toleration for the control-plane key with a `value` replaced the chart's toleration, although kubeadm's taint has no value.
+      description: The advice to set `COMPACTION_RETENTION=0` after a write loop did not say that it removes the history of all keys.
     - kind: fixed
-      description: With a daily `backup.schedule`, the notes announced deletions that do not happen.
-    - kind: fixed
-      description: Helm's error for a duration without a unit did not ask for one.
-    - kind: fixed
-      description: With `metrics.textfile`, `EtcdUpkeepBackupShrank` fired for a day after a node was rebooted or removed.
-    - kind: fixed
-      description: If the first store was empty, `verify latest`, `usage`, `diff` and `drill` did not search the second store.
+      description: The query that verifies the monitoring setup passed although Prometheus had replaced the `cluster` label.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.10
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.11
       platforms:
         - linux/amd64
         - linux/arm64
