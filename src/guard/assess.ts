@@ -121,13 +121,16 @@ export async function readLastRescue(
   const entries = (await readCatalog(store))
     .filter((entry) => isComplete(entry) && !isAhead(entry, now))
     .slice(0, MAX_READ);
+  let rescues = 0;
   for await (const validated of validateInOrder({ store, cluster, clusterId }, entries)) {
     const isOld = validated.entry.at < since;
     if (validated.ok) {
       past.newest ??= toPastBackup(validated.manifest);
       const { rescue, raw, finishedAt } = validated.manifest;
-      if (rescue && !hasPassedDefragUsage(config, raw.size / quotaBytes, usage))
-        past.lastRescue ??= new Date(finishedAt);
+      if (rescue) rescues += 1;
+      // A pause has at most one early rescue. Others can look early if their backup is of a member with a smaller file.
+      const isEarly = rescues === 1 && hasPassedDefragUsage(config, raw.size / quotaBytes, usage);
+      if (rescue && !isEarly) past.lastRescue ??= new Date(finishedAt);
     }
     if (past.newest !== undefined && (isOld || past.lastRescue !== undefined)) break;
   }

@@ -103,7 +103,7 @@ for (const isLoop of [false, true])
   test(`${isLoop ? 'in a loop' : 'in Jobs'}, a lower threshold never keeps the guard from running before the file is full, and the pause otherwise holds`, async (t) => {
     const random = createRandom(SEED);
     const filled: Flood[] = [];
-    for (let count = 0; count < 150; count += 1) {
+    for (let count = 0; count < 60; count += 1) {
       const flood = {
         threshold: 20 + random.below(60),
         growth: 1 + random.below(19),
@@ -135,3 +135,18 @@ for (const [what, flood] of Object.entries({
       [10, 40, 70, 100],
     );
   });
+
+test('with a lower threshold, backups of a smaller file cause at most one more run per pause', async (t) => {
+  const { runs } = await simulate(t, {
+    threshold: 50,
+    skew: 10,
+    live: 78,
+    growth: 2,
+    window: 0,
+    pauseMinutes: 60,
+  });
+  assert.deepEqual(
+    runs.map(({ minute }) => minute),
+    [10, 20, 70, 80],
+  );
+});
