@@ -735,12 +735,12 @@ extraPodSpec: {}
 # the control plane, but can run elsewhere.
 nodeSelector: {}
 # -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours
-# covers it. Name each taint by its `key`. `operator: Exists` without a key also tolerates `node.kubernetes.io/unreachable`, so a
+# covers it. Use `{key: TAINT, operator: Exists}` for each taint. Without a key, it also tolerates `node.kubernetes.io/unreachable`, so a
 # run can be scheduled on a node that is down, and then blocks all later runs.
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
 # If `nodeAffinity` has only preferences, the control plane is no longer required. Pods that use the node's etcd, certificates or `backup.files`
-# then prefer it, with twice the sum of your weights, and at most 100. Above a sum of 50, a worker that you prefer is more likely to win.
+# then prefer it, with twice the sum of your weights, and at most 100. If your weights add up to nearly 100, a worker that matches them can win.
 # With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`.
 affinity: {}
 # -- Pod priority class. With the default, a run can preempt other pods on a full node. If empty, no class is set. Drill and

@@ -52,6 +52,15 @@ const LAYOUTS: Record<string, [manifest: string, directory: string]> = {
     `${KUBEADM.replace(MOUNT_NAME, 'name: new')}  - name: new\n    hostPath:\n      path: /data\n`,
     '/data/',
   ],
+  'a mount of the parent directory': [
+    KUBEADM.replace('mountPath: /etc/kubernetes/pki/etcd', 'mountPath: /var/lib'),
+    '/var/lib/etcd/',
+  ],
+  'volumes before containers': [
+    KUBEADM.replace(/( {2}containers:[^]*)( {2}volumes:[^]*)/, '$2$1'),
+    '/var/lib/etcd/',
+  ],
+  'flow style': [KUBEADM.replaceAll(/hostPath:\s+(.*)\s+(.*)/g, 'hostPath: {$1, $2}'), '/var/lib/etcd/'],
   'no volume for --data-dir': [KUBEADM.replace(FLAG, '$&-new'), ''],
 };
 
