@@ -25,13 +25,21 @@ for (const label of [clusterName, 'other'])
       jobs: { node: `http://${exporter.host}` },
       labels: { cluster: label },
     });
-    const hasResult = async (expr = '') => (await prometheus.query(expr)).length > 0;
+    // A later scrape can time out, which hides the metrics.
+    let scrapedAt: number | undefined;
+    await waitUntil('a scrape', async () => {
+      const [sample] = await prometheus.query(
+        `timestamp(etcd_upkeep_build_info{exported_cluster="${clusterName}"})`,
+      );
+      scrapedAt = sample?.value;
+      return scrapedAt !== undefined;
+    });
+    const hasResult = async (expr = '') => (await prometheus.query(expr, scrapedAt)).length > 0;
     async function isSeen(allClusters: boolean): Promise<boolean> {
       const rules = await renderRules({ values: { clusterName, prometheusRule: { runs: { allClusters } } } });
       return !(await hasResult(listRules(rules).find(({ alert }) => alert === 'EtcdUpkeepNotSeen')?.expr));
     }
 
-    await waitUntil('a scrape', () => hasResult(`etcd_upkeep_build_info{exported_cluster="${clusterName}"}`));
     const matches = label === clusterName;
     assert.deepEqual(
       [await hasResult(QUERY), await isSeen(false), await isSeen(true)],

@@ -28,7 +28,7 @@ export interface Alert {
 /** A real Prometheus on this machine that scrapes every 0.2 s. */
 export interface Prometheus extends AsyncDisposable {
   /** @throws with the error message of Prometheus if the query is invalid */
-  query(expr: string): Promise<Sample[]>;
+  query(expr: string, unixTime?: number): Promise<Sample[]>;
   /** Queries the last minute, and returns each series with its last value. */
   queryRange(expr: string): Promise<Sample[]>;
   labelValues(metric: string, label: string): Promise<string[]>;
@@ -74,11 +74,12 @@ export async function startPrometheus({ jobs, rules, labels }: PrometheusOptions
   }
 
   return {
-    async query(expr) {
+    async query(expr, unixTime) {
       const { result } = await callApi<{ result: { metric: Sample['metric']; value: [number, string] }[] }>(
         'query',
         {
           query: expr,
+          ...(unixTime && { time: String(unixTime) }),
         },
       );
       return result.map(({ metric, value }) => ({ metric, value: Number(value[1]) }));
