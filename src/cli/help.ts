@@ -28,8 +28,8 @@ BACKUP_STORE is the store: a directory, s3://, gs:// or azblob:// (default
 file:///backups). CLUSTER_NAME selects the cluster (default: the only one).
 CLUSTER_ID is needed if two clusters have the same name.`;
 
-export const EMPTY_STORE_HELP = `If the first store is empty, the backup is read from BACKUP_COPY_STORE.
---store first prevents that.`;
+export const SECOND_STORE_HELP = `With BACKUP_COPY_STORE, latest is the newest backup of both stores, even if the
+first store is empty. --store first reads only the first store.`;
 
 export const FALLBACK_HELP = `If the first store cannot be read or has no backup, the second one is used
 (BACKUP_COPY_STORE).`;

@@ -16,7 +16,7 @@ import {
   STORE_FLAGS,
   TOP,
 } from '../cli/command.ts';
-import { ENCRYPTION_HELP, EMPTY_STORE_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/help.ts';
+import { ENCRYPTION_HELP, SECOND_STORE_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/help.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadObjectPrefix } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';
@@ -39,7 +39,7 @@ OBJECT_PREFIX (default /registry/) is where Kubernetes keeps its objects.
 All other keys are grouped by their prefixes, such as /apisix/routes/.
 ${FILE_HELP}
 ${STORE_HELP}
-${EMPTY_STORE_HELP}
+${SECOND_STORE_HELP}
 ${ENCRYPTION_HELP}`,
   positionals: [2, 2],
   options: {

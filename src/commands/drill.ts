@@ -9,7 +9,7 @@ import {
   RECEIPT,
   STORE,
 } from '../cli/command.ts';
-import { EMPTY_STORE_HELP } from '../cli/help.ts';
+import { SECOND_STORE_HELP } from '../cli/help.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { type Config, loadConfig } from '../config/config.ts';
 import { loadStoreSettings } from '../config/settings.ts';
@@ -28,7 +28,7 @@ export const command = defineCommand({
   help: `ETCDCTL_ENDPOINTS points to an etcd that was restored from the backup. Compares
 its revision, number of keys and hash with the manifest. Changes nothing, and
 refuses to run against the original cluster.
-${EMPTY_STORE_HELP}
+${SECOND_STORE_HELP}
 With --receipt, no store is needed, and the duration of the restore is shown.
 With --kubeconfig, it also compares the objects that a kube-apiserver on this
 etcd serves with the keys in etcd, and reads every Secret.

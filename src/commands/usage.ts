@@ -17,7 +17,7 @@ import {
   type UsageFigures,
 } from '../bolt/usage/usage.ts';
 import { DEFAULT_TOP, defineCommand, OUTPUT, STORE, STORE_FLAGS, TOP } from '../cli/command.ts';
-import { ENCRYPTION_HELP, EMPTY_STORE_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/help.ts';
+import { ENCRYPTION_HELP, SECOND_STORE_HELP, STORE_HELP, UNREADABLE_DATABASE_HELP } from '../cli/help.ts';
 import { type Columns, type CommandContext, formatParagraph, formatTable } from '../cli/output.ts';
 import { loadObjectPrefix } from '../config/settings.ts';
 import { EXIT, Failure, isFailure, withCode } from '../errors.ts';
@@ -40,7 +40,7 @@ With hundreds of children, a row's figures can be slightly too low.
 With --top above 50 (at most ${MAX_TOP}), the entire backup is read.
 ${FILE_HELP}
 ${STORE_HELP}
-${EMPTY_STORE_HELP}
+${SECOND_STORE_HELP}
 ${ENCRYPTION_HELP}`,
   positionals: [0, 1],
   options: { output: OUTPUT, top: TOP, store: STORE },

@@ -3,7 +3,7 @@ import type { Manifest } from '../backup/manifest.ts';
 import { readSnapshotFile } from '../backup/snapshot-file.ts';
 import { validateBackup, type ValidatedBackup } from '../backup/validate.ts';
 import { defineCommand, OUTPUT, STORE, STORE_FLAGS } from '../cli/command.ts';
-import { ENCRYPTION_HELP, EMPTY_STORE_HELP, STORE_HELP } from '../cli/help.ts';
+import { ENCRYPTION_HELP, SECOND_STORE_HELP, STORE_HELP } from '../cli/help.ts';
 import { type Columns, type CommandContext, formatOrDash, formatRows, formatTable } from '../cli/output.ts';
 import type { Code } from '../codes.ts';
 import { loadRecoverySettings } from '../config/settings.ts';
@@ -25,7 +25,7 @@ ${FILE_HELP}
 For a FILE it checks etcd's checksum and every page, and lists what it could
 not check.
 ${STORE_HELP}
-${EMPTY_STORE_HELP} Only latest has this fallback.
+${SECOND_STORE_HELP}
 ${ENCRYPTION_HELP}`,
   positionals: [0, 1],
   options: { output: OUTPUT, store: STORE },

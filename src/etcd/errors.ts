@@ -135,17 +135,17 @@ export function noEndpointError(failed: readonly EndpointError[]): Failure {
 
 /** OpenSSL also says this of a certificate that has its CA's subject and no authority key identifier. Go accepts that one. */
 const SELF_SIGNED = /self.signed certificate(?! in)/;
-const SELF_SIGNED_CAUSES = 'its certificate is self-signed, or has the same subject as its CA';
-const SELF_SIGNED_PAGE = 'docs/troubleshooting.md#an-untrusted-certificate';
+const SELF_SIGNED_CAUSES =
+  'its certificate is self-signed, or has the same subject as its CA: see docs/troubleshooting.md#an-untrusted-certificate';
 
 const adviseOnEndpoint = ({ errorCode, message }: EtcdError): string =>
   SELF_SIGNED.test(message)
-    ? `Add each member's own certificate to the file in ETCDCTL_CACERT: see ${SELF_SIGNED_PAGE}`
+    ? "Set ETCDCTL_CACERT to a file that has the CA and each member's own certificate"
     : explainCode(errorCode).remedy.replace(/\.$/, '');
 
 /** Explains that error for a restore, which also uses other CA files than ETCDCTL_CACERT. Other errors stay as they are. */
 export const explainSelfSigned = (text: string): string =>
-  SELF_SIGNED.test(text) ? `${SELF_SIGNED_CAUSES}: first follow ${SELF_SIGNED_PAGE}` : text;
+  SELF_SIGNED.test(text) ? SELF_SIGNED_CAUSES : text;
 
 export const AUTH_DISABLED_WARNING = withCode(
   'etcd-auth-disabled',

@@ -56,6 +56,12 @@ const LAYOUTS: Record<string, [manifest: string, directory: string]> = {
     KUBEADM.replace('mountPath: /etc/kubernetes/pki/etcd', 'mountPath: /var/lib'),
     '/var/lib/etcd/',
   ],
+  'a mount inside another one': [
+    KUBEADM.replace(FLAG, '$&/new')
+      .replace('mountPath: /var/lib/etcd', '$&/new')
+      .replace('mountPath: /etc/kubernetes/pki/etcd', 'mountPath: /var/lib/etcd'),
+    '/var/lib/etcd/',
+  ],
   'volumes before containers': [
     KUBEADM.replace(/( {2}containers:[^]*)( {2}volumes:[^]*)/, '$2$1'),
     '/var/lib/etcd/',
