@@ -83,8 +83,8 @@ and for a directory in the store.
 {{- $_ := set .backup.copy "store" (include "etcd-upkeep.normalizeStoreUrl" .backup.copy.store) }}
 {{- $_ := set .backup.persistence "size" (include "etcd-upkeep.toQuantity" .backup.persistence.size) }}
 {{- $_ := set .drill "sizeLimit" (include "etcd-upkeep.toQuantity" .drill.sizeLimit) }}
-{{- /* --set affinity.nodeAffinity= gives a string. */}}
-{{- if hasKey .affinity "nodeAffinity" }}{{ $_ := set .affinity "nodeAffinity" (.affinity.nodeAffinity | default dict) }}{{ end }}
+{{- /* With --set, an empty value and [] are strings, and {} is a list. */}}
+{{- if has (toString .affinity.nodeAffinity) (list "" "[]" "false") }}{{ $_ := unset .affinity "nodeAffinity" }}{{ end }}
 {{- end }}
 
 {{- define "etcd-upkeep.normalizeStoreUrl" -}}

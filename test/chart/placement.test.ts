@@ -149,6 +149,10 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
     { affinity: { nodeAffinity: '' } },
     { ...ANYWHERE, ...ON_CONTROL_PLANE },
   ],
+  'the [] of --set is no node affinity': [
+    { affinity: { nodeAffinity: '[]' } },
+    { ...ANYWHERE, ...ON_CONTROL_PLANE },
+  ],
   'an empty list is no node affinity': [
     { affinity: { nodeAffinity: [] } },
     { ...ANYWHERE, ...ON_CONTROL_PLANE },
