@@ -128,7 +128,8 @@ export async function readLastRescue(
       past.newest ??= toPastBackup(validated.manifest);
       const { rescue, raw, finishedAt } = validated.manifest;
       if (rescue) rescues += 1;
-      // A pause has at most one early rescue. Others can look early if their backup is of a member with a smaller file.
+      // A rescue from below DEFRAG_QUOTA_USAGE does not count for GUARD_MIN_PAUSE. Only the newest rescue gets this exception,
+      // because any rescue can seem that low if its backup is from a member with a smaller file.
       const isEarly = rescues === 1 && hasPassedDefragUsage(config, raw.size / quotaBytes, usage);
       if (rescue && !isEarly) past.lastRescue ??= new Date(finishedAt);
     }

@@ -31,7 +31,7 @@ const MAX_KEY_LENGTH = 300;
 
 export const STOP_WRITER =
   'Stop the client that writes these keys, and delete no objects. kube-apiserver then compacts the history within ten ' +
-  'minutes. Without Kubernetes, start a run with COMPACTION_RETENTION=0, which removes all history, despite your retention.';
+  'minutes. Without Kubernetes, start a run with COMPACTION_RETENTION=0, which removes all history.';
 
 const adviseOnMeasuring = (config: Config): string =>
   `Before you delete objects or stop a client, start a run, and see what uses the space with ${formatUsageCommand(config)}.`;

@@ -21,19 +21,20 @@ export function adviseOnKeptHistory(
   ];
   const kept = getKubeApiserverWindow(cluster);
   const keepsRetention = off.length > 0 && (typeof retention !== 'number' || retention > kept);
+  const noRetention = `COMPACTION_RETENTION=0, which removes all history${backup.enabled ? '' : ' without a backup'}`;
   if (!enabled) {
-    const settings = `COMPACTION_ENABLED=true${keepsRetention ? ' COMPACTION_RETENTION=0' : ''}`;
+    const settings = `COMPACTION_ENABLED=true${keepsRetention ? ` ${noRetention}` : ''}`;
     return formatAdvice('all of the history', 'COMPACTION_ENABLED', settings);
   }
   if (off[0] === undefined) return undefined;
-  if (keepsRetention) return formatAdvice('all of COMPACTION_RETENTION', off[0], 'COMPACTION_RETENTION=0');
+  if (keepsRetention) return formatAdvice('all of COMPACTION_RETENTION', off[0], noRetention);
   if (kept === 0 || filterAlarms(cluster, 'NOSPACE').length === 0) return undefined;
   const settings = off.map((variable) => `${variable}=true`).join(' ');
   return formatAdvice(`the ${pluralize(kept, 'revision')} that kube-apiserver keeps`, off[0], settings);
 }
 
 const formatAdvice = (history: string, variable: string, settings: string): string =>
-  `A run keeps ${history}, because ${variable} is false. If a run frees too little, and history may be the cause, start one with ${settings}`;
+  `A run keeps ${history}, because ${variable} is false. If that may be why etcd stays full, start a run with ${settings}`;
 
 /** Says what a run would do if a setting turns the defragmentation off; undefined if none does. */
 export function explainDisabledDefrag(
