@@ -97,9 +97,9 @@ export const decideCompactionNow = (
   !planned.do && planned.status === 'skipped' && compaction.enabled ? proceed(planned.reason) : planned;
 
 export const KEEPS_HISTORY =
-  'data loss is suspected, and the history may still have the deleted keys. The next run compacts';
+  'data loss is suspected, and the history may still have the deleted keys. A later run compacts';
 
-/** Whether a compaction can wait for the next run after a suspected loss. */
+/** Whether a compaction can wait for a later run after a suspected loss. */
 export const canCompactionWait = (cluster: ClusterStatus, policy: Policy, isRescue: boolean): boolean =>
   !isQuotaAtRisk(cluster, policy) && !(isRescue && isNearlyFull(cluster, policy));
 
