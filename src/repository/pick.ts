@@ -136,7 +136,7 @@ export function unusableBackupError(name: string, error: unknown, consequence = 
 
 /**
  * Picks a backup of one store by its name or `latest`. If the latest turns out to be damaged, no older backup replaces it.
- * @param note prints which newer backups `latest` skips
+ * @param note prints which backups `latest` skips
  * @throws Failure `configuration` if `which` is not a name, or if `latest` could be of two clusters; `backup` if there is
  * no such backup
  */
@@ -267,7 +267,7 @@ const MAX_NOTED = 5;
 
 function noteSkipped(passedOver: readonly SkippedBackup[], note: Note): void {
   for (const { name, problem } of passedOver.slice(0, MAX_NOTED))
-    note(formatDiagnostic(withCode('store-file-unexpected', `ignored ${name}, which is newer: ${problem}`)));
+    note(formatDiagnostic(withCode('store-file-unexpected', `ignored ${name}: ${problem}`)));
   if (passedOver.length > MAX_NOTED) note(`ignored ${passedOver.length - MAX_NOTED} more: list shows why`);
 }
 
