@@ -16,10 +16,16 @@ const COMMON_EXIT_CODES = {
 
 const VARIABLES_HELP = 'etcd-upkeep help variables lists the environment variables and their defaults.';
 
-export const RUN_EXIT_CODES = {
+/** The exit codes of a command that connects to etcd. */
+export const ETCD_EXIT_CODES = {
+  [EXIT.configuration]: 'a variable or an argument is invalid, or etcd denied access',
   [EXIT.unreachable]: 'etcd cannot be reached',
+};
+
+export const RUN_EXIT_CODES = {
+  ...ETCD_EXIT_CODES,
   [EXIT.backupFailed]: 'the backup failed',
-  [EXIT.partial]: 'a step after the backup was refused or failed',
+  [EXIT.partial]: 'the cluster is unhealthy, or a step after the backup was refused or failed',
   [EXIT.locked]: 'another run holds the lock',
 };
 
@@ -32,9 +38,9 @@ export const SECOND_STORE_HELP = `With BACKUP_COPY_STORE, latest is the newest b
 first store is empty. --store first reads only the first store.`;
 
 export const FALLBACK_HELP = `If the first store cannot be read or has no backup, the second one is used
-(BACKUP_COPY_STORE).`;
+(BACKUP_COPY_STORE). Otherwise, latest is the newest backup of both stores.`;
 
-export const ENCRYPTION_HELP = 'An encrypted backup needs BACKUP_AGE_IDENTITY_FILE.';
+export const ENCRYPTION_HELP = 'Reading an encrypted backup needs BACKUP_AGE_IDENTITY_FILE.';
 
 export const UNREADABLE_DATABASE_HELP =
   'the backup was not found, cannot be read, is damaged, or is too large';

@@ -12,8 +12,8 @@ between runs to limit data loss, and set BACKUP_KEEP_HOURLY to keep its backups.
 In etcd, it writes only its lock and its own keys below etcd-upkeep/.
 
 If another run holds the lock, it exits with 0 once that run has stored a
-backup. It times out after a minute, or after LOCK_WAIT, plus up to a third of
-LOCK_TTL.
+backup. With BACKUP_HOLD, it waits for the lock instead. It times out after a
+minute, or after LOCK_WAIT, plus up to a third of LOCK_TTL.
 
 It reports separately from runs, so that neither hides the other's failures: to
 BACKUP_HEARTBEAT_URL instead of HEARTBEAT_URL, with the metrics
@@ -24,7 +24,7 @@ etcd_upkeep_backup_*, and to NAME.backup.prom if METRICS_TEXTFILE is NAME.prom.`
   exitCodes: {
     ...RUN_EXIT_CODES,
     [EXIT.ok]: 'a verified backup was stored',
-    [EXIT.locked]: 'another run holds the lock, and has not stored a backup',
+    [EXIT.locked]: 'the wait for another run timed out',
   },
   run: (_, context) => runOnce(readConfiguration(context.env, { isBackupOnly: true }), context),
 });

@@ -22,7 +22,7 @@ export const command = defineCommand({
 - a held backup: release it first,
 - a backup whose manifest cannot be read,
 - data without a manifest that is less than a day old.
-If one of several backups cannot be deleted, none is.
+If you name one of these, nothing is deleted.
 ${STORE_HELP}`,
   positionals: [1, MAX_BACKUP_NAMES],
   options: { yes: YES, store: STORE },

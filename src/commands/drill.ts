@@ -32,7 +32,8 @@ ${SECOND_STORE_HELP}
 With --receipt, no store is needed, and the duration of the restore is shown.
 With --kubeconfig, it also compares the objects that a kube-apiserver on this
 etcd serves with the keys in etcd, and reads every Secret.
-The result goes to METRICS_PUSHGATEWAY_URL and NOTIFY_WEBHOOK_URL, if set.`,
+The result goes to METRICS_PUSHGATEWAY_URL, if set. By default,
+NOTIFY_WEBHOOK_URL receives only failures.`,
   positionals: [0, 1],
   options: {
     output: OUTPUT,

@@ -24,8 +24,8 @@ export const command = defineCommand({
   help: `Shows one row for each cluster in BACKUP_STORE, worst first. It needs only read
 access to the store, and ignores CLUSTER_NAME. Damaged backups, and those dated
 in the future, are not fresh. A forecast with ~ is an estimate.
-The result goes to METRICS_PUSHGATEWAY_URL, METRICS_TEXTFILE, HEARTBEAT_URL and
-NOTIFY_WEBHOOK_URL, if they are set.
+The result goes to METRICS_PUSHGATEWAY_URL, METRICS_TEXTFILE and HEARTBEAT_URL,
+if they are set. By default, NOTIFY_WEBHOOK_URL receives only problems.
 
 Example: etcd-upkeep fleet --max-age 26h --expect prod,staging`,
   options: {

@@ -8,16 +8,23 @@ export const command = defineCommand({
   synopsis: '[--every TIME]',
   help: `Reads the same variables as a run.
 - Below GUARD_QUOTA_USAGE (default: DEFRAG_QUOTA_USAGE) it writes one log line.
-- Above it, a run starts if it can free space. That is estimated from the number
-  of objects and their mean size in the last backup. Without these, it starts.
-- At NOSPACE a run starts, and keeps as little history as possible.
-- If that run cannot help, checks exit with 5 until the data has changed.`,
+- Above it, a run normally starts if it may free space. The exceptions include
+  a single member, an unhealthy cluster, and a recent run (GUARD_MIN_PAUSE).
+- At NOSPACE a run starts, and can keep less history than COMPACTION_RETENTION.
+- If that run cannot help, checks exit with 5 until a retry is due.
+For all rules, see "The guard" in the manual's operations.md.`,
   options: {
     every: { type: 'string', value: 'TIME', help: 'keep checking, and wait TIME between checks' },
   },
   flags: RUN_FLAGS,
   reportsErrorsOnStdout: true,
-  exitCodes: { [EXIT.ok]: 'no run was needed, or another run is in progress', ...RUN_EXIT_CODES },
+  exitCodes: {
+    ...RUN_EXIT_CODES,
+    [EXIT.ok]: 'a run succeeded, or none was started; etcd can still be nearly full',
+    [EXIT.partial]: 'a run was incomplete, or NOSPACE remains and another run would not help',
+    // Released versions list this code, so the help says what happens instead.
+    [EXIT.locked]: 'not used: if another run holds the lock, the guard exits with 0',
+  },
   parse: ({ readDuration }) => ({ everyMs: readDuration('every') }),
   run: ({ everyMs }, context) => runGuard(everyMs, context),
 });

@@ -15,8 +15,9 @@ import type { Store } from '../storage/store.ts';
 export const command = defineCommand({
   summary: 'release a held backup, so that retention can delete it',
   synopsis: 'NAME... [--loss-only]',
-  help: `Writes a small file next to the backup (NAME.released.json). The backup does not
-change. If one of several backups cannot be released, none is.
+  help: `Writes a small file next to the backup, such as NAME.released.json. The backup
+does not change. If a named backup is missing or its manifest cannot be read,
+nothing is released.
 ${STORE_HELP}`,
   positionals: [1, MAX_BACKUP_NAMES],
   options: {

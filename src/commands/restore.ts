@@ -43,7 +43,7 @@ const OPTIONS = {
     isUnique: true,
     help: 'restore into this empty directory, not the node',
   },
-  yes: YES,
+  yes: { ...YES, help: 'do not prompt, and accept the data, as with --accept' },
   accept: { type: 'boolean', help: 'the restored data is correct: start the controllers' },
   undo: {
     type: 'boolean',
@@ -91,8 +91,8 @@ has not become ready, restore --accept finishes anyway, except on k3s and RKE2.
 With --into, it restores into an empty directory on any machine.
 FILE is a snapshot or a copy of member/snap/db: plain, gzip, zip, zstd or age.
 ${STORE_HELP}
+On a node, the default store is normally /var/backups/etcd-upkeep.
 ${FALLBACK_HELP}
-On a node the default is /var/backups/etcd-upkeep.
 ${ENCRYPTION_HELP}`,
   positionals: [0, 1],
   options: OPTIONS,

@@ -1,4 +1,5 @@
 import { defineCommand, ETCD_FLAGS, OUTPUT } from '../cli/command.ts';
+import { ETCD_EXIT_CODES } from '../cli/help.ts';
 import {
   type Columns,
   formatLine,
@@ -32,8 +33,8 @@ the compaction frees.`,
   flags: ETCD_FLAGS,
   reportsErrorsOnStdout: true,
   exitCodes: {
+    ...ETCD_EXIT_CODES,
     [EXIT.ok]: 'healthy',
-    [EXIT.unreachable]: 'etcd cannot be reached',
     [EXIT.partial]: 'a member is unhealthy, there is an alarm, or a run would refuse a step',
   },
   parse: ({ json }) => ({ json }),

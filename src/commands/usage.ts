@@ -37,7 +37,8 @@ OBJECT_PREFIX (default /registry/) is where Kubernetes keeps its objects.
 All other keys are grouped by their prefixes, such as /apisix/routes/. If a
 prefix has more than 32 children, only those with 2 % of the data get a row.
 With hundreds of children, a row's figures can be slightly too low.
-With --top above 50 (at most ${MAX_TOP}), the entire backup is read.
+The figures usually come from the manifest, which needs no key. With --top above
+50 (at most ${MAX_TOP}) or another OBJECT_PREFIX, the entire backup is read.
 ${FILE_HELP}
 ${STORE_HELP}
 ${SECOND_STORE_HELP}

@@ -19,8 +19,8 @@ export const command = defineCommand({
   summary: 'read backups back, and check that they are intact',
   synopsis: '[NAME|latest|all|FILE] [-o json]',
   help: `Reads every byte, and compares it with the checksums in the manifest.
-Also checks that etcd can read every page, unless BACKUP_CHECK_STRUCTURE=false.
-Without a name it verifies the latest backup.
+Also checks that etcd can read every page, unless BACKUP_CHECK_STRUCTURE=false
+or the database is too large. Without a name it verifies the latest backup.
 ${FILE_HELP}
 For a FILE it checks etcd's checksum and every page, and lists what it could
 not check.

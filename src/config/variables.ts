@@ -80,20 +80,20 @@ export const OWN_VARIABLES = {
   DISCOVER_MEMBERS: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** The data directory of the member on this machine, used to check free disk space. */
   ETCD_DATA_DIR: { parse: parseString, secrecy: 'public' },
-  /** The backend quota of the members. By default, the quota that each member reports, otherwise 2Gi. */
+  /** The backend quota of the members. By default, the quota that each member reports. If the quota is unknown, `guard` starts a run only at NOSPACE. */
   QUOTA_BYTES: { parse: parsePositiveSize, secrecy: 'public' },
   /** Use QUOTA_BYTES only for members that do not report their quota. */
   QUOTA_PREFER_REPORTED: { parse: parseBoolean, default: 'false', secrecy: 'public' },
 
-  /** The cluster name in reports and metrics, and its directory in the store. By default, the cluster ID in hex. */
+  /** The cluster name in reports and metrics, and its directory in the store. By default, the cluster ID in hex. Backups to a bucket require it. */
   CLUSTER_NAME: { parse: parseClusterName, secrecy: 'public' },
   /** The cluster whose backups a command reads, if the directory has backups of several. */
   CLUSTER_ID: { parse: parseClusterId, secrecy: 'public' },
-  /** Inspect, decide and report, but write nothing. */
+  /** Inspect, decide and report, but write nothing. The commands copy, delete, release and restore ignore it. */
   DRY_RUN: { parse: parseBoolean, default: 'false', secrecy: 'public' },
   /** The TTL of the lock's lease, in whole seconds. After a crash, the lock is held until the lease expires. */
   LOCK_TTL: { parse: createDurationParser('1s', '1h', '1s'), default: '60s', secrecy: 'public' },
-  /** How long to wait for another run to finish. */
+  /** How long to wait for another run to finish. A run always waits for the command `backup`, which has its own rules: see help backup. */
   LOCK_WAIT: { parse: createDurationParser('0s', '24h'), default: '0s', secrecy: 'public' },
   /** Compare the members' data before the cluster is changed. */
   CONSISTENCY_CHECK: { parse: parseBoolean, default: 'true', secrecy: 'public' },
@@ -122,7 +122,7 @@ export const OWN_VARIABLES = {
   BACKUP_AGE_IDENTITY_FILE: { parse: readIdentities, secrecy: 'file' },
   /** Comma-separated files and directories to store with each backup. Requires BACKUP_AGE_RECIPIENTS. */
   BACKUP_FILES: { parse: parseAbsolutePaths, secrecy: 'public' },
-  /** How many of the latest backups to keep. If all rules are 0, every backup is kept. */
+  /** How many of the latest backups to keep. If all rules are 0, every backup is kept. If BACKUP_KEEP_HOURLY is above 0, and BACKUP_KEEP_DAILY or BACKUP_KEEP_WEEKLY is set, the default is 0. */
   BACKUP_KEEP_LAST: { parse: parseNaturalNumber, default: '7', secrecy: 'public' },
   /** How many hourly backups to keep. */
   BACKUP_KEEP_HOURLY: { parse: parseNaturalNumber, default: '0', secrecy: 'public' },
@@ -141,7 +141,7 @@ export const OWN_VARIABLES = {
   /** The timeout for the backup and its verification. */
   BACKUP_TIMEOUT: { parse: parseTimeout, default: '30m', secrecy: 'public' },
 
-  /** The second store, to which each verified backup is copied at the end of a run. By default, there is none. */
+  /** The second store, to which each verified backup is copied at the end of a run. The guard's runs copy nothing. By default, there is none. */
   BACKUP_COPY_STORE: { parse: parseStore, secrecy: 'store' },
   // Retention in the second store. If none of these is set, the rules of the first store apply.
   BACKUP_COPY_KEEP_LAST: { parse: parseNaturalNumber, secrecy: 'public' },
@@ -154,9 +154,9 @@ export const OWN_VARIABLES = {
 
   /** Compact the history. */
   COMPACTION_ENABLED: { parse: parseBoolean, default: 'true', secrecy: 'public' },
-  /** How much history to keep: a number of revisions, or a duration. */
+  /** How much history to keep: a number of revisions, or a duration. 0 removes all history. A run can keep more for kube-apiserver, or less if etcd is nearly full. */
   COMPACTION_RETENTION: { parse: parseHistoryRetention, default: '10000', secrecy: 'public' },
-  /** Keep fewer revisions if a member's database has reached DEFRAG_QUOTA_USAGE or raised NOSPACE. */
+  /** Allow a run to keep less history if a database is nearly full. Requires backups. See "Nearly full databases" in the manual's configuration.md. */
   COMPACTION_SHORTEN_WHEN_FULL: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** The timeout for the compaction of one member. */
   COMPACTION_TIMEOUT: { parse: parseTimeout, default: '10m', secrecy: 'public' },
@@ -167,9 +167,9 @@ export const OWN_VARIABLES = {
   DEFRAG_MIN_FRAGMENTATION: { parse: parseRatio, default: '0.45', secrecy: 'public' },
   /** The smallest database that is defragmented because of DEFRAG_MIN_FRAGMENTATION. */
   DEFRAG_MIN_DB_SIZE: { parse: parseSize, default: '100Mi', secrecy: 'public' },
-  /** Defragment a member if its database fills this fraction of the quota and at least DEFRAG_MIN_RECLAIM is unused. */
+  /** Defragment a member if its database fills this fraction of the quota and at least DEFRAG_MIN_RECLAIM is unused. From this usage, a run also ignores DEFRAG_MAX_PAUSE, and can keep less history than COMPACTION_RETENTION. */
   DEFRAG_QUOTA_USAGE: { parse: parseRatio, default: '0.8', secrecy: 'public' },
-  /** The minimum reclaimable space for which a member is defragmented because of DEFRAG_QUOTA_USAGE. */
+  /** The minimum reclaimable space for which a member is defragmented because of DEFRAG_QUOTA_USAGE or GUARD_QUOTA_USAGE. */
   DEFRAG_MIN_RECLAIM: { parse: parseSize, default: '32Mi', secrecy: 'public' },
   /** Transfer leadership to another member before the leader is defragmented. With auto, only if a renewed lease is at risk. */
   DEFRAG_MOVE_LEADER: { parse: parseBooleanOrAuto, default: 'auto', secrecy: 'public' },
@@ -177,7 +177,7 @@ export const OWN_VARIABLES = {
   DEFRAG_SINGLE_MEMBER: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** Leave the members alone if one of them would not respond for longer than this, unless the quota is at risk. 0s is no limit. */
   DEFRAG_MAX_PAUSE: { parse: createDurationParser('0s', '24h'), default: '0s', secrecy: 'public' },
-  /** How long the cluster must be healthy before the next member is defragmented. */
+  /** How long the cluster must be healthy before the next member is defragmented. At NOSPACE, the wait is shorter. */
   DEFRAG_WAIT: { parse: createDurationParser('0s', '24h'), default: '10s', secrecy: 'public' },
   /** How long the defragmentation of one member should take at most. */
   DEFRAG_TIMEOUT: { parse: parseTimeout, default: '10m', secrecy: 'public' },
@@ -186,9 +186,9 @@ export const OWN_VARIABLES = {
 
   /** The fraction of the quota at which `guard` acts. By default, DEFRAG_QUOTA_USAGE. */
   GUARD_QUOTA_USAGE: { parse: parseRatio, secrecy: 'public' },
-  /** The minimum time between two runs that `guard` starts. */
+  /** How long `guard` normally waits between two runs. There are exceptions, such as at NOSPACE or with backups off: see "The guard" in the manual's operations.md. */
   GUARD_MIN_PAUSE: { parse: createDurationParser('0s', '24h'), default: '30m', secrecy: 'public' },
-  /** Comma-separated resources whose oldest objects `guard` may delete if live data fills the quota. */
+  /** Comma-separated resources whose oldest objects `guard` may delete at NOSPACE, if live data fills the quota. */
   GUARD_EXPENDABLE: { parse: parseResourceNames, secrecy: 'public' },
 
   /** The minimum level of logged messages. */
