@@ -14,7 +14,7 @@ export const CODE_GROUPS = {
   connection: {
     'config-invalid': ['A variable is invalid or missing.', 'Correct the variables that the message names, and test with `check`.'],
     'etcd-unreachable': ['No endpoint of etcd responds.', 'Check that etcd is running and that the pod has `hostNetwork`.'],
-    'etcd-ca-untrusted': ["No CA in `ETCDCTL_CACERT` signed etcd's certificate, or that certificate has the same subject as its CA.", "Use [etcd's own CA](troubleshooting.md#an-untrusted-certificate) (kubeadm: `pki/etcd/ca.crt`)."],
+    'etcd-ca-untrusted': ["No CA in `ETCDCTL_CACERT` signed etcd's certificate, or that certificate has the same subject as its CA.", "Use etcd's own CA (kubeadm: `pki/etcd/ca.crt`). If etcd's certificate has that CA's subject, [reissue the certificate or trust it directly](troubleshooting.md#an-untrusted-certificate)."],
     'etcd-server-cert-invalid': ["etcd's certificate is expired, not for servers, or for another name.", 'Use an endpoint that is in the certificate, or renew it.'],
     'etcd-client-cert-rejected': ['The client certificate is missing, expired, or from a CA that etcd does not trust.', "Use a valid client certificate from etcd's CA."],
     'etcd-endpoint-unusable': ['An endpoint is a proxy, a learner, a member of another cluster, or has the wrong scheme or port.', "Check the scheme and the port, and use [the voting members' own URLs](configuration.md#a-proxy-in-front-of-etcd). During a restore, [join the remaining nodes](restore.md#join-the-other-nodes) first."],
@@ -72,7 +72,7 @@ export const CODE_GROUPS = {
     'copy-failed': ['A backup was not copied to the second store, or an old copy was not deleted.', 'Test the second store with `check`. The next run retries.'],
     'config-suspicious': ['A setting is allowed, but is probably a mistake.', 'Change the setting as the message says.'],
     'certificate-expiring': ['A certificate expires within 14 days, or is not valid now.', 'Renew it, or correct the clock. With kubeadm, [renew all certificates](operations.md#renew-certificates).'],
-    'store-misplaced': ['Backups are in a place where they are not found, or can be deleted.', 'Move them as the message says.'],
+    'store-misplaced': ['Backups are in a place where they are not found or can be lost, or earlier backups are gone.', 'Follow the message, and see [the notes on directories](stores.md#directory).'],
     'backup-files-missing': ['Some `BACKUP_FILES` were not stored.', 'Check the paths and their permissions.'],
     'etcd-auth-disabled': ['A password is set, but authentication is not enabled.', 'Remove the password, or run `etcdctl auth enable`.'],
     'etcd-empty': ['etcd or its backup has no keys.', 'Check the endpoints. Snapshots do not include v2 data.'],
