@@ -32,6 +32,7 @@ tolerations:
     operator: Exists
   - key: node-role.kubernetes.io/etcd
     operator: Exists
+# On Harvester, Elemental and Kairos, a reboot erases the default backup.hostPath. Set it to /opt/etcd-upkeep, or use a bucket.
 # With SELinux enforcing, a confined pod can neither read the certificates nor write to backup.hostPath. Then set:
 # podSecurityContext:
 #   seLinuxOptions:

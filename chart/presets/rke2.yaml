@@ -33,6 +33,7 @@ tolerations:
 # securityContext.capabilities.add: [DAC_OVERRIDE], or put the three files into a Secret (etcd.tls.existingSecret).
 # etcd is a static pod with kubeadm's liveness probe. If a defragmentation takes a minute or more, set
 #   control-plane-probe-configuration: etcd-liveness-failure-threshold=60
+# On Harvester, Elemental and Kairos, a reboot erases the default backup.hostPath. Set it to /opt/etcd-upkeep, or use a bucket.
 # With SELinux enforcing, a confined pod can neither read the certificates nor write to backup.hostPath. Then set:
 # podSecurityContext:
 #   seLinuxOptions:

@@ -9,7 +9,7 @@ import type { Config, KeepPolicy } from '../config/config.ts';
 import type { StoreConfig } from '../config/stores/store.ts';
 import { EXIT, Failure, getErrorCode, ignoreStoreFailure } from '../errors.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
-import { findKubesprayRisk } from '../repository/node-directory.ts';
+import { findStoreRisk } from '../repository/node-directory.ts';
 import { rankBackupSources } from '../run/plan/backup.ts';
 import { previewRetention, withStoreLimit } from '../run/preview.ts';
 import { canMakeRoom, findSpaceWarning } from '../run/space.ts';
@@ -67,7 +67,8 @@ export async function checkStore(target: StoreTarget): Promise<Finding[]> {
   const previous = entries instanceof Failure ? undefined : findPreviousBackup(entries);
   const warning = findEncryptionWarning(target.config.backup, previous);
   if (warning !== undefined) findings.push(warned(`${label} encryption`, warning.code, warning.message));
-  const risk = await findKubesprayRisk(target.store, target.config.etcd.tls?.cert);
+  const hostPath = label === 'store' ? target.config.backup.hostPath : undefined;
+  const risk = await findStoreRisk(target.store, hostPath, target.config.etcd.tls?.cert);
   if (risk !== undefined) findings.push(warned(`${label} location`, risk.code, risk.message));
   const place = await attempt(withStoreLimit(timeoutMs, store, () => findProbePlace(target, store, name)));
   if (place instanceof Failure) return [...findings, toFinding(target, 'write', place)];

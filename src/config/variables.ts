@@ -103,7 +103,7 @@ export const OWN_VARIABLES = {
   ACTIVE_DEADLINE_SECONDS: { parse: parseNaturalNumber, secrecy: 'public' },
   /** The node that the job runs on. If the store is a directory, the nodes tell each other about their newest backups through etcd. */
   NODE_NAME: { parse: parseString, secrecy: 'public' },
-  /** The directory of the node that is mounted as the store. It is only used in messages. */
+  /** The directory of the node that is mounted as the store. It is used in messages, and enables the warnings about lost backups. */
   NODE_BACKUP_DIR: { parse: parseString, secrecy: 'public' },
 
   /** Take a backup before the cluster is changed. */

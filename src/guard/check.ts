@@ -42,6 +42,7 @@ export type LogFinding = (level: 'info' | 'warn', found: string, reason: string)
 interface CheckOptions {
   context: CommandContext;
   log: Logger;
+  isLoop: boolean;
   logFinding: LogFinding;
   /** Logs a warning about the settings or the cluster. */
   logWarning: (warning: Diagnostic) => void;
@@ -214,13 +215,13 @@ async function actAtNoSpace(
 /** Starts a run like a scheduled one, with its own report. */
 async function rescue(
   configuration: Ready,
-  { context, log }: CheckOptions,
+  { context, log, isLoop }: CheckOptions,
   reason: string,
   roleLock?: RoleLock,
 ): Promise<Report> {
   log.warn({ reason }, 'starting a run');
   const { runAndReport } = await import('../run/execute.ts');
-  return runAndReport(configuration, context, log, { isRescue: true, roleLock });
+  return runAndReport(configuration, context, log, { isRescue: true, isGuardLoop: isLoop, roleLock });
 }
 
 /** If another run has taken the lock first, that one does the work. */

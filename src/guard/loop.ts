@@ -69,6 +69,7 @@ function createCheck(log: Logger, isLoop: boolean) {
       const result = await checkAndAct(configuration, {
         context,
         log,
+        isLoop,
         logFinding,
         logWarning: logNewWarning,
         mayAssess: (usage) => backoff.mayAssess(usage, configuration.config),

@@ -18,14 +18,51 @@ export const KUBESPRAY_STORE = '/var/backups/upkeep';
 export const findNodeStore = (root: string): string =>
   globSync('*/*.db*.json', { cwd: join(root, KUBESPRAY_STORE) }).length > 0 ? KUBESPRAY_STORE : NODE_STORE;
 
+/** The mounts of this process in order, each with the fields that proc_pid_mountinfo(5) describes. */
+async function readMounts(): Promise<string[][]> {
+  const mounts = await readFile('/proc/self/mountinfo', 'utf8').catch(() => '');
+  return mounts.split('\n').map((line) => line.split(' '));
+}
+
 /** Returns the node's path for a directory of /var/backups that is mounted into a container, and any other path unchanged. */
 export async function toNodePath(directory: string): Promise<string> {
-  const mounts = await readFile('/proc/self/mountinfo', 'utf8').catch(() => '');
-  const fields = mounts.split('\n').map((line) => line.split(' '));
   // The source is relative to its file system, which can be that of /, /var or /var/backups.
-  const source = fields.findLast(([, , , , target]) => target === directory)?.[3] ?? '';
+  const source = (await readMounts()).findLast(([, , , , target]) => target === directory)?.[3] ?? '';
   const name = /(?:^|\/backups)\/([^/]+)$/.exec(source)?.[1];
   return name === undefined || name === basename(directory) ? directory : join(dirname(NODE_STORE), name);
+}
+
+/**
+ * Warns if the node or its installer can erase the store.
+ * @param hostPath the store's directory on the node, if that is known
+ */
+export const findStoreRisk = async (
+  store: StoreConfig,
+  hostPath: string | undefined,
+  certificate: Buffer | undefined,
+): Promise<Diagnostic | undefined> =>
+  (await findRebootRisk(store, hostPath)) ?? findKubesprayRisk(store, certificate);
+
+/** The overlays that Elemental, Harvester and Kairos discard at a reboot. Their persistent paths can be overlays too. */
+const EPHEMERAL_OVERLAY = /(?:^|,)upperdir=\/run\/(?:elemental\/)?overlay\//;
+
+/** It reads only the list of mounts, so a share that does not respond cannot block it. */
+async function findRebootRisk(
+  store: StoreConfig,
+  hostPath: string | undefined,
+): Promise<Diagnostic | undefined> {
+  if (store.kind !== 'file' || hostPath === undefined) return undefined;
+  const path = join(store.directory, '/').replaceAll(' ', '\\040'); // as the kernel escapes it
+  const mounts = await readMounts();
+  const mount = mounts.findLast(([, , , , target]) => target && path.startsWith(join(target, '/')));
+  const [type, , options = ''] = mount?.slice(-3) ?? [];
+  if (type !== 'tmpfs' && type !== 'ramfs' && !EPHEMERAL_OVERLAY.test(options)) return undefined;
+  return withCode(
+    'store-misplaced',
+    `a reboot of the node erases the backups in ${hostPath}: that directory is on a temporary file system (${type}). ` +
+      'Use a bucket, or move the backups to a directory that the node keeps, such as /opt/etcd-upkeep, and set ' +
+      'backup.hostPath to it. See docs/stores.md#directories-that-a-reboot-erases',
+  );
 }
 
 /** The run itself reports a store that does not respond. */
@@ -37,7 +74,7 @@ const KUBESPRAY_SUBJECT = /^CN=etcd-(node|admin|member)-.+$/;
  * Warns if Kubespray would take the store for one of its own backups: roles/etcd/handlers/backup_cleanup.yml deletes the oldest
  * directories that match `etcd-*`. A pod does not see the neighbours of its store, so Kubespray's client certificate also counts.
  */
-export async function findKubesprayRisk(
+async function findKubesprayRisk(
   store: StoreConfig,
   certificate: Buffer | undefined,
 ): Promise<Diagnostic | undefined> {

@@ -5,7 +5,7 @@ import { isInKubernetes } from '../config/settings.ts';
 import type { SinksConfig } from '../config/sinks.ts';
 import { type Diagnostic, EXIT } from '../errors.ts';
 import { createLog, type Logger, logWarning } from '../log.ts';
-import { findKubesprayRisk } from '../repository/node-directory.ts';
+import { findStoreRisk } from '../repository/node-directory.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
 import { sendHeartbeat } from '../sinks/heartbeat.ts';
 import { SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
@@ -30,7 +30,7 @@ const BACKUP_REPORTER = {
 };
 
 /** Who started the run. */
-type Origin = Pick<RunContext, 'isRescue' | 'roleLock'>;
+type Origin = Pick<RunContext, 'isRescue' | 'isGuardLoop' | 'roleLock'>;
 
 /** Runs once for a command, with a log of its own. @returns the exit code */
 export async function runOnce(configuration: Configuration, context: CommandContext): Promise<number> {
@@ -103,7 +103,7 @@ async function runConfigured(
   log.info({ version, dryRun, credentialsFrom }, 'run started');
   const [earlierBackups, risk] = await Promise.all([
     backup.enabled ? findEarlierBackups(env, backup.store, signal) : undefined,
-    backup.enabled ? findKubesprayRisk(backup.store, etcd.tls?.cert) : undefined,
+    backup.enabled ? findStoreRisk(backup.store, backup.hostPath, etcd.tls?.cert) : undefined,
     runJob(configuration.config, context),
   ]);
   for (const warning of [earlierBackups, risk])

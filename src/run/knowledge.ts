@@ -14,7 +14,7 @@ import type { Run } from './context.ts';
 
 export type LossContext = Pick<
   Run,
-  'client' | 'cluster' | 'clusterName' | 'config' | 'isRescue' | 'log' | 'signal' | 'store'
+  'client' | 'cluster' | 'clusterName' | 'config' | 'isGuardLoop' | 'isRescue' | 'log' | 'signal' | 'store'
 >;
 
 /** @throws Failure `backup` if the first store fails; EtcdError if the nodes' records cannot be read */

@@ -1,9 +1,11 @@
+import { join } from 'node:path';
+import { isComplete } from '../backup/catalog.ts';
 import { toLossHold, TURN_OFF_APPLICATIONS } from '../backup/loss/advice.ts';
 import { areRelated, toFacts } from '../backup/loss/compare.ts';
 import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
 import { type BackupFacts, isApplicationsOnly, type Loss } from '../backup/loss/formats.ts';
 import { writeHolds } from '../backup/loss/holds.ts';
-import { listKnownBackups } from '../backup/loss/knowledge.ts';
+import { type Knowledge, listKnownBackups } from '../backup/loss/knowledge.ts';
 import { isRoutine } from '../backup/loss/measure.ts';
 import { writeNodeRecord } from '../backup/loss/records.ts';
 import type { Manifest } from '../backup/manifest.ts';
@@ -89,7 +91,26 @@ export async function assessLosses(
     findPreviousBackup(knowledge.copy?.listing ?? []),
   );
   if (warning) recorder?.warnAndLog(warning.code, warning.message);
+  if (recorder) warnOfEmptiedStore(recorder, run, knowledge);
   return { knowledge, decision, second };
+}
+
+/** Warns if etcd has a record of a backup on this node, but the node's directory has no backup at all. */
+function warnOfEmptiedStore(
+  recorder: RunRecorder,
+  { clusterName, config, isGuardLoop }: LossContext,
+  { first, node, records = [] }: Knowledge,
+): void {
+  const { hostPath } = config.backup;
+  const last = records.find(({ newest }) => newest.node === node)?.newest;
+  // The static pod uses the node's directory even if the recorded backups are on a PVC or a share, and cannot know that.
+  if (isGuardLoop || hostPath === undefined || last === undefined || first.listing.some(isComplete)) return;
+  recorder.warnAndLog(
+    'store-misplaced',
+    `the earlier backups are gone from ${join(hostPath, clusterName)} on the node ${node}: the last one was ${last.name}. ` +
+      'Look for a directory that a reboot erases, a cleanup script, a share that is not mounted, or a change of the store. ' +
+      'This is expected on a replaced node. See docs/stores.md#backups-that-are-gone',
+  );
 }
 
 async function decideAndHold(run: Run, current: BackupFacts): Promise<LossDecision> {
