@@ -17,8 +17,8 @@
 {{- end }}
 {{- end }}
 {{- end }}
-{{- /* Someone who has chosen a hostPath knows where the backups are. The last two are those of the presets. */}}
-{{- $isChosen := not (has $hostPath (list .Derived.defaults.backup.hostPath "/var/backups/upkeep" "/data/etcd-upkeep")) }}
+{{- /* Someone who has chosen a hostPath knows where the backups are. */}}
+{{- $isChosen := not (has $hostPath .Derived.defaultHostPaths) }}
 {{- if $isSamePlace }}
 {{- else if $volume }}
 

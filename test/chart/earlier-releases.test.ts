@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { RELEASES } from '../support/contract/contract.ts';
 import {
   CHART,
   getCronJob,
@@ -9,9 +10,13 @@ import {
   parseManifests,
   SKIP_OPENAPI,
   getPod,
+  pickHelm,
 } from '../support/kubernetes/chart.ts';
+import { findDroppedValues } from '../support/kubernetes/notes.ts';
 import { apply } from '../support/kubernetes/pods.ts';
+import { runProgram } from '../support/process/run-program.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
 import type { HelmVersion } from '../support/tools/tools.ts';
 import { listRules } from './rules.ts';
 import {
@@ -135,3 +140,24 @@ test('a PVC with the current name wins over one with the truncated name', async 
   await release.upgrade(PERSISTENCE);
   assert.equal(findClaims(await release.objects()).used, used);
 });
+
+for (const [index, commit] of RELEASES.entries())
+  test(`an upgrade from ${commit} warns only of the values that it drops`, async () => {
+    await using folder = await scratchFolder('chart');
+    const chart = join(folder.path, 'chart.tgz');
+    await runProgram('git', ['archive', `--output=${chart}`, commit, 'chart'], { cwd: REPOSITORY });
+    // The first release sets its default rules itself.
+    const rules = commit === '0d8bcce' ? ['--reuse-values'] : [];
+    for (const [name, values, dropped] of [
+      ['default', 'clusterName=prod', []],
+      ['bucket', 'clusterName=prod,backup.store=s3://etcd', ['backup.store']],
+      ['rule', 'clusterName=prod,backup.keepDaily=30', ['backup.keepDaily']],
+    ] as const) {
+      const release = await newRelease(pickHelm(index), `${name}-${commit}`);
+      await release.install(chart, `--set=${values}`);
+      const preview = async (...args: string[]) =>
+        findDroppedValues(await release.upgrade('--dry-run=server', ...args));
+      assert.deepEqual(await preview(`--set=${values}`, ...rules), []);
+      if (rules.length === 0) assert.deepEqual(await preview('--set=clusterName=prod'), dropped);
+    }
+  });

@@ -33,6 +33,9 @@ const MISTAKES: [values: object, setting: string][] = [
   [{ backup: { store: 'file:///backups/etcd/' } }, 'backup.hostPath=/backups/etcd'],
   [{ ...NFS, backup: { store: 'file:///nas/etcd' } }, 'backup.hostPath='],
   [{ ...NFS, backup: { store: '/nas/etcd', hostPath: '/nas/etcd' } }, 'backup.hostPath='],
+  ...['/tmp', '/tmp/etcd', '/var//tmp/etcd/', '/run/etcd', '/var/run/etcd', '/dev/shm/etcd'].map(
+    (hostPath): [object, string] => [{ backup: { hostPath } }, 'backup.hostPath=/opt/etcd-upkeep'],
+  ),
   [{ backup: { s3: SECRET } }, 'backup.store=s3://backups'],
   [{ backup: { gcs: SECRET, copy: { store: 's3://backups' } } }, 'backup.store=gs://backups'],
   [{ backup: { azure: { account: 'acme', ...SECRET } } }, 'backup.store=azblob://etcd'],
@@ -56,6 +59,9 @@ const MISTAKES: [values: object, setting: string][] = [
 const CORRECT: object[] = [
   { backup: { store: '/var/backups/etcd-upkeep/' } },
   { backup: { store: '/backups/' } },
+  ...['/tmpdata', '/mnt/tmp', '/runtime/etcd'].map((hostPath) => ({ backup: { hostPath } })),
+  { backup: { hostPath: '/tmp/etcd', store: 's3://backups' } },
+  { backup: { hostPath: '/tmp/etcd', persistence: { enabled: true } } },
   { backup: { store: '/data', hostPath: '/mnt/disk' } },
   { backup: { store: '/data', persistence: { enabled: true } } },
   { ...NFS, backup: { copy: { store: '/nas/etcd' } } },

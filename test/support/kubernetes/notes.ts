@@ -9,3 +9,11 @@ export async function readAdvisedFlag(notes: string, part: string): Promise<stri
     assert.fail(`no advice on ${part}:\n${notes}`);
   return (await runProgram('bash', ['-c', `printf '%s\\n' ${flag}`])).trimEnd().split('\n');
 }
+
+/** The chart values that the warning about an upgrade lists. */
+export const findDroppedValues = (notes: string): string[] =>
+  (notes.match(/^- backup\.[^:]*/gm) ?? []).flatMap((line) => line.match(/backup\.[\w.]+/g) ?? []);
+
+/** The arguments of the `helm` command whose output the notes save in a file. */
+export const readAdvisedHelmArgs = (notes: string): string[] =>
+  (/^ +helm (.*) > /m.exec(notes)?.[1] ?? assert.fail(notes)).split(' ');

@@ -1,0 +1,86 @@
+{{/* The comparison of an upgrade with the live CronJob, for NOTES.txt. */}}
+
+{{/*
+Warns if the upgrade drops values that protect backups. Helm renders before it applies, so lookup returns the previous CronJob, or
+nothing for helm template and Argo CD. It needs no additional permission, because Helm reads every object that it changes.
+*/}}
+{{- define "etcd-upkeep.droppedValuesWarning" }}
+{{- with and .Release.IsUpgrade (lookup "batch/v1" "CronJob" .Release.Namespace (include "etcd-upkeep.fullname" .)) }}
+{{- $old := include "etcd-upkeep.readPod" .spec.jobTemplate.spec.template.spec | fromJson }}
+{{- $new := include "etcd-upkeep.runPod" (dict "root" $ "component" "") | fromYaml | include "etcd-upkeep.readPod" | fromJson }}
+{{- $backup := $.Values.backup }}
+{{- $hasCopy := dig "BACKUP_COPY_STORE" $backup.copy.store $.Derived.extraEnv }}
+{{- $lines := list }}
+{{- with include "etcd-upkeep.listDroppedRules" (dict "root" $ "env" $old.env "key" "backup" "values" $backup) }}
+{{- $lines = printf "%s: the run DELETES the backups that its rules do not keep. They keep %s" . (include "etcd-upkeep.describeRules" $.Derived.store.rules) | append $lines }}
+{{- end }}
+{{- with and $hasCopy (include "etcd-upkeep.listDroppedRules" (dict "root" $ "env" $old.env "key" "backup.copy" "values" $backup.copy)) }}
+{{- $lines = printf "%s: the run DELETES the copies that its rules do not keep. They keep %s" . ($.Derived.copy.rules | default $.Derived.store.rules | include "etcd-upkeep.describeRules") | append $lines }}
+{{- end }}
+{{- if and $old.env.BACKUP_AGE_RECIPIENTS (not $new.env.BACKUP_AGE_RECIPIENTS) }}
+{{- $lines = append $lines "backup.ageRecipients: the run stores its backup UNENCRYPTED" }}
+{{- end }}
+{{- /* In the steps of docs/move-store.md, the second store becomes the first one. */}}
+{{- if and $old.env.BACKUP_COPY_STORE (not $hasCopy) (ne $old.env.BACKUP_COPY_STORE $new.env.BACKUP_STORE) }}
+{{- $lines = append $lines "backup.copy.store: the run copies nothing to the second store" }}
+{{- end }}
+{{- /* A change from another directory of the node to that of a preset is deliberate. */}}
+{{- $defaults := ternary $.Derived.defaultHostPaths (list $.Derived.defaults.backup.hostPath) (empty $old.hostPath) }}
+{{- if and $old.key (has $new.hostPath $defaults) (ne $old.hostPath $new.hostPath) }}
+{{- $lines = printf "%s: the run stores its backup in %s on the node's disk, NOT in the previous store" $old.key $new.hostPath | append $lines }}
+{{- end }}
+{{- with $lines }}
+{{- $revision := sub $.Release.Revision 1 }}
+
+WARNING: This upgrade drops values that were set, which changes the next run{{ if not $backup.enabled }} that has backups enabled{{ end }}:
+{{- range . }}
+- {{ . }}.
+{{- end }}
+To get them back, save them before that run starts, and repeat this upgrade with --values previous.yaml in front of its other values:
+  helm -n {{ $.Release.Namespace }} get values {{ $.Release.Name }} --revision {{ $revision }} -o yaml > previous.yaml
+If helm history shows that revision {{ $revision }} failed, use the last one before it that succeeded.
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The retention values of one store that are in the previous variables, and no longer set. Arguments: root, env, key, values. */}}
+{{- define "etcd-upkeep.listDroppedRules" }}
+{{- $dropped := list }}
+{{- range $rule := list "Last" "Hourly" "Daily" "Weekly" "Monthly" }}
+{{- $name := printf "%s_KEEP_%s" (replace "." "_" $.key) $rule | upper }}
+{{- $was := get $.env $name }}
+{{- $is := dig $name (get $.values (print "keep" $rule)) $.root.Derived.extraEnv | toString }}
+{{- /* deriveRetention adds these two counts for backup.schedule. */}}
+{{- $mayBeAdded := has (print $rule $was) (list "Hourly24" "Last7") }}
+{{- if and $was (not $is) (not (and $mayBeAdded $.root.Values.backup.schedule)) }}
+{{- $dropped = printf "%s.keep%s%s" $.key $rule (ternary " or backup.schedule" "" (and $mayBeAdded (eq $rule "Hourly"))) | append $dropped }}
+{{- end }}
+{{- end }}
+{{- join ", " $dropped }}
+{{- end }}
+
+{{/*
+Reads a run's pod of any version of this chart, and returns JSON with these keys:
+  env       its variables. `$(NAME)` stands for a value from a Secret
+  key       the chart value that selects its store. Empty for a directory if backups are off, because nothing is mounted then
+  hostPath  the store's directory on the node, if a hostPath is mounted exactly at the store
+*/}}
+{{- define "etcd-upkeep.readPod" }}
+{{- $pod := dict "env" dict "key" "" "hostPath" "" }}
+{{- range .containers }}
+{{- if eq .name "etcd-upkeep" }}
+{{- range .env }}{{ $_ := set $pod.env .name (ternary (default "" .value) (printf "$(%s)" .name) (empty .valueFrom)) }}{{ end }}
+{{- $store := $pod.env.BACKUP_STORE | default "/backups" | include "etcd-upkeep.normalizeStoreUrl" }}
+{{- if or (ne (get $pod.env "BACKUP_ENABLED") "false") (not (hasPrefix "file:" $store)) }}{{ $_ := set $pod "key" "backup.store" }}{{ end }}
+{{- range $mount := .volumeMounts }}
+{{- range $.volumes }}
+{{- if and (eq .name $mount.name) (eq (clean $mount.mountPath) (trimPrefix "file://" $store | clean)) }}
+{{- $_ := set $pod "key" (ternary "backup.persistence" "backup.hostPath" (and (eq .name "backups") (hasKey . "persistentVolumeClaim"))) }}
+{{- with .hostPath }}{{ $_ := set $pod "hostPath" (printf "%s/%s" .path ($mount.subPath | default "") | clean) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- toJson $pod }}
+{{- end }}

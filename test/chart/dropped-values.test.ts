@@ -1,0 +1,136 @@
+import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { CHART, getPod, pickHelm, runHelm, SKIP_OPENAPI } from '../support/kubernetes/chart.ts';
+import { findDroppedValues, readAdvisedHelmArgs } from '../support/kubernetes/notes.ts';
+import { runProgram } from '../support/process/run-program.ts';
+import { helm, type HelmVersion } from '../support/tools/tools.ts';
+import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { createNamespaces, startServer } from './server.ts';
+
+/** The warning about values that an upgrade drops, on a real API server. */
+
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const server = stack.use(await startServer());
+const { path: folder } = stack.use(await scratchFolder('values'));
+
+let releases = 0;
+async function install(values: object, version: HelmVersion = pickHelm(releases)) {
+  const namespace = `dropped-${releases++}`;
+  await createNamespaces(server.api, namespace);
+  const apply = async (command: string, given: object, ...flags: string[]) => {
+    const args = [command, 'etcd-upkeep', CHART, '-n', namespace, SKIP_OPENAPI, ...flags, '--values=-'];
+    const input = JSON.stringify({ clusterName: 'prod', ...given });
+    return runProgram(await helm(version), args, { env: server.api.env, input });
+  };
+  assert.deepEqual(findDroppedValues(await apply('install', values)), []);
+  return { namespace, upgrade: (given: object, ...flags: string[]) => apply('upgrade', given, ...flags) };
+}
+
+const KEY = `age1${'q'.repeat(58)}`;
+const BUCKET = { store: 's3://private-name/etcd' };
+const COPY = { store: 's3://private-copy/etcd' };
+const HOURLY = { schedule: '@hourly' };
+const KUBESPRAY = { hostPath: '/var/backups/upkeep' };
+const OFF = { enabled: false, skipConfirmed: true };
+const setEnv = (name: string, value: string) => ({ extraEnv: [{ name, value }] });
+const fromSecret = (name: string) => ({
+  extraEnv: [{ name, valueFrom: { secretKeyRef: { name: 'settings', key: name } } }],
+});
+const mount = (volume: object) => ({
+  backup: { hostPath: '' },
+  extraVolumes: [{ name: 'nas', ...volume }],
+  extraVolumeMounts: [{ name: 'nas', mountPath: '/backups/' }],
+});
+
+/** The installed values, and upgrades with the values that their warning names. The same values never have a warning. */
+const UPGRADES: [installed: object, ...upgrades: [values: object, ...dropped: string[]][]][] = [
+  [{}, [{ backup: { ...BUCKET, keepDaily: 30, ageRecipients: [KEY], copy: COPY } }], [{ backup: KUBESPRAY }]],
+  [
+    { backup: { keepDaily: 30 } },
+    [{}, 'backup.keepDaily'],
+    [{ backup: { keepWeekly: 8 } }, 'backup.keepDaily'],
+    [{ backup: OFF }, 'backup.keepDaily'],
+    [{ backup: { keepDaily: 0 } }],
+    [setEnv('BACKUP_KEEP_DAILY', '30')],
+  ],
+  [{ backup: { keepLast: 0 } }, [{}, 'backup.keepLast']],
+  [
+    { backup: { ...HOURLY, keepDaily: 30 } },
+    [{ backup: { ...HOURLY, keepDaily: 30, keepHourly: 48 } }],
+    [{ backup: { ...HOURLY, keepDaily: 30, keepLast: 0 } }],
+    [{ backup: { keepDaily: 30 } }, 'backup.keepLast', 'backup.keepHourly', 'backup.schedule'],
+  ],
+  [{ backup: { ...HOURLY, keepHourly: 72 } }, [{ backup: HOURLY }, 'backup.keepHourly']],
+  [
+    { backup: { ...BUCKET, ageRecipients: [KEY] } },
+    [{}, 'backup.ageRecipients', 'backup.store'],
+    [{ backup: { ...KUBESPRAY, ageRecipients: [KEY] } }, 'backup.store'],
+    [{ backup: { store: 'gs://other', ageRecipients: [KEY.replace('qq', 'pp')] } }],
+    [{ backup: { hostPath: '/mnt/chosen' }, ...fromSecret('BACKUP_AGE_RECIPIENTS') }],
+  ],
+  [
+    { backup: { copy: { ...COPY, keepMonthly: 12 } } },
+    [{}, 'backup.copy.store'],
+    [{ backup: { copy: COPY } }, 'backup.copy.keepMonthly'],
+    [{ backup: { ...OFF, copy: { ...COPY, keepMonthly: 12 } } }],
+    [{ backup: COPY }],
+  ],
+  [{ backup: KUBESPRAY }, [{}, 'backup.hostPath']],
+  [{ backup: { store: '/data', hostPath: '/var/backups/etcd-upkeep/' } }, [{}]],
+  [mount({ nfs: { server: 'nas.example.com', path: '/etcd' } }), [{}, 'backup.hostPath']],
+  [mount({ hostPath: { path: '/var/backups/etcd-upkeep' } }), [{}]],
+  [fromSecret('BACKUP_STORE'), [{}, 'backup.store']],
+  [setEnv('BACKUP_STORE', '/backups/etcd')],
+  [{ backup: OFF }, [{}]],
+];
+
+for (const [installed, ...upgrades] of UPGRADES)
+  test(`upgrades from ${JSON.stringify(installed)} name what they drop`, async () => {
+    const { upgrade } = await install(installed);
+    for (const [values, ...dropped] of [[installed] as const, ...upgrades]) {
+      const notes = await upgrade(values, '--dry-run=server');
+      assert.deepEqual(findDroppedValues(notes), dropped, JSON.stringify(values));
+    }
+  });
+
+for (const version of ['3.19', '4.3'] as const)
+  test(`with Helm ${version}, the advice restores the values and the PVC, and keeps the upgrade's own change`, async () => {
+    const backup = { persistence: { enabled: true }, keepDaily: 30, ageRecipients: [KEY], copy: COPY };
+    const { namespace, upgrade } = await install({ backup }, version);
+    const before = getPod(await server.listObjects(namespace));
+    const notes = await upgrade({ suspend: true });
+    assert.deepEqual(findDroppedValues(notes), [
+      'backup.keepDaily',
+      'backup.ageRecipients',
+      'backup.copy.store',
+      'backup.persistence',
+    ]);
+    assert.doesNotMatch(notes, /private-|age1/);
+
+    const previous = join(folder, `${namespace}.yaml`);
+    await writeFile(previous, await server.helm(version, namespace, ...readAdvisedHelmArgs(notes)));
+    assert.deepEqual(findDroppedValues(await upgrade({ suspend: true }, `--values=${previous}`)), []);
+    const objects = await server.listObjects(namespace);
+    assert.deepEqual(getPod(objects), before);
+    assert.partialDeepStrictEqual(objects, [{ kind: 'CronJob', spec: { suspend: true } }]);
+  });
+
+test('an upgrade works without the CronJob, and so does helm template', async () => {
+  const { namespace, upgrade } = await install({ backup: { keepDaily: 30 } });
+  await server.api.kubectl('-n', namespace, 'delete', 'cronjob/etcd-upkeep');
+  assert.deepEqual(findDroppedValues(await upgrade({})), []);
+  assert.match(await runHelm(['template', CHART, '--is-upgrade']), /kind: CronJob/);
+});
+
+test("an account that can only read and patch the release's own objects gets the warning", async () => {
+  const { namespace, upgrade } = await install({ backup: { keepDaily: 30 } });
+  const create = (line: string) => server.api.kubectl('-n', namespace, 'create', ...line.split(' '));
+  await create('role releases --verb=list,create,update --resource=secrets');
+  const names = '--resource-name=etcd-upkeep --resource-name=etcd-upkeep-guard';
+  await create(`role objects --verb=get,patch --resource=cronjobs,serviceaccounts ${names}`);
+  for (const role of ['releases', 'objects']) await create(`rolebinding ${role} --role=${role} --user=ci`);
+  assert.deepEqual(findDroppedValues(await upgrade({}, '--kube-as-user=ci')), ['backup.keepDaily']);
+});
