@@ -1,0 +1,142 @@
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import type { Report } from '../../src/run/report.ts';
+import { read } from '../support/docs/pages.ts';
+import type { Host } from '../support/kubernetes/network.ts';
+import { findDroppedValues, readAdvisedHelmArgs } from '../support/kubernetes/notes.ts';
+import { apply } from '../support/kubernetes/pods.ts';
+import type { SystemdHost } from '../support/kubernetes/systemd.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { REPOSITORY } from '../support/util/repository.ts';
+import { losePower, waitForApiServers } from './accident.ts';
+import { poll } from './api.ts';
+import { placeOn } from './full-release.ts';
+import { startNodeDisks } from './node-disks.ts';
+import { completeJob, parseJobLog } from './release.ts';
+
+// Three kubeadm nodes, of which cp-1 has Elemental's mounts. Each test continues with the state that the previous one has left.
+
+const stack = new AsyncDisposableStack();
+after(() => stack.disposeAsync());
+const { first, hosts, plane, paste } = await startNodeDisks(stack, {
+  suspend: true,
+  clusterName: 'prod',
+  guard: { enabled: true, staticPod: { enabled: true, every: '2s' } },
+});
+
+const DEFAULT = '/var/backups/etcd-upkeep';
+const KEPT = '/opt/etcd-upkeep';
+const [, SECTION = ''] =
+  /^### Directories that a reboot erases$([^]*?)^#/m.exec(read('docs/stores.md')) ?? [];
+const [CHANGE = '', COPY = ''] = SECTION.match(/(?<=```sh\n).*/g) ?? [];
+const UPGRADE = `helm upgrade etcd-upkeep ${REPOSITORY}/chart -n kube-system`;
+
+/** Only /var/backups gets the ephemeral overlay, because the node is already running on its /var. */
+const mountLikeElemental = ({ shell, folder }: SystemdHost) =>
+  shell(`overlay() { mkdir -p $2/upper $2/work; mount -t overlay -o lowerdir=$1,upperdir=$2/upper,workdir=$2/work overlay $1; }
+    mkdir -p ${folder}/persistent /run/elemental/persistent; mount --bind ${folder}/persistent /run/elemental/persistent
+    overlay /var/backups /run/elemental/overlay/var.overlay
+    overlay /opt /run/elemental/persistent/.state/opt.overlay`);
+
+async function reboot(): Promise<void> {
+  await losePower([first]);
+  await mountLikeElemental(first);
+  await waitForApiServers(plane);
+}
+
+const listWarnings = ({ warnings, warningCodes }: Report): string[] =>
+  warnings.filter((_, index) => warningCodes[index] === 'store-misplaced');
+
+let jobs = 0;
+async function runOn({ name }: Host) {
+  await paste(`kubectl uncordon ${name}; kubectl cordon -l 'kubernetes.io/hostname!=${name}'`);
+  const { report } = parseJobLog(await completeJob(plane, `run-${jobs++}`));
+  console.log(report.summary, report.warnings);
+  return { name: String(report.backup?.name), warnings: listWarnings(report) };
+}
+const countBackups = async (directory: string): Promise<number> =>
+  Number(await first.shell(`ls ${directory}/prod/*.zst | wc -l`));
+const check = () => paste('helm test etcd-upkeep -n kube-system --logs');
+
+let last: string;
+
+test('only the node with the overlay warns, in every run and in the check', async () => {
+  await mountLikeElemental(first);
+  for (const host of hosts.slice(1)) assert.deepEqual((await runOn(host)).warnings, []);
+  for (const _ of [1, 2, 3]) {
+    const { name, warnings } = await runOn(first);
+    assert.equal(warnings.length, 1);
+    assertMentions(warnings[0], DEFAULT, KEPT);
+    last = name;
+  }
+  assertMentions(await check(), 'store-misplaced');
+});
+
+test('a reboot erases the backups, and the next run names the last one', async () => {
+  assert.equal(await countBackups(DEFAULT), 3);
+  await reboot();
+  assert.equal(await countBackups(DEFAULT), 0);
+  assertMentions((await runOn(first)).warnings.join(), last, 'cp-1');
+  assert.equal((await runOn(first)).warnings.length, 1);
+});
+
+test('the node script warns too', async () => {
+  await placeOn(first, '/usr/local/bin');
+  const { report } = parseJobLog(await first.shell('/usr/local/sbin/etcd-upkeep backup'));
+  assert.equal(listWarnings(report).length, 1);
+});
+
+test("after the manual's steps, nothing warns, and the backups survive a reboot", async () => {
+  assert.doesNotMatch(await paste(CHANGE.replace('./chart', `${REPOSITORY}/chart`)), /WARNING/);
+  await first.shell(COPY);
+  await placeOn(first, '/usr/local/bin');
+  assert.doesNotMatch(await check(), /store-misplaced/);
+  await reboot();
+  assert.equal(await countBackups(KEPT), 3);
+  assert.deepEqual((await runOn(first)).warnings, []);
+  const { report } = parseJobLog(await first.shell('/usr/local/sbin/etcd-upkeep backup'));
+  assert.deepEqual(listWarnings(report), []);
+});
+
+test('after an upgrade has dropped the directory, the advice of the notes brings it back', async () => {
+  const notes = await paste(`${UPGRADE} --set suspend=true`);
+  assert.deepEqual(findDroppedValues(notes), ['backup.hostPath']);
+  await paste(`helm ${readAdvisedHelmArgs(notes).join(' ')} > previous.yaml`);
+  assert.doesNotMatch(await paste(`${UPGRADE} --values previous.yaml --set suspend=true`), /WARNING/);
+  const { name, warnings } = await runOn(first);
+  assert.deepEqual(warnings, []);
+  await first.shell(`test -s ${KEPT}/prod/${name}`);
+});
+
+test("with a PVC, neither the static pod nor the node script misses backups in the node's directory", async () => {
+  await first.shell(`mkdir /opt/volume; rm -r ${KEPT}/prod`);
+  const onNode = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['cp-1'] }] };
+  await apply(plane, {
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: 'backups' },
+    spec: {
+      accessModes: ['ReadWriteOnce'],
+      capacity: { storage: '1Gi' },
+      local: { path: '/opt/volume' },
+      nodeAffinity: { required: { nodeSelectorTerms: [onNode] } },
+    },
+  });
+  const claim = 'backup.persistence.enabled=true,backup.persistence.size=1Gi';
+  await paste(`${UPGRADE} --reset-then-reuse-values --set ${claim}`);
+  assert.deepEqual((await runOn(first)).warnings, []);
+  await placeOn(first, '/usr/local/bin');
+
+  const [, memberID] = /"ID" : (\d+)/.exec(await plane.etcdctl('member', 'list', '--write-out=fields')) ?? [];
+  const alarm = JSON.stringify({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID });
+  const logs = '/var/log/pods/*_etcd-upkeep-guard-cp-1_*/*/*.log';
+  await poll('the static pod runs', () => first.shell(`grep -h everyMs ${logs}`));
+  await first.shell(`cd /etc/kubernetes/pki/etcd; curl --fail --cacert ca.crt --cert healthcheck-client.crt \
+    --key healthcheck-client.key --data '${alarm}' https://127.0.0.1:2379/v3/maintenance/alarm`);
+  const rescue = await poll('the rescue has ended', () => first.shell(`grep -h '"msg":"report"' ${logs}`));
+  assert.equal(await countBackups(KEPT), 1);
+  assert.doesNotMatch(rescue, /store-misplaced/);
+
+  const { report } = parseJobLog(await first.shell('/usr/local/sbin/etcd-upkeep backup'));
+  assert.deepEqual(listWarnings(report), []);
+});
