@@ -84,7 +84,17 @@ and for a directory in the store.
 {{- $_ := set .backup.persistence "size" (include "etcd-upkeep.toQuantity" .backup.persistence.size) }}
 {{- $_ := set .drill "sizeLimit" (include "etcd-upkeep.toQuantity" .drill.sizeLimit) }}
 {{- /* With --set, an empty value and [] are strings, and {} is a list. */}}
-{{- if has (toString .affinity.nodeAffinity) (list "" "[]" "false") }}{{ $_ := unset .affinity "nodeAffinity" }}{{ end }}
+{{- $empty := list "" "[]" "{}" "false" }}
+{{- range $kind, $rules := .affinity }}
+{{- if has (toString $rules) $empty }}{{ $_ := unset $.affinity $kind }}
+{{- else if kindIs "map" $rules }}
+{{- range $key, $terms := $rules }}
+{{- if and (kindIs "map" $terms) (not (omit $terms "nodeSelectorTerms")) }}{{ $terms = get $terms "nodeSelectorTerms" }}{{ end }}
+{{- /* The key stays, because a nodeAffinity or podAffinity that has one replaces the chart's default. */}}
+{{- if has (toString $terms) $empty }}{{ $_ := set $rules $key nil }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "etcd-upkeep.normalizeStoreUrl" -}}

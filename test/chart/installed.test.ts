@@ -26,6 +26,25 @@ before(async () => {
 });
 after(() => server[Symbol.asyncDispose]());
 
+for (const version of HELM_VERSIONS)
+  test(`Helm ${version} installs and upgrades with an empty value for each key of affinity`, async () => {
+    const namespace = `affinity-${version.replace('.', '-')}`;
+    await createNamespaces(server.api, namespace);
+    const kinds = ['nodeAffinity', 'podAffinity', 'podAntiAffinity'];
+    const rules = (when: string) =>
+      kinds.map((kind) => `${kind}.${when}DuringSchedulingIgnoredDuringExecution`);
+    const terms = [`${rules('required')[0]}.nodeSelectorTerms`];
+    const defaults = await renderText({ helm: version });
+    for (const empty of ['', '[]', '{}']) {
+      const clear = (keys: string[]) => keys.map((key) => `affinity.${key}=${empty}`);
+      assert.equal(await renderText({ helm: version, set: clear(kinds) }), defaults);
+      for (const keys of [kinds, rules('required'), rules('preferred'), terms]) {
+        const flags = clear(keys).map((setting) => `--set=${setting}`);
+        await server.helm(version, namespace, 'upgrade', '--install', 'etcd-upkeep', CHART, ...flags);
+      }
+    }
+  });
+
 for (const how of [[], ['--server-side']]) {
   const namespace = how[0]?.slice(2) ?? 'client-side';
 
