@@ -355,8 +355,8 @@ guard:
   # guard compacts and defragments when the file fills 50 % of the quota. It still respects `compaction.retention` and
   # `defrag.maxPause`, until the file reaches `defrag.quotaUsage` or NOSPACE is active.
   quotaUsage: ""
-  # -- Minimum time between the guard's runs. It applies only while the file is below 90 % of the quota. If `quotaUsage` is
-  # lower than `defrag.quotaUsage`, a run from below `defrag.quotaUsage` no longer counts once the file has reached that usage.
+  # -- Usual pause between the guard's runs. The guard can start a run sooner, for example if etcd is almost full. For the
+  # exceptions, see "The guard" in docs/operations.md.
   minPause: 30m
   # -- Resources that the guard may delete. If etcd is full, the guard deletes their oldest objects. Example: `[events]`.
   # Requires `backup.checkStructure` and `compaction.shortenWhenFull`. On this cluster's own etcd, it also requires `staticPod.enabled`.
@@ -735,13 +735,14 @@ extraPodSpec: {}
 # the control plane, but can run elsewhere.
 nodeSelector: {}
 # -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours
-# covers it. Use `{key: TAINT, operator: Exists}` for each taint. Without a key, it also tolerates `node.kubernetes.io/unreachable`, so a
-# run can be scheduled on a node that is down, and then blocks all later runs.
+# covers it. Use `{key: TAINT, operator: Exists}` for each taint. Always set `key`: a toleration without one matches every taint.
+# A run can then be scheduled on a node that is down, where it blocks all later runs.
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
 # If `nodeAffinity` has only preferences, the control plane is no longer required. Pods that use the node's etcd, certificates or `backup.files`
-# then prefer it, with twice the sum of your weights, and at most 100. If your weights add up to nearly 100, a worker that matches them can win.
-# With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`.
+# then prefer it, with four times the sum of your weights, and at most 100. A weight cannot guarantee a node: a worker can still win, and a run
+# cannot start there without the certificates. To require the control plane, add the required term that Helm's notes print.
+# With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`. An empty value means no rule.
 affinity: {}
 # -- Pod priority class. With the default, a run can preempt other pods on a full node. If empty, no class is set. Drill and
 # browse pods never have one. The guard's checks have a system class only with `guard.requests`.

@@ -92,7 +92,7 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- /* The scheduler scales the weights to the best node's sum. Ours must beat the others, but leave them a share that counts. */}}
 {{- $sum := 0 }}
 {{- range $preferred }}{{ $sum = add $sum .weight }}{{ end }}
-{{- $preferred = append $preferred (dict "weight" (mul 2 $sum | default 100 | min 100) "preference" $term) }}
+{{- $preferred = append $preferred (dict "weight" (mul 4 $sum | default 100 | min 100) "preference" $term) }}
 {{- $_ := set $affinity "nodeAffinity" (set ($affinity.nodeAffinity | default dict) $key $preferred) }}
 {{- end }}
 {{- if and (eq (include "etcd-upkeep.storeVolumeKind" .root) "claim") (not $affinity.podAffinity) }}

@@ -259,7 +259,7 @@ for (const [index, [what, [, run, drill = run]]] of Object.entries(NODES).entrie
   });
 }
 
-test("the control plane has twice the weight of the operator's preferences, and at most 100", async () => {
+test("the control plane has four times the weight of the operator's preferences, and at most 100", async () => {
   const key = 'preferredDuringSchedulingIgnoredDuringExecution';
   const [term] = prefer('ssd').nodeAffinity[key];
   const results = await renderEach(
@@ -269,7 +269,7 @@ test("the control plane has twice the weight of the operator's preferences, and 
   );
   assert.deepEqual(
     results.map((manifests) => Object(getPods(manifests).run.affinity).nodeAffinity[key].at(-1).weight),
-    [2, 30, 100, 100],
+    [4, 60, 100, 100],
   );
 });
 

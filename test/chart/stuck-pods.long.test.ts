@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { type ApiServer, startApiServer } from '../support/kubernetes/apiserver.ts';
-import { CHART, type CronJob, getCronJob, render, runHelm } from '../support/kubernetes/chart.ts';
+import { CHART, type CronJob, getCronJob, getPod, render, runHelm } from '../support/kubernetes/chart.ts';
 import { startControllers } from '../support/kubernetes/controllers.ts';
 import { CONTROL_PLANE } from '../support/kubernetes/kubeadm.ts';
 import { apply } from '../support/kubernetes/pods.ts';
@@ -245,6 +245,43 @@ test('runs reach the tainted control plane beside two larger workers', async () 
     rows.map(() => 'cp-1'),
   );
 });
+
+for (const [cpu, memory] of [
+  ['4', '8Gi'],
+  ['64', '256Gi'],
+])
+  test(`a small, busy control plane wins against a preferred worker with ${cpu} CPUs and ${memory}`, async () => {
+    await using cluster = await startKubernetes();
+    const { api } = cluster;
+    // kubeadm's pods, CoreDNS and a network plugin. The scheduler assumes 100m and 200Mi if a request is missing.
+    const containers = [
+      ...['250m', '200m', '100m', '250m'].map((request) => ({ cpu: request })),
+      ...['100Mi', '70Mi', '70Mi'].map((request) => ({ cpu: '100m', memory: request })),
+      ...Array.from({ length: 7 }, () => ({})),
+    ].map((requests, index) => ({ name: `c${index}`, image: 'none', resources: { requests } }));
+    const { spec, ...application } = buildApplication('0');
+    await schedule(api, 'application', { ...application, spec: { ...spec, containers } });
+    const metadata = { name: 'worker', labels: { 'kubernetes.io/os': 'linux', ssd: '' } };
+    // The image that an earlier pod has left on the worker also raises its score.
+    const [{ image }] = getPod(cluster.manifests).containers;
+    const status = { capacity: { cpu, memory, pods: '110' }, images: [{ names: [image], sizeBytes: 3e8 }] };
+    await apply(api, { apiVersion: 'v1', kind: 'Node', metadata, status });
+    for (const weight of [1, 10]) {
+      const job = buildJob(getCronJob(await render({ values: preferSsd(weight) })), `run-${weight}`);
+      const [pod] = await schedule(api, `run-${weight}-`, job);
+      assert.equal(pod?.spec.nodeName, 'cp-1', `weight ${weight}`);
+      await api.kubectl('delete', 'job', `run-${weight}`, `--namespace=${namespace}`);
+      await api.kubectl(
+        'delete',
+        'pod',
+        String(pod?.metadata.name),
+        '-n',
+        namespace,
+        '--force',
+        '--ignore-not-found',
+      );
+    }
+  });
 
 test('the notes warn of exactly the tolerations that put a run on an unreachable node, and their advice avoids that node', async () => {
   await using cluster = await startKubernetes();
