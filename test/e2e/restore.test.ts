@@ -37,6 +37,8 @@ import { readRunbook, type Runbook } from './runbook.ts';
 
 /** One control-plane node, restored by the runbook's own commands. */
 
+const PKI = '/etc/kubernetes/pki/etcd';
+
 const stack = new AsyncDisposableStack();
 let plane: StartedControlPlane;
 let host: Host;
@@ -109,6 +111,32 @@ test('the runbook restores the backup, and stops nothing until the new data is b
   await assertNotRestored();
   await swap();
   await follow(CHECK);
+});
+
+test('a second restore stops nothing if the new data is not built again', async () => {
+  const pids = await controlPlanePids();
+  await assert.rejects(follow(STOP), /failed \(1\)/);
+  assert.equal(await controlPlanePids(), pids);
+});
+
+test('the check and the remedy for NOSPACE work with an alias or a function that sets the certificates', async () => {
+  const flags = `--cacert=${PKI}/ca.crt --cert=${PKI}/server.crt --key=${PKI}/server.key`;
+  for (const shell of [
+    `shopt -s expand_aliases; alias etcdctl='etcdctl ${flags}'`,
+    `etcdctl() { command etcdctl ${flags} "$@"; }`,
+  ])
+    for (const heading of [CHECK, DISARM]) await follow(heading, (script) => `${shell}\n${script}`);
+});
+
+test('with another certificatesDir, the check passes after pki is set', async () => {
+  const move = `mkdir /run/certs; mount --bind ${PKI} /run/certs; mount -t tmpfs none ${PKI}`;
+  await host.inside('sh', '-ec', move);
+  try {
+    await assert.rejects(follow(CHECK), /context deadline exceeded/);
+    await follow(CHECK, (script) => script.replace(/^pki=\S+/m, 'pki=/run/certs'));
+  } finally {
+    await host.inside('umount', PKI);
+  }
 });
 
 test('after the restore, objects created since the backup are gone, and deleted objects are back', async () => {
@@ -215,7 +243,7 @@ for (const [cause, key] of Object.entries({ history: 'same', 'live data': 'key-$
     await setQuota(32e6);
     const fill = `count=0; while etcdctl put ${key} < <(head -c 500000 /dev/urandom); do :; done
       etcdctl snapshot save /var/restore/full.db`;
-    await follow(DISARM, (script) => script.replace(/^etcdctl defrag[^]*disarm$/m, () => fill));
+    await follow(DISARM, (script) => script.replace(/^command etcdctl defrag[^]*disarm$/m, () => fill));
     await unpack('/var/restore/full.db');
     await follow(BUILD);
     await swap();
@@ -237,7 +265,7 @@ const assertNotRestored = () => assert.rejects(follow(CHECK), /failed \(1\)[^]*N
 
 /** Stops the control plane, runs a script that can edit `etcd.yaml`, and starts the control plane. */
 async function reconfigureEtcd(script: string): Promise<void> {
-  await follow(STOP);
+  await follow(STOP, (script) => script.replace(/^.*restored.*$/m, ''));
   const prepare = 'while pgrep -x etcd; do sleep 1; done; cd /etc/kubernetes/stopped-for-restore';
   await host.inside('sh', '-ec', `${prepare}; ${script}`);
   await follow(START);
