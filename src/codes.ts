@@ -15,7 +15,7 @@ export const CODE_GROUPS = {
     'config-invalid': ['A variable is invalid or missing.', 'Correct the variables that the message names, and test with `check`.'],
     'etcd-unreachable': ['No endpoint of etcd responds.', 'Check that etcd is running and that the pod has `hostNetwork`.'],
     'etcd-ca-untrusted': ["No CA in `ETCDCTL_CACERT` signed etcd's certificate, or that certificate has the same subject as its CA.", "Use etcd's own CA (kubeadm: `pki/etcd/ca.crt`). If etcd's certificate has that CA's subject, [reissue the certificate or trust it directly](troubleshooting.md#an-untrusted-certificate)."],
-    'etcd-server-cert-invalid': ["etcd's certificate is expired, not for servers, or for another name.", 'Use an endpoint that is in the certificate, or renew it.'],
+    'etcd-server-cert-invalid': ["etcd's certificate is expired, not for servers, or for another name.", 'Use an endpoint that is in the certificate, or renew it. An etcd with `--auto-tls` can need [real certificates](troubleshooting.md#an-untrusted-certificate).'],
     'etcd-client-cert-rejected': ['The client certificate is missing, expired, or from a CA that etcd does not trust.', "Use a valid client certificate from etcd's CA."],
     'etcd-endpoint-unusable': ['An endpoint is a proxy, a learner, a member of another cluster, or has the wrong scheme or port.', "Check the scheme and the port, and use [the voting members' own URLs](configuration.md#a-proxy-in-front-of-etcd). During a restore, [join the remaining nodes](restore.md#join-the-other-nodes) first."],
     'etcd-access-denied': ['etcd refuses the user, the password or a permission.', 'Check the password, and give the user the root role.'],
