@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.11
-appVersion: 0.5.11
+version: 0.5.12
+appVersion: 0.5.12
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -19,27 +19,27 @@ annotations:
   artifacthub.io/prerelease: "false"
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
-    - kind: changed
-      description: Helm's notes warn of tolerations that let Kubernetes schedule a run on a node that is down.
-    - kind: changed
-      description: The restore by hand checks its result with `etcdctl`, and has the remedy for a backup that was taken at NOSPACE.
+    - kind: added
+      description: "`check` and runs warn if a reboot erases `backup.hostPath`, as on Harvester, Elemental and Kairos. Helm's notes warn of `/tmp` and similar directories."
+    - kind: added
+      description: A run warns if all earlier backups are gone from its node's directory.
+    - kind: added
+      description: Helm's notes warn if an upgrade drops a retention rule, the encryption, the second store or the store.
     - kind: fixed
-      description: With a lower `GUARD_QUOTA_USAGE`, an early run delayed the run at `DEFRAG_QUOTA_USAGE`, so a write loop could cause NOSPACE.
+      description: With a node preference that only workers match, runs could start on a worker instead of a small, busy control-plane node.
     - kind: fixed
-      description: The chart's preference for the control plane made node preferences with small weights ineffective.
+      description: The chart failed to render or install if `affinity.podAntiAffinity` or another value under `affinity` was empty.
     - kind: fixed
-      description: The chart failed to render if `affinity.nodeAffinity` was an empty string or list.
+      description: The check of the restore by hand failed with an alias for `etcdctl`, and did not say what to set for another `certificatesDir` or IPv6.
     - kind: fixed
-      description: The restore by hand restored nothing if `etcd.yaml` mounted another `hostPath` at `--data-dir`.
+      description: A second restore by hand stopped etcd on a node that had not built the new data.
     - kind: fixed
-      description: If etcd's certificate had the same subject as its CA, the error said that the CA had not signed it.
+      description: The help of `guard` and other commands, and the descriptions of several variables, were wrong or omitted exceptions.
     - kind: fixed
-      description: The advice to set `COMPACTION_RETENTION=0` after a write loop did not say that it removes the history of all keys.
-    - kind: fixed
-      description: The query that verifies the monitoring setup passed although Prometheus had replaced the `cluster` label.
+      description: Some advice to set `COMPACTION_RETENTION=0` did not say that it removes all history.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.11
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.12
       platforms:
         - linux/amd64
         - linux/arm64

@@ -9,7 +9,7 @@ spec:
   source:
     repoURL: oci://ghcr.io/etcd-upkeep/charts/etcd-upkeep
     path: "."
-    targetRevision: 0.5.11
+    targetRevision: 0.5.12
     helm:
       valuesObject:
         clusterName: production
