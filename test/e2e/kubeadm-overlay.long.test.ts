@@ -39,6 +39,8 @@ const mountLikeElemental = ({ shell, folder }: SystemdHost) =>
     overlay /opt /run/elemental/persistent/.state/opt.overlay`);
 
 async function reboot(): Promise<void> {
+  // The static pod would start before the mounts, and create its directory in the /opt of the test machine.
+  await first.shell('rm -f /etc/kubernetes/manifests/etcd-upkeep-guard.yaml');
   await losePower([first]);
   await mountLikeElemental(first);
   await waitForApiServers(plane);
