@@ -24,7 +24,7 @@ annotations:
     - kind: added
       description: A run warns if all earlier backups are gone from its node's directory.
     - kind: added
-      description: Helm's notes warn if an upgrade drops a retention rule, the encryption, the second store or the store.
+      description: Helm's notes warn if an upgrade drops a retention rule, the encryption or the second store, or returns to the default store.
     - kind: fixed
       description: With a node preference that only workers match, runs could start on a worker instead of a small, busy control-plane node.
     - kind: fixed

@@ -72,7 +72,7 @@ export const CODE_GROUPS = {
     'copy-failed': ['A backup was not copied to the second store, or an old copy was not deleted.', 'Test the second store with `check`. The next run retries.'],
     'config-suspicious': ['A setting is allowed, but is probably a mistake.', 'Change the setting as the message says.'],
     'certificate-expiring': ['A certificate expires within 14 days, or is not valid now.', 'Renew it, or correct the clock. With kubeadm, [renew all certificates](operations.md#renew-certificates).'],
-    'store-misplaced': ['Backups are in a place where they are not found or can be lost, or earlier backups are gone.', 'Follow the message, and see [the notes on directories](stores.md#directory).'],
+    'store-misplaced': ['Backups are in a place where they are not found or can be lost, or earlier backups are gone.', 'Follow the message, and see [lost backups](backups.md#lost-backups).'],
     'backup-files-missing': ['Some `BACKUP_FILES` were not stored.', 'Check the paths and their permissions.'],
     'etcd-auth-disabled': ['A password is set, but authentication is not enabled.', 'Remove the password, or run `etcdctl auth enable`.'],
     'etcd-empty': ['etcd or its backup has no keys.', 'Check the endpoints. Snapshots do not include v2 data.'],

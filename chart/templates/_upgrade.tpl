@@ -2,7 +2,7 @@
 
 {{/*
 Warns if the upgrade drops values that protect backups. Helm renders before it applies, so lookup returns the previous CronJob, or
-nothing for helm template and Argo CD. It needs no additional permission, because Helm reads every object that it changes.
+nothing for helm template and Argo CD. A real upgrade needs no additional permission, because Helm reads every object that it changes.
 */}}
 {{- define "etcd-upkeep.droppedValuesWarning" }}
 {{- with and .Release.IsUpgrade (lookup "batch/v1" "CronJob" .Release.Namespace (include "etcd-upkeep.fullname" .)) }}
@@ -12,10 +12,10 @@ nothing for helm template and Argo CD. It needs no additional permission, becaus
 {{- $hasCopy := dig "BACKUP_COPY_STORE" $backup.copy.store $.Derived.extraEnv }}
 {{- $lines := list }}
 {{- with include "etcd-upkeep.listDroppedRules" (dict "root" $ "env" $old.env "key" "backup" "values" $backup) }}
-{{- $lines = printf "%s: the run DELETES the backups that its rules do not keep. They keep %s" . (include "etcd-upkeep.describeRules" $.Derived.store.rules) | append $lines }}
+{{- $lines = printf "%s: the run keeps %s. If the previous rules kept more, it DELETES those backups" . (include "etcd-upkeep.describeRules" $.Derived.store.rules) | append $lines }}
 {{- end }}
 {{- with and $hasCopy (include "etcd-upkeep.listDroppedRules" (dict "root" $ "env" $old.env "key" "backup.copy" "values" $backup.copy)) }}
-{{- $lines = printf "%s: the run DELETES the copies that its rules do not keep. They keep %s" . ($.Derived.copy.rules | default $.Derived.store.rules | include "etcd-upkeep.describeRules") | append $lines }}
+{{- $lines = printf "%s: the run keeps %s in the second store. If the previous rules kept more, it DELETES those copies" . ($.Derived.copy.rules | default $.Derived.store.rules | include "etcd-upkeep.describeRules") | append $lines }}
 {{- end }}
 {{- if and $old.env.BACKUP_AGE_RECIPIENTS (not $new.env.BACKUP_AGE_RECIPIENTS) }}
 {{- $lines = append $lines "backup.ageRecipients: the run stores its backup UNENCRYPTED" }}
@@ -32,13 +32,14 @@ nothing for helm template and Argo CD. It needs no additional permission, becaus
 {{- with $lines }}
 {{- $revision := sub $.Release.Revision 1 }}
 
-WARNING: This upgrade drops values that were set, which changes the next run{{ if not $backup.enabled }} that has backups enabled{{ end }}:
+WARNING: With this upgrade, these values return to their defaults. That applies from the next run{{ if not $backup.enabled }} that has backups enabled{{ end }}:
 {{- range . }}
 - {{ . }}.
 {{- end }}
-To get them back, save them before that run starts, and repeat this upgrade with --values previous.yaml in front of its other values:
-  helm -n {{ $.Release.Namespace }} get values {{ $.Release.Name }} --revision {{ $revision }} -o yaml > previous.yaml
-If helm history shows that revision {{ $revision }} failed, use the last one before it that succeeded.
+If you intended that, ignore this warning. Otherwise do both steps before that run starts:
+1. Save the previous values. If helm history shows that revision {{ $revision }} failed, use the last one before it that succeeded.
+     helm -n {{ $.Release.Namespace }} get values {{ $.Release.Name }} --revision {{ $revision }} -o yaml > previous.yaml
+2. Repeat this upgrade, with --values previous.yaml in front of its other values.
 {{- end }}
 {{- end }}
 {{- end }}
@@ -53,7 +54,7 @@ If helm history shows that revision {{ $revision }} failed, use the last one bef
 {{- /* deriveRetention adds these two counts for backup.schedule. */}}
 {{- $mayBeAdded := has (print $rule $was) (list "Hourly24" "Last7") }}
 {{- if and $was (not $is) (not (and $mayBeAdded $.root.Values.backup.schedule)) }}
-{{- $dropped = printf "%s.keep%s%s" $.key $rule (ternary " or backup.schedule" "" (and $mayBeAdded (eq $rule "Hourly"))) | append $dropped }}
+{{- $dropped = printf "%s.keep%s%s" $.key $rule (ternary " (or backup.schedule)" "" (and $mayBeAdded (eq $rule "Hourly"))) | append $dropped }}
 {{- end }}
 {{- end }}
 {{- join ", " $dropped }}

@@ -107,7 +107,7 @@ function warnOfEmptiedStore(
   if (isGuardLoop || hostPath === undefined || last === undefined || first.listing.some(isComplete)) return;
   recorder.warnAndLog(
     'store-misplaced',
-    `the earlier backups are gone from ${join(hostPath, clusterName)} on the node ${node}: the last one was ${last.name}. ` +
+    `backups are missing on the node ${node}: ${join(hostPath, clusterName)} has no earlier backup, but etcd has a record of ${last.name}. ` +
       'Look for a directory that a reboot erases, a cleanup script, a share that is not mounted, or a change of the store. ' +
       'This is expected on a replaced node. See docs/stores.md#backups-that-are-gone',
   );
