@@ -50,7 +50,8 @@ export interface Distribution extends AsyncDisposable {
 }
 
 export async function startDistribution(layout: Layout): Promise<Distribution> {
-  const node = await scratchFolder('node');
+  // On disk, because a run warns of a node's directory that is in memory.
+  const node = await scratchFolder('node', join(REPOSITORY, '.cache'));
   await chmod(node.path, 0o755);
   const authority = await createAuthority(join(node.path, 'authority'));
   const client = { ca: authority.ca, ...(await authority.client({ name: 'client' })) };

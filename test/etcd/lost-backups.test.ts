@@ -25,13 +25,17 @@ const { path: disk } = stack.use(await scratchFolder('nodes', join(REPOSITORY, '
 const listWarnings = ({ warnings, warningCodes }: Report): string[] =>
   warnings.filter((_, index) => warningCodes[index] === 'store-misplaced');
 
-const mountOverlay = (base: string, target = '/var'): string =>
-  `mkdir -p ${base}/upper ${base}/work ${target}
-  mount -t overlay -o lowerdir=${target},upperdir=${base}/upper,workdir=${base}/work overlay ${target}`;
+const mountOverlay = (base: string, target = '/var', lower = target): string =>
+  `mkdir -p ${base}/upper ${base}/work ${target} ${lower}
+  mount -t overlay -o lowerdir=${lower},upperdir=${base}/upper,workdir=${base}/work overlay ${target}`;
 const ELEMENTAL = mountOverlay('/run/elemental/overlay/var.overlay');
-const PERSISTENT = mountOverlay('/run/elemental/persistent/.state/var-backups.overlay', '/var/backups');
+const PERSISTENT = mountOverlay(
+  '/run/elemental/persistent/.state/backups.overlay',
+  '/var/backups',
+  '/run/empty',
+);
 
-/** Runs a command after these mounts, which only it sees. @returns its last line, or all of its JSON */
+/** Runs a command after these mounts, which only it sees. @returns the JSON of `check`, or the report */
 async function runWithMounts(mounts: string, more: Record<string, string>, ...args: string[]) {
   const script = `mount -t tmpfs none /run\n${mounts}\nexec "$@"`;
   const env = { ...cluster.env, BACKUP_STORE: '/var/backups/etcd', NODE_BACKUP_DIR: '/on/node', ...more };
@@ -80,13 +84,11 @@ const on = (node: string, CLUSTER_NAME: string) => ({
   BACKUP_STORE: join(disk, node),
 });
 
-/** Only the warnings that name the node count, because a checkout can be on a tmpfs too. */
 async function run(env: Record<string, string>, ...args: string[]) {
   await waitForNextSecond();
   const report = getReport(await runJob({ ...cluster.env, ...env }, { args }));
   assert.equal(report.exitCode, 0, report.summary);
-  const warnings = listWarnings(report).filter((warning) => warning.includes(`node ${env['NODE_NAME']}`));
-  return { name: String(report.backup?.name), warnings };
+  return { name: String(report.backup?.name), warnings: listWarnings(report) };
 }
 
 test('only the node whose backups are gone warns, and only until it has a new one', async () => {
