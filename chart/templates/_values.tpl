@@ -90,8 +90,9 @@ and for a directory in the store.
 {{- else if kindIs "map" $rules }}
 {{- range $key, $terms := $rules }}
 {{- if and (kindIs "map" $terms) (not (omit $terms "nodeSelectorTerms")) }}{{ $terms = get $terms "nodeSelectorTerms" }}{{ end }}
-{{- /* The key stays, because a nodeAffinity or podAffinity that has one replaces the chart's default. */}}
-{{- if has (toString $terms) $empty }}{{ $_ := set $rules $key nil }}{{ end }}
+{{- /* The key stays, because a nodeAffinity or podAffinity that has one replaces the chart's default. All are lists, except one. */}}
+{{- $none := ternary nil list (and (eq $kind "nodeAffinity") (hasPrefix "required" $key)) }}
+{{- if has (toString $terms) $empty }}{{ $_ := set $rules $key $none }}{{ end }}
 {{- end }}
 {{- end }}
 {{- end }}

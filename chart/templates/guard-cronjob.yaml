@@ -27,7 +27,7 @@ Without the host network, checks spread over all nodes, and an autoscaler would 
 {{- $_ := merge $job.template.metadata.labels $label }}
 {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $label) }}
-{{- $terms := append (dig "affinity" "podAntiAffinity" $required list $pod | default list) $term }}
+{{- $terms := append (dig "affinity" "podAntiAffinity" $required list $pod) $term }}
 {{- $_ := mergeOverwrite $pod (dict "affinity" (dict "podAntiAffinity" (dict $required $terms))) }}
 {{- end }}
 apiVersion: batch/v1
