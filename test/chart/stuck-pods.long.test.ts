@@ -271,15 +271,7 @@ for (const [cpu, memory] of [
       const [pod] = await schedule(api, `run-${weight}-`, job);
       assert.equal(pod?.spec.nodeName, 'cp-1', `weight ${weight}`);
       await api.kubectl('delete', 'job', `run-${weight}`, `--namespace=${namespace}`);
-      await api.kubectl(
-        'delete',
-        'pod',
-        String(pod?.metadata.name),
-        '-n',
-        namespace,
-        '--force',
-        '--ignore-not-found',
-      );
+      await api.kubectl('delete', 'pod', pod.metadata.name, '-n', namespace, '--force', '--ignore-not-found');
     }
   });
 

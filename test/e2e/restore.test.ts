@@ -265,7 +265,7 @@ const assertNotRestored = () => assert.rejects(follow(CHECK), /failed \(1\)[^]*N
 
 /** Stops the control plane, runs a script that can edit `etcd.yaml`, and starts the control plane. */
 async function reconfigureEtcd(script: string): Promise<void> {
-  await follow(STOP, (script) => script.replace(/^.*restored.*$/m, ''));
+  await follow(STOP, (block) => block.replace(/^.*restored.*$/m, ''));
   const prepare = 'while pgrep -x etcd; do sleep 1; done; cd /etc/kubernetes/stopped-for-restore';
   await host.inside('sh', '-ec', `${prepare}; ${script}`);
   await follow(START);
