@@ -19,6 +19,15 @@ export const damageData = ({ folder }: Host): Promise<void> =>
 export const removeData = ({ folder }: Host): Promise<void> =>
   rm(join(folder, 'etcd/member'), { recursive: true });
 
+/** Raises NOSPACE with the request that members send, although the database is not full. */
+export async function raiseNoSpace(plane: ControlPlane, host: Host): Promise<void> {
+  const [, memberID] = /"ID" : (\d+)/.exec(await plane.etcdctl('member', 'list', '--write-out=fields')) ?? [];
+  const alarm = JSON.stringify({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID });
+  const script = `cd /etc/kubernetes/pki/etcd; curl --fail --cacert ca.crt --cert healthcheck-client.crt \
+    --key healthcheck-client.key --data '${alarm}' https://127.0.0.1:2379/v3/maintenance/alarm`;
+  await host.inside('sh', '-ec', script);
+}
+
 /** Cuts the power of all these nodes, and boots them. Returns when their controllers run, which need no etcd for that. */
 export async function losePower(hosts: Host[], harm?: (host: Host) => Promise<void>): Promise<void> {
   await Promise.all(hosts.map((host) => host.cutPower()));

@@ -1,17 +1,18 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import type { Report } from '../../src/run/report.ts';
 import { read } from '../support/docs/pages.ts';
 import type { Host } from '../support/kubernetes/network.ts';
 import { findDroppedValues, readAdvisedHelmArgs } from '../support/kubernetes/notes.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import type { SystemdHost } from '../support/kubernetes/systemd.ts';
+import { listStoreWarnings } from '../support/run/report.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
-import { losePower, waitForApiServers } from './accident.ts';
+import { losePower, raiseNoSpace, waitForApiServers } from './accident.ts';
 import { poll } from './api.ts';
 import { placeOn } from './full-release.ts';
 import { startNodeDisks } from './node-disks.ts';
+import { buildLocalVolume } from './objects.ts';
 import { completeJob, parseJobLog } from './release.ts';
 
 // Three kubeadm nodes, of which cp-1 has Elemental's mounts. Each test continues with the state that the previous one has left.
@@ -46,15 +47,12 @@ async function reboot(): Promise<void> {
   await waitForApiServers(plane);
 }
 
-const listWarnings = ({ warnings, warningCodes }: Report): string[] =>
-  warnings.filter((_, index) => warningCodes[index] === 'store-misplaced');
-
 let jobs = 0;
 async function runOn({ name }: Host) {
   await paste(`kubectl uncordon ${name}; kubectl cordon -l 'kubernetes.io/hostname!=${name}'`);
   const { report } = parseJobLog(await completeJob(plane, `run-${jobs++}`));
   console.log(report.summary, report.warnings);
-  return { name: String(report.backup?.name), warnings: listWarnings(report) };
+  return { name: String(report.backup?.name), warnings: listStoreWarnings(report) };
 }
 const countBackups = async (directory: string): Promise<number> =>
   Number(await first.shell(`ls ${directory}/prod/*.zst | wc -l`));
@@ -85,7 +83,7 @@ test('a reboot erases the backups, and the next run names the last one', async (
 test('the node script warns too', async () => {
   await placeOn(first, '/usr/local/bin');
   const { report } = parseJobLog(await first.shell('/usr/local/sbin/etcd-upkeep backup'));
-  assert.equal(listWarnings(report).length, 1);
+  assert.equal(listStoreWarnings(report).length, 1);
 });
 
 test("after the manual's steps, nothing warns, and the backups survive a reboot", async () => {
@@ -97,7 +95,7 @@ test("after the manual's steps, nothing warns, and the backups survive a reboot"
   assert.equal(await countBackups(KEPT), 3);
   assert.deepEqual((await runOn(first)).warnings, []);
   const { report } = parseJobLog(await first.shell('/usr/local/sbin/etcd-upkeep backup'));
-  assert.deepEqual(listWarnings(report), []);
+  assert.deepEqual(listStoreWarnings(report), []);
 });
 
 test('after an upgrade has dropped the directory, the advice of the notes brings it back', async () => {
@@ -112,33 +110,19 @@ test('after an upgrade has dropped the directory, the advice of the notes brings
 
 test("with a PVC, neither the static pod nor the node script misses backups in the node's directory", async () => {
   await first.shell(`mkdir /opt/volume; rm -r ${KEPT}/prod`);
-  const onNode = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['cp-1'] }] };
-  await apply(plane, {
-    apiVersion: 'v1',
-    kind: 'PersistentVolume',
-    metadata: { name: 'backups' },
-    spec: {
-      accessModes: ['ReadWriteOnce'],
-      capacity: { storage: '1Gi' },
-      local: { path: '/opt/volume' },
-      nodeAffinity: { required: { nodeSelectorTerms: [onNode] } },
-    },
-  });
-  const claim = 'backup.persistence.enabled=true,backup.persistence.size=1Gi';
-  await paste(`${UPGRADE} --reset-then-reuse-values --set ${claim}`);
+  await apply(plane, buildLocalVolume('backups', '/opt/volume'));
+  const claim = `'backup.persistence={"enabled":true,"size":"1Gi","storageClass":"local"}'`;
+  await paste(`${UPGRADE} --reset-then-reuse-values --set-json ${claim}`);
   assert.deepEqual((await runOn(first)).warnings, []);
   await placeOn(first, '/usr/local/bin');
 
-  const [, memberID] = /"ID" : (\d+)/.exec(await plane.etcdctl('member', 'list', '--write-out=fields')) ?? [];
-  const alarm = JSON.stringify({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID });
   const logs = '/var/log/pods/*_etcd-upkeep-guard-cp-1_*/*/*.log';
   await poll('the static pod runs', () => first.shell(`grep -h everyMs ${logs}`));
-  await first.shell(`cd /etc/kubernetes/pki/etcd; curl --fail --cacert ca.crt --cert healthcheck-client.crt \
-    --key healthcheck-client.key --data '${alarm}' https://127.0.0.1:2379/v3/maintenance/alarm`);
+  await raiseNoSpace(plane, first);
   const rescue = await poll('the rescue has ended', () => first.shell(`grep -h '"msg":"report"' ${logs}`));
   assert.equal(await countBackups(KEPT), 1);
   assert.doesNotMatch(rescue, /store-misplaced/);
 
   const { report } = parseJobLog(await first.shell('/usr/local/sbin/etcd-upkeep backup'));
-  assert.deepEqual(listWarnings(report), []);
+  assert.deepEqual(listStoreWarnings(report), []);
 });

@@ -5,6 +5,7 @@ import { startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { assertMentions } from '../support/util/mentions.ts';
+import { raiseNoSpace } from './accident.ts';
 import { placeOn } from './full-release.ts';
 import { completeJob, install, parseJobLog, upgrade } from './release.ts';
 import {
@@ -76,10 +77,7 @@ test('a named backup, a path, a named store and the second store are still read'
 });
 
 test("a run ends NOSPACE, and stores its backup on the node's disk", async () => {
-  const [, memberID] = /"ID" : (\d+)/.exec(await plane.etcdctl('member', 'list', '--write-out=fields')) ?? [];
-  const alarm = JSON.stringify({ action: 'ACTIVATE', alarm: 'NOSPACE', memberID });
-  await run(`cd /etc/kubernetes/pki/etcd; curl --fail --cacert ca.crt --cert healthcheck-client.crt \
-    --key healthcheck-client.key --data '${alarm}' https://127.0.0.1:2379/v3/maintenance/alarm`);
+  await raiseNoSpace(plane, host);
   assertMentions(await plane.etcdctl('alarm', 'list'), 'NOSPACE');
   const { report } = parseJobLog(await run('etcd-upkeep run'));
   assert.equal(await plane.etcdctl('alarm', 'list'), '');

@@ -3,12 +3,11 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Finding } from '../../src/check/finding.ts';
-import type { Report } from '../../src/run/report.ts';
 import { setAlarm } from '../support/etcd/alarm.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { getJobScript, runJob } from '../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
-import { getReport } from '../support/run/report.ts';
+import { getReport, listStoreWarnings } from '../support/run/report.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
@@ -21,9 +20,6 @@ after(() => stack.disposeAsync());
 const cluster = stack.use(await startCluster());
 // The usual scratch directory is a tmpfs.
 const { path: disk } = stack.use(await scratchFolder('nodes', join(REPOSITORY, '.cache')));
-
-const listWarnings = ({ warnings, warningCodes }: Report): string[] =>
-  warnings.filter((_, index) => warningCodes[index] === 'store-misplaced');
 
 const mountOverlay = (base: string, target = '/var', lower = target): string =>
   `mkdir -p ${base}/upper ${base}/work ${target} ${lower}
@@ -71,7 +67,7 @@ for (const [what, mounts, count, env = {}] of [
   test(`check and a run have ${count} warnings for a store on ${what}`, async () => {
     const { checks }: { checks: Finding[] } = await runWithMounts(mounts, env, 'check', '-o', 'json');
     assert.equal(checks.filter(({ code }) => code === 'store-misplaced').length, count);
-    const warnings = listWarnings(await runWithMounts(mounts, env, 'run'));
+    const warnings = listStoreWarnings(await runWithMounts(mounts, env, 'run'));
     assert.equal(warnings.length, count);
     for (const warning of warnings) assertMentions(warning, '/on/node', 'backup.hostPath');
   });
@@ -88,7 +84,7 @@ async function run(env: Record<string, string>, ...args: string[]) {
   await waitForNextSecond();
   const report = getReport(await runJob({ ...cluster.env, ...env }, { args }));
   assert.equal(report.exitCode, 0, report.summary);
-  return { name: String(report.backup?.name), warnings: listWarnings(report) };
+  return { name: String(report.backup?.name), warnings: listStoreWarnings(report) };
 }
 
 test('only the node whose backups are gone warns, and only until it has a new one', async () => {
