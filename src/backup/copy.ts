@@ -19,6 +19,7 @@ import {
 } from './catalog.ts';
 import { createChecksum, requireSame } from './digest.ts';
 import { computeDigest, isIntact } from './intact.ts';
+import { type CleanupContext, tryCleanup } from './leftovers.ts';
 import { readHolds } from './loss/gather.ts';
 import { writeHoldFile, writeMarker } from './loss/holds.ts';
 import { formatSummary, type Manifest } from './manifest.ts';
@@ -240,17 +241,28 @@ const MAX_IDLE_MS = 5 * 60_000;
 /**
  * Prepares the second store for copies. It first removes what killed copies left, because that may fill the disk.
  * @param isDirectory in a directory, an unfinished file has the time of its last write; in a bucket, that of its start
+ * @returns false if the cleanup failed. `removeFinishedLeftovers` would then report the same failure again
  */
-export async function prepareTarget(to: Store, isDirectory: boolean): Promise<void> {
-  await to.removeLeftovers(isDirectory ? MAX_IDLE_MS : DAY_MS, isBackupFile);
+export async function prepareTarget(
+  to: Store,
+  isDirectory: boolean,
+  cleanup: CleanupContext,
+): Promise<boolean> {
+  // A store that is down fails here, so that the cleanup does not wait for it too.
+  await to.list(() => false);
+  const olderThanMs = isDirectory ? MAX_IDLE_MS : DAY_MS;
+  const removed = await tryCleanup(() => to.removeLeftovers(olderThanMs, isBackupFile), cleanup);
   await to.prepare();
+  return removed !== undefined;
 }
 
 /** Removes unfinished files of backups that are complete. They are not needed, however new they are. */
-export async function removeFinishedLeftovers(to: Store): Promise<string[]> {
-  const complete = (await readCatalog(to)).filter(isComplete);
-  const names = new Set(complete.flatMap(({ name }) => [name, toManifestName(name), toArchiveName(name)]));
-  return to.removeLeftovers(0, (name) => names.has(name));
+export async function removeFinishedLeftovers(to: Store, cleanup: CleanupContext): Promise<void> {
+  await tryCleanup(async () => {
+    const complete = (await readCatalog(to)).filter(isComplete);
+    const names = new Set(complete.flatMap(({ name }) => [name, toManifestName(name), toArchiveName(name)]));
+    return to.removeLeftovers(0, (name) => names.has(name));
+  }, cleanup);
 }
 
 interface Original {

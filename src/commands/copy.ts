@@ -9,6 +9,7 @@ import {
   UnreadableSource,
 } from '../backup/copy.ts';
 import { copyHolds } from '../backup/copy-holds.ts';
+import { CLEANUP_FAILED, type CleanupContext } from '../backup/leftovers.ts';
 import { toLossHold } from '../backup/loss/advice.ts';
 import { defineCommand, MAX_BACKUP_NAMES, OUTPUT, STORE_FLAGS } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
@@ -65,8 +66,12 @@ export async function copyBackups(
   const to = await openStore(copy.config, repository.cluster, signal);
   const done: Record<'copied' | 'present', string[]> = { copied: [], present: [] };
   const failed: Extract<CopyResult, { status: 'failed' }>[] = [];
+  const cleanup: CleanupContext = {
+    signal,
+    onFailure: (reason) => note(`${CLEANUP_FAILED}: ${copy.withCopyNames(reason)}`),
+  };
   try {
-    await prepareTarget(to, copy.config.kind === 'file');
+    const canCleanUp = await prepareTarget(to, copy.config.kind === 'file', cleanup);
     for await (const result of copyAll(repository, to, entries, context)) {
       if (result.status === 'failed') {
         note(result.message);
@@ -74,6 +79,7 @@ export async function copyBackups(
       } else done[result.status].push(result.name);
       if (result.status === 'copied' && !json) print(`${result.name} copied\n`);
     }
+    if (canCleanUp) await removeFinishedLeftovers(to, cleanup);
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     const count = done.copied.length + done.present.length;
@@ -144,5 +150,4 @@ async function* copyAll(
     );
     return copyBackup(stores, original, byName.get(name), stderrIsTTY ? printProgress : undefined);
   });
-  await removeFinishedLeftovers(to);
 }

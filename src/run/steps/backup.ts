@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { isBackupFile } from '../../backup/catalog.ts';
+import { CLEANUP_FAILED, tryCleanup } from '../../backup/leftovers.ts';
 import type { LossDecision } from '../../backup/loss/decide.ts';
 import { truncateUsage } from '../../backup/manifest.ts';
 import { WrongSnapshot } from '../../backup/verify.ts';
@@ -145,13 +146,11 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
 
 /** Deletes temporary files that are older than a backup may take: no run still writes them. */
 async function removeLeftovers({ store, config, log, signal }: Run): Promise<void> {
-  try {
-    const files = await store.removeLeftovers(config.backup.timeoutMs, isBackupFile);
-    for (const file of files) log.info({ file }, 'temporary file of a dead run deleted');
-  } catch (error) {
-    signal.throwIfAborted();
-    log.warn({ reason: formatError(error) }, 'temporary files of dead runs not deleted');
-  }
+  const files = await tryCleanup(() => store.removeLeftovers(config.backup.timeoutMs, isBackupFile), {
+    signal,
+    onFailure: (reason) => log.warn({ reason }, CLEANUP_FAILED),
+  });
+  for (const file of files ?? []) log.info({ file }, 'temporary file of a dead run deleted');
 }
 
 async function backUpFrom(run: LimitedRun, source: BackupSource): Promise<SourcedBackup> {

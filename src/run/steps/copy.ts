@@ -16,6 +16,7 @@ import {
 } from '../../backup/copy.ts';
 import { copyHolds } from '../../backup/copy-holds.ts';
 import { type BackupKind, classifyBackup, decideRetention } from '../../backup/keep.ts';
+import { CLEANUP_FAILED, type CleanupContext } from '../../backup/leftovers.ts';
 import type { Manifest } from '../../backup/manifest.ts';
 import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
 import type { Retention } from '../../backup/retention.ts';
@@ -55,7 +56,7 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
   const progress: Progress = { copied: 0 };
   let failure: Diagnostic | undefined;
   try {
-    await copyAll(task, progress);
+    await copyAll(task, progress, signal);
   } catch (error) {
     if (isBug(error)) recorder.recordError(error);
     failure = explainFailure(error, { copy, isLate: timeout.aborted && !context.signal.aborted });
@@ -107,10 +108,14 @@ function explainFailure(error: unknown, { copy, isLate }: { copy: CopyConfig; is
   return withCode(code, error instanceof UnreadableSource ? message : copy.withCopyNames(message));
 }
 
-async function copyAll(task: Task, progress: Progress): Promise<void> {
-  const { from, to, own, copy, config, recorder } = task;
+async function copyAll(task: Task, progress: Progress, signal: AbortSignal): Promise<void> {
+  const { from, to, own, copy, config, log, recorder } = task;
   const stores: Stores = { from: from.store, to: to.store };
-  await prepareTarget(to.store, copy.config.kind === 'file');
+  const cleanup: CleanupContext = {
+    signal,
+    onFailure: (reason) => log.warn({ reason: copy.withCopyNames(reason) }, CLEANUP_FAILED),
+  };
+  const canCleanUp = await prepareTarget(to.store, copy.config.kind === 'file', cleanup);
   const originals = (await readCatalog(from.store)).filter(isComplete);
   const original = await findOwnBackup(task, originals);
 
@@ -163,7 +168,7 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
 
   // The backups that were missing may have replaced some that other nodes have copied.
   if (progress.copied > 1) progress.backups = countRemaining(await deleteOutdated(task, retention));
-  await removeFinishedLeftovers(to.store);
+  if (canCleanUp) await removeFinishedLeftovers(to.store, cleanup);
   warnOfDamage(task, outdated, wanted);
 }
 

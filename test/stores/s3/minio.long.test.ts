@@ -122,6 +122,30 @@ describe('MinIO', { skip: spawnSync('micromamba', ['--version']).status !== 0 &&
     assert.deepEqual(await listNames(env, '--store', 'copy'), [newer.name, older.name]);
   });
 
+  const POLICY = read('docs/examples/s3-policy.json');
+  for (const [index, [action]] of [...POLICY.matchAll(/s3:\w+/g)].entries())
+    test(`without ${action}, a bucket gets backups as the second store if it does as the first`, async () => {
+      await using directory = await scratchFolder('first');
+      const name = `without-${index}`;
+      await server.mc('mb', `minio/${name}`);
+      const statements = JSON.parse(POLICY.replaceAll('my-bucket', name)).Statement.map(
+        (one: { Action: string[] }) => ({ ...one, Action: one.Action.filter((other) => other !== action) }),
+      );
+      const env = { ...cluster.env, ...(await server.addUser(name, statements)), ...BACKUP_ONLY };
+      const bucket = `s3://${name}/etcd?forcePathStyle=true`;
+      async function countBackups(CLUSTER_NAME: string, stores: Env): Promise<number> {
+        for (let runs = 0; runs < 3; runs++) await runJob({ ...env, CLUSTER_NAME, ...stores });
+        return (await listNames({ ...server.env, CLUSTER_NAME, BACKUP_STORE: bucket })).length;
+      }
+      const expected = ['s3:ListBucketMultipartUploads', 's3:DeleteObject'].includes(action) ? 3 : 0;
+      const asFirst = await countBackups('first', { BACKUP_STORE: bucket });
+      const asSecond = await countBackups('second', {
+        BACKUP_STORE: directory.path,
+        BACKUP_COPY_STORE: bucket,
+      });
+      assert.deepEqual([asFirst, asSecond], [expected, expected]);
+    });
+
   test('a key that may not read locks still prunes, and the locked version remains', async () => {
     const env = await createBucket('minimal', LOCK, { Action: ['s3:PutObjectRetention'] });
     const [first, second] = [await run(env), await run(env)];
