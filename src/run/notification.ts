@@ -39,6 +39,7 @@ export function toNotification(report: Report, command: string, clusterStatus?: 
       isFull ||
       loss !== undefined ||
       (exitCode !== EXIT.ok && (exitCode !== EXIT.locked || command === 'backup')) ||
+      report.errorCode === 'lock-stuck' ||
       copy?.status === 'failed',
     report: JSON.parse(formatTerminationMessage(report)),
   };

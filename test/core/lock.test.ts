@@ -13,6 +13,7 @@ import { runJob, startJob } from '../support/process/run-job.ts';
 import { assertUnlocked, LOCK_KEY, readLockLease } from '../support/run/lock.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import { assertMentions } from '../support/util/mentions.ts';
+import { startWebhook } from '../support/run/webhook.ts';
 
 const proxied = await startProxiedCluster();
 const { cluster, store } = proxied;
@@ -36,7 +37,9 @@ test('a second run exits with 6 while the lock holder is alive, and takes over a
   await using holder = await startJob(proxied.env());
   await hold.reached();
   const [before, lease] = [await captureState(cluster), await readLockLease(cluster)];
-  const report = assertRunEnded(await runJob(proxied.env()), 6, 'busy', 'lock-held');
+  await using chat = await startWebhook();
+  const env = proxied.env(chat.env);
+  const report = assertRunEnded(await runJob(env), 6, 'busy', 'lock-held');
   assertSteps(report, { lock: ['refused', 'lock-held'] });
   for (const step of ['backup', 'prune', 'compact', 'defragment', 'disarm'])
     assertSteps(report, { [step]: ['skipped', 'step-not-reached'] });
@@ -49,10 +52,11 @@ test('a second run exits with 6 while the lock holder is alive, and takes over a
   await holder.finished;
   hold.release();
   await cluster.etcdctl('lease', 'keep-alive', '--once', BigInt(String(lease)).toString(16));
-  const result = await runJob(proxied.env());
+  const result = await runJob(env);
   assertSteps(assertRunEnded(result, 0, 'ok'), { lock: 'done', compact: 'done', defragment: 'done' });
   assert.ok(result.lines.some(hasMessage('lock is held, waiting for it to expire or be renewed')));
   assert.equal((await listFiles(store)).length, 2);
+  assert.deepEqual(chat.take(), [], 'neither run is a problem for the chat');
   await assertUnlocked(cluster);
 });
 

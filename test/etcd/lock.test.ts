@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
+import { setAlarm } from '../support/etcd/alarm.ts';
 import { captureState } from '../support/etcd/cluster-state.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { hasMessage, isWaitingForLock } from '../support/run/log-lines.ts';
@@ -20,6 +21,7 @@ import { stallSnapshot } from '../support/proxies/stalled-snapshot.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import type { Cluster } from '../support/etcd/cluster.ts';
 import { assertMentions } from '../support/util/mentions.ts';
+import { startWebhook } from '../support/run/webhook.ts';
 
 const HISTORY = { keys: 20, valueBytes: 16_384, overwrites: 5 };
 
@@ -62,6 +64,22 @@ describe('the lock', { concurrency: 3 }, () => {
     assertMentions(report.error, 'a person');
     assert.equal((await captureState(cluster)).revision, before.revision);
     assert.match(await cluster.etcdctl('get', LOCK_KEY), /a person/);
+  });
+
+  test('a stuck lock reaches the chat, and the guard acts only after its key is deleted', async () => {
+    await using proxied = await startFilled();
+    await using chat = await startWebhook();
+    const { cluster } = proxied;
+    await cluster.etcdctl('put', LOCK_KEY, 'a mirrored run');
+    await setAlarm(cluster, 'NOSPACE');
+    assertRunEnded(await runJob(proxied.env(chat.env)), 6, 'busy', 'lock-stuck');
+    const sent = chat.take().map(({ report }) => report?.errorCode);
+    assert.deepEqual(sent, ['lock-stuck']);
+
+    const guard = () => runJob(proxied.env(), { args: ['guard'] });
+    assert.partialDeepStrictEqual(await guard(), { code: 0, report: undefined });
+    await cluster.etcdctl('del', LOCK_KEY);
+    assertSteps(assertRunEnded(await guard(), 0, 'ok'), { backup: 'done', disarm: 'done' });
   });
 
   for (const [how, lose] of Object.entries({
