@@ -53,8 +53,11 @@ async function findRebootRisk(
 ): Promise<Diagnostic | undefined> {
   if (store.kind !== 'file' || hostPath === undefined) return undefined;
   const path = join(store.directory, '/').replaceAll(' ', '\\040'); // as the kernel escapes it
-  const mounts = await readMounts();
-  const mount = mounts.findLast(([, , , , target]) => target && path.startsWith(join(target, '/')));
+  // The deepest mount counts, and the last of equally deep ones. After `mount --move`, a mount can be listed before its parent.
+  const mount = (await readMounts())
+    .filter(([, , , , target]) => target && path.startsWith(join(target, '/')))
+    .toSorted(([, , , , a = ''], [, , , , b = '']) => a.length - b.length)
+    .at(-1);
   const [type, , options = ''] = mount?.slice(-3) ?? [];
   if (type !== 'tmpfs' && type !== 'ramfs' && !EPHEMERAL_OVERLAY.test(options)) return undefined;
   return withCode(

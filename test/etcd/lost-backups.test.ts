@@ -50,6 +50,20 @@ for (const [what, mounts, count, env = {}] of [
     1,
     { BACKUP_STORE: '/var/backups/my etcd/' },
   ],
+  [
+    'a tmpfs that is listed before its parent',
+    `mkdir /run/early; mount -t tmpfs none /run/early; mount --bind ${disk} /var/backups
+    mkdir -p "$BACKUP_STORE"; mount --move /run/early "$BACKUP_STORE"`,
+    1,
+  ],
+  [
+    'a disk that is listed before its parent, a tmpfs',
+    `mkdir /run/early; mount --bind ${disk} /run/early; mount -t tmpfs none /var/backups
+    mkdir "$BACKUP_STORE"; mount --move /run/early "$BACKUP_STORE"`,
+    0,
+  ],
+  ['a tmpfs that covers a disk', `mount --bind ${disk} /var/backups; mount -t tmpfs none /var/backups`, 1],
+  ['a disk that covers a tmpfs', `mount -t tmpfs none /var/backups; mount --bind ${disk} /var/backups`, 0],
   ["a persistent overlay below Elemental's /var", `${ELEMENTAL}\n${PERSISTENT}`, 0],
   [
     'a disk beside a tmpfs with a similar name',
