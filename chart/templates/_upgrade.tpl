@@ -29,10 +29,16 @@ nothing for helm template and Argo CD. A real upgrade needs no additional permis
 {{- if and $old.key (has $new.hostPath $defaults) (ne $old.hostPath $new.hostPath) }}
 {{- $lines = printf "%s: the run stores its backup in %s on the node's disk, NOT in the previous store" $old.key $new.hostPath | append $lines }}
 {{- end }}
+{{- if and $old.env.CLUSTER_NAME (not $new.env.CLUSTER_NAME) }}
+{{- $lines = append $lines "clusterName: the run uses a new directory in the store, and does NOT compare its backup with the previous ones" }}
+{{- end }}
+{{- if and (eq $new.repository $.Derived.defaults.image.repository) (ne $old.repository $new.repository) }}
+{{- $lines = printf "image.repository (or global.imageRegistry): the image is %s. If the nodes cannot pull it, NO RUN and no guard can start" (include "etcd-upkeep.image" $) | append $lines }}
+{{- end }}
 {{- with $lines }}
 {{- $revision := sub $.Release.Revision 1 }}
 
-WARNING: With this upgrade, these values return to their defaults. That applies from the next run{{ if not $backup.enabled }} that has backups enabled{{ end }}:
+WARNING: With this upgrade, these values return to their defaults. That applies from the next run{{ if not $backup.enabled }} (for backup.*, once backups are enabled){{ end }}:
 {{- range . }}
 - {{ . }}.
 {{- end }}
@@ -62,14 +68,16 @@ If you intended that, ignore this warning. Otherwise do both steps before that r
 
 {{/*
 Reads a run's pod of any version of this chart, and returns JSON with these keys:
-  env       its variables. `$(NAME)` stands for a value from a Secret
-  key       the chart value that selects its store. Empty for a directory if backups are off, because nothing is mounted then
-  hostPath  the store's directory on the node, if a hostPath is mounted exactly at the store
+  env         its variables. `$(NAME)` stands for a value from a Secret
+  key         the chart value that selects its store. Empty for a directory if backups are off, because nothing is mounted then
+  hostPath    the store's directory on the node, if a hostPath is mounted exactly at the store
+  repository  its image, without the tag and the digest
 */}}
 {{- define "etcd-upkeep.readPod" }}
-{{- $pod := dict "env" dict "key" "" "hostPath" "" }}
+{{- $pod := dict "env" dict "key" "" "hostPath" "" "repository" "" }}
 {{- range .containers }}
 {{- if eq .name "etcd-upkeep" }}
+{{- $_ := set $pod "repository" (regexReplaceAll "[:@][^/]*$" .image "") }}
 {{- range .env }}{{ $_ := set $pod.env .name (ternary (default "" .value) (printf "$(%s)" .name) (empty .valueFrom)) }}{{ end }}
 {{- $store := $pod.env.BACKUP_STORE | default "/backups" | include "etcd-upkeep.normalizeStoreUrl" }}
 {{- if or (ne (get $pod.env "BACKUP_ENABLED") "false") (not (hasPrefix "file:" $store)) }}{{ $_ := set $pod "key" "backup.store" }}{{ end }}

@@ -6,6 +6,7 @@ import { CHART, getPod, pickHelm, runHelm, SKIP_OPENAPI } from '../support/kuber
 import { findDroppedValues, readAdvisedHelmArgs } from '../support/kubernetes/notes.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { helm, type HelmVersion } from '../support/tools/tools.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { createNamespaces, startServer } from './server.ts';
 
@@ -35,6 +36,10 @@ const COPY = { store: 's3://private-copy/etcd' };
 const HOURLY = { schedule: '@hourly' };
 const KUBESPRAY = { hostPath: '/var/backups/upkeep' };
 const OFF = { enabled: false, skipConfirmed: true };
+const OWN_IMAGE = 'registry.example.com:5000/etcd-upkeep';
+const DIGEST = `sha256:${'0'.repeat(64)}`;
+const MIRROR = { global: { imageRegistry: 'mirror.example.com' } };
+const UNNAMED = { clusterName: '' };
 const setEnv = (name: string, value: string) => ({ extraEnv: [{ name, value }] });
 const fromSecret = (name: string) => ({
   extraEnv: [{ name, valueFrom: { secretKeyRef: { name: 'settings', key: name } } }],
@@ -85,6 +90,27 @@ const UPGRADES: [installed: object, ...upgrades: [values: object, ...dropped: st
   [fromSecret('BACKUP_STORE'), [{}, 'backup.store']],
   [setEnv('BACKUP_STORE', '/backups/etcd')],
   [{ backup: OFF }, [{}]],
+  [
+    { image: { repository: OWN_IMAGE, tag: '1.0.0' } },
+    [{}, 'image.repository'],
+    [{ backup: OFF, image: { digest: DIGEST } }, 'image.repository'],
+    [{ image: { repository: OWN_IMAGE } }],
+    [{ image: { repository: OWN_IMAGE, digest: DIGEST } }],
+    [{ image: { repository: 'other.example.com/etcd-upkeep' } }],
+    [MIRROR],
+  ],
+  [MIRROR, [{}, 'image.repository'], [{ global: { imageRegistry: 'other.example.com' } }]],
+  [{ image: { tag: '1.0.0' } }, [{}], [MIRROR]],
+  [{ image: { digest: DIGEST } }, [{}]],
+  [
+    { clusterName: 'one' },
+    [UNNAMED, 'clusterName'],
+    [{ clusterName: 'two' }],
+    [{ ...UNNAMED, ...setEnv('CLUSTER_NAME', 'one') }],
+    [{ ...UNNAMED, ...fromSecret('CLUSTER_NAME') }],
+  ],
+  [{ ...UNNAMED, ...fromSecret('CLUSTER_NAME') }, [UNNAMED, 'clusterName'], [{}]],
+  [UNNAMED, [{}]],
 ];
 
 for (const [installed, ...upgrades] of UPGRADES)
@@ -99,20 +125,24 @@ for (const [installed, ...upgrades] of UPGRADES)
 for (const version of ['3.19', '4.3'] as const)
   test(`with Helm ${version}, the advice restores the values and the PVC, and keeps the upgrade's own change`, async () => {
     const backup = { persistence: { enabled: true }, keepDaily: 30, ageRecipients: [KEY], copy: COPY };
-    const { namespace, upgrade } = await install({ backup }, version);
+    const { namespace, upgrade } = await install({ backup, image: { repository: OWN_IMAGE } }, version);
     const before = getPod(await server.listObjects(namespace));
-    const notes = await upgrade({ suspend: true });
+    const change = { clusterName: undefined, suspend: true };
+    const notes = await upgrade(change);
     assert.deepEqual(findDroppedValues(notes), [
       'backup.keepDaily',
       'backup.ageRecipients',
       'backup.copy.store',
       'backup.persistence',
+      'clusterName',
+      'image.repository',
     ]);
+    assertMentions(notes, getPod(await server.listObjects(namespace)).containers[0]?.image ?? assert.fail());
     assert.doesNotMatch(notes, /private-|age1/);
 
     const previous = join(folder, `${namespace}.yaml`);
     await writeFile(previous, await server.helm(version, namespace, ...readAdvisedHelmArgs(notes)));
-    assert.deepEqual(findDroppedValues(await upgrade({ suspend: true }, `--values=${previous}`)), []);
+    assert.deepEqual(findDroppedValues(await upgrade(change, `--values=${previous}`)), []);
     const objects = await server.listObjects(namespace);
     assert.deepEqual(getPod(objects), before);
     assert.partialDeepStrictEqual(objects, [{ kind: 'CronJob', spec: { suspend: true } }]);

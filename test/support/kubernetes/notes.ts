@@ -12,7 +12,9 @@ export async function readAdvisedFlag(notes: string, part: string): Promise<stri
 
 /** The chart values that the warning about an upgrade lists. */
 export const findDroppedValues = (notes: string): string[] =>
-  (notes.match(/^- backup\.[^:]*/gm) ?? []).flatMap((line) => line.match(/backup\.[\w.]+/g) ?? []);
+  (notes.match(/^- (backup\.|image\.|clusterName)[^:]*/gm) ?? []).flatMap(
+    (line) => line.match(/(backup|image)\.[\w.]+|clusterName/g) ?? [],
+  );
 
 /** The arguments of the `helm` command whose output the notes save in a file. */
 export const readAdvisedHelmArgs = (notes: string): string[] =>
