@@ -17,7 +17,7 @@ export const command = defineCommand({
   synopsis: 'NAME... [--loss-only]',
   help: `Writes a small file next to the backup, such as NAME.released.json. The backup
 does not change. If a named backup is missing or its manifest cannot be read,
-nothing is released.
+nothing is released. But a backup that a data loss alarm names can be missing.
 ${STORE_HELP}`,
   positionals: [1, MAX_BACKUP_NAMES],
   options: {

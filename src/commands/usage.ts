@@ -44,7 +44,11 @@ ${STORE_HELP}
 ${SECOND_STORE_HELP}
 ${ENCRYPTION_HELP}`,
   positionals: [0, 1],
-  options: { output: OUTPUT, top: TOP, store: STORE },
+  options: {
+    output: OUTPUT,
+    top: { ...TOP, help: `rows in each list (default ${DEFAULT_TOP}, or ${MAX_USAGE_ITEMS} with -o json)` },
+    store: STORE,
+  },
   flags: STORE_FLAGS,
   exitCodes: { [EXIT.ok]: 'shown', [EXIT.backupFailed]: UNREADABLE_DATABASE_HELP },
   parse: ({ positionals: [which = 'latest'], readCount, json }) => ({

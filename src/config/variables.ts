@@ -93,7 +93,7 @@ export const OWN_VARIABLES = {
   DRY_RUN: { parse: parseBoolean, default: 'false', secrecy: 'public' },
   /** The TTL of the lock's lease, in whole seconds. After a crash, the lock is held until the lease expires. */
   LOCK_TTL: { parse: createDurationParser('1s', '1h', '1s'), default: '60s', secrecy: 'public' },
-  /** How long to wait for another run to finish. A run always waits for the command `backup`, which has its own rules: see help backup. */
+  /** How long to wait for another run to finish. Even with 0s, a run waits a limited time for the command `backup`, which has its own rules: see help backup. */
   LOCK_WAIT: { parse: createDurationParser('0s', '24h'), default: '0s', secrecy: 'public' },
   /** Compare the members' data before the cluster is changed. */
   CONSISTENCY_CHECK: { parse: parseBoolean, default: 'true', secrecy: 'public' },
@@ -103,7 +103,7 @@ export const OWN_VARIABLES = {
   ACTIVE_DEADLINE_SECONDS: { parse: parseNaturalNumber, secrecy: 'public' },
   /** The node that the job runs on. If the store is a directory, the nodes tell each other about their newest backups through etcd. */
   NODE_NAME: { parse: parseString, secrecy: 'public' },
-  /** The directory of the node that is mounted as the store. It is used in messages, and enables the warnings about lost backups. */
+  /** The directory of the node that is mounted as the store. It is used in messages, and for the warnings about lost backups. One of those also needs NODE_NAME. */
   NODE_BACKUP_DIR: { parse: parseString, secrecy: 'public' },
 
   /** Take a backup before the cluster is changed. */
