@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { read } from '../support/docs/pages.ts';
+import { CHART, getPod, SKIP_OPENAPI } from '../support/kubernetes/chart.ts';
+import { readAdvisedFlag } from '../support/kubernetes/notes.ts';
+import { runProgram } from '../support/process/run-program.ts';
+import { helm, type HelmVersion } from '../support/tools/tools.ts';
+import { createNamespaces, startServer } from './server.ts';
+
+/** Follows "Undo a setting" of docs/install.md on a real API server. */
+
+const server = await startServer();
+after(() => server[Symbol.asyncDispose]());
+
+const UNPIN_FLAG = /--set '[^']+=null'/.exec(read('docs/install.md'))?.[0] ?? assert.fail();
+const UNPIN = await readAdvisedFlag(UNPIN_FLAG, '--set');
+const PIN = ['--set-string', 'nodeSelector.kubernetes\\.io/hostname=cp-1'];
+const K3S = `--values=${join(CHART, 'presets/k3s.yaml')}`;
+const LINUX = { 'kubernetes.io/os': 'linux' };
+
+let releases = 0;
+/** `upgrade` returns where the runs can start afterwards. Its values come from a file, after those of the flags. */
+async function install(version: HelmVersion, values: object, ...flags: string[]) {
+  const namespace = `undo-${releases++}`;
+  await createNamespaces(server.api, namespace);
+  async function apply(command: string, given: object, more: string[]) {
+    const args = [command, 'etcd-upkeep', CHART, '-n', namespace, SKIP_OPENAPI, ...more, '--values=-'];
+    await runProgram(await helm(version), args, { env: server.api.env, input: JSON.stringify(given) });
+    const { nodeSelector, affinity } = getPod(await server.listObjects(namespace));
+    return { nodeSelector, affinity };
+  }
+  return {
+    installed: await apply('install', values, flags),
+    upgrade: (given: object, ...more: string[]) =>
+      apply('upgrade', given, ['--reset-then-reuse-values', ...more]),
+  };
+}
+
+for (const version of ['3.19', '4.3'] as const) {
+  test(`with Helm ${version}, null ends a pin and replaces a label, and {} does not`, async () => {
+    const { installed, upgrade } = await install(version, {});
+    const pinned = await upgrade({}, ...PIN);
+    assert.notDeepEqual(pinned, installed);
+    assert.deepEqual(await upgrade({ nodeSelector: {} }), pinned);
+    assert.deepEqual(await upgrade({}, ...UNPIN), installed);
+
+    await upgrade({ nodeSelector: { old: 'yes' } });
+    const replaced = { nodeSelector: { old: null, new: 'yes' } };
+    for (const values of [replaced, replaced, {}])
+      assert.deepEqual((await upgrade(values)).nodeSelector, { ...LINUX, new: 'yes' });
+  });
+
+  test(`with Helm ${version}, null for a key keeps a preset's selection, and null for the map does not`, async () => {
+    const own = { nodeSelector: { pool: 'etcd' } };
+    const { installed, upgrade } = await install(version, own, K3S);
+    const term = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'other' } } };
+    const podAntiAffinity = { requiredDuringSchedulingIgnoredDuringExecution: [term] };
+    assert.notDeepEqual(
+      (await upgrade({ affinity: { podAntiAffinity } }, ...PIN)).affinity,
+      installed.affinity,
+    );
+    assert.deepEqual(
+      await upgrade({ ...own, affinity: { podAntiAffinity: null } }, K3S, ...UNPIN),
+      installed,
+    );
+    assert.deepEqual(await upgrade({}), installed);
+
+    const cleared = await upgrade({ nodeSelector: null, affinity: null }, K3S);
+    assert.deepEqual(cleared.nodeSelector, LINUX);
+    assert.notDeepEqual(cleared.affinity, installed.affinity);
+  });
+}
