@@ -6,6 +6,7 @@ import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { checkLink, read } from '../../support/docs/pages.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { fill } from '../../support/etcd/fill.ts';
 import { restoreSnapshot } from '../../support/etcd/restored-cluster.ts';
 import {
   assertCommandEnded,
@@ -27,6 +28,15 @@ type Env = Record<string, string>;
 
 const LOCK = '&objectLockMode=COMPLIANCE&objectLockDays=30';
 const LOCK_PERMISSIONS = ['s3:PutObjectRetention', 's3:GetObjectRetention', 's3:GetObjectLegalHold'];
+const DENY_PLAIN = {
+  Effect: 'Deny',
+  Action: ['s3:PutObject'],
+  Condition: { Null: { 's3:x-amz-server-side-encryption': 'true' } },
+};
+
+/** The statements of the manual's policy for a bucket. */
+const readPolicy = (bucket: string): { Action: string[] }[] =>
+  JSON.parse(read('docs/examples/s3-policy.json').replaceAll('my-bucket', bucket)).Statement;
 
 let server: Awaited<ReturnType<typeof startMinio>>;
 let cluster: Cluster;
@@ -34,7 +44,6 @@ let cluster: Cluster;
 /** Creates a bucket with Object Lock, and a user of the same name with the manual's policy and one more statement. */
 async function createBucket(name: string, query = '', statement: object = {}): Promise<Env> {
   await server.mc('mb', '--with-lock', `minio/${name}`);
-  const { Statement } = JSON.parse(read('docs/examples/s3-policy.json').replaceAll('my-bucket', name));
   const more = {
     Effect: 'Allow',
     Action: LOCK_PERMISSIONS,
@@ -43,7 +52,7 @@ async function createBucket(name: string, query = '', statement: object = {}): P
   };
   return {
     ...cluster.env,
-    ...(await server.addUser(name, [...Statement, more])),
+    ...(await server.addUser(name, [...readPolicy(name), more])),
     ...BACKUP_ONLY,
     CLUSTER_NAME: 'prod',
     BACKUP_KEEP_LAST: '1',
@@ -122,15 +131,17 @@ describe('MinIO', { skip: spawnSync('micromamba', ['--version']).status !== 0 &&
     assert.deepEqual(await listNames(env, '--store', 'copy'), [newer.name, older.name]);
   });
 
-  const POLICY = read('docs/examples/s3-policy.json');
-  for (const [index, [action]] of [...POLICY.matchAll(/s3:\w+/g)].entries())
+  for (const [index, action] of readPolicy('any')
+    .flatMap(({ Action }) => Action)
+    .entries())
     test(`without ${action}, a bucket gets backups as the second store if it does as the first`, async () => {
       await using directory = await scratchFolder('first');
       const name = `without-${index}`;
       await server.mc('mb', `minio/${name}`);
-      const statements = JSON.parse(POLICY.replaceAll('my-bucket', name)).Statement.map(
-        (one: { Action: string[] }) => ({ ...one, Action: one.Action.filter((other) => other !== action) }),
-      );
+      const statements = readPolicy(name).map((one) => ({
+        ...one,
+        Action: one.Action.filter((other) => other !== action),
+      }));
       const env = { ...cluster.env, ...(await server.addUser(name, statements)), ...BACKUP_ONLY };
       const bucket = `s3://${name}/etcd?forcePathStyle=true`;
       async function countBackups(CLUSTER_NAME: string, stores: Env): Promise<number> {
@@ -195,11 +206,26 @@ describe('MinIO', { skip: spawnSync('micromamba', ['--version']).status !== 0 &&
   });
 
   test('if a policy requires encryption, the advised parameter lets the run succeed', async () => {
-    const Condition = { Null: { 's3:x-amz-server-side-encryption': 'true' } };
-    const env = await createBucket('encrypted', '', { Effect: 'Deny', Action: ['s3:PutObject'], Condition });
+    const env = await createBucket('encrypted', '', DENY_PLAIN);
     const { steps } = assertRunEnded(await runJob(env), 4, 'failed', 'store-access-denied');
     assertMentions(steps.backup.reason, 'serverSideEncryption');
     await run(withQuery(env, '&serverSideEncryption=AES256'));
+  });
+
+  test("that policy denies a backup with several parts, and the bucket's default encryption replaces it", async () => {
+    await using large = await startCluster();
+    await fill(large, { keys: 200, valueBytes: 32_768 });
+    const env = {
+      ...(await createBucket('parts', '&serverSideEncryption=AES256', DENY_PLAIN)),
+      ...large.env,
+    };
+    assertCommandEnded(await runCommand(['check'], env), 0);
+    assertRunEnded(await runJob(env), 4, 'failed', 'store-access-denied');
+
+    await server.mc('encrypt', 'set', 'sse-s3', 'minio/parts');
+    const allowed = await server.addUser('parts-allowed', readPolicy('parts'));
+    const { name } = await run({ ...env, ...allowed, BACKUP_STORE: 's3://parts/etcd?forcePathStyle=true' });
+    assertMentions(await server.mc('stat', `minio/parts/etcd/prod/${name}`), 'SSE-S3');
   });
 
   test('if the policy does not allow locking, the error names the permission', async () => {
