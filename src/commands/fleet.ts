@@ -22,8 +22,8 @@ export const command = defineCommand({
   summary: 'check the backups of all clusters in a store',
   synopsis: '[--max-age TIME] [--expect A,B] [--ignore C,D] [-o json]',
   help: `Shows one row for each cluster in BACKUP_STORE, worst first. It needs only read
-access to the store, and ignores CLUSTER_NAME. It compares each manifest with the
-listing; only verify reads a snapshot. Backups dated in the future are not
+access to the store, and ignores CLUSTER_NAME. It compares each manifest with
+the listing; only verify reads a snapshot. Backups dated in the future are not
 fresh. A forecast with ~ is an estimate.
 The result goes to METRICS_PUSHGATEWAY_URL, METRICS_TEXTFILE and HEARTBEAT_URL,
 if they are set. By default, NOTIFY_WEBHOOK_URL receives only problems.
