@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.12
-appVersion: 0.5.12
+version: 0.5.13
+appVersion: 0.5.13
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,26 +20,22 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: "`check` and runs warn if a reboot erases `backup.hostPath`, as on Harvester, Elemental and Kairos. Helm's notes warn of `/tmp` and similar directories."
-    - kind: added
-      description: A run warns if all earlier backups are gone from its node's directory.
-    - kind: added
-      description: Helm's notes warn if an upgrade drops a retention rule, the encryption or the second store, or returns to the default store.
+      description: Helm's notes also warn if an upgrade drops `clusterName`, or returns to the default image.
     - kind: fixed
-      description: With a node preference that only workers match, runs could start on a worker instead of a small, busy control-plane node.
+      description: A second store received no backups if its leftovers could not be removed, for example without `s3:ListBucketMultipartUploads`.
     - kind: fixed
-      description: The chart failed to render or install if `affinity.podAntiAffinity` or another value under `affinity` was empty.
+      description: A run that ended with `lock-stuck` took no backup, and sent no chat notification.
     - kind: fixed
-      description: The check of the restore by hand failed with an alias for `etcdctl`, and did not say what to set for another `certificatesDir` or IPv6.
+      description: The warning about a directory that a reboot erases was missing or false if a mount was listed before its parent.
     - kind: fixed
-      description: A second restore by hand stopped etcd on a node that had not built the new data.
+      description: The manual's advice to undo a setting with `{}` kept a `nodeSelector` or `affinity`.
     - kind: fixed
-      description: The help of `guard` and other commands, and the descriptions of several variables, were wrong or omitted exceptions.
+      description: The restore by hand had steps that erased etcd's data if it was inside the container.
     - kind: fixed
-      description: Some advice to set `COMPACTION_RETENTION=0` did not say that it removes all history.
+      description: The help of `fleet`, `release`, `usage` and two variables promised too much, or named a wrong default.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.12
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.13
       platforms:
         - linux/amd64
         - linux/arm64
