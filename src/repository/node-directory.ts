@@ -24,6 +24,22 @@ async function readMounts(): Promise<string[][]> {
   return mounts.split('\n').map((line) => line.split(' '));
 }
 
+/**
+ * Finds the deepest mount that contains a path, and is not covered by another one. It follows the parent IDs, because after
+ * `mount --move` a mount can be listed before its parent.
+ */
+function findMount(mounts: string[][], path: string): string[] | undefined {
+  const above = mounts
+    .filter(([, , , , target]) => target && path.startsWith(join(target, '/')))
+    .toSorted(([, , , , a = ''], [, , , , b = '']) => a.length - b.length);
+  // Of two mounts on one parent, the shallower one covers the other. The root can be its own parent.
+  const descend = (mount: string[]): string[] => {
+    const child = above.find(([id, parent]) => parent === mount[0] && id !== parent);
+    return child ? descend(child) : mount;
+  };
+  return above[0] && descend(above[0]);
+}
+
 /** Returns the node's path for a directory of /var/backups that is mounted into a container, and any other path unchanged. */
 export async function toNodePath(directory: string): Promise<string> {
   // The source is relative to its file system, which can be that of /, /var or /var/backups.
@@ -53,11 +69,7 @@ async function findRebootRisk(
 ): Promise<Diagnostic | undefined> {
   if (store.kind !== 'file' || hostPath === undefined) return undefined;
   const path = join(store.directory, '/').replaceAll(' ', '\\040'); // as the kernel escapes it
-  // The deepest mount counts, and the last of equally deep ones. After `mount --move`, a mount can be listed before its parent.
-  const mount = (await readMounts())
-    .filter(([, , , , target]) => target && path.startsWith(join(target, '/')))
-    .toSorted(([, , , , a = ''], [, , , , b = '']) => a.length - b.length)
-    .at(-1);
+  const mount = findMount(await readMounts(), path);
   const [type, , options = ''] = mount?.slice(-3) ?? [];
   if (type !== 'tmpfs' && type !== 'ramfs' && !EPHEMERAL_OVERLAY.test(options)) return undefined;
   return withCode(

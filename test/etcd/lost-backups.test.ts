@@ -64,6 +64,18 @@ for (const [what, mounts, count, env = {}] of [
   ],
   ['a tmpfs that covers a disk', `mount --bind ${disk} /var/backups; mount -t tmpfs none /var/backups`, 1],
   ['a disk that covers a tmpfs', `mount -t tmpfs none /var/backups; mount --bind ${disk} /var/backups`, 0],
+  [
+    'a tmpfs that covers a deeper disk',
+    `mount -t tmpfs none /var/backups; mkdir "$BACKUP_STORE"; mount --bind ${disk} "$BACKUP_STORE"
+    mount -t tmpfs none /var/backups; mkdir "$BACKUP_STORE"`,
+    1,
+  ],
+  [
+    'a disk that covers a deeper tmpfs',
+    `mount -t tmpfs none /var/backups; mkdir "$BACKUP_STORE"; mount -t tmpfs none "$BACKUP_STORE"
+    mount --bind ${disk} /var/backups; mkdir -p "$BACKUP_STORE"`,
+    0,
+  ],
   ["a persistent overlay below Elemental's /var", `${ELEMENTAL}\n${PERSISTENT}`, 0],
   [
     'a disk beside a tmpfs with a similar name',
