@@ -22,9 +22,9 @@ export const command = defineCommand({
   summary: 'check the backups of all clusters in a store',
   synopsis: '[--max-age TIME] [--expect A,B] [--ignore C,D] [-o json]',
   help: `Shows one row for each cluster in BACKUP_STORE, worst first. It needs only read
-access to the store, and ignores CLUSTER_NAME. It compares each manifest with
-the listing; only verify reads a snapshot. Backups dated in the future are not
-fresh. A forecast with ~ is an estimate.
+access to the store, and ignores CLUSTER_NAME. A backup is not fresh if it is
+dated in the future, or if its manifest does not match the listing. Only verify
+reads a snapshot. A forecast with ~ is an estimate.
 The result goes to METRICS_PUSHGATEWAY_URL, METRICS_TEXTFILE and HEARTBEAT_URL,
 if they are set. By default, NOTIFY_WEBHOOK_URL receives only problems.
 
