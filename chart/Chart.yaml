@@ -24,7 +24,7 @@ annotations:
     - kind: fixed
       description: A second store received no backups if its leftovers could not be removed, for example without `s3:ListBucketMultipartUploads`.
     - kind: fixed
-      description: A run that ended with `lock-stuck` took no backup, and sent no chat notification.
+      description: A run that ended with `lock-stuck` sent no chat notification.
     - kind: fixed
       description: The warning about a directory that a reboot erases was missing or false if a mount was listed before its parent.
     - kind: fixed

@@ -47,7 +47,7 @@ export const CODE_GROUPS = {
     'learner-full': ['A full learner keeps NOSPACE active, and etcd cannot defragment it.', 'Promote or remove the learner.'],
     'etcd-disk-full': ["A member's disk has no room for a defragmentation.", '[Free disk space](troubleshooting.md#not-enough-disk-space).'],
     'defrag-unresponsive': ['A member has not responded since its defragmentation started.', `Do not touch other members. [Wait for this one]${LONG_DEFRAGMENTATION}.`],
-    'lock-stuck': ['The key of the lock has no lease, so it never expires.', 'If no run is in progress, delete the key `etcd-upkeep/lock`. Until then, runs take no backup, and the guard does not act.'],
+    'lock-stuck': ['The key of the lock has no lease, so it never expires.', `If no run is in progress, run [etcdctl]${LOGS} \`del etcd-upkeep/lock\`. Until then, runs take no backup, and the guard does not act.`],
   },
   deferrable: {
     'cluster-unhealthy': ['The step was refused because the cluster has a problem.', 'Fix the problems that the run or `status` names.'],

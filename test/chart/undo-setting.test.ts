@@ -17,6 +17,8 @@ const UNPIN_FLAG = /--set '[^']+=null'/.exec(read('docs/install.md'))?.[0] ?? as
 const UNPIN = await readAdvisedFlag(UNPIN_FLAG, '--set');
 const PIN = ['--set-string', 'nodeSelector.kubernetes\\.io/hostname=cp-1'];
 const K3S = `--values=${join(CHART, 'presets/k3s.yaml')}`;
+const term = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['cp-1'] }] };
+const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [term] } };
 const LINUX = { 'kubernetes.io/os': 'linux' };
 
 let releases = 0;
@@ -38,12 +40,15 @@ async function install(version: HelmVersion, values: object, ...flags: string[])
 }
 
 for (const version of ['3.19', '4.3'] as const) {
-  test(`with Helm ${version}, null ends a pin and replaces a label, and {} does not`, async () => {
+  test(`with Helm ${version}, null ends a pin, an affinity and a label, and {} does not`, async () => {
     const { installed, upgrade } = await install(version, {});
     const pinned = await upgrade({}, ...PIN);
     assert.notDeepEqual(pinned, installed);
     assert.deepEqual(await upgrade({ nodeSelector: {} }), pinned);
     assert.deepEqual(await upgrade({}, ...UNPIN), installed);
+
+    assert.deepEqual((await upgrade({ affinity: { nodeAffinity } })).affinity, { nodeAffinity });
+    assert.deepEqual(await upgrade({ affinity: { nodeAffinity: null } }), installed);
 
     await upgrade({ nodeSelector: { old: 'yes' } });
     const replaced = { nodeSelector: { old: null, new: 'yes' } };
@@ -51,23 +56,14 @@ for (const version of ['3.19', '4.3'] as const) {
       assert.deepEqual((await upgrade(values)).nodeSelector, { ...LINUX, new: 'yes' });
   });
 
-  test(`with Helm ${version}, null for a key keeps a preset's selection, and null for the map does not`, async () => {
+  test(`with Helm ${version}, a preset's selection returns after a pin and a node affinity`, async () => {
     const own = { nodeSelector: { pool: 'etcd' } };
     const { installed, upgrade } = await install(version, own, K3S);
-    const term = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'other' } } };
-    const podAntiAffinity = { requiredDuringSchedulingIgnoredDuringExecution: [term] };
-    assert.notDeepEqual(
-      (await upgrade({ affinity: { podAntiAffinity } }, ...PIN)).affinity,
-      installed.affinity,
-    );
-    assert.deepEqual(
-      await upgrade({ ...own, affinity: { podAntiAffinity: null } }, K3S, ...UNPIN),
-      installed,
-    );
+    await upgrade({ affinity: { nodeAffinity } }, ...PIN);
+    const undone = await upgrade({ ...own, affinity: { nodeAffinity: null } }, K3S, ...UNPIN);
+    assert.deepEqual(undone.nodeSelector, installed.nodeSelector);
+    assert.notDeepEqual(undone.affinity, installed.affinity);
+    assert.deepEqual(await upgrade({}, K3S), installed);
     assert.deepEqual(await upgrade({}), installed);
-
-    const cleared = await upgrade({ nodeSelector: null, affinity: null }, K3S);
-    assert.deepEqual(cleared.nodeSelector, LINUX);
-    assert.notDeepEqual(cleared.affinity, installed.affinity);
   });
 }
