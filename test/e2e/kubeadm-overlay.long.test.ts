@@ -100,7 +100,7 @@ test("after the manual's steps, nothing warns, and the backups survive a reboot"
 
 test('after an upgrade has dropped the directory, the advice of the notes brings it back', async () => {
   const notes = await paste(`${UPGRADE} --set suspend=true`);
-  assert.deepEqual(findDroppedValues(notes), ['backup.hostPath']);
+  assert.deepEqual(findDroppedValues(notes), ['backup.hostPath', 'clusterName', 'image.repository']);
   await paste(`helm ${readAdvisedHelmArgs(notes).join(' ')} > previous.yaml`);
   assert.doesNotMatch(await paste(`${UPGRADE} --values previous.yaml --set suspend=true`), /WARNING/);
   const { name, warnings } = await runOn(first);
