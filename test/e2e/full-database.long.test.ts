@@ -215,7 +215,8 @@ test('"Not enough disk space" leads to a repair, also after a defragmentation ha
   t.after(() => leaveFree(DISK_BYTES));
   await fillWithHistory();
   await leaveFree(20 * MIB);
-  const leftover = /`(\S+db\.tmp\.\*)`\. /.exec(read('docs/troubleshooting.md'))?.[1] ?? assert.fail();
+  const [, file] = /`(\S+\/db\.tmp\.\*)`/.exec(read('docs/troubleshooting.md')) ?? assert.fail();
+  const leftover = `/var/lib/etcd/${file}`;
   await expectRow('Anything else', '', 'etcd-disk-full');
   await assert.rejects(run(`ls ${leftover}`));
   await expectRow('Anything else', 'ETCD_DATA_DIR=', 'etcd-disk-full');
