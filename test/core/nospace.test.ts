@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { fillWithLiveData } from '../support/etcd/fill.ts';
+import { startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { QUOTA_RULE_ONLY, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
@@ -25,7 +27,8 @@ test('at NOSPACE a run compacts, defragments and disarms the alarm, and writes w
 });
 
 test('live data that fills the quota keeps the alarm on, exit code 5, and the report says what to do', async () => {
-  await using proxied = await startFullCluster({}, { keys: 400, overwrites: 0 });
+  await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
+  await fillWithLiveData(proxied.cluster);
   const { cluster } = proxied;
   const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 5, 'partial');
   assertSteps(report, { backup: 'done', disarm: ['refused', 'etcd-still-full'] });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
-import { fillUntilFull } from '../support/etcd/fill.ts';
+import { fillWithLiveData } from '../support/etcd/fill.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { assertCheck } from '../support/run/check.ts';
 import { runInNewStore } from '../support/run/new-store.ts';
@@ -16,8 +16,9 @@ const [OLD, RAISED] = [8 * MIB, 32 * MIB];
 const NAMES = ['QUOTA_BYTES', 'etcd.quotaBytes'];
 
 async function startFullCluster(options: ClusterOptions = {}) {
-  const cluster = await startCluster({ ...options, quotaBytes: OLD });
-  await fillUntilFull(cluster, { keys: 400, valueBytes: 65_536 });
+  // etcd commits each write at once, so it refuses as early as it ever does.
+  const cluster = await startCluster({ ...options, quotaBytes: OLD, extraArgs: ['--backend-batch-limit=1'] });
+  await fillWithLiveData(cluster);
   return Object.assign(cluster, {
     run: (env: Record<string, string>) => runInNewStore({ ...cluster.env, ...env }),
     async setQuota(bytes: number, member = cluster.member(0)): Promise<void> {

@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import type { Finding } from '../../src/check/finding.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { COMPACT_REV_KEY, readRevision } from '../support/etcd/compaction.ts';
-import { deleteAll, fill, fillRevisions, fillUntilFull } from '../support/etcd/fill.ts';
+import { deleteAll, fill, fillRevisions, fillUntilFull, fillWithLiveData } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
@@ -171,7 +171,7 @@ describe('without backups', () => {
 
   test('at NOSPACE from live data, the advice ends with deleting, which works', async () => {
     await using it = await setUp(NO_BACKUPS, { quotaBytes: 16 * MIB });
-    await fillUntilFull(it.cluster, { keys: 2000, valueBytes: 65_536 });
+    await fillWithLiveData(it.cluster);
     const settings = findSettings((await it.run()).error);
     for (const more of [settings, {}]) assert.match((await it.run(more)).error ?? '', /Delete what/);
     assert.deepEqual(findSettings((await it.check()).message), {});

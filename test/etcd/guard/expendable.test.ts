@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { fill } from '../../support/etcd/fill.ts';
+import { fill, fillFreePagesToo, fillWithLiveData } from '../../support/etcd/fill.ts';
 import { QUOTA_RULE_ONLY, fillToQuota, QUOTA } from '../../support/etcd/full-cluster.ts';
 import {
   type ProxiedCluster,
@@ -29,16 +29,8 @@ async function startFullOfEvents() {
   await fill(cluster, { prefix: `${EVENTS}oldest-`, keys: 20, valueBytes: VALUE_BYTES });
   await fill(cluster, { prefix: `${EVENTS}older-`, keys: 480, valueBytes: VALUE_BYTES });
   await cluster.etcdctl('put', LONGER_KEY, 'x');
-  await fillWith(proxied, EVENTS);
+  await fillWithLiveData(cluster, EVENTS);
   return proxied;
-}
-
-async function fillWith({ cluster }: ProxiedCluster, prefix: string) {
-  const filling = async () => {
-    for (let round = 0; ; round += 1)
-      await fill(cluster, { prefix: `${prefix}${round}-`, keys: 20, valueBytes: VALUE_BYTES });
-  };
-  await assert.rejects(filling(), /database space exceeded/);
 }
 
 async function listKeys({ cluster }: ProxiedCluster, prefix: string) {
@@ -67,11 +59,7 @@ describe('live data that fills the quota', () => {
   test('history is kept with COMPACTION_SHORTEN_WHEN_FULL=false, and so are the Events', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: EVENTS, keys: 20, valueBytes: 1000 });
-    await fillToQuota(proxied);
-    // On a busy machine etcd leaves free pages, and a defragmentation alone would be enough. So fill these, too.
-    await proxied.cluster.etcdctl('defrag');
-    await proxied.cluster.etcdctl('alarm', 'disarm');
-    await fillToQuota(proxied);
+    await fillFreePagesToo(proxied.cluster, () => fillToQuota(proxied));
     const env = {
       COMPACTION_SHORTEN_WHEN_FULL: 'false',
       COMPACTION_RETENTION: '10000',
@@ -84,7 +72,7 @@ describe('live data that fills the quota', () => {
   test('20 small Events are not deleted if Secrets fill the quota', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: EVENTS, keys: 20, valueBytes: 1000 });
-    await fillWith(proxied, SECRETS);
+    await fillWithLiveData(proxied.cluster, SECRETS);
     assert.equal((await assertNothingDeleted(proxied, {}, 'MiB')).exitCode, 5);
   });
 
@@ -195,12 +183,12 @@ describe('live data that fills the quota', () => {
     await waitUntil('half of the quota is used', async () =>
       (await proxied.cluster.status()).every(({ dbSize }) => dbSize >= QUOTA / 2),
     );
-    beforeFirst(proxied, 'KV/Compact', () => fillWith(proxied, EVENTS));
+    beforeFirst(proxied, 'KV/Compact', () => fillWithLiveData(proxied.cluster, EVENTS));
     const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_QUOTA_USAGE: '0.5', GUARD_EXPENDABLE: 'events' });
     const report = assertRunEnded(await runJob(env, { args }), 5, 'partial');
     assertSteps(report, { backup: 'done', compact: 'done', disarm: 'refused' });
     assert.equal(report.deleted, undefined);
     const left = await listKeys(proxied, EVENTS);
-    assert.ok(left.includes(`${EVENTS}0-000000`), 'no backup has this Event');
+    assert.ok(left.includes(`${EVENTS}1-0-000000`), 'no backup has this Event');
   });
 });

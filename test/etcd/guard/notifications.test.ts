@@ -4,8 +4,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { deleteAll } from '../../support/etcd/fill.ts';
-import { QUOTA_RULE_ONLY, startFullCluster } from '../../support/etcd/full-cluster.ts';
+import { deleteAll, fillWithLiveData } from '../../support/etcd/fill.ts';
+import { QUOTA_RULE_ONLY, QUOTA } from '../../support/etcd/full-cluster.ts';
+import { startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { getReport } from '../../support/run/report.ts';
 import { startWebhook, WEBHOOK_TOKEN } from '../../support/run/webhook.ts';
@@ -76,7 +77,8 @@ describe('notifications', { concurrency: 3 }, () => {
   });
 
   test('at NOSPACE, guard --every frees the cluster after a deletion, and each result is sent once, even if the store is broken', async () => {
-    await using proxied = await startFullCluster({}, { keys: 400, overwrites: 0 });
+    await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
+    await fillWithLiveData(proxied.cluster);
     await using hook = await startWebhook();
     const env = proxied.env({ ...QUOTA_RULE_ONLY, ...hook.env, ...IN_POD });
     const broken = { ...env, BACKUP_STORE: '/dev/null/backups' };

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { deleteAll, fill } from '../../support/etcd/fill.ts';
+import { deleteAll, fill, fillWithLiveData } from '../../support/etcd/fill.ts';
 import { QUOTA_RULE_ONLY, fillToQuota, QUOTA } from '../../support/etcd/full-cluster.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { assertUnlocked, grantLease } from '../../support/run/lock.ts';
 
-const LIVE_DATA = { keys: 400, overwrites: 0 };
 const WOULD_NOT_HELP = 'etcd is full, and another run would not help';
 const CHANGES = /Snapshot|Compact|Defragment|MoveLeader|RoleAdd/;
 
@@ -37,7 +36,7 @@ describe('a cluster that stays full of live data', () => {
     const lease = await grantLease(cluster, 3600);
     await cluster.etcdctl('put', '/registry/events/default/a', 'x', '--lease', lease);
     await fill(cluster, { prefix: '/registry/pods/default/', keys: 2, valueBytes: 10 });
-    await fillToQuota(proxied, LIVE_DATA);
+    await fillWithLiveData(proxied.cluster);
     assertRunEnded(await check(proxied, 0), 5, 'partial');
     await assertCheckWaits(proxied, 1);
 
@@ -57,7 +56,7 @@ describe('a cluster that stays full of live data', () => {
 
   test('a full cluster gets another run after a setting changes that can help', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
-    await fillToQuota(proxied, LIVE_DATA);
+    await fillWithLiveData(proxied.cluster);
     assertRunEnded(await check(proxied, 0), 5, 'partial');
     assertRunEnded(await check(proxied, 0, { GUARD_EXPENDABLE: 'configmaps' }), 0, 'ok');
   });
@@ -68,7 +67,7 @@ describe('a cluster that stays full of live data', () => {
       await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
       const { cluster } = proxied;
       await fill(cluster, { prefix: '/registry/events/default/', keys: 100, valueBytes: 1000 });
-      await fillToQuota(proxied, LIVE_DATA);
+      await fillWithLiveData(proxied.cluster);
       await deleteAll(cluster);
       const { revision } = await cluster.member(0).status();
       if (cause === 'compacted data') await cluster.etcdctl('compaction', String(revision), '--physical');

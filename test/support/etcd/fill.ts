@@ -52,6 +52,32 @@ export async function fillUntilFull(cluster: Cluster, options: FillOptions): Pro
   }, /database space exceeded/);
 }
 
+/** Writes new keys in small transactions, until etcd refuses one. */
+async function fillWithNewKeys(cluster: Cluster, prefix: string): Promise<void> {
+  await assert.rejects(async () => {
+    for (let round = 0; ; round += 1)
+      await fill(cluster, { prefix: `${prefix}${round}-`, keys: 20, valueBytes: 16_384 });
+  }, /database space exceeded/);
+}
+
+/**
+ * Calls `fillUp` twice, so that a defragmentation alone cannot end NOSPACE. The quota also counts free pages,
+ * whose share depends on when etcd commits. It counts the refused request too, so write small transactions.
+ */
+export async function fillFreePagesToo(
+  cluster: Cluster,
+  fillUp: (pass: number) => Promise<void>,
+): Promise<void> {
+  await fillUp(1);
+  await cluster.etcdctl('defrag');
+  await cluster.etcdctl('alarm', 'disarm');
+  await fillUp(2);
+}
+
+/** Raises NOSPACE with live data, so that only a deletion or a higher quota ends it. */
+export const fillWithLiveData = (cluster: Cluster, prefix = DEFAULT_PREFIX): Promise<void> =>
+  fillFreePagesToo(cluster, (pass) => fillWithNewKeys(cluster, `${prefix}${pass}-`));
+
 /** Makes `revisions` revisions by as many puts of small values to `keys` keys. */
 export async function fillRevisions(
   cluster: Cluster,

@@ -8,20 +8,14 @@ export const QUOTA = 16 * MIB;
 /** Thresholds for so small a database, set so that only the quota rule selects a member. */
 export const QUOTA_RULE_ONLY = { DEFRAG_MIN_FRAGMENTATION: '1', DEFRAG_MIN_RECLAIM: '1Mi' };
 
-/** What is written again and again until the quota is reached: by default mostly history. */
-const MOSTLY_HISTORY = { keys: 4, overwrites: 200 };
-
-/** Starts a cluster and writes to it until it refuses writes. */
-export async function startFullCluster(
-  options: ClusterOptions = {},
-  data = MOSTLY_HISTORY,
-): Promise<ProxiedCluster> {
+/** Starts a cluster and writes history to it until it refuses writes. */
+export async function startFullCluster(options: ClusterOptions = {}): Promise<ProxiedCluster> {
   const proxied = await startProxiedCluster({ quotaBytes: QUOTA, ...options });
-  await fillToQuota(proxied, data);
+  await fillToQuota(proxied);
   return proxied;
 }
 
-/** Writes until the cluster refuses writes because its quota is reached. */
-export async function fillToQuota({ cluster }: ProxiedCluster, data = MOSTLY_HISTORY): Promise<void> {
-  await fillUntilFull(cluster, { ...data, valueBytes: 65_536 });
+/** Overwrites a few keys until the cluster refuses writes because its quota is reached. */
+export async function fillToQuota({ cluster }: ProxiedCluster): Promise<void> {
+  await fillUntilFull(cluster, { keys: 4, overwrites: 200, valueBytes: 65_536 });
 }
