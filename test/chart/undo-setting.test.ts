@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { parse } from 'yaml';
 import { read } from '../support/docs/pages.ts';
 import { CHART, getPod, SKIP_OPENAPI } from '../support/kubernetes/chart.ts';
 import { readAdvisedFlag } from '../support/kubernetes/notes.ts';
@@ -22,15 +23,15 @@ const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSel
 const LINUX = { 'kubernetes.io/os': 'linux' };
 
 let releases = 0;
-/** `upgrade` returns where the runs can start afterwards. Its values come from a file, after those of the flags. */
+/** `upgrade` returns where the runs can start afterwards, and their variables. Its values come from a file, after those of the flags. */
 async function install(version: HelmVersion, values: object, ...flags: string[]) {
   const namespace = `undo-${releases++}`;
   await createNamespaces(server.api, namespace);
   async function apply(command: string, given: object, more: string[]) {
     const args = [command, 'etcd-upkeep', CHART, '-n', namespace, SKIP_OPENAPI, ...more, '--values=-'];
     await runProgram(await helm(version), args, { env: server.api.env, input: JSON.stringify(given) });
-    const { nodeSelector, affinity } = getPod(await server.listObjects(namespace));
-    return { nodeSelector, affinity };
+    const { nodeSelector, affinity, containers } = getPod(await server.listObjects(namespace));
+    return { nodeSelector, affinity, env: containers[0].env };
   }
   return {
     installed: await apply('install', values, flags),
@@ -56,14 +57,15 @@ for (const version of ['3.19', '4.3'] as const) {
       assert.deepEqual((await upgrade(values)).nodeSelector, { ...LINUX, new: 'yes' });
   });
 
-  test(`with Helm ${version}, a preset's selection returns after a pin and a node affinity`, async () => {
-    const own = { nodeSelector: { pool: 'etcd' } };
+  test(`with Helm ${version}, a preset's selection returns after a pin and a node affinity, and overrides of the preset stay`, async () => {
+    const own = { nodeSelector: { pool: 'etcd' }, etcd: { quotaBytes: '8Gi' } };
     const { installed, upgrade } = await install(version, own, K3S);
     await upgrade({ affinity: { nodeAffinity } }, ...PIN);
     const undone = await upgrade({ ...own, affinity: { nodeAffinity: null } }, K3S, ...UNPIN);
     assert.deepEqual(undone.nodeSelector, installed.nodeSelector);
     assert.notDeepEqual(undone.affinity, installed.affinity);
-    assert.deepEqual(await upgrade({}, K3S), installed);
+    const { affinity } = parse(read('chart/presets/k3s.yaml'));
+    assert.deepEqual(await upgrade({ affinity }), installed);
     assert.deepEqual(await upgrade({}), installed);
   });
 }
