@@ -32,9 +32,9 @@ function findMount(mounts: string[][], path: string): string[] | undefined {
   const above = mounts
     .filter(([, , , , target]) => target && path.startsWith(join(target, '/')))
     .toSorted(([, , , , a = ''], [, , , , b = '']) => a.length - b.length);
-  // Of two mounts on one parent, the shallower one covers the other. The root can be its own parent.
+  // Of two mounts on one parent, the shallower one covers the other. A lookup never enters a mount on top of the root.
   const descend = (mount: string[]): string[] => {
-    const child = above.find(([id, parent]) => parent === mount[0] && id !== parent);
+    const child = above.find(([, parent, , , target]) => parent === mount[0] && target !== '/');
     return child ? descend(child) : mount;
   };
   return above[0] && descend(above[0]);

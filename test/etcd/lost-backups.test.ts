@@ -76,6 +76,11 @@ for (const [what, mounts, count, env = {}] of [
     mount --bind ${disk} /var/backups; mkdir -p "$BACKUP_STORE"`,
     0,
   ],
+  [
+    'a tmpfs, after a mount on the root that the process does not see',
+    'mount --bind / /; mount -t tmpfs none /var/backups',
+    1,
+  ],
   ["a persistent overlay below Elemental's /var", `${ELEMENTAL}\n${PERSISTENT}`, 0],
   [
     'a disk beside a tmpfs with a similar name',
