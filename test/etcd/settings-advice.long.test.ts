@@ -4,7 +4,14 @@ import { describe, test } from 'node:test';
 import type { Finding } from '../../src/check/finding.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { COMPACT_REV_KEY, readRevision } from '../support/etcd/compaction.ts';
-import { deleteAll, fill, fillRevisions, fillUntilFull, fillWithLiveData } from '../support/etcd/fill.ts';
+import {
+  deleteAll,
+  fill,
+  fillRevisions,
+  fillUntilFull,
+  fillFreePagesToo,
+  fillWithLiveData,
+} from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
@@ -94,7 +101,9 @@ describe('history has caused NOSPACE', () => {
   for (const { name, env } of ROWS)
     test(`${name}: a run or its advice ends it, and the guard and check name the same settings`, async () => {
       await using it = await setUp(env, { quotaBytes: 16 * MIB });
-      await fillUntilFull(it.cluster, { keys: 1, valueBytes: 65_536, overwrites: 100 });
+      await fillFreePagesToo(it.cluster, () =>
+        fillUntilFull(it.cluster, { keys: 1, valueBytes: 65_536, overwrites: 100 }),
+      );
       const expected = findSettings((await it.check()).message);
       await it.guard();
       if (await isWritable(it.cluster)) return assert.deepEqual(expected, {});
@@ -117,7 +126,9 @@ describe('history has caused NOSPACE', () => {
           await fillRevisions(it.cluster, 2000, { keys: 1 });
           await it.cluster.etcdctl('put', COMPACT_REV_KEY, String((await readRevision(it.cluster)) - 1500));
         }
-        await fillUntilFull(it.cluster, { keys: 1, valueBytes: 65_536, overwrites: 100 });
+        await fillFreePagesToo(it.cluster, () =>
+          fillUntilFull(it.cluster, { keys: 1, valueBytes: 65_536, overwrites: 100 }),
+        );
         const settings: Env = {};
         for (let step = 0; step < (isKubernetes ? 2 : 1); step += 1)
           Object.assign(settings, findSettings((await it.run(settings)).error));

@@ -23,7 +23,8 @@ const LONGER_KEY = `${EVENTS}oldest-000000-and-more`;
 
 /** Fills the quota with live data: Secrets first, then Events. */
 async function startFullOfEvents() {
-  const proxied = await startProxiedCluster({ quotaBytes: QUOTA });
+  // If etcd commits late, the Events exceed the quota by far, and most of them must go.
+  const proxied = await startProxiedCluster({ quotaBytes: QUOTA, extraArgs: ['--backend-batch-limit=1'] });
   const { cluster } = proxied;
   await fill(cluster, { prefix: SECRETS, keys: 100, valueBytes: VALUE_BYTES });
   await fill(cluster, { prefix: `${EVENTS}oldest-`, keys: 20, valueBytes: VALUE_BYTES });
