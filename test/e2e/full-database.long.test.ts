@@ -110,7 +110,10 @@ test('place.sh works at NOSPACE, the command then needs no fix, and a normal run
   assertMentions(await repair(), '"outcome":"ok"', 's3://backups/etcd');
   await assertWritable();
   await run('kubectl etcd-upkeep run');
-  // That run is now the newest source of settings.
+  // That run is now the newest source of settings. A command that starts while kubelet removes its volumes can lose the CA.
+  await poll('the volumes of the run are gone', () =>
+    run(`! compgen -G '${host.folder}/kubelet/root/pods/*/volumes/kubernetes.io~secret/*'`).then(() => true),
+  );
   const [first, copies] = [await run('etcd-upkeep list'), await run('etcd-upkeep list --store copy')];
   assert.deepEqual(copies.match(/^\d{8}T\S+/gm), first.match(/^\d{8}T\S+/gm));
 });
