@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { read } from '../support/docs/pages.ts';
 import { startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { GATEWAY, startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
+import { listFiles } from '../support/backups/stored-backup.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { MIB } from '../support/util/units.ts';
 import { poll } from './api.ts';
@@ -111,9 +113,10 @@ test('place.sh works at NOSPACE, the command then needs no fix, and a normal run
   await assertWritable();
   await run('kubectl etcd-upkeep run');
   // That run is now the newest source of settings. A command that starts while kubelet removes its volumes can lose the CA.
-  await poll('the volumes of the run are gone', () =>
-    run(`! compgen -G '${host.folder}/kubelet/root/pods/*/volumes/kubernetes.io~secret/*'`).then(() => true),
-  );
+  await poll('the volumes of the run are gone', async () => {
+    const files = await listFiles(join(host.folder, 'kubelet', 'root', 'pods'));
+    return files.length > 0 && !files.some((file) => file.includes('/kubernetes.io~secret/'));
+  });
   const [first, copies] = [await run('etcd-upkeep list'), await run('etcd-upkeep list --store copy')];
   assert.deepEqual(copies.match(/^\d{8}T\S+/gm), first.match(/^\d{8}T\S+/gm));
 });

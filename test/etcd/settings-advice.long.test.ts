@@ -97,13 +97,14 @@ describe('history fills 84 % of the quota', () => {
     });
 });
 
+const fillWithHistory = (cluster: Cluster) =>
+  fillFreePagesToo(cluster, () => fillUntilFull(cluster, { keys: 1, valueBytes: 65_536, overwrites: 100 }));
+
 describe('history has caused NOSPACE', () => {
   for (const { name, env } of ROWS)
     test(`${name}: a run or its advice ends it, and the guard and check name the same settings`, async () => {
       await using it = await setUp(env, { quotaBytes: 16 * MIB });
-      await fillFreePagesToo(it.cluster, () =>
-        fillUntilFull(it.cluster, { keys: 1, valueBytes: 65_536, overwrites: 100 }),
-      );
+      await fillWithHistory(it.cluster);
       const expected = findSettings((await it.check()).message);
       await it.guard();
       if (await isWritable(it.cluster)) return assert.deepEqual(expected, {});
@@ -126,9 +127,7 @@ describe('history has caused NOSPACE', () => {
           await fillRevisions(it.cluster, 2000, { keys: 1 });
           await it.cluster.etcdctl('put', COMPACT_REV_KEY, String((await readRevision(it.cluster)) - 1500));
         }
-        await fillFreePagesToo(it.cluster, () =>
-          fillUntilFull(it.cluster, { keys: 1, valueBytes: 65_536, overwrites: 100 }),
-        );
+        await fillWithHistory(it.cluster);
         const settings: Env = {};
         for (let step = 0; step < (isKubernetes ? 2 : 1); step += 1)
           Object.assign(settings, findSettings((await it.run(settings)).error));
