@@ -128,8 +128,11 @@ const FIELDS = object({
   uncompared: FLAG,
   /** Set by the command `backup` from a suspected loss on, so that the next run does not compact. */
   keepsHistory: FLAG,
-  /** The member's database at that moment: bytes in use, and its quota if it has one. */
-  database: optional(object({ inUse: COUNT, quota: optional(COUNT) })),
+  /**
+   * The member's database at that moment: bytes in use, and its quota if it has one. `afterDefrag` is `inUse`, plus what a
+   * defragmentation of the snapshot would add or save; missing if the snapshot's revisions were not read.
+   */
+  database: optional(object({ inUse: COUNT, afterDefrag: optional(COUNT), quota: optional(COUNT) })),
   /** `compactRevision` is -1 if the database was never compacted. */
   hashKV: optional(object({ hash: COUNT, revision: COUNT, compactRevision: integer(-1) })),
   /** What fills the database as of `revision`; missing if it was not counted. */

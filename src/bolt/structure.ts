@@ -23,8 +23,8 @@ import { createRevisionKey, readRevisionKey } from './file/values.ts';
  *    - `file/page-index.ts`: what is kept of each page, and the list of all kinds of damage;
  *    - `file/tree.ts`: at the end, the walk from the root through the pages in use and etcd's buckets.
  * 2. `leaves.ts` reads the revisions in those pages, and passes them to visitors: `usage/` counts what fills the database,
- *    `diff.ts` finds what changed between two, `hash.ts` computes etcd's HashKV. `keys.ts` gives each key a number, and has
- *    the memory budget that they share.
+ *    `diff.ts` finds what changed between two, `hash.ts` computes etcd's HashKV, `repack.ts` predicts the size after a
+ *    defragmentation. `keys.ts` gives each key a number, and has the memory budget that they share.
  */
 
 /** What the structure check finds in an intact database. */
@@ -46,6 +46,8 @@ export interface Structure {
   memberIds: string[];
   /** The pages of the leaves in the bucket `key`, in the order of their revisions. */
   leaves: Uint32Array;
+  /** The number of pages that those leaves take, with their overflow pages. */
+  leafPages: number;
   /** The only leaf of the bucket `key`, if that is so small that it lies within the root. */
   inlineLeaf?: Buffer;
 }
@@ -160,6 +162,7 @@ function checkBuckets(meta: Meta, buckets: ReadonlyMap<string, Bucket>): Structu
         ...(buckets.get(name)?.values.keys() ?? []),
       ]),
       leaves: keySpace.leaves,
+      leafPages: keySpace.leafPages,
       ...(keySpace.inline !== undefined && keySpace.keys > 0 && { inlineLeaf: keySpace.inline }),
     },
   };

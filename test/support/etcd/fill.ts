@@ -36,13 +36,19 @@ export async function fill(cluster: Cluster, options: FillOptions): Promise<void
   using connection = await connectToLeader(cluster);
   await runInParallel(batches * (overwrites + 1), BATCHES_IN_FLIGHT, (number) => {
     const first = (number % batches) * perBatch;
-    const puts = Array.from({ length: Math.min(perBatch, keys - first) }, (_, index) =>
-      encodePut(formatKey(prefix, first + index), value(valueBytes)),
-    );
-    const success = puts.map((put) => encodeField(TXN_SUCCESS, encodeField(REQUEST_PUT, put)));
-    return connection.call('/etcdserverpb.KV/Txn', Buffer.concat(success));
+    const puts = Array.from({ length: Math.min(perBatch, keys - first) }, (_, index): [string, Buffer] => [
+      formatKey(prefix, first + index),
+      value(valueBytes),
+    ]);
+    return commitPuts(connection, puts);
   });
   if (keys * valueBytes * (overwrites + 1) >= MAX_BATCH_BYTES) await sleep(2 * COMMIT_INTERVAL_MS);
+}
+
+/** Writes keys and values in one transaction. */
+export function commitPuts(connection: Connection, puts: readonly [string, Buffer][]): Promise<void> {
+  const success = puts.map((put) => encodeField(TXN_SUCCESS, encodeField(REQUEST_PUT, encodePut(...put))));
+  return connection.call('/etcdserverpb.KV/Txn', Buffer.concat(success));
 }
 
 /** Fills until etcd refuses a write. It checks the size of its last commit, so any one round may pass. */
@@ -102,7 +108,7 @@ export async function deleteAll(cluster: Cluster, prefix = DEFAULT_PREFIX): Prom
   await (await cluster.leader()).etcdctl('del', '--prefix', prefix);
 }
 
-const connectToLeader = async (cluster: Cluster): Promise<Connection> =>
+export const connectToLeader = async (cluster: Cluster): Promise<Connection> =>
   openConnection(await cluster.leader(), cluster.access);
 
 const encodePut = (key: string, value: string | Buffer): Buffer =>

@@ -112,6 +112,7 @@ const STRUCTURE: Structure = {
   leases: { count: 0, bytes: 0 },
   memberIds: [],
   leaves: new Uint32Array(),
+  leafPages: 0,
 };
 
 const reporting = (hash: HashKV): HashAgreement => ({

@@ -9,6 +9,7 @@ import {
 import { type ComputedHash, HASH_KEY_BYTES, createHashKVReader } from '../../../bolt/hash.ts';
 import { createMemoryBudget, createKeyIds, type MemoryBudget, withKeyIds } from '../../../bolt/keys.ts';
 import { createLeafReader, estimateLeafReaderBytes } from '../../../bolt/leaves.ts';
+import { createRepacker } from '../../../bolt/repack.ts';
 import { getCompactRevision, MAX_STRUCTURE_BYTES, type Structure } from '../../../bolt/structure.ts';
 import { createUsageCounter, getUsageRevision } from '../../../bolt/usage/counter.ts';
 import { formatMember, isCurrent, isDeferred, type Member } from '../../../etcd/types.ts';
@@ -72,14 +73,14 @@ const staleSnapshotError = (member: Member, structure: Structure, { revision }: 
     `the snapshot of ${formatMember(member)} ends at revision ${structure.revision}, although the member reported ${revision} before`,
   );
 
-type KeyFacts = Pick<Manifest, 'usage' | 'keysWithoutLease'> & BackupHashes;
+type KeyFacts = Pick<Manifest, 'usage' | 'keysWithoutLease'> & BackupHashes & { defragGrowth?: number };
 
 const NOT_COUNTED =
   'database usage was not computed: there are too many keys, or the values are too large, for the memory limit';
 const NOT_COMPUTED =
   "the backup's own hash was not computed: it has too many revisions, or the values are too large, for the memory limit";
 
-/** Counts and hashes the keys of a backup while it is read back. */
+/** Counts and hashes the keys of a backup while it is read back, and predicts its size after a defragmentation. */
 export function createKeysChecker(source: Source, { revision }: Origin, structure: Structure) {
   const { comparison, config, member, recorder } = source;
   const file: FileRevisions = {
@@ -102,11 +103,12 @@ export function createKeysChecker(source: Source, { revision }: Origin, structur
     keyIds,
     budget,
   });
+  const repacker = createRepacker(structure);
   const leaves = createLeafReader(
     structure,
     withKeyIds(
       keyIds,
-      [usage, hash, digest?.visitor].filter((visitor) => visitor !== undefined),
+      [usage, hash, digest?.visitor, repacker].filter((visitor) => visitor !== undefined),
     ),
   );
   return {
@@ -127,6 +129,7 @@ export function createKeysChecker(source: Source, { revision }: Origin, structur
         hashKV: toManifestHash(computed),
         ...(counted && { usage: counted }),
         ...(keysWithoutLease !== undefined && { keysWithoutLease }),
+        ...(coverage === 'all' && { defragGrowth: repacker.getGrowth() }),
       };
     },
   };

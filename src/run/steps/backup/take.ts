@@ -195,9 +195,12 @@ function createManifest(
   { startedAt, clock, status: before, keys, revision }: Origin,
   {
     usage,
+    defragGrowth,
     hashKV = getReportedHash(cluster, member, revision),
     ...contents
-  }: Pick<Manifest, 'raw' | 'stored' | 'fingerprints' | 'usage' | 'keysWithoutLease' | 'hashKV'>,
+  }: Pick<Manifest, 'raw' | 'stored' | 'fingerprints' | 'usage' | 'keysWithoutLease' | 'hashKV'> & {
+    defragGrowth?: number;
+  },
 ): Manifest {
   const quota = getQuota(member, cluster, config);
   return {
@@ -216,7 +219,12 @@ function createManifest(
     compression: config.backup.compression,
     encryption: { recipients: [...config.backup.recipients] },
     keys,
-    database: { inUse: before.dbSizeInUse, ...(quota.kind === 'known' && { quota: quota.bytes }) },
+    database: {
+      inUse: before.dbSizeInUse,
+      // Both figures refer to the status, so their difference holds even if a compaction came before the snapshot.
+      ...(defragGrowth !== undefined && { afterDefrag: Math.max(0, before.dbSizeInUse + defragGrowth) }),
+      ...(quota.kind === 'known' && { quota: quota.bytes }),
+    },
     ...(hashKV && { hashKV }),
     ...(usage && { usage }),
     ...(lock.identity && { lock: lock.identity }),
