@@ -323,7 +323,7 @@ defrag:
   # -- Minimum file size for that rule
   minDbSize: 100Mi
   # -- Quota usage from which a run defragments, and can cut `compaction.retention` to 1,000 revisions. A number from 0 to 1, where
-  # 0 means always. If the file has reached this usage and has at least `minReclaim` of free pages, a run defragments regardless of `maxPause`.
+  # 0 means always. If the file has reached this usage and would shrink by at least `minReclaim`, a run defragments regardless of `maxPause`.
   # Without NOSPACE, free pages alone cause no cut: with 0.8, the file must fill 80 % of the quota, and its pages in use over 50 %. The cut
   # requires backups and `compaction.shortenWhenFull`, but not `defrag.enabled`. A run keeps more if kube-apiserver does.
   quotaUsage: 0.8

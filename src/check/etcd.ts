@@ -11,7 +11,7 @@ import { readMembers } from '../etcd/cluster/members.ts';
 import { accessDeniedError, toEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../etcd/types.ts';
 import { explainDisabledDefrag, listSettingAdvice } from '../run/plan/advice.ts';
-import { computeDiskReserve } from '../run/plan/defragment.ts';
+import { computeDiskReserve, dependsOnBackup } from '../run/plan/defragment.ts';
 import { filterAlarms } from '../run/plan/health.ts';
 import { describeComparison } from '../run/plan/health.ts';
 import { describePause } from '../run/plan/pause.ts';
@@ -157,7 +157,10 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
   if (fullest === undefined) return [skipped('quota', usage)];
   if (fullest.usage < config.defrag.quotaUsage) return [passed('quota', usage)];
   const advice = `${adviseOnRun(cluster, config)}, or ${adviseOnQuota(config)}`;
-  return [warned('quota', 'quota-nearly-full', `${usage}. ${advice}`)];
+  const isOpen =
+    createPlan(cluster, config).steps.defragment.do && dependsOnBackup(fullest.member, cluster, config);
+  const note = isOpen ? ". Only the run's backup shows whether a defragmentation would shrink the file" : '';
+  return [warned('quota', 'quota-nearly-full', `${usage}. ${advice}${note}`)];
 }
 
 function adviseOnRun(cluster: ClusterStatus, config: Config): string {
@@ -172,8 +175,8 @@ function checkDisk(cluster: ClusterStatus): Finding[] {
   const { disk } = cluster;
   if (disk === undefined) return [];
   const owners = getVoters(cluster).filter(({ id }) => id === (disk.memberId ?? id));
-  const needed = Math.max(0, ...owners.map(computeDiskReserve));
-  const space = `${formatBytes(disk.free)} free, and a defragmentation needs ${formatBytes(needed)}`;
+  const needed = Math.max(0, ...owners.map((owner) => computeDiskReserve(owner)));
+  const space = `${formatBytes(disk.free)} free, and a defragmentation needs at least ${formatBytes(needed)}`;
   if (disk.free >= needed) return [passed('etcd disk', space)];
   const advice = `Free space on the disk of ${owners.map(formatMember).join(', ')}`;
   return [warned('etcd disk', 'etcd-disk-full', `${space}. ${advice}`)];

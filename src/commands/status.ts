@@ -28,7 +28,7 @@ export const command = defineCommand({
   synopsis: '[-o json]',
   help: `Reads the same variables as a run. Changes neither etcd nor the store.
 A step shows maybe ("conditional": true in JSON) if it depends on how much space
-the compaction frees.`,
+the compaction frees, or on the file size that the run's backup predicts.`,
   options: { output: OUTPUT },
   flags: ETCD_FLAGS,
   reportsErrorsOnStdout: true,
@@ -103,7 +103,7 @@ function describeMember(member: Member, cluster: ClusterStatus, plan: Plan, conf
 
 interface Outlook {
   would: 'do' | 'skip' | 'refuse';
-  /** Set if it depends on how much space the earlier steps free. */
+  /** Set if it depends on the backup, or on how much space the earlier steps free. */
   conditional?: true;
   code?: Code;
   reason: string;

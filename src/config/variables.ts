@@ -167,7 +167,7 @@ export const OWN_VARIABLES = {
   DEFRAG_MIN_FRAGMENTATION: { parse: parseRatio, default: '0.45', secrecy: 'public' },
   /** The smallest database that is defragmented because of DEFRAG_MIN_FRAGMENTATION. */
   DEFRAG_MIN_DB_SIZE: { parse: parseSize, default: '100Mi', secrecy: 'public' },
-  /** Defragment a member if its database fills this fraction of the quota and at least DEFRAG_MIN_RECLAIM is unused. From this usage, a run also ignores DEFRAG_MAX_PAUSE, and can keep less history than COMPACTION_RETENTION. */
+  /** Defragment a member if its database fills this fraction of the quota and would shrink by at least DEFRAG_MIN_RECLAIM. From this usage, a run also ignores DEFRAG_MAX_PAUSE, and can keep less history than COMPACTION_RETENTION. */
   DEFRAG_QUOTA_USAGE: { parse: parseRatio, default: '0.8', secrecy: 'public' },
   /** The minimum reclaimable space for which a member is defragmented because of DEFRAG_QUOTA_USAGE or GUARD_QUOTA_USAGE. */
   DEFRAG_MIN_RECLAIM: { parse: parseSize, default: '32Mi', secrecy: 'public' },

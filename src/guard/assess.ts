@@ -138,11 +138,20 @@ export async function readLastRescue(
   return past;
 }
 
-const toPastBackup = ({ name, startedAt, rescue, revision, database, usage }: Manifest): PastBackup => ({
+const toPastBackup = ({
+  name,
+  startedAt,
+  rescue,
+  revision,
+  member,
+  database,
+  usage,
+}: Manifest): PastBackup => ({
   name,
   at: new Date(startedAt),
   revision,
   rescueRevision: rescue && revision,
   inUse: database?.inUse,
+  sizes: { member, ...(database && { database }) },
   usage,
 });

@@ -50,6 +50,8 @@ const hasNoQuota = (cluster: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): b
 /** What a run would free at one member. */
 export interface Estimate {
   bytes: number;
+  /** The part of `bytes` that is free pages, and that a defragmentation would fill again. */
+  refilledBytes?: number;
   /** False if only a run can show how much is history: there is no backup, and no kube-apiserver compacts. */
   includesHistory: boolean;
   /** The basis of the estimate, for a message. */
@@ -105,11 +107,16 @@ export function decideRescue(
   if (!defragmentation.do) return { kind: 'warn', reason: defragmentation.reason };
   if (isUnchanged)
     return { kind: 'warn', reason: 'no client has written since the last run that the guard started' };
-  const { bytes, includesHistory, basis } = estimate;
-  const tooLong = explainLongPause(cluster, policy, fullest, bytes);
+  const { refilledBytes = 0, includesHistory, basis } = estimate;
+  const tooLong = explainLongPause(cluster, policy, fullest, estimate.bytes);
   if (tooLong !== undefined) return { kind: 'warn', reason: tooLong, nextStep: adviseOnPause(policy) };
   const minBytes = policy.defrag.minReclaimBytes;
-  const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis})`;
+  const bytes = estimate.bytes - refilledBytes;
+  const refilled =
+    refilledBytes > 0
+      ? `; by the last backup, a defragmentation would not return ${formatMebibytes(refilledBytes)} of the free pages`
+      : '';
+  const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis}${refilled})`;
   if (bytes >= minBytes) return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
   if (includesHistory)
     return { kind: 'warn', reason: `${freed}: less than DEFRAG_MIN_RECLAIM (${formatMebibytes(minBytes)})` };

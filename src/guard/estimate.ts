@@ -1,3 +1,4 @@
+import type { Manifest } from '../backup/manifest.ts';
 import {
   getTotalBytes,
   listGroups,
@@ -21,6 +22,8 @@ export interface PastBackup {
   usage?: UsageSummary | undefined;
   /** The bytes of the file that were in use. */
   inUse?: number | undefined;
+  /** For the size after a defragmentation. */
+  sizes?: Pick<Manifest, 'member' | 'database'>;
 }
 
 export interface Revisions {

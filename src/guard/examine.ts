@@ -5,6 +5,7 @@ import { KeyReader } from '../etcd/client/key-reader.ts';
 import { getPrefixEnd } from '../etcd/client/keys.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import { explainDisabledDefrag, listSettingAdvice } from '../run/plan/advice.ts';
+import { computeExpectedSize } from '../run/plan/expected-size.ts';
 import { createPlan, type Plan } from '../run/plan/plan.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
 import { OWN_PREFIX } from '../util/etcd-keys.ts';
@@ -45,15 +46,17 @@ export async function examineMember(examination: Examination): Promise<RescueDec
     )) ?? false;
   const plan = createPlan(cluster, config);
   const disabledDefrag = explainDisabledDefrag(cluster, config)?.reason;
+  const free = Math.max(0, status.dbSize - status.dbSizeInUse);
+  // A run leaves these pages in the file, so they would start a run in every check.
+  const refilledBytes = Math.min(free, Math.max(0, estimateNewFile(past, cluster) - status.dbSizeInUse));
   const decide = (estimate: Estimate): RescueDecision =>
     decideRescue(cluster, config, plan.problems, {
       fullest,
-      estimate,
+      estimate: { ...estimate, refilledBytes },
       sinceRescueMs,
       isUnchanged,
       disabledDefrag,
     });
-  const free = Math.max(0, status.dbSize - status.dbSizeInUse);
   const unsampled = decide({ bytes: free, includesHistory: true, basis: FREE_PAGES });
   if (unsampled.kind !== 'warn') return unsampled;
 
@@ -93,6 +96,15 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   else if (cause.nextStep !== undefined)
     for (const advice of listSettingAdvice(cluster, config)) cause.nextStep += ` ${advice}.`;
   return { ...decision, cause };
+}
+
+/**
+ * The size after a defragmentation by the newest backup; 0 if it is unknown. Deletions since then lower it. Nothing raises it,
+ * because the size in use can have grown by a defragmentation, which the prediction already includes.
+ */
+function estimateNewFile(past: PastBackup | undefined, cluster: ClusterStatus): number {
+  const expected = past?.sizes && computeExpectedSize(past.sizes, cluster);
+  return Math.min(expected?.bytes ?? 0, past?.sizes?.database?.afterDefrag ?? 0);
 }
 
 function planRevisions({ revision, compactRevision = 0 }: ClusterStatus, plan: Plan): Revisions {

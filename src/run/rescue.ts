@@ -6,9 +6,11 @@ import { findFullestMember, formatQuotaUsage, formatUsageCommand } from './plan/
 
 /** A rescue can succeed and still free too little. Call this after the final sizes were recorded. */
 export function warnIfStillFull(config: Config, { isRescue, recorder }: RunContext): void {
-  const { clusterStatus, membersAfter: members, steps } = recorder.state;
+  const { clusterStatus, membersAfter: members, steps, warnings } = recorder.state;
   // At NOSPACE, the disarm step says how full the database is.
   if (!isRescue || !clusterStatus || !members || steps.disarm?.status !== 'skipped') return;
+  // The defragment step has explained why the file stays full.
+  if (warnings.some(({ code }) => code === 'quota-nearly-full')) return;
   const cluster = { ...clusterStatus, members };
   const fullest = findFullestMember(cluster, config);
   const { quotaUsage } = config.guard;

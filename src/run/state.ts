@@ -18,7 +18,7 @@ export interface RunState extends StepResults {
   isBackupOnly?: boolean;
   /** The steps that a dry run would do. */
   plannedSteps?: readonly StepName[];
-  /** Those of `plannedSteps` that depend on how much space the earlier ones free. */
+  /** Those of `plannedSteps` that depend on the backup, or on how much space the earlier ones free. */
   conditionalSteps?: readonly StepName[];
   clientCertificateExpiresAt?: Date | undefined;
   clusterStatus?: ClusterStatus;

@@ -1,15 +1,24 @@
 import { formatDiffCommand, summarizeLoss } from '../backup/loss/advice.ts';
 import { EXIT } from '../errors.ts';
-import { blankParentheses, escapeControls, formatBytes, pluralize, shortenText } from '../util/format.ts';
-import { getInvocation, isStopped, type RunFacts } from './facts.ts';
+import {
+  blankParentheses,
+  escapeControls,
+  formatBytes,
+  formatMebibytes,
+  formatPercent,
+  pluralize,
+  shortenText,
+} from '../util/format.ts';
+import { getInvocation, isStopped, listGrownFiles, type RunFacts } from './facts.ts';
 import { STEP_NAMES, type StepName } from './plan/steps.ts';
 import type { RunState } from './state.ts';
 
 // Describes a run in English.
 
-/** With these limits a summary takes at most 2,800 of the 4,096 bytes of a termination message. */
+/** With these limits a summary takes at most 3,000 of the 4,096 bytes of a termination message. */
 const MAX_REASON = 320;
 const MAX_DETAIL = 160;
+const MAX_NAME = 32;
 
 /**
  * One sentence with the outcome of a run, its reason, and the number of warnings.
@@ -63,7 +72,21 @@ export function summarizeRun(report: RunFacts, state: RunState): string {
   const count = warnings.length === 0 ? '' : `; ${pluralize(warnings.length, 'warning')}`;
   const example =
     named === undefined ? '' : `${warnings.length > 1 ? ', including' : ''}: ${toClause(named, MAX_DETAIL)}`;
-  return `${result}${copyClause}${lossClause}${count}${example}`.replace(/\.?$/, '.');
+  return `${result}${copyClause}${describeGrownFiles(state)}${lossClause}${count}${example}`.replace(
+    /\.?$/,
+    '.',
+  );
+}
+
+/** A clause for the files that are larger after their defragmentation; empty if there are none. */
+function describeGrownFiles(state: RunState): string {
+  const [largest, ...others] = listGrownFiles(state);
+  if (largest === undefined) return '';
+  const { id, name, from, to } = largest;
+  const quota = state.quotas.get(id);
+  const usage = quota === undefined ? '' : ` (${formatPercent(to / quota)} of the quota)`;
+  const files = others.length === 0 ? 'a file grew:' : `${others.length + 1} files grew, including`;
+  return `; ${files} that of ${toClause(name, MAX_NAME)} from ${formatMebibytes(from)} to ${formatMebibytes(to)}${usage}`;
 }
 
 const VERBS: Partial<Record<StepName, readonly [present: string, past: string]>> = {

@@ -1,10 +1,13 @@
-import type { ClusterStatus } from '../../etcd/types.ts';
+import type { Config } from '../../config/config.ts';
+import { type ClusterStatus, formatMember, type Member } from '../../etcd/types.ts';
 import { pluralize } from '../../util/format.ts';
 import { explainLaterShortening, getKubeApiserverWindow } from './compact.ts';
 import type { Policy } from './decision.ts';
+import type { ExpectedSize } from './expected-size.ts';
 import { filterAlarms } from './health.ts';
 import { createPlan } from './plan.ts';
 import { predictRun } from './predict.ts';
+import { adviseOnQuota, formatUsageCommand } from './quota.ts';
 
 // Names the settings that keep a run from freeing a full database, for the advice of a run, `check` and the guard.
 
@@ -60,3 +63,20 @@ export const listSettingAdvice = (cluster: ClusterStatus, policy: Policy): strin
     explainLaterShortening(cluster, policy),
     explainDisabledDefrag(cluster, policy)?.remedy,
   ].filter((advice) => advice !== undefined);
+
+/** What to do about a nearly full member that was not defragmented, because its file would or could grow. */
+export function adviseOnGrowth(
+  member: Member,
+  cluster: ClusterStatus,
+  config: Config,
+  expected: ExpectedSize | undefined,
+): string {
+  const left = `This run did not defragment ${formatMember(member)}. Do not run etcdctl defrag, which would do the same`;
+  if (member.status && expected && expected.bytes <= member.status.dbSize)
+    return `${left}. Start another run: its backup, from after this compaction, shows whether the file would shrink`;
+  return [
+    left,
+    `Delete objects (${formatUsageCommand(config)} shows the largest), or ${adviseOnQuota(config)}`,
+    ...listSettingAdvice(cluster, config),
+  ].join('. ');
+}

@@ -9,6 +9,13 @@ import {
 } from '../../etcd/types.ts';
 import { getMinorVersion, explainDefragRefusal, explainDefragRisk } from '../../etcd/versions.ts';
 import { formatMebibytes, formatPercent } from '../../util/format.ts';
+import {
+  computeGain,
+  describeGrowth,
+  type ExpectedSize,
+  MAX_GROWTH,
+  mayReachQuota,
+} from './expected-size.ts';
 import { findExpectedExcess, ignoresMaxPause } from './pause.ts';
 import { isTooFullToDisarm, getQuota } from './quota.ts';
 import { type Decision, proceed, type Policy, refuse, refuseUnhealthy, skip } from './decision.ts';
@@ -88,11 +95,17 @@ export const NO_THRESHOLD = 'no member reaches a threshold';
 /** The part of the cluster's status that decides with a member's sizes. */
 type Sizing = Pick<ClusterStatus, 'quotas' | 'disk' | 'isDiskUnknown'> & { alarms?: ClusterStatus['alarms'] };
 
-/** Whether a member is worth defragmenting at its current sizes. Decided for the plan, and again after the compaction. */
+const isAtNoSpace = ({ alarms = [] }: Sizing): boolean => alarms.some(({ type }) => type === 'NOSPACE');
+
+/**
+ * Whether a member is worth defragmenting at its current sizes. Decided for the plan, and again after the compaction.
+ * @param predicted known only after a backup. It is ignored at NOSPACE, where a defragmentation is the only chance
+ */
 export function decideMember(
   member: Member,
   cluster: Sizing,
   policy: Pick<Policy, 'defrag' | 'quotaBytes'>,
+  predicted?: ExpectedSize,
 ): Decision {
   if (member.learner) return skip('step-disabled', 'it is a learner: etcd refuses to defragment it');
   if (member.status === undefined)
@@ -100,30 +113,51 @@ export function decideMember(
       member.problem?.code ?? 'member-unreachable',
       member.problem?.message ?? 'it did not respond',
     );
-  const { dbSize, dbSizeInUse } = member.status;
-  const reclaimable = Math.max(0, dbSize - dbSizeInUse);
+  const { status } = member;
+  const expected = isAtNoSpace(cluster) ? undefined : predicted;
+  const free = computeGain(status);
   const quota = getQuota(member, cluster, policy);
   const rules = [
-    applyFragmentationRule(dbSize, reclaimable, policy.defrag),
-    applyQuotaRule(dbSize, reclaimable, quota, policy.defrag),
-    ...applyNoSpaceRule(dbSize, reclaimable, quota, cluster),
+    applyFragmentationRule(status.dbSize, free, policy.defrag),
+    applyQuotaRule(status, quota, policy.defrag, expected),
+    ...applyNoSpaceRule(status.dbSize, free, quota, cluster),
   ];
   const reached = rules.find((rule) => rule.reached);
-  const full = findDiskProblem(member, cluster);
+  if (expected && (reached ? mayReachQuota(status, quota, expected) : rules.some((rule) => rule.grows))) {
+    const isNearlyFull = quota.kind === 'known' && status.dbSize > NEARLY_FULL_USAGE * quota.bytes;
+    return skip(
+      isNearlyFull ? 'quota-nearly-full' : 'step-not-needed',
+      describeGrowth(status, quota, expected),
+    );
+  }
+  const full = findDiskProblem(member, cluster, expected);
   if (reached && full !== undefined)
     return refuse(cluster.isDiskUnknown ? 'etcd-disk-unknown' : 'etcd-disk-full', full);
-  if (reached) return proceed(`${reached.text}, ${formatMebibytes(reclaimable)} can be reclaimed`);
+  if (reached)
+    return proceed(`${reached.text}, ${formatMebibytes(computeGain(status, expected))} can be reclaimed`);
   return skip('step-not-needed', `not needed: ${rules.flatMap(({ text }) => text ?? []).join('; ')}`);
+}
+
+/** A low DEFRAG_QUOTA_USAGE does not make a file below this part of its quota nearly full. */
+const NEARLY_FULL_USAGE = 0.5;
+
+/** Whether the size that the run's backup will predict can change the decision for a member. */
+export function dependsOnBackup(member: Member, cluster: Sizing, policy: Policy): boolean {
+  if (!policy.backup.enabled || !policy.backup.checkStructure) return false;
+  const decide = (bytes: number): boolean =>
+    decideMember(member, cluster, policy, { bytes, atMost: bytes }).do;
+  return decide(0) !== decide(MAX_GROWTH * (member.status?.dbSizeInUse ?? 0));
 }
 
 /** Decides for all members. If one of those that are worth it would exceed DEFRAG_MAX_PAUSE, the others wait too. */
 export function decideMembers(
   cluster: ClusterStatus,
   policy: Policy,
+  expected?: ExpectedSize,
 ): { member: Member; decision: Decision }[] {
   const decided = cluster.members.map((member) => ({
     member,
-    decision: decideMember(member, cluster, policy),
+    decision: decideMember(member, cluster, policy, expected),
   }));
   const wanted = decided.filter(({ decision }) => decision.do).map(({ member }) => member);
   const excess = findExpectedExcess(cluster, wanted, policy);
@@ -134,9 +168,13 @@ export function decideMembers(
 }
 
 /** Whether a rule asks for a defragmentation, and by which figure. */
-type Rule =
-  | { reached: true; text: string }
-  | { reached: false /** The reason; missing if the rule does not apply. */; text?: string };
+interface Rule {
+  reached: boolean;
+  /** The reason; missing if the rule does not apply. */
+  text?: string;
+  /** Whether the rule is not reached because the file would grow. */
+  grows?: boolean;
+}
 
 type DefragPolicy = Policy['defrag'];
 
@@ -149,7 +187,13 @@ function applyFragmentationRule(dbSize: number, reclaimable: number, defrag: Def
   return { reached: false, text: `the file has only ${formatMebibytes(dbSize)} (${threshold})` };
 }
 
-function applyQuotaRule(dbSize: number, reclaimable: number, quota: Quota, defrag: DefragPolicy): Rule {
+function applyQuotaRule(
+  status: MemberStatus,
+  quota: Quota,
+  defrag: DefragPolicy,
+  expected?: ExpectedSize,
+): Rule {
+  const { dbSize, dbSizeInUse } = status;
   // A warning of the plan names the members whose quota is unknown.
   if (quota.kind !== 'known') return { reached: false };
   const ratio = dbSize / quota.bytes;
@@ -157,22 +201,25 @@ function applyQuotaRule(dbSize: number, reclaimable: number, quota: Quota, defra
   if (ratio < minUsage) return { reached: false };
   const variable = defrag.rescueUsage === undefined ? 'DEFRAG_QUOTA_USAGE' : 'GUARD_QUOTA_USAGE';
   const used = `${formatPercent(ratio)} of the quota used (threshold ${formatPercent(minUsage)}, ${variable})`;
-  if (reclaimable >= defrag.minReclaimBytes) return { reached: true, text: used };
+  const gain = computeGain(status, expected);
+  if (gain >= defrag.minReclaimBytes) return { reached: true, text: used };
   const threshold = `threshold ${formatMebibytes(defrag.minReclaimBytes)}, DEFRAG_MIN_RECLAIM`;
-  return { reached: false, text: `only ${formatMebibytes(reclaimable)} can be reclaimed (${threshold})` };
+  const text = `only ${formatMebibytes(gain)} can be reclaimed (${threshold})`;
+  if (expected === undefined || expected.bytes <= dbSizeInUse) return { reached: false, text };
+  return {
+    reached: false,
+    text: `${text}, because the file would have about ${formatMebibytes(expected.bytes)} afterwards`,
+    // A file that was just defragmented is predicted a few pages too large or too small.
+    grows: expected.bytes > dbSize && expected.bytes - dbSizeInUse >= defrag.minReclaimBytes,
+  };
 }
 
 /**
  * Under NOSPACE a full member is defragmented whatever its sizes say. It counts what a compaction freed only with later
  * writes, and NOSPACE refuses those.
  */
-function applyNoSpaceRule(
-  dbSize: number,
-  reclaimable: number,
-  quota: Quota,
-  { alarms = [] }: Sizing,
-): Rule[] {
-  if (quota.kind === 'none' || !alarms.some(({ type }) => type === 'NOSPACE')) return [];
+function applyNoSpaceRule(dbSize: number, reclaimable: number, quota: Quota, cluster: Sizing): Rule[] {
+  if (quota.kind === 'none' || !isAtNoSpace(cluster)) return [];
   if (quota.kind === 'assumed') return [{ reached: true, text: 'NOSPACE is active' }];
   // A large write can raise NOSPACE well below the quota, and would do so again.
   if (!isTooFullToDisarm(dbSize, quota) && reclaimable < quota.bytes / 4) return [];
@@ -192,21 +239,25 @@ export const isDefragmented = (before: MemberStatus, after: MemberStatus): boole
   // Under NOSPACE, `before` can count as used what a compaction has freed.
   (getUnusedBytes(after) <= getUnusedBytes(before) / 2 || after.dbSize < before.dbSizeInUse);
 
-/** 15 % more than the live data: for the file system itself, and for what etcd writes meanwhile. */
+/** 15 % more than the new file: for the file system itself, and for what etcd writes meanwhile. */
 const HEADROOM = 1.15;
 
 /**
  * How much of a member's disk has to be free for its defragmentation, which writes the live data a second time. If the disk
  * is full, etcd stops.
  */
-export const computeDiskReserve = ({ status }: Member): number =>
-  Math.ceil((status?.dbSizeInUse ?? 0) * HEADROOM);
+export const computeDiskReserve = ({ status }: Member, expected?: ExpectedSize): number =>
+  Math.ceil(Math.max(status?.dbSizeInUse ?? 0, expected?.bytes ?? 0) * HEADROOM);
 
 /** Why the member's disk may be too full for a defragmentation; undefined if it is not, or if no check was requested. */
-export function findDiskProblem(member: Member, { disk, isDiskUnknown }: Sizing): string | undefined {
+export function findDiskProblem(
+  member: Member,
+  { disk, isDiskUnknown }: Sizing,
+  expected?: ExpectedSize,
+): string | undefined {
   if (isDiskUnknown)
     return "the free space of ETCD_DATA_DIR could not be checked: set it to etcd's data directory on this node, or unset it";
-  const reserve = computeDiskReserve(member);
+  const reserve = computeDiskReserve(member, expected);
   if (disk === undefined || (disk.memberId ?? member.id) !== member.id || disk.free >= reserve)
     return undefined;
   const which = disk.memberId === undefined ? 'the disk of ETCD_DATA_DIR, which may be its own,' : 'its disk';

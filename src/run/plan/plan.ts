@@ -8,7 +8,7 @@ import {
   computeTarget,
   computeWindow,
 } from './compact.ts';
-import { listDefragmentationWarnings, decideMembers } from './defragment.ts';
+import { listDefragmentationWarnings, decideMembers, dependsOnBackup } from './defragment.ts';
 import { findDataProblems, findProblems, listHealthWarnings } from './health.ts';
 import { listQuotaWarnings } from './quota.ts';
 import { type BackupSource, rankBackupSources } from './backup.ts';
@@ -59,7 +59,12 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
     sources: steps.backup.do ? rankBackupSources(cluster) : [],
     window: toReportedWindow(cluster, policy, window, start),
     compactTarget,
-    members: decideMembers(cluster, policy),
+    members: decideMembers(cluster, policy).map(({ member, decision }) => ({
+      member,
+      decision: dependsOnBackup(member, cluster, policy)
+        ? { ...decision, reason: `${decision.reason}; the backup can change this` }
+        : decision,
+    })),
   };
 }
 

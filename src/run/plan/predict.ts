@@ -2,7 +2,7 @@ import { listMessages, withCode } from '../../errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
 import { hasRoom, mayShrinkWindow } from './compact.ts';
 import { type Decision, type Declined, type Policy, proceed, refuse, skip } from './decision.ts';
-import { decideMembers, NO_THRESHOLD } from './defragment.ts';
+import { decideMembers, dependsOnBackup, NO_THRESHOLD } from './defragment.ts';
 import { filterAlarms } from './health.ts';
 import { describePause } from './pause.ts';
 import type { Plan } from './plan.ts';
@@ -12,20 +12,22 @@ import type { PlannedStep } from './steps.ts';
 // The plan says which steps a run may start. Each of them then decides by the sizes at that moment. This file predicts
 // those decisions for `status`, `check` and the dry run.
 
-/** What a step is expected to do. It is `conditional` if that depends on how much space the earlier steps free. */
+/** What a step is expected to do. It is `conditional` if that depends on the backup, or on how much space the earlier steps free. */
 export type Outcome = Decision & { conditional?: true };
 
 const proceedIf = (reason: string): Outcome => ({ ...proceed(reason), conditional: true });
 
+/** @param undecided the members whose defragmentation depends on the size that the backup will predict */
 export function predictRun(
   cluster: ClusterStatus,
   plan: Plan,
   policy: Policy,
+  undecided = cluster.members.filter((member) => dependsOnBackup(member, cluster, policy)),
 ): { lock: Outcome; steps: Record<PlannedStep, Outcome> } {
   const compact = predictCompaction(cluster, plan, policy);
   const mayFree = compact.do || hasStaleSizes(cluster);
   const defragment = plan.steps.defragment.do
-    ? predictDefragmentation(cluster, policy, mayFree)
+    ? predictDefragmentation(cluster, policy, mayFree, undecided)
     : plan.steps.defragment;
   const disarm = plan.steps.disarm.do
     ? predictDisarm(plan.steps.disarm, cluster, policy, { mayFree, isDefragmented: defragment.do })
@@ -33,9 +35,9 @@ export function predictRun(
   return { lock: predictLock(cluster), steps: { ...plan.steps, compact, defragment, disarm } };
 }
 
-/** Whether the run will compact, defragment or disarm, whatever the sizes turn out to be. */
+/** Whether the run will compact, defragment or disarm, whatever the compaction frees. The backup is not expected to change that. */
 export function expectsChange(cluster: ClusterStatus, plan: Plan, policy: Policy): boolean {
-  const { compact, defragment, disarm } = predictRun(cluster, plan, policy).steps;
+  const { compact, defragment, disarm } = predictRun(cluster, plan, policy, []).steps;
   return !policy.isBackupOnly && [compact, defragment, disarm].some((step) => step.do && !step.conditional);
 }
 
@@ -68,7 +70,12 @@ const hasStaleSizes = ({ revision, compactRevision = 0 }: ClusterStatus): boolea
 const toEmptied = (member: Member): Member =>
   member.status ? { ...member, status: { ...member.status, dbSizeInUse: 0 } } : member;
 
-function predictDefragmentation(cluster: ClusterStatus, policy: Policy, mayFree: boolean): Outcome {
+function predictDefragmentation(
+  cluster: ClusterStatus,
+  policy: Policy,
+  mayFree: boolean,
+  undecided: readonly Member[],
+): Outcome {
   const best = decideMembers(
     mayFree ? { ...cluster, members: cluster.members.map(toEmptied) } : cluster,
     policy,
@@ -84,15 +91,20 @@ function predictDefragmentation(cluster: ClusterStatus, policy: Policy, mayFree:
     isRefused(now) && isRefused(atBest) ? withCode(now.code, `${formatMember(member)}: ${now.reason}`) : [],
   );
   if (refusals[0]) return refuse(refusals[0].code, listMessages(refusals).join('; '));
-  const certain = voters.filter(({ now }) => now.do).map(({ member }) => member);
-  const possible = voters.filter(({ now, atBest }) => !now.do && atBest.do).map(({ member }) => member);
+  const decided = voters.filter(({ member }) => !undecided.includes(member));
+  const certain = decided.filter(({ now }) => now.do).map(({ member }) => member);
+  const possible = decided.filter(({ now, atBest }) => !now.do && atBest.do).map(({ member }) => member);
   const tooLong = voters.find(({ now }) => now.code === 'defrag-pause-too-long')?.now;
-  if (certain.length + possible.length === 0) return tooLong ?? skip('step-not-needed', NO_THRESHOLD);
+  const candidates = [...certain, ...possible, ...undecided];
+  if (candidates.length === 0) return tooLong ?? skip('step-not-needed', NO_THRESHOLD);
   const reason = [
     ...(certain.length > 0 ? [formatNames(certain)] : []),
     ...(possible.length > 0 ? [`${formatNames(possible)} only if the compaction frees enough space`] : []),
-    ...describeImpact(cluster, certain, policy),
-    tooLong?.reason ?? describePause(cluster, [...certain, ...possible]),
+    ...(undecided.length > 0
+      ? [`${formatNames(undecided)} only if the backup predicts a small enough file`]
+      : []),
+    ...describeImpact(cluster, [...certain, ...undecided], policy),
+    tooLong?.reason ?? describePause(cluster, candidates),
   ].join('; ');
   return certain.length > 0 ? proceed(reason) : proceedIf(reason);
 }

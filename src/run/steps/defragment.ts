@@ -28,8 +28,10 @@ import {
 import { formatMebibytes } from '../../util/format.ts';
 import { extendRun, type Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
+import { adviseOnGrowth } from '../plan/advice.ts';
 import { refuse, skip } from '../plan/decision.ts';
 import { decideMember, decideMembers, isDefragmented, NO_THRESHOLD } from '../plan/defragment.ts';
+import { computeExpectedSize, type ExpectedSize } from '../plan/expected-size.ts';
 import { filterAlarms } from '../plan/health.ts';
 import { estimatePauseSeconds, findExcess, ignoresMaxPause } from '../plan/pause.ts';
 import type { StepResult } from '../plan/steps.ts';
@@ -39,6 +41,8 @@ import { findReasonToMove, moveLeadership } from './defragment/leader.ts';
 /** The run, and what belongs to this step alone. */
 interface Defragmentation extends Run {
   gate: Gate;
+  /** Undefined if no backup has predicted it. */
+  expected: ExpectedSize | undefined;
 }
 
 /**
@@ -51,15 +55,21 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
     if (run.lock.hasTakenOver) await gate.waitUntilSafe({ steadyMs, timeoutMs });
     // The sizes after the compaction decide.
     const cluster = await gate.waitUntilSafe();
-    const { picked, refused, tooLong: expected } = pickMembers(run, cluster);
-    const { pauses, tooLong = expected } = await defragmentAll(extendRun(run, { gate }), picked);
+    const { guarantee } = gate;
+    const expected =
+      guarantee.kind === 'verified' ? computeExpectedSize(guarantee.manifest, cluster) : undefined;
+    const input = extendRun(run, { gate, expected });
+    const { picked, refused, tooLong: expectedTooLong, growth } = pickMembers(input, cluster);
+    if (growth) run.recorder.warnAndLog(growth.code, growth.message);
+    const { pauses, tooLong = expectedTooLong } = await defragmentAll(input, picked);
     if (tooLong) run.recorder.warnAndLog(tooLong.code, tooLong.message);
     await recordPauses(run, pauses);
 
     if (refused[0]) return refuse(refused[0].code, listMessages(refused).join('; '));
     const reason = `${pauses.length} of ${cluster.members.length} members defragmented`;
     if (pauses.length > 0) return { status: 'done', reason };
-    return tooLong ? skip(tooLong.code, tooLong.message) : skip('step-not-needed', NO_THRESHOLD);
+    const leftOut = tooLong ?? growth;
+    return leftOut ? skip(leftOut.code, leftOut.message) : skip('step-not-needed', NO_THRESHOLD);
   } catch (error) {
     const { errorCode, message } = toEtcdError(error); // throws a Failure again
     throw new Failure('step', errorCode, message, { cause: error });
@@ -76,19 +86,25 @@ async function recordPauses({ client, cluster, config }: Run, pauses: readonly P
 }
 
 /** The members that are worth it, and why others that are must be left alone. One full disk does not stop the others. */
-function pickMembers({ config, recorder }: Run, cluster: ClusterStatus) {
+function pickMembers({ config, expected, recorder }: Defragmentation, cluster: ClusterStatus) {
   const picked: Member[] = [];
   const refused: Diagnostic[] = [];
   let tooLong: Diagnostic | undefined;
-  for (const { member, decision } of decideMembers(cluster, config)) {
+  let growth: Diagnostic | undefined;
+  for (const { member, decision } of decideMembers(cluster, config, expected)) {
     if (member.learner) continue;
     recorder.recordMember(member.id, { defragmented: false, code: decision.code, reason: decision.reason });
     if (decision.do) picked.push(member);
     else if (decision.code === 'defrag-pause-too-long') tooLong = withCode(decision.code, decision.reason);
+    else if (decision.code === 'quota-nearly-full')
+      growth ??= withCode(
+        decision.code,
+        `etcd is nearly full, and ${decision.reason}. ${adviseOnGrowth(member, cluster, config, expected)}`,
+      );
     else if (decision.status === 'refused')
       refused.push(withCode(decision.code, `${formatMember(member)}: ${decision.reason}`));
   }
-  return { picked, refused, tooLong };
+  return { picked, refused, tooLong, growth };
 }
 
 /** @returns the pause of each defragmented member, and a warning if one was longer than DEFRAG_MAX_PAUSE */
@@ -161,7 +177,7 @@ async function defragmentWhenReady(
       throw new Failure('refused', 'member-busy', 'it became the leader again, so it was not defragmented');
   }
   const now = permit.cluster.members.find(({ id }) => id === member.id) ?? member;
-  const decision = decideMember(now, permit.cluster, config);
+  const decision = decideMember(now, permit.cluster, config, input.expected);
   recorder.recordMember(member.id, { defragmented: false, code: decision.code, reason: decision.reason });
   if (!decision.do && decision.status === 'refused')
     throw new Failure('refused', decision.code, decision.reason);
@@ -282,7 +298,7 @@ function explainNoResponse({ error, ms }: DefragmentationResult): string {
 /** etcd writes the new database beside the old one and leaves it there if the disk is full (etcd#18810). */
 const SECOND_COPY =
   'A second copy (db.tmp.*) may fill the disk, in member/snap of its data directory. Remove it when no ' +
-  'defragmentation is running, and free as much space as the database has in use, plus 15 %';
+  'defragmentation is running, and free 1.5 times as much space as the database has in use';
 
 /** etcd reports a defragmentation that failed as `other`. Any other code here means a lost response. */
 function explainUnchangedSize({ code, message }: EtcdError, after: MemberStatus): string {

@@ -121,6 +121,23 @@ describe('the members', () => {
     assert.equal(report.members[2]?.after, undefined);
   });
 
+  test('a file that is larger after its defragmentation is in the summary, and has reclaimed nothing', () => {
+    const id = toMemberId('a');
+    const summarize = (dbSizeBefore: number, dbSizeAfter: number) => {
+      const sizes = { dbSizeBefore: dbSizeBefore * MIB, dbSizeAfter: dbSizeAfter * MIB };
+      const { summary, reclaimedBytes } = reportFor({
+        clusterStatus: fakeThreeMembers([fakeMember('a', { status: { dbSize: 98 * MIB } })]),
+        members: new Map([[id, { defragmented: true, reason: 'defragmented', ...sizes }]]),
+        quotas: new Map([[id, 100 * MIB]]),
+      });
+      return [summary.includes('98.0 MiB'), reclaimedBytes / MIB];
+    };
+    assert.deepEqual(summarize(98, 105), [true, 0]);
+    assert.deepEqual(summarize(106, 105), [true, 0], 'the compaction had grown it');
+    assert.deepEqual(summarize(98, 98.5), [false, 0]);
+    assert.deepEqual(summarize(300, 105), [false, 195], 'clients had grown it');
+  });
+
   test('a member that is unavailable for over a minute causes a warning', () => {
     const outcome = { defragmented: true, reason: 'defragmented' };
     const report = reportFor({

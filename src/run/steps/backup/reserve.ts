@@ -24,7 +24,9 @@ export async function findReserve(
   if (directory?.dev !== disk.device) return undefined;
   const member = members.find(({ id }) => id === disk.memberId);
   // A member that is unknown or does not respond holds as much as the others.
-  const bytes = member?.status ? computeDiskReserve(member) : Math.max(...members.map(computeDiskReserve));
+  const bytes = member?.status
+    ? computeDiskReserve(member)
+    : Math.max(...members.map((one) => computeDiskReserve(one)));
   return { bytes, member: member ? formatMember(member) : 'ETCD_DATA_DIR' };
 }
 

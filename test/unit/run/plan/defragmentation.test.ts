@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Manifest } from '../../../../src/backup/manifest.ts';
 import type { Environment } from '../../../../src/config/environment.ts';
 import type { ClusterStatus, Member, Quota } from '../../../../src/etcd/types.ts';
-import { decideMember, isDefragmented } from '../../../../src/run/plan/defragment.ts';
+import { decideMember, dependsOnBackup, isDefragmented } from '../../../../src/run/plan/defragment.ts';
+import { computeExpectedSize } from '../../../../src/run/plan/expected-size.ts';
 import { getQuota } from '../../../../src/run/plan/quota.ts';
 import { listCodes, listMessages } from '../../../../src/errors.ts';
 import {
@@ -108,6 +110,100 @@ test('a member is defragmented from a threshold on, and the reason has the figur
     'a lower quota usage': [decide(1_100, 1_000, KNOWN, { DEFRAG_QUOTA_USAGE: '0.5' }), 'do'],
     'less to reclaim': [decide(1_700, 1_699, KNOWN, { DEFRAG_MIN_RECLAIM: '1Mi' }), 'do'],
   });
+});
+
+const QUOTA: Quota = { kind: 'known', bytes: 1_000 * MIB };
+const ALWAYS = { DEFRAG_MIN_FRAGMENTATION: '0', DEFRAG_MIN_DB_SIZE: '0' };
+
+/** Decides with a prediction. The sizes are in MiB. */
+function decideAfterBackup(
+  [size, inUse, expected, atMost = expected]: [number, number, number, number?],
+  { quota = QUOTA, env = {}, cluster = {} } = {},
+) {
+  const member = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
+  const predicted = { bytes: expected * MIB, atMost: atMost * MIB };
+  return decideMember(member, { quotas: { [member.id]: quota }, ...cluster }, loadPolicy(env), predicted);
+}
+
+const onDisk = (free: number, cluster = {}) => ({
+  cluster: {
+    disk: { memberId: toMemberId('a'), folder: '/data', device: 1, free: free * MIB },
+    ...cluster,
+  },
+});
+
+test('the expected size decides the quota rule and the disk check, and no rule grows a file to its quota', (t) => {
+  const full = 'skipped quota-nearly-full';
+  const always = { env: ALWAYS };
+  const nospace = raiseAlarms('NOSPACE', 'a');
+  assertDecisions(t, {
+    'it would grow beyond the quota': [decideAfterBackup([910, 870, 1_040]), full],
+    'it would grow below the quota': [decideAfterBackup([820, 780, 910]), full],
+    'it would grow, and has no free pages': [decideAfterBackup([850, 850, 990]), full],
+    'it would grow, below DEFRAG_QUOTA_USAGE': [decideAfterBackup([790, 750, 880]), NOT_NEEDED],
+    'it would grow, far below the quota': [
+      decideAfterBackup([300, 260, 310], { env: { DEFRAG_QUOTA_USAGE: '0' } }),
+      NOT_NEEDED,
+    ],
+    'a small error after a defragmentation': [decideAfterBackup([900, 900, 903]), NOT_NEEDED],
+    'it returns 32 MiB of the free pages': [decideAfterBackup([900, 750, 868]), 'do'],
+    'it returns less': [decideAfterBackup([900, 750, 869]), NOT_NEEDED],
+    '5 % beyond the free pages': [decideAfterBackup([900, 900, 855]), 'do'],
+    'less than 5 % beyond the free pages': [decideAfterBackup([900, 900, 856]), NOT_NEEDED],
+    'enough free pages, and a little beyond': [decideAfterBackup([900, 868, 860]), 'do'],
+    'it could reach the quota': [decideAfterBackup([950, 800, 850, 981]), full],
+    'it could grow, but not to the quota': [decideAfterBackup([950, 800, 850, 980]), 'do'],
+    'it stays near the quota, but cannot grow': [decideAfterBackup([995, 900, 900, 990]), 'do'],
+    'thresholds of 0, far below the quota': [decideAfterBackup([400, 400, 480], always), 'do'],
+    'thresholds of 0, to the quota': [decideAfterBackup([850, 850, 990], always), full],
+    'to an assumed quota': [
+      decideAfterBackup([1_800, 1_800, 2_100], { ...always, quota: ASSUMED }),
+      NOT_NEEDED,
+    ],
+    'above an assumed quota': [decideAfterBackup([3_000, 3_000, 3_500], { ...always, quota: ASSUMED }), 'do'],
+    'without a quota': [decideAfterBackup([1_800, 1_800, 2_100], { ...always, quota: NONE }), 'do'],
+    'the fragmentation rule ignores a gain': [decideAfterBackup([500, 500, 200]), NOT_NEEDED],
+    'at NOSPACE': [decideAfterBackup([1_000, 900, 1_050], onDisk(1_036, nospace)), 'do'],
+    'disk space for the expected size': [decideAfterBackup([900, 600, 700], onDisk(806)), 'do'],
+    'disk space for the size in use': [
+      decideAfterBackup([900, 600, 700], onDisk(804)),
+      'refused etcd-disk-full',
+    ],
+    'disk space for a smaller file': [
+      decideAfterBackup([900, 600, 400], onDisk(689)),
+      'refused etcd-disk-full',
+    ],
+    'no disk space, and it would grow': [decideAfterBackup([910, 870, 1_040], onDisk(0)), full],
+  });
+});
+
+test("the expected size follows the size in use of the backup's member, and needs a prediction", () => {
+  const { id, name } = fakeMember('a');
+  const expect = (inUse: number, database: Manifest['database']) =>
+    computeExpectedSize(
+      { member: { id, name }, ...(database && { database }) },
+      { members: [fakeMember('b'), fakeMember('a', { status: { dbSizeInUse: inUse } })] },
+    );
+  const database = { inUse: 800, afterDefrag: 900 };
+  assert.deepEqual(expect(850, database), { bytes: 950, atMost: 950 });
+  assert.deepEqual(expect(760, database), { bytes: 860, atMost: 900 });
+  assert.deepEqual(expect(600, database), { bytes: 700, atMost: 750 });
+  assert.deepEqual(expect(100, { inUse: 800, afterDefrag: 500 }), { bytes: 0, atMost: 125 });
+  assert.equal(expect(800, { inUse: 800 }), undefined);
+  assert.equal(expect(800, undefined), undefined);
+});
+
+const depends = (size: number, inUse: number, env = {}, cluster = {}) => {
+  const member = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
+  return dependsOnBackup(member, { quotas: { [member.id]: QUOTA }, ...cluster }, loadPolicy(env));
+};
+
+test('a decision depends on the backup only near the quota, and only if the backup predicts a size', () => {
+  assert.deepEqual([depends(900, 900), depends(900, 800), depends(790, 790, ALWAYS)], [true, true, true]);
+  assert.deepEqual([depends(700, 700), depends(900, 600), depends(400, 400, ALWAYS)], [false, false, false]);
+  assert.equal(depends(900, 900, { BACKUP_CHECK_STRUCTURE: 'false' }), false);
+  assert.equal(depends(900, 900, { BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true' }), false);
+  assert.equal(depends(950, 950, {}, raiseAlarms('NOSPACE', 'a')), false);
 });
 
 test('at NOSPACE a member without known room is defragmented, whatever size in use it reports', (t) => {
