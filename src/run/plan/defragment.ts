@@ -205,7 +205,12 @@ function applyQuotaRule(
   if (gain >= defrag.minReclaimBytes) return { reached: true, text: used };
   const threshold = `threshold ${formatMebibytes(defrag.minReclaimBytes)}, DEFRAG_MIN_RECLAIM`;
   const text = `only ${formatMebibytes(gain)} can be reclaimed (${threshold})`;
-  if (expected === undefined || expected.bytes <= dbSizeInUse) return { reached: false, text };
+  if (expected === undefined) return { reached: false, text };
+  if (dbSize - expected.bytes >= defrag.minReclaimBytes) {
+    const more = formatMebibytes(dbSize - expected.bytes - gain);
+    return { reached: false, text: `${text}, and a further gain of ${more} is less than 5 % of the file` };
+  }
+  if (expected.bytes <= dbSizeInUse) return { reached: false, text };
   return {
     reached: false,
     text: `${text}, because the file would have about ${formatMebibytes(expected.bytes)} afterwards`,
