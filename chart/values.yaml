@@ -16,7 +16,7 @@ fullnameOverride: ""
 image:
   # -- Image without tag or digest
   repository: ghcr.io/etcd-upkeep/etcd-upkeep
-  # -- Image tag. Defaults to the chart's `appVersion`.
+  # -- Image tag, or `TAG@sha256:...`. Defaults to the chart's `appVersion`.
   tag: ""
   # -- Overrides the tag. Format: `sha256:...`.
   digest: ""

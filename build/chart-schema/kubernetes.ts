@@ -4,6 +4,7 @@ import * as is from './definitions.ts';
 import {
   define,
   describe,
+  explainedString,
   list,
   matchKeys,
   matchString,
@@ -54,7 +55,7 @@ const image = object({
       is.image,
     ),
   ),
-  tag: string(`^(${IMAGE_TAG})?$`),
+  tag: explainedString(`^(${IMAGE_TAG}(@${IMAGE_DIGEST})?)?$`, 'a tag such as 1.2.3, or 1.2.3@sha256:DIGEST'),
   digest: string(`^(${IMAGE_DIGEST})?$`),
   pullPolicy: { enum: ['Always', 'IfNotPresent', 'Never', null] },
 });

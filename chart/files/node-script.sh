@@ -183,10 +183,12 @@ start_first_image() {
 find_and_start() {
   images=$(collect_runs)
   configured=${ETCD_UPKEEP_IMAGE:-$(cat $PLACED/image 2>/dev/null)}
+  # If kubelet pulls NAME:TAG@DIGEST, containerd stores it as NAME@DIGEST, and ctr needs that exact name.
+  untagged=$(echo "$configured" | sed 's|:[^:/]*@|@|')
   if [ -n "${ETCD_UPKEEP_IMAGE-}" ]; then
-    start_container "$configured" && return
+    start_first_image $(printf '%s\n' $configured $untagged | uniq) && return
   else
-    start_first_image $(printf '%s\n' $images $configured | uniq) && return
+    start_first_image $(printf '%s\n' $images $configured $untagged | uniq) && return
     start_first_image $(list_images | cut -d ' ' -f 2) && return
   fi
   [ -n "$configured" ] && pull_image "$configured" && start_container "$configured" && return

@@ -54,6 +54,14 @@ test('global.imageRegistry can have a path, and applies to an image with a diges
   assert.equal(image, `${MIRROR}/hub/ops/etcd-upkeep@${DIGEST}`);
 });
 
+test('image.tag can have a digest, as Renovate writes it, and image.digest overrides both', async () => {
+  const pinned = { repository: 'r.example:5000/upkeep', tag: `1.2.3@sha256:${'b'.repeat(64)}` };
+  const [image] = await renderImages({ values: { image: pinned } });
+  assert.equal(image, `${pinned.repository}:${pinned.tag}`);
+  const [overridden] = await renderImages({ values: { image: { ...pinned, digest: DIGEST } } });
+  assert.equal(overridden, `${pinned.repository}@${DIGEST}`);
+});
+
 test('pull Secrets can be names or references, local or global, and each is listed once', async () => {
   const values = {
     imagePullSecrets: [{ name: 'mine' }, 'ours'],

@@ -296,6 +296,8 @@ export const STRICTER: Mistake[] = [
   [{ image: { repository: `ghcr.io/a@sha256:${'a'.repeat(64)}` } }, '/image/repository'],
   [{ image: { tag: 'a b' } }, '/image/tag'],
   [{ image: { tag: ':1.0' } }, '/image/tag'],
+  [{ image: { tag: '1.0@sha256:12' } }, '/image/tag'],
+  [{ image: { tag: `@sha256:${'a'.repeat(64)}` } }, '/image/tag'],
   [{ image: { digest: 'sha256:12' } }, '/image/digest'],
   [{ drill: { image: 'quay.io/coreos/etcd:' } }, '/drill/image'],
   // Seconds that a controller cannot add to a time: the deadline would expire at once.

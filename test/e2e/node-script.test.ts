@@ -203,6 +203,23 @@ test('the node script finds an image that is pinned by digest', async () => {
   await plane.kubectl('-n', 'kube-system', 'delete', 'job', 'pinned', '--cascade=foreground');
 });
 
+test('a run and the node script use an image whose tag has a digest', async () => {
+  const [, digest = ''] = / (sha256:\w+) /.exec(await run(`ctr -n k8s.io images ls name==${IMAGE}`)) ?? [];
+  const image = { repository: 'localhost/mirror/upkeep', tag: `1.2.3@${digest}` };
+  const stored = `${image.repository}@${digest}`; // the name after a pull by kubelet
+  await run(`ctr -n k8s.io images tag ${IMAGE} ${stored}`);
+  await upgrade(plane, { values: { ...values, image } });
+  await completeJob(plane, 'renovated');
+  await upgrade(plane, { values });
+  const inherited = await run('etcd-upkeep list');
+  const named = await run(`ETCD_UPKEEP_IMAGE=${image.repository}:${image.tag} etcd-upkeep list`);
+  await plane.kubectl('-n', 'kube-system', 'delete', 'job', 'renovated', '--cascade=foreground');
+  await run(`ctr -n k8s.io images rm ${stored}`);
+  assert.match(inherited, BACKUP);
+  assert.match(named, BACKUP);
+  assert.ok(named.includes(stored), named);
+});
+
 test('after the loss of the PKI and the data, the store and the age key are enough', async () => {
   await createConfigMap(plane, 'kept');
   await run('etcd-upkeep run');
