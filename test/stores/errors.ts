@@ -12,7 +12,7 @@ export const normalize = (text: string): string =>
     .replaceAll(/\d{8}T\d{6}Z/g, 'TIME')
     .replaceAll(/(127\.0\.0\.1|\.test):\d+/g, '$1:PORT')
     // Node's own text for a network or TLS error depends on its version, and on when the connection broke.
-    .replaceAll(/\((?:[A-Z_]{5,}|TimeoutError), .*\)\. /gs, '(NETWORK ERROR). ');
+    .replaceAll(/\((?!AWS_)(?:[A-Z_]{5,}|TimeoutError), .*\)\. /gs, '(NETWORK ERROR). ');
 
 /** Asserts the code of a store's error, and the data in its message. Returns the message for a snapshot. */
 export async function explainFailure(

@@ -8,11 +8,16 @@ export const S3_REHYDRATE_ADVICE =
   'Rehydrate the backup and its manifest (.json), which can take 48 hours: ' +
   'aws s3api restore-object --restore-request Days=7 --bucket BUCKET --key KEY (in Intelligent-Tiering: {} instead of Days=7)';
 
+/** The signature covers the Host header, which nginx replaces by default. */
+const WRONG_SIGNATURE =
+  'the secret key does not belong to the access key, or a proxy changes the Host header';
+const KEY_OR_PROXY = `${CREDENTIALS}. If nginx is in front of the server, set proxy_set_header Host $http_host`;
+
 /** Google's S3 interface reports the SDK's checksum headers as a wrong signature. */
 export const WRONG_SIGNATURE_OF_WRITE: Explanation = [
   'access',
-  'the secret key does not belong to the access key, or the server does not support the checksums of the AWS SDK',
-  `For Google Cloud Storage, use a gs:// URL, or set AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED. ${CREDENTIALS}`,
+  `${WRONG_SIGNATURE}, or the server does not support the checksums of the AWS SDK`,
+  `For Google Cloud Storage, use a gs:// URL, or set AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED. ${KEY_OR_PROXY}`,
 ];
 const UNKNOWN_KEY: Explanation = ['access', 'the server does not recognize the access key', CREDENTIALS];
 const DISABLED: Explanation = [
@@ -30,7 +35,7 @@ const NAMES: Record<string, Explanation> = {
   ],
   InvalidAccessKeyId: UNKNOWN_KEY,
   XAdminUserNotFound: UNKNOWN_KEY,
-  SignatureDoesNotMatch: ['access', 'the secret key does not belong to the access key', CREDENTIALS],
+  SignatureDoesNotMatch: ['access', WRONG_SIGNATURE, KEY_OR_PROXY],
   ExpiredToken: ['access', 'the session token has expired', CREDENTIALS],
   InvalidToken: ['access', 'the session token is not valid', CREDENTIALS],
   TokenRefreshRequired: ['access', 'the session token has expired', CREDENTIALS],

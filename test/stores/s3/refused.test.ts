@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { request } from 'node:http';
 import { basename } from 'node:path/posix';
 import { beforeEach, test } from 'node:test';
 import type { StoreErrorCode } from '../../../src/storage/store.ts';
@@ -147,6 +148,25 @@ test("Google's wrong signature for checksums names gs:// and the variable, and t
   await plain.prepare();
   await upload(plain, NAME, Buffer.alloc(6 * MIB));
   assert.deepEqual(await listNames(plain), [NAME]);
+});
+
+test('a proxy that changes the Host header is named as a cause, and passing that header fixes it', async () => {
+  const upstream = new URL(server.url);
+  let toHost = (host: string): string => host;
+  await using nginx = await startHttpServer((response, { method, url: path, headers }, body) => {
+    const options = { method, path, headers: { ...headers, host: toHost(headers.host ?? '') } };
+    request(upstream, options, (reply) =>
+      reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)),
+    ).end(body);
+  });
+  using _ = withEnv(buildAwsEnv(nginx.url));
+  // nginx's default, and $host, which has no port.
+  for (toHost of [() => upstream.host, () => upstream.hostname]) {
+    const advice = ['AWS_SECRET_ACCESS_KEY', 'proxy_set_header Host $http_host'];
+    await explainFailure(server.open().prepare(), 'access', ...advice);
+  }
+  toHost = (host) => host;
+  await server.open({ cluster: 'proxied' }).prepare();
 });
 
 test('an S3 endpoint that is closed, unknown or without TLS is reported', async (t) => {
