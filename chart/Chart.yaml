@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.13
-appVersion: 0.5.13
+version: 0.5.14
+appVersion: 0.5.14
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -20,22 +20,22 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: Helm's notes also warn if an upgrade drops `clusterName`, or returns to the default image.
+      description: A backup predicts the size after a defragmentation (`database.afterDefrag` in its manifest). Near the quota, a run also shrinks a file without free pages.
+    - kind: added
+      description: The summary names a file that is larger after its defragmentation.
+    - kind: added
+      description: "`image.tag` accepts `TAG@sha256:...`, as Renovate writes it."
     - kind: fixed
-      description: A second store received no backups if its leftovers could not be removed, for example without `s3:ListBucketMultipartUploads`.
+      description: A defragmentation could grow a nearly full file beyond its quota, and cause NOSPACE. A run now skips it, and warns with `quota-nearly-full`.
     - kind: fixed
-      description: A run that ended with `lock-stuck` sent no chat notification.
+      description: The check of etcd's disk, and the advice on free disk space, allowed too little for a file that grows.
     - kind: fixed
-      description: The warning about a directory that a reboot erases was missing or false if a mount was listed before its parent.
+      description: "`SignatureDoesNotMatch` blamed the secret key even if a proxy had changed the Host header."
     - kind: fixed
-      description: The manual's advice to undo a setting with `{}` kept a `nodeSelector` or `affinity`.
-    - kind: fixed
-      description: The restore by hand had steps that erased etcd's data if it was inside the container.
-    - kind: fixed
-      description: The help of `fleet`, `release`, `usage` and two variables promised too much, or named a wrong default.
+      description: The manual's advice to undo `backup.keepLast` turned the daily and weekly rules off. Several other statements promised too much.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.13
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.14
       platforms:
         - linux/amd64
         - linux/arm64

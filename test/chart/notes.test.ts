@@ -59,7 +59,7 @@ const CASES: [values: object, ...warnings: string[]][] = [
   [{ backup: { schedule: '@every 1h' } }, '@every'],
   [{ image: { tag: '0.1.0' } }, 'image.tag'],
   [{ image: { tag: 'latest' } }],
-  [{ image: { tag: `0.5.13@sha256:${'a'.repeat(64)}` } }],
+  [{ image: { tag: `${packageJson.version}@sha256:${'a'.repeat(64)}` } }],
   [{ image: { tag: `0.1.0@sha256:${'a'.repeat(64)}` } }, 'image.tag'],
   [{ etcd: { endpoints: ['https://10.0.0.1:2379'] } }, '127.0.0.1'],
   [{ ...BACKUP_ONLY, activeDeadlineSeconds: 5400 }],
