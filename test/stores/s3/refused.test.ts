@@ -152,20 +152,20 @@ test("Google's wrong signature for checksums names gs:// and the variable, and t
 
 test('a proxy that changes the Host header is named as a cause, and passing that header fixes it', async () => {
   const upstream = new URL(server.url);
-  let toHost = (host: string): string => host;
+  let replacement: string | undefined;
   await using nginx = await startHttpServer((response, { method, url: path, headers }, body) => {
-    const options = { method, path, headers: { ...headers, host: toHost(headers.host ?? '') } };
+    const options = { method, path, headers: { ...headers, host: replacement ?? headers.host } };
     request(upstream, options, (reply) =>
       reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)),
     ).end(body);
   });
   using _ = withEnv(buildAwsEnv(nginx.url));
   // nginx's default, and $host, which has no port.
-  for (toHost of [() => upstream.host, () => upstream.hostname]) {
+  for (replacement of [upstream.host, upstream.hostname]) {
     const advice = ['AWS_SECRET_ACCESS_KEY', 'proxy_set_header Host $http_host'];
     await explainFailure(server.open().prepare(), 'access', ...advice);
   }
-  toHost = (host) => host;
+  replacement = undefined;
   await server.open({ cluster: 'proxied' }).prepare();
 });
 
