@@ -5,7 +5,6 @@ import { KeyReader } from '../etcd/client/key-reader.ts';
 import { getPrefixEnd } from '../etcd/client/keys.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import { explainDisabledDefrag, listSettingAdvice } from '../run/plan/advice.ts';
-import { computeExpectedSize } from '../run/plan/expected-size.ts';
 import { createPlan, type Plan } from '../run/plan/plan.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
 import { OWN_PREFIX } from '../util/etcd-keys.ts';
@@ -13,6 +12,7 @@ import { type Cause, findCause } from './cause.ts';
 import { takeCensus } from './census.ts';
 import { decideRescue, type Estimate, type RescueDecision } from './decide.ts';
 import { estimateSpace, type PastBackup, type Revisions } from './estimate.ts';
+import { estimateRefilledBytes, isCleanedUp } from './refill.ts';
 import { sampleKeys } from './sample.ts';
 import { findTopResource } from './top-resource.ts';
 
@@ -46,18 +46,17 @@ export async function examineMember(examination: Examination): Promise<RescueDec
     )) ?? false;
   const plan = createPlan(cluster, config);
   const disabledDefrag = explainDisabledDefrag(cluster, config)?.reason;
-  const free = Math.max(0, status.dbSize - status.dbSizeInUse);
-  // A run leaves these pages in the file, so they would start a run in every check.
-  const refilledBytes = Math.min(free, Math.max(0, estimateNewFile(past, cluster) - status.dbSizeInUse));
   const decide = (estimate: Estimate): RescueDecision =>
     decideRescue(cluster, config, plan.problems, {
       fullest,
-      estimate: { ...estimate, refilledBytes },
+      estimate,
       sinceRescueMs,
       isUnchanged,
       disabledDefrag,
     });
-  const unsampled = decide({ bytes: free, includesHistory: true, basis: FREE_PAGES });
+  const free = Math.max(0, status.dbSize - status.dbSizeInUse);
+  const refilledBytes = estimateRefilledBytes(status, cluster, past, config);
+  const unsampled = decide({ bytes: free, refilledBytes, includesHistory: true, basis: FREE_PAGES });
   if (unsampled.kind !== 'warn') return unsampled;
 
   const revisions = planRevisions(cluster, plan);
@@ -82,6 +81,8 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const mayGuess = config.backup.enabled;
   const decision = decide({
     bytes: mayGuess ? space.reclaimable : space.sampledReclaimable,
+    refilledBytes:
+      census && isCleanedUp(census, revisions, past) ? Math.min(0, refilledBytes) : refilledBytes,
     includesHistory: !mayGuess || keepsAll || isKubernetes || past?.usage !== undefined,
     basis: keepsAll
       ? `${FREE_PAGES}: a run would keep all of the history`
@@ -96,15 +97,6 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   else if (cause.nextStep !== undefined)
     for (const advice of listSettingAdvice(cluster, config)) cause.nextStep += ` ${advice}.`;
   return { ...decision, cause };
-}
-
-/**
- * The size after a defragmentation by the newest backup; 0 if it is unknown. Deletions since then lower it. Nothing raises it,
- * because the size in use can have grown by a defragmentation, which the prediction already includes.
- */
-function estimateNewFile(past: PastBackup | undefined, cluster: ClusterStatus): number {
-  const expected = past?.sizes && computeExpectedSize(past.sizes, cluster);
-  return Math.min(expected?.bytes ?? 0, past?.sizes?.database?.afterDefrag ?? 0);
 }
 
 function planRevisions({ revision, compactRevision = 0 }: ClusterStatus, plan: Plan): Revisions {

@@ -3,7 +3,6 @@ import { type ClusterStatus, formatMember, type Member } from '../../etcd/types.
 import { pluralize } from '../../util/format.ts';
 import { explainLaterShortening, getKubeApiserverWindow } from './compact.ts';
 import type { Policy } from './decision.ts';
-import type { ExpectedSize } from './expected-size.ts';
 import { filterAlarms } from './health.ts';
 import { createPlan } from './plan.ts';
 import { predictRun } from './predict.ts';
@@ -64,19 +63,24 @@ export const listSettingAdvice = (cluster: ClusterStatus, policy: Policy): strin
     explainDisabledDefrag(cluster, policy)?.remedy,
   ].filter((advice) => advice !== undefined);
 
-/** What to do about a nearly full member that was not defragmented, because its file would or could grow. */
+/**
+ * What to do about nearly full members that were not defragmented, because their files would or could grow.
+ * @param isUncertain whether a compaction has changed the pages since the backup
+ */
 export function adviseOnGrowth(
-  member: Member,
+  members: readonly Member[],
   cluster: ClusterStatus,
   config: Config,
-  expected: ExpectedSize | undefined,
+  isUncertain: boolean,
 ): string {
-  const left = `This run did not defragment ${formatMember(member)}. Do not run etcdctl defrag, which would do the same`;
-  if (member.status && expected && expected.bytes <= member.status.dbSize)
-    return `${left}. Start another run: its backup, from after this compaction, shows whether the file would shrink`;
+  const remedy = `objects (${formatUsageCommand(config)} shows the largest), or ${adviseOnQuota(config)}`;
   return [
-    left,
-    `Delete objects (${formatUsageCommand(config)} shows the largest), or ${adviseOnQuota(config)}`,
+    `This run did not defragment ${members.map(formatMember).join(', ')}`,
+    `Do not run etcdctl defrag, which ${isUncertain ? 'could' : 'would'} do the same`,
+    isUncertain
+      ? `Start another run, because the backup is from before a compaction. If that run warns too, delete ${remedy}`
+      : `Delete ${remedy}`,
+    'Deleted objects take space until they are compacted',
     ...listSettingAdvice(cluster, config),
   ].join('. ');
 }

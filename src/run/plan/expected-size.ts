@@ -21,15 +21,20 @@ export function computeExpectedSize(
 ): ExpectedSize | undefined {
   const inUse = members.find(({ id }) => id === member.id)?.status?.dbSizeInUse;
   if (database?.afterDefrag === undefined || inUse === undefined) return undefined;
-  const bytes = Math.max(0, database.afterDefrag + inUse - database.inUse);
-  return { bytes, atMost: Math.max(bytes, Math.min(database.afterDefrag, MAX_GROWTH * inUse)) };
+  // After a large deletion, most of the predicted growth belongs to records that are gone.
+  const limit = inUse * Math.max(MAX_GROWTH, database.afterDefrag / Math.max(1, database.inUse));
+  const bytes = Math.max(0, Math.min(limit, database.afterDefrag + inUse - database.inUse));
+  return { bytes, atMost: Math.max(bytes, Math.min(limit, database.afterDefrag)) };
 }
 
 /** A gain beyond the free pages counts from this part of the file. A smaller one may be an error of the prediction. */
 const MIN_EXTRA_GAIN = 0.05;
 
 /** The bytes that a defragmentation would return. Without an expected size, those are the free pages. */
-export function computeGain({ dbSize, dbSizeInUse }: MemberStatus, expected?: ExpectedSize): number {
+export function computeGain(
+  { dbSize, dbSizeInUse }: MemberStatus,
+  expected?: Pick<ExpectedSize, 'bytes'>,
+): number {
   const { bytes = dbSizeInUse } = expected ?? {};
   const isSlightlyLess = bytes < dbSizeInUse && dbSizeInUse - bytes < MIN_EXTRA_GAIN * dbSize;
   return Math.max(0, dbSize - (isSlightlyLess ? dbSizeInUse : bytes));

@@ -62,7 +62,10 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
     members: decideMembers(cluster, policy).map(({ member, decision }) => ({
       member,
       decision: dependsOnBackup(member, cluster, policy)
-        ? { ...decision, reason: `${decision.reason}; the backup can change this` }
+        ? {
+            ...decision,
+            reason: `${decision.reason}; the backup can change this: it shows whether the file would shrink or grow`,
+          }
         : decision,
     })),
   };

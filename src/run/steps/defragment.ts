@@ -59,8 +59,8 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
     const expected =
       guarantee.kind === 'verified' ? computeExpectedSize(guarantee.manifest, cluster) : undefined;
     const input = extendRun(run, { gate, expected });
-    const { picked, refused, tooLong: expectedTooLong, growth } = pickMembers(input, cluster);
-    if (growth) run.recorder.warnAndLog(growth.code, growth.message);
+    const { picked, refused, tooLong: expectedTooLong, growing } = pickMembers(input, cluster);
+    const growth = warnOfGrowth(input, cluster, growing);
     const { pauses, tooLong = expectedTooLong } = await defragmentAll(input, picked);
     if (tooLong) run.recorder.warnAndLog(tooLong.code, tooLong.message);
     await recordPauses(run, pauses);
@@ -90,21 +90,38 @@ function pickMembers({ config, expected, recorder }: Defragmentation, cluster: C
   const picked: Member[] = [];
   const refused: Diagnostic[] = [];
   let tooLong: Diagnostic | undefined;
-  let growth: Diagnostic | undefined;
+  const growing: { member: Member; reason: string }[] = [];
   for (const { member, decision } of decideMembers(cluster, config, expected)) {
     if (member.learner) continue;
     recorder.recordMember(member.id, { defragmented: false, code: decision.code, reason: decision.reason });
     if (decision.do) picked.push(member);
     else if (decision.code === 'defrag-pause-too-long') tooLong = withCode(decision.code, decision.reason);
-    else if (decision.code === 'quota-nearly-full')
-      growth ??= withCode(
-        decision.code,
-        `etcd is nearly full, and ${decision.reason}. ${adviseOnGrowth(member, cluster, config, expected)}`,
-      );
+    else if (decision.code === 'quota-nearly-full') growing.push({ member, reason: decision.reason });
     else if (decision.status === 'refused')
       refused.push(withCode(decision.code, `${formatMember(member)}: ${decision.reason}`));
   }
-  return { picked, refused, tooLong, growth };
+  return { picked, refused, tooLong, growing };
+}
+
+/** Warns once of the nearly full members that were left out because their files would grow. */
+function warnOfGrowth(
+  { config, expected, recorder }: Defragmentation,
+  cluster: ClusterStatus,
+  growing: readonly { member: Member; reason: string }[],
+): Diagnostic | undefined {
+  const [first] = growing;
+  if (first === undefined) return undefined;
+  const isUncertain =
+    recorder.state.compactedTo !== undefined || (expected?.bytes ?? 0) <= (first.member.status?.dbSize ?? 0);
+  const advice = adviseOnGrowth(
+    growing.map(({ member }) => member),
+    cluster,
+    config,
+    isUncertain,
+  );
+  const warning = withCode('quota-nearly-full', `etcd is nearly full, and ${first.reason}. ${advice}`);
+  recorder.warnAndLog(warning.code, warning.message);
+  return warning;
 }
 
 /** @returns the pause of each defragmented member, and a warning if one was longer than DEFRAG_MAX_PAUSE */

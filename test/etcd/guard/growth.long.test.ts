@@ -2,7 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Report } from '../../../src/run/report.ts';
 import { compactAll, fillAged, GROWING, LARGE, SHRINKING } from '../../support/etcd/aged-data.ts';
-import { deleteAll, fillRevisions, fillUntilFull } from '../../support/etcd/fill.ts';
+import { COMPACT_REV_KEY, compactLikeApiServer } from '../../support/etcd/compaction.ts';
+import {
+  commitPuts,
+  connectToLeader,
+  deleteAll,
+  fill,
+  fillRevisions,
+  fillUntilFull,
+} from '../../support/etcd/fill.ts';
 import {
   addFreePages,
   addHistory,
@@ -71,6 +79,93 @@ for (const kind of ['history', 'free pages', 'deleted objects'])
       assert.ok((await full.readUsage()) < 0.78);
     }
   });
+
+/** Starts a Kubernetes etcd at 91 %, whose small objects in the namespace `tmp` are scattered between others. */
+async function startWithScatteredObjects() {
+  const full = await startNearlyFull(GROWING, 0.5);
+  const { cluster } = full;
+  const leader = await cluster.leader();
+  using connection = await connectToLeader(cluster);
+  for (let count = 0; (await leader.status()).dbSizeInUse < 0.86 * QUOTA; await waitForStableSize(cluster))
+    for (let batch = 0; batch < 6; batch += 1) {
+      const keys = Array.from(
+        { length: 120 },
+        (_, at) => `/registry/secrets/${(at % 5) % 2 ? 'tmp' : 'keep'}/${count++}`,
+      );
+      await commitPuts(
+        connection,
+        keys.map((key) => [key, Buffer.alloc(400)]),
+      );
+    }
+  await addFreePages(cluster, 0.92);
+  await compactLikeApiServer(cluster);
+  return full;
+}
+
+test('the guard shrinks the files after scattered deletions, although they leave the size in use as it was', async () => {
+  await using full = await startWithScatteredObjects();
+  assert.equal(countDefragmented(await full.run()), 0);
+  assert.equal((await full.check()).report, undefined);
+  await deleteAll(full.cluster, '/registry/secrets/tmp/');
+  await compactLikeApiServer(full.cluster);
+  assert.equal(countDefragmented((await full.check()).report), 3);
+  assert.ok((await full.readUsage()) < 0.85);
+});
+
+test('if the last backup still had the deleted objects, the guard shrinks the files after their compaction', async () => {
+  await using full = await startWithScatteredObjects();
+  await deleteAll(full.cluster, '/registry/secrets/tmp/');
+  assert.equal(countDefragmented(await full.run()), 0);
+  assert.equal((await full.check()).report, undefined);
+  await compactLikeApiServer(full.cluster);
+  assert.equal(countDefragmented((await full.check()).report), 3);
+});
+
+test("kube-apiserver's usual compactions start no run for the free pages that stay, but growing data does", async () => {
+  await using full = await startNearlyFull(GROWING, 0.86, 0.93);
+  const { cluster } = full;
+  await compactLikeApiServer(cluster);
+  await fillRevisions(cluster, 400, { keys: 10 });
+  await full.run();
+  for (let interval = 0; interval < 3; interval += 1) {
+    await compactLikeApiServer(cluster);
+    await fillRevisions(cluster, 200, { keys: 10 });
+    assert.equal((await full.check()).report, undefined);
+  }
+  await fill(cluster, { prefix: '/registry/pods/', keys: 30, valueBytes: 30_000 });
+  await compactAll(cluster);
+  assert.equal(countDefragmented((await full.check()).report), 0);
+  assert.equal((await full.check()).report, undefined);
+});
+
+test('the guard starts no run for loosely packed pages, but advises one, which shrinks the files', async () => {
+  await using full = await startNearlyFull(SHRINKING, 0.84);
+  const env = { DEFRAG_MIN_RECLAIM: '2Mi' };
+  await runJob(full.env, { args: ['backup'] });
+  const { report, lines } = await runJob({ ...full.env, ...env }, { args: ['guard'] });
+  assert.equal(report, undefined);
+  assertMentions(String(lines.find(({ nextStep }) => nextStep)?.nextStep), 'Start a run');
+  assert.equal(countDefragmented(await full.run(env)), 3);
+});
+
+test('if a run compacts scattered deletions and skips, its advice to run again shrinks the files', async () => {
+  await using full = await startWithScatteredObjects();
+  await full.cluster.etcdctl('del', COMPACT_REV_KEY);
+  await deleteAll(full.cluster, '/registry/secrets/tmp/');
+  const first = await full.run({ COMPACTION_RETENTION: '0' });
+  assertMentions(first.steps.defragment.reason, 'another run');
+  assert.equal(countDefragmented(await full.run()), 3);
+});
+
+test("after a rescue's defragmentation, the guard no longer uses the prediction of its backup", async () => {
+  await using full = await startNearlyFull(GROWING, 0.72);
+  await addHistory(full.cluster, 0.95);
+  // The limit makes the run record the pauses of so small a database.
+  assert.equal(countDefragmented(await full.run({ COMPACTION_RETENTION: '0', DEFRAG_MAX_PAUSE: '1ms' })), 3);
+  await addFreePages(full.cluster, 0.92);
+  await compactLikeApiServer(full.cluster);
+  assert.equal(countDefragmented((await full.check()).report), 3);
+});
 
 test('thresholds of 0 defragment every time far below the quota, and the summary names a file that grew', async () => {
   await using full = await startNearlyFull(GROWING, 0.4);

@@ -189,6 +189,8 @@ test("the expected size follows the size in use of the backup's member, and need
   assert.deepEqual(expect(760, database), { bytes: 860, atMost: 900 });
   assert.deepEqual(expect(600, database), { bytes: 700, atMost: 750 });
   assert.deepEqual(expect(100, { inUse: 800, afterDefrag: 500 }), { bytes: 0, atMost: 125 });
+  assert.deepEqual(expect(100, database), { bytes: 125, atMost: 125 });
+  assert.deepEqual(expect(800, { inUse: 800, afterDefrag: 1200 }), { bytes: 1200, atMost: 1200 });
   assert.equal(expect(800, { inUse: 800 }), undefined);
   assert.equal(expect(800, undefined), undefined);
 });
