@@ -14,17 +14,26 @@ export interface ExpectedSize {
 /** A defragmentation was measured to exceed the size in use by up to 21 %. */
 export const MAX_GROWTH = 1.25;
 
-/** Updates a backup's prediction by the current size in use of its member. Undefined if either is unknown. */
+/**
+ * Updates a backup's prediction by the current size in use of its member. Undefined if either is unknown.
+ * @param isCompacted whether the run has compacted since the backup
+ */
 export function computeExpectedSize(
-  { member, database }: Pick<Manifest, 'member' | 'database'>,
+  { member, database, usage }: Pick<Manifest, 'member' | 'database' | 'usage'>,
   { members }: Pick<ClusterStatus, 'members'>,
+  isCompacted = false,
 ): ExpectedSize | undefined {
   const inUse = members.find(({ id }) => id === member.id)?.status?.dbSizeInUse;
   if (database?.afterDefrag === undefined || inUse === undefined) return undefined;
   // After a large deletion, most of the predicted growth belongs to records that are gone.
   const limit = inUse * Math.max(MAX_GROWTH, database.afterDefrag / Math.max(1, database.inUse));
   const bytes = Math.max(0, Math.min(limit, database.afterDefrag + inUse - database.inUse));
-  return { bytes, atMost: Math.max(bytes, Math.min(limit, database.afterDefrag)) };
+  const atMost = Math.max(bytes, Math.min(limit, database.afterDefrag));
+  if (!isCompacted || usage === undefined) return { bytes, atMost };
+  // History between live records frees no pages, so the size in use does not show its removal. The compaction may have kept
+  // some of the history, so this can only lower a growth, and adds no gain beyond the free pages.
+  const withoutHistory = Math.max(inUse, database.afterDefrag - usage.total.historyBytes);
+  return { bytes: Math.min(bytes, withoutHistory), atMost };
 }
 
 /** A gain beyond the free pages counts from this part of the file. A smaller one may be an error of the prediction. */

@@ -56,8 +56,11 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
     // The sizes after the compaction decide.
     const cluster = await gate.waitUntilSafe();
     const { guarantee } = gate;
+    const isCompacted = run.recorder.state.compactedTo !== undefined;
     const expected =
-      guarantee.kind === 'verified' ? computeExpectedSize(guarantee.manifest, cluster) : undefined;
+      guarantee.kind === 'verified'
+        ? computeExpectedSize(guarantee.manifest, cluster, isCompacted)
+        : undefined;
     const input = extendRun(run, { gate, expected });
     const { picked, refused, tooLong: expectedTooLong, growing } = pickMembers(input, cluster);
     const growth = warnOfGrowth(input, cluster, growing);

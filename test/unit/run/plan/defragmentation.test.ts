@@ -195,6 +195,23 @@ test("the expected size follows the size in use of the backup's member, and need
   assert.equal(expect(800, undefined), undefined);
 });
 
+test("after the run's compaction, the backup's history lowers an expected growth, but not its upper limit", () => {
+  const { id, name } = fakeMember('a');
+  const expect = (inUse: number, afterDefrag: number, historyBytes: number, isCompacted = true) => {
+    const total = { keys: 1, revisions: 2, liveBytes: 1, historyBytes };
+    return computeExpectedSize(
+      { member: { id, name }, database: { inUse: 800, afterDefrag }, usage: Object({ total }) },
+      { members: [fakeMember('a', { status: { dbSizeInUse: inUse } })] },
+      isCompacted,
+    );
+  };
+  assert.deepEqual(expect(800, 900, 30), { bytes: 870, atMost: 900 });
+  assert.deepEqual(expect(800, 900, 200), { bytes: 800, atMost: 900 });
+  assert.deepEqual(expect(800, 900, 200, false), { bytes: 900, atMost: 900 });
+  assert.deepEqual(expect(760, 900, 40), { bytes: 860, atMost: 900 }, 'freed pages count once');
+  assert.deepEqual(expect(800, 700, 200), { bytes: 700, atMost: 700 });
+});
+
 const depends = (size: number, inUse: number, env = {}, cluster = {}) => {
   const member = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
   return dependsOnBackup(member, { quotas: { [member.id]: QUOTA }, ...cluster }, loadPolicy(env));
