@@ -3,7 +3,6 @@ import { type Diagnostic, listMessages } from '../errors.ts';
 import { type ClusterStatus, getVoters } from '../etcd/types.ts';
 import type { Policy } from '../run/plan/decision.ts';
 import { decideDefragmentation, decideMembers } from '../run/plan/defragment.ts';
-import { computeGain } from '../run/plan/expected-size.ts';
 import { filterAlarms, formatMemberById } from '../run/plan/health.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
@@ -51,7 +50,7 @@ const hasNoQuota = (cluster: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): b
 /** What a run would free at one member. */
 export interface Estimate {
   bytes: number;
-  /** The result of `estimateRefilledBytes`. `bytes` includes those free pages. */
+  /** The free pages in `bytes` that a defragmentation would not return. */
   refilledBytes?: number;
   /** False if only a run can show how much is history: there is no backup, and no kube-apiserver compacts. */
   includesHistory: boolean;
@@ -112,34 +111,20 @@ export function decideRescue(
   const tooLong = explainLongPause(cluster, policy, fullest, estimate.bytes);
   if (tooLong !== undefined) return { kind: 'warn', reason: tooLong, nextStep: adviseOnPause(policy) };
   const minBytes = policy.defrag.minReclaimBytes;
-  const bytes = estimate.bytes - Math.max(0, refilledBytes);
+  const bytes = estimate.bytes - refilledBytes;
   const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis})`;
   if (bytes >= minBytes) return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
-  const tooLittle = `${freed}: less than DEFRAG_MIN_RECLAIM (${formatMebibytes(minBytes)})`;
-  if (includesHistory) return addPrediction(tooLittle, fullest, refilledBytes, minBytes);
+  if (includesHistory) {
+    const tooLittle = `${freed}: less than DEFRAG_MIN_RECLAIM (${formatMebibytes(minBytes)})`;
+    const refilled = `By the last backup, a defragmentation would not return ${formatMebibytes(refilledBytes)} of free pages`;
+    return { kind: 'warn', reason: refilledBytes > 0 ? `${tooLittle}. ${refilled}` : tooLittle };
+  }
   // Each run makes a backup, which is of no use if there is no history.
   if (sinceRescueMs < minPauseMs) return toPauseDecision(sinceRescueMs);
   return {
     kind: 'run',
     reason: `${formatQuotaUsage(fullest)}, and no backup shows how much of that is history`,
   };
-}
-
-/** The warning that a run frees too little, with what the last backup predicts for a defragmentation. */
-function addPrediction(
-  reason: string,
-  { status }: FullestMember,
-  refilledBytes: number,
-  minBytes: number,
-): RescueDecision {
-  if (refilledBytes > 0) {
-    const refilled = `By the last backup, a defragmentation would not return ${formatMebibytes(refilledBytes)} of free pages`;
-    return { kind: 'warn', reason: `${reason}. ${refilled}` };
-  }
-  const bytes = status.dbSizeInUse + refilledBytes;
-  if (computeGain(status, { bytes }) < minBytes) return { kind: 'warn', reason };
-  const nextStep = `Start a run anyway, before you delete objects: by the last backup, repacking shrinks the file to about ${formatMebibytes(bytes)}.`;
-  return { kind: 'warn', reason, nextStep };
 }
 
 /** Why DEFRAG_MAX_PAUSE makes a run useless, by the sizes after its compaction; undefined if it does not. */

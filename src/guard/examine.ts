@@ -81,8 +81,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const mayGuess = config.backup.enabled;
   const decision = decide({
     bytes: mayGuess ? space.reclaimable : space.sampledReclaimable,
-    refilledBytes:
-      census && isCleanedUp(census, revisions, past) ? Math.min(0, refilledBytes) : refilledBytes,
+    refilledBytes: census && isCleanedUp(census, revisions, past, config) ? 0 : refilledBytes,
     includesHistory: !mayGuess || keepsAll || isKubernetes || past?.usage !== undefined,
     basis: keepsAll
       ? `${FREE_PAGES}: a run would keep all of the history`

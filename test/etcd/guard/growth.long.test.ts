@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Report } from '../../../src/run/report.ts';
 import { compactAll, fillAged, GROWING, LARGE, SHRINKING } from '../../support/etcd/aged-data.ts';
-import { COMPACT_REV_KEY, compactLikeApiServer } from '../../support/etcd/compaction.ts';
+import {
+  COMPACT_REV_KEY,
+  compactEveryMember,
+  compactLikeApiServer,
+  readRevision,
+} from '../../support/etcd/compaction.ts';
 import {
   commitPuts,
   connectToLeader,
@@ -80,13 +85,13 @@ for (const kind of ['history', 'free pages', 'deleted objects'])
     }
   });
 
-/** Starts a Kubernetes etcd at 91 %, whose small objects in the namespace `tmp` are scattered between others. */
-async function startWithScatteredObjects() {
+/** Starts a Kubernetes etcd at 92 %, whose small objects in the namespace `tmp` are scattered between others. */
+async function startWithScatteredObjects(inUse = 0.86) {
   const full = await startNearlyFull(GROWING, 0.5);
   const { cluster } = full;
   const leader = await cluster.leader();
   using connection = await connectToLeader(cluster);
-  for (let count = 0; (await leader.status()).dbSizeInUse < 0.86 * QUOTA; await waitForStableSize(cluster))
+  for (let count = 0; (await leader.status()).dbSizeInUse < inUse * QUOTA; await waitForStableSize(cluster))
     for (let batch = 0; batch < 6; batch += 1) {
       const keys = Array.from(
         { length: 120 },
@@ -138,23 +143,48 @@ test("kube-apiserver's usual compactions start no run for the free pages that st
   assert.equal((await full.check()).report, undefined);
 });
 
-test('the guard starts no run for loosely packed pages, but advises one, which shrinks the files', async () => {
+test('the guard starts no run for loosely packed pages, and the next scheduled run shrinks the files', async () => {
   await using full = await startNearlyFull(SHRINKING, 0.84);
   const env = { DEFRAG_MIN_RECLAIM: '2Mi' };
   await runJob(full.env, { args: ['backup'] });
-  const { report, lines } = await runJob({ ...full.env, ...env }, { args: ['guard'] });
-  assert.equal(report, undefined);
-  assertMentions(String(lines.find(({ nextStep }) => nextStep)?.nextStep), 'Start a run');
+  const { code, report } = await runJob({ ...full.env, ...env }, { args: ['guard'] });
+  assert.deepEqual([code, report], [0, undefined]);
   assert.equal(countDefragmented(await full.run(env)), 3);
 });
 
-test('if a run compacts scattered deletions and skips, its advice to run again shrinks the files', async () => {
-  await using full = await startWithScatteredObjects();
+/** The first run's backup has the deleted objects, and its compaction frees none of their pages. */
+async function compactScatteredDeletions(full: Awaited<ReturnType<typeof startNearlyFull>>) {
   await full.cluster.etcdctl('del', COMPACT_REV_KEY);
   await deleteAll(full.cluster, '/registry/secrets/tmp/');
-  const first = await full.run({ COMPACTION_RETENTION: '0' });
-  assertMentions(first.steps.defragment.reason, 'another run');
+  return full.run({ COMPACTION_RETENTION: '0' });
+}
+
+test('a run that compacts scattered deletions shrinks the files, although its backup predicts growth', async () => {
+  await using full = await startWithScatteredObjects(0.82);
+  assert.equal(countDefragmented(await compactScatteredDeletions(full)), 3);
+  assert.ok((await full.readUsage()) < 0.85);
+});
+
+test('if that backup predicts a full file, the run skips, and its advice to run again shrinks the files', async () => {
+  await using full = await startWithScatteredObjects(0.88);
+  assertMentions((await compactScatteredDeletions(full)).steps.defragment.reason, 'another run');
   assert.equal(countDefragmented(await full.run()), 3);
+});
+
+test('a run that compacts whole pages of history still does not grow the files', async () => {
+  await using full = await startNearlyFull(GROWING, 0.78);
+  await addHistory(full.cluster, 0.83);
+  const report = await full.run({ COMPACTION_RETENTION: '0' });
+  assertSteps(report, { compact: 'done', defragment: ['skipped', 'quota-nearly-full'] });
+});
+
+test('the compaction of a few transactions with many keys starts no run for the free pages that stay', async () => {
+  await using full = await startNearlyFull(GROWING, 0.76, 0.82);
+  for (let check = 0; check < 4; check += 1) {
+    await compactEveryMember(full.cluster, await readRevision(full.cluster));
+    await fill(full.cluster, { prefix: '/app/state/', keys: 100, valueBytes: 50, overwrites: 2 });
+    assert.equal((await full.check()).report !== undefined, check === 0);
+  }
 });
 
 test("after a rescue's defragmentation, the guard no longer uses the prediction of its backup", async () => {
