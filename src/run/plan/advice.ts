@@ -80,7 +80,9 @@ export function adviseOnGrowth(
     isUncertain
       ? `Start another run, because the backup is from before a compaction. If that run warns too, delete ${remedy}`
       : `Delete ${remedy}`,
-    'Deleted objects take space until they are compacted',
+    cluster.compactRevKey.kind === 'known'
+      ? 'Deleted objects take space until kube-apiserver compacts them'
+      : 'Deleted objects take space until they are compacted: a run with COMPACTION_RETENTION=0 removes all history',
     ...listSettingAdvice(cluster, config),
   ].join('. ');
 }

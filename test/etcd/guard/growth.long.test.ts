@@ -178,6 +178,14 @@ test('a run that compacts whole pages of history still does not grow the files',
   assertSteps(report, { compact: 'done', defragment: ['skipped', 'quota-nearly-full'] });
 });
 
+test('without kube-apiserver, the advice to delete objects and remove the history shrinks the files', async () => {
+  await using full = await startNearlyFull(GROWING, 0.86, 0.9);
+  assertMentions((await full.run()).steps.defragment.reason, 'COMPACTION_RETENTION=0');
+  await deleteAll(full.cluster, '/registry/configmaps/0/');
+  assert.equal(countDefragmented(await full.run({ COMPACTION_RETENTION: '0' })), 3);
+  assert.ok((await full.readUsage()) < 0.75);
+});
+
 test('the compaction of a few transactions with many keys starts no run for the free pages that stay', async () => {
   await using full = await startNearlyFull(GROWING, 0.76, 0.82);
   for (let check = 0; check < 4; check += 1) {
