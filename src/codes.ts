@@ -26,7 +26,7 @@ export const CODE_GROUPS = {
   },
   backup: {
     'store-credentials-missing': ['The credentials for the store cannot be read.', "Check the [pod's identity](stores.md#chart-values) and `networkPolicy.credentials`."],
-    'store-access-denied': ['The store refuses the credentials or a permission, or is read-only.', "For a bucket, check the keys in its Secret, and the policies. For a volume, follow the message, or see [File permissions](troubleshooting.md#file-permissions). If a proxy in front of a bucket has a cache, turn it off."],
+    'store-access-denied': ['The store refuses the credentials or a permission, or is read-only.', "For a bucket, check the keys in its Secret, and the policies. For a volume, follow the message, or see [File permissions](troubleshooting.md#file-permissions). A proxy must keep the Host header, and must not cache."],
     'store-unreachable': ['The store does not respond.', 'Check its URL, its CA, `HTTPS_PROXY`, `NO_PROXY` and `networkPolicy`. For a share, check its server and mount.'],
     'store-not-found': ['The bucket does not exist, or the path or the server is not a store.', 'Correct the URL or path, create the bucket, or mount the volume.'],
     'store-full': ['The store has too little free space for the next backup, or for all that the rules keep.', 'Enlarge it, or [keep fewer backups](stores.md#keep-fewer-backups).'],
