@@ -10,7 +10,7 @@ import { runJob } from '../support/process/run-job.ts';
 import { readSingleBackup, listFiles } from '../support/backups/stored-backup.ts';
 import { ANY_PERMIT } from '../support/etcd/any-permit.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
-import { captureState } from '../support/etcd/cluster-state.ts';
+import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
 import { hasMessage } from '../support/run/log-lines.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { assertMentions } from '../support/util/mentions.ts';
@@ -27,7 +27,7 @@ test('a guard check of a healthy cluster logs one line, and leaves no trace in e
   assert.equal(result.lines.length, 1);
   assert.equal(result.lines[0]?.msg, 'no run is needed');
   assertMentions(String(result.lines[0]?.reason), '2048.0 MiB', 'GUARD_QUOTA_USAGE');
-  assert.deepEqual(await captureState(cluster), before);
+  await assertUntouched(cluster, before);
   assert.deepEqual(await listFiles(store), []);
   assert.equal(result.terminationMessage, undefined);
 });
