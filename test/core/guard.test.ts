@@ -10,7 +10,8 @@ import { runJob } from '../support/process/run-job.ts';
 import { readSingleBackup, listFiles } from '../support/backups/stored-backup.ts';
 import { ANY_PERMIT } from '../support/etcd/any-permit.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
-import { assertUntouched, captureState } from '../support/etcd/cluster-state.ts';
+import { captureState } from '../support/etcd/cluster-state.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { hasMessage } from '../support/run/log-lines.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { assertMentions } from '../support/util/mentions.ts';
@@ -20,6 +21,7 @@ const args = ['guard'];
 test('a guard check of a healthy cluster logs one line, and leaves no trace in etcd or in the store', async () => {
   await using proxied = await startProxiedCluster();
   const { cluster, store } = proxied;
+  await waitForStableSize(cluster); // a new member's file can still grow with its first commits
   const before = await captureState(cluster);
   const result = await runJob(proxied.env(), { args });
   assert.equal(result.code, 0, `${result.stdout}\n${result.stderr}`);
@@ -27,7 +29,7 @@ test('a guard check of a healthy cluster logs one line, and leaves no trace in e
   assert.equal(result.lines.length, 1);
   assert.equal(result.lines[0]?.msg, 'no run is needed');
   assertMentions(String(result.lines[0]?.reason), '2048.0 MiB', 'GUARD_QUOTA_USAGE');
-  await assertUntouched(cluster, before);
+  assert.deepEqual(await captureState(cluster), before);
   assert.deepEqual(await listFiles(store), []);
   assert.equal(result.terminationMessage, undefined);
 });
