@@ -44,7 +44,7 @@ test('Chart.yaml has the changes of its version, and an icon that exists', () =>
 
 test("the main README's settings have the defaults of the chart and the job, and it stays short", async () => {
   const readme = read('README.md');
-  assert.ok(Buffer.byteLength(readme) < 9350);
+  assert.ok(Buffer.byteLength(readme) < 9120);
   const [, , when = '', ...rows] = /^\| Setting [^]*?(?=\n\n)/m.exec(readme)?.[0].split('\n') ?? [];
   const manifests = await render();
   const { schedule, timeZone } = getCronJob(manifests).spec;
