@@ -1,7 +1,3 @@
-import { createHash } from 'node:crypto';
-import { createDigestReader, type StreamedDigest } from '../../bolt/digest.ts';
-import { NotADatabase } from '../../bolt/file/layout.ts';
-import { viewBytes } from '../../util/streams.ts';
 import type { Connection } from '../client/connection.ts';
 import { readLocalRange } from '../client/keys.ts';
 import {
@@ -11,12 +7,10 @@ import {
   readHashKV,
 } from '../client/maintenance.ts';
 import { readMetrics } from '../client/status.ts';
-import { accessDeniedError, ignoreEtcdError, toEtcdError } from '../errors.ts';
-import { openSnapshot, type SnapshotStream } from '../snapshot/snapshot.ts';
-import type { HashKV, Identity } from '../types.ts';
+import { ignoreEtcdError } from '../errors.ts';
+import type { HashKV } from '../types.ts';
 
-// Two ways to get a member's hash without blocking its writes. They can show that the members agree, but only HashKV reports a
-// difference.
+// Gets a member's hash without blocking its writes. That can show that the members agree, but only HashKV reports a difference.
 
 /** kube-apiserver compacts every five minutes, and one compaction can take longer than the previous one. */
 const MAX_COMPACTION_AGE_MS = 6 * 60_000;
@@ -43,58 +37,4 @@ export async function readCompactionHash(connection: Connection): Promise<HashKV
   } catch (error) {
     return ignoreEtcdError(error);
   }
-}
-
-/** `interrupted`: the snapshot did not arrive intact, so the member's file may not be in its page cache. */
-export type MemberDigest = StreamedDigest | { kind: 'interrupted' };
-
-/** The backup waits for the comparison, so a stream may take only a minute, or as long as it needs at 10 MiB/s. */
-const computeStreamTimeoutMs = (dbSize: number): number =>
-  Math.max(60, Math.ceil(dbSize / (10 * 2 ** 20))) * 1000;
-
-/**
- * Streams a snapshot without storing it. etcd reads its file sequentially for that, which also loads it into the page cache.
- * @param limit ends the stream before its own timeout
- * @throws Failure `configuration` if etcd refuses the permission
- */
-export async function readDigest(
-  connection: Connection,
-  identity: Identity,
-  { revision, dbSize, limit }: { revision: number; dbSize: number; limit?: AbortSignal | undefined },
-): Promise<MemberDigest> {
-  const timeout = AbortSignal.timeout(computeStreamTimeoutMs(dbSize));
-  const signal = AbortSignal.any([connection.signal, timeout, ...(limit ? [limit] : [])]);
-  try {
-    const snapshot = await openSnapshot(connection, identity, signal);
-    return await digestSnapshot(snapshot, revision).finally(() => snapshot.close());
-  } catch (error) {
-    connection.signal.throwIfAborted();
-    if (error instanceof NotADatabase) return { kind: 'unknown' };
-    const reason = timeout.aborted || limit?.aborted ? undefined : toEtcdError(error);
-    if (reason?.code === 'access') throw accessDeniedError(connection.endpoint, reason);
-    return { kind: 'interrupted' };
-  }
-}
-
-const CHECKSUM_BYTES = 32;
-
-/** The SHA-256 after the database tells damage on the member from damage in transit. */
-async function digestSnapshot(
-  { chunks, announcedBytes }: SnapshotStream,
-  revision: number,
-): Promise<MemberDigest> {
-  const reader = createDigestReader(revision);
-  const hash = createHash('sha256');
-  let checksum = Buffer.alloc(0);
-  let left = announcedBytes;
-  for await (const chunk of chunks) {
-    const bytes = viewBytes(chunk);
-    const database = bytes.subarray(0, left);
-    left -= database.length;
-    reader.take(database);
-    hash.update(database);
-    checksum = Buffer.concat([checksum, bytes.subarray(database.length)]);
-    if (checksum.length > CHECKSUM_BYTES) break;
-  }
-  return hash.digest().equals(checksum) ? reader.end() : { kind: 'interrupted' };
 }

@@ -1,6 +1,8 @@
+import { createDigestReader, type StreamedDigest } from '../../bolt/digest.ts';
 import { collectGarbage } from '../../util/node-workarounds/garbage.ts';
 import { accessDeniedError, toEtcdError } from '../errors.ts';
 import { isRunInProgress } from '../lock/lock.ts';
+import { scanSnapshot, type SnapshotScan } from '../snapshot/scan.ts';
 import {
   type ClusterStatus,
   getVoters,
@@ -11,7 +13,7 @@ import {
   type Membership,
   SMALL_DATABASE_BYTES,
 } from '../types.ts';
-import { type MemberDigest, readCompactionHash, readDigest } from './agreement.ts';
+import { readCompactionHash } from './agreement.ts';
 import { type ClusterClient, toIdentity } from './discover.ts';
 import { compareByHashKV, findLowestRevision } from './hashkv.ts';
 
@@ -71,6 +73,8 @@ function findAgreement(
   return isAgreed ? { kind: 'agreed', method, byMember: Object.fromEntries(known) } : undefined;
 }
 
+type MemberDigest = SnapshotScan<StreamedDigest>;
+
 /** Collects one digest per member, from a stream or from the backup, and what those show about the members' files. */
 export class Comparison {
   /** The revision up to which digests are computed. */
@@ -114,8 +118,15 @@ export class Comparison {
   async stream(member: Member, limit?: AbortSignal): Promise<MemberDigest['kind'] | undefined> {
     const connection = this.#client.connections.get(member.id);
     if (connection === undefined) return undefined;
-    const options = { revision: this.revision, dbSize: member.status?.dbSize ?? 0, limit };
-    const digest = await readDigest(connection, toIdentity(this.#client, member), options);
+    const digest = await scanSnapshot(
+      connection,
+      toIdentity(this.#client, member),
+      createDigestReader(this.revision),
+      {
+        dbSize: member.status?.dbSize ?? 0,
+        limit,
+      },
+    );
     collectGarbage(); // otherwise the page indexes of several members are in memory at once
     this.add(member, digest);
     return digest.kind;
