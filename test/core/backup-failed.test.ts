@@ -11,11 +11,14 @@ import { startTcpProxiedCluster } from '../support/proxies/tcp-proxied-cluster.t
 const proxied = await startTcpProxiedCluster();
 after(() => proxied[Symbol.asyncDispose]());
 await fill(proxied.cluster, { keys: 100, valueBytes: 16_384, overwrites: 1 });
-const dbSize = await waitForStableSize(proxied.cluster);
+await waitForStableSize(proxied.cluster);
+// The members' files can differ in size, because each member commits at its own times.
+const sizes = (await proxied.cluster.status()).map(({ dbSize }) => dbSize);
+const getOffset = (member: number, share: number): number => Math.floor((sizes[member] ?? 0) * share);
 afterEach(() => Promise.all(proxied.proxies.map((proxy) => proxy.reset())));
 
 test('the backup fails after one retry if the snapshot stream is cut at 99 %', async () => {
-  for (const proxy of proxied.proxies) proxy.cutAfter(Math.floor(dbSize * 0.99));
+  for (const [member, proxy] of proxied.proxies.entries()) proxy.cutAfter(getOffset(member, 0.99));
   const { result } = await assertBackupFails(proxied.cluster);
   assert.equal(result.lines.filter(isBackupRetry).length, 1);
   assert.ok(getReport(result).warningCodes.includes('snapshot-damaged'));
@@ -23,6 +26,6 @@ test('the backup fails after one retry if the snapshot stream is cut at 99 %', a
 
 for (const BACKUP_COMPRESSION of ['none', 'zstd'])
   test(`the backup fails if one bit of the data is flipped on the wire (${BACKUP_COMPRESSION})`, async () => {
-    for (const proxy of proxied.proxies) proxy.flipBitAt(Math.floor(dbSize / 2));
+    for (const [member, proxy] of proxied.proxies.entries()) proxy.flipBitAt(getOffset(member, 0.5));
     assert.equal((await assertBackupFails(proxied.cluster, { BACKUP_COMPRESSION })).code, 'snapshot-damaged');
   });
