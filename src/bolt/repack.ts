@@ -17,7 +17,13 @@ const MIN_RECORDS = 2;
 const MAX_SECTIONS = 2 ** 14;
 const MIN_SECTION_LEAVES = 32;
 
-/** Creates a visitor that packs the records into leaves as a defragmentation does. Its memory is constant. */
+/** The new file has the page size of etcd's host, usually this one. A restored file can have another. */
+const USUAL_PAGE_BYTES = 4096;
+
+/**
+ * Creates a visitor that packs the records into leaves as a defragmentation does. Its memory is constant. Records that arrive in
+ * revision order need no call of `leaf`.
+ */
 export function createRepacker({
   meta,
   leaves,
@@ -53,7 +59,8 @@ export function createRepacker({
       // etcd continues each open leaf with the next section, so it has the usual overhead, but less than a page of it.
       const overhead = (full.pages * pageSize) / full.bytes;
       const rest = open.bytes.reduce((sum, one) => sum + Math.min(one * overhead, one + pageSize), 0);
-      return (full.pages + Math.round(rest / pageSize) - leafPages) * pageSize;
+      const growth = (full.pages + Math.round(rest / pageSize) - leafPages) * pageSize;
+      return pageSize === USUAL_PAGE_BYTES ? growth : Math.max(0, growth);
     },
   };
 }

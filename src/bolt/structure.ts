@@ -3,6 +3,7 @@ import { type Damage, FREELIST, createPageIndex, type PageIndex } from './file/p
 import { type FreePages, createPagesReader } from './file/pages.ts';
 import {
   type Bucket,
+  countReached,
   ETCD_BUCKETS,
   findLostPage,
   markReached,
@@ -25,6 +26,8 @@ import { createRevisionKey, readRevisionKey } from './file/values.ts';
  * 2. `leaves.ts` reads the revisions in those pages, and passes them to visitors: `usage/` counts what fills the database,
  *    `diff.ts` finds what changed between two, `hash.ts` computes etcd's HashKV, `repack.ts` predicts the size after a
  *    defragmentation. `keys.ts` gives each key a number, and has the memory budget that they share.
+ *
+ * For a snapshot that is not stored, `scan.ts` does both in one pass: for `digest.ts` and `size.ts`.
  */
 
 /** What the structure check finds in an intact database. */
@@ -48,6 +51,8 @@ export interface Structure {
   leaves: Uint32Array;
   /** The number of pages that those leaves take, with their overflow pages. */
   leafPages: number;
+  /** The number of all pages in use. */
+  usedPages: number;
   /** The only leaf of the bucket `key`, if that is so small that it lies within the root. */
   inlineLeaf?: Buffer;
 }
@@ -129,10 +134,10 @@ function checkTree(meta: Meta, index: PageIndex, free: FreePages): StructureChec
   }
   const lost = freelist === undefined ? undefined : findLostPage(tree);
   if (lost !== undefined) return toDamagedCheck({ page: lost, code: 'lost' });
-  return checkBuckets(meta, buckets);
+  return checkBuckets(meta, buckets, tree.first + countReached(tree));
 }
 
-function checkBuckets(meta: Meta, buckets: ReadonlyMap<string, Bucket>): StructureCheck {
+function checkBuckets(meta: Meta, buckets: ReadonlyMap<string, Bucket>, usedPages: number): StructureCheck {
   const missing = ETCD_BUCKETS.find((name) => !buckets.has(name));
   const keySpace = buckets.get('key');
   const values = buckets.get('meta')?.values;
@@ -163,6 +168,7 @@ function checkBuckets(meta: Meta, buckets: ReadonlyMap<string, Bucket>): Structu
       ]),
       leaves: keySpace.leaves,
       leafPages: keySpace.leafPages,
+      usedPages,
       ...(keySpace.inline !== undefined && keySpace.keys > 0 && { inlineLeaf: keySpace.inline }),
     },
   };

@@ -11,13 +11,13 @@ import { readMembers } from '../etcd/cluster/members.ts';
 import { accessDeniedError, toEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../etcd/types.ts';
 import { explainDisabledDefrag, listSettingAdvice } from '../run/plan/advice.ts';
-import { computeDiskReserve, dependsOnBackup } from '../run/plan/defragment.ts';
+import { computeDiskReserve, listUndecided } from '../run/plan/defragment.ts';
 import { filterAlarms } from '../run/plan/health.ts';
 import { describeComparison } from '../run/plan/health.ts';
 import { describePause } from '../run/plan/pause.ts';
 import { createPlan, listAllWarnings } from '../run/plan/plan.ts';
 import { expectsChange, predictRun } from '../run/plan/predict.ts';
-import { adviseOnQuota, findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
+import { adviseOnQuota, findFullestMember, formatQuotaUsage, NEARLY_FULL_USAGE } from '../run/plan/quota.ts';
 import { readCluster } from '../run/steps/inspect.ts';
 import { DAY_MS } from '../util/async.ts';
 import { LOCK_KEY } from '../util/etcd-keys.ts';
@@ -155,11 +155,12 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
     return [failed('quota', 'etcd-nospace', message, EXIT.partial)];
   }
   if (fullest === undefined) return [skipped('quota', usage)];
-  if (fullest.usage < config.defrag.quotaUsage) return [passed('quota', usage)];
+  if (fullest.usage < Math.max(config.defrag.quotaUsage, NEARLY_FULL_USAGE)) return [passed('quota', usage)];
   const advice = `${adviseOnRun(cluster, config)}, or ${adviseOnQuota(config)}`;
   const isOpen =
-    createPlan(cluster, config).steps.defragment.do && dependsOnBackup(fullest.member, cluster, config);
-  const note = isOpen ? ". Only the run's backup shows whether a defragmentation would shrink the file" : '';
+    createPlan(cluster, config).steps.defragment.do &&
+    listUndecided(cluster, config).includes(fullest.member);
+  const note = isOpen ? '. Only a run can measure whether a defragmentation would shrink the file' : '';
   return [warned('quota', 'quota-nearly-full', `${usage}. ${advice}${note}`)];
 }
 

@@ -52,6 +52,8 @@ export interface Estimate {
   bytes: number;
   /** The free pages in `bytes` that a defragmentation would not return. */
   refilledBytes?: number;
+  /** What a defragmentation would return in addition to `bytes`, by packing the pages more tightly. */
+  packingGain?: number;
   /** False if only a run can show how much is history: there is no backup, and no kube-apiserver compacts. */
   includesHistory: boolean;
   /** The basis of the estimate, for a message. */
@@ -107,12 +109,13 @@ export function decideRescue(
   if (!defragmentation.do) return { kind: 'warn', reason: defragmentation.reason };
   if (isUnchanged)
     return { kind: 'warn', reason: 'no client has written since the last run that the guard started' };
-  const { refilledBytes = 0, includesHistory, basis } = estimate;
-  const tooLong = explainLongPause(cluster, policy, fullest, estimate.bytes);
+  const { refilledBytes = 0, packingGain = 0, includesHistory, basis } = estimate;
+  const tooLong = explainLongPause(cluster, policy, fullest, estimate);
   if (tooLong !== undefined) return { kind: 'warn', reason: tooLong, nextStep: adviseOnPause(policy) };
   const minBytes = policy.defrag.minReclaimBytes;
-  const bytes = estimate.bytes - refilledBytes;
-  const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis})`;
+  const bytes = estimate.bytes - refilledBytes + packingGain;
+  const packing = packingGain > 0 ? ", and the last backup's prediction" : '';
+  const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis}${packing})`;
   if (bytes >= minBytes) return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
   if (includesHistory) {
     const tooLittle = `${freed}: less than DEFRAG_MIN_RECLAIM (${formatMebibytes(minBytes)})`;
@@ -132,10 +135,10 @@ function explainLongPause(
   cluster: ClusterStatus,
   policy: Policy,
   { status: { dbSize, dbSizeInUse } }: FullestMember,
-  reclaimableBytes: number,
+  { bytes, packingGain = 0 }: Estimate,
 ): string | undefined {
   const free = dbSize - dbSizeInUse;
-  const history = Math.max(0, reclaimableBytes - free);
+  const history = Math.max(0, bytes - free);
   // Unless kube-apiserver compacts, a compaction alone is worth a run when the free pages run low: the file then stops growing.
   const isWorthCompacting = history > Math.max(free, policy.defrag.minReclaimBytes);
   if (isWorthCompacting && cluster.compactRevKey.kind !== 'known') return undefined;
@@ -147,7 +150,8 @@ function explainLongPause(
         }
       : member,
   );
-  const decisions = decideMembers({ ...cluster, members }, policy).map(({ decision }) => decision);
+  const expected = packingGain > 0 ? dbSizeInUse - history - packingGain : undefined;
+  const decisions = decideMembers({ ...cluster, members }, policy, expected).map(({ decision }) => decision);
   if (decisions.some((decision) => decision.do)) return undefined;
   return decisions.find(({ code }) => code === 'defrag-pause-too-long')?.reason;
 }

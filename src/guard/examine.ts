@@ -12,7 +12,7 @@ import { type Cause, findCause } from './cause.ts';
 import { takeCensus } from './census.ts';
 import { decideRescue, type Estimate, type RescueDecision } from './decide.ts';
 import { estimateSpace, type PastBackup, type Revisions } from './estimate.ts';
-import { estimateRefilledBytes, isCleanedUp } from './refill.ts';
+import { estimatePackingGain, estimateRefilledBytes, isCleanedUp } from './refill.ts';
 import { sampleKeys } from './sample.ts';
 import { findTopResource } from './top-resource.ts';
 
@@ -46,10 +46,11 @@ export async function examineMember(examination: Examination): Promise<RescueDec
     )) ?? false;
   const plan = createPlan(cluster, config);
   const disabledDefrag = explainDisabledDefrag(cluster, config)?.reason;
+  const packingGain = estimatePackingGain(status, cluster, past);
   const decide = (estimate: Estimate): RescueDecision =>
     decideRescue(cluster, config, plan.problems, {
       fullest,
-      estimate,
+      estimate: { ...estimate, packingGain },
       sinceRescueMs,
       isUnchanged,
       disabledDefrag,

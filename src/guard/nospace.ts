@@ -13,7 +13,7 @@ import type { Decision } from '../run/plan/decision.ts';
 import { findDiskProblem } from '../run/plan/defragment.ts';
 import { filterAlarms } from '../run/plan/health.ts';
 import { createPlan } from '../run/plan/plan.ts';
-import { getQuota, isTooFullToDisarm, MAX_USAGE_TO_DISARM } from '../run/plan/quota.ts';
+import { getQuota, isTooFullToDisarm, MAX_USAGE } from '../run/plan/quota.ts';
 import type { StepName, StepStatus } from '../run/plan/steps.ts';
 import type { Report } from '../run/report.ts';
 import { formatDuration, formatMebibytes } from '../util/format.ts';
@@ -183,7 +183,7 @@ function fingerprintCluster(cluster: ClusterStatus, config: Config): string {
 function findMissingBytes(cluster: ClusterStatus, config: Config): number {
   const missing = getVoters(cluster).map((member) => {
     const quota = getQuota(member, cluster, config);
-    return quota.kind === 'known' ? (member.status?.dbSize ?? 0) - MAX_USAGE_TO_DISARM * quota.bytes : 0;
+    return quota.kind === 'known' ? (member.status?.dbSize ?? 0) - MAX_USAGE * quota.bytes : 0;
   });
   return Math.max(0, ...missing);
 }

@@ -1,28 +1,54 @@
+import { predictSize } from '../backup/prediction.ts';
 import type { ClusterStatus, MemberStatus } from '../etcd/types.ts';
 import type { Policy } from '../run/plan/decision.ts';
-import { computeExpectedSize } from '../run/plan/expected-size.ts';
+import { MIN_PACKING_GAIN } from '../run/plan/expected-size.ts';
 import type { Census } from './census.ts';
 import type { PastBackup, Revisions } from './estimate.ts';
 
-// A run leaves the free pages that a defragmentation would fill again, so they would start a run in every check. The newest
-// backup shows how many those are. Once it may be outdated, all free pages count: that costs one run, whose backup is current.
+// The free pages of a file do not show what a defragmentation would return: it can fill them again, or pack the other pages more
+// tightly. The guard takes no snapshot, so this file corrects its estimate by the newest backup's prediction.
 
-/** The bytes of a member's free pages that a defragmentation would not return; 0 if that is unknown. */
+type Cluster = Pick<ClusterStatus, 'members' | 'pauses'>;
+
+const isDefragmentedSince = ({ pauses = [] }: Cluster, past: PastBackup): boolean =>
+  pauses.some(({ at }) => new Date(at) > past.at);
+
+/**
+ * The bytes of a member's free pages that a defragmentation would not return. A run leaves them, so they must not start a run in
+ * every check. The result is 0 if the backup may be outdated: that costs one run, whose backup is current.
+ */
 export function estimateRefilledBytes(
   { dbSize, dbSizeInUse }: MemberStatus,
-  cluster: Pick<ClusterStatus, 'members' | 'pauses'>,
+  cluster: Cluster,
   past: PastBackup | undefined,
   { defrag }: Pick<Policy, 'defrag'>,
 ): number {
-  const predicted = past?.sizes?.database?.afterDefrag;
-  const expected = past?.sizes && computeExpectedSize(past.sizes, cluster);
-  if (past === undefined || predicted === undefined || expected === undefined) return 0;
-  const isDefragmented = cluster.pauses?.some(({ at }) => new Date(at) > past.at);
+  const atBackup = past?.sizes?.database?.afterDefrag;
+  const updated = past?.sizes && predictSize(past.sizes, cluster);
+  if (past === undefined || atBackup === undefined || updated === undefined) return 0;
   // Only growth leads to NOSPACE, so it must not pass on an old prediction.
-  const hasGrown = expected.bytes - predicted >= defrag.minReclaimBytes;
-  if (isDefragmented || hasGrown) return 0;
+  const hasGrown = updated - atBackup >= defrag.minReclaimBytes;
+  if (isDefragmentedSince(cluster, past) || hasGrown) return 0;
   // The size in use can also have risen by a defragmentation that has no record, so it never raises the prediction.
-  return Math.max(0, Math.min(dbSize, predicted, expected.bytes) - dbSizeInUse);
+  return Math.max(0, Math.min(dbSize, atBackup, updated) - dbSizeInUse);
+}
+
+/** A backup with less than this part of the present size in use says too little about the present objects. */
+const MIN_KNOWN_SHARE = 2 / 3;
+
+/** The bytes that a defragmentation would return beyond the free pages; 0 if that is little or unknown. */
+export function estimatePackingGain(
+  { dbSize, dbSizeInUse }: MemberStatus,
+  cluster: Cluster,
+  past: PastBackup | undefined,
+): number {
+  const { inUse = 0, afterDefrag = Infinity } = past?.sizes?.database ?? {};
+  // A rescue has already tried to get the gain of its own backup. So one prediction starts at most one run.
+  if (past === undefined || past.rescueRevision !== undefined) return 0;
+  // Not every defragmentation has a record, but nothing else makes a file smaller.
+  if (isDefragmentedSince(cluster, past) || dbSize < inUse) return 0;
+  const gain = Math.min(inUse, dbSizeInUse) - afterDefrag;
+  return inUse >= MIN_KNOWN_SHARE * dbSizeInUse && gain >= MIN_PACKING_GAIN * dbSize ? gain : 0;
 }
 
 /** The loss of a smaller part of the records is ordinary. */

@@ -140,27 +140,21 @@ const truncateReportedUsage = (usage: Usage): Usage => ({
   mostRevised: usage.mostRevised.slice(0, NAMED_KEYS),
 });
 
-/** Less growth than this part of a file, or than these bytes, comes from ordinary writes during a run. */
+/** Less growth than this part of a file, or than these bytes, comes from the writes that waited for its defragmentation. */
 const NOTICEABLE_GROWTH = { share: 0.01, bytes: 256 * 1024 };
 
-/**
- * The defragmented files that are noticeably larger than at the start of the run, the largest first. A file does not count if
- * its defragmentation returned more than that, as during a flood of writes.
- */
+/** The files that are noticeably larger than right before their defragmentation, the largest first. */
 export function listGrownFiles({ clusterStatus, members }: RunState) {
   return (clusterStatus?.members ?? [])
-    .flatMap(({ id, name, status }) => {
-      const { defragmented, dbSizeBefore = 0, dbSizeAfter: to = 0 } = members.get(id) ?? {};
-      const from = status?.dbSize ?? Infinity;
-      const isGrown =
-        to - from >= Math.max(NOTICEABLE_GROWTH.share * from, NOTICEABLE_GROWTH.bytes, dbSizeBefore - to);
+    .flatMap(({ id, name }) => {
+      const { defragmented, dbSizeBefore: from = Infinity, dbSizeAfter: to = 0 } = members.get(id) ?? {};
+      const isGrown = to - from >= Math.max(NOTICEABLE_GROWTH.share * from, NOTICEABLE_GROWTH.bytes);
       return defragmented && isGrown ? [{ id, name, from, to }] : [];
     })
     .toSorted((a, b) => b.to - a.to);
 }
 
 function getReclaimedBytes({ id, before, after }: MemberReport, state: RunState): number {
-  if (listGrownFiles(state).some((grown) => grown.id === id)) return 0;
   const size = state.members.get(id)?.dbSizeAfter ?? after?.dbSize;
   return before === undefined || size === undefined ? 0 : Math.max(0, before.dbSize - size);
 }

@@ -18,7 +18,7 @@ export interface RunState extends StepResults {
   isBackupOnly?: boolean;
   /** The steps that a dry run would do. */
   plannedSteps?: readonly StepName[];
-  /** Those of `plannedSteps` that depend on the backup, or on how much space the earlier ones free. */
+  /** Those of `plannedSteps` that depend on a measurement, or on how much space the earlier ones free. */
   conditionalSteps?: readonly StepName[];
   clientCertificateExpiresAt?: Date | undefined;
   clusterStatus?: ClusterStatus;
@@ -57,6 +57,8 @@ export interface StepResults {
   deletedForRoom?: number;
   /** The objects that were deleted because live data filled the quota. */
   deleted?: readonly DeletedObjects[];
+  /** The time that all measurements of the size after a defragmentation have taken. */
+  measuringMs?: number;
   leaderTransfer?: LeaderTransfer;
   /** The members after the last change, if they could be read again. */
   membersAfter?: readonly Member[];

@@ -60,8 +60,10 @@ export function summarizeRun(report: RunFacts, state: RunState): string {
   const earlier = older.length === 0 ? '' : `, and after ${pluralize(older.length, 'older held backup')}`;
   const lossClause = loss ? `; ${summarizeLoss(loss, dryRun)}${diff}${earlier}` : '';
   // The first warnings are those about the losses. The one about a failed copy has a clause too, and a disarmed NOSPACE is over.
+  const staysAtNoSpace =
+    report.warningCodes.includes('etcd-nospace') && report.steps.disarm.status !== 'done';
   const named =
-    warnings[report.warningCodes.indexOf('quota-nearly-full')] ??
+    (staysAtNoSpace ? undefined : warnings[report.warningCodes.indexOf('quota-nearly-full')]) ??
     warnings.find(
       (_, index) =>
         index >= losses.length &&

@@ -181,6 +181,18 @@ test('a run that finds work only after its backup compares the current data firs
   assert.deepEqual([run.streams, run.walks[leader.index]], [EACH, 0]);
 });
 
+test('a run that measures a damaged follower reports the damage, and defragments nothing', async () => {
+  await compactLikeApiServer(cluster);
+  await using damage = new AsyncDisposableStack();
+  for (const follower of await cluster.followers()) damage.use(await zeroPage(follower, 'lease'));
+  const noBackups = { BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true', CONSISTENCY_CHECK: 'false' };
+  const QUOTA_BYTES = String(Math.round((await cluster.member(0).status()).dbSizeInUse / 0.8));
+  const run = await observe('run', { ...noBackups, QUOTA_BYTES, DEFRAG_MIN_RECLAIM: '0' }, 5);
+  assertUnchanged(run, 'database-damaged');
+  assertSteps(run.report, { defragment: ['refused', 'database-damaged'] });
+  assert.deepEqual(run.streams, ONE);
+});
+
 test('at NOSPACE, HashKV compares the members, and only the backup is transferred', async () => {
   await compactEveryMember(cluster, (await put('/registry/a', 'z')) - 1);
   await setAlarm(cluster, 'NOSPACE');

@@ -332,8 +332,8 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'disarm-ignores-full-member',
     file: 'src/run/steps/disarm.ts',
-    find: 'refuseWhileFull(cluster, run, guarantee);',
-    replace: '',
+    find: 'fullest.usage >= MAX_USAGE',
+    replace: 'fullest.usage >= Infinity',
     tests: ['test/core/nospace.test.ts', 'test/etcd/nospace.test.ts'],
   },
 

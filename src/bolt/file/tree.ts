@@ -228,6 +228,12 @@ export function markReached(
   return undefined;
 }
 
+export function countReached({ reached }: Tree): number {
+  let count = 0;
+  for (const byte of reached) for (let bits = byte; bits !== 0; bits &= bits - 1) count += 1;
+  return count;
+}
+
 /** Finds a page that was neither reached nor is free. An intact file with a freelist has none. */
 export function findLostPage({ first, pages, free, reached }: Tree): number | undefined {
   for (let page = first; page < pages; page += 1)

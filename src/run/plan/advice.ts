@@ -1,14 +1,24 @@
+import { getTotalBytes, isMostlyLeases, LEASES_ADVICE, type Usage } from '../../bolt/usage/usage.ts';
+import type { Code } from '../../codes.ts';
 import type { Config } from '../../config/config.ts';
-import { type ClusterStatus, formatMember, type Member } from '../../etcd/types.ts';
-import { pluralize } from '../../util/format.ts';
+import type { ClusterStatus } from '../../etcd/types.ts';
+import { formatMebibytes, pluralize } from '../../util/format.ts';
 import { explainLaterShortening, getKubeApiserverWindow } from './compact.ts';
 import type { Policy } from './decision.ts';
 import { filterAlarms } from './health.ts';
 import { createPlan } from './plan.ts';
 import { predictRun } from './predict.ts';
-import { adviseOnQuota, formatUsageCommand } from './quota.ts';
+import {
+  adviseOnQuota,
+  describeQuotaConflict,
+  formatUsageCommand,
+  type FullestMember,
+  isTooFullToDisarm,
+  NEARLY_FULL_USAGE,
+  TARGET_USAGE,
+} from './quota.ts';
 
-// Names the settings that keep a run from freeing a full database, for the advice of a run, `check` and the guard.
+// Says what to do about a full database, and which settings keep a run from freeing it: for a run, `check` and the guard.
 
 /** Says which setting keeps the history of a full database, and how to remove it; undefined if none does. */
 export function adviseOnKeptHistory(
@@ -63,26 +73,101 @@ export const listSettingAdvice = (cluster: ClusterStatus, policy: Policy): strin
     explainDisabledDefrag(cluster, policy)?.remedy,
   ].filter((advice) => advice !== undefined);
 
-/**
- * What to do about nearly full members that were not defragmented, because their files would or could grow.
- * @param isUncertain whether a compaction has changed the pages since the backup
- */
-export function adviseOnGrowth(
-  members: readonly Member[],
-  cluster: ClusterStatus,
-  config: Config,
-  isUncertain: boolean,
-): string {
-  const remedy = `objects (${formatUsageCommand(config)} shows the largest), or ${adviseOnQuota(config)}`;
-  return [
-    `This run did not defragment ${members.map(formatMember).join(', ')}`,
-    `Do not run etcdctl defrag, which ${isUncertain ? 'could' : 'would'} do the same`,
-    isUncertain
-      ? `Start another run, because the backup is from before a compaction. If that run warns too, delete ${remedy}`
-      : `Delete ${remedy}`,
-    cluster.compactRevKey.kind === 'known'
-      ? 'Deleted objects take space until kube-apiserver compacts them'
-      : 'Deleted objects take space until they are compacted: a run with COMPACTION_RETENTION=0 removes all history',
+const NO_DEFRAG = 'Do not run etcdctl defrag, which can grow the file';
+
+export const explainDeletion = ({ compactRevKey }: ClusterStatus): string =>
+  compactRevKey.kind === 'known'
+    ? 'Deleted objects take space until kube-apiserver compacts them'
+    : 'Deleted objects take space until they are compacted: a run with COMPACTION_RETENTION=0 removes all history';
+
+/** What to do about nearly full files that a defragmentation would grow. */
+export const adviseOnGrowth = (cluster: ClusterStatus, config: Config): string =>
+  [
+    NO_DEFRAG,
+    `Delete objects (${formatUsageCommand(config)} shows the largest), or ${adviseOnQuota(config)}`,
+    explainDeletion(cluster),
     ...listSettingAdvice(cluster, config),
   ].join('. ');
+
+/** What a run at NOSPACE has seen of a member that is still full, or nearly full. */
+export interface FullMember extends FullestMember {
+  /** The size of its file at the start of the run. */
+  sizeBefore: number | undefined;
+  /** The result of the defragment step for this member. */
+  outcome: { defragmented: boolean; code?: Code | undefined } | undefined;
+}
+
+/**
+ * What to do about that member, whether or not NOSPACE was disarmed.
+ * @param usage what this run's backup has counted
+ */
+export function adviseOnFullMember(
+  full: FullMember,
+  cluster: ClusterStatus,
+  config: Config,
+  usage: Usage | undefined,
+): string {
+  const { member, status, quotaBytes, outcome } = full;
+  const excess = Math.max(0, status.dbSize - TARGET_USAGE * quotaBytes);
+  const conflict = describeQuotaConflict([member], cluster, config);
+  const reported = cluster.quotas[member.id];
+  // Only the setting is in the way, so nothing has to be deleted or raised.
+  if (conflict && reported && !isTooFullToDisarm(status.dbSize, reported))
+    return `${conflict}. ${adviseOnHistory(config, usage, excess) ?? 'Then run again'}`;
+  return [
+    explainFullFile(full) ?? adviseOnSpace(cluster, config, usage, excess || Infinity),
+    explainDisabledDefrag(cluster, config)?.remedy,
+    outcome?.code === 'quota-nearly-full' ? NO_DEFRAG : undefined,
+    excess > 0
+      ? `The file has to shrink by ${formatMebibytes(excess)}, to below 90 % of the quota`
+      : undefined,
+  ]
+    .filter((sentence) => sentence !== undefined)
+    .join('. ');
+}
+
+/** Undefined unless another run can shrink the file without a deletion. */
+function explainFullFile({ status, quotaBytes, sizeBefore, outcome }: FullMember): string | undefined {
+  const { dbSize, dbSizeInUse } = status;
+  const isLeftOut = !outcome?.defragmented && outcome?.code !== 'quota-nearly-full';
+  const aim = dbSize < TARGET_USAGE * quotaBytes ? NEARLY_FULL_USAGE : TARGET_USAGE;
+  if (isLeftOut && dbSizeInUse < aim * quotaBytes)
+    return `A defragmentation frees ${formatMebibytes(dbSize - dbSizeInUse)}: see why the defragment step did not`;
+  return dbSize > 2 * (sizeBefore ?? Infinity)
+    ? 'Most of it was written during this run: run again'
+    : undefined;
+}
+
+/**
+ * What frees space, by what this run's backup was seen to hold.
+ * @param excess the bytes by which the file has to shrink
+ */
+export function adviseOnSpace(
+  cluster: ClusterStatus,
+  config: Config,
+  usage: Usage | undefined,
+  excess = Infinity,
+): string {
+  if (usage && isMostlyLeases(usage)) return `It has ${usage.leases?.count} leases: ${LEASES_ADVICE}`;
+  // Without a count, removing the history comes first: it shows whether anything has to be deleted.
+  const kept = usage === undefined && adviseOnKeptHistory(cluster, config);
+  if (kept) return `Do not delete anything yet. ${kept}`;
+  return adviseOnHistory(config, usage, excess) ?? `Delete what is not needed, or ${adviseOnQuota(config)}`;
+}
+
+/** Undefined unless history is what fills the database. */
+function adviseOnHistory(
+  { compaction }: Policy,
+  usage: Usage | undefined,
+  excess: number,
+): string | undefined {
+  const values = usage?.total;
+  if (values === undefined) return undefined;
+  // Unless a setting keeps it, the history in the backup has been compacted since.
+  const isKept = !compaction.enabled || !compaction.shortenWhenFull;
+  if (values.historyBytes <= values.liveBytes && !(isKept && values.historyBytes > excess)) return undefined;
+  const history = `${formatMebibytes(values.historyBytes)} of ${formatMebibytes(getTotalBytes(values))} in values`;
+  const shorten = compaction.shortenWhenFull ? '' : ' or set COMPACTION_SHORTEN_WHEN_FULL=true';
+  const remedy = compaction.enabled ? `lower COMPACTION_RETENTION${shorten}` : 'set COMPACTION_ENABLED=true';
+  return `History takes ${history}, so do not delete anything: ${remedy}, and run again`;
 }

@@ -3,7 +3,7 @@ import { type Diagnostic, withCode } from '../../errors.ts';
 import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
 import { formatAge, formatPercent, pluralize } from '../../util/format.ts';
 import { filterAlarms } from './health.ts';
-import { findFullestMember, isTooFullToDisarm, getQuota } from './quota.ts';
+import { findFullestMember, getQuota, reachesUsage, TARGET_USAGE } from './quota.ts';
 import { type Decision, proceed, type Policy, refuse, refuseUnhealthy, skip } from './decision.ts';
 import {
   computeDueAt,
@@ -192,7 +192,7 @@ function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
   const alarmed = new Set(filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => memberId));
   // An alarm can remain after its cause is gone: after a defragmentation by hand it only has to be disarmed.
   const isFull = databases.some(({ id, dbSize, quota }) =>
-    quota.kind === 'assumed' ? alarmed.has(id) : isTooFullToDisarm(dbSize, quota),
+    quota.kind === 'assumed' ? alarmed.has(id) : reachesUsage(dbSize, quota, TARGET_USAGE),
   );
   if (alarmed.size > 0 && isFull) return 'full';
   return isNearlyFull(cluster, policy) ? 'nearly-full' : 'has-room';

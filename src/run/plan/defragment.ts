@@ -9,15 +9,9 @@ import {
 } from '../../etcd/types.ts';
 import { getMinorVersion, explainDefragRefusal, explainDefragRisk } from '../../etcd/versions.ts';
 import { formatMebibytes, formatPercent } from '../../util/format.ts';
-import {
-  computeGain,
-  describeGrowth,
-  type ExpectedSize,
-  MAX_GROWTH,
-  mayReachQuota,
-} from './expected-size.ts';
+import { computeGain, computeWorstSize, describeGrowth, reachesQuota } from './expected-size.ts';
 import { findExpectedExcess, ignoresMaxPause } from './pause.ts';
-import { isTooFullToDisarm, getQuota } from './quota.ts';
+import { getQuota, isTooFullToDisarm, NEARLY_FULL_USAGE, reachesUsage, TARGET_USAGE } from './quota.ts';
 import { type Decision, proceed, type Policy, refuse, refuseUnhealthy, skip } from './decision.ts';
 
 /** Whether members are defragmented at all. `decideMember` decides which ones. */
@@ -99,13 +93,13 @@ const isAtNoSpace = ({ alarms = [] }: Sizing): boolean => alarms.some(({ type })
 
 /**
  * Whether a member is worth defragmenting at its current sizes. Decided for the plan, and again after the compaction.
- * @param predicted known only after a backup. It is ignored at NOSPACE, where a defragmentation is the only chance
+ * @param measured the size after a defragmentation, if it is known
  */
 export function decideMember(
   member: Member,
   cluster: Sizing,
   policy: Pick<Policy, 'defrag' | 'quotaBytes'>,
-  predicted?: ExpectedSize,
+  measured?: number,
 ): Decision {
   if (member.learner) return skip('step-disabled', 'it is a learner: etcd refuses to defragment it');
   if (member.status === undefined)
@@ -114,50 +108,71 @@ export function decideMember(
       member.problem?.message ?? 'it did not respond',
     );
   const { status } = member;
-  const expected = isAtNoSpace(cluster) ? undefined : predicted;
-  const free = computeGain(status);
   const quota = getQuota(member, cluster, policy);
+  const isFull = isAtNoSpace(cluster);
+  // At NOSPACE, a member without room has nothing to lose. Any other must not risk its room.
+  const isLastChance = isFull && mayLackRoom(status, quota);
+  const known = isLastChance ? undefined : measured;
+  const expected = isFull && !isLastChance ? (known ?? computeWorstSize([member])) : known;
+  const gain = computeGain(status, expected);
   const rules = [
-    applyFragmentationRule(status.dbSize, free, policy.defrag),
-    applyQuotaRule(status, quota, policy.defrag, expected),
-    ...applyNoSpaceRule(status.dbSize, free, quota, cluster),
+    applyFragmentationRule(status.dbSize, computeGain(status), policy.defrag),
+    applyQuotaRule(status.dbSize, gain, quota, policy.defrag),
+    ...(isFull ? applyNoSpaceRule(status, gain, quota) : []),
   ];
   const reached = rules.find((rule) => rule.reached);
-  if (expected && (reached ? mayReachQuota(status, quota, expected) : rules.some((rule) => rule.grows))) {
-    const isNearlyFull = quota.kind === 'known' && status.dbSize > NEARLY_FULL_USAGE * quota.bytes;
+  if (expected !== undefined && isVetoedByGrowth(status, quota, expected, reached, policy.defrag))
     return skip(
-      isNearlyFull ? 'quota-nearly-full' : 'step-not-needed',
-      describeGrowth(status, quota, expected),
+      reachesUsage(status.dbSize, quota, NEARLY_FULL_USAGE) ? 'quota-nearly-full' : 'step-not-needed',
+      `a defragmentation ${known === undefined ? 'could' : 'would'} ${describeGrowth(status, quota, expected)}`,
+    );
+  if (!reached) {
+    const result =
+      known === undefined ? [] : [`the file would have about ${formatMebibytes(known)} afterwards`];
+    return skip(
+      'step-not-needed',
+      `not needed: ${[...rules.flatMap(({ text }) => text ?? []), ...result].join('; ')}`,
     );
   }
-  const full = findDiskProblem(member, cluster, expected);
-  if (reached && full !== undefined)
-    return refuse(cluster.isDiskUnknown ? 'etcd-disk-unknown' : 'etcd-disk-full', full);
-  if (reached)
-    return proceed(`${reached.text}, ${formatMebibytes(computeGain(status, expected))} can be reclaimed`);
-  return skip('step-not-needed', `not needed: ${rules.flatMap(({ text }) => text ?? []).join('; ')}`);
+  const full = findDiskProblem(member, cluster, known);
+  if (full !== undefined) return refuse(cluster.isDiskUnknown ? 'etcd-disk-unknown' : 'etcd-disk-full', full);
+  return proceed(`${reached.text}, ${formatMebibytes(computeGain(status, known))} can be reclaimed`);
 }
 
-/** A low DEFRAG_QUOTA_USAGE does not make a file below this part of its quota nearly full. */
-const NEARLY_FULL_USAGE = 0.5;
+const mayLackRoom = ({ dbSize }: MemberStatus, quota: Quota): boolean =>
+  quota.kind === 'assumed' || isTooFullToDisarm(dbSize, quota);
 
-/** Whether the size that the run's backup will predict can change the decision for a member. */
-export function dependsOnBackup(member: Member, cluster: Sizing, policy: Policy): boolean {
-  if (!policy.backup.enabled || !policy.backup.checkStructure) return false;
-  const decide = (bytes: number): boolean =>
-    decideMember(member, cluster, policy, { bytes, atMost: bytes }).do;
-  return decide(0) !== decide(MAX_GROWTH * (member.status?.dbSizeInUse ?? 0));
+/** No rule may grow a file to its quota. If no rule is reached, a noticeable growth is still the reason to name. */
+function isVetoedByGrowth(
+  status: MemberStatus,
+  quota: Quota,
+  expected: number,
+  reached: Rule | undefined,
+  { minReclaimBytes }: DefragPolicy,
+): boolean {
+  if (reached) return reachesQuota(status, quota, expected);
+  // For a file that was just defragmented, the result is a few pages too large or too small.
+  return expected > status.dbSize && expected - status.dbSizeInUse >= minReclaimBytes;
+}
+
+/** The members whose decision depends on the size after a defragmentation. A run measures that size only for them. */
+export function listUndecided(cluster: ClusterStatus, policy: Policy): Member[] {
+  if (!policy.backup.checkStructure) return [];
+  const [best, worst] = [0, computeWorstSize(getVoters(cluster))].map((size) =>
+    decideMembers(cluster, policy, size).map(({ decision }) => (decision.do ? 'done' : decision.status)),
+  );
+  return cluster.members.filter((_, index) => best?.[index] !== worst?.[index]);
 }
 
 /** Decides for all members. If one of those that are worth it would exceed DEFRAG_MAX_PAUSE, the others wait too. */
 export function decideMembers(
   cluster: ClusterStatus,
   policy: Policy,
-  expected?: ExpectedSize,
+  measured?: number,
 ): { member: Member; decision: Decision }[] {
   const decided = cluster.members.map((member) => ({
     member,
-    decision: decideMember(member, cluster, policy, expected),
+    decision: decideMember(member, cluster, policy, measured),
   }));
   const wanted = decided.filter(({ decision }) => decision.do).map(({ member }) => member);
   const excess = findExpectedExcess(cluster, wanted, policy);
@@ -172,8 +187,6 @@ interface Rule {
   reached: boolean;
   /** The reason; missing if the rule does not apply. */
   text?: string;
-  /** Whether the rule is not reached because the file would grow. */
-  grows?: boolean;
 }
 
 type DefragPolicy = Policy['defrag'];
@@ -187,50 +200,29 @@ function applyFragmentationRule(dbSize: number, reclaimable: number, defrag: Def
   return { reached: false, text: `the file has only ${formatMebibytes(dbSize)} (${threshold})` };
 }
 
-function applyQuotaRule(
-  status: MemberStatus,
-  quota: Quota,
-  defrag: DefragPolicy,
-  expected?: ExpectedSize,
-): Rule {
-  const { dbSize, dbSizeInUse } = status;
-  // A warning of the plan names the members whose quota is unknown.
-  if (quota.kind !== 'known') return { reached: false };
-  const ratio = dbSize / quota.bytes;
+function applyQuotaRule(dbSize: number, gain: number, quota: Quota, defrag: DefragPolicy): Rule {
   const minUsage = defrag.rescueUsage ?? defrag.quotaUsage;
-  if (ratio < minUsage) return { reached: false };
-  const variable = defrag.rescueUsage === undefined ? 'DEFRAG_QUOTA_USAGE' : 'GUARD_QUOTA_USAGE';
-  const used = `${formatPercent(ratio)} of the quota used (threshold ${formatPercent(minUsage)}, ${variable})`;
-  const gain = computeGain(status, expected);
-  if (gain >= defrag.minReclaimBytes) return { reached: true, text: used };
-  const threshold = `threshold ${formatMebibytes(defrag.minReclaimBytes)}, DEFRAG_MIN_RECLAIM`;
-  const text = `only ${formatMebibytes(gain)} can be reclaimed (${threshold})`;
-  if (expected === undefined) return { reached: false, text };
-  if (dbSize - expected.bytes >= defrag.minReclaimBytes) {
-    const more = formatMebibytes(dbSize - expected.bytes - gain);
-    return { reached: false, text: `${text}, and a further gain of ${more} is less than 5 % of the file` };
+  // A warning of the plan names the members whose quota is unknown.
+  if (quota.kind !== 'known' || dbSize / quota.bytes < minUsage) return { reached: false };
+  if (gain < defrag.minReclaimBytes) {
+    const threshold = `threshold ${formatMebibytes(defrag.minReclaimBytes)}, DEFRAG_MIN_RECLAIM`;
+    return { reached: false, text: `only ${formatMebibytes(gain)} can be reclaimed (${threshold})` };
   }
-  if (expected.bytes <= dbSizeInUse) return { reached: false, text };
-  return {
-    reached: false,
-    text: `${text}, because the file would have about ${formatMebibytes(expected.bytes)} afterwards`,
-    // A file that was just defragmented is predicted a few pages too large or too small.
-    grows: expected.bytes > dbSize && expected.bytes - dbSizeInUse >= defrag.minReclaimBytes,
-  };
+  const variable = defrag.rescueUsage === undefined ? 'DEFRAG_QUOTA_USAGE' : 'GUARD_QUOTA_USAGE';
+  const threshold = `threshold ${formatPercent(minUsage)}, ${variable}`;
+  return { reached: true, text: `${formatPercent(dbSize / quota.bytes)} of the quota used (${threshold})` };
 }
 
-/**
- * Under NOSPACE a full member is defragmented whatever its sizes say. It counts what a compaction freed only with later
- * writes, and NOSPACE refuses those.
- */
-function applyNoSpaceRule(dbSize: number, reclaimable: number, quota: Quota, cluster: Sizing): Rule[] {
-  if (quota.kind === 'none' || !isAtNoSpace(cluster)) return [];
+/** At NOSPACE, these reasons count whatever the thresholds are. */
+function applyNoSpaceRule(status: MemberStatus, gain: number, quota: Quota): Rule[] {
+  if (quota.kind === 'none') return [];
   if (quota.kind === 'assumed') return [{ reached: true, text: 'NOSPACE is active' }];
+  const usage = status.dbSize / quota.bytes;
+  const reachesTarget = usage >= TARGET_USAGE && !reachesUsage(status.dbSize - gain, quota, TARGET_USAGE);
   // A large write can raise NOSPACE well below the quota, and would do so again.
-  if (!isTooFullToDisarm(dbSize, quota) && reclaimable < quota.bytes / 4) return [];
-  return [
-    { reached: true, text: `NOSPACE is active, ${formatPercent(dbSize / quota.bytes)} of the quota used` },
-  ];
+  const freesMuch = Math.max(gain, computeGain(status)) >= quota.bytes / 4;
+  if (!mayLackRoom(status, quota) && !reachesTarget && !freesMuch) return [];
+  return [{ reached: true, text: `NOSPACE is active, ${formatPercent(usage)} of the quota used` }];
 }
 
 const getUnusedBytes = ({ dbSize, dbSizeInUse }: MemberStatus): number => dbSize - dbSizeInUse;
@@ -251,14 +243,14 @@ const HEADROOM = 1.15;
  * How much of a member's disk has to be free for its defragmentation, which writes the live data a second time. If the disk
  * is full, etcd stops.
  */
-export const computeDiskReserve = ({ status }: Member, expected?: ExpectedSize): number =>
-  Math.ceil(Math.max(status?.dbSizeInUse ?? 0, expected?.bytes ?? 0) * HEADROOM);
+export const computeDiskReserve = ({ status }: Member, expected = 0): number =>
+  Math.ceil(Math.max(status?.dbSizeInUse ?? 0, expected) * HEADROOM);
 
 /** Why the member's disk may be too full for a defragmentation; undefined if it is not, or if no check was requested. */
 export function findDiskProblem(
   member: Member,
   { disk, isDiskUnknown }: Sizing,
-  expected?: ExpectedSize,
+  expected?: number,
 ): string | undefined {
   if (isDiskUnknown)
     return "the free space of ETCD_DATA_DIR could not be checked: set it to etcd's data directory on this node, or unset it";

@@ -1,68 +1,32 @@
-import type { Manifest } from '../../backup/manifest.ts';
-import type { ClusterStatus, MemberStatus, Quota } from '../../etcd/types.ts';
+import type { Member, MemberStatus, Quota } from '../../etcd/types.ts';
 import { formatMebibytes, formatPercent } from '../../util/format.ts';
+import { MAX_USAGE } from './quota.ts';
 
-// The size of a file after a defragmentation. etcd packs the pages again, so that size can be well above or below the size in
-// use. Only a backup predicts it (src/bolt/repack.ts). It is the same for all members, because they have the same records.
+// The expected size is that of a file after a defragmentation. etcd packs the pages again, so it can be well above or below the size
+// in use. It is the same for all members, because they have the same records. src/run/measure.ts measures it.
 
-export interface ExpectedSize {
-  bytes: number;
-  /** A compaction after the backup can pack the pages more tightly than a defragmentation, and `bytes` is then too low. */
-  atMost: number;
-}
+/** bbolt does not split a leaf of up to four records, so a defragmentation can exceed the size in use by half. */
+export const computeWorstSize = (members: readonly Member[]): number =>
+  1.5 * Math.max(0, ...members.map(({ status }) => status?.dbSizeInUse ?? 0));
 
-/** A defragmentation was measured to exceed the size in use by up to 21 %. */
-export const MAX_GROWTH = 1.25;
-
-/**
- * Updates a backup's prediction by the current size in use of its member. Undefined if either is unknown.
- * @param isCompacted whether the run has compacted since the backup
- */
-export function computeExpectedSize(
-  { member, database, usage }: Pick<Manifest, 'member' | 'database' | 'usage'>,
-  { members }: Pick<ClusterStatus, 'members'>,
-  isCompacted = false,
-): ExpectedSize | undefined {
-  const inUse = members.find(({ id }) => id === member.id)?.status?.dbSizeInUse;
-  if (database?.afterDefrag === undefined || inUse === undefined) return undefined;
-  // After a large deletion, most of the predicted growth belongs to records that are gone.
-  const limit = inUse * Math.max(MAX_GROWTH, database.afterDefrag / Math.max(1, database.inUse));
-  const bytes = Math.max(0, Math.min(limit, database.afterDefrag + inUse - database.inUse));
-  const atMost = Math.max(bytes, Math.min(limit, database.afterDefrag));
-  if (!isCompacted || usage === undefined) return { bytes, atMost };
-  // History between live records frees no pages, so the size in use does not show its removal. The compaction may have kept
-  // some of the history, so this can only lower a growth, and adds no gain beyond the free pages.
-  const withoutHistory = Math.max(inUse, database.afterDefrag - usage.total.historyBytes);
-  return { bytes: Math.min(bytes, withoutHistory), atMost };
-}
-
-/** A gain beyond the free pages counts from this part of the file. A smaller one may be an error of the prediction. */
-const MIN_EXTRA_GAIN = 0.05;
+/** A gain beyond the free pages counts from this part of the file. A smaller one may be an error of the model. */
+export const MIN_PACKING_GAIN = 0.05;
 
 /** The bytes that a defragmentation would return. Without an expected size, those are the free pages. */
-export function computeGain(
-  { dbSize, dbSizeInUse }: MemberStatus,
-  expected?: Pick<ExpectedSize, 'bytes'>,
-): number {
-  const { bytes = dbSizeInUse } = expected ?? {};
-  const isSlightlyLess = bytes < dbSizeInUse && dbSizeInUse - bytes < MIN_EXTRA_GAIN * dbSize;
-  return Math.max(0, dbSize - (isSlightlyLess ? dbSizeInUse : bytes));
+export function computeGain({ dbSize, dbSizeInUse }: MemberStatus, expected = dbSizeInUse): number {
+  const isSlightlyLess = expected < dbSizeInUse && dbSizeInUse - expected < MIN_PACKING_GAIN * dbSize;
+  return Math.max(0, dbSize - (isSlightlyLess ? dbSizeInUse : expected));
 }
 
-/** No defragmentation may grow a file beyond this part of its quota. The rest is for errors, and for writes meanwhile. */
-const MAX_USAGE = 0.98;
-
-/** Whether a defragmentation could grow the file to its quota. An assumed quota counts unless the file is already larger. */
-export const mayReachQuota = ({ dbSize }: MemberStatus, quota: Quota, { atMost }: ExpectedSize): boolean =>
+/** Whether a defragmentation would grow the file to its quota. An assumed quota counts unless the file is already larger. */
+export const reachesQuota = ({ dbSize }: MemberStatus, quota: Quota, expected: number): boolean =>
   (quota.kind === 'known' || (quota.kind === 'assumed' && dbSize < quota.bytes)) &&
-  atMost > Math.max(dbSize, MAX_USAGE * quota.bytes);
+  expected > Math.max(dbSize, MAX_USAGE * quota.bytes);
 
-/** Names the size to which the file would grow or, if only the upper limit exceeds the file, could grow. */
-export function describeGrowth({ dbSize }: MemberStatus, quota: Quota, expected: ExpectedSize): string {
-  const [verb, size] = expected.bytes > dbSize ? ['would', expected.bytes] : ['could', expected.atMost];
+export function describeGrowth({ dbSize }: MemberStatus, quota: Quota, expected: number): string {
   const usage =
     quota.kind === 'none'
       ? ''
-      : ` (${formatPercent(size / quota.bytes)} of the ${quota.kind === 'assumed' ? 'assumed ' : ''}quota)`;
-  return `a defragmentation ${verb} grow the file from ${formatMebibytes(dbSize)} to about ${formatMebibytes(size)}${usage}`;
+      : ` (${formatPercent(expected / quota.bytes)} of the ${quota.kind === 'assumed' ? 'assumed ' : ''}quota)`;
+  return `grow the file from ${formatMebibytes(dbSize)} to about ${formatMebibytes(expected)}${usage}`;
 }

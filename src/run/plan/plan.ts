@@ -8,7 +8,7 @@ import {
   computeTarget,
   computeWindow,
 } from './compact.ts';
-import { listDefragmentationWarnings, decideMembers, dependsOnBackup } from './defragment.ts';
+import { listDefragmentationWarnings, decideMembers, listUndecided } from './defragment.ts';
 import { findDataProblems, findProblems, listHealthWarnings } from './health.ts';
 import { listQuotaWarnings } from './quota.ts';
 import { type BackupSource, rankBackupSources } from './backup.ts';
@@ -45,6 +45,7 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
   // A duration's warnings explain why nothing is compacted.
   const hasWindowWarnings = steps.compact.do || (cluster.timeline !== undefined && problems.length === 0);
   const start = Math.max(cluster.compactRevision ?? 0, steps.compact.do ? (compactTarget ?? 0) : 0);
+  const undecided = listUndecided(cluster, policy);
   return {
     problems,
     warnings: [
@@ -61,10 +62,10 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
     compactTarget,
     members: decideMembers(cluster, policy).map(({ member, decision }) => ({
       member,
-      decision: dependsOnBackup(member, cluster, policy)
+      decision: undecided.includes(member)
         ? {
             ...decision,
-            reason: `${decision.reason}; the backup can change this: it shows whether the file would shrink or grow`,
+            reason: `${decision.reason}; this can change when a run measures the size after a defragmentation`,
           }
         : decision,
     })),

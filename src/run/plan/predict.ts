@@ -2,7 +2,8 @@ import { listMessages, withCode } from '../../errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
 import { hasRoom, mayShrinkWindow } from './compact.ts';
 import { type Decision, type Declined, type Policy, proceed, refuse, skip } from './decision.ts';
-import { decideMembers, dependsOnBackup, NO_THRESHOLD } from './defragment.ts';
+import { decideMembers, listUndecided, NO_THRESHOLD } from './defragment.ts';
+import { computeWorstSize } from './expected-size.ts';
 import { filterAlarms } from './health.ts';
 import { describePause } from './pause.ts';
 import type { Plan } from './plan.ts';
@@ -12,17 +13,17 @@ import type { PlannedStep } from './steps.ts';
 // The plan says which steps a run may start. Each of them then decides by the sizes at that moment. This file predicts
 // those decisions for `status`, `check` and the dry run.
 
-/** What a step is expected to do. It is `conditional` if that depends on the backup, or on how much space the earlier steps free. */
+/** What a step is expected to do. It is `conditional` if that depends on a measurement, or on how much space the earlier steps free. */
 export type Outcome = Decision & { conditional?: true };
 
 const proceedIf = (reason: string): Outcome => ({ ...proceed(reason), conditional: true });
 
-/** @param undecided the members whose defragmentation depends on the size that the backup will predict */
+/** @param undecided the members whose defragmentation depends on the size that the run will measure */
 export function predictRun(
   cluster: ClusterStatus,
   plan: Plan,
   policy: Policy,
-  undecided = cluster.members.filter((member) => dependsOnBackup(member, cluster, policy)),
+  undecided = listUndecided(cluster, policy),
 ): { lock: Outcome; steps: Record<PlannedStep, Outcome> } {
   const compact = predictCompaction(cluster, plan, policy);
   const mayFree = compact.do || hasStaleSizes(cluster);
@@ -30,12 +31,12 @@ export function predictRun(
     ? predictDefragmentation(cluster, policy, mayFree, undecided)
     : plan.steps.defragment;
   const disarm = plan.steps.disarm.do
-    ? predictDisarm(plan.steps.disarm, cluster, policy, { mayFree, isDefragmented: defragment.do })
+    ? predictDisarm(plan.steps.disarm, cluster, policy, defragment.do)
     : plan.steps.disarm;
   return { lock: predictLock(cluster), steps: { ...plan.steps, compact, defragment, disarm } };
 }
 
-/** Whether the run will compact, defragment or disarm, whatever the compaction frees. The backup is not expected to change that. */
+/** Whether the run will compact, defragment or disarm, whatever the compaction frees. The measurement is not expected to change that. */
 export function expectsChange(cluster: ClusterStatus, plan: Plan, policy: Policy): boolean {
   const { compact, defragment, disarm } = predictRun(cluster, plan, policy, []).steps;
   return !policy.isBackupOnly && [compact, defragment, disarm].some((step) => step.do && !step.conditional);
@@ -101,7 +102,7 @@ function predictDefragmentation(
     ...(certain.length > 0 ? [formatNames(certain)] : []),
     ...(possible.length > 0 ? [`${formatNames(possible)} only if the compaction frees enough space`] : []),
     ...(undecided.length > 0
-      ? [`${formatNames(undecided)} only if the backup predicts a small enough file`]
+      ? [`${formatNames(undecided)} only if the run measures a small enough result`]
       : []),
     ...describeImpact(cluster, [...certain, ...undecided], policy),
     tooLong?.reason ?? describePause(cluster, candidates),
@@ -126,15 +127,17 @@ function predictDisarm(
   planned: Decision,
   cluster: ClusterStatus,
   policy: Policy,
-  { mayFree, isDefragmented }: { mayFree: boolean; isDefragmented: boolean },
+  isDefragmented: boolean,
 ): Outcome {
-  const findTooFull = (size: 'dbSize' | 'dbSizeInUse'): Member | undefined =>
-    getVoters(cluster).find((member) =>
-      isTooFullToDisarm(member.status?.[size] ?? 0, getQuota(member, cluster, policy)),
+  const isTooFull = (member: Member, bytes = 0): boolean =>
+    isTooFullToDisarm(bytes, getQuota(member, cluster, policy));
+  const full = getVoters(cluster).filter((member) => isTooFull(member, member.status?.dbSize));
+  if (full[0] && !isDefragmented)
+    return refuse(
+      'etcd-still-full',
+      `${formatMember(full[0])} stays above 98 % of its quota, because it would not be defragmented`,
     );
-  const full = findTooFull(isDefragmented ? 'dbSizeInUse' : 'dbSize');
-  if (full === undefined) return planned;
-  if (isDefragmented && mayFree) return proceedIf(planned.reason);
-  const why = isDefragmented ? 'no history would be compacted' : 'it would not be defragmented';
-  return refuse('etcd-still-full', `${formatMember(full)} stays above 90 % of its quota, because ${why}`);
+  return full.some((member) => isTooFull(member, computeWorstSize([member])))
+    ? proceedIf(planned.reason)
+    : planned;
 }

@@ -23,12 +23,20 @@ export function getQuota(member: Member, cluster: Quotas, { quotaBytes }: QuotaS
   return cluster.quotas[member.id] ?? { kind: 'assumed', bytes: DEFAULT_QUOTA_BYTES };
 }
 
-/** The part of its quota above which NOSPACE is not disarmed: the next few writes would raise it again. */
-export const MAX_USAGE_TO_DISARM = 0.9;
+/** From this part of its quota, a file is nearly full. */
+export const NEARLY_FULL_USAGE = 0.8;
+/** At NOSPACE, a run tries to get every file below this part of its quota. Every run warns of a file that stays above it. */
+export const TARGET_USAGE = 0.9;
+/** From this part of a quota, the next few writes raise NOSPACE. So it is not disarmed, and no defragmentation may grow a file that far. */
+export const MAX_USAGE = 0.98;
+
+/** Whether a size is known to be at least this part of the quota. */
+export const reachesUsage = (bytes: number, quota: Quota, usage: number): boolean =>
+  quota.kind === 'known' && bytes >= usage * quota.bytes;
 
 /** Whether a database is known to leave too little room to disarm NOSPACE. */
 export const isTooFullToDisarm = (dbSize: number, quota: Quota): boolean =>
-  quota.kind === 'known' && dbSize >= MAX_USAGE_TO_DISARM * quota.bytes;
+  reachesUsage(dbSize, quota, MAX_USAGE);
 
 /** Bytes by the member's ID, for the members whose quota is known. */
 export function listKnownQuotas(cluster: ClusterStatus, setting: QuotaSetting): ReadonlyMap<string, number> {
@@ -49,7 +57,7 @@ export function listMembersWithAssumedQuota(cluster: ClusterStatus, setting: Quo
 
 export function listQuotaWarnings(cluster: ClusterStatus, setting: QuotaSetting): Diagnostic[] {
   const assumed = listMembersWithAssumedQuota(cluster, setting);
-  const learners = findFullLearners(cluster, setting, MAX_USAGE_TO_DISARM).map((full) =>
+  const learners = findFullLearners(cluster, setting, TARGET_USAGE).map((full) =>
     withCode(
       'learner-full',
       `learner ${formatQuotaUsage(full)}, and at 100 % its NOSPACE alarm blocks all writes. ${adviseOnLearner(full.member)}`,
@@ -173,30 +181,24 @@ export function decideDisarm(
   const assumed = listMembersWithAssumedQuota(cluster, policy).map(formatMember);
   const except = assumed.length === 0 ? '' : ` (unknown for ${assumed.join(', ')}: set QUOTA_BYTES)`;
   return proceed(
-    `NOSPACE on ${full.join(', ')}, when every voting member is below 90 % of its quota${except}`,
+    `NOSPACE on ${full.join(', ')}, when every voting member is below 98 % of its quota${except}`,
   );
 }
 
-/** The part of the quota that is left in use when objects are deleted: below that of `isTooFullToDisarm`. */
-const USAGE_AFTER_DELETING = 0.85;
-
 /**
- * How many bytes in use are too many for NOSPACE to be disarmed; 0 if it is not on, or if the data fits.
- * @param usage the part of the quota that may stay in use
+ * The most bytes of data that a voting member has to lose for its file to get below a part of its quota; 0 without NOSPACE.
+ * @param expected the size after a defragmentation. By default, the size in use
  */
 export function computeExcessBytes(
   cluster: ClusterStatus,
-  policy: Pick<Policy, 'quotaBytes'>,
-  usage = USAGE_AFTER_DELETING,
+  policy: QuotaSetting,
+  usage: number,
+  expected: number | undefined,
 ): number {
   if (filterAlarms(cluster, 'NOSPACE').length === 0) return 0;
-  const excesses = getVoters(cluster).map((member) => {
-    const quota = getQuota(member, cluster, policy);
-    const { dbSizeInUse = 0 } = member.status ?? {};
-    // A defragmentation makes the file as small as what is in use.
-    return isTooFullToDisarm(dbSizeInUse, quota) && quota.kind === 'known'
-      ? dbSizeInUse - usage * quota.bytes
-      : 0;
-  });
+  const excesses = listUsages(getVoters(cluster), cluster, policy)
+    // A smaller file needs no defragmentation, whatever its result would be.
+    .filter((one) => one.usage >= usage)
+    .map(({ status, quotaBytes }) => (expected ?? status.dbSizeInUse) - usage * quotaBytes);
   return Math.max(0, ...excesses);
 }

@@ -1,3 +1,4 @@
+import { predictSize } from '../../backup/prediction.ts';
 import type { Code } from '../../codes.ts';
 import {
   type Diagnostic,
@@ -28,10 +29,17 @@ import {
 import { formatMebibytes } from '../../util/format.ts';
 import { extendRun, type Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
+import { measureSize } from '../measure.ts';
 import { adviseOnGrowth } from '../plan/advice.ts';
 import { refuse, skip } from '../plan/decision.ts';
-import { decideMember, decideMembers, isDefragmented, NO_THRESHOLD } from '../plan/defragment.ts';
-import { computeExpectedSize, type ExpectedSize } from '../plan/expected-size.ts';
+import {
+  decideMember,
+  decideMembers,
+  isDefragmented,
+  listUndecided,
+  NO_THRESHOLD,
+} from '../plan/defragment.ts';
+import { computeWorstSize } from '../plan/expected-size.ts';
 import { filterAlarms } from '../plan/health.ts';
 import { estimatePauseSeconds, findExcess, ignoresMaxPause } from '../plan/pause.ts';
 import type { StepResult } from '../plan/steps.ts';
@@ -41,8 +49,8 @@ import { findReasonToMove, moveLeadership } from './defragment/leader.ts';
 /** The run, and what belongs to this step alone. */
 interface Defragmentation extends Run {
   gate: Gate;
-  /** Undefined if no backup has predicted it. */
-  expected: ExpectedSize | undefined;
+  /** The size after a defragmentation; undefined if it is unknown, or changes no decision. */
+  expected: number | undefined;
 }
 
 /**
@@ -54,13 +62,8 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
   try {
     if (run.lock.hasTakenOver) await gate.waitUntilSafe({ steadyMs, timeoutMs });
     // The sizes after the compaction decide.
+    const expected = await findExpectedSize(run, gate);
     const cluster = await gate.waitUntilSafe();
-    const { guarantee } = gate;
-    const isCompacted = run.recorder.state.compactedTo !== undefined;
-    const expected =
-      guarantee.kind === 'verified'
-        ? computeExpectedSize(guarantee.manifest, cluster, isCompacted)
-        : undefined;
     const input = extendRun(run, { gate, expected });
     const { picked, refused, tooLong: expectedTooLong, growing } = pickMembers(input, cluster);
     const growth = warnOfGrowth(input, cluster, growing);
@@ -77,6 +80,20 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
     const { errorCode, message } = toEtcdError(error); // throws a Failure again
     throw new Failure('step', errorCode, message, { cause: error });
   }
+}
+
+/** Measures the size after a defragmentation, if that can change a decision. */
+async function findExpectedSize(run: Run, gate: Gate): Promise<number | undefined> {
+  const { guarantee } = gate;
+  const cluster = await gate.waitUntilSafe();
+  if (listUndecided(cluster, run.config).length === 0) return undefined;
+  const measured = await measureSize(run, cluster, guarantee);
+  if (measured !== undefined || guarantee.kind !== 'verified') return measured;
+  const { database } = guarantee.manifest;
+  if (database?.afterDefrag === undefined) return undefined;
+  // The compaction may have packed the pages instead of freeing them, so a lower size in use does not lower the prediction.
+  const predicted = Math.max(database.afterDefrag, predictSize(guarantee.manifest, cluster) ?? 0);
+  return Math.min(predicted, computeWorstSize(getVoters(cluster)));
 }
 
 /** Keeps the pauses for later predictions. That of a small database says nothing, unless it was too long. */
@@ -108,22 +125,19 @@ function pickMembers({ config, expected, recorder }: Defragmentation, cluster: C
 
 /** Warns once of the nearly full members that were left out because their files would grow. */
 function warnOfGrowth(
-  { config, expected, recorder }: Defragmentation,
+  { config, recorder }: Defragmentation,
   cluster: ClusterStatus,
   growing: readonly { member: Member; reason: string }[],
 ): Diagnostic | undefined {
   const [first] = growing;
   if (first === undefined) return undefined;
-  const isUncertain =
-    recorder.state.compactedTo !== undefined || (expected?.bytes ?? 0) <= (first.member.status?.dbSize ?? 0);
-  const advice = adviseOnGrowth(
-    growing.map(({ member }) => member),
-    cluster,
-    config,
-    isUncertain,
+  const names = growing.map(({ member }) => formatMember(member)).join(', ');
+  const warning = withCode(
+    'quota-nearly-full',
+    `etcd is nearly full, and ${first.reason}. This run did not defragment ${names}. ${adviseOnGrowth(cluster, config)}`,
   );
-  const warning = withCode('quota-nearly-full', `etcd is nearly full, and ${first.reason}. ${advice}`);
-  recorder.warnAndLog(warning.code, warning.message);
+  // At NOSPACE, the disarm step says how full the database is.
+  if (filterAlarms(cluster, 'NOSPACE').length === 0) recorder.warnAndLog(warning.code, warning.message);
   return warning;
 }
 

@@ -1,3 +1,4 @@
+import { predictSize } from '../../backup/prediction.ts';
 import type { VerifiedBackup } from '../../backup/verify.ts';
 import { getTotalBytes, sumFigures, type Usage } from '../../bolt/usage/usage.ts';
 import { Failure } from '../../errors.ts';
@@ -12,9 +13,11 @@ import { formatMebibytes } from '../../util/format.ts';
 import { shrinkHeapIfMany } from '../../util/node-workarounds/garbage.ts';
 import type { Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
+import { measureSize } from '../measure.ts';
 import { findDiskProblem } from '../plan/defragment.ts';
+import { computeWorstSize } from '../plan/expected-size.ts';
 import { filterAlarms } from '../plan/health.ts';
-import { adviseOnQuota, computeExcessBytes, MAX_USAGE_TO_DISARM } from '../plan/quota.ts';
+import { adviseOnQuota, computeExcessBytes, MAX_USAGE, TARGET_USAGE } from '../plan/quota.ts';
 
 /** Limits the rounds of deletion. Each round deletes the excess that the previous one left. */
 const MAX_ROUNDS = 10;
@@ -32,8 +35,8 @@ interface Progress {
 }
 
 /**
- * If live data fills the quota and GUARD_EXPENDABLE names resources, deletes their oldest objects until the rest leaves room
- * to disarm NOSPACE. To be called after a compaction: only then the sizes in use are those of live data.
+ * If live data fills the quota and GUARD_EXPENDABLE names resources, deletes their oldest objects until the rest, once
+ * defragmented, is below `TARGET_USAGE`. To be called after a compaction: only then the sizes are those of live data.
  * @param compact compacts every member to a revision
  * @throws Failure `refused`, `step`
  */
@@ -49,27 +52,25 @@ export async function deleteExpendable(
   if (plan.problems.length > 0 || recorder.state.steps.compact?.status === 'refused') return;
   // If the database filled up only after the backup, that has neither the newest objects nor their history.
   if (filterAlarms(run.cluster, 'NOSPACE').length === 0) return;
-  const readSizes = () => run.lock.refreshSizes().then(() => gate.waitUntilSafe());
-  const explain = (why: string): void =>
-    recorder.warn('etcd-still-full', `nothing in GUARD_EXPENDABLE was deleted: ${why}`);
-  let cluster = await readSizes();
-  if (computeExcessBytes(cluster, config) === 0) return;
+  let excess = await measureExcess(run, gate);
+  if (excess.overTarget === 0) return;
+  const explain = (why: string): void => {
+    // Otherwise NOSPACE ends anyway, and the disarm step warns.
+    if (excess.overLimit > 0)
+      recorder.warn('etcd-still-full', `nothing in GUARD_EXPENDABLE was deleted: ${why}`);
+  };
   if (guarantee.kind !== 'verified') return explain('there is no backup. Set BACKUP_ENABLED=true');
-  const obstacle = findObstacle(run, cluster, guarantee.manifest.usage);
+  const obstacle = findObstacle(run, excess, guarantee.manifest.usage);
   if (obstacle !== undefined) return explain(obstacle);
   const listers = new Map(
     config.guard.expendable.map((one) => [one, createObjectLister(run, guarantee, one)]),
   );
   const progress: Progress = { listers, covered: guarantee.manifest.revision, deleted: new Map() };
-  if (await hasWrites(run, progress.covered, cluster)) return explain(WRITTEN_AFTER_BACKUP);
+  if (await hasWrites(run, progress.covered, excess.cluster)) return explain(WRITTEN_AFTER_BACKUP);
 
   try {
-    for (let round = 0; round < MAX_ROUNDS; round += 1) {
-      const excess = computeExcessBytes(cluster, config);
-      if (
-        excess === 0 ||
-        !(await deleteOldest(run, guarantee, gate, excess, progress).catch(throwStepFailure))
-      )
+    for (let round = 0; round < MAX_ROUNDS && excess.overTarget > 0; round += 1) {
+      if (!(await deleteOldest(run, guarantee, gate, excess.toDelete, progress).catch(throwStepFailure)))
         break;
       await recorder.runStep('compact', async () => {
         await refuseWrites(run, progress, await gate.waitUntilSafe());
@@ -79,7 +80,7 @@ export async function deleteExpendable(
         recorder.record({ compaction: { from, to, target: to, window: 0, windowFrom: 'NOSPACE' } });
         return { status: 'done', reason: `compacted to ${to}, to free the space of the deleted objects` };
       });
-      cluster = await readSizes();
+      excess = await measureExcess(run, gate);
     }
   } finally {
     for (const [resource, count] of progress.deleted)
@@ -90,13 +91,38 @@ export async function deleteExpendable(
   }
 }
 
+/** Each round aims at this part of the quota, so that it ends well below `TARGET_USAGE`. */
+const USAGE_AFTER_DELETING = 0.85;
+
+type Excess = Awaited<ReturnType<typeof measureExcess>>;
+
+/** Finds out by how many bytes the defragmented files would be too large. */
+async function measureExcess(run: Run, gate: Gate) {
+  const { config, lock } = run;
+  const { guarantee } = gate;
+  await lock.refreshSizes();
+  const before = await gate.waitUntilSafe();
+  const mayExceed = computeExcessBytes(before, config, TARGET_USAGE, computeWorstSize(getVoters(before))) > 0;
+  const measured = mayExceed ? await measureSize(run, before, guarantee) : undefined;
+  const cluster = await gate.waitUntilSafe();
+  const predicted =
+    mayExceed && guarantee.kind === 'verified' ? predictSize(guarantee.manifest, cluster) : undefined;
+  const over = (usage: number): number => computeExcessBytes(cluster, config, usage, measured ?? predicted);
+  return {
+    cluster,
+    overLimit: over(MAX_USAGE),
+    overTarget: over(TARGET_USAGE),
+    toDelete: over(USAGE_AFTER_DELETING),
+  };
+}
+
 /** The least that a key takes in the file besides its value: its name, its revisions and its entry in a page. */
 const MIN_KEY_BYTES = 80;
 
-/** Explains why deleting objects is not allowed, or would not end NOSPACE. */
+/** Explains why deleting objects is not allowed, or would not help. */
 function findObstacle(
   { config, plan }: Run,
-  cluster: ClusterStatus,
+  { cluster, overLimit, overTarget }: Excess,
   usage: Usage | undefined,
 ): string | undefined {
   if (!config.compaction.shortenWhenFull)
@@ -112,7 +138,8 @@ function findObstacle(
       : 'their size is unknown, because BACKUP_CHECK_STRUCTURE is false. Set it to true';
   const { keys, liveBytes } = sumExpendable(usage, config.guard.expendable);
   const available = liveBytes + keys * MIN_KEY_BYTES;
-  const needed = computeExcessBytes(cluster, config, MAX_USAGE_TO_DISARM);
+  // If NOSPACE ends anyway, a deletion is worth it only if it reaches the target.
+  const needed = overLimit || overTarget;
   if (available > needed) return undefined;
   return (
     `they take ${formatMebibytes(available)}, but ${formatMebibytes(needed)} must be freed. ` +
@@ -259,13 +286,16 @@ async function findCutoffRevision({ listers }: Progress, count: number): Promise
 const getBatchSize = (backup: VerifiedBackup, resource: string): number =>
   Math.min(KEYS_PER_BATCH, Math.ceil(BYTES_PER_BATCH / estimateObjectBytes(backup, [resource])) || Infinity);
 
-/** What one object takes in the file, as this run's backup has it. Too high an estimate only costs another round. */
+/** What one object takes in a defragmented file, as this run's backup has it. Too high an estimate only costs another round. */
 function estimateObjectBytes(
   { manifest: { usage, database } }: VerifiedBackup,
   names: readonly string[],
 ): number {
   if (usage === undefined) return Infinity;
   const { keys, liveBytes } = sumExpendable(usage, names);
-  const perByte = Math.max(1, (database?.inUse ?? 0) / Math.max(1, getTotalBytes(usage.total)));
+  const perByte = Math.max(
+    1,
+    (database?.afterDefrag ?? database?.inUse ?? 0) / Math.max(1, getTotalBytes(usage.total)),
+  );
   return (liveBytes / keys) * perByte;
 }

@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
 import { test, type TestContext } from 'node:test';
+import { TRAILER_BYTES } from '../../../src/backup/verify.ts';
+import { createSizeReader } from '../../../src/bolt/size.ts';
+import { createStructureReader } from '../../../src/bolt/structure.ts';
 import { readSingleBackup } from '../../support/backups/stored-backup.ts';
+import { createDatabase } from '../../support/bolt/maker.ts';
 import {
   between,
   compactAll,
@@ -40,23 +45,37 @@ const MIXES: Record<string, Sizes[]> = {
 };
 const VERSIONS = ['3.6', '3.5', '3.7', '3.4'] as const;
 
-/** Compares the prediction with a real defragmentation, and then again with a second one. */
+/** Measures a snapshot, in chunks that end within pages. */
+async function measure(cluster: Cluster): Promise<number> {
+  const path = `${cluster.folder}/snapshot.db`;
+  await cluster.etcdctl('snapshot', 'save', path);
+  const file = (await readFile(path)).subarray(0, -TRAILER_BYTES);
+  const reader = createSizeReader();
+  for (let at = 0; at < file.length; at += 100_000) reader.take(file.subarray(at, at + 100_000));
+  const result = reader.end();
+  return result.kind === 'measured' ? result.bytes : assert.fail(result.kind);
+}
+
+/** Compares the prediction and the measurement with a real defragmentation, and then again with a second one. */
 async function assertPredicted(t: TestContext, cluster: Cluster) {
   for (const state of ['aged', 'defragmented']) {
     const BACKUP_STORE = `${cluster.folder}/${state}`;
     assertRunEnded(await runJob({ ...cluster.env, BACKUP_STORE }, { args: ['backup'] }), 0, 'ok');
     const { inUse = 0, afterDefrag = 0 } = (await readSingleBackup(BACKUP_STORE)).manifest.database ?? {};
+    const measured = await measure(cluster);
     await cluster.etcdctl('defrag');
     const real = await waitForStableSize(cluster);
-    const figures = `${state}: ${inUse} in use, ${afterDefrag} predicted, ${real} real (${(100 * (afterDefrag / real - 1)).toFixed(1)} %)`;
-    t.diagnostic(figures);
-    assert.ok(Math.abs(afterDefrag / real - 1) <= TOLERANCE, figures);
+    for (const [method, size] of Object.entries({ predicted: afterDefrag, measured })) {
+      const figures = `${state}: ${inUse} in use, ${size} ${method}, ${real} real (${(100 * (size / real - 1)).toFixed(1)} %)`;
+      t.diagnostic(figures);
+      assert.ok(Math.abs(size / real - 1) <= TOLERANCE, figures);
+    }
   }
 }
 
 for (const [index, [name, mix]] of Object.entries(MIXES).entries()) {
   const version = VERSIONS[(index + SEED) % VERSIONS.length] ?? '3.6';
-  test(`a backup predicts the size after a defragmentation: ${name}, etcd ${version}, seed ${SEED}`, async (t) => {
+  test(`the size after a defragmentation is predicted and measured: ${name}, etcd ${version}, seed ${SEED}`, async (t) => {
     await using cluster = await startCluster({ version });
     for (const [part, sizes] of mix.entries()) {
       const inUse = (10 * MIB * (part + 1)) / mix.length;
@@ -92,4 +111,23 @@ test(`the prediction holds if updates have scattered the pages of two sizes over
   await fill(cluster, { keys: 2, valueBytes: 1_000_000 });
   await compactAll(cluster);
   await assertPredicted(t, cluster);
+});
+
+test('a file with another page size gets no gain from packing, because the host decides the new page size', async () => {
+  for (const pageSize of [4096, 16_384]) {
+    const { file } = await createDatabase({
+      pageSize,
+      keys: 3000,
+      transactions: 3000,
+      operations: 3,
+      value: [200, 400],
+      compactEvery: 50,
+      retain: 1,
+    });
+    const [reader, structures] = [createSizeReader(), createStructureReader()];
+    for (const one of [reader, structures]) one.take(file);
+    const [size, check] = [reader.end(), structures.check()];
+    assert.ok(size.kind === 'measured' && check.kind === 'intact');
+    assert.equal(size.bytes < check.structure.usedPages * pageSize, pageSize === 4096);
+  }
 });

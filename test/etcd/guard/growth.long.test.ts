@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Report } from '../../../src/run/report.ts';
 import { compactAll, fillAged, GROWING, LARGE, SHRINKING } from '../../support/etcd/aged-data.ts';
 import {
   COMPACT_REV_KEY,
@@ -19,6 +18,7 @@ import {
 import {
   addFreePages,
   addHistory,
+  countDefragmented,
   fillNearly,
   QUOTA,
   SCALED_ETCD,
@@ -31,8 +31,6 @@ import { beforeFirst, startProxiedCluster } from '../../support/proxies/proxied-
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 
-const countDefragmented = (report?: Report) =>
-  report?.members.filter(({ defragmented }) => defragmented).length;
 const ALWAYS = { DEFRAG_MIN_FRAGMENTATION: '0', DEFRAG_MIN_DB_SIZE: '0' };
 
 test('the guard does not grow a file at 82 % of its quota, and starts only one run', async () => {
@@ -143,33 +141,14 @@ test("kube-apiserver's usual compactions start no run for the free pages that st
   assert.equal((await full.check()).report, undefined);
 });
 
-test('the guard starts no run for loosely packed pages, and the next scheduled run shrinks the files', async () => {
-  await using full = await startNearlyFull(SHRINKING, 0.84);
-  const env = { DEFRAG_MIN_RECLAIM: '2Mi' };
-  await runJob(full.env, { args: ['backup'] });
-  const { code, report } = await runJob({ ...full.env, ...env }, { args: ['guard'] });
-  assert.deepEqual([code, report], [0, undefined]);
-  assert.equal(countDefragmented(await full.run(env)), 3);
-});
-
-/** The first run's backup has the deleted objects, and its compaction frees none of their pages. */
-async function compactScatteredDeletions(full: Awaited<ReturnType<typeof startNearlyFull>>) {
-  await full.cluster.etcdctl('del', COMPACT_REV_KEY);
-  await deleteAll(full.cluster, '/registry/secrets/tmp/');
-  return full.run({ COMPACTION_RETENTION: '0' });
-}
-
-test('a run that compacts scattered deletions shrinks the files, although its backup predicts growth', async () => {
-  await using full = await startWithScatteredObjects(0.82);
-  assert.equal(countDefragmented(await compactScatteredDeletions(full)), 3);
-  assert.ok((await full.readUsage()) < 0.85);
-});
-
-test('if that backup predicts a full file, the run skips, and its advice to run again shrinks the files', async () => {
-  await using full = await startWithScatteredObjects(0.88);
-  assertMentions((await compactScatteredDeletions(full)).steps.defragment.reason, 'another run');
-  assert.equal(countDefragmented(await full.run()), 3);
-});
+for (const inUse of [0.82, 0.88])
+  test(`a run that compacts scattered deletions shrinks files with ${inUse * 100} % in use, although its backup predicts growth`, async () => {
+    await using full = await startWithScatteredObjects(inUse);
+    await full.cluster.etcdctl('del', COMPACT_REV_KEY);
+    await deleteAll(full.cluster, '/registry/secrets/tmp/');
+    assert.equal(countDefragmented(await full.run({ COMPACTION_RETENTION: '0' })), 3);
+    assert.ok((await full.readUsage()) < 0.88);
+  });
 
 test('a run that compacts whole pages of history still does not grow the files', async () => {
   await using full = await startNearlyFull(GROWING, 0.78);
@@ -222,14 +201,11 @@ test('a run ends NOSPACE although its backup predicts a file above the quota', a
   await full.cluster.etcdctl('put', 'a', 'b');
 });
 
-test('if only the compaction makes the size uncertain, a run skips, and the next one shrinks the files', async () => {
+test('a run shrinks files whose history made its backup predict more than the quota', async () => {
   await using full = await startNearlyFull(GROWING, 0.8);
   await addHistory(full.cluster, 0.975);
-  const first = await full.run({ COMPACTION_RETENTION: '0' });
-  assertSteps(first, { compact: 'done', defragment: ['skipped', 'quota-nearly-full'] });
-  assertMentions(first.steps.defragment.reason, 'another run');
-  assert.equal(countDefragmented(await full.run({ DEFRAG_MIN_RECLAIM: '64Ki' })), 3);
-  assert.ok((await full.readUsage()) < 0.975);
+  assert.equal(countDefragmented(await full.run({ COMPACTION_RETENTION: '0' })), 3);
+  assert.ok((await full.readUsage()) < 0.96);
 });
 
 for (const [inUse, defragmented] of [

@@ -26,19 +26,25 @@ export interface AgedOptions {
   inUse: number;
   prefix?: string;
   seed?: number;
+  /** The number of renewals after each object. By default, one to four. */
+  renewals?: number;
+  /** If false, all renewals stay as history. */
+  compacts?: boolean;
+  /** The value of a renewal. */
+  renewalBytes?: number;
 }
 
 const BATCH_BYTES = 300_000;
 /** etcd's default limit for a transaction. */
 const MAX_PUTS = 128;
-const LEASE = Buffer.alloc(500);
 
 /**
  * Writes objects as Kubernetes does over months: between renewals of Leases, which compactions then remove. The pages are then
  * filled differently than after a defragmentation. The keys are `<prefix>0/`, `1/` and `2/`, each a third of the objects.
  */
 export async function fillAged(cluster: Cluster, options: AgedOptions): Promise<void> {
-  const { sizes, inUse, prefix = '/registry/configmaps/', seed = 1 } = options;
+  const { sizes, inUse, prefix = '/registry/configmaps/', seed = 1, compacts = true } = options;
+  const lease = Buffer.alloc(options.renewalBytes ?? 500);
   const random = createRandom(seed);
   const leader = await cluster.leader();
   using connection = await connectToLeader(cluster);
@@ -52,16 +58,18 @@ export async function fillAged(cluster: Cluster, options: AgedOptions): Promise<
         const value = randomBytes(Math.round(sizes(random)));
         puts.push([`${prefix}${count % 3}/${count}`, value]);
         bytes += value.length;
-        for (let renewals = 1 + random.below(4); renewals > 0; renewals -= 1)
-          puts.push([`/registry/leases/${puts.length}`, LEASE]);
+        for (let renewals = options.renewals ?? 1 + random.below(4); renewals > 0; renewals -= 1)
+          puts.push([`/registry/leases/${puts.length}`, lease]);
       }
       await commitPuts(connection, puts);
     }
-    await callGateway(leader.httpUrl, cluster.access, 'kv/compaction', {
-      body: { revision, physical: true },
-    });
+    if (!compacts) await waitForStableSize(cluster);
+    else
+      await callGateway(leader.httpUrl, cluster.access, 'kv/compaction', {
+        body: { revision, physical: true },
+      });
   }
-  await compactAll(cluster);
+  if (compacts) await compactAll(cluster);
 }
 
 /** Removes all history. A member counts the freed pages only three commits later, and each compaction commits. */

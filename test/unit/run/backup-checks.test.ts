@@ -113,6 +113,7 @@ const STRUCTURE: Structure = {
   memberIds: [],
   leaves: new Uint32Array(),
   leafPages: 0,
+  usedPages: 4,
 };
 
 const reporting = (hash: HashKV): HashAgreement => ({

@@ -130,10 +130,11 @@ describe('the members', () => {
         members: new Map([[id, { defragmented: true, reason: 'defragmented', ...sizes }]]),
         quotas: new Map([[id, 100 * MIB]]),
       });
-      return [summary.includes('98.0 MiB'), reclaimedBytes / MIB];
+      return [summary.includes(`from ${dbSizeBefore}.0 MiB`), reclaimedBytes / MIB];
     };
     assert.deepEqual(summarize(98, 105), [true, 0]);
-    assert.deepEqual(summarize(106, 105), [true, 0], 'the compaction had grown it');
+    assert.deepEqual(summarize(106, 105), [false, 1], 'it grew earlier in the run');
+    assert.deepEqual(summarize(102, 105), [true, 0], 'it grew twice');
     assert.deepEqual(summarize(98, 98.5), [false, 0]);
     assert.deepEqual(summarize(300, 105), [false, 195], 'clients had grown it');
   });

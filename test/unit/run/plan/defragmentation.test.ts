@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Manifest } from '../../../../src/backup/manifest.ts';
+import { predictSize } from '../../../../src/backup/prediction.ts';
 import type { Environment } from '../../../../src/config/environment.ts';
 import type { ClusterStatus, Member, Quota } from '../../../../src/etcd/types.ts';
-import { decideMember, dependsOnBackup, isDefragmented } from '../../../../src/run/plan/defragment.ts';
-import { computeExpectedSize } from '../../../../src/run/plan/expected-size.ts';
+import { decideMember, isDefragmented, listUndecided } from '../../../../src/run/plan/defragment.ts';
 import { getQuota } from '../../../../src/run/plan/quota.ts';
 import { listCodes, listMessages } from '../../../../src/errors.ts';
 import {
@@ -115,14 +115,18 @@ test('a member is defragmented from a threshold on, and the reason has the figur
 const QUOTA: Quota = { kind: 'known', bytes: 1_000 * MIB };
 const ALWAYS = { DEFRAG_MIN_FRAGMENTATION: '0', DEFRAG_MIN_DB_SIZE: '0' };
 
-/** Decides with a prediction. The sizes are in MiB. */
-function decideAfterBackup(
-  [size, inUse, expected, atMost = expected]: [number, number, number, number?],
+/** Decides with a measurement. The sizes are in MiB. */
+function decideMeasured(
+  [size, inUse, expected]: [number, number, number],
   { quota = QUOTA, env = {}, cluster = {} } = {},
 ) {
   const member = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
-  const predicted = { bytes: expected * MIB, atMost: atMost * MIB };
-  return decideMember(member, { quotas: { [member.id]: quota }, ...cluster }, loadPolicy(env), predicted);
+  return decideMember(
+    member,
+    { quotas: { [member.id]: quota }, ...cluster },
+    loadPolicy(env),
+    expected * MIB,
+  );
 }
 
 const onDisk = (free: number, cluster = {}) => ({
@@ -137,100 +141,93 @@ test('the expected size decides the quota rule and the disk check, and no rule g
   const always = { env: ALWAYS };
   const nospace = raiseAlarms('NOSPACE', 'a');
   assertDecisions(t, {
-    'it would grow beyond the quota': [decideAfterBackup([910, 870, 1_040]), full],
-    'it would grow below the quota': [decideAfterBackup([820, 780, 910]), full],
-    'it would grow, and has no free pages': [decideAfterBackup([850, 850, 990]), full],
-    'it would grow, below DEFRAG_QUOTA_USAGE': [decideAfterBackup([790, 750, 880]), NOT_NEEDED],
+    'it would grow beyond the quota': [decideMeasured([910, 870, 1_040]), full],
+    'it would grow below the quota': [decideMeasured([820, 780, 910]), full],
+    'it would grow, and has no free pages': [decideMeasured([850, 850, 990]), full],
+    'it would grow, below DEFRAG_QUOTA_USAGE': [decideMeasured([790, 750, 880]), NOT_NEEDED],
     'it would grow, far below the quota': [
-      decideAfterBackup([300, 260, 310], { env: { DEFRAG_QUOTA_USAGE: '0' } }),
+      decideMeasured([300, 260, 310], { env: { DEFRAG_QUOTA_USAGE: '0' } }),
       NOT_NEEDED,
     ],
-    'a small error after a defragmentation': [decideAfterBackup([900, 900, 903]), NOT_NEEDED],
-    'it returns 32 MiB of the free pages': [decideAfterBackup([900, 750, 868]), 'do'],
-    'it returns less': [decideAfterBackup([900, 750, 869]), NOT_NEEDED],
-    '5 % beyond the free pages': [decideAfterBackup([900, 900, 855]), 'do'],
-    'less than 5 % beyond the free pages': [decideAfterBackup([900, 900, 856]), NOT_NEEDED],
-    'enough free pages, and a little beyond': [decideAfterBackup([900, 868, 860]), 'do'],
-    'it could reach the quota': [decideAfterBackup([950, 800, 850, 981]), full],
-    'it could grow, but not to the quota': [decideAfterBackup([950, 800, 850, 980]), 'do'],
-    'it stays near the quota, but cannot grow': [decideAfterBackup([995, 900, 900, 990]), 'do'],
-    'thresholds of 0, far below the quota': [decideAfterBackup([400, 400, 480], always), 'do'],
-    'thresholds of 0, to the quota': [decideAfterBackup([850, 850, 990], always), full],
-    'to an assumed quota': [
-      decideAfterBackup([1_800, 1_800, 2_100], { ...always, quota: ASSUMED }),
+    'a small error after a defragmentation': [decideMeasured([900, 900, 903]), NOT_NEEDED],
+    'it returns 32 MiB of the free pages': [decideMeasured([900, 750, 868]), 'do'],
+    'it returns less': [decideMeasured([900, 750, 869]), NOT_NEEDED],
+    '5 % beyond the free pages': [decideMeasured([900, 900, 855]), 'do'],
+    'less than 5 % beyond the free pages': [decideMeasured([900, 900, 856]), NOT_NEEDED],
+    'enough free pages, and a little beyond': [decideMeasured([900, 868, 860]), 'do'],
+    'thresholds of 0, to 98 %': [decideMeasured([950, 800, 980], always), 'do'],
+    'thresholds of 0, above 98 %': [decideMeasured([950, 800, 981], always), full],
+    'it stays near the quota, but does not grow': [decideMeasured([995, 900, 990], always), 'do'],
+    'it would grow, just below 80 %': [
+      decideMeasured([799, 750, 880], { env: { DEFRAG_QUOTA_USAGE: '0' } }),
       NOT_NEEDED,
     ],
-    'above an assumed quota': [decideAfterBackup([3_000, 3_000, 3_500], { ...always, quota: ASSUMED }), 'do'],
-    'without a quota': [decideAfterBackup([1_800, 1_800, 2_100], { ...always, quota: NONE }), 'do'],
-    'the fragmentation rule ignores a gain': [decideAfterBackup([500, 500, 200]), NOT_NEEDED],
-    'at NOSPACE': [decideAfterBackup([1_000, 900, 1_050], onDisk(1_036, nospace)), 'do'],
-    'disk space for the expected size': [decideAfterBackup([900, 600, 700], onDisk(806)), 'do'],
+    'thresholds of 0, far below the quota': [decideMeasured([400, 400, 480], always), 'do'],
+    'thresholds of 0, to the quota': [decideMeasured([850, 850, 990], always), full],
+    'to an assumed quota': [decideMeasured([1_800, 1_800, 2_100], { ...always, quota: ASSUMED }), NOT_NEEDED],
+    'above an assumed quota': [decideMeasured([3_000, 3_000, 3_500], { ...always, quota: ASSUMED }), 'do'],
+    'without a quota': [decideMeasured([1_800, 1_800, 2_100], { ...always, quota: NONE }), 'do'],
+    'the fragmentation rule ignores a gain': [decideMeasured([500, 500, 200]), NOT_NEEDED],
+    'at NOSPACE': [decideMeasured([1_000, 900, 1_050], onDisk(1_036, nospace)), 'do'],
+    'disk space for the expected size': [decideMeasured([900, 600, 700], onDisk(806)), 'do'],
     'disk space for the size in use': [
-      decideAfterBackup([900, 600, 700], onDisk(804)),
+      decideMeasured([900, 600, 700], onDisk(804)),
       'refused etcd-disk-full',
     ],
-    'disk space for a smaller file': [
-      decideAfterBackup([900, 600, 400], onDisk(689)),
-      'refused etcd-disk-full',
-    ],
-    'no disk space, and it would grow': [decideAfterBackup([910, 870, 1_040], onDisk(0)), full],
+    'disk space for a smaller file': [decideMeasured([900, 600, 400], onDisk(689)), 'refused etcd-disk-full'],
+    'no disk space, and it would grow': [decideMeasured([910, 870, 1_040], onDisk(0)), full],
   });
 });
 
-test("the expected size follows the size in use of the backup's member, and needs a prediction", () => {
+test("a backup's prediction follows the size in use of its member", () => {
   const { id, name } = fakeMember('a');
-  const expect = (inUse: number, database: Manifest['database']) =>
-    computeExpectedSize(
+  const predict = (inUse: number, database: Manifest['database']) =>
+    predictSize(
       { member: { id, name }, ...(database && { database }) },
       { members: [fakeMember('b'), fakeMember('a', { status: { dbSizeInUse: inUse } })] },
     );
   const database = { inUse: 800, afterDefrag: 900 };
-  assert.deepEqual(expect(850, database), { bytes: 950, atMost: 950 });
-  assert.deepEqual(expect(760, database), { bytes: 860, atMost: 900 });
-  assert.deepEqual(expect(600, database), { bytes: 700, atMost: 750 });
-  assert.deepEqual(expect(100, { inUse: 800, afterDefrag: 500 }), { bytes: 0, atMost: 125 });
-  assert.deepEqual(expect(100, database), { bytes: 125, atMost: 125 });
-  assert.deepEqual(expect(800, { inUse: 800, afterDefrag: 1200 }), { bytes: 1200, atMost: 1200 });
-  assert.equal(expect(800, { inUse: 800 }), undefined);
-  assert.equal(expect(800, undefined), undefined);
+  assert.deepEqual(
+    [850, 760, 600, 100].map((inUse) => predict(inUse, database)),
+    [950, 860, 700, 125],
+  );
+  assert.equal(predict(100, { inUse: 800, afterDefrag: 500 }), 0);
+  assert.equal(predict(800, { inUse: 800, afterDefrag: 1200 }), 1200);
+  assert.equal(predict(800, { inUse: 800 }), undefined);
+  assert.equal(predict(800, undefined), undefined);
 });
 
-test("after the run's compaction, the backup's history lowers an expected growth, but not its upper limit", () => {
-  const { id, name } = fakeMember('a');
-  const expect = (inUse: number, afterDefrag: number, historyBytes: number, isCompacted = true) => {
-    const total = { keys: 1, revisions: 2, liveBytes: 1, historyBytes };
-    return computeExpectedSize(
-      { member: { id, name }, database: { inUse: 800, afterDefrag }, usage: Object({ total }) },
-      { members: [fakeMember('a', { status: { dbSizeInUse: inUse } })] },
-      isCompacted,
-    );
-  };
-  assert.deepEqual(expect(800, 900, 30), { bytes: 870, atMost: 900 });
-  assert.deepEqual(expect(800, 900, 200), { bytes: 800, atMost: 900 });
-  assert.deepEqual(expect(800, 900, 200, false), { bytes: 900, atMost: 900 });
-  assert.deepEqual(expect(760, 900, 40), { bytes: 860, atMost: 900 }, 'freed pages count once');
-  assert.deepEqual(expect(800, 700, 200), { bytes: 700, atMost: 700 });
-});
-
-const depends = (size: number, inUse: number, env = {}, cluster = {}) => {
+const depends = (size: number, inUse: number, env = {}, changes = {}) => {
   const member = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
-  return dependsOnBackup(member, { quotas: { [member.id]: QUOTA }, ...cluster }, loadPolicy(env));
+  const cluster = { ...fakeCluster([member]), quotas: { [member.id]: QUOTA }, ...changes };
+  return listUndecided(cluster, loadPolicy(env)).length > 0;
 };
 
-test('a decision depends on the backup only near the quota, and only if the backup predicts a size', () => {
-  assert.deepEqual([depends(900, 900), depends(900, 800), depends(790, 790, ALWAYS)], [true, true, true]);
-  assert.deepEqual([depends(700, 700), depends(900, 600), depends(400, 400, ALWAYS)], [false, false, false]);
+test('a decision depends on the measurement only near the quota, or if the disk is nearly full', () => {
+  assert.deepEqual([depends(900, 900), depends(900, 600), depends(790, 790, ALWAYS)], [true, true, true]);
+  assert.deepEqual([depends(700, 700), depends(900, 570), depends(400, 400, ALWAYS)], [false, false, false]);
   assert.equal(depends(900, 900, { BACKUP_CHECK_STRUCTURE: 'false' }), false);
-  assert.equal(depends(900, 900, { BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true' }), false);
-  assert.equal(depends(950, 950, {}, raiseAlarms('NOSPACE', 'a')), false);
+  assert.equal(depends(900, 900, { BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true' }), true);
+  const nospace = raiseAlarms('NOSPACE', 'a');
+  assert.deepEqual([depends(979, 950, {}, nospace), depends(980, 950, {}, nospace)], [true, false]);
+  const onDisks = [114, 150, 173].map((free) => depends(200, 100, {}, onDisk(free).cluster));
+  assert.deepEqual(onDisks, [false, true, false]);
 });
 
-test('at NOSPACE a member without known room is defragmented, whatever size in use it reports', (t) => {
+test('at NOSPACE a member without known room is defragmented, and no other risks its room', (t) => {
   const quota: Quota = { kind: 'known', bytes: 1_000 * MIB };
   const nospace = raiseAlarms('NOSPACE', 'b');
+  const measured = (sizes: [number, number, number]) => decideMeasured(sizes, { cluster: nospace });
   assertDecisions(t, {
-    'at 90 % of the quota': [decide(900, 900, quota, {}, nospace), 'do'],
-    'below 90 % of the quota': [decide(899.9, 899.9, quota, {}, nospace), NOT_NEEDED],
+    'at 98 % of the quota': [decide(980, 980, quota, {}, nospace), 'do'],
+    'below 98 %, not measured': [decide(979.9, 800, quota, {}, nospace), 'skipped quota-nearly-full'],
+    'below 98 %, with room for the worst result': [decide(950, 600, quota, {}, nospace), 'do'],
+    'below 98 %, and it would grow': [measured([950, 900, 970]), 'skipped quota-nearly-full'],
+    'below 98 %, and it would shrink': [measured([950, 950, 600]), 'do'],
+    'already defragmented': [measured([950, 950, 949]), NOT_NEEDED],
+    'it gets below 90 %, whatever the thresholds': [measured([920, 800, 895]), 'do'],
+    'it stays above 90 %': [measured([930, 800, 905]), NOT_NEEDED],
+    'it frees a quarter of the quota': [measured([700, 700, 450]), 'do'],
     'with an assumed quota': [decide(500, 500, ASSUMED, {}, nospace), 'do'],
     'without a quota': [decide(5_000, 5_000, NONE, {}, nospace), NOT_NEEDED],
     'with another alarm': [decide(950, 950, quota, {}, raiseAlarms('CORRUPT', 'b')), NOT_NEEDED],

@@ -258,7 +258,9 @@ test('at NOSPACE, a history that is shorter than the window is still compacted',
   const cluster = fakeCluster([full], { alarms, revision: 50, compactRevision: 0 });
   const { compact, disarm } = predict(cluster, { QUOTA_BYTES: '500Mi' }).steps;
   assert.deepEqual([compact.do, disarm.conditional], [true, true]);
-  const stuck = predict(cluster, { QUOTA_BYTES: '500Mi', ...NO_COMPACTION });
+  // Only the defragmentation shows whether the pages can be packed more tightly.
+  assert.equal(predict(cluster, { QUOTA_BYTES: '500Mi', ...NO_COMPACTION }).steps.disarm.conditional, true);
+  const stuck = predict(cluster, { QUOTA_BYTES: '500Mi', DEFRAG_ENABLED: 'false' });
   assert.equal(toVerdict(stuck.steps.disarm), 'refused etcd-still-full');
 });
 
