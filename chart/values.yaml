@@ -221,7 +221,7 @@ backup:
   # -- `zstd` or `none`
   compression: zstd
   # -- Check the database structure. The check also measures what uses the space, so `false` turns off `lossApplications`
-  # and `guard.expendable` too.
+  # and `guard.expendable` too, and a defragmentation can then grow a file beyond its quota.
   checkStructure: true
   # -- Suspect a loss of data if more than this fraction of the lasting keys or applications is gone. The previous backup is then held. 0 turns the check off.
   # Lasting keys exclude short-lived objects such as Events and Pods. See docs/data-loss.md.
@@ -252,8 +252,8 @@ backup:
   keepWeekly: ""
   # -- Monthly backups to keep. If empty, 0.
   keepMonthly: ""
-  # -- Backup timeout. It includes the verification. The snapshots for the comparison of members, which come before the backup,
-  # can take as long again.
+  # -- Backup timeout. It includes the verification, and the measurement before a defragmentation. The snapshots for the comparison of
+  # members, which come before the backup, can take as long again.
   timeout: 30m
   # The second copy. At its end, each run copies its verified backup to this store.
   copy:
@@ -345,7 +345,7 @@ defrag:
 
 guard:
   # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Requires `compaction` or `defrag`, and without
-  # `defrag`, it only warns until NOSPACE.
+  # `defrag`, it only warns.
   enabled: true
   # -- Cron schedule of the checks. If empty, every ten minutes. As a rough estimate, Kubernetes writes 120 kB to etcd for each
   # check, depending on its version and your values. Compaction removes nearly all of it. Each check mounts the PVC, if there is

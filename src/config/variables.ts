@@ -114,7 +114,7 @@ export const OWN_VARIABLES = {
   BACKUP_STORE: { parse: parseStore, default: 'file:///backups', secrecy: 'store' },
   /** How the snapshot is compressed. */
   BACKUP_COMPRESSION: { parse: createEnumParser(COMPRESSIONS), default: 'zstd', secrecy: 'public' },
-  /** Check the structure of the database in a backup, not only its checksums. */
+  /** Check the structure of the database in a backup, not only its checksums, and measure the size after a defragmentation. */
   BACKUP_CHECK_STRUCTURE: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** Comma-separated age public keys to encrypt backups for. By default, backups are not encrypted. */
   BACKUP_AGE_RECIPIENTS: { parse: parseList, secrecy: 'public' },
@@ -138,7 +138,7 @@ export const OWN_VARIABLES = {
   BACKUP_LOSS_THRESHOLD: { parse: parseRatio, default: '0.5', secrecy: 'public' },
   /** Also suspect a loss of data if many applications are gone, although most lasting keys remain. */
   BACKUP_LOSS_APPLICATIONS: { parse: parseBoolean, default: 'true', secrecy: 'public' },
-  /** The timeout for the backup and its verification. */
+  /** The timeout for the backup, its verification, and the measurement of the size after a defragmentation. */
   BACKUP_TIMEOUT: { parse: parseTimeout, default: '30m', secrecy: 'public' },
 
   /** The second store, to which each verified backup is copied at the end of a run. The guard's runs copy nothing. By default, there is none. */

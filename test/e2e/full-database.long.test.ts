@@ -164,7 +164,7 @@ test('if the release keeps its history when etcd is full, the row for history wo
   await writeBallast(plane, 'replace', Array(20).fill('data-0'));
   await plane.etcdctl('put', 'compact_rev_key', String(header.revision));
   await fillWithHistory();
-  await repair(await expectRow('do not delete anything'));
+  await repair(await expectRow('History takes'));
   await assertWritable();
 });
 

@@ -252,7 +252,7 @@ export function listNextSteps(
     k3s?.isEnabled === false && `Start ${k3s.program} at every boot: systemctl enable ${member.unit}`,
     member.isUnprovisioned &&
       plan?.hasAlarms &&
-      'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm',
+      'The backup carries an alarm, so etcd will refuse writes. Once etcd runs: etcdctl defrag && etcdctl alarm disarm. If the file grows instead, raise the quota',
     isKubernetes &&
       (member.isUnprovisioned || silent.length > 0) &&
       'Run kubectl delete node for each node that is lost for good. Until then, a Job that ran on it can block scheduled backups.',
