@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.14
-appVersion: 0.5.14
+version: 0.5.15
+appVersion: 0.5.15
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -19,23 +19,27 @@ annotations:
   artifacthub.io/prerelease: "false"
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
-    - kind: added
-      description: A backup predicts the size after a defragmentation (`database.afterDefrag` in its manifest). Near the quota, a run also shrinks a file without free pages.
-    - kind: added
-      description: The summary names a file that is larger after its defragmentation.
-    - kind: added
-      description: "`image.tag` accepts `TAG@sha256:...`, as Renovate writes it."
+    - kind: changed
+      description: A run disarms NOSPACE below 98 % of the quota, instead of 90 %. It does not defragment a member that has room if the file would grow.
+    - kind: changed
+      description: If the size after a defragmentation can change a decision, a run measures it after the compaction, in one more snapshot. That also works with backups off.
+    - kind: changed
+      description: The guard starts a run if the newest backup predicts a much smaller file, even without free pages.
+    - kind: changed
+      description: Every run that leaves a file at 90 % of its quota warns with `quota-nearly-full`.
     - kind: fixed
-      description: A defragmentation could grow a nearly full file beyond its quota, and cause NOSPACE. A run now skips it, and warns with `quota-nearly-full`.
+      description: A run could cause NOSPACE, or skip a useful defragmentation, after its own compaction.
     - kind: fixed
-      description: The check of etcd's disk, and the advice on free disk space, allowed too little for a file that grows.
+      description: "`GUARD_EXPENDABLE` deleted too few objects, or objects that a defragmentation made room for."
     - kind: fixed
-      description: "`SignatureDoesNotMatch` blamed the secret key even if a proxy had changed the Host header."
+      description: Runs and `check` called a file below 80 % of its quota nearly full.
     - kind: fixed
-      description: The manual's advice to undo `backup.keepLast` turned the daily and weekly rules off. Several other statements promised too much.
+      description: The summary counted a client's writes as growth by a defragmentation.
+    - kind: fixed
+      description: The manual's steps for a full database lacked a minimum for the quota, and warned too late of an unencrypted backup.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.14
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.15
       platforms:
         - linux/amd64
         - linux/arm64

@@ -17,7 +17,7 @@ spec:
       sources:
         - repoURL: oci://ghcr.io/etcd-upkeep/charts/etcd-upkeep
           path: "."
-          targetRevision: 0.5.14
+          targetRevision: 0.5.15
           helm:
             releaseName: etcd-upkeep
             valueFiles:
