@@ -164,6 +164,7 @@ function fingerprintCluster(cluster: ClusterStatus, config: Config): string {
     // What else can keep a run from deleting those objects.
     ...(config.guard.expendable.length > 0
       ? [
+          MAX_USAGE, // a record of a version with another limit does not apply
           config.backup.checkStructure,
           config.compaction.shortenWhenFull,
           getVoters(cluster).some((member) => findDiskProblem(member, cluster)),

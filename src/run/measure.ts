@@ -20,19 +20,23 @@ export async function measureSize(
 ): Promise<number | undefined> {
   const { comparison, config, log, recorder } = run;
   const backup = guarantee.kind === 'verified' ? guarantee.manifest : undefined;
+  const { steps, measuringLeftMs } = recorder.state;
   // A backup without a prediction has already warned that the database is too large.
-  if (!config.backup.checkStructure || (backup && backup.database?.afterDefrag === undefined))
-    return undefined;
+  const isTooLarge = backup !== undefined && backup.database?.afterDefrag === undefined;
+  if (!config.backup.checkStructure || isTooLarge || measuringLeftMs === 0) return undefined;
   const sources = rankBackupSources(cluster).map(({ member }) => member);
   // The backup has checked its member's file, and loaded it into the page cache.
   const member = sources.find(({ id }) => id === backup?.member.id && id !== cluster.leaderId) ?? sources[0];
   if (member === undefined) return undefined;
 
   recorder.showProgress(`measuring the size of ${member.name} after a defragmentation`);
+  // The backup and all measurements share BACKUP_TIMEOUT. The chart's deadlines rely on that.
+  const leftMs = measuringLeftMs ?? config.backup.timeoutMs - (steps.backup?.durationMs ?? 0);
   const began = performance.now();
-  const result = await scanMember(run, member);
+  const result = await scanMember(run, member, AbortSignal.timeout(Math.max(0, leftMs)));
   const durationMs = Math.round(performance.now() - began);
-  recorder.record({ measuringMs: (recorder.state.measuringMs ?? 0) + durationMs });
+  // A second failure would only prolong an outage.
+  recorder.record({ measuringLeftMs: result.kind === 'measured' ? leftMs - durationMs : 0 });
   if (result.kind === 'measured') {
     log.info(
       { member: member.name, bytes: result.bytes, durationMs },
@@ -42,22 +46,25 @@ export async function measureSize(
   }
   if (result.kind === 'damaged') comparison.add(member, result);
   else
-    warnOnce(run, `the snapshot of ${formatMember(member)} ${FAILURES[result.kind]}`, backup !== undefined);
+    recorder.warnAndLog(
+      'analysis-skipped',
+      `the size after a defragmentation was not measured: the snapshot of ${formatMember(member)} ${FAILURES[result.kind]}. ` +
+        (backup
+          ? "The run uses its backup's prediction instead"
+          : 'A defragmentation can grow the file beyond its quota'),
+    );
   return undefined;
 }
 
 const FAILURES = {
-  interrupted: 'was refused, interrupted or too slow (BACKUP_TIMEOUT)',
+  interrupted: 'was refused, interrupted or too slow',
   unknown: 'is too large for the memory limit',
 };
 
-/** The backup and all measurements share BACKUP_TIMEOUT. The chart's deadlines rely on that. */
-async function scanMember({ client, config, recorder }: Run, member: Member) {
-  const { steps, measuringMs = 0 } = recorder.state;
-  const leftMs = config.backup.timeoutMs - (steps.backup?.durationMs ?? 0) - measuringMs;
+async function scanMember({ client }: Run, member: Member, limit: AbortSignal) {
   const connection = client.connections.get(member.id);
-  if (connection === undefined || leftMs <= 0) return { kind: 'interrupted' } as const;
-  const limits = { dbSize: member.status?.dbSize ?? 0, limit: AbortSignal.timeout(leftMs) };
+  if (connection === undefined) return { kind: 'interrupted' } as const;
+  const limits = { dbSize: member.status?.dbSize ?? 0, limit };
   collectGarbage(); // otherwise the backup's key counters and this page index are in memory at once
   try {
     return await scanSnapshot(connection, toIdentity(client, member), createSizeReader(), limits);
@@ -65,13 +72,4 @@ async function scanMember({ client, config, recorder }: Run, member: Member) {
     if (isFailure(error, 'configuration')) return { kind: 'interrupted' } as const;
     throw error;
   }
-}
-
-function warnOnce({ recorder }: Run, why: string, hasPrediction: boolean): void {
-  const effect = hasPrediction
-    ? "The run uses its backup's prediction instead"
-    : 'A defragmentation can grow the file beyond its quota';
-  const message = `the size after a defragmentation was not measured: ${why}. ${effect}`;
-  if (!recorder.state.warnings.some((one) => one.message === message))
-    recorder.warnAndLog('analysis-skipped', message);
 }

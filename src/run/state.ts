@@ -57,8 +57,8 @@ export interface StepResults {
   deletedForRoom?: number;
   /** The objects that were deleted because live data filled the quota. */
   deleted?: readonly DeletedObjects[];
-  /** The time that all measurements of the size after a defragmentation have taken. */
-  measuringMs?: number;
+  /** The time that is left for further measurements of the size after a defragmentation; 0 after a failed one. */
+  measuringLeftMs?: number;
   leaderTransfer?: LeaderTransfer;
   /** The members after the last change, if they could be read again. */
   membersAfter?: readonly Member[];

@@ -83,15 +83,23 @@ test('a run measures only if the result can change a decision', async (t) => {
   assert.partialDeepStrictEqual(off, { defragmented: 0, streams: 1 });
 });
 
-for (const [name, sizes, defragmented] of [
-  ['grow', GROWING, 0],
-  ['shrink', SHRINKING, 3],
+for (const [name, sizes, inUse, defragmented] of [
+  ['grow', GROWING, 0.87, 0],
+  ['shrink', SHRINKING, 0.87, 3],
+  ['lose their history', LARGE, 0.64, 3],
 ] as const)
   test(`if the measurement fails or hangs, the backup's prediction decides about files that would ${name}`, async () => {
     await using proxied = await startProxiedCluster(SCALED_ETCD);
     const { cluster, store } = proxied;
-    await fillNearly(cluster, sizes, 0.87, 0.91);
-    const env = { ...cluster.env, ...SCALED_SETTINGS, BACKUP_STORE: store, BACKUP_TIMEOUT: '10s' };
+    await fillNearly(cluster, sizes, inUse);
+    await addHistory(cluster, 0.9);
+    const env = {
+      ...cluster.env,
+      ...SCALED_SETTINGS,
+      ...NO_HISTORY,
+      BACKUP_STORE: store,
+      BACKUP_TIMEOUT: '10s',
+    };
     const sources: string[] = [];
     proxied.before('Maintenance/Snapshot', (member) => {
       if (sources.push(member) === 1) return undefined;

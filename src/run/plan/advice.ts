@@ -115,7 +115,7 @@ export function adviseOnFullMember(
   if (conflict && reported && !isTooFullToDisarm(status.dbSize, reported))
     return `${conflict}. ${adviseOnHistory(config, usage, excess) ?? 'Then run again'}`;
   return [
-    explainFullFile(full) ?? adviseOnSpace(cluster, config, usage, excess || Infinity),
+    explainFullFile(full, config) ?? adviseOnSpace(cluster, config, usage, excess || Infinity),
     explainDisabledDefrag(cluster, config)?.remedy,
     outcome?.code === 'quota-nearly-full' ? NO_DEFRAG : undefined,
     excess > 0
@@ -126,10 +126,16 @@ export function adviseOnFullMember(
     .join('. ');
 }
 
-/** Undefined unless another run can shrink the file without a deletion. */
-function explainFullFile({ status, quotaBytes, sizeBefore, outcome }: FullMember): string | undefined {
+/** Undefined unless another run may shrink the file without a deletion. */
+function explainFullFile(
+  { status, quotaBytes, sizeBefore, outcome }: FullMember,
+  { backup }: Policy,
+): string | undefined {
   const { dbSize, dbSizeInUse } = status;
-  const isLeftOut = !outcome?.defragmented && outcome?.code !== 'quota-nearly-full';
+  const mayGrow = outcome?.code === 'quota-nearly-full';
+  if (mayGrow && !backup.checkStructure)
+    return 'Start a run with BACKUP_CHECK_STRUCTURE=true, which measures whether a defragmentation helps';
+  const isLeftOut = !outcome?.defragmented && !mayGrow && outcome?.code !== 'step-not-needed';
   const aim = dbSize < TARGET_USAGE * quotaBytes ? NEARLY_FULL_USAGE : TARGET_USAGE;
   if (isLeftOut && dbSizeInUse < aim * quotaBytes)
     return `A defragmentation frees ${formatMebibytes(dbSize - dbSizeInUse)}: see why the defragment step did not`;

@@ -39,9 +39,10 @@ import {
   listUndecided,
   NO_THRESHOLD,
 } from '../plan/defragment.ts';
-import { computeWorstSize } from '../plan/expected-size.ts';
+import { computeWorstSize, reachesQuota } from '../plan/expected-size.ts';
 import { filterAlarms } from '../plan/health.ts';
 import { estimatePauseSeconds, findExcess, ignoresMaxPause } from '../plan/pause.ts';
+import { getQuota } from '../plan/quota.ts';
 import type { StepResult } from '../plan/steps.ts';
 import type { MemberOutcome } from '../state.ts';
 import { findReasonToMove, moveLeadership } from './defragment/leader.ts';
@@ -89,11 +90,14 @@ async function findExpectedSize(run: Run, gate: Gate): Promise<number | undefine
   if (listUndecided(cluster, run.config).length === 0) return undefined;
   const measured = await measureSize(run, cluster, guarantee);
   if (measured !== undefined || guarantee.kind !== 'verified') return measured;
-  const { database } = guarantee.manifest;
-  if (database?.afterDefrag === undefined) return undefined;
-  // The compaction may have packed the pages instead of freeing them, so a lower size in use does not lower the prediction.
-  const predicted = Math.max(database.afterDefrag, predictSize(guarantee.manifest, cluster) ?? 0);
-  return Math.min(predicted, computeWorstSize(getVoters(cluster)));
+  const predicted = predictSize(guarantee.manifest, cluster);
+  // The compaction may have packed the pages instead of freeing them. So the prediction falls with the size in use only if that is safe.
+  const voters = getVoters(cluster);
+  const atBackup = Math.min(guarantee.manifest.database?.afterDefrag ?? 0, computeWorstSize(voters));
+  const isRisky = voters.some(
+    (one) => one.status && reachesQuota(one.status, getQuota(one, cluster, run.config), atBackup),
+  );
+  return isRisky ? atBackup : predicted;
 }
 
 /** Keeps the pauses for later predictions. That of a small database says nothing, unless it was too long. */

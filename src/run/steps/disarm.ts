@@ -9,7 +9,8 @@ import { type ClusterStatus, formatMember, type Member } from '../../etcd/types.
 import { pause } from '../../util/async.ts';
 import type { Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
-import { adviseOnFullMember, adviseOnSpace, explainDeletion } from '../plan/advice.ts';
+import { adviseOnFullMember, adviseOnKeptHistory, adviseOnSpace, explainDeletion } from '../plan/advice.ts';
+import { hasRoom } from '../plan/compact.ts';
 import { type Decision, skip } from '../plan/decision.ts';
 import { filterAlarms } from '../plan/health.ts';
 import {
@@ -51,7 +52,9 @@ export async function disarm(run: Run, gate: Gate): Promise<StepResult> {
   if (alarmed.length === 0) return skip('step-not-needed', 'there is no longer a NOSPACE alarm');
   await disarmMembers(run, permit, leader, { alarmed, usage });
   run.log.info({ memberIds: alarmed }, 'alarm NOSPACE disarmed, the cluster takes writes again');
-  if (fullest !== undefined && fullest.usage >= NEARLY_FULL_USAGE)
+  // A large write can raise NOSPACE well below the quota, and does so again if a setting keeps the history.
+  const isCrowded = !hasRoom(cluster, run.config) && adviseOnKeptHistory(cluster, run.config) !== undefined;
+  if (fullest !== undefined && (fullest.usage >= NEARLY_FULL_USAGE || isCrowded))
     run.recorder.warn(
       'quota-nearly-full',
       `NOSPACE may come back soon: ${formatQuotaUsage(fullest)}. ${advise(run, cluster, fullest, usage)}. ${explainDeletion(cluster)}`,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { between, GROWING, LARGE } from '../../support/etcd/aged-data.ts';
+import { setAlarm } from '../../support/etcd/alarm.ts';
 import { compactEveryMember, compactLikeApiServer, readRevision } from '../../support/etcd/compaction.ts';
 import { deleteAll, fill, fillUntilFull, fillWithLiveData } from '../../support/etcd/fill.ts';
 import { ageUntilFull, floodUntilFull, raiseQuota, startNearlyFull } from '../../support/etcd/nearly-full.ts';
@@ -129,4 +130,21 @@ test('the advice after NOSPACE was disarmed at over 90 % shrinks the files', asy
   await deleteAll(full.cluster, '/registry/configmaps/0/');
   const next = await full.observe(t, 'run', { COMPACTION_RETENTION: '0' });
   assert.deepEqual([next.defragmented, next.warnings], [3, []]);
+});
+
+test('without a measurement, a run keeps the room of a member, and its advice shrinks the files', async (t) => {
+  await using full = await startNearlyFull(LARGE, 0.7, 0.94);
+  await setAlarm(full.cluster, 'NOSPACE');
+  const run = await full.observe(t, 'run', UNMEASURED);
+  assert.partialDeepStrictEqual(run, { ...DISARMED, defragmented: 0 });
+  assertMentions(run.warnings[0], 'BACKUP_CHECK_STRUCTURE=true');
+  assert.partialDeepStrictEqual(await full.observe(t, 'run'), { defragmented: 3, warnings: [] });
+});
+
+test('if the measured gain is too small, the warning does not blame the defragment step', async (t) => {
+  await using full = await startNearlyFull(GROWING, 0.72, 0.86);
+  await setAlarm(full.cluster, 'NOSPACE');
+  const run = await full.observe(t, 'run', { DEFRAG_MIN_RECLAIM: '6Mi' });
+  assert.partialDeepStrictEqual(run, { ...DISARMED, defragmented: 0 });
+  assertMentions(run.warnings[0], 'Delete what is not needed');
 });
