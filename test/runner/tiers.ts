@@ -93,6 +93,7 @@ export const TIERS = {
       'k3s-several.long',
       'kubeadm-advice.long',
       'kubeadm-node-disks.long',
+      'kubeadm-nospace.long',
       'kubeadm-overlay.long',
       'kubeadm-pause.long',
       'kubeadm-power-cut.long',

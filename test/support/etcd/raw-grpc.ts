@@ -13,7 +13,10 @@ export interface Connection extends Disposable {
  * Opens a gRPC connection on bare HTTP/2 that does not decode responses. It makes three times as many calls per second
  * as a gRPC library, which tens of thousands of revisions need.
  */
-export async function openConnection({ clientUrl, httpUrl }: Member, access: Access): Promise<Connection> {
+export async function openConnection(
+  { clientUrl, httpUrl }: Pick<Member, 'clientUrl' | 'httpUrl'>,
+  access: Access,
+): Promise<Connection> {
   const { tls } = access;
   const token = await signIn(httpUrl, access);
   const session = connect(clientUrl, {
