@@ -186,8 +186,14 @@ test('a run that measures a damaged follower reports the damage, and defragments
   await using damage = new AsyncDisposableStack();
   for (const follower of await cluster.followers()) damage.use(await zeroPage(follower, 'lease'));
   const noBackups = { BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true', CONSISTENCY_CHECK: 'false' };
-  const QUOTA_BYTES = String(Math.round((await cluster.member(0).status()).dbSizeInUse / 0.8));
-  const run = await observe('run', { ...noBackups, QUOTA_BYTES, DEFRAG_MIN_RECLAIM: '0' }, 5);
+  const sizes = (await cluster.status()).map(({ dbSize }) => dbSize);
+  // Only a result near 0 would reach these thresholds.
+  const thresholds = {
+    QUOTA_BYTES: String(Math.round(Math.max(...sizes) / 0.9)),
+    DEFRAG_MIN_RECLAIM: String(Math.min(...sizes)),
+    DEFRAG_MIN_FRAGMENTATION: '1',
+  };
+  const run = await observe('run', { ...noBackups, ...thresholds }, 5);
   assertUnchanged(run, 'database-damaged');
   assertSteps(run.report, { defragment: ['refused', 'database-damaged'] });
   assert.deepEqual(run.streams, ONE);

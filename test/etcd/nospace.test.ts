@@ -48,7 +48,7 @@ describe('NOSPACE', () => {
     await setAlarm(proxied.cluster, 'NOSPACE');
     const env = {
       ...QUOTA_RULE_ONLY,
-      QUOTA_BYTES: '17Mi',
+      QUOTA_BYTES: '16Mi',
       COMPACTION_RETENTION: '10000',
       COMPACTION_SHORTEN_WHEN_FULL: 'false',
     };
@@ -58,7 +58,7 @@ describe('NOSPACE', () => {
     assertRunEnded(await runJob(proxied.env({ ...env, COMPACTION_SHORTEN_WHEN_FULL: 'true' })), 0, 'ok');
   });
 
-  test("QUOTA_BYTES overrides the member's quota: above 90 % of it nothing is disarmed", async () => {
+  test("QUOTA_BYTES overrides the member's quota: from 98 % of it nothing is disarmed", async () => {
     await using proxied = await startFullCluster();
     const { cluster } = proxied;
     const report = assertRunEnded(await runJob(proxied.env({ QUOTA_BYTES: '100Ki' })), 5, 'partial');

@@ -59,10 +59,14 @@ export async function fillUntilFull(cluster: Cluster, options: FillOptions): Pro
 }
 
 /** Writes new keys in small transactions, until etcd refuses one. */
-async function fillWithNewKeys(cluster: Cluster, prefix: string): Promise<void> {
+async function fillWithNewKeys(
+  cluster: Cluster,
+  prefix: string,
+  keys = 20,
+  valueBytes = 16_384,
+): Promise<void> {
   await assert.rejects(async () => {
-    for (let round = 0; ; round += 1)
-      await fill(cluster, { prefix: `${prefix}${round}-`, keys: 20, valueBytes: 16_384 });
+    for (let round = 0; ; round += 1) await fill(cluster, { prefix: `${prefix}${round}-`, keys, valueBytes });
   }, /database space exceeded/);
 }
 
@@ -81,8 +85,12 @@ export async function fillFreePagesToo(
 }
 
 /** Raises NOSPACE with live data, so that only a deletion or a higher quota ends it. */
-export const fillWithLiveData = (cluster: Cluster, prefix = DEFAULT_PREFIX): Promise<void> =>
-  fillFreePagesToo(cluster, (pass) => fillWithNewKeys(cluster, `${prefix}${pass}-`));
+export async function fillWithLiveData(cluster: Cluster, prefix = DEFAULT_PREFIX): Promise<void> {
+  // The second pass has tiny transactions: the refused one and the free pages must stay below 2 % of the quota.
+  await fillFreePagesToo(cluster, (pass) =>
+    pass === 1 ? fillWithNewKeys(cluster, `${prefix}1-`) : fillWithNewKeys(cluster, `${prefix}2-`, 4, 4000),
+  );
+}
 
 /** Makes `revisions` revisions by as many puts of small values to `keys` keys. */
 export async function fillRevisions(
