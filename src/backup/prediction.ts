@@ -2,7 +2,7 @@ import type { ClusterStatus } from '../etcd/types.ts';
 import type { Manifest } from './manifest.ts';
 
 /** A defragmentation of ordinary data exceeds the size in use by up to 21 %. */
-const USUAL_MAX_GROWTH = 1.25;
+export const USUAL_MAX_GROWTH = 1.25;
 
 /**
  * The size after a defragmentation that a backup has predicted, updated by its member's current size in use. Undefined if either is

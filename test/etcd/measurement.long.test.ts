@@ -65,8 +65,8 @@ test('a single member shrinks if its history is keys with empty values', async (
 
 test('a run does not grow a file by 44 % after its compaction', async (t) => {
   await using full = await startNearlyFull(SMALL, 0);
-  await fillAged(full.cluster, { sizes: () => 1240, inUse: 0.71 * QUOTA, renewals: 1 });
-  await addHistory(full.cluster, 0.97);
+  await fillAged(full.cluster, { sizes: () => 1240, inUse: 0.69 * QUOTA, renewals: 1 });
+  await addHistory(full.cluster, 0.975);
   const run = await full.observe(t, 'run', NO_HISTORY);
   assert.partialDeepStrictEqual(run, { code: 0, isFull: false, defragmented: 0 });
   assert.equal(run.warnings.length, 1);
@@ -86,7 +86,7 @@ test('a run measures only if the result can change a decision', async (t) => {
 for (const [name, sizes, inUse, defragmented] of [
   ['grow', GROWING, 0.87, 0],
   ['shrink', SHRINKING, 0.87, 3],
-  ['lose their history', LARGE, 0.64, 3],
+  ['lose their history', GROWING, 0.7, 3],
 ] as const)
   test(`if the measurement fails or hangs, the backup's prediction decides about files that would ${name}`, async () => {
     await using proxied = await startProxiedCluster(SCALED_ETCD);

@@ -74,6 +74,8 @@ export const listSettingAdvice = (cluster: ClusterStatus, policy: Policy): strin
   ].filter((advice) => advice !== undefined);
 
 const NO_DEFRAG = 'Do not run etcdctl defrag, which can grow the file';
+const MEASURE_FIRST =
+  'Before you delete objects, start a run with BACKUP_CHECK_STRUCTURE=true, which measures whether a defragmentation helps';
 
 export const explainDeletion = ({ compactRevKey }: ClusterStatus): string =>
   compactRevKey.kind === 'known'
@@ -114,10 +116,12 @@ export function adviseOnFullMember(
   // Only the setting is in the way, so nothing has to be deleted or raised.
   if (conflict && reported && !isTooFullToDisarm(status.dbSize, reported))
     return `${conflict}. ${adviseOnHistory(config, usage, excess) ?? 'Then run again'}`;
+  const mayGrow = outcome?.code === 'quota-nearly-full';
   return [
-    explainFullFile(full, config) ?? adviseOnSpace(cluster, config, usage, excess || Infinity),
+    explainFullFile(full) ?? adviseOnSpace(cluster, config, usage, excess || Infinity),
     explainDisabledDefrag(cluster, config)?.remedy,
-    outcome?.code === 'quota-nearly-full' ? NO_DEFRAG : undefined,
+    mayGrow && !config.backup.checkStructure ? MEASURE_FIRST : undefined,
+    mayGrow ? NO_DEFRAG : undefined,
     excess > 0
       ? `The file has to shrink by ${formatMebibytes(excess)}, to below 90 % of the quota`
       : undefined,
@@ -127,17 +131,13 @@ export function adviseOnFullMember(
 }
 
 /** Undefined unless another run may shrink the file without a deletion. */
-function explainFullFile(
-  { status, quotaBytes, sizeBefore, outcome }: FullMember,
-  { backup }: Policy,
-): string | undefined {
+function explainFullFile({ status, quotaBytes, sizeBefore, outcome }: FullMember): string | undefined {
   const { dbSize, dbSizeInUse } = status;
-  const mayGrow = outcome?.code === 'quota-nearly-full';
-  if (mayGrow && !backup.checkStructure)
-    return 'Start a run with BACKUP_CHECK_STRUCTURE=true, which measures whether a defragmentation helps';
-  const isLeftOut = !outcome?.defragmented && !mayGrow && outcome?.code !== 'step-not-needed';
-  const aim = dbSize < TARGET_USAGE * quotaBytes ? NEARLY_FULL_USAGE : TARGET_USAGE;
-  if (isLeftOut && dbSizeInUse < aim * quotaBytes)
+  const isDecided =
+    outcome?.defragmented || outcome?.code === 'quota-nearly-full' || outcome?.code === 'step-not-needed';
+  const crosses = (usage: number): boolean =>
+    dbSizeInUse < usage * quotaBytes && dbSize >= usage * quotaBytes;
+  if (!isDecided && (crosses(TARGET_USAGE) || crosses(NEARLY_FULL_USAGE)))
     return `A defragmentation frees ${formatMebibytes(dbSize - dbSizeInUse)}: see why the defragment step did not`;
   return dbSize > 2 * (sizeBefore ?? Infinity)
     ? 'Most of it was written during this run: run again'

@@ -1,4 +1,4 @@
-import { predictSize } from '../../backup/prediction.ts';
+import { predictSize, USUAL_MAX_GROWTH } from '../../backup/prediction.ts';
 import type { Code } from '../../codes.ts';
 import {
   type Diagnostic,
@@ -39,7 +39,7 @@ import {
   listUndecided,
   NO_THRESHOLD,
 } from '../plan/defragment.ts';
-import { computeWorstSize, reachesQuota } from '../plan/expected-size.ts';
+import { reachesQuota } from '../plan/expected-size.ts';
 import { filterAlarms } from '../plan/health.ts';
 import { estimatePauseSeconds, findExcess, ignoresMaxPause } from '../plan/pause.ts';
 import { getQuota } from '../plan/quota.ts';
@@ -92,12 +92,12 @@ async function findExpectedSize(run: Run, gate: Gate): Promise<number | undefine
   if (measured !== undefined || guarantee.kind !== 'verified') return measured;
   const predicted = predictSize(guarantee.manifest, cluster);
   // The compaction may have packed the pages instead of freeing them. So the prediction falls with the size in use only if that is safe.
-  const voters = getVoters(cluster);
-  const atBackup = Math.min(guarantee.manifest.database?.afterDefrag ?? 0, computeWorstSize(voters));
-  const isRisky = voters.some(
+  const inUse = Math.max(...getVoters(cluster).map(({ status }) => status?.dbSizeInUse ?? 0));
+  const atBackup = Math.min(guarantee.manifest.database?.afterDefrag ?? 0, USUAL_MAX_GROWTH * inUse);
+  const isRisky = getVoters(cluster).some(
     (one) => one.status && reachesQuota(one.status, getQuota(one, cluster, run.config), atBackup),
   );
-  return isRisky ? atBackup : predicted;
+  return isRisky ? Math.max(atBackup, predicted ?? 0) : predicted;
 }
 
 /** Keeps the pauses for later predictions. That of a small database says nothing, unless it was too long. */

@@ -148,3 +148,13 @@ test('if the measured gain is too small, the warning does not blame the defragme
   assert.partialDeepStrictEqual(run, { ...DISARMED, defragmented: 0 });
   assertMentions(run.warnings[0], 'Delete what is not needed');
 });
+
+for (const env of [UNMEASURED, { DEFRAG_ENABLED: 'false' }])
+  test(`after a raised quota, the warning names the setting that keeps the history: ${JSON.stringify(env)}`, async (t) => {
+    await using full = await startNearlyFull(LARGE, 0.1);
+    await floodUntilFull(full.cluster);
+    await raiseQuota(full.cluster, env === UNMEASURED ? 1.2 : 1.5);
+    const run = await full.observe(t, 'run', { ...env, COMPACTION_ENABLED: 'false' });
+    assert.partialDeepStrictEqual(run, DISARMED);
+    assertMentions(run.warnings[0], 'COMPACTION_ENABLED=true');
+  });
