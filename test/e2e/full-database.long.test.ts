@@ -171,7 +171,7 @@ test('if the release keeps its history when etcd is full, the row for history wo
 test('if live data fills etcd, deleting objects works', async () => {
   await assert.rejects(writeBallast(plane, 'create', listNames('more', 60)), /database space exceeded/);
   await expectRow('Delete what is not needed');
-  await plane.kubectl('delete', 'events', '--all', '--all-namespaces');
+  await plane.kubectl('delete', 'events', '--all', '--all-namespaces', '--wait=false');
   await plane.kubectl('-n', BALLAST, 'delete', 'configmaps', '--selector=group=more');
   await repair();
   await assertWritable();

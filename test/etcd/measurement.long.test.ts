@@ -125,7 +125,9 @@ test('every run that leaves a file at 90 % warns, but a backup does not, and nea
   }
   assert.deepEqual((await full.observe(t, 'backup')).warnings, []);
   await compactLikeApiServer(full.cluster);
-  assert.doesNotMatch((await full.observe(t, 'run')).warnings[0] ?? assert.fail(), /COMPACTION_RETENTION=0/);
+  const [warning] = (await full.observe(t, 'run')).warnings;
+  assertMentions(warning, 'kube-apiserver');
+  assert.doesNotMatch(warning ?? '', /COMPACTION_RETENTION=0/);
 });
 
 test('the guard starts one run for small objects that have grown since the last backup', async (t) => {

@@ -79,7 +79,7 @@ const MEASURE_FIRST =
 
 export const explainDeletion = ({ compactRevKey }: ClusterStatus): string =>
   compactRevKey.kind === 'known'
-    ? 'Deleted objects take space until kube-apiserver compacts them'
+    ? 'Deleted objects take space until kube-apiserver compacts them, so wait ten minutes before the next run'
     : 'Deleted objects take space until they are compacted: a run with COMPACTION_RETENTION=0 removes all history';
 
 /** What to do about nearly full files that a defragmentation would grow. */
