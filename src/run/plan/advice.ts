@@ -74,12 +74,10 @@ export const listSettingAdvice = (cluster: ClusterStatus, policy: Policy): strin
   ].filter((advice) => advice !== undefined);
 
 const NO_DEFRAG = 'Do not run etcdctl defrag, which can grow the file';
-const MEASURE_FIRST =
-  'Before you delete objects, start a run with BACKUP_CHECK_STRUCTURE=true, which measures whether a defragmentation helps';
 
 export const explainDeletion = ({ compactRevKey }: ClusterStatus): string =>
   compactRevKey.kind === 'known'
-    ? 'Deleted objects take space until kube-apiserver compacts them, so wait ten minutes before the next run'
+    ? 'Deleted objects take space until kube-apiserver compacts them: if you delete any, wait ten minutes before the next run'
     : 'Deleted objects take space until they are compacted: a run with COMPACTION_RETENTION=0 removes all history';
 
 /** What to do about nearly full files that a defragmentation would grow. */
@@ -117,10 +115,12 @@ export function adviseOnFullMember(
   if (conflict && reported && !isTooFullToDisarm(status.dbSize, reported))
     return `${conflict}. ${adviseOnHistory(config, usage, excess) ?? 'Then run again'}`;
   const mayGrow = outcome?.code === 'quota-nearly-full';
+  const isUnmeasured = mayGrow && !config.backup.checkStructure && !adviseOnKeptHistory(cluster, config);
   return [
-    explainFullFile(full) ?? adviseOnSpace(cluster, config, usage, excess || Infinity),
+    isUnmeasured
+      ? `Start a run with BACKUP_CHECK_STRUCTURE=true, which measures whether a defragmentation helps. If it does not, delete objects, or ${adviseOnQuota(config)}`
+      : (explainFullFile(full) ?? adviseOnSpace(cluster, config, usage, excess || Infinity)),
     explainDisabledDefrag(cluster, config)?.remedy,
-    mayGrow && !config.backup.checkStructure ? MEASURE_FIRST : undefined,
     mayGrow ? NO_DEFRAG : undefined,
     excess > 0
       ? `The file has to shrink by ${formatMebibytes(excess)}, to below 90 % of the quota`
