@@ -154,6 +154,12 @@ for (const cause of ['history', 'live data'])
     for (const node of cluster.nodes) await node.pause('SIGKILL');
     await restorePaused(first, '--from-member', '--yes');
     await fillNode(first, 16_000, nameKey('after'));
+    if (cause === 'live data') {
+      // Small values fill the free pages too. Otherwise a defragmentation alone ends NOSPACE.
+      await first.etcdctl('defrag');
+      await first.etcdctl('alarm', 'disarm');
+      await fillNode(first, 3000, nameKey('small'));
+    }
     await using joining = await confirmOn(second, '--join', '--accept');
     await resumeWhenStopped(second);
     await joining.expect(/has the alarm NOSPACE.*troubleshooting.md#a-join-waits-at-nospace/);
