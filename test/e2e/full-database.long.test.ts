@@ -77,6 +77,15 @@ async function fillWithHistory(): Promise<void> {
   }, /database space exceeded/);
 }
 
+/** Fills the free pages of a full etcd with small values. Otherwise a defragmentation alone gets below the limit for disarming. */
+async function fillFreePages(nameKey: (index: number) => string): Promise<void> {
+  await plane.etcdctl('defrag');
+  await plane.etcdctl('alarm', 'disarm');
+  await assert.rejects(async () => {
+    for (let index = 0; ; index += 1) await plane.etcdctl('put', nameKey(index), 'x'.repeat(100_000));
+  }, /database space exceeded/);
+}
+
 /** Pastes the command of step 2, with variables in front of it. */
 const repair = (variables = ''): Promise<string> =>
   operations.follow(host, 'A full database', { edit: (block) => `${variables} ${block}` });
@@ -164,13 +173,16 @@ test('if the release keeps its history when etcd is full, the row for history wo
   await writeBallast(plane, 'replace', Array(20).fill('data-0'));
   await plane.etcdctl('put', 'compact_rev_key', String(header.revision));
   await fillWithHistory();
+  await fillFreePages(() => '/filler/same');
   await repair(await expectRow('History takes'));
   await assertWritable();
 });
 
 test('if live data fills etcd, deleting objects works', async () => {
   await assert.rejects(writeBallast(plane, 'create', listNames('more', 60)), /database space exceeded/);
+  await fillFreePages((index) => `/filler/${index}`);
   await expectRow('Delete what is not needed');
+  await plane.etcdctl('del', '--prefix', '/filler/');
   await plane.kubectl('delete', 'events', '--all', '--all-namespaces', '--wait=false');
   await plane.kubectl('-n', BALLAST, 'delete', 'configmaps', '--selector=group=more');
   await repair();
