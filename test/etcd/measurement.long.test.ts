@@ -164,3 +164,29 @@ test('the guard ignores the gain of a backup that was much smaller, or that a ru
     });
   }
 });
+
+test('a predicted gain starts an early run only within DEFRAG_MAX_PAUSE', async (t) => {
+  await using full = await startNearlyFull(SMALL, 0.6);
+  await full.observe(t, 'backup');
+  await compactLikeApiServer(full.cluster);
+  const env = { GUARD_QUOTA_USAGE: '0.5', DEFRAG_MIN_RECLAIM: '2Mi' };
+  const limited = await full.observe(t, 'guard', { ...env, DEFRAG_MAX_PAUSE: '1ms' });
+  assert.equal(limited.report, undefined);
+  assertMentions(limited.stdout, 'DEFRAG_MAX_PAUSE');
+  assert.equal((await full.observe(t, 'guard', env)).defragmented, 3);
+});
+
+test('with DEFRAG_QUOTA_USAGE=0, check calls a file nearly full only from 80 %', async () => {
+  await using full = await startNearlyFull(LARGE, 0.6, 0, { size: 1 });
+  await full.run();
+  for (const [QUOTA_BYTES, isNearlyFull] of [
+    ['32Mi', false],
+    ['23Mi', true],
+  ] as const) {
+    const { stdout } = await runJob(
+      { ...full.env, DEFRAG_QUOTA_USAGE: '0', QUOTA_BYTES },
+      { args: ['check'] },
+    );
+    assert.equal(stdout.includes('quota-nearly-full'), isNearlyFull, stdout);
+  }
+});

@@ -158,3 +158,11 @@ for (const env of [UNMEASURED, { DEFRAG_ENABLED: 'false' }])
     assert.partialDeepStrictEqual(run, DISARMED);
     assertMentions(run.warnings[0], 'COMPACTION_ENABLED=true');
   });
+
+test('if NOSPACE stays on, the summary names the alarm instead of the nearly full file', async (t) => {
+  await using full = await startNearlyFull(LARGE, 0.91, 0, { size: 1 });
+  await setAlarm(full.cluster, 'NOSPACE');
+  const run = await full.observe(t, 'run', { ALARM_DISARM: 'false' });
+  assert.deepEqual([run.code, run.isFull, run.warnings.length], [0, true, 1]);
+  assertMentions(run.report?.summary, 'NOSPACE');
+});
