@@ -45,15 +45,14 @@ const MIXES: Record<string, Sizes[]> = {
 };
 const VERSIONS = ['3.6', '3.5', '3.7', '3.4'] as const;
 
-/** Measures a snapshot, in chunks that end within pages. */
-async function measure(cluster: Cluster): Promise<number> {
-  const path = `${cluster.folder}/snapshot.db`;
-  await cluster.etcdctl('snapshot', 'save', path);
-  const file = (await readFile(path)).subarray(0, -TRAILER_BYTES);
-  const reader = createSizeReader();
-  for (let at = 0; at < file.length; at += 100_000) reader.take(file.subarray(at, at + 100_000));
-  const result = reader.end();
-  return result.kind === 'measured' ? result.bytes : assert.fail(result.kind);
+/** Reads a database in chunks that end within pages. `used` is the size of the pages that its tree reaches. */
+function measure(file: Buffer) {
+  const [reader, structures] = [createSizeReader(), createStructureReader()];
+  for (let at = 0; at < file.length; at += 100_000)
+    for (const one of [reader, structures]) one.take(file.subarray(at, at + 100_000));
+  const [size, check] = [reader.end(), structures.check()];
+  assert.ok(size.kind === 'measured' && check.kind === 'intact');
+  return { measured: size.bytes, used: check.structure.usedPages * check.structure.meta.pageSize };
 }
 
 /** Compares the prediction and the measurement with a real defragmentation, and then again with a second one. */
@@ -62,11 +61,16 @@ async function assertPredicted(t: TestContext, cluster: Cluster) {
     const BACKUP_STORE = `${cluster.folder}/${state}`;
     assertRunEnded(await runJob({ ...cluster.env, BACKUP_STORE }, { args: ['backup'] }), 0, 'ok');
     const { inUse = 0, afterDefrag = 0 } = (await readSingleBackup(BACKUP_STORE)).manifest.database ?? {};
-    const measured = await measure(cluster);
+    const path = `${cluster.folder}/snapshot.db`;
+    await cluster.etcdctl('snapshot', 'save', path);
+    const { measured, used } = measure((await readFile(path)).subarray(0, -TRAILER_BYTES));
+    // etcd's size in use includes the pages that its last commits have replaced, and one leaf with large values has megabytes.
+    // Both figures of the manifest contain those pages, so only their difference is exact.
+    const predicted = used + afterDefrag - inUse;
     await cluster.etcdctl('defrag');
     const real = await waitForStableSize(cluster);
-    for (const [method, size] of Object.entries({ predicted: afterDefrag, measured })) {
-      const figures = `${state}: ${inUse} in use, ${size} ${method}, ${real} real (${(100 * (size / real - 1)).toFixed(1)} %)`;
+    for (const [method, size] of Object.entries({ predicted, measured })) {
+      const figures = `${state}: ${inUse} in use, ${used} in the tree, ${size} ${method}, ${real} real (${(100 * (size / real - 1)).toFixed(1)} %)`;
       t.diagnostic(figures);
       assert.ok(Math.abs(size / real - 1) <= TOLERANCE, figures);
     }
@@ -124,10 +128,7 @@ test('a file with another page size gets no gain from packing, because the host 
       compactEvery: 50,
       retain: 1,
     });
-    const [reader, structures] = [createSizeReader(), createStructureReader()];
-    for (const one of [reader, structures]) one.take(file);
-    const [size, check] = [reader.end(), structures.check()];
-    assert.ok(size.kind === 'measured' && check.kind === 'intact');
-    assert.equal(size.bytes < check.structure.usedPages * pageSize, pageSize === 4096);
+    const { measured, used } = measure(file);
+    assert.equal(measured < used, pageSize === 4096);
   }
 });
