@@ -2,11 +2,24 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { between, GROWING, LARGE } from '../../support/etcd/aged-data.ts';
 import { setAlarm } from '../../support/etcd/alarm.ts';
+import type { Cluster } from '../../support/etcd/cluster.ts';
 import { compactEveryMember, compactLikeApiServer, readRevision } from '../../support/etcd/compaction.ts';
 import { deleteAll, fill, fillUntilFull, fillWithLiveData } from '../../support/etcd/fill.ts';
-import { ageUntilFull, floodUntilFull, raiseQuota, startNearlyFull } from '../../support/etcd/nearly-full.ts';
+import {
+  ageUntilFull,
+  floodUntilFull,
+  raiseQuota,
+  SCALED_ETCD,
+  SCALED_SETTINGS,
+  startNearlyFull,
+} from '../../support/etcd/nearly-full.ts';
+import { unpackRelease } from '../../support/process/released-sources.ts';
 import { runJson } from '../../support/process/run-command.ts';
+import { runJob } from '../../support/process/run-job.ts';
+import { startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
+import { getReport } from '../../support/run/report.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
+import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
 // NOSPACE with files whose size after a defragmentation is far from their size in use.
 
@@ -55,6 +68,39 @@ test('the guard deletes Events that a defragmentation grows, until the result fi
   assert.partialDeepStrictEqual(check, { ...DISARMED, defragmented: 3 });
   assert.ok(check.deleted > 0 && check.usage > 0.8 && check.usage < 0.9);
 });
+
+test('if the measurement fails, the guard deletes Events by the prediction, and does not measure again', async () => {
+  await using proxied = await startProxiedCluster(SCALED_ETCD);
+  const { cluster, store } = proxied;
+  await ageUntilFull(cluster, GROWING);
+  let streams = 0;
+  proxied.before('Maintenance/Snapshot', () => {
+    streams += 1;
+    return streams === 1 ? undefined : { code: 7, message: 'etcdserver: permission denied' };
+  });
+  const env = { ...cluster.env, ...SCALED_SETTINGS, ...EXPENDABLE, BACKUP_STORE: store };
+  const report = getReport(await runJob(env, { args: ['guard'] }));
+  assert.deepEqual([report.exitCode, streams], [0, 2]);
+  assert.ok(
+    report.warningCodes.includes('analysis-skipped') && report.warningCodes.includes('objects-deleted'),
+  );
+  await cluster.etcdctl('put', 'a', 'b');
+});
+
+for (const [name, inUse, fillUp, env] of [
+  ['history', 0.78, floodUntilFull, {}],
+  ['Events', 0.1, (cluster: Cluster) => ageUntilFull(cluster, GROWING), EXPENDABLE],
+] as const)
+  test(`after an upgrade, the guard ends a NOSPACE by ${name} on which 0.5.14 has given up`, async (t) => {
+    await using scratch = await scratchFolder('release');
+    const script = await unpackRelease('b44610e5', scratch.path);
+    await using full = await startNearlyFull(GROWING, inUse);
+    await fillUp(full.cluster);
+    const checkReleased = () => runJob({ ...full.env, ...env }, { script, args: ['guard'] });
+    assert.equal((await checkReleased()).code, 5);
+    assert.partialDeepStrictEqual(await checkReleased(), { code: 5, report: undefined });
+    assert.partialDeepStrictEqual(await full.observe(t, 'guard', env), DISARMED);
+  });
 
 test('the guard deletes no Events if a defragmentation alone makes room', async (t) => {
   await using full = await startNearlyFull(SMALL, 0.1);

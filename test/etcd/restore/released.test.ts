@@ -1,10 +1,7 @@
-import { symlink } from 'node:fs/promises';
-import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { REPOSITORY } from '../../support/util/repository.ts';
+import { unpackRelease } from '../../support/process/released-sources.ts';
 import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
-import { runProgram } from '../../support/process/run-program.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
 import {
@@ -27,12 +24,7 @@ let file: string;
 
 before(async () => {
   const { path } = stack.use(await scratchFolder('release'));
-  await runProgram('git', ['archive', `--output=${path}/release.tar`, '5b24b2d', 'src', 'package.json'], {
-    cwd: REPOSITORY,
-  });
-  await runProgram('tar', ['-xf', 'release.tar'], { cwd: path });
-  await symlink(join(REPOSITORY, 'node_modules'), join(path, 'node_modules'));
-  script = join(path, 'src/main.ts');
+  script = await unpackRelease('5b24b2d', path);
   cluster = stack.use(await startFakeCluster(3));
   await cluster.node(0).etcdctl('put', KEY, 'then');
   file = await saveSnapshot(cluster.node(0));
