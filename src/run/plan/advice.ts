@@ -115,11 +115,15 @@ export function adviseOnFullMember(
   if (conflict && reported && !isTooFullToDisarm(status.dbSize, reported))
     return `${conflict}. ${adviseOnHistory(config, usage, excess) ?? 'Then run again'}`;
   const mayGrow = outcome?.code === 'quota-nearly-full';
-  const isUnmeasured = mayGrow && !config.backup.checkStructure && !adviseOnKeptHistory(cluster, config);
+  const isUnmeasured = mayGrow && !config.backup.checkStructure;
+  const keepsHistory = adviseOnKeptHistory(cluster, config) !== undefined;
   return [
-    isUnmeasured
+    isUnmeasured && !keepsHistory
       ? `Start a run with BACKUP_CHECK_STRUCTURE=true, which measures whether a defragmentation helps. If it does not, delete objects, or ${adviseOnQuota(config)}`
       : (explainFullFile(full) ?? adviseOnSpace(cluster, config, usage, excess || Infinity)),
+    isUnmeasured && keepsHistory
+      ? 'Also set BACKUP_CHECK_STRUCTURE=true: without it, that run can grow the file beyond its quota'
+      : undefined,
     explainDisabledDefrag(cluster, config)?.remedy,
     mayGrow ? NO_DEFRAG : undefined,
     excess > 0

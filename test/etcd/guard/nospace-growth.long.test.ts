@@ -187,6 +187,20 @@ test('without a measurement, a run keeps the room of a member, and its advice sh
   assert.partialDeepStrictEqual(await full.observe(t, 'run'), { defragmented: 3, warnings: [] });
 });
 
+test('without a measurement, the advice to remove the history does not bring NOSPACE back', async (t) => {
+  await using full = await startNearlyFull(GROWING, 0.95);
+  await floodUntilFull(full.cluster);
+  const factor = 1.08 * (await full.readUsage());
+  await raiseQuota(full.cluster, factor);
+  const env = { ...UNMEASURED, COMPACTION_SHORTEN_WHEN_FULL: 'false' };
+  const run = await full.observe(t, 'run', env);
+  assert.partialDeepStrictEqual(run, { ...DISARMED, defragmented: 0 });
+  const advised = [...(run.warnings[0] ?? '').matchAll(/([A-Z_]+)=(\w+)/g)].map(([, ...setting]) => setting);
+  const next = await full.observe(t, 'run', { ...env, ...Object.fromEntries(advised) });
+  assert.deepEqual([next.report?.steps.compact.status, next.usage < 0.98 * factor], ['done', true]);
+  await full.cluster.etcdctl('put', 'a', 'b');
+});
+
 test('if the measured gain is too small, the warning does not blame the defragment step', async (t) => {
   await using full = await startNearlyFull(GROWING, 0.72, 0.86);
   await setAlarm(full.cluster, 'NOSPACE');
