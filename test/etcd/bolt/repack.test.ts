@@ -67,6 +67,7 @@ async function assertPredicted(t: TestContext, cluster: Cluster) {
     // etcd's size in use includes the pages that its last commits have replaced, and one leaf with large values has megabytes.
     // Both figures of the manifest contain those pages, so only their difference is exact.
     const predicted = used + afterDefrag - inUse;
+    assert.ok(Math.abs(inUse - used) < 8 * MIB, `${inUse} in use, ${used} in the tree`);
     await cluster.etcdctl('defrag');
     const real = await waitForStableSize(cluster);
     for (const [method, size] of Object.entries({ predicted, measured })) {
